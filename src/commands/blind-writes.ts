@@ -2,17 +2,7 @@
 // their keys in memory, so the values may be on disk or even corrupt.
 import type { Args } from "../resp/args.ts";
 import type { CommandContext, KeyRequirements } from "./command.ts";
-import { CommandId } from "./ids.ts";
 
-const BLIND_WRITES: ReadonlySet<number> = new Set([
-  CommandId.del,
-  CommandId.evictKeys,
-  CommandId.expireKeys,
-  CommandId.mset,
-  CommandId.psetex,
-  CommandId.setex,
-  CommandId.unlink,
-]);
 const EXPIRY_OPTIONS = ["EX", "PX", "EXAT", "PXAT"];
 
 /**
@@ -28,8 +18,8 @@ export function needsValues(
 }
 
 /** Whether a command replaces or removes values without reading them. */
-export function isBlind({ id }: KeyRequirements, args: Args): boolean {
-  if (id !== CommandId.set) return id !== undefined && BLIND_WRITES.has(id);
+export function isBlind({ blind }: KeyRequirements, args: Args): boolean {
+  if (blind !== "ifPlain") return blind === true;
   return args.count === 3 || (args.count === 5 && EXPIRY_OPTIONS.some((word) => args.is(3, word)));
 }
 
@@ -37,6 +27,6 @@ export function isBlind({ id }: KeyRequirements, args: Args): boolean {
  * Like {@link isBlind}, but for prefetching, which does not decode the arguments. It assumes that
  * two options of `SET` are an expiration time.
  */
-export function isLikelyBlind(id: number, argumentCount: number): boolean {
-  return id === CommandId.set ? argumentCount === 3 || argumentCount === 5 : BLIND_WRITES.has(id);
+export function isLikelyBlind({ blind }: KeyRequirements, argumentCount: number): boolean {
+  return blind === "ifPlain" ? argumentCount === 3 || argumentCount === 5 : blind === true;
 }

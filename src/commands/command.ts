@@ -6,6 +6,7 @@ import type { ScratchKeyspace } from "../storage/slots/scratch-keyspace.ts";
 import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 import type { SystemChanges } from "./internal/system.ts";
+import type { WriteRules } from "./rules.ts";
 import type { ConsumerGroup } from "./streams/consumer-group.ts";
 import type { IdList } from "./streams/stream-id.ts";
 
@@ -423,6 +424,9 @@ export interface ArgumentResolver {
   readonly applyReply: (args: Args, reply: Uint8Array) => Args | null;
 }
 
+/** Reads and internal operations have only the rules that apply to them. */
+type OptionalRules = { readonly [Rule in keyof WriteRules]?: WriteRules[Rule] | undefined };
+
 /**
  * A command that accesses data. A write runs on every replica from the Raft log. A read runs on one
  * replica, which is the leader unless the client's consistency mode allows another.
@@ -430,7 +434,7 @@ export interface ArgumentResolver {
  * `apply` must depend only on the context, the arguments and the keyspace. It validates everything
  * before its first change, so that a failed command changes nothing. It writes exactly one reply.
  */
-export interface DataCommand extends CommandDescription {
+export interface DataCommand extends CommandDescription, OptionalRules {
   /** The command's ID in log entries, 1 to 65535. It is never changed or reused. */
   readonly id: number;
   readonly apply: (context: CommandContext, args: Args, reply: ReplyWriter) => void;
@@ -470,13 +474,18 @@ export interface DataCommand extends CommandDescription {
     | undefined;
   /** For a blocking command: how it waits for data. */
   readonly waits?: BlockingSpec | undefined;
+  /** Whether the write is cheap and has a short reply, whatever its keys contain. */
+  readonly isShort?: boolean | undefined;
 }
 
 /** Returns whether a key and its value are in memory. If they are not, it requests them. */
 export type IsInMemory = (view: DataView, offset: number, length: number) => boolean;
 
 /** Describes what must be in memory for a command to run without waiting for the disk. */
-export interface KeyRequirements extends Pick<DataCommand, "keys" | "spanOf" | "loadDerivedKeys"> {
+export interface KeyRequirements extends Pick<
+  DataCommand,
+  "keys" | "spanOf" | "loadDerivedKeys" | "blind"
+> {
   /** Absent if the command is not a data command. */
   readonly id?: number | undefined;
 }

@@ -1,8 +1,9 @@
 // Builds command definitions from compact rows. The arity and the key positions are derived from
-// the syntax, and the ID from the name.
+// the syntax.
 import { invariant } from "../base/invariant.ts";
-import type { CommandDescription, DataCommand, KeySpecification } from "./command.ts";
+import type { CommandDescription, CommandFlag, DataCommand, KeySpecification } from "./command.ts";
 import { CommandId } from "./ids.ts";
+import type { WriteRules } from "./rules.ts";
 
 /**
  * A command definition without its derived fields. Set `arity` and `keys` only if the syntax does
@@ -16,7 +17,15 @@ type Derived = "arity" | "keys" | "complexity" | "group";
 /**
  * The row of a data command. For a read, `keyAccess` defaults to reading the values of its keys.
  */
-export type DataRow = RowOf<DataCommand>;
+export type DataRow = RowFields & RequiredRules;
+
+/** The fields of a {@link DataRow}, with all rules optional. */
+export type RowFields = RowOf<DataCommand> & Pick<DataCommand, "id">;
+
+/** Requires all {@link WriteRules} of a row that has the flag "write". */
+export type RequiredRules =
+  | { readonly flags: readonly Exclude<CommandFlag, "write">[] }
+  | WriteRules;
 
 const IDS = new Map<string, number>(Object.entries(CommandId));
 const READS_VALUES = ["RO access"];
@@ -31,13 +40,17 @@ export function defineCommands(group: string, rows: readonly DataRow[]): DataCom
 
 /** Defines one data command from its row. */
 export function defineCommand(group: string, row: DataRow): DataCommand {
+  return commandFrom(group, row);
+}
+
+function commandFrom(group: string, row: RowFields): DataCommand {
   const { arity, keys, complexity } = derivedFrom(row);
   const readsKeys =
     row.flags.includes("readonly") && hasKeyArguments(keys) && row.syntax !== undefined;
   // Set every field in the same order, so that all definitions share a hidden class and property
   // access stays fast.
   return {
-    id: idOf(row.name),
+    id: row.id,
     name: row.name,
     arity,
     flags: row.flags,
@@ -60,18 +73,28 @@ export function defineCommand(group: string, row: DataRow): DataCommand {
     spanOf: row.spanOf,
     loadDerivedKeys: row.loadDerivedKeys,
     waits: row.waits,
+    isShort: row.isShort,
+    events: row.events,
+    feed: row.feed,
+    replay: row.replay,
+    redisReplica: row.redisReplica,
+    blind: row.blind,
+    memory: row.memory,
   };
 }
 
 /**
  * Defines a command that only nodes send. It has no syntax, so its row must give the arity and any
- * keys.
+ * keys. Its ID is in `CommandId`. It needs `events` and `feed` if it changes client keys itself.
  */
 export function internalCommand(
   group: string,
-  row: Omit<DataRow, "since" | "syntax"> & { readonly arity: number; readonly since?: string },
+  row: Omit<RowFields, "id" | "since" | "syntax"> & {
+    readonly arity: number;
+    readonly since?: string;
+  },
 ): DataCommand {
-  return defineCommand(group, { since: "0.1.0", ...row });
+  return commandFrom(group, { since: "0.1.0", ...row, id: idOf(row.name) });
 }
 
 /** Derives the fields that a row omits, for both data commands and server commands. */
@@ -89,15 +112,10 @@ export function derivedFrom(
   };
 }
 
-/**
- * Looks up a name in `CommandId`, where `sort_ro` is `sortRo` and `kvorum.raw-reply` is `rawReply`.
- * Module commands keep their prefix: `jsonSet`.
- */
+/** Looks up an internal command in `CommandId`, where `kvorum.raw-reply` is `rawReply`. */
 function idOf(name: string): number {
-  const words = name.startsWith("json.")
-    ? name.replace(".", "_")
-    : name.slice(name.indexOf(".") + 1);
-  const id = IDS.get(words.replaceAll(/[|_-](.)/g, (_, letter: string) => letter.toUpperCase()));
+  const words = name.slice(name.indexOf(".") + 1);
+  const id = IDS.get(words.replaceAll(/-(.)/g, (_, letter: string) => letter.toUpperCase()));
   invariant(id !== undefined, `${name} has an ID in ids.ts`);
   return id;
 }

@@ -128,19 +128,18 @@ describe("CommandTable", () => {
 });
 
 describe("command IDs", () => {
-  test("every ID has a command, and every command has an ID", () => {
-    const ids = Object.entries(CommandId);
-    expect(new Set(ids.map(([, id]) => id)).size).toBe(ids.length);
-    for (const [, id] of ids) expect(appliedCommands.byId(id)).toBeDefined();
-    expect(new Set(appliedCommands.all.map(({ id }) => id))).toEqual(
-      new Set(ids.map(([, id]) => id)),
-    );
+  const ids = appliedCommands.all.map(({ name, id }) => {
+    const words = name.replace(/^(kvorum|kv|cl)\./, "");
+    return `${words.replaceAll(/[.|_-](.)/g, (_, letter: string) => letter.toUpperCase())}=${id}`;
+  });
+
+  test("in CommandId are those of the commands with the same names", () => {
+    for (const [name, id] of Object.entries(CommandId)) expect(ids).toContain(`${name}=${id}`);
     expect(appliedCommands.byId(0)).toBeUndefined();
     expect(appliedCommands.byId(65535)).toBeUndefined();
   });
 
   test("match those in existing logs, and each has a pin", () => {
-    const ids = Object.entries(CommandId).map(([name, id]) => `${name}=${id}`);
     expect(ids.toSorted()).toEqual(PINNED_IDS.trim().split(/\s+/).toSorted());
   });
 });

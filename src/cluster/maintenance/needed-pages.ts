@@ -15,7 +15,7 @@ import {
   readEntryHeader,
 } from "../../replica/apply/entry-header.ts";
 import { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
-import { STORES } from "../../replica/write-memory/memory-traits.ts";
+import { hasTrait } from "../../replica/write-memory/memory-traits.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { PageAccess } from "../../storage/page-access.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -126,7 +126,7 @@ function operationsToRun(pages: PageAccess, data: Uint8Array, view: DataView): n
         isFound = isDependent = true;
       isDependent ||= keys > 1 || id === CommandId.spop || id === CommandId.exec;
       // Any later key may now have pages.
-      hasMoved ||= isFound && STORES.has(id);
+      hasMoved ||= isFound && hasTrait(command, "stores");
     });
     if (isFound) found.push(at);
     if (!isFound || !(isDependent || hasMoved)) continue;

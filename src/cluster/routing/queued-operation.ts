@@ -2,7 +2,6 @@
 // enters the queue, because the queue routes its operations again each time that it tries to send.
 import { isBlind } from "../../commands/blind-writes.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import { CommandId } from "../../commands/ids.ts";
 import { operationFlags } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import { dataCommands } from "../../commands/table.ts";
@@ -53,27 +52,6 @@ const pipelinedCommands: ReadonlySet<number> = new Set(
     .map(({ id }) => id),
 );
 
-/** Writes that are cheap and have short replies, whatever their keys contain. */
-const SHORT_WRITES: ReadonlySet<number> = new Set([
-  CommandId.decr,
-  CommandId.decrby,
-  CommandId.expire,
-  CommandId.hdel,
-  CommandId.hincrby,
-  CommandId.hmset,
-  CommandId.hset,
-  CommandId.incr,
-  CommandId.incrby,
-  CommandId.lpush,
-  CommandId.pexpire,
-  CommandId.rpush,
-  CommandId.sadd,
-  CommandId.setnx,
-  CommandId.srem,
-  CommandId.zadd,
-  CommandId.zrem,
-]);
-
 /**
  * Returns the kind of pipeline that an operation can join. Returns null if its command is
  * unsuitable, or if it has been forwarded before and must stay recognizable as a duplicate.
@@ -86,6 +64,6 @@ export function pipelineKindOf(
 ): PipelineKind | null {
   if (!pipelinedCommands.has(command.id) || operationFlags(bytes, 0) !== 0) return null;
   if (!isWrite) return "reads";
-  if (SHORT_WRITES.has(command.id)) return "writes";
+  if (command.isShort === true) return "writes";
   return isBlind(command, args) ? "blind" : "any";
 }

@@ -12,6 +12,7 @@ import { BLOCK_BYTES, WordBlock } from "./word-block.ts";
 export const bitOperationCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
     name: "bitop",
+    id: 45,
     flags: ["write", "denyoom"],
     keyAccess: ["OW update", "RO access"],
     summary:
@@ -20,6 +21,12 @@ export const bitOperationCommands: readonly DataCommand[] = defineCommands("bitm
     since: "2.6.0",
     complexity: "O(N) for N bytes in all source strings",
     costsByValue: true,
+    events: { kind: "stores", class: "$", name: "set" },
+    feed: "stores",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: ["stores", "copiesLargest"],
     apply: bitop,
   },
 ]);

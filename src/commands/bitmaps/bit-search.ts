@@ -13,6 +13,7 @@ const NOT_A_BIT = "ERR The bit argument must be 1 or 0.";
 export const bitSearchCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
     name: "bitcount",
+    id: 43,
     flags: ["readonly"],
     summary: "Returns how many bits are 1 in a string, or in a range of its bytes or bits.",
     syntax: "key [start:integer [end:integer [index-unit=BYTE|BIT]]]",
@@ -23,6 +24,7 @@ export const bitSearchCommands: readonly DataCommand[] = defineCommands("bitmap"
   },
   {
     name: "bitpos",
+    id: 44,
     flags: ["readonly"],
     summary: "Returns the position of the first 1 bit or 0 bit in a string, or in a range of it.",
     syntax: "key bit:integer [start:integer [end:integer [index-unit=BYTE|BIT]]]",

@@ -12,6 +12,7 @@ const BAD_BIT = "ERR bit is not an integer or out of range";
 export const singleBitCommands: readonly DataCommand[] = defineCommands("bitmap", [
   {
     name: "setbit",
+    id: 41,
     flags: ["write", "denyoom"],
     keyAccess: ["RW access update"],
     summary:
@@ -20,10 +21,17 @@ export const singleBitCommands: readonly DataCommand[] = defineCommands("bitmap"
     since: "2.2.0",
     complexity: "O(1), or O(N) if the string grows to N bytes",
     costsByValue: true,
+    events: { kind: "changes", class: "$", name: "setbit" },
+    feed: "sameCommand",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: ["padsToBit"],
     apply: setbit,
   },
   {
     name: "getbit",
+    id: 42,
     flags: ["readonly", "fast"],
     summary: "Returns one bit of a string, or 0 if the offset is past the end.",
     syntax: "key offset:integer",

@@ -45,27 +45,38 @@ export interface ExpiringFamily<Value extends ExpiringValue = ExpiringValue> {
   readonly row: Pick<DataRow, "since" | "semantics" | "complexity">;
 }
 
-/** Returns the rows of a type's equivalents of HEXPIRE, HTTL, HPERSIST and their variants. */
-export function expiryRows(family: ExpiringFamily): DataRow[] {
+/**
+ * Returns the rows of a type's equivalents of HEXPIRE, HTTL, HPERSIST and their variants.
+ *
+ * @param firstId The first of their nine consecutive IDs.
+ */
+export function expiryRows(family: ExpiringFamily, firstId: number): DataRow[] {
   const { noun } = family.setter.words;
   return [
-    expireRow(family, "expire", 1000, true),
-    expireRow(family, "pexpire", 1, true),
-    expireRow(family, "expireat", 1000, false),
-    expireRow(family, "pexpireat", 1, false),
-    ttlRow(family, "ttl", 1000, true),
-    ttlRow(family, "pttl", 1, true),
-    ttlRow(family, "expiretime", 1000, false),
-    ttlRow(family, "pexpiretime", 1, false),
+    expireRow(family, "expire", firstId, 1000, true),
+    expireRow(family, "pexpire", firstId + 1, 1, true),
+    expireRow(family, "expireat", firstId + 2, 1000, false),
+    expireRow(family, "pexpireat", firstId + 3, 1, false),
+    ttlRow(family, "ttl", firstId + 4, 1000, true),
+    ttlRow(family, "pttl", firstId + 5, 1, true),
+    ttlRow(family, "expiretime", firstId + 6, 1000, false),
+    ttlRow(family, "pexpiretime", firstId + 7, 1, false),
     {
       ...family.row,
       name: `${family.letter}persist`,
+      id: firstId + 8,
       flags: ["write", "fast"],
       keyAccess: ["RW update"],
       summary:
         `Removes the TTL of ${noun}s. For each ${noun}, returns 1 if it had a TTL, -1 if it had ` +
         "none, or -2 if it is missing.",
       syntax: `key ${namesSyntax(family)}`,
+      events: "persistsElements",
+      feed: "updatesElementTtls",
+      replay: "unchanged",
+      redisReplica: family.letter === "h" ? "needsFieldTtls" : "resync",
+      blind: false,
+      memory: [],
       apply: (context, args, reply) => persist(family, context, args, reply),
     },
   ];
@@ -172,6 +183,7 @@ export function changeExpiry(set: ExpiringValue, expireAtMs: number): boolean {
 function expireRow(
   family: ExpiringFamily,
   verb: string,
+  id: number,
   unitMs: number,
   isRelative: boolean,
 ): DataRow {
@@ -180,13 +192,21 @@ function expireRow(
   const unit = unitMs === 1 ? "milliseconds" : "seconds";
   const time = isRelative ? `${unit}:integer` : `unix-time-${unit}:unix-time`;
   const when = isRelative ? `after a number of ${unit}` : `at a Unix time, given in ${unit}`;
+  const rule = { kind: "expiresElements", unit: { ms: unitMs, isRelative } } as const;
   return {
     ...family.row,
     name,
+    id,
     flags: ["write", "denyoom", "fast"],
     keyAccess: ["RW update"],
     summary: `Sets ${words.noun}s of a ${family.title} to expire ${when}.`,
     syntax: `key ${time} [condition=NX|XX|GT|LT] ${namesSyntax(family)}`,
+    events: rule,
+    feed: rule,
+    replay: rule,
+    redisReplica: name === "hpexpireat" ? "needsFieldTtls" : "resync",
+    blind: false,
+    memory: [],
     apply(context, args, reply) {
       const value = openExpiringValue(family, context, args, findKey(context, args, 1), reply);
       if (value === null) return;
@@ -214,6 +234,7 @@ function expireRow(
 function ttlRow(
   family: ExpiringFamily,
   verb: string,
+  id: number,
   unitMs: number,
   isRelative: boolean,
 ): DataRow {
@@ -226,6 +247,7 @@ function ttlRow(
   return {
     ...family.row,
     name: family.letter + verb,
+    id,
     flags: ["readonly", "fast"],
     summary: `Returns ${what}, -1 if it has no TTL, or -2 if it is missing.`,
     syntax: `key ${namesSyntax(family)}`,

@@ -25,6 +25,7 @@ const READ = {
 export const positionCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     name: "geoadd",
+    id: 501,
     flags: ["write", "denyoom"],
     keyAccess: ["RW update"],
     summary:
@@ -34,11 +35,18 @@ export const positionCommands: readonly DataCommand[] = defineCommands("geo", [
       "longitude:double latitude:double member [longitude:double latitude:double member ...]",
     since: "3.2.0",
     complexity: "O(log N) per member, with N members in the set",
+    events: { kind: "changes", class: "z", name: "zadd" },
+    feed: "sameCommand",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: [],
     apply: geoadd,
   },
   {
     ...READ,
     name: "geodist",
+    id: 502,
     summary: "Returns how far apart two members of a geo index are.",
     syntax: "key member1 member2 [unit=M|KM|FT|MI]",
     apply: geodist,
@@ -46,6 +54,7 @@ export const positionCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     ...READ,
     name: "geohash",
+    id: 503,
     summary: "Returns the position of each given member as a geohash string.",
     syntax: "key [member [member ...]]",
     ...forMembers(
@@ -56,6 +65,7 @@ export const positionCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     ...READ,
     name: "geopos",
+    id: 504,
     summary: "Returns the longitude and latitude of each given member.",
     syntax: "key [member [member ...]]",
     ...forMembers(replyPosition, (reply) => reply.nilArray()),

@@ -31,11 +31,22 @@ const COMMON = {
   complexity: "O(log N + M), with N members in the set and M in the cells around the center",
   costsByValue: true,
 } as const;
-const READ = { ...COMMON, flags: ["readonly"], keyAccess: ["RO access"] } as const;
+const READ = {
+  ...COMMON,
+  flags: ["readonly"],
+  keyAccess: ["RO access"],
+  memory: ["collects"],
+} as const;
 const READ_OR_STORE = {
   ...COMMON,
   flags: ["write", "denyoom", "movablekeys"],
   keyAccess: ["RO access", "OW update", "OW update"],
+  events: { kind: "stores", class: "z", name: "georadiusstore", keys: "destination" },
+  feed: "stores",
+  replay: "unchanged",
+  redisReplica: "send",
+  blind: false,
+  memory: ["collects", "stores"],
 } as const;
 /** The number of polygon edge checks that count as one element toward a command's work limit. */
 const EDGES_PER_ELEMENT = 32;
@@ -45,6 +56,7 @@ export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     ...READ,
     name: "geosearch",
+    id: 505,
     summary: "Finds the members of a geo index that are inside a circle, box or polygon.",
     syntax: `key ${AREA} ${ORDER} ${COUNT} ${WITH}`,
     since: "6.2.0",
@@ -53,17 +65,25 @@ export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     ...COMMON,
     name: "geosearchstore",
+    id: 506,
     flags: ["write", "denyoom"],
     keyAccess: ["OW update", "RO access"],
     summary:
       "Finds the members that are inside a circle, box or polygon, and stores them in another key.",
     syntax: `destination:key source:key ${AREA} ${ORDER} ${COUNT} [STOREDIST]`,
     since: "6.2.0",
+    events: { kind: "stores", class: "z", name: "geosearchstore" },
+    feed: "stores",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: ["collects", "stores"],
     apply: searchHandler({ name: "GEOSEARCHSTORE", keyAt: 2, center: "options", store: "word" }),
   },
   {
     ...READ_OR_STORE,
     name: "georadius",
+    id: 507,
     keys: { ...FIRST_KEY, namedBy: { words: STORE_KEYWORDS, from: 6 } },
     summary: "Finds the members within a radius of a position, and can store them in another key.",
     syntax: `key ${POSITION} ${RADIUS} ${WITH} ${COUNT} ${ORDER} ${STORE}`,
@@ -73,6 +93,7 @@ export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     ...READ,
     name: "georadius_ro",
+    id: 508,
     summary:
       "Finds the members within a radius of a position. This is the read-only form of GEORADIUS.",
     syntax: `key ${POSITION} ${RADIUS} ${WITH} ${COUNT} ${ORDER}`,
@@ -82,6 +103,7 @@ export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     ...READ_OR_STORE,
     name: "georadiusbymember",
+    id: 509,
     keys: { ...FIRST_KEY, namedBy: { words: STORE_KEYWORDS, from: 5 } },
     summary: "Finds the members within a radius of a member, and can store them in another key.",
     syntax: `key member ${RADIUS} ${WITH} ${COUNT} ${ORDER} ${STORE}`,
@@ -91,6 +113,7 @@ export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
   {
     ...READ,
     name: "georadiusbymember_ro",
+    id: 510,
     summary:
       "Finds the members within a radius of a member. This is the read-only form of " +
       "GEORADIUSBYMEMBER.",

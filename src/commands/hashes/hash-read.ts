@@ -20,6 +20,7 @@ import {
 export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   {
     name: "hget",
+    id: 354,
     flags: ["readonly", "fast"],
     summary: "Returns the value of one hash field, or null if the field is missing.",
     syntax: "key field",
@@ -28,6 +29,7 @@ export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   },
   {
     name: "hmget",
+    id: 355,
     flags: ["readonly", "fast"],
     summary: "Returns the values of the given hash fields, with null for each missing field.",
     syntax: "key field [field ...]",
@@ -43,6 +45,7 @@ export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   },
   {
     name: "hgetall",
+    id: 356,
     flags: ["readonly"],
     tips: ["nondeterministic_output_order"],
     summary: "Returns every field of a hash together with its value.",
@@ -59,6 +62,7 @@ export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   },
   {
     name: "hkeys",
+    id: 361,
     flags: ["readonly"],
     tips: ["nondeterministic_output_order"],
     summary: "Returns the name of every field of a hash.",
@@ -71,6 +75,7 @@ export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   },
   {
     name: "hvals",
+    id: 362,
     flags: ["readonly"],
     tips: ["nondeterministic_output_order"],
     summary: "Returns the value of every field of a hash.",
@@ -87,6 +92,7 @@ export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   },
   {
     name: "hlen",
+    id: 358,
     flags: ["readonly", "fast"],
     keyAccess: ["RO"],
     summary: "Returns how many fields a hash contains.",
@@ -96,6 +102,7 @@ export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   },
   {
     name: "hstrlen",
+    id: 359,
     flags: ["readonly", "fast"],
     keyAccess: ["RO"],
     summary: "Returns the length in bytes of a hash field's value, or 0 if the field is missing.",
@@ -105,6 +112,7 @@ export const hashReadCommands: readonly DataCommand[] = defineCommands("hash", [
   },
   {
     name: "hexists",
+    id: 360,
     flags: ["readonly", "fast"],
     keyAccess: ["RO"],
     summary: "Returns 1 if a hash contains the field, or 0 if it does not.",

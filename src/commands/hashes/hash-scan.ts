@@ -9,6 +9,7 @@ import { FIELDS, readFields, readHash, replyField, replyPair } from "./open-hash
 export const hashScanCommands: readonly DataCommand[] = defineCommands("hash", [
   {
     name: "hrandfield",
+    id: 365,
     flags: ["readonly"],
     tips: ["nondeterministic_output"],
     summary: "Returns randomly chosen fields of a hash. With a negative count, fields can repeat.",
@@ -21,6 +22,7 @@ export const hashScanCommands: readonly DataCommand[] = defineCommands("hash", [
   },
   {
     name: "hscan",
+    id: 366,
     flags: ["readonly"],
     tips: ["nondeterministic_output"],
     summary: "Iterates over a hash with a cursor, returning one batch of fields per call.",

@@ -16,6 +16,7 @@ import { isLongZeros, isValueRun, runBytes, runLength, runValue } from "./sparse
 export const debugCommands: readonly DataCommand[] = defineCommands("hyperloglog", [
   {
     name: "pfdebug",
+    id: 64,
     flags: ["write", "denyoom", "admin"],
     keyAccess: ["RW access"],
     summary:
@@ -24,10 +25,17 @@ export const debugCommands: readonly DataCommand[] = defineCommands("hyperloglog
     syntax: "subcommand key",
     since: "2.8.9",
     complexity: "O(1), with 16384 registers",
+    events: "none",
+    feed: "stores",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: [],
     apply: pfdebug,
   },
   {
     name: "pfselftest",
+    id: 65,
     flags: ["admin"],
     summary: "Runs a self-test of HyperLogLog registers and estimates.",
     since: "2.8.9",

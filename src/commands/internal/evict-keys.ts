@@ -27,6 +27,9 @@ export const evictKeysCommand: DataCommand = internalCommand("generic", {
   keys: { first: 1, last: -1, step: 2 },
   summary: "Internal: evicts keys to free memory.",
   complexity: "O(1) per key",
+  events: "evicts",
+  feed: "removes",
+  blind: true,
   apply(context, args, reply) {
     let removed = 0;
     for (let index = 1; index + 1 < args.count; index += 2) {

@@ -21,6 +21,9 @@ export const expireKeysCommand: DataCommand = internalCommand("generic", {
   keys: { first: 1, last: -1, step: 1 },
   summary: "Internal: removes expired keys and fields.",
   complexity: "O(1) per key",
+  events: "expires",
+  feed: "alreadyRecorded",
+  blind: true,
   apply(context, args, reply) {
     const { keyspace, database } = context;
     const { bytes, view } = args;

@@ -25,6 +25,8 @@ export const releaseEntriesCommand: DataCommand = internalCommand("stream", {
   semantics: Semantics.queuesAndLocks,
   summary: "Internal: makes the delayed entries of a stream visible when they are due.",
   complexity: "O(log N) per entry",
+  events: { kind: "changes", class: "t", name: "xadd" },
+  feed: "releasesEntries",
   apply(context, args, reply) {
     const ref = findKey(context, args, 1);
     if (ref === 0 || context.keyspace.typeOf(ref) !== RecordType.stream) {

@@ -9,7 +9,7 @@ import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { findKey, integerArgument, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
-import { type DataRow, defineCommand } from "../define.ts";
+import { defineCommand, type RequiredRules, type RowFields } from "../define.ts";
 import { NOT_AN_INTEGER, WRONG_TYPE, wrongArity } from "../errors.ts";
 import { errorFor } from "../legacy-replies.ts";
 import { Semantics } from "../semantics.ts";
@@ -150,20 +150,29 @@ export function changeEach(
 }
 
 /** The declaration of a JSON command in a command table. */
-export interface JsonRow extends Omit<DataRow, "apply" | "since"> {
+interface JsonRow extends Omit<RowFields, "apply" | "since"> {
   /** The maximum number of arguments, including the name, if the syntax does not imply it. */
   readonly countMax?: number;
   readonly run: (call: JsonCall) => JsonCommandReply;
 }
 
+/** The rules that all JSON writes share. */
+export const JSON_WRITE = {
+  replay: "unchanged",
+  redisReplica: "needsJson",
+  blind: false,
+  memory: ["collects"],
+} as const;
+
 /** Creates commands from their declarations, with the defaults that all JSON commands share. */
-export function defineJsonCommands(rows: readonly JsonRow[]): DataCommand[] {
+export function defineJsonCommands(rows: readonly (JsonRow & RequiredRules)[]): DataCommand[] {
   return rows.map(({ run, countMax = Infinity, ...row }) =>
     defineCommand("json", {
       since: "8.0.0",
       complexity: "O(log N) per step of a simple path, plus O(M) for M values searched or returned",
       semantics: Semantics.queuesAndLocks,
       costsByValue: true,
+      memory: ["collects"],
       ...row,
       apply(context, args, reply) {
         if (args.count > countMax) reply.error(wrongArity(row.name));

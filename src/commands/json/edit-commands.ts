@@ -7,6 +7,7 @@ import {
   type JsonCall,
   changeEach,
   defineJsonCommands,
+  JSON_WRITE,
   numberReply,
   store,
 } from "./call.ts";
@@ -19,79 +20,107 @@ import { select } from "./select.ts";
 import { outermost } from "./set-commands.ts";
 import { isNumeric, typeOfText } from "./text.ts";
 
-const GROWS = { flags: ["write", "denyoom"], keyAccess: ["RW access update"] } as const;
-const SHRINKS = { flags: ["write"], keyAccess: ["RW access delete"] } as const;
+const GROWS = {
+  flags: ["write", "denyoom"],
+  keyAccess: ["RW access update"],
+  ...JSON_WRITE,
+  feed: "sameCommand",
+} as const;
+const SHRINKS = {
+  flags: ["write"],
+  keyAccess: ["RW access delete"],
+  ...JSON_WRITE,
+  feed: "sameCommand",
+} as const;
 
 export const editCommands: readonly DataCommand[] = defineJsonCommands([
   {
     ...GROWS,
     name: "json.numincrby",
+    id: 609,
     summary: "Adds a number to each number at a path and returns the results.",
     syntax: "key path value",
+    events: { kind: "changes", class: "d", name: "json.numincrby" },
     run: (call) => changeNumbers(call, false),
   },
   {
     ...GROWS,
     name: "json.nummultby",
+    id: 610,
     summary: "Multiplies each number at a path by a factor and returns the results.",
     syntax: "key path value",
+    events: { kind: "changes", class: "d", name: "json.nummultby" },
     run: (call) => changeNumbers(call, true),
   },
   {
     ...GROWS,
     name: "json.strappend",
+    id: 619,
     summary: "Appends a JSON string to each string at a path and returns the new lengths.",
     syntax: "key [path] value",
     countMax: 4,
+    events: { kind: "changes", class: "d", name: "json.strappend" },
     run: appendString,
   },
   {
     ...GROWS,
     name: "json.toggle",
+    id: 621,
     summary: "Inverts each boolean at a path and returns the results.",
     syntax: "key path",
+    events: { kind: "changes", class: "d", name: "json.toggle" },
     run: toggle,
   },
   {
     ...SHRINKS,
     name: "json.clear",
+    id: 622,
     summary:
       "Empties the arrays and objects at a path and sets numbers to 0. Returns how many values " +
       "changed.",
     syntax: "key [path]",
     countMax: 3,
+    events: { kind: "changes", class: "d", name: "json.clear" },
     run: clear,
   },
   {
     ...GROWS,
     name: "json.arrappend",
+    id: 611,
     summary: "Appends values to each array at a path and returns the new lengths.",
     syntax: "key path value [value ...]",
+    events: { kind: "changes", class: "d", name: "json.arrappend" },
     run: (call) => insert(call, null, 3),
   },
   {
     ...GROWS,
     name: "json.arrinsert",
+    id: 613,
     summary: "Inserts values before an index in each array at a path and returns the new lengths.",
     syntax: "key path index:integer value [value ...]",
     complexity: "O(D log N), where D is the distance to the nearer end of the array",
+    events: { kind: "changes", class: "d", name: "json.arrinsert" },
     run: (call) => insert(call, call.integer(3), 4),
   },
   {
     ...SHRINKS,
     name: "json.arrpop",
+    id: 615,
     summary: "Removes and returns one element, by default the last, of each array at a path.",
     syntax: "key [path [index:integer]]",
     complexity: "O(D log N), where D is the distance to the nearer end of the array",
     countMax: 4,
+    events: { kind: "changes", class: "d", name: "json.arrpop" },
     run: pop,
   },
   {
     ...SHRINKS,
     name: "json.arrtrim",
+    id: 616,
     summary: "Keeps only a range of each array at a path and returns the new lengths.",
     syntax: "key path start:integer stop:integer",
     complexity: "O(M log N) for M elements removed",
+    events: { kind: "changes", class: "d", name: "json.arrtrim" },
     run: trim,
   },
 ]);

@@ -37,6 +37,7 @@ const READS_PATH = { flags: ["readonly"], syntax: "key [path]", countMax: 3 } as
 export const readCommands: readonly DataCommand[] = defineJsonCommands([
   {
     name: "json.get",
+    id: 602,
     flags: ["readonly"],
     summary: "Returns the values at one or more paths as JSON, or null if the key is missing.",
     syntax: "key [INDENT indent] [NEWLINE newline] [SPACE space] [path [path ...]]",
@@ -44,6 +45,7 @@ export const readCommands: readonly DataCommand[] = defineJsonCommands([
   },
   {
     name: "json.mget",
+    id: 603,
     flags: ["readonly"],
     summary:
       "Returns the values at one path in several documents, with null for a key without a " +
@@ -54,35 +56,41 @@ export const readCommands: readonly DataCommand[] = defineJsonCommands([
   {
     ...READS_PATH,
     name: "json.type",
+    id: 608,
     summary: "Returns the JSON type of each value at a path.",
     run: type,
   },
   {
     ...READS_PATH,
     name: "json.strlen",
+    id: 620,
     summary: "Returns the length in bytes of each string at a path.",
     run: (call) => inspectTyped(call, "string", lengthOfString),
   },
   {
     ...READS_PATH,
     name: "json.arrlen",
+    id: 614,
     summary: "Returns the length of each array at a path.",
     run: (call) => inspectTyped(call, "array", (slot) => slot.container!.size),
   },
   {
     ...READS_PATH,
     name: "json.objlen",
+    id: 618,
     summary: "Returns how many members each object at a path contains.",
     run: (call) => inspectTyped(call, "object", (slot) => slot.container!.size),
   },
   {
     ...READS_PATH,
     name: "json.objkeys",
+    id: 617,
     summary: "Returns the member names of each object at a path, in document order.",
     run: (call) => inspectTyped(call, "object", namesOf),
   },
   {
     name: "json.arrindex",
+    id: 612,
     flags: ["readonly"],
     summary:
       "Returns the first index of a value in each array at a path, or -1 if it is not found.",
@@ -93,12 +101,14 @@ export const readCommands: readonly DataCommand[] = defineJsonCommands([
   {
     ...READS_PATH,
     name: "json.resp",
+    id: 623,
     summary: "Returns the values at a path as nested RESP replies.",
     run: (call) => inspectAny(call, 1, null, null, respOf),
   },
   {
     ...READS_PATH,
     name: "json.debug|memory",
+    id: 624,
     countMax: 4,
     summary: "Returns the size in bytes of each value at a path, measured as compact JSON.",
     run: (call) => inspectAny(call, 2, 0, [], (slot) => call.replyText(slot).length),

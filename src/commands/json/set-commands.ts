@@ -4,7 +4,14 @@ import type { DataCommand } from "../command.ts";
 import { SYNTAX_ERROR, wrongArity } from "../errors.ts";
 import { NOT_STATIC } from "../reworded-errors.ts";
 import { JsonCommandError, requireDepth } from "./budget.ts";
-import { type JsonCommandReply, type JsonCall, defineJsonCommands, OK, store } from "./call.ts";
+import {
+  type JsonCommandReply,
+  type JsonCall,
+  defineJsonCommands,
+  JSON_WRITE,
+  OK,
+  store,
+} from "./call.ts";
 import type { JsonContainer, OpenDocument, JsonSlot } from "./document.ts";
 import { lastMultiSet } from "./last-multi-set.ts";
 import type { ParsedJson } from "./parse.ts";
@@ -23,45 +30,61 @@ const REMOVES = {
   syntax: "key [path]",
   countMax: 3,
   run: remove,
+  ...JSON_WRITE,
+  events: { kind: "changes", class: "d", name: "json.del" },
+  feed: "removesFromDocument",
 } as const;
 
 export const setCommands: readonly DataCommand[] = defineJsonCommands([
   {
     name: "json.set",
+    id: 601,
     flags: ["write", "denyoom"],
     keyAccess: ["RW update"],
     summary:
       "Replaces the values at a path, or adds an object member. Returns null if nothing was set.",
     syntax: "key path value [condition=NX|XX]",
+    ...JSON_WRITE,
+    events: { kind: "changes", class: "d", name: "json.set" },
+    feed: "sameCommand",
     run: set,
   },
   {
     name: "json.mset",
+    id: 604,
     flags: ["write", "denyoom"],
     keyAccess: ["RW update"],
     summary:
       "Sets values in several documents atomically. All paths are resolved before the first " +
       "change.",
     syntax: "key path value [key path value ...]",
+    ...JSON_WRITE,
+    events: "setsDocuments",
+    feed: "setsDocuments",
     run: setMany,
   },
   {
     name: "json.merge",
+    id: 605,
     flags: ["write", "denyoom"],
     keyAccess: ["RW update"],
     summary:
       "Applies a merge patch (RFC 7396) to the values at a path. A null in the patch deletes a " +
       "member.",
     syntax: "key path value",
+    ...JSON_WRITE,
+    events: { kind: "changes", class: "d", name: "json.merge" },
+    feed: "sameCommand",
     run: merge,
   },
   {
     ...REMOVES,
     name: "json.del",
+    id: 606,
     summary:
       "Deletes the values at a path and returns their count. Deletes the key if nothing is left.",
   },
-  { ...REMOVES, name: "json.forget", summary: "An alias of JSON.DEL." },
+  { ...REMOVES, name: "json.forget", id: 607, summary: "An alias of JSON.DEL." },
 ]);
 
 /**

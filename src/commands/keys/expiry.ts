@@ -61,30 +61,44 @@ export function resolveExpiry(args: Args, index: number, unitMs: number, baseMs:
 }
 
 export const expiryCommands: readonly DataCommand[] = defineCommands("generic", [
-  expireCommand("expire", 1000, true, "1.0.0"),
-  expireCommand("pexpire", 1, true, "2.6.0"),
-  expireCommand("expireat", 1000, false, "1.2.0"),
-  expireCommand("pexpireat", 1, false, "2.6.0"),
-  ttlCommand("ttl", 1000, true, "1.0.0"),
-  ttlCommand("pttl", 1, true, "2.6.0"),
-  ttlCommand("expiretime", 1000, false, "7.0.0"),
-  ttlCommand("pexpiretime", 1, false, "7.0.0"),
+  expireCommand("expire", 106, 1000, true, "1.0.0"),
+  expireCommand("pexpire", 107, 1, true, "2.6.0"),
+  expireCommand("expireat", 108, 1000, false, "1.2.0"),
+  expireCommand("pexpireat", 109, 1, false, "2.6.0"),
+  ttlCommand("ttl", 110, 1000, true, "1.0.0"),
+  ttlCommand("pttl", 111, 1, true, "2.6.0"),
+  ttlCommand("expiretime", 112, 1000, false, "7.0.0"),
+  ttlCommand("pexpiretime", 113, 1, false, "7.0.0"),
   {
     name: "persist",
+    id: 114,
     flags: ["write", "fast"],
     keyAccess: ["RW update"],
     summary: "Removes the TTL of a key, so that the key no longer expires.",
     syntax: "key",
     since: "2.2.0",
+    events: { kind: "changes", class: "g", name: "persist" },
+    feed: "updatesTtl",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: [],
     apply: persist,
   },
 ]);
 
-function expireCommand(name: string, unitMs: number, relative: boolean, since: string): DataRow {
+function expireCommand(
+  name: string,
+  id: number,
+  unitMs: number,
+  relative: boolean,
+  since: string,
+): DataRow {
   const unit = unitMs === 1 ? "milliseconds" : "seconds";
   const time = relative ? `${unit}:integer` : `unix-time-${unit}:unix-time`;
   return {
     name,
+    id,
     flags: ["write", "fast"],
     keyAccess: ["RW update"],
     summary: relative
@@ -92,14 +106,28 @@ function expireCommand(name: string, unitMs: number, relative: boolean, since: s
       : `Sets a key to expire at a Unix time, given in ${unit}.`,
     syntax: `key ${time} ${CONDITIONS}`,
     since,
+    events: { kind: "stores", class: "g", name: "expire" },
+    feed: "updatesTtl",
+    replay: { kind: "expiresKey", unit: { ms: unitMs, isRelative: relative } },
+    redisReplica: "send",
+    blind: false,
+    memory: [],
+    isShort: relative,
     apply: (context, args, reply) => expire(context, args, reply, name, unitMs, relative),
   };
 }
 
-function ttlCommand(name: string, unitMs: number, relative: boolean, since: string): DataRow {
+function ttlCommand(
+  name: string,
+  id: number,
+  unitMs: number,
+  relative: boolean,
+  since: string,
+): DataRow {
   const unit = unitMs === 1 ? "milliseconds" : "seconds";
   return {
     name,
+    id,
     flags: ["readonly", "fast"],
     ...(relative ? { tips: ["nondeterministic_output"] } : {}),
     summary: relative

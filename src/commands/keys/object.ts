@@ -30,6 +30,7 @@ export const objectSubcommands: readonly DataCommand[] = defineCommands("generic
   {
     ...shared,
     name: "object|encoding",
+    id: 126,
     summary:
       "Returns the name of the encoding that Redis would use for a value of this type and size.",
     since: "2.2.3",
@@ -39,6 +40,7 @@ export const objectSubcommands: readonly DataCommand[] = defineCommands("generic
   {
     ...shared,
     name: "object|freq",
+    id: 127,
     summary:
       "Returns a key's logarithmic access counter, which is tracked under an LFU eviction policy.",
     since: "4.0.0",
@@ -52,6 +54,7 @@ export const objectSubcommands: readonly DataCommand[] = defineCommands("generic
   {
     ...shared,
     name: "object|idletime",
+    id: 128,
     summary:
       "Returns the seconds since a key was last accessed, or 0 without an LRU eviction policy.",
     since: "2.2.3",
@@ -65,6 +68,7 @@ export const objectSubcommands: readonly DataCommand[] = defineCommands("generic
   {
     ...shared,
     name: "object|refcount",
+    id: 129,
     summary: "Returns how many keys share a value, which is always 1.",
     since: "2.2.3",
     apply: (context, args, reply) => replyForKey(context, args, reply, () => reply.integer(1)),
@@ -89,6 +93,7 @@ const OPTIONS_AT = 3;
 
 export const memoryUsageCommand: DataCommand = defineCommand("generic", {
   name: "memory|usage",
+  id: 134,
   flags: ["readonly"],
   keyAccess: ["RO"],
   group: "server",

@@ -33,6 +33,7 @@ const KEY_BYTES = 1024;
 export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
   {
     name: "keys",
+    id: 120,
     flags: ["readonly"],
     tips: ["request_policy:all_shards", "nondeterministic_output_order"],
     categories: ["dangerous"],
@@ -45,6 +46,7 @@ export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
   },
   {
     name: "scan",
+    id: 121,
     flags: ["readonly"],
     tips: ["nondeterministic_output", "request_policy:special"],
     summary:

@@ -40,12 +40,19 @@ const shared = {
   complexity: "O(N) for N elements moved",
   costsByValue: true,
   semantics: Semantics.queuesAndLocks,
+  events: "movesElement",
+  feed: "movesElements",
+  replay: "unchanged",
+  redisReplica: "resync",
+  blind: false,
+  memory: ["collects", "reportsCopies", "stores"],
 } as const satisfies Partial<DataRow>;
 
 export const listMoveManyCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...shared,
     name: "lmovem",
+    id: 323,
     flags: ["write", "denyoom"],
     summary:
       "Moves up to COUNT elements, or EXACTLY that many, from one list to another and returns " +
@@ -60,6 +67,7 @@ export const listMoveManyCommands: readonly DataCommand[] = defineCommands("list
   {
     ...shared,
     name: "blmovem",
+    id: 324,
     flags: ["write", "denyoom", "blocking"],
     summary:
       "Works like LMOVEM, but blocks until the source has an element, or as many as EXACTLY " +

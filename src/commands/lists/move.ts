@@ -14,6 +14,10 @@ import { endArgument, seekEndElement, type ListEnd, openList, push } from "./ope
 
 const shared = {
   keyAccess: ["RW access delete", "RW insert"],
+  replay: "unchanged",
+  redisReplica: "send",
+  blind: false,
+  memory: ["returnsValue"],
 } as const satisfies Partial<DataRow>;
 
 const BLMOVE_TIMEOUT_AT = 5;
@@ -23,30 +27,39 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...shared,
     name: "lmove",
+    id: 315,
     flags: ["write", "denyoom"],
     summary:
       "Moves an element from either end of one list to either end of another, and returns it.",
     syntax: "source:key destination:key LEFT|RIGHT LEFT|RIGHT",
     since: "6.2.0",
+    events: "movesElement",
+    feed: "movesElement",
     apply: lmove,
   },
   {
     ...shared,
     name: "rpoplpush",
+    id: 316,
     flags: ["write", "denyoom"],
     summary:
       "Moves the last element of one list to the front of another, like LMOVE with RIGHT LEFT.",
     syntax: "source:key destination:key",
     since: "1.2.0",
+    events: "movesLastElement",
+    feed: "movesLastElement",
     apply: (context, args, reply) => move(context, args, reply, "right", "left"),
   },
   {
     ...shared,
     name: "blmove",
+    id: 320,
     flags: ["write", "denyoom", "blocking"],
     summary: "Works like LMOVE, but blocks until the source list has an element.",
     syntax: "source:key destination:key LEFT|RIGHT LEFT|RIGHT timeout:double",
     since: "6.2.0",
+    events: "movesElement",
+    feed: "movesElement",
     apply: (context, args, reply) => {
       // An invalid direction is reported before an invalid timeout.
       if (hasEnds(args) && rejectInvalidTimeout(context, args, reply, BLMOVE_TIMEOUT_AT)) return;
@@ -57,10 +70,13 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...shared,
     name: "brpoplpush",
+    id: 321,
     flags: ["write", "denyoom", "blocking"],
     summary: "Works like RPOPLPUSH, but blocks until the source list has an element.",
     syntax: "source:key destination:key timeout:double",
     since: "2.2.0",
+    events: "movesLastElement",
+    feed: "movesLastElement",
     apply: (context, args, reply) => {
       if (rejectInvalidTimeout(context, args, reply, BRPOPLPUSH_TIMEOUT_AT)) return;
       move(context, args, reply, "right", "left");

@@ -18,6 +18,11 @@ const plain = {
   since: "1.0.0",
   complexity: "O(N) for N elements returned",
   costsByValue: "counted",
+  feed: "sameCommand",
+  replay: "unchanged",
+  redisReplica: "send",
+  blind: false,
+  memory: ["returnsCount"],
 } as const satisfies Partial<DataRow>;
 
 /** The properties that BLPOP and BRPOP share. */
@@ -28,6 +33,11 @@ const blocking = {
   since: "2.0.0",
   complexity: "O(N) for N keys",
   waits: keysAndTimeoutWaits,
+  feed: "popsFirst",
+  replay: "unchanged",
+  redisReplica: "send",
+  blind: false,
+  memory: ["returnsValue"],
 } as const satisfies Partial<DataRow>;
 
 /** LPOP, RPOP and their blocking forms. */
@@ -35,27 +45,35 @@ export const listPopCommands: readonly DataCommand[] = defineCommands("list", [
   {
     ...plain,
     name: "lpop",
+    id: 305,
     summary: "Removes one or more elements from the front of a list and returns them.",
+    events: { kind: "changes", class: "l", name: "lpop" },
     apply: (context, args, reply) => pop(context, args, reply, "lpop", "left"),
   },
   {
     ...plain,
     name: "rpop",
+    id: 306,
     summary: "Removes one or more elements from the end of a list and returns them.",
+    events: { kind: "changes", class: "l", name: "rpop" },
     apply: (context, args, reply) => pop(context, args, reply, "rpop", "right"),
   },
   {
     ...blocking,
     name: "blpop",
+    id: 318,
     summary:
       "Pops the first element of the first non-empty list. Blocks while all the lists are empty.",
+    events: { kind: "changes", class: "l", name: "lpop", keys: "all" },
     apply: popFirst("left"),
   },
   {
     ...blocking,
     name: "brpop",
+    id: 319,
     summary:
       "Pops the last element of the first non-empty list. Blocks while all the lists are empty.",
+    events: { kind: "changes", class: "l", name: "rpop", keys: "all" },
     apply: popFirst("right"),
   },
 ]);
@@ -105,6 +123,12 @@ const MULTI_POP = {
   since: "7.0.0",
   complexity: "O(N+M) for N keys and M elements returned",
   costsByValue: true,
+  events: "popsLeftOrRight",
+  feed: "popsFirst",
+  replay: "unchanged",
+  redisReplica: "send",
+  blind: false,
+  memory: ["returnsCountOrFew"],
 } as const;
 
 const forms = multiPopVariants(["LEFT", "RIGHT"], (context, args, index, request, reply) => {
@@ -124,6 +148,7 @@ export const listMultiPopCommands: readonly DataCommand[] = defineCommands("list
     ...MULTI_POP,
     ...forms.plain,
     name: "lmpop",
+    id: 317,
     summary: "Pops elements from either end of the first non-empty list.",
     syntax: "numkeys:integer key [key ...] LEFT|RIGHT [COUNT count:integer]",
   },
@@ -131,6 +156,7 @@ export const listMultiPopCommands: readonly DataCommand[] = defineCommands("list
     ...MULTI_POP,
     ...forms.blocking,
     name: "blmpop",
+    id: 322,
     summary: "Works like LMPOP, but blocks while all the lists are empty.",
     syntax: "timeout:double numkeys:integer key [key ...] LEFT|RIGHT [COUNT count:integer]",
   },

@@ -14,6 +14,7 @@ import { rangeTo, readList, replyElement } from "./open-list.ts";
 export const listReadCommands: readonly DataCommand[] = defineCommands("list", [
   {
     name: "llen",
+    id: 307,
     flags: ["readonly", "fast"],
     keyAccess: ["RO"],
     summary: "Returns how many elements a list contains, or 0 if the key is missing.",
@@ -23,6 +24,7 @@ export const listReadCommands: readonly DataCommand[] = defineCommands("list", [
   },
   {
     name: "lindex",
+    id: 309,
     flags: ["readonly"],
     summary: "Returns the list element at an index. A negative index counts from the end.",
     syntax: "key index:integer",
@@ -32,6 +34,7 @@ export const listReadCommands: readonly DataCommand[] = defineCommands("list", [
   },
   {
     name: "lrange",
+    id: 308,
     flags: ["readonly"],
     summary: "Returns the list elements between two indexes, both inclusive.",
     syntax: "key start:integer stop:integer",

@@ -20,6 +20,7 @@ const LENGTH_NEGATIVE = "ERR MAXLEN can't be negative";
 export const listSearchCommands: readonly DataCommand[] = defineCommands("list", [
   {
     name: "lpos",
+    id: 314,
     flags: ["readonly"],
     summary: "Searches a list for an element and returns the index of one or more matches.",
     syntax: "key element [RANK rank:integer] [COUNT num-matches:integer] [MAXLEN len:integer]",

@@ -16,6 +16,7 @@ import { Semantics } from "../semantics.ts";
 
 export const throttleCommand: DataCommand = defineCommand("string", {
   name: "cl.throttle",
+  id: 641,
   flags: ["write", "denyoom", "fast"],
   keyAccess: ["RW access update"],
   tips: ["nondeterministic_output"],
@@ -25,6 +26,12 @@ export const throttleCommand: DataCommand = defineCommand("string", {
   syntax: "key max-burst:integer count:integer period:integer [quantity:integer] [MS]",
   since: "0.3.0",
   semantics: Semantics.queuesAndLocks,
+  events: { kind: "sets", ttl: true },
+  feed: "stores",
+  replay: "unchanged",
+  redisReplica: "resync",
+  blind: false,
+  memory: [],
   apply: throttle,
 });
 

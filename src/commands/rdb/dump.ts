@@ -30,6 +30,7 @@ const NODE_BYTES_MAX = 8192;
 
 export const dumpCommand: DataCommand = defineCommand("generic", {
   name: "dump",
+  id: 132,
   flags: ["readonly"],
   tips: ["nondeterministic_output"],
   summary:
@@ -38,6 +39,7 @@ export const dumpCommand: DataCommand = defineCommand("generic", {
   since: "2.6.0",
   complexity: "O(N) for N bytes in the value",
   costsByValue: true,
+  memory: ["collects"],
   apply: dump,
 });
 

@@ -42,6 +42,7 @@ const FREQUENCY_MAX = 255;
 
 export const restoreCommand: DataCommand = defineCommand("generic", {
   name: "restore",
+  id: 133,
   flags: ["write", "denyoom"],
   keyAccess: ["OW update"],
   categories: ["dangerous"],
@@ -53,6 +54,12 @@ export const restoreCommand: DataCommand = defineCommand("generic", {
   complexity: "O(N log N) for N elements, plus O(B) for B bytes",
   costsByValue: true,
   memoryNeeded: estimateRestoredBytes,
+  events: "restores",
+  feed: "stores",
+  replay: "restores",
+  redisReplica: "send",
+  blind: false,
+  memory: ["stores"],
   apply: restore,
 });
 

@@ -33,10 +33,11 @@ export const EXPIRING_SETS: ExpiringFamily<SetValue> = {
 };
 
 export const setExpiryCommands: readonly DataCommand[] = defineCommands("set", [
-  ...expiryRows(EXPIRING_SETS),
+  ...expiryRows(EXPIRING_SETS, 420),
   {
     ...EXPIRING_SETS.row,
     name: "saddex",
+    id: 429,
     flags: ["write", "denyoom", "fast"],
     keyAccess: ["RW update"],
     summary:
@@ -45,6 +46,12 @@ export const setExpiryCommands: readonly DataCommand[] = defineCommands("set", [
     syntax:
       `key [condition=MNX|MXX] [expiration=${EXPIRY_SYNTAX} | KEEPTTL] ` +
       namesSyntax(EXPIRING_SETS),
+    events: "addsTimed",
+    feed: "setsElements",
+    replay: { kind: "expiryOption", optionsAt: 2, elementArgs: 1 },
+    redisReplica: "resync",
+    blind: false,
+    memory: [],
     apply: saddex,
   },
 ]);

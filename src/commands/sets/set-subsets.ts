@@ -22,6 +22,7 @@ import { sscan } from "./set-scan.ts";
 export const setSubsetCommands: readonly DataCommand[] = defineCommands("set", [
   {
     name: "spop",
+    id: 407,
     flags: ["write", "fast"],
     keyAccess: ["RW access delete"],
     tips: ["nondeterministic_output"],
@@ -30,10 +31,17 @@ export const setSubsetCommands: readonly DataCommand[] = defineCommands("set", [
     since: "1.0.0",
     complexity: "O(N log M) for N members returned out of M",
     costsByValue: true,
+    events: { kind: "changes", class: "s", name: "spop" },
+    feed: "alreadyRecorded",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: ["returnsCount"],
     apply: spop,
   },
   {
     name: "srandmember",
+    id: 408,
     flags: ["readonly"],
     tips: ["nondeterministic_output"],
     summary: "Returns randomly chosen members of a set. With a negative count, members can repeat.",
@@ -45,6 +53,7 @@ export const setSubsetCommands: readonly DataCommand[] = defineCommands("set", [
   },
   {
     name: "sscan",
+    id: 417,
     flags: ["readonly"],
     tips: ["nondeterministic_output"],
     summary: "Iterates over a set with a cursor, returning one batch of members per call.",

@@ -20,6 +20,7 @@ export const lookupCommands: readonly DataCommand[] = defineCommands("sorted-set
   {
     ...COMMON,
     name: "zcard",
+    id: 457,
     keyAccess: ["RO"],
     summary: "Returns how many members a sorted set contains.",
     syntax: "key",
@@ -30,6 +31,7 @@ export const lookupCommands: readonly DataCommand[] = defineCommands("sorted-set
   {
     ...COMMON,
     name: "zcount",
+    id: 458,
     summary: "Counts the members whose scores are in a range.",
     syntax: "key min:double max:double",
     since: "2.0.0",
@@ -38,6 +40,7 @@ export const lookupCommands: readonly DataCommand[] = defineCommands("sorted-set
   {
     ...COMMON,
     name: "zlexcount",
+    id: 459,
     summary: "Counts the members in a lexicographic range. All scores must be equal.",
     syntax: "key min max",
     since: "2.8.9",
@@ -46,6 +49,7 @@ export const lookupCommands: readonly DataCommand[] = defineCommands("sorted-set
   {
     ...COMMON,
     name: "zscore",
+    id: 460,
     summary: "Returns the score of a member, or null if the member is missing.",
     syntax: "key member",
     since: "1.2.0",
@@ -54,6 +58,7 @@ export const lookupCommands: readonly DataCommand[] = defineCommands("sorted-set
   {
     ...COMMON,
     name: "zmscore",
+    id: 461,
     summary: "Returns the scores of the given members, with null for each missing member.",
     syntax: "key member [member ...]",
     since: "6.2.0",
@@ -64,6 +69,7 @@ export const lookupCommands: readonly DataCommand[] = defineCommands("sorted-set
   {
     ...COMMON,
     name: "zrank",
+    id: 462,
     summary: "Returns the rank of a member, where the lowest score has rank 0.",
     syntax: "key member [WITHSCORE]",
     since: "2.0.0",
@@ -72,6 +78,7 @@ export const lookupCommands: readonly DataCommand[] = defineCommands("sorted-set
   {
     ...COMMON,
     name: "zrevrank",
+    id: 463,
     summary: "Returns the rank of a member, where the highest score has rank 0.",
     syntax: "key member [WITHSCORE]",
     since: "2.0.0",

@@ -35,10 +35,11 @@ export const EXPIRING_SORTED_SETS: ExpiringFamily<SortedSetValue> = {
 };
 
 export const memberExpiryCommands: readonly DataCommand[] = defineCommands("sorted-set", [
-  ...expiryRows(EXPIRING_SORTED_SETS),
+  ...expiryRows(EXPIRING_SORTED_SETS, 486),
   {
     ...EXPIRING_SORTED_SETS.row,
     name: "zaddex",
+    id: 495,
     flags: ["write", "denyoom", "fast"],
     keyAccess: ["RW update"],
     summary:
@@ -47,6 +48,12 @@ export const memberExpiryCommands: readonly DataCommand[] = defineCommands("sort
     syntax:
       `key [condition=MNX|MXX] [expiration=${EXPIRY_SYNTAX} | KEEPTTL] ` +
       "MEMBERS nummembers:integer score:double member [score:double member ...]",
+    events: "addsTimed",
+    feed: "setsElements",
+    replay: { kind: "expiryOption", optionsAt: 2, elementArgs: 2 },
+    redisReplica: "resync",
+    blind: false,
+    memory: [],
     apply: zaddex,
   },
 ]);

@@ -15,13 +15,20 @@ import { beginMembersReply, replyMemberAndScore } from "./replies.ts";
 
 type PopHandler = DataCommand["apply"];
 
-const COMMON = { keyAccess: ["RW access delete"] } as const;
+const COMMON = {
+  keyAccess: ["RW access delete"],
+  replay: "unchanged",
+  redisReplica: "send",
+  blind: false,
+} as const;
 const POP = {
   ...COMMON,
   flags: ["write", "fast"],
   since: "5.0.0",
   complexity: "O(M log N), with N members in the set and M removed",
   costsByValue: "counted",
+  feed: "sameCommand",
+  memory: ["returnsCount"],
 } as const;
 
 const BLOCKING_POP = {
@@ -30,6 +37,8 @@ const BLOCKING_POP = {
   since: "5.0.0",
   complexity: "O(log N) for N members in the set",
   waits: keysAndTimeoutWaits,
+  feed: "popsFirst",
+  memory: ["returnsValue"],
 } as const;
 
 const MULTI_POP = {
@@ -37,6 +46,12 @@ const MULTI_POP = {
   since: "7.0.0",
   complexity: "O(K + M log N), with K keys, N members in the set and M removed",
   costsByValue: true,
+  events: "popsMinOrMax",
+  feed: "popsFirst",
+  replay: "unchanged",
+  redisReplica: "send",
+  blind: false,
+  memory: ["returnsCountOrFew"],
 } as const;
 
 const forms = multiPopVariants(["MIN", "MAX"], (context, args, index, request, reply) => {
@@ -54,39 +69,48 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
   {
     ...POP,
     name: "zpopmin",
+    id: 471,
     summary: "Removes the lowest-scoring members from a sorted set and returns them.",
     syntax: "key [count:integer]",
+    events: { kind: "changes", class: "z", name: "zpopmin" },
     apply: popHandler(false),
   },
   {
     ...POP,
     name: "zpopmax",
+    id: 472,
     summary: "Removes the highest-scoring members from a sorted set and returns them.",
     syntax: "key [count:integer]",
+    events: { kind: "changes", class: "z", name: "zpopmax" },
     apply: popHandler(true),
   },
   {
     ...BLOCKING_POP,
     name: "bzpopmin",
+    id: 474,
     summary:
       "Pops the lowest-scoring member of the first non-empty sorted set. Blocks while all are " +
       "empty.",
     syntax: "key [key ...] timeout:double",
+    events: { kind: "changes", class: "z", name: "zpopmin", keys: "all" },
     apply: blockingPopHandler(false),
   },
   {
     ...BLOCKING_POP,
     name: "bzpopmax",
+    id: 475,
     summary:
       "Pops the highest-scoring member of the first non-empty sorted set. Blocks while all are " +
       "empty.",
     syntax: "key [key ...] timeout:double",
+    events: { kind: "changes", class: "z", name: "zpopmax", keys: "all" },
     apply: blockingPopHandler(true),
   },
   {
     ...MULTI_POP,
     ...forms.plain,
     name: "zmpop",
+    id: 473,
     summary:
       "Pops the lowest-scoring or highest-scoring members of the first non-empty sorted set.",
     syntax: "numkeys:integer key [key ...] (where=MIN|MAX) [COUNT count:integer]",
@@ -95,6 +119,7 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
     ...MULTI_POP,
     ...forms.blocking,
     name: "bzmpop",
+    id: 476,
     summary: "Works like ZMPOP, but blocks while all the sorted sets are empty.",
     syntax: "timeout:double numkeys:integer key [key ...] (where=MIN|MAX) [COUNT count:integer]",
   },

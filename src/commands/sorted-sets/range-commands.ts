@@ -22,6 +22,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
   {
     ...COMMON,
     name: "zrange",
+    id: 464,
     summary:
       "Returns the members in a rank, score or lexicographic range, in ascending or descending " +
       "order.",
@@ -34,6 +35,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
   {
     ...COMMON,
     name: "zrevrange",
+    id: 465,
     summary: "Returns the members in a range of ranks, counted from the highest score.",
     syntax: "key start:integer stop:integer [WITHSCORES]",
     since: "1.2.0",
@@ -42,6 +44,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
   {
     ...COMMON,
     name: "zrangebyscore",
+    id: 466,
     summary: "Returns the members whose scores are in a range, lowest score first.",
     syntax: "key min:double max:double [WITHSCORES] [LIMIT offset:integer count:integer]",
     since: "1.0.5",
@@ -50,6 +53,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
   {
     ...COMMON,
     name: "zrevrangebyscore",
+    id: 467,
     summary: "Returns the members whose scores are in a range, highest score first.",
     syntax: "key max:double min:double [WITHSCORES] [LIMIT offset:integer count:integer]",
     since: "2.2.0",
@@ -58,6 +62,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
   {
     ...COMMON,
     name: "zrangebylex",
+    id: 468,
     summary:
       "Returns the members in a lexicographic range, in ascending order. All scores must be equal.",
     syntax: "key min max [LIMIT offset:integer count:integer]",
@@ -67,6 +72,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
   {
     ...COMMON,
     name: "zrevrangebylex",
+    id: 469,
     summary:
       "Returns the members in a lexicographic range, in descending order. All scores must be " +
       "equal.",
@@ -76,6 +82,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
   },
   {
     name: "zrangestore",
+    id: 470,
     flags: ["write", "denyoom"],
     keyAccess: ["OW update", "RO access"],
     summary: "Selects members like ZRANGE and writes them to the destination key.",
@@ -84,6 +91,12 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
     since: "6.2.0",
     complexity: "O(log N + M log M), with N members in the set and M stored",
     costsByValue: true,
+    events: { kind: "stores", class: "z", name: "zrangestore" },
+    feed: "stores",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: ["collects", "stores"],
     apply: zrangestore,
   },
 ]);

@@ -11,6 +11,10 @@ import { rangeArguments, type RangeKind } from "./ranges.ts";
 const COMMON = {
   flags: ["write"],
   keyAccess: ["RW delete"],
+  feed: "sameCommand",
+  replay: "unchanged",
+  redisReplica: "send",
+  blind: false,
 } as const;
 
 /** The properties that the ZREMRANGE commands share. */
@@ -18,41 +22,52 @@ const RANGE = {
   ...COMMON,
   complexity: "O(M log N), with N members in the set and M removed",
   costsByValue: true,
+  memory: ["removesMany"],
 } as const;
 
 export const removeCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     ...COMMON,
     name: "zrem",
+    id: 453,
     flags: ["write", "fast"],
     summary: "Removes the given members from a sorted set.",
     syntax: "key member [member ...]",
     since: "1.2.0",
     complexity: "O(log N) per member, with N members in the set",
+    events: { kind: "changes", class: "z", name: "zrem" },
+    memory: [],
+    isShort: true,
     apply: zrem,
   },
   {
     ...RANGE,
     name: "zremrangebyrank",
+    id: 454,
     summary: "Removes the members whose ranks are in a range.",
     syntax: "key start:integer stop:integer",
     since: "2.0.0",
+    events: { kind: "changes", class: "z", name: "zremrangebyrank" },
     apply: removeRange("rank"),
   },
   {
     ...RANGE,
     name: "zremrangebyscore",
+    id: 455,
     summary: "Removes the members whose scores are in a range.",
     syntax: "key min:double max:double",
     since: "1.2.0",
+    events: { kind: "changes", class: "z", name: "zremrangebyscore" },
     apply: removeRange("score"),
   },
   {
     ...RANGE,
     name: "zremrangebylex",
+    id: 456,
     summary: "Removes the members in a lexicographic range. All scores must be equal.",
     syntax: "key min max",
     since: "2.8.9",
+    events: { kind: "changes", class: "z", name: "zremrangebylex" },
     apply: removeRange("member"),
   },
 ]);

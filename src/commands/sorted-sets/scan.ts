@@ -13,6 +13,7 @@ import { formatScore } from "./scores.ts";
 export const sortedSetScanCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
     name: "zrandmember",
+    id: 477,
     flags: ["readonly"],
     tips: ["nondeterministic_output"],
     summary:
@@ -26,6 +27,7 @@ export const sortedSetScanCommands: readonly DataCommand[] = defineCommands("sor
   },
   {
     name: "zscan",
+    id: 478,
     flags: ["readonly"],
     tips: ["nondeterministic_output"],
     summary: "Iterates over a sorted set with a cursor, returning one batch of members per call.",

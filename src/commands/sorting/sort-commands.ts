@@ -32,6 +32,7 @@ const CATEGORIES = ["set", "sortedset", "list", "dangerous"];
 export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
   {
     name: "sort",
+    id: 130,
     flags: ["write", "denyoom", "movablekeys"],
     keys: { ...FIRST_KEY, storeAt: storeKeyAt },
     keyAccess: ["RO access"],
@@ -44,10 +45,17 @@ export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
     complexity: "O(N log N) for N elements",
     costsByValue: true,
     loadDerivedKeys: requestDerivedKeys,
+    events: { kind: "stores", class: "l", name: "sortstore", keys: "destination" },
+    feed: "stores",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: ["collects", "stores"],
     apply: (context, args, reply) => sort(context, args, reply, true),
   },
   {
     name: "sort_ro",
+    id: 131,
     flags: ["readonly", "movablekeys"],
     derivedKeyAccess: ["RO access"],
     categories: CATEGORIES,
@@ -57,6 +65,7 @@ export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
     complexity: "O(N log N) for N elements",
     costsByValue: true,
     loadDerivedKeys: requestDerivedKeys,
+    memory: ["collects"],
     apply: (context, args, reply) => sort(context, args, reply, false),
   },
 ]);

@@ -16,6 +16,7 @@ import { openStream, StreamCursor } from "./stream-cursor.ts";
 export const claimCommands: readonly DataCommand[] = defineCommands("stream", [
   {
     name: "xclaim",
+    id: 561,
     flags: ["write", "fast"],
     keyAccess: ["RW update"],
     tips: ["nondeterministic_output"],
@@ -27,10 +28,17 @@ export const claimCommands: readonly DataCommand[] = defineCommands("stream", [
       "[LASTID lastid]",
     since: "5.0.0",
     complexity: "O(M log N) for M IDs and N entries",
+    events: "claims",
+    feed: "alreadyRecorded",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: ["returnsValue"],
     apply: xclaim,
   },
   {
     name: "xautoclaim",
+    id: 562,
     flags: ["write", "fast"],
     keyAccess: ["RW delete"],
     tips: ["nondeterministic_output"],
@@ -40,6 +48,12 @@ export const claimCommands: readonly DataCommand[] = defineCommands("stream", [
     since: "6.2.0",
     complexity: "O(M log N) for M entries scanned and N entries in total",
     costsByValue: true,
+    events: "claims",
+    feed: "alreadyRecorded",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: ["returnsCountOrFew"],
     apply: xautoclaim,
   },
 ]);

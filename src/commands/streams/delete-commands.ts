@@ -17,6 +17,7 @@ import { openStream, StreamCursor } from "./stream-cursor.ts";
 export const deleteCommands: readonly DataCommand[] = defineCommands("stream", [
   {
     name: "xdelex",
+    id: 572,
     flags: ["write", "fast"],
     keyAccess: ["RW delete"],
     summary:
@@ -24,16 +25,29 @@ export const deleteCommands: readonly DataCommand[] = defineCommands("stream", [
     syntax: "key [condition=KEEPREF|DELREF|ACKED] IDS numids:integer id [id ...]",
     since: "8.2.0",
     complexity: "O(M G log N) for M IDs, G groups and N entries",
+    events: "deletesEntries",
+    feed: "alreadyRecorded",
+    replay: "unchanged",
+    redisReplica: "resync",
+    blind: false,
+    memory: [],
     apply: xdelex,
   },
   {
     name: "xackdel",
+    id: 573,
     flags: ["write", "fast"],
     keyAccess: ["RW delete"],
     summary: "Acknowledges entries for a consumer group and deletes them from the stream.",
     syntax: "key group [condition=KEEPREF|DELREF|ACKED] IDS numids:integer id [id ...]",
     since: "8.2.0",
     complexity: "O(M G log N) for M IDs, G groups and N entries",
+    events: "deletesEntries",
+    feed: "alreadyRecorded",
+    replay: "unchanged",
+    redisReplica: "resync",
+    blind: false,
+    memory: [],
     apply: xackdel,
   },
 ]);

@@ -28,6 +28,7 @@ const NODE_ENTRIES = 100;
 /** XINFO STREAM. It is exported because a blocked XREAD uses it to resolve `$`. */
 export const xinfoStreamCommand: DataCommand = defineCommand("stream", {
   name: "xinfo|stream",
+  id: 569,
   flags: ["readonly"],
   summary: "Describes a stream. With FULL, the reply includes its entries, groups and consumers.",
   syntax:
@@ -45,6 +46,7 @@ export const infoCommands: readonly DataCommand[] = [
   ...defineCommands("stream", [
     {
       name: "xinfo|groups",
+      id: 570,
       flags: ["readonly"],
       summary: "Lists the consumer groups of a stream, with the read position of each.",
       syntax: "key",
@@ -55,6 +57,7 @@ export const infoCommands: readonly DataCommand[] = [
     },
     {
       name: "xinfo|consumers",
+      id: 571,
       flags: ["readonly"],
       tips: ["nondeterministic_output"],
       summary: "Lists the consumers of a group, with the number of pending entries of each.",

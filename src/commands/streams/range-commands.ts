@@ -28,6 +28,7 @@ let bytesMax = Infinity;
 export const rangeCommands: readonly DataCommand[] = defineCommands("stream", [
   {
     name: "xrange",
+    id: 553,
     flags: ["readonly"],
     summary: "Returns the stream entries between two IDs, oldest first.",
     syntax: "key start end [COUNT count:integer]",
@@ -39,6 +40,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("stream", [
   },
   {
     name: "xrevrange",
+    id: 554,
     flags: ["readonly"],
     summary: "Returns the stream entries between two IDs, newest first.",
     syntax: "key end start [COUNT count:integer]",
@@ -50,6 +52,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("stream", [
   },
   {
     name: "xdelayed",
+    id: 580,
     flags: ["readonly"],
     summary:
       "Counts the delayed entries of a stream that are not visible yet, or lists those between " +

@@ -21,6 +21,7 @@ import { openStream, StreamCursor } from "./stream-cursor.ts";
 
 export const xnackCommand: DataCommand = defineCommand("stream", {
   name: "xnack",
+  id: 574,
   flags: ["write", "fast"],
   keys: { ...FIRST_KEY, storeAt: deadLettersAt },
   keyAccess: ["RW update"],
@@ -36,6 +37,12 @@ export const xnackCommand: DataCommand = defineCommand("stream", {
   since: "8.8.0",
   complexity: "O(M log N) for M IDs and N entries",
   semantics: Semantics.queuesAndLocks,
+  events: "invalidatesKey",
+  feed: "alreadyRecorded",
+  replay: "unchanged",
+  redisReplica: "sendAsClaim",
+  blind: false,
+  memory: [],
   apply: xnack,
 });
 

@@ -17,6 +17,7 @@ import { errorCodeIn } from "../../resp/error-replies.ts";
 
 export const xreadCommand: DataCommand = defineCommand("stream", {
   name: "xread",
+  id: 557,
   flags: ["readonly", "blocking", "movablekeys"],
   keys: { ...NO_KEYS, keyword: { word: "STREAMS", from: 1 } },
   summary:

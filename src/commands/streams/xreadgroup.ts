@@ -21,6 +21,7 @@ import { openStream, StreamCursor } from "./stream-cursor.ts";
 
 export const xreadgroupCommand: DataCommand = defineCommand("stream", {
   name: "xreadgroup",
+  id: 558,
   flags: ["write", "blocking", "movablekeys"],
   keys: { ...NO_KEYS, keyword: { word: "STREAMS", from: 4 }, storeAt: deadLettersAt },
   keyAccess: ["RO access"],
@@ -34,6 +35,12 @@ export const xreadgroupCommand: DataCommand = defineCommand("stream", {
   since: "5.0.0",
   complexity: "O(M log N) per stream, with N entries in the stream and M returned",
   costsByValue: true,
+  events: "readsGroup",
+  feed: "alreadyRecorded",
+  replay: "unchanged",
+  redisReplica: "send",
+  blind: false,
+  memory: ["returnsCountOrAll"],
   apply: xreadgroup,
   waits: {
     timeoutMs: (args) => options.waitMs(args, true),

@@ -23,6 +23,7 @@ import { positiveExpiry } from "./string-options.ts";
 
 export const increxCommand: DataCommand = defineCommand("string", {
   name: "increx",
+  id: 26,
   flags: ["write", "denyoom", "fast"],
   keyAccess: ["RW access update"],
   summary:
@@ -32,6 +33,12 @@ export const increxCommand: DataCommand = defineCommand("string", {
     "[LBOUND lowerbound:string] [UBOUND upperbound:string] " +
     `[expiration=${EXPIRY_SYNTAX} | PERSIST] [ENX]`,
   since: "8.8.0",
+  events: "incrementsTimed",
+  feed: "stores",
+  replay: { kind: "expiryOption", optionsAt: 2 },
+  redisReplica: "resync",
+  blind: false,
+  memory: [],
   apply: increx,
 });
 

@@ -15,6 +15,7 @@ import { xxh3 } from "./xxh3.ts";
 export const stringDigestCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "digest",
+    id: 25,
     flags: ["readonly", "fast"],
     summary: "Returns the XXH3 hash of a string as 16 hexadecimal digits.",
     syntax: "key",
@@ -25,6 +26,7 @@ export const stringDigestCommands: readonly DataCommand[] = defineCommands("stri
   },
   {
     name: "delex",
+    id: 24,
     flags: ["write", "fast"],
     keyAccess: ["RW delete variable_flags"],
     summary:
@@ -36,10 +38,17 @@ export const stringDigestCommands: readonly DataCommand[] = defineCommands("stri
     since: "8.4.0",
     complexity: "O(1), or O(N) if a value of N bytes is compared",
     costsByValue: true,
+    events: { kind: "stores", class: "g", name: "del" },
+    feed: "removes",
+    replay: "unchanged",
+    redisReplica: "resync",
+    blind: false,
+    memory: [],
     apply: delex,
   },
   {
     name: "delifeq",
+    id: 27,
     flags: ["write", "fast"],
     keyAccess: ["RW access delete"],
     summary:
@@ -49,6 +58,12 @@ export const stringDigestCommands: readonly DataCommand[] = defineCommands("stri
     since: "9.0.0",
     complexity: "O(N) for N bytes in the value",
     semantics: Semantics.queuesAndLocks,
+    events: { kind: "stores", class: "g", name: "del" },
+    feed: "removes",
+    replay: "unchanged",
+    redisReplica: "resync",
+    blind: false,
+    memory: [],
     apply: delifeq,
   },
 ]);

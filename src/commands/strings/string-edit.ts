@@ -13,6 +13,7 @@ import { BAD_OFFSET, NOT_AN_INTEGER, TOO_LONG } from "../errors.ts";
 export const stringEditCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "append",
+    id: 17,
     flags: ["write", "denyoom", "fast"],
     keyAccess: ["RW insert"],
     summary: "Adds bytes to the end of a string. A missing key counts as an empty string.",
@@ -20,10 +21,17 @@ export const stringEditCommands: readonly DataCommand[] = defineCommands("string
     since: "2.0.0",
     complexity: "O(N) for N bytes in the result",
     costsByValue: true,
+    events: { kind: "changes", class: "$", name: "append" },
+    feed: "sameCommand",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: [],
     apply: append,
   },
   {
     name: "setrange",
+    id: 20,
     flags: ["write", "denyoom"],
     keyAccess: ["RW update"],
     summary:
@@ -32,6 +40,12 @@ export const stringEditCommands: readonly DataCommand[] = defineCommands("string
     since: "2.2.0",
     complexity: "O(N) for N bytes in the result",
     costsByValue: true,
+    events: { kind: "changes", class: "$", name: "setrange" },
+    feed: "sameCommand",
+    replay: "unchanged",
+    redisReplica: "send",
+    blind: false,
+    memory: ["padsToByte"],
     apply: setrange,
   },
 ]);

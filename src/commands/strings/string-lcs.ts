@@ -14,6 +14,7 @@ import { ELEMENT_BYTES, expectWork } from "../work.ts";
 export const stringLcsCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "lcs",
+    id: 22,
     flags: ["readonly"],
     summary: "Returns the longest common subsequence of two strings, its length, or its positions.",
     syntax: "key1:key key2:key [LEN] [IDX] [MINMATCHLEN min-match-len:integer] [WITHMATCHLEN]",

@@ -19,6 +19,7 @@ import { longValues, replyElement } from "../long-reads.ts";
 export const stringReadCommands: readonly DataCommand[] = defineCommands("string", [
   {
     name: "get",
+    id: 1,
     flags: ["readonly", "fast"],
     summary: "Returns the string stored at a key, or null if the key is missing.",
     syntax: "key",
@@ -27,6 +28,7 @@ export const stringReadCommands: readonly DataCommand[] = defineCommands("string
   },
   {
     name: "mget",
+    id: 9,
     flags: ["readonly", "fast"],
     tips: ["request_policy:multi_shard"],
     summary:
@@ -40,6 +42,7 @@ export const stringReadCommands: readonly DataCommand[] = defineCommands("string
   },
   {
     name: "strlen",
+    id: 18,
     flags: ["readonly", "fast"],
     keyAccess: ["RO"],
     summary: "Returns the length of a string in bytes, or 0 if the key is missing.",
@@ -49,6 +52,7 @@ export const stringReadCommands: readonly DataCommand[] = defineCommands("string
   },
   {
     name: "getrange",
+    id: 19,
     flags: ["readonly"],
     summary:
       "Returns the bytes of a string between two offsets, both inclusive. A negative offset " +
@@ -61,6 +65,7 @@ export const stringReadCommands: readonly DataCommand[] = defineCommands("string
   },
   {
     name: "substr",
+    id: 21,
     flags: ["readonly"],
     summary: "An older name for GETRANGE.",
     syntax: "key start:integer end:integer",

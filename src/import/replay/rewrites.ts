@@ -1,11 +1,14 @@
 // Rewrites source commands before they are replayed: it defers their expiration times (see
 // `deferred-expiries.ts`), and replaces the stream options that only a Redis replica accepts.
+import type { DataCommand } from "../../commands/command.ts";
+import { familyOf } from "../../commands/element-expiry/expiring-families.ts";
 import { FOOTER_BYTES } from "../../commands/rdb/rdb-format.ts";
 import { EXPIRY_MS_MAX, resolveExpiry } from "../../commands/keys/expiry.ts";
+import type { TimeUnit } from "../../commands/rules.ts";
 import { contentIid } from "../../commands/streams/content-iid.ts";
+import { dataCommands } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
 import type { CommandBuffer } from "../command-buffer.ts";
-import { ELEMENT_EXPIRY_COMMANDS, type ElementExpiryCommands } from "../element-expiry-commands.ts";
 import { payloadOf } from "../files/payload.ts";
 import type { CommandArg } from "../server-link.ts";
 import { hasTimedFields, deferExpiry, withDeferredFields } from "./deferred-expiries.ts";
@@ -20,12 +23,6 @@ export interface ExpiryFlags {
 
 /** Adds one replacement command to `out`. Returns false if the original is to be sent unchanged. */
 export type CommandRewrite = (args: Args, out: CommandBuffer, flags: ExpiryFlags) => boolean;
-
-/** The unit and origin of a time argument. */
-interface TimeUnit {
-  readonly ms: number;
-  readonly isRelative: boolean;
-}
 
 const EX: TimeUnit = { ms: 1000, isRelative: true };
 const PX: TimeUnit = { ms: 1, isRelative: true };
@@ -113,7 +110,8 @@ function expire(unit: TimeUnit): CommandRewrite {
   };
 }
 
-function expireElements({ write }: ElementExpiryCommands, unit: TimeUnit): CommandRewrite {
+function expireElements(command: DataCommand, unit: TimeUnit): CommandRewrite {
+  const write = `${familyOf(command).letter.toUpperCase()}PEXPIREAT`;
   return (args, out, flags) => {
     if (args.count < 3) return false;
     flags.hasTimedFields = true;
@@ -210,34 +208,29 @@ const trim: CommandRewrite = (args, out) => {
   return true;
 };
 
-/** The rewrites by lowercase command name. */
-export const rewrites: ReadonlyMap<string, CommandRewrite> = new Map([
-  ["set", withOption(() => 3)],
-  ["getex", withOption(() => 2)],
-  ["increx", withOption(() => 2)],
-  ["msetex", withOption((args) => 2 + 2 * Math.max(0, Number(args.text(1))))],
-  ["hsetex", withOption(() => 2, 2)],
-  ["saddex", withOption(() => 2, 1)],
-  ["zaddex", withOption(() => 2, 2)],
-  ["hgetex", withOption(() => 2, 1)],
-  ["setex", setExpiring(EX)],
-  ["psetex", setExpiring(PX)],
-  ["expire", expire(EX)],
-  ["pexpire", expire(PX)],
-  ["expireat", expire(EXAT)],
-  ["pexpireat", expire(PXAT)],
-  ...Object.entries(ELEMENT_EXPIRY_COMMANDS).flatMap(
-    ([type, times]): [string, CommandRewrite][] => [
-      [`${type[0]}expire`, expireElements(times, EX)],
-      [`${type[0]}pexpire`, expireElements(times, PX)],
-      [`${type[0]}expireat`, expireElements(times, EXAT)],
-      [`${type[0]}pexpireat`, expireElements(times, PXAT)],
-    ],
-  ),
-  ["restore", restore],
+function rewriteOf(command: DataCommand): CommandRewrite | null {
+  const { replay = "unchanged" } = command;
+  if (replay === "unchanged") return null;
+  if (replay === "restores") return restore;
+  if (replay === "trims") return trim;
+  if (replay === "expiryOptionAfterPairs")
+    return withOption((args) => 2 + 2 * Math.max(0, Number(args.text(1))));
+  switch (replay.kind) {
+    case "expiryOption":
+      return withOption(() => replay.optionsAt, replay.elementArgs);
+    case "expiresKey":
+      return expire(replay.unit);
+    case "expiresElements":
+      return expireElements(command, replay.unit);
+    case "setsExpiring":
+      return setExpiring(replay.unit);
+  }
+}
+
+/** The rewrites by lowercase command name. Null if the command is replayed unchanged. */
+export const rewrites: ReadonlyMap<string, CommandRewrite | null> = new Map([
+  ...dataCommands.map((command) => [command.name, rewriteOf(command)] as const),
   ["restore-asking", restore],
-  ["xadd", trim],
-  ["xtrim", trim],
 ]);
 
 /** Returns the deferred expiration time of a SET in Unix ms, 0 for none, or null for KEEPTTL. */

@@ -2,6 +2,7 @@
 // prefetched.
 import { isLikelyBlind } from "../../commands/blind-writes.ts";
 import type { CommandContext } from "../../commands/command.ts";
+import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import {
   firstArgumentAt,
   operationArgumentCount,
@@ -74,5 +75,6 @@ export function fetchAhead(
 
 function isBlindOperation(data: Uint8Array, view: DataView, at: number): boolean {
   if (firstArgumentAt(data, at) > data.length) return false;
-  return isLikelyBlind(operationCommandId(view, at), operationArgumentCount(view, at) + 1);
+  const command = appliedCommands.byId(operationCommandId(view, at));
+  return command !== undefined && isLikelyBlind(command, operationArgumentCount(view, at) + 1);
 }

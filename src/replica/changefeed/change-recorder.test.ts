@@ -21,7 +21,7 @@ import {
   ONLY_KEY,
 } from "./change-format.ts";
 import { ChangeRecorder } from "./change-recorder.ts";
-import { ruleKinds } from "./change-rules.ts";
+import { ruleOf } from "./change-rules.ts";
 import { DirectKeyspace, record, takeChanges, textOf } from "./testing/mirror.ts";
 import { operation } from "./testing/write-mix.ts";
 import { writeCopy } from "./whole-value.ts";
@@ -288,7 +288,7 @@ test("each shard records its own keys, and only the coordinator records database
 describe("commands without a rule", () => {
   const lacking = (commands: readonly DataCommand[]): string[] =>
     commands
-      .filter(({ id, flags }) => flags.includes("write") && !ruleKinds.has(id))
+      .filter((command) => command.flags.includes("write") && ruleOf(command) === null)
       .map(({ name }) => name.replace("kvorum.", ""));
 
   test("include no client write", () => expect(lacking(dataCommands)).toEqual([]));
@@ -302,19 +302,19 @@ describe("commands without a rule", () => {
       query-txn-status export-slots`;
     expect(lacking(appliedCommands.all)).toEqual(known.split(/\s+/u));
   });
+});
 
-  test("are recorded as the whole values of the keys that they wrote", () => {
-    const [out, source] = [new ChangeWriter(), new DirectKeyspace()];
-    source.run(1, 0, "rpush", "l", "a");
-    source.context.index++;
-    source.context.beginWrite(0);
-    const unknown = { ...appliedCommands.byName("rpoplpush")!, id: 999, name: "unknown" };
-    new ChangeRecorder(out).run(unknown, source.context, argsOf(["l", "m"]), new NullReplyWriter());
-    expect(takeChanges(out).map(shown)).toEqual([
-      "del: DEL l",
-      "restore: RESTORE m 0 ... REPLACE ABSTTL",
-    ]);
-  });
+test("the rule wholeKeys records the whole values of the written keys", () => {
+  const [out, source] = [new ChangeWriter(), new DirectKeyspace()];
+  source.run(1, 0, "rpush", "l", "a");
+  source.context.index++;
+  source.context.beginWrite(0);
+  const command: DataCommand = { ...appliedCommands.byName("rpoplpush")!, feed: "wholeKeys" };
+  new ChangeRecorder(out).run(command, source.context, argsOf(["l", "m"]), new NullReplyWriter());
+  expect(takeChanges(out).map(shown)).toEqual([
+    "del: DEL l",
+    "restore: RESTORE m 0 ... REPLACE ABSTTL",
+  ]);
 });
 
 test.each([

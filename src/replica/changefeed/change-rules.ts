@@ -1,12 +1,9 @@
-// The table of the rules that determine which changes each command records in the change feed. The
-// event names come from the rules for keyspace notifications.
+// Turns the `feed` field of a command's row into the rule that records its changes. The event names
+// come from the rules for keyspace notifications.
 import { invariant } from "../../base/invariant.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import { EXPIRING_HASHES } from "../../commands/hashes/hash-expiry.ts";
-import { CommandId } from "../../commands/ids.ts";
-import { EXPIRING_SETS } from "../../commands/sets/set-expiry.ts";
-import { EXPIRING_SORTED_SETS } from "../../commands/sorted-sets/member-expiry.ts";
-import type { ExpiringFamily } from "../../commands/element-expiry/expiry-commands.ts";
+import { familyOf } from "../../commands/element-expiry/expiring-families.ts";
+import type { FeedSpec, NamedFeedSpec } from "../../commands/rules.ts";
 import type { Args } from "../../resp/args.ts";
 import { eventRules } from "../notifications/event-rules.ts";
 import { EVENT, type EventName } from "./change-format.ts";
@@ -56,104 +53,67 @@ export interface ChangeRule {
 
 type RuleSource = ChangeRuleKind | ((command: DataCommand) => ChangeRuleKind);
 
-const sameCommand: RuleSource = ({ name }) => sameAs(name.toUpperCase());
 const byEnd = (args: Args): number => (args.is(3, "LEFT") ? EVENT.lpop : EVENT.rpop);
 
-type RuleRow = readonly [RuleSource, readonly (keyof typeof CommandId)[]];
-
-/** Returns the rows for the commands that set or remove the TTL of a type's elements. */
-function expiryRows(family: ExpiringFamily): RuleRow[] {
-  const { letter } = family;
-  return [
-    [expiresElements(family, 1000, true), [`${letter}expire`]],
-    [expiresElements(family, 1, true), [`${letter}pexpire`]],
-    [expiresElements(family, 1000, false), [`${letter}expireat`]],
-    [expiresElements(family, 1, false), [`${letter}pexpireat`]],
-    [updatesElementTtls(family), [`${letter}persist`]],
-  ];
+function sameCommand({ name }: DataCommand): ChangeRuleKind {
+  const [container, subcommand] = name.toUpperCase().split("|");
+  return subcommand === undefined ? sameAs(container!) : sameSubcommand(container!);
 }
 
-const KINDS: readonly RuleRow[] = [
-  [removes, ["del", "unlink", "getdel", "delex", "delifeq", "evictKeys"]],
-  [
-    alreadyRecorded,
-    ["expireKeys", "spop", "xreadgroup", "xclaim", "xautoclaim", "xnack", "xdelex", "xackdel"],
-  ],
-  [updatesTtl, ["expire", "pexpire", "expireat", "pexpireat", "persist", "getex"]],
-  [stores(EVENT.rename_from), ["rename", "renamenx"]],
-  [stores(EVENT.move_from), ["move"]],
-  [stores(), ["copy", "restore", "sort", "increx", "bitop", "pfmerge", "pfdebug"]],
-  [stores(), ["sinterstore", "sunionstore", "sdiffstore"]],
-  [stores(), ["zrangestore", "zunionstore", "zinterstore", "zdiffstore"]],
-  [stores(), ["geosearchstore", "georadius", "georadiusbymember"]],
-  [flushes(false), ["flushdb"]],
-  [flushes(true), ["flushall"]],
-  [swaps, ["swapdb"]],
+const NAMED_KINDS: Readonly<Record<NamedFeedSpec, RuleSource>> = {
+  sameCommand,
+  stores: stores(),
+  wholeKeys,
+  alreadyRecorded,
+  removes,
+  renames: stores(EVENT.rename_from),
+  moves: stores(EVENT.move_from),
+  updatesTtl,
+  flushesDatabase: flushes(false),
+  flushesAll: flushes(true),
+  swaps,
+  setsStrings: ({ keys }) => setsStrings(keys.countAt !== undefined),
+  increments,
+  setsDocuments,
+  removesFromDocument,
+  popsFirst,
+  movesElement: movesElement(byEnd),
+  movesLastElement: movesElement(() => EVENT.rpop),
+  movesElements: movesElements(byEnd),
+  movesMember,
+  setsScores,
+  getDeleteFields,
+  incrementsField,
+  setsElements: (command) => setsElements(familyOf(command)),
+  updatesElementTtls: (command) => updatesElementTtls(familyOf(command)),
+  addsEntry,
+  releasesEntries,
+  trims,
+};
 
-  [setsString(2), ["set", "setnx", "getset"]],
-  [setsString(3), ["setex", "psetex"]],
-  [setsStrings(false), ["mset", "msetnx"]],
-  [setsStrings(true), ["msetex"]],
-  [stores(), ["throttle", "lock"]],
-  [updatesTtl, ["renew"]],
-  [removes, ["unlock"]],
-  [increments, ["incr", "decr", "incrby", "decrby", "incrbyfloat"]],
-  [sameCommand, ["append", "setrange", "setbit", "bitfield", "pfadd"]],
-
-  [sameCommand, ["lpop", "rpop", "lset", "linsert", "lrem", "ltrim"]],
-  [sameAs("LPUSH"), ["lpush", "lpushx"]],
-  [sameAs("RPUSH"), ["rpush", "rpushx"]],
-  [popsFirst, ["blpop", "brpop", "lmpop", "blmpop", "bzpopmin", "bzpopmax", "zmpop", "bzmpop"]],
-  [movesElement(byEnd), ["lmove", "blmove"]],
-  [movesElements(byEnd), ["lmovem", "blmovem"]],
-  [movesElement(() => EVENT.rpop), ["rpoplpush", "brpoplpush"]],
-
-  [sameAs("HSET"), ["hset", "hmset", "hsetnx"]],
-  [sameCommand, ["hdel"]],
-  [getDeleteFields, ["hgetdel"]],
-  [incrementsField, ["hincrby", "hincrbyfloat"]],
-  [updatesElementTtls(EXPIRING_HASHES), ["hgetex"]],
-  [setsElements(EXPIRING_HASHES), ["hsetex"]],
-  [setsElements(EXPIRING_SETS), ["saddex"]],
-  [setsElements(EXPIRING_SORTED_SETS), ["zaddex"]],
-  ...[EXPIRING_HASHES, EXPIRING_SETS, EXPIRING_SORTED_SETS].flatMap(expiryRows),
-
-  [sameCommand, ["sadd", "srem", "geoadd", "zrem", "zpopmin", "zpopmax"]],
-  [sameCommand, ["zremrangebyrank", "zremrangebyscore", "zremrangebylex"]],
-  [movesMember, ["smove"]],
-  [setsScores, ["zadd", "zincrby"]],
-
-  [
-    sameCommand,
-    ["jsonSet", "jsonMerge", "jsonNumincrby", "jsonNummultby", "jsonStrappend", "jsonToggle"],
-  ],
-  [sameCommand, ["jsonClear", "jsonArrappend", "jsonArrinsert", "jsonArrpop", "jsonArrtrim"]],
-  [setsDocuments, ["jsonMset"]],
-  [removesFromDocument, ["jsonDel", "jsonForget"]],
-
-  [addsEntry, ["xadd"]],
-  [releasesEntries, ["releaseEntries"]],
-  [trims, ["xtrim"]],
-  [sameCommand, ["xdel", "xack", "xsetid", "xcfgset", "xidmprecord", "xidmpforget"]],
-  [sameSubcommand("XGROUP"), ["xgroupCreate", "xgroupSetid", "xgroupDestroy"]],
-  [sameSubcommand("XGROUP"), ["xgroupCreateconsumer", "xgroupDelconsumer"]],
-];
-
-/** The kind of rule for each command, by command ID. */
-export const ruleKinds: ReadonlyMap<number, RuleSource> = new Map(
-  KINDS.flatMap(([kind, names]) => names.map((name) => [CommandId[name], kind] as const)),
-);
+function kindOf(command: DataCommand, spec: FeedSpec): ChangeRuleKind {
+  if (typeof spec === "string") {
+    const source = NAMED_KINDS[spec];
+    return typeof source === "function" ? source(command) : source;
+  }
+  switch (spec.kind) {
+    case "sameAs":
+      return sameAs(spec.name);
+    case "setsString":
+      return setsString(spec.valueAt);
+    case "expiresElements":
+      return expiresElements(familyOf(command), spec.unit.ms, spec.unit.isRelative);
+  }
+}
 
 /**
  * Returns the rule of a command. Returns null if the command records nothing itself, because it
  * only reads, runs other commands, or changes no client data.
  */
 export function ruleOf(command: DataCommand): ChangeRule | null {
-  const { id, name, flags } = command;
-  const isInternal = id === CommandId.exec || name.startsWith("kvorum.");
-  const found = ruleKinds.get(id) ?? (flags.includes("write") && !isInternal ? wholeKeys : null);
-  if (found === null) return null;
-  const kind = typeof found === "function" ? found(command) : found;
+  const { id, name, feed } = command;
+  if (feed === undefined) return null;
+  const kind = kindOf(command, feed);
   // Redis has no event for some stream commands, or for `PFDEBUG`, which sets a string.
   const named = eventRules.get(id)?.name ?? (command.group === "stream" ? name : "set");
   const isFixed = typeof named === "string";

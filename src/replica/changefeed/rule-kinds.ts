@@ -1,4 +1,4 @@
-// The kinds of change feed rules, each shared by similar commands. change-rules.ts assigns them to
+// The kinds of change feed rules, each shared by similar commands. change-rules.ts binds them to
 // commands. The rules for streams and for expiring elements are in separate files.
 import { integerArgument, openValue, sameArguments } from "../../commands/arguments.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -18,7 +18,7 @@ import { ELEMENTS_MAX, type WriteChanges } from "./write-changes.ts";
  * Records the changes of a command that has written or removed a key. A `DEL` for each removed key
  * is added automatically.
  *
- * @param event The command's event in `event-rules.ts`.
+ * @param event The command's keyspace notification event.
  * @param before The result of {@link ChangeRuleKind.before}.
  */
 export type RecordChanges = (
@@ -99,9 +99,7 @@ export function stores(removalEvent: number = EVENT.del): ChangeRuleKind {
   };
 }
 
-/**
- * The fallback for a command without a rule. Records the whole value of each key that it changed.
- */
+/** Records the whole value of each key that a command changed. */
 export function wholeKeys({ keys }: DataCommand): ChangeRuleKind {
   return {
     record(changes, args) {

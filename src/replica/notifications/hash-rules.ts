@@ -1,7 +1,6 @@
 // The keyspace notification rules for hash commands, including the fields that each event lists. As
 // in Redis, a field that is named twice is listed once for each time that it is affected.
 import { HGETEX, EXPIRING_HASHES } from "../../commands/hashes/hash-expiry.ts";
-import type { CommandId } from "../../commands/ids.ts";
 import { allowsExpiry } from "../../commands/keys/expiry.ts";
 import {
   FIELD_KEYWORDS,
@@ -58,9 +57,13 @@ function changesFields(name: string, fields: FindFields): EventRule {
   return { ...changes("h", name), fields };
 }
 
-const setsPairs = changesFields("hset", ({ args }) => indexes(2, (args.count - 2) >> 1, 2));
+/** The rule for commands whose arguments after the key are fields and their values. */
+export const setsPairs: EventRule = changesFields("hset", ({ args }) =>
+  indexes(2, (args.count - 2) >> 1, 2),
+);
 
-function expiresFields(unitMs: number, isRelative: boolean): EventRule {
+/** Returns the rule for `HEXPIRE` or one of its variants. */
+export function expiresFields(unitMs: number, isRelative: boolean): EventRule {
   const fields: FindFields = (key) => {
     const atMs = parseElementExpiry(key.args, 2, unitMs, isRelative ? key.context.nowMs : 0, "");
     const options = parseExpireOptions(key.args, FIELD_KEYWORDS);
@@ -70,7 +73,8 @@ function expiresFields(unitMs: number, isRelative: boolean): EventRule {
   return { ...updatesElementTtls("h", "hexpire"), fields };
 }
 
-const getsFields: EventRule = {
+/** The rule for `HGETEX`. */
+export const getsFields: EventRule = {
   name: "hexpire",
   keys: at(1, elements),
   fields(key) {
@@ -90,7 +94,7 @@ const getsFields: EventRule = {
 /**
  * The rule for `HSETEX`. Fields are set, and may get a TTL, or be deleted if it has already passed.
  */
-const setsFields: EventRule = {
+export const setsFields: EventRule = {
   name: "hset",
   keys: at(1),
   fields({ args, context }) {
@@ -109,20 +113,18 @@ const setsFields: EventRule = {
   },
 };
 
-/** The rules for hash commands, by their names in `CommandId`. */
-export const hashRules: Readonly<Partial<Record<keyof typeof CommandId, EventRule>>> = {
-  hset: setsPairs,
-  hmset: setsPairs,
-  hsetnx: setsPairs,
-  hsetex: setsFields,
-  hincrby: changesFields("hincrby", () => [2]),
-  hincrbyfloat: changesFields("hincrbyfloat", () => [2]),
-  hdel: changesFields("hdel", fieldsFrom(2, removal)),
-  hgetdel: changesFields("hdel", fieldsFrom(FIRST_ELEMENT, removal)),
-  hexpire: expiresFields(1000, true),
-  hpexpire: expiresFields(1, true),
-  hexpireat: expiresFields(1000, false),
-  hpexpireat: expiresFields(1, false),
-  hgetex: getsFields,
-  hpersist: changesFields("hpersist", fieldsFrom(FIRST_ELEMENT, persistence)),
-};
+/** Returns the rule for a command that changes the field after its key. */
+export function changesField(name: string): EventRule {
+  return changesFields(name, () => [2]);
+}
+
+/** Returns the rule for a command that removes the fields from argument `first` on. */
+export function removesFields(first: number): EventRule {
+  return changesFields("hdel", fieldsFrom(first, removal));
+}
+
+/** The rule for `HPERSIST`. */
+export const persistsFields: EventRule = changesFields(
+  "hpersist",
+  fieldsFrom(FIRST_ELEMENT, persistence),
+);

@@ -6,12 +6,10 @@ import type {
   DataCommand,
   WriteOrigin,
 } from "../../commands/command.ts";
-import { CommandId } from "../../commands/ids.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { eventRules } from "./event-rules.ts";
-import type { EventRule } from "./rule-kinds.ts";
 import { at } from "./rule-kinds.ts";
 
 /**
@@ -29,16 +27,7 @@ export interface ChangeListener {
 }
 
 const NO_WRITER: WriteOrigin = { session: 0, sequence: null };
-/** The commands that change a key without a keyspace notification, as in Redis. */
-const SILENT: ReadonlyMap<number, EventRule["keys"]> = new Map([
-  [CommandId.xack, at(1)],
-  [CommandId.xnack, at(1)],
-]);
-const WHOLE_DATABASES: ReadonlySet<number> = new Set([
-  CommandId.flushall,
-  CommandId.flushdb,
-  CommandId.swapdb,
-]);
+const firstKey = at(1);
 
 /** Detects changes by comparing the versions of a write's keys before and after it runs. */
 export class KeyChangeObserver implements CommandObserver {
@@ -51,10 +40,10 @@ export class KeyChangeObserver implements CommandObserver {
   }
 
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
-    const { id } = command;
+    const { id, events } = command;
     const isStored = context.database < DATABASE_COUNT;
-    const find = isStored ? (eventRules.get(id)?.keys ?? SILENT.get(id)) : undefined;
-    const keys = find?.(context, args) ?? [];
+    const find = events === "invalidatesKey" ? firstKey : eventRules.get(id)?.keys;
+    const keys = isStored && find !== undefined ? find(context, args) : [];
     const before = keys.map(({ version }) => version);
     if (this.next === null) command.apply(context, args, reply);
     else this.next.run(command, context, args, reply);
@@ -62,7 +51,7 @@ export class KeyChangeObserver implements CommandObserver {
       if (key.version !== before[place])
         this.#listener.changed(key.name, context.writer ?? NO_WRITER);
     }
-    if (isStored && WHOLE_DATABASES.has(id)) this.#listener.changedAll();
+    if (isStored && events === "invalidatesAll") this.#listener.changedAll();
   }
 
   onMiss(context: CommandContext, view: DataView, offset: number, length: number): void {

@@ -1,5 +1,5 @@
 // The kinds of keyspace notification rules, each shared by similar commands. A rule derives events
-// from the state of keys before and after a command. event-rules.ts assigns the rules to commands.
+// from the state of keys before and after a command. event-rules.ts binds the rules to commands.
 import { integerArgument } from "../../commands/arguments.ts";
 import type { CommandContext } from "../../commands/command.ts";
 import { delayedCount } from "../../commands/rdb/delayed-payload.ts";
@@ -94,6 +94,11 @@ export function at(
 /** Selects the keys from index `first` on, except for the last `trailing` arguments. */
 export function from(first: number, step = 1, trailing = 0): KeySelector {
   return (context, args) => captureKeys(context, args, range(first, args.count - trailing, step));
+}
+
+/** Selects the keys from index `first` to index `last`. */
+export function between(first: number, last: number, step = 1): KeySelector {
+  return (context, args) => captureKeys(context, args, range(first, last + 1, step));
 }
 
 /** Selects the keys that follow a count argument. */
@@ -200,8 +205,6 @@ export function sets(
 }
 
 const EXPIRY_WORDS = ["EX", "PX", "EXAT", "PXAT"];
-/** For {@link sets}: the command never sets a TTL. */
-export const never = (): boolean => false;
 /** For {@link sets}: the command always sets a TTL. */
 export const always = (): boolean => true;
 /**
@@ -253,7 +256,7 @@ export function movesElement(pop: EventNameSource, push: EventNameSource): Event
     events.emitWrite(target!, "l", nameOf(push, args));
     events.emitWrite(source!, "l", nameOf(pop, args));
   };
-  return { name: push, keys: (context, args) => captureKeys(context, args, [1, 2]), emit };
+  return { name: push, keys: between(1, 2), emit };
 }
 
 /** The rule for `SMOVE`. The destination may already have had the member. */

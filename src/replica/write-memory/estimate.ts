@@ -10,7 +10,7 @@ import type { Args } from "../../resp/args.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 import type { ValueSize } from "../../storage/value-size.ts";
 import { COLLECTED_FACTOR, MemoryCost } from "./memory-cost.ts";
-import { COLLECTS, paddedLengthOf, REMOVES_MANY, returnedElementsOf } from "./memory-traits.ts";
+import { hasTrait, paddedLengthOf, returnedElementsOf } from "./memory-traits.ts";
 
 /** The estimate for consecutive operations. Its cost is infinite if the sizes are unknown. */
 export class MemoryEstimate {
@@ -57,11 +57,11 @@ export class MemoryEstimate {
     const returned = returnedElementsOf(command, args);
     for (const size of sizes) {
       const { bytes, count, hasPages } = size;
-      if (COLLECTS.has(command.id)) cost.addCollected(bytes, count);
+      if (hasTrait(command, "collects")) cost.addCollected(bytes, count);
       else if (returned > 0)
         cost.addReply(bytes * Math.min(1, returned / count), Math.min(returned, count));
       if (hasPages)
-        this.#addChanges(size, REMOVES_MANY.has(command.id) ? Infinity : args.count + returned);
+        this.#addChanges(size, hasTrait(command, "removesMany") ? Infinity : args.count + returned);
     }
     cost.endCommand(command);
   }
@@ -75,7 +75,7 @@ export class MemoryEstimate {
 }
 
 function growsWithKeys(command: DataCommand, args: Args): boolean {
-  const { id } = command;
-  if (COLLECTS.has(id) || id === CommandId.copy || id === CommandId.bitop) return true;
+  if (hasTrait(command, "collects")) return true;
+  if (hasTrait(command, "copiesFirst") || hasTrait(command, "copiesLargest")) return true;
   return returnedElementsOf(command, args) === Infinity;
 }

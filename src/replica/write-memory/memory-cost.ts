@@ -3,12 +3,11 @@
 import { limits } from "../../base/limits/limits.ts";
 import { isBlind } from "../../commands/blind-writes.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import { CommandId } from "../../commands/ids.ts";
 import { visitKeys } from "../../commands/table.ts";
 import type { Args } from "../../resp/args.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 import { type ValueSize, valueSizeOf } from "../../storage/value-size.ts";
-import { paddedLengthOf, STORES } from "./memory-traits.ts";
+import { hasTrait, paddedLengthOf } from "./memory-traits.ts";
 
 /**
  * The memory for each byte and element that a command collects. It was measured, and includes
@@ -76,10 +75,10 @@ export class MemoryCost {
       sizes.push(size);
       return true;
     });
-    if (command.id === CommandId.copy) {
+    if (hasTrait(command, "copiesFirst")) {
       const { bytes, hasPages } = sizes[0]!;
       this.add(bytes * (hasPages ? INDEX_FRACTION : LOADED_FACTOR));
-    } else if (command.id === CommandId.bitop) {
+    } else if (hasTrait(command, "copiesLargest")) {
       this.add(LOADED_FACTOR * sizes.reduce((most, { bytes }) => Math.max(most, bytes), 0));
     }
     return sizes;
@@ -115,9 +114,9 @@ export class MemoryCost {
     this.add(after - before + bytes * SPILLED_FRACTION);
   }
 
-  endCommand({ id }: DataCommand): void {
-    const stored = STORES.has(id) ? this.#collectedBytes * STORED_FRACTION : 0;
-    this.hasStored ||= STORES.has(id);
+  endCommand(command: DataCommand): void {
+    const stored = hasTrait(command, "stores") ? this.#collectedBytes * STORED_FRACTION : 0;
+    this.hasStored ||= hasTrait(command, "stores");
     this.add(stored);
     this.#releasedBytes = Math.max(this.#releasedBytes, this.#collectedBytes - stored);
     this.#collectedBytes = 0;

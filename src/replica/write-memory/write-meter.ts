@@ -13,7 +13,7 @@ import type { Tree } from "../../storage/collections/tree.ts";
 import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 import { MemoryCost } from "./memory-cost.ts";
-import { COLLECTS, REPORTS_COPIES } from "./memory-traits.ts";
+import { hasTrait } from "./memory-traits.ts";
 
 const clientCommands: CommandTable<DataCommand> = new CommandTable(dataCommands);
 
@@ -60,7 +60,7 @@ export class WriteMeter implements LeafObserver {
     const store = (this.#store = keyspace.store);
     this.#writeCount = store.writeCount;
     this.#failedBytes = failedBytesOf(store);
-    this.#collectsLeaves = COLLECTS.has(command.id) && !REPORTS_COPIES.has(command.id);
+    this.#collectsLeaves = hasTrait(command, "collects") && !hasTrait(command, "reportsCopies");
     for (const { bytes, count } of this.cost.beginCommand(store, database, command, args, true)) {
       // A packed value, or the first leaf of a tree, is reached without a step.
       if (this.#collectsLeaves)

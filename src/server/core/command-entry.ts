@@ -181,6 +181,7 @@ export class CommandEntry {
       keys: command.keys,
       spanOf: data?.spanOf,
       loadDerivedKeys: data?.loadDerivedKeys,
+      blind: data?.blind,
     };
     this.need = usesKeys || need.spanOf !== undefined ? need : null;
     this.mayBeLong = this.data?.long !== undefined;

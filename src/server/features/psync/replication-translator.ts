@@ -3,7 +3,6 @@
 import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import { introducedBy } from "../../../commands/command.ts";
 import { RDB_TYPE_DELAYING } from "../../../commands/rdb/delayed-payload.ts";
 import { writeRdbValue } from "../../../commands/rdb/dump.ts";
 import { isJsonPayload } from "../../../commands/rdb/json-payload.ts";
@@ -53,16 +52,13 @@ export const DEFAULT_HANDSHAKE: Readonly<ReplicaHandshake> = {
 };
 
 const VALKEY_WITH_TIMED_FIELDS = 9;
-const FIELD_TTL_COMMANDS = new Set(["hpexpireat", "hpersist"]);
-const PRODUCER_COMMANDS = new Set(["xcfgset", "xidmprecord", "xidmpforget"]);
-/** The commands that Redis 7.0 lacks: later ones and Kvorum-specific ones. */
+/** The writes that Redis 7.0 lacks: later ones and Kvorum-specific ones. */
 const RECENT = new CommandTable(
-  dataCommands.filter((row) => introducedBy(row) === "Kvorum" || Number.parseFloat(row.since) > 7),
+  dataCommands.filter(({ redisReplica = "send" }) => redisReplica !== "send"),
 );
 const RESTORE = Buffer.from("RESTORE");
 const XADD = Buffer.from("XADD");
 const AT = Buffer.from("AT");
-const JSON_PREFIX = Buffer.from("JSON.");
 const PAYLOAD = 3;
 const XTRIM = Buffer.from("XTRIM");
 /** A no-op that replaces a change that the replica does not need. */
@@ -163,9 +159,10 @@ export class ReplicationTranslator {
     if (RESTORE.equals(first) && isKvorumRdbType(command[PAYLOAD]![0])) {
       throw fullResyncError("a set contains members with a TTL, which Redis does not support");
     }
+    const row = RECENT.lookup(first, 0, first.length);
     const isDocument = RESTORE.equals(first)
       ? isJsonPayload(command[PAYLOAD]!)
-      : JSON_PREFIX.equals(first.subarray(0, JSON_PREFIX.length));
+      : row?.redisReplica === "needsJson";
     if (isDocument) {
       if (this.hasSeenJson) return command;
       this.hasSeenJson = true;
@@ -177,12 +174,11 @@ export class ReplicationTranslator {
       return command.with(PAYLOAD, this.#convertPayload(command[PAYLOAD]!));
     }
     if (isTrimOfAcknowledged(command)) return NO_OP;
-    const name = RECENT.lookup(first, 0, first.length)?.name;
-    if (name === undefined) return command;
-    if (PRODUCER_COMMANDS.has(name)) return NO_OP;
-    if (name === "xnack") return asClaim(command);
-    if (!FIELD_TTL_COMMANDS.has(name))
-      throw fullResyncError(`the Redis replica may not support ${name.toUpperCase()}`);
+    if (row === undefined) return command;
+    if (row.redisReplica === "omit") return NO_OP;
+    if (row.redisReplica === "sendAsClaim") return asClaim(command);
+    if (row.redisReplica !== "needsFieldTtls")
+      throw fullResyncError(`the Redis replica may not support ${row.name.toUpperCase()}`);
     this.#requireTimedFields();
     return command;
   }
