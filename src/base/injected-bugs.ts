@@ -126,6 +126,14 @@ export const injectedBugs = {
    * transaction.
    */
   finalizeMatchesLaterLock: false,
+  /** A transaction's part runs again under a lock that a late duplicate step has acquired. */
+  partMatchesLaterLock: false,
+  /** A part runs at the time of its entry, instead of the time at which it was evaluated. */
+  partRunsAtEntryTime: false,
+  /** A lock step is acknowledged as a duplicate although it has further slots. */
+  extensionLocksNothing: false,
+  /** A group of requests commits although one of them has already committed elsewhere. */
+  groupCommitsKnownRequest: false,
   /** A shard adopts another shard's clock, however far ahead it is. */
   clockSkewUnbounded: false,
   /** Replies between nodes do not carry the hybrid logical timestamp. */

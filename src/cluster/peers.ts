@@ -42,6 +42,8 @@ const OUTCOMES = {
 } as const;
 const TXN_ENDING_COMMANDS: ReadonlySet<number> = new Set([
   CommandId.finalizeTxn,
+  CommandId.runPart,
+  CommandId.evaluate,
   CommandId.queryTxnStatus,
   CommandId.abortTxn,
   CommandId.cleanUpTxns,

@@ -90,10 +90,19 @@ export interface ScriptRecorder {
   onRejected(): void;
 }
 
+/** The inputs with which the commands of a cross-shard transaction are both evaluated and applied. */
+export interface PinnedValues {
+  readonly timeMs: number;
+  readonly workMax: number;
+  readonly semantics: number;
+}
+
 /** The part of a shard's state machine that is outside its keyspace. */
 export interface NonKeyspaceState {
   /** Advances the shard clock to `timeMs`, unless it is already later. */
   advanceClock(timeMs: number): void;
+  /** Calls `run` with these values in place of those of the entry. */
+  runPinned(pinned: PinnedValues, run: () => void): void;
   /**
    * The latest hybrid logical timestamp of an entry, in Unix ms. It is 0 if no entry has had one.
    */

@@ -380,4 +380,16 @@ export const CommandId = {
   abandonShards: 241,
   /** Splits slots off a shard. See `split-shard.ts`. */
   splitShard: 242,
+  /**
+   * The steps of a cross-shard transaction that logs commands. See `txn-lock.ts`,
+   * `txn-decision.ts` and `txn-part.ts`.
+   */
+  lockTxn: 243,
+  commitParts: 244,
+  runPart: 245,
+  /** A request to a leader, which evaluates commands under a lock. See `leader-requests.ts`. */
+  evaluate: 246,
+  /** The two halves of `stampedOnce` in such a transaction. See `once.ts`. */
+  findToken: 247,
+  storeToken: 248,
 } as const;

@@ -126,6 +126,8 @@ export class KeyspaceStore {
   listener: KeyListener | null = null;
   /** Whether writes are recorded so that they can be rolled back. */
   isTentative = false;
+  /** Whether the open tentative writes may change locked slots. They must then be rolled back. */
+  ignoresLocks = false;
   ownership: Ownership;
   /** After a split, the slots that the source has yet to free, and the target to adopt. */
   detached: DetachedSlots | null = null;
@@ -513,7 +515,7 @@ export class KeyspaceStore {
    */
   #checkSlotWritable(databaseId: number): void {
     const { databases, ownership, slot } = this;
-    if (ownership.has(slot) && !ownership.isLocked(slot)) return;
+    if (ownership.has(slot) && (!ownership.isLocked(slot) || this.ignoresLocks)) return;
     const isSystem = databases[SYSTEM_DATABASE]!.id === databaseId;
     invariant(isSystem, "writes go only to slots that the shard owns and that are not locked");
   }

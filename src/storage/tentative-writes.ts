@@ -100,6 +100,7 @@ export function logPut(
 /** Makes the tentative writes final, and releases what they replaced. Takes O(changes). */
 export function commitTentative(store: KeyspaceStore): void {
   invariant(store.isTentative, "commit requires open tentative writes");
+  invariant(!store.ignoresLocks, "only its finalize step changes a locked slot");
   store.isTentative = false;
   store.nodes.commitTentative();
   const { undo } = store;
@@ -127,6 +128,7 @@ export function rollbackTentative(store: KeyspaceStore): void {
   }
   for (let at = undo.length - 1; at >= 0; at--) undoChange(store, at);
   undo.clear();
+  store.ignoresLocks = false;
 }
 
 function releaseOldRecord(store: KeyspaceStore, at: number): void {

@@ -11,6 +11,10 @@ export const SHARD_BUGS = [
   "participantDropsChanges",
   "deposedLeaderReportsStatus",
   "finalizeMatchesLaterLock",
+  "partMatchesLaterLock",
+  "partRunsAtEntryTime",
+  "extensionLocksNothing",
+  "groupCommitsKnownRequest",
   "migratedVersionsReused",
 ] as const;
 

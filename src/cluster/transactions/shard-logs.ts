@@ -76,8 +76,11 @@ export interface ShardDirectory {
 type StepSessionKind = Extract<InternalWriter, "transactions" | "borrower" | "settler" | "allKeys">;
 
 function sessionKindOf({ id, flags }: DataCommand): StepSessionKind {
-  const mayWait = id === CommandId.prepareTxn || id === CommandId.lockSlots;
-  const changesNothing = id === CommandId.entryPosition || !flags.includes("write");
+  if (id === CommandId.commitParts) return "transactions";
+  const mayWait =
+    id === CommandId.prepareTxn || id === CommandId.lockTxn || id === CommandId.lockSlots;
+  const changesNothing =
+    id === CommandId.entryPosition || id === CommandId.evaluate || !flags.includes("write");
   if (mayWait || id === CommandId.exportSlots || changesNothing) return "borrower";
   const endsShard = id === CommandId.endShard || id === CommandId.abandonShards;
   return isSlotStep(id) || id === CommandId.queryTxnStatus || endsShard

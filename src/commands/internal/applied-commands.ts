@@ -7,9 +7,9 @@ import { shardCommands } from "./end-shard.ts";
 import { evictKeysCommand } from "./evict-keys.ts";
 import { expireKeysCommand } from "./expire-keys.ts";
 import { replicateCommand } from "./standby-changes.ts";
-import { txnCommands } from "./txn-steps.ts";
+import { txnCommands } from "./txn-commands.ts";
 import { CommandTable, dataCommands } from "../table.ts";
-import { onceCommand, stampedOnceCommand } from "./once.ts";
+import { findTokenCommand, onceCommand, stampedOnceCommand, storeTokenCommand } from "./once.ts";
 import { systemSetCommand } from "./system.ts";
 import { scripted, scriptCommand, scriptPipelineCommand } from "./script.ts";
 import { slotCommands } from "./migration-steps.ts";
@@ -58,6 +58,8 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   systemSetCommand,
   onceCommand,
   stampedOnceCommand,
+  findTokenCommand,
+  storeTokenCommand,
   effectsCommand,
   scriptCommand,
   scriptPipelineCommand,
@@ -65,7 +67,6 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   atomicExecCommand,
   ...slotCommands,
   ...txnCommands,
-  commitTxnCommand,
   readKeysCommand,
   readStepsCommand,
   countKeysCommand,

@@ -66,15 +66,26 @@ export const exportSlotsCommand: DataCommand = internalCommand("server", {
     "Internal: requests the migration of slots that the placement plan assigns to another shard.",
 });
 
+/** Evaluates commands of a cross-shard transaction. See `evaluation-format.ts`. */
+export const evaluateCommand: DataCommand = internalCommand("server", {
+  ...common,
+  name: "kvorum.evaluate",
+  since: "0.5.0",
+  arity: -4,
+  summary: "Internal: returns the replies of commands without applying them.",
+});
+
 /** All requests to leaders. */
 export const leaderRequests: readonly DataCommand[] = [
   requestTxnCommand,
   queryStatusCommand,
   exportSlotsCommand,
+  evaluateCommand,
 ];
 
 /** Whether an operation is a request to a leader. */
 export function isLeaderRequest(commandId: number): boolean {
+  if (commandId === CommandId.evaluate) return true;
   return commandId >= CommandId.transact && commandId <= CommandId.exportSlots;
 }
 

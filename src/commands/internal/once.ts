@@ -69,6 +69,34 @@ export const stampedOnceCommand: DataCommand = internalCommand(onceCommand.group
   apply: (context, args, reply) => once(context, args, args.bytesAt(2), reply),
 });
 
+/**
+ * Looks up a token for a cross-shard transaction. The arguments are its name and the stamp. Writes
+ * the reply for a retry, or nothing if the operation must run.
+ */
+export const findTokenCommand: DataCommand = internalCommand(onceCommand.group, {
+  name: "kvorum.find-token",
+  since: "0.5.0",
+  arity: 3,
+  flags: ["readonly"],
+  summary: "Internal: returns the stored reply of an idempotency token.",
+  apply(context, args, reply) {
+    replayStored(context, args, args.bytesAt(2), reply);
+  },
+});
+
+/** Uses up a token for a cross-shard transaction. The arguments are its name, stamp and reply. */
+export const storeTokenCommand: DataCommand = internalCommand(onceCommand.group, {
+  name: "kvorum.store-token",
+  since: "0.5.0",
+  arity: 4,
+  flags: ["write"],
+  summary: "Internal: stores the reply of an idempotency token.",
+  apply(context, args, reply) {
+    storeReply(context, args, args.bytesAt(2), args.bytesAt(3));
+    reply.ok();
+  },
+});
+
 function once(
   context: CommandContext,
   args: Args,

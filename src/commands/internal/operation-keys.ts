@@ -15,6 +15,7 @@ import { isStatusQuery, slotOfStamp } from "./once.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { isScripted, SCRIPT_KEYS, unscripted } from "./script.ts";
 import { visitWatched } from "./transaction.ts";
+import { FIRST_PART_WRITE } from "./txn-part.ts";
 import { addKey } from "./txn-format.ts";
 
 /**
@@ -48,6 +49,7 @@ const FIRST_INNER: ReadonlyMap<number, number> = new Map([
   [CommandId.effects, 3],
   [CommandId.scriptPipeline, 1],
   [CommandId.follow, 2],
+  [CommandId.runPart, FIRST_PART_WRITE],
 ]);
 const STAR = 0x2a;
 

@@ -13,6 +13,8 @@ import {
   termOf,
 } from "./txn-format.ts";
 import { importOffsets, unpackSlots } from "./migration-steps.ts";
+import { decisionOffsets } from "./txn-decision.ts";
+import { slotsRequestedBy } from "./txn-lock.ts";
 import { slotsPreparedBy } from "./txn-steps.ts";
 import { unscripted } from "./script.ts";
 
@@ -27,8 +29,14 @@ export interface ProposingLeader {
  * Whether an operation carries data from another shard, and so needs {@link checkBeforePropose}.
  */
 export function comesFromOtherShard(commandId: number): boolean {
-  const isCommit = unscripted(commandId) === CommandId.commitTxn;
-  return isCommit || commandId === CommandId.finalizeTxn || commandId === CommandId.importSlots;
+  const isCommit =
+    unscripted(commandId) === CommandId.commitTxn || commandId === CommandId.commitParts;
+  return isCommit || isFinalizeStep(commandId) || commandId === CommandId.importSlots;
+}
+
+/** Whether a step ends a transaction or migration in a participant, with values or with a part. */
+export function isFinalizeStep(commandId: number): boolean {
+  return commandId === CommandId.finalizeTxn || commandId === CommandId.runPart;
 }
 
 /**
@@ -52,28 +60,34 @@ function isFromOtherTerm(txn: TxnId, { term }: ProposingLeader): boolean {
 }
 
 function offsetsOf(commandId: number, args: Args): StepOffsets {
-  if (commandId === CommandId.finalizeTxn) return { times: [afterTxnHeader(args)], decision: null };
+  if (isFinalizeStep(commandId)) return { times: [afterTxnHeader(args)], decision: null };
+  if (commandId === CommandId.commitParts) return decisionOffsets(args);
   return commandId === CommandId.importSlots ? importOffsets(args) : commitOffsets(args);
 }
 
 /**
  * Whether an operation is a step of a slot migration, or of a cross-shard transaction other than
- * its commit. Of these steps, only those that acquire a lock wait for other locks.
+ * a commit with values. Of these steps, only those that acquire a lock wait for other locks.
  */
 export function isSlotStep(commandId: number): boolean {
+  if (commandId >= CommandId.lockTxn) return commandId <= CommandId.runPart;
   return commandId >= CommandId.lockSlots && commandId <= CommandId.cleanUpTxns;
 }
 
 /** Whether a step can change which slots a shard owns, or which of them are locked. */
 export function changesSlots(commandId: number): boolean {
   const isMigrationStep = commandId >= CommandId.lockSlots && commandId <= CommandId.unlockSlots;
-  const isTxnStep = commandId === CommandId.prepareTxn || commandId === CommandId.finalizeTxn;
+  const isTxnStep =
+    commandId === CommandId.prepareTxn ||
+    commandId === CommandId.lockTxn ||
+    isFinalizeStep(commandId);
   return isMigrationStep || isTxnStep || commandId === CommandId.endShard;
 }
 
 /** Returns the slots that a step locks. */
 export function slotsLockedBy(commandId: number, args: Args): readonly number[] {
   if (commandId === CommandId.prepareTxn) return slotsPreparedBy(args);
+  if (commandId === CommandId.lockTxn) return slotsRequestedBy(args);
   return commandId === CommandId.lockSlots ? unpackSlots(args.bytesAt(2)) : [];
 }
 

@@ -59,10 +59,11 @@ import { Semantics } from "../semantics.ts";
 const FIRST_KEY = 3;
 const PREPARED_HEAD_BYTES = 13;
 /** The coordinator shard and the flags, which follow the transaction header. */
-const PREPARE_BYTES = 5;
+export const PREPARE_BYTES = 5;
 /** The most operations that one log entry can contain. */
 const POSITIONS = 2 ** 16;
-const ALL_SLOTS: readonly number[] = Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
+/** Every hash slot, in ascending order. */
+export const ALL_SLOTS: readonly number[] = Array.from({ length: SLOT_COUNT }, (_, slot) => slot);
 /** The reply that is stored for a finished transaction. */
 const FINISHED: Uint8Array = Uint8Array.of(TxnStatus.finished);
 
@@ -134,14 +135,6 @@ export const cleanUpTxnsCommand: DataCommand = internalCommand("server", {
   },
 });
 
-/** All steps of a cross-shard transaction except the commit, which is in `txn-commit.ts`. */
-export const txnCommands: readonly DataCommand[] = [
-  prepareTxnCommand,
-  finalizeTxnCommand,
-  abortTxnCommand,
-  cleanUpTxnsCommand,
-];
-
 /** Encodes the arguments of {@link prepareTxnCommand}. */
 export function prepareArguments(
   txn: TxnHeader,
@@ -149,17 +142,28 @@ export function prepareArguments(
   names: NamesToPrepare,
   flags: TxnFlags = NO_FLAGS,
 ): Args {
+  const head = prepareHeader(txn, coordinatorShard, flags);
+  return argsOfParts([head, packNames(names.system), ...names.keys]);
+}
+
+/** Encodes argument 1 of a prepare or lock step. */
+export function prepareHeader(txn: TxnHeader, coordinatorShard: number, flags: TxnFlags): DataView {
   const head = allocateTxnHeader(txn, PREPARE_BYTES);
   head.setUint32(TXN_HEADER_BYTES, coordinatorShard, true);
   head.setUint8(TXN_HEADER_BYTES + 4, flagBits(flags));
-  return argsOfParts([head, packNames(names.system), ...names.keys]);
+  return head;
 }
 
 /** Encodes the arguments of {@link finalizeTxnCommand}. */
 export function finalizeArguments(txn: TxnHeader, timeMs: number, changes: Uint8Array): Args {
+  return argsOfParts([finalizeHeader(txn, timeMs), changes]);
+}
+
+/** Encodes argument 1 of a step that ends a transaction in a participant. */
+export function finalizeHeader(txn: TxnHeader, timeMs: number): DataView {
   const head = allocateTxnHeader(txn, 8);
   head.setFloat64(TXN_HEADER_BYTES, timeMs, true);
-  return argsOfParts([head, changes]);
+  return head;
 }
 
 /** Encodes the arguments of {@link abortTxnCommand}. */
@@ -235,7 +239,7 @@ export function slotsOfKeys({ view, offsets, lengths, keys }: TxnKeyNames): numb
 
 /** Returns the slots that {@link prepareTxnCommand} locks with these arguments. */
 export function slotsPreparedBy(args: Args): readonly number[] {
-  return preparesAllSlots(args) ? ALL_SLOTS : slotsOfKeys(namesIn(args));
+  return prepareFlagsOf(args).allSlots ? ALL_SLOTS : slotsOfKeys(namesIn(args));
 }
 
 /**
@@ -248,13 +252,13 @@ export function isDuplicatePrepare(keyspace: Keyspace, commandId: number, args: 
 }
 
 /**
- * Marks a `noWait` prepare step so that it is rejected when it is applied. Returns false if the
+ * Marks a `noWait` prepare or lock step so that it is rejected when it is applied. Returns false if the
  * step may wait.
  *
  * @param args They are modified in place, so they must point into the batch that becomes the entry.
  */
 export function rejectNoWait(commandId: number, args: Args): boolean {
-  if (commandId !== CommandId.prepareTxn) return false;
+  if (commandId !== CommandId.prepareTxn && commandId !== CommandId.lockTxn) return false;
   const at = afterTxnHeader(args) + 4;
   if (!flagsFrom(args.bytes[at]!).noWait) return false;
   args.bytes[at]! |= REJECTED_BIT;
@@ -263,11 +267,12 @@ export function rejectNoWait(commandId: number, args: Args): boolean {
 
 /** Decodes the flags and the keys of a prepare step. */
 export function readPrepare(args: Args): { readonly flags: TxnFlags; readonly own: TxnKeyNames } {
-  return { flags: flagsFrom(args.bytes[afterTxnHeader(args) + 4]!), own: namesIn(args) };
+  return { flags: prepareFlagsOf(args), own: namesIn(args) };
 }
 
-function preparesAllSlots(args: Args): boolean {
-  return flagsFrom(args.bytes[afterTxnHeader(args) + 4]!).allSlots;
+/** Decodes the flags of a prepare or lock step. */
+export function prepareFlagsOf(args: Args): TxnFlags {
+  return flagsFrom(args.bytes[afterTxnHeader(args) + 4]!);
 }
 
 function namesIn(args: Args): NameRanges {
@@ -322,7 +327,7 @@ function applyPrepare(context: CommandContext, args: Args, reply: ReplyWriter): 
   const isFinished = sessions.replyTo(owner, number, below, context.nowMs) !== null;
   const encoded =
     isFinished && !injectedBugs.endedTxnPrepared ? FINISHED : prepareKeys(txn, context, args);
-  const { noWait } = flagsFrom(args.bytes[afterTxnHeader(args) + 4]!);
+  const { noWait } = prepareFlagsOf(args);
   const isFailedNoWait = noWait && encoded !== FINISHED && encoded[0] !== TxnStatus.done;
   if (isFailedNoWait && !injectedBugs.rejectedTxnPreparedLater) {
     sessions.store(owner, number, FINISHED);
@@ -333,9 +338,7 @@ function applyPrepare(context: CommandContext, args: Args, reply: ReplyWriter): 
 /** Locks the slots of the keys and returns their records, or returns only a status if it cannot. */
 function prepareKeys(txn: TxnHeader, context: CommandContext, args: Args): Uint8Array {
   const { keyspace, nowMs } = context;
-  const { allSlots, keysOnly, hasAllKeys, isRejected, budgetCode } = flagsFrom(
-    args.bytes[afterTxnHeader(args) + 4]!,
-  );
+  const { allSlots, keysOnly, hasAllKeys, isRejected, budgetCode } = prepareFlagsOf(args);
   const named = namesIn(args);
   if (named.keys === 0 && !allSlots) throw corrupt("no keys");
   const { ownership, txnKeys } = keyspace;
@@ -360,13 +363,14 @@ function prepareKeys(txn: TxnHeader, context: CommandContext, args: Args): Uint8
   return packPrepared({ timeMs: nowMs, slots: slots.length, content });
 }
 
-function lockSlots(
+/** Locks slots for the transaction of a prepare or lock step, and records that. */
+export function lockSlots(
   { owner, number }: TxnHeader,
   { keyspace, nowMs, index, position }: CommandContext,
   args: Args,
   slots: readonly number[],
 ): PreparedTxn {
-  const lock = preparesAllSlots(args) ? ALL_SLOTS_TXN_LOCK : txnLockOf(slots[0]!);
+  const lock = prepareFlagsOf(args).allSlots ? ALL_SLOTS_TXN_LOCK : txnLockOf(slots[0]!);
   const lockNumber = index * POSITIONS + position;
   const coordinatorShard = args.view.getUint32(afterTxnHeader(args), true);
   invariant(
@@ -423,9 +427,11 @@ export function changesFor(prepared: PreparedTxn, returned: Uint8Array): Uint8Ar
 }
 
 /**
+ * Ends the lock of a transaction or migration.
+ *
  * @param changes The changes to keys or, for a committed migration, the new version of its slots.
  */
-function release(context: CommandContext, prepared: PreparedTxn, changes: Uint8Array): void {
+export function release(context: CommandContext, prepared: PreparedTxn, changes: Uint8Array): void {
   const { keyspace } = context;
   const { ownership, txnKeys, slotMigrator } = keyspace;
   const lock = ownership.lockOf(prepared.lock);

@@ -4,6 +4,7 @@ import type {
   NonKeyspaceState,
   CommandContext,
   CommandObserver,
+  PinnedValues,
   ScriptRecorder,
   StepFilter,
   WriteOrigin,
@@ -80,6 +81,25 @@ export class ApplyContext implements CommandContext {
     this.nowMs = nowMs;
     this.work = 0;
     this.workMax = workMax;
+  }
+
+  /** Calls `run` with other values for this context and its keyspace, and then restores them. */
+  runPinned(pinned: PinnedValues, run: () => void): void {
+    const { keyspace, nowMs, workMax, semantics } = this;
+    const { nowMs: keyspaceMs, keepsFieldOrder } = keyspace;
+    this.nowMs = keyspace.nowMs = pinned.timeMs;
+    this.workMax = pinned.workMax;
+    this.semantics = pinned.semantics;
+    keyspace.keepsFieldOrder = pinned.semantics >= Semantics.hashInsertionOrder;
+    try {
+      run();
+    } finally {
+      this.nowMs = nowMs;
+      this.workMax = workMax;
+      this.semantics = semantics;
+      keyspace.nowMs = keyspaceMs;
+      keyspace.keepsFieldOrder = keepsFieldOrder;
+    }
   }
 
   seed(seed1: number, seed2: number): void {

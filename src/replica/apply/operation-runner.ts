@@ -4,7 +4,12 @@ import { WIDE_ZERO } from "../../base/zero.ts";
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import { applyObserved, matchesArity } from "../../commands/arguments.ts";
-import type { NonKeyspaceState, DataCommand, ShardSplit } from "../../commands/command.ts";
+import type {
+  NonKeyspaceState,
+  DataCommand,
+  PinnedValues,
+  ShardSplit,
+} from "../../commands/command.ts";
 import {
   firstSlotOf,
   isForOtherShard,
@@ -92,6 +97,10 @@ export class OperationRunner implements NonKeyspaceState {
     const { context, reading } = this;
     if (timeMs > this.timeMs) this.timeMs = timeMs;
     context.nowMs = reading.nowMs = context.keyspace.nowMs = this.timeMs;
+  }
+
+  runPinned(pinned: PinnedValues, run: () => void): void {
+    this.context.runPinned(pinned, run);
   }
 
   read(data: Uint8Array, view: DataView, at: number, reply: ReplyWriter): void {

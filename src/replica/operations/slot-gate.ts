@@ -18,10 +18,12 @@ import {
 } from "../../commands/internal/operation-keys.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { isDuplicatePrepare, rejectNoWait } from "../../commands/internal/txn-steps.ts";
+import { slotsAddedBy } from "../../commands/internal/txn-lock.ts";
 import { isLateLock } from "../../commands/internal/migration-steps.ts";
 import {
   checkBeforePropose,
   comesFromOtherShard,
+  isFinalizeStep,
   isSlotStep,
   slotsLockedBy,
 } from "../../commands/internal/proposal-checks.ts";
@@ -38,7 +40,7 @@ import { isLeaderRequest } from "../../commands/internal/leader-requests.ts";
 /** A lock that has been proposed but not applied. */
 interface ProposedLock {
   readonly index: number;
-  readonly slots: readonly number[];
+  readonly slots: ReadonlySet<number>;
 }
 
 /** The parts of a replica that the gate uses. */
@@ -117,8 +119,7 @@ export class SlotGate {
       if (!comesFromOtherShard(id)) return;
       decodeOperation(bytes, view, at, this.#args);
       checkBeforePropose(id, this.#args, leader);
-      const endsWhole =
-        id === CommandId.finalizeTxn && !!this.#ownership.lockOf(ALL_SLOTS_TXN_LOCK);
+      const endsWhole = isFinalizeStep(id) && !!this.#ownership.lockOf(ALL_SLOTS_TXN_LOCK);
       followsOthers ||= id === CommandId.importSlots || endsWhole;
     });
     // The arriving keys have changes in another shard's change feed. Their later changes must get a
@@ -266,6 +267,7 @@ export class SlotGate {
     if (isSlotStep(id)) {
       const slots = this.#lockedBy(bytes, view, at);
       if (isDuplicatePrepare(this.#replica.applier.keyspace, id, this.#args)) return false;
+      if (id === CommandId.lockTxn && this.#admitsExtension()) return false;
       // Do not queue a late lock request. It could wait for the lock of its own migration, whose
       // target shard is waiting for this reply.
       if (isLateLock(this.#ownership, id, this.#args)) return false;
@@ -312,6 +314,18 @@ export class SlotGate {
   }
 
   /**
+   * Admits the decoded lock step if its transaction already has a lock here. Such a step never
+   * waits, and ignores reservations, because their owners may be waiting for its transaction.
+   */
+  #admitsExtension(): boolean {
+    const added = slotsAddedBy(this.#replica.applier.keyspace, this.#args);
+    if (added === null) return false;
+    if (added.some((slot) => this.#isTaken(slot))) rejectNoWait(CommandId.lockTxn, this.#args);
+    for (const slot of added) this.#lockedByBatch.add(slot);
+    return true;
+  }
+
+  /**
    * Whether this is a script in a shard that owns all slots. It must then wait for any lock,
    * because no other shard would be searched for its undeclared keys.
    */
@@ -325,7 +339,7 @@ export class SlotGate {
     batch.forEach((kind, { bytes, view }, at) => {
       if (kind !== LOGGED || !isSlotStep(operationCommandId(view, at))) return;
       const slots = this.#lockedBy(bytes, view, at);
-      if (slots.length > 0) this.#proposed.push({ index: batch.index, slots });
+      if (slots.length > 0) this.#proposed.push({ index: batch.index, slots: new Set(slots) });
     });
   }
 
@@ -418,9 +432,12 @@ export class SlotGate {
   }
 
   #isLocked(slot: number): boolean {
-    if (this.#lockedByBatch.has(slot) || this.#reserved.has(slot)) return true;
-    if (this.#ownership.isLocked(slot)) return true;
-    return this.#proposed.some(({ slots }) => slots.includes(slot));
+    return this.#reserved.has(slot) || this.#isTaken(slot);
+  }
+
+  #isTaken(slot: number): boolean {
+    if (this.#lockedByBatch.has(slot) || this.#ownership.isLocked(slot)) return true;
+    return this.#proposed.some(({ slots }) => slots.has(slot));
   }
 
   #lockedBy(bytes: Uint8Array, view: DataView, at: number): readonly number[] {

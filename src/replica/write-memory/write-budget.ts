@@ -30,7 +30,11 @@ export interface BatchVerdict extends EntryCost {
 }
 
 /** These writes must take effect, because they have done so elsewhere or their time has come. */
-const NEVER_REJECTED: ReadonlySet<number> = new Set([CommandId.follow, CommandId.releaseEntries]);
+const NEVER_REJECTED: ReadonlySet<number> = new Set([
+  CommandId.follow,
+  CommandId.releaseEntries,
+  CommandId.runPart,
+]);
 
 /** If this many operations fit by their estimate, a longer entry is not worth a dry run. */
 const UNMEASURED_COUNT_MIN = 64;

@@ -56,6 +56,9 @@ function removeAll(store: KeyspaceStore, database: number): void {
 }
 
 /** Asserts that no slot is locked for a migration or a cross-shard transaction. */
-function checkNoLocks({ ownership }: KeyspaceStore): void {
-  invariant(!ownership.hasLocks, "no database is flushed or swapped while slots are locked");
+function checkNoLocks({ ownership, ignoresLocks }: KeyspaceStore): void {
+  invariant(
+    !ownership.hasLocks || ignoresLocks,
+    "no database is flushed or swapped while slots are locked",
+  );
 }

@@ -1,0 +1,125 @@
+// The lock step of a cross-shard transaction. It freezes slots on every replica, so that commands
+// can be evaluated there. See docs/internals/cross-shard-transactions.md.
+import { viewOf } from "../../base/bytes.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
+import type { Args } from "../../resp/args.ts";
+import { argsOfParts } from "../../resp/args-builder.ts";
+import type { Keyspace } from "../../storage/keyspace.ts";
+import type { SlotLock } from "../../storage/ownership.ts";
+import type { CommandContext, DataCommand } from "../command.ts";
+import { internalCommand } from "../define.ts";
+import { packSlots, unpackSlots } from "./migration-steps.ts";
+import {
+  coordinatorOf,
+  readTxnHeader,
+  type TxnFlags,
+  type TxnId,
+  TxnStatus,
+} from "./txn-format.ts";
+import { preparedTxn } from "./txn-records.ts";
+import {
+  ALL_SLOTS,
+  lockSlots,
+  PREPARE_BYTES,
+  prepareFlagsOf,
+  prepareHeader,
+  replyBytes,
+  slotStatusOf,
+} from "./txn-steps.ts";
+
+const REPLY_BYTES = 29;
+
+/** A transaction's lock in one shard, as of its latest lock step. */
+export interface HeldLock {
+  readonly lockNumber: number;
+  /** The Raft log index and the shard time of that step. */
+  readonly index: number;
+  readonly timeMs: number;
+  readonly slotCount: number;
+}
+
+/**
+ * The arguments are the header of a prepare step, and the slots. If the transaction already has a
+ * lock in the shard, the step extends it.
+ */
+export const lockTxnCommand: DataCommand = internalCommand("server", {
+  name: "kvorum.lock-txn",
+  since: "0.5.0",
+  arity: 3,
+  flags: ["write"],
+  summary: "Internal: locks slots for a cross-shard transaction.",
+  complexity: "O(N) for N slots",
+  apply: (context, args, reply) => replyBytes(reply, applyLock(context, args)),
+});
+
+/** Encodes the arguments of {@link lockTxnCommand}. The slots must be distinct. */
+export function lockArguments(txn: TxnId, slots: readonly number[], flags: TxnFlags): Args {
+  const head = prepareHeader({ ...txn, below: 0 }, coordinatorOf(txn), flags);
+  return argsOfParts([head, packSlots(ascending(slots))]);
+}
+
+/** Decodes the reply to a lock step: the lock, or the status with which the step failed. */
+export function readLockReply(reply: Uint8Array): HeldLock | number {
+  if (reply[0] !== TxnStatus.done) return reply[0]!;
+  const view = viewOf(reply);
+  return {
+    lockNumber: view.getFloat64(1, true),
+    index: view.getFloat64(9, true),
+    timeMs: view.getFloat64(17, true),
+    slotCount: view.getUint32(25, true),
+  };
+}
+
+/** Returns the slots that a lock step requests. */
+export function slotsRequestedBy(args: Args): readonly number[] {
+  return prepareFlagsOf(args).allSlots ? ALL_SLOTS : unpackSlots(args.bytesAt(2));
+}
+
+/**
+ * Returns the slots that a lock step adds to the lock of its transaction, or null if that has no
+ * lock in the shard. A duplicate step adds none.
+ */
+export function slotsAddedBy(keyspace: Keyspace, args: Args): number[] | null {
+  const lock = ownLockOf(keyspace, args);
+  if (lock === undefined) return null;
+  const held = new Set(lock.slots);
+  return unpackSlots(args.bytesAt(2)).filter((slot) => !held.has(slot));
+}
+
+function ownLockOf(keyspace: Keyspace, args: Args): SlotLock | undefined {
+  if (!keyspace.ownership.hasLocks) return undefined;
+  const prepared = preparedTxn(keyspace, readTxnHeader(args, PREPARE_BYTES));
+  return prepared === null ? undefined : keyspace.ownership.lockOf(prepared.lock);
+}
+
+function applyLock(context: CommandContext, args: Args): Uint8Array {
+  const { keyspace } = context;
+  const { ownership, txnKeys } = keyspace;
+  const txn = readTxnHeader(args, PREPARE_BYTES);
+  const { allSlots, isRejected } = prepareFlagsOf(args);
+  const added = slotsAddedBy(keyspace, args);
+  const slots = added ?? (allSlots ? [...ownership.slots] : unpackSlots(args.bytesAt(2)));
+  if (added === null && slots.length === 0) return Uint8Array.of(TxnStatus.wrongShard);
+  if (slots.length > 0) {
+    const status = isRejected === true ? TxnStatus.locked : slotStatusOf(ownership, slots);
+    if (status !== TxnStatus.done) return Uint8Array.of(status);
+    if (added === null) lockSlots(txn, context, args, slots);
+    else if (!injectedBugs.extensionLocksNothing) {
+      const lock = ownLockOf(keyspace, args)!;
+      txnKeys.unlock(lock);
+      txnKeys.lock({ ...lock, slots: ascending([...lock.slots, ...added]) });
+    }
+  }
+  const { lock, lockNumber } = preparedTxn(keyspace, txn)!;
+  const reply = Buffer.allocUnsafe(REPLY_BYTES);
+  reply[0] = TxnStatus.done;
+  reply.writeDoubleLE(lockNumber, 1);
+  reply.writeDoubleLE(context.index, 9);
+  reply.writeDoubleLE(context.nowMs, 17);
+  reply.writeUInt32LE(ownership.lockOf(lock)!.slots.length, 25);
+  return reply;
+}
+
+function ascending(slots: readonly number[]): number[] {
+  return slots.toSorted((left, right) => left - right);
+}

@@ -1,0 +1,199 @@
+// A part: the write commands that a committed cross-shard transaction has for one shard, and the
+// step that unlocks the shard's slots and runs them. See docs/internals/cross-shard-transactions.md.
+import { viewOf } from "../../base/bytes.ts";
+import { crc32 } from "../../base/checksum.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
+import { Args } from "../../resp/args.ts";
+import { argsOfParts } from "../../resp/args-builder.ts";
+import type { ReplyWriter } from "../../resp/reply-writer.ts";
+import { RespWriter } from "../../resp/writer.ts";
+import type { Keyspace } from "../../storage/keyspace.ts";
+import { applyObserved, matchesArity } from "../arguments.ts";
+import type { CommandContext, DataCommand, PinnedValues } from "../command.ts";
+import { internalCommand } from "../define.ts";
+import { CommandTable, dataCommands } from "../table.ts";
+import { storeTokenCommand } from "./once.ts";
+import {
+  decodeOperation,
+  OPERATION_RESP3,
+  operationCommandId,
+  operationDatabase,
+  operationFlags,
+} from "./operation.ts";
+import { replicateCommand } from "./standby-changes.ts";
+import {
+  afterTxnHeader,
+  corrupt,
+  LOCK_NUMBER_BYTES,
+  packNames,
+  readTxnHeader,
+  type TxnHeader,
+  unpackNames,
+} from "./txn-format.ts";
+import { type PreparedTxn, preparedTxn } from "./txn-records.ts";
+import { finalizeHeader, release, stateOf } from "./txn-steps.ts";
+
+/** The index of the first write among the arguments of {@link runPartCommand}. */
+export const FIRST_PART_WRITE = 3;
+/** In a transaction record, a part has this in place of the lock number that precedes values. */
+const PART_MARK = -1;
+const HEAD_BYTES = 37;
+const SEED_BYTES = 4;
+const NOTHING = new Uint8Array(0);
+
+/** The replies of {@link runPartCommand}. */
+export const PartResult = {
+  /** The part's lock no longer exists, so the part has already run. */
+  obsolete: 0,
+  done: 1,
+  /** The part has run, but its replies differ from those that its client has received. */
+  diverged: 2,
+} as const;
+
+/** The commands that a part can contain. */
+const partCommands: CommandTable<DataCommand> = new CommandTable([
+  ...dataCommands,
+  storeTokenCommand,
+  replicateCommand,
+]);
+const capture = new RespWriter(4096);
+
+/** An encoded command of a transaction. Its flags have the RESP version of its reply. */
+export interface SeededOperation {
+  readonly operation: Uint8Array;
+  /** Each command has its own seed, so that it has the same result if others are omitted. */
+  readonly seed: number;
+}
+
+/** What a part records besides its writes. */
+export interface PartHeader extends PinnedValues {
+  readonly lockNumber: number;
+  /** The Raft log index of the transaction's last lock step in the shard. */
+  readonly lockIndex: number;
+  /** The CRC-32 of the replies that the writes had when they were evaluated. */
+  readonly checksum: number;
+}
+
+/**
+ * The arguments are the header of a finalize step, the header of the part with the seeds, and the
+ * writes. Replies with a {@link PartResult}.
+ */
+export const runPartCommand: DataCommand = internalCommand("server", {
+  name: "kvorum.run-part",
+  since: "0.5.0",
+  arity: -4,
+  flags: ["write"],
+  summary: "Internal: runs one shard's part of a committed cross-shard transaction.",
+  complexity: "The total of its commands",
+  costsByValue: true,
+  apply: applyPart,
+});
+
+/** Encodes a part as the changes of one shard in a transaction record. */
+export function packPart(header: PartHeader, writes: readonly SeededOperation[]): Uint8Array {
+  const head = Buffer.allocUnsafe(HEAD_BYTES + writes.length * SEED_BYTES);
+  head.writeDoubleLE(header.lockNumber, 0);
+  head.writeDoubleLE(header.lockIndex, 8);
+  head.writeDoubleLE(header.timeMs, 16);
+  head.writeDoubleLE(header.workMax, 24);
+  head.writeUInt32LE(header.checksum, 32);
+  head.writeUInt8(header.semantics, 36);
+  for (const [nth, { seed }] of writes.entries())
+    head.writeUInt32LE(seed, HEAD_BYTES + nth * SEED_BYTES);
+  const part = packNames([head, ...writes.map(({ operation }) => operation)], LOCK_NUMBER_BYTES);
+  part.writeDoubleLE(PART_MARK);
+  return part;
+}
+
+/** Whether a shard's changes in a transaction record are a part, as opposed to values. */
+export function isPart(changes: Uint8Array): boolean {
+  return changes.length > LOCK_NUMBER_BYTES && viewOf(changes).getFloat64(0, true) === PART_MARK;
+}
+
+/** Encodes the arguments of {@link runPartCommand}. The shard clock advances to `timeMs`. */
+export function partArguments(txn: TxnHeader, timeMs: number, part: Uint8Array): Args {
+  const head = finalizeHeader(txn, timeMs);
+  return argsOfParts([head, ...unpackNames(part.subarray(LOCK_NUMBER_BYTES))]);
+}
+
+/** Decodes the header of the part in the arguments of {@link runPartCommand}. */
+export function readPartHeader(args: Args): PartHeader {
+  if (args.length(2) !== HEAD_BYTES + (args.count - FIRST_PART_WRITE) * SEED_BYTES)
+    throw corrupt("invalid part");
+  const [view, at] = [args.view, args.offset(2)];
+  return {
+    lockNumber: view.getFloat64(at, true),
+    lockIndex: view.getFloat64(at + 8, true),
+    timeMs: view.getFloat64(at + 16, true),
+    workMax: view.getFloat64(at + 24, true),
+    checksum: view.getUint32(at + 32, true),
+    semantics: view.getUint8(at + 36),
+  };
+}
+
+/** Returns the record of the lock under which a part must run, or null if it has already run. */
+export function lockOfPart(keyspace: Keyspace, args: Args): PreparedTxn | null {
+  const prepared = preparedTxn(keyspace, readTxnHeader(args, 8));
+  const isOwn = prepared?.lockNumber === readPartHeader(args).lockNumber;
+  return isOwn || injectedBugs.partMatchesLaterLock ? prepared : null;
+}
+
+/** Prepares a context and a reply for the command at offset `at`, and calls `run`. */
+export function runSeeded(
+  context: CommandContext,
+  { bytes }: Args,
+  at: number,
+  seed: number,
+  reply: RespWriter,
+  run: () => void,
+): void {
+  context.database = operationDatabase(bytes, at);
+  context.work = 0;
+  reply.reset((operationFlags(bytes, at) & OPERATION_RESP3) === 0 ? 2 : 3);
+  context.withSeeds(seed, Math.imul(seed ^ (seed >>> 15), 0x2c1b3c6d), run);
+}
+
+/** Runs the writes of a part, whose slots must be writable. Returns whether the checksum matches. */
+export function runWrites(context: CommandContext, args: Args): boolean {
+  const header = readPartHeader(args);
+  const pinned = injectedBugs.partRunsAtEntryTime ? { ...header, timeMs: context.nowMs } : header;
+  const { database, stepFilter } = context;
+  const own = new Args(8);
+  let checksum = 0;
+  stateOf(context).runPinned(pinned, () => {
+    for (let index = FIRST_PART_WRITE; index < args.count; index++) {
+      const at = args.offset(index);
+      const command = decodeWrite(args, at, own);
+      const seedAt = args.offset(2) + HEAD_BYTES + (index - FIRST_PART_WRITE) * SEED_BYTES;
+      runSeeded(context, args, at, args.view.getUint32(seedAt, true), capture, () => {
+        if (stepFilter) stepFilter.run(command, context, own, capture, at);
+        else applyObserved(command, context, own, capture);
+      });
+      const reply = capture.take();
+      checksum = crc32(reply, 0, reply.length, checksum);
+    }
+  });
+  context.database = database;
+  return checksum === header.checksum;
+}
+
+function decodeWrite({ bytes, view }: Args, at: number, into: Args): DataCommand {
+  decodeOperation(bytes, view, at, into);
+  const command = partCommands.byId(operationCommandId(view, at));
+  if (command === undefined || !matchesArity(command.arity, into.count))
+    throw corrupt("a part has a command that this release does not support");
+  return command;
+}
+
+function applyPart(context: CommandContext, args: Args, reply: ReplyWriter): void {
+  const prepared = lockOfPart(context.keyspace, args);
+  if (prepared === null) {
+    reply.integer(PartResult.obsolete);
+    return;
+  }
+  stateOf(context).advanceClock(args.view.getFloat64(afterTxnHeader(args), true));
+  release(context, prepared, NOTHING);
+  // A step filter reports the writes that it skips.
+  const isExpected = runWrites(context, args) || !!context.stepFilter;
+  reply.integer(isExpected ? PartResult.done : PartResult.diverged);
+}

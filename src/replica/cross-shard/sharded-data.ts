@@ -1,0 +1,42 @@
+// The data of all shards, as one run of a cross-shard transaction sees it. A command with keys in
+// several shards is expressed as calls, each of which has its keys in one shard.
+import type { DataCommand, PinnedValues } from "../../commands/command.ts";
+import type { Args } from "../../resp/args.ts";
+
+/** A command with the database and the RESP version of its client. */
+export interface ClientCall {
+  readonly command: DataCommand;
+  /** Argument 0 is ignored. */
+  readonly args: Args;
+  readonly database: number;
+  readonly protocol: number;
+}
+
+/**
+ * Calls are synchronous, and see the transaction's earlier writes. If a reply is not known yet, it
+ * is guessed, and the run is repeated later. Replies can therefore contradict each other, and after
+ * the run has been aborted, all are errors. Given the same replies, a caller must make the same
+ * calls.
+ */
+export interface ShardedData {
+  readonly pinned: PinnedValues;
+  /** The cluster's hash seed, so that a scratch keyspace orders elements as the shards do. */
+  readonly hashSeed: readonly [number, number];
+  shardOf(slot: number): number;
+  /**
+   * Runs a command whose keys are in one shard, and returns its RESP reply. A write becomes a step
+   * of that shard's part, even if it fails. A command without keys runs on no data.
+   */
+  call(call: ClientCall): Uint8Array;
+  /** Returns all shards in ascending order. The transaction then has to lock all slots. */
+  allShards(): readonly number[];
+  /** Runs a command that scans, flushes or swaps databases in one of {@link allShards}. */
+  callShard(shard: number, call: ClientCall): Uint8Array;
+  /** Returns a position to which the writes can be rolled back. */
+  savepoint(): number;
+  rollBackTo(savepoint: number): void;
+  /** Returns the next number of a sequence that is the same in each run. */
+  random32(): number;
+  /** Aborts the whole operation, because it would have to gather values that are too large. */
+  abortAsTooLarge(): void;
+}
