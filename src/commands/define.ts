@@ -23,9 +23,12 @@ export type DataRow = RowFields & RequiredRules;
 export type RowFields = RowOf<DataCommand> & Pick<DataCommand, "id">;
 
 /** Requires all {@link WriteRules} of a row that has the flag "write". */
-export type RequiredRules =
-  | { readonly flags: readonly Exclude<CommandFlag, "write">[] }
-  | WriteRules;
+export type RequiredRules = FlagsWithoutWrite | WriteRules;
+
+// This is an interface because the type checker then names the missing rule, and not the flag.
+interface FlagsWithoutWrite {
+  readonly flags: readonly Exclude<CommandFlag, "write">[];
+}
 
 const IDS = new Map<string, number>(Object.entries(CommandId));
 const READS_VALUES = ["RO access"];
