@@ -1,7 +1,7 @@
 // Tests the fields that are derived from a command's row: the arity and keys from its syntax, and
 // the ID from its name.
 import { describe, expect, it } from "vitest";
-import { defineCommand, derivedFrom } from "./define.ts";
+import { defineCommand, derivedFrom, internalCommand } from "./define.ts";
 
 const ROW = { flags: [], summary: "", since: "1.0.0" } as const;
 const NONE = { first: 0, last: 0, step: 0 };
@@ -24,9 +24,11 @@ describe("fields derived from a row", () => {
     expect(derivedFrom({ ...ROW, name, syntax })).toEqual({ arity, keys, complexity: "O(1)" });
   });
 
-  it("rejects a command without an ID, and a syntax with an unclosed bracket", () => {
+  it("rejects an internal command without an ID, and a syntax with an unclosed bracket", () => {
     const row = { ...ROW, apply: (): void => {} };
-    expect(() => defineCommand("string", { ...row, name: "new" })).toThrow("ids.ts");
-    expect(() => defineCommand("string", { ...row, name: "get", syntax: "[a" })).toThrow("closed");
+    expect(() => internalCommand("string", { ...row, name: "new", arity: 1 })).toThrow("ids.ts");
+    expect(() => defineCommand("string", { ...row, name: "get", id: 1, syntax: "[a" })).toThrow(
+      "closed",
+    );
   });
 });
