@@ -6,6 +6,7 @@ import { type FakeConnection, FakeNetwork } from "../../src/server/testing/fake-
 import { type Reply, ReplyReader } from "../../test/support/reply.ts";
 import type { Machine } from "./machine.ts";
 import { CLIENT_PORT } from "./server.ts";
+import { plain } from "./testing/cluster-fixture.ts";
 import { MonitoredFixture } from "./testing/monitored-fixture.ts";
 
 const SENTINEL_PORT = 26_379;
@@ -143,6 +144,31 @@ describe.each([
     await site.advance(2 * SETTLE_MS);
     expect(machines.flatMap((machine) => sentinels.switchesOf(machine))).toEqual([]);
   });
+});
+
+test("with several shards, the replicas that a Sentinel lists report that role", async () => {
+  const sentinels = await start(3, 3);
+  const { site } = sentinels;
+  const { machines } = site.fleet;
+  await site.waitFor(() =>
+    machines.every(({ server }) => server!.resp.node.report.role() === "leader"),
+  );
+  const master = await sentinels.converge();
+  const listed = sentinels.ask(master, "REPLICAS")!.items;
+  const replicas = machines.filter(({ name }) =>
+    listed.some(({ items }) => items[3]!.text === name),
+  );
+  expect(replicas).toHaveLength(2);
+  for (const replica of replicas) {
+    expect(await site.sendTo(replica, "ROLE")).toEqual(
+      expect.arrayContaining(["slave", master.name]),
+    );
+    expect(await site.sendTo(replica, "INFO", "replication")).toContain("role:slave");
+    expect(await site.sendTo(replica, "HELLO")).toContain("replica");
+    const clusterClient = site.clientAt(replica);
+    await site.run(clusterClient.call("CLUSTER", "SLOTS"));
+    expect(plain(await site.run(clusterClient.call("ROLE")))).toContain("master");
+  }
 });
 
 test("a Sentinel lists only the nodes that have a Sentinel port, with their state", async () => {

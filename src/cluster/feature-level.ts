@@ -64,6 +64,9 @@ export const LEVEL_ACCESS_LEASES = 13;
 /** From this level on, a standby cluster reads a large collection from its primary in parts. */
 export const LEVEL_VALUE_PARTS = 13;
 
+/** A node that supports this level answers queries about the shards that it leads. */
+export const LEVEL_LEADER_QUERIES = 14;
+
 /** From this level on, a command has the same checks and outcome in every wrapper. */
 const LEVEL_UNIFORM_CHECKS = 13;
 

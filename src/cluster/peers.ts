@@ -21,6 +21,8 @@ import { growsMemory } from "./resources/growing-operations.ts";
 import { ColdForwards } from "./maintenance/cold-forwards.ts";
 import type { AccessLease } from "./access-lease.ts";
 import { accessLeaseOf } from "./access-lease-inputs.ts";
+import { LeaderQueries } from "./routing/leader-queries.ts";
+import type { ForwardTimeListener } from "../replica/forwarding/forward-receiver.ts";
 
 /**
  * The first protocol version with replies in parts, and with reports about long-running operations.
@@ -57,6 +59,9 @@ const TOO_MANY_REPLIES =
 export class Peers {
   readonly channels: ChannelRelay;
   readonly accessLease: AccessLease;
+  readonly leaderQueries: LeaderQueries;
+  /** Set by the server, for its slow log. */
+  onForwardTimed: ForwardTimeListener | null = null;
   readonly #node: KvorumNode;
   readonly #coldForwards = new ColdForwards((from, forward) => this.#runForward(from, forward));
   readonly #isUp = (id: number): boolean => this.#node.transport?.isUp(id) ?? false;
@@ -73,6 +78,7 @@ export class Peers {
     };
     this.channels = new ChannelRelay(network, node.counterBase);
     this.accessLease = accessLeaseOf(node);
+    this.leaderQueries = new LeaderQueries(node);
   }
 
   // ---- outgoing messages
@@ -210,9 +216,7 @@ export class Peers {
         this.#node.shards.get(message.shard)?.transfers.onStatus(from, message);
         break;
       case "nodeHeartbeat":
-        this.#node.heartbeats.onHeartbeat(from, message);
-        this.#node.remoteShards.onStatusConfirmed(from, message.validUpdates);
-        if (message.isUpdateMissing) this.#node.statusSender.resendTo(from);
+        this.#onHeartbeat(from, message);
         break;
       case "channelMessage":
         this.channels.onChannelMessage(message);
@@ -244,6 +248,10 @@ export class Peers {
       case "accessSync":
         this.accessLease.onMessage(from, message);
         break;
+      case "leaderQuery":
+      case "leaderQueryReply":
+        this.leaderQueries.onMessage(from, message);
+        break;
       case "nodeLoad":
         this.#node.loadStats.onLoad(from, message);
         break;
@@ -253,6 +261,12 @@ export class Peers {
       default:
         message satisfies never;
     }
+  }
+
+  #onHeartbeat(from: number, message: Extract<MemberMessage, { kind: "nodeHeartbeat" }>): void {
+    this.#node.heartbeats.onHeartbeat(from, message);
+    this.#node.remoteShards.onStatusConfirmed(from, message.validUpdates);
+    if (message.isUpdateMissing) this.#node.statusSender.resendTo(from);
   }
 
   /** Delivers the result of a forwarded operation. The request number identifies its shard. */

@@ -91,7 +91,7 @@ function observeState({ node }: RespServer): ObservedState {
   const { lastAtMs, lastOk } = node.snapshots();
   return {
     nodes: node.report.nodes(),
-    leaders: new Map(node.report.localShards().map(({ number, leader }) => [number, leader ?? 0])),
+    leaders: new Map(node.report.shards().map(({ number, leader }) => [number, leader ?? 0])),
     isLogHealthy: node.log().healthy,
     snapshot: { lastAtMs, isLastOk: lastOk },
   };

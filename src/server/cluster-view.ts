@@ -24,6 +24,7 @@ import { ClusterSharding, type ShardingView } from "./cluster-sharding.ts";
 import { DataStats } from "./report/data-stats.ts";
 import { ClusterReporter, type ClusterReports } from "./report/cluster-report.ts";
 import type { LatencyHistogram } from "../telemetry/latency-histogram.ts";
+import type { ReplicationProgress } from "../transport/generated/messages.ts";
 import { limits } from "../base/limits/limits.ts";
 
 /** Ordered from the least to the most durable. */
@@ -222,6 +223,22 @@ export class ClusterView {
       return keys.length < countMax;
     });
     return keys;
+  }
+
+  /** Asks another node how many replicas have the given log indexes of the shards that it leads. */
+  replicationProgress(
+    leader: number,
+    wanted: readonly ReplicationProgress[],
+  ): Promise<readonly ReplicationProgress[]> {
+    return this.#cluster.node.peers.leaderQueries.progress(leader, wanted);
+  }
+
+  /** Returns the encoded `DEBUG OBJECT` reply for a remote key, or null if no leader responds. */
+  describeRemoteKey(database: number, key: Uint8Array): Promise<string | null> {
+    const { router, remoteShards, peers } = this.#cluster.node;
+    const shard = router.map.ownerOf(slotOfKey(key));
+    const leader = remoteShards.byId.get(shard)?.leader ?? 0;
+    return peers.leaderQueries.describeKey(leader, shard, database, key);
   }
 
   /**

@@ -7,6 +7,7 @@ import { RespServer } from "./core/resp-server.ts";
 import type { RespServerOptions, ServerEnvironment } from "./core/server-options.ts";
 import { features } from "./server.ts";
 import { AccessGate } from "./core/access-gate.ts";
+import { forwardTimeListenerOf } from "./core/slow-commands.ts";
 
 /** The platform services that the server of a node needs. */
 export type ServerPlatform = Pick<
@@ -41,6 +42,7 @@ export function serveNode(
     features,
   );
   for (const { attach } of features) attach?.(server, cluster);
+  node.peers.onForwardTimed = forwardTimeListenerOf(server);
   const { accessLease } = node.peers;
   server.access = new AccessGate(server, {
     accessLease,

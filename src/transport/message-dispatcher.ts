@@ -114,6 +114,8 @@ function isMemberMessage<T extends PeerMessage>(message: T): message is T & Memb
     case "repairRequest":
     case "repairReply":
     case "accessSync":
+    case "leaderQuery":
+    case "leaderQueryReply":
       return true;
     default:
       return message satisfies never;

@@ -44,6 +44,8 @@ const RARE_CODECS: { readonly [Kind in RareMessage["kind"]]: MessageCodec<Messag
   repairRequest: [wire.readRepairRequest, wire.writeRepairRequest],
   accessSync: [wire.readAccessSync, wire.writeAccessSync],
   repairReply: [wire.readRepairReply, wire.writeRepairReply],
+  leaderQuery: [wire.readLeaderQuery, wire.writeLeaderQuery],
+  leaderQueryReply: [wire.readLeaderQueryReply, wire.writeLeaderQueryReply],
 };
 
 /** Maps a frame type to its message kind. */

@@ -128,6 +128,8 @@ export type ChannelInterestAck = {
 export type ShardWatch = { readonly kind: "shardWatch" } & wire.ShardWatch;
 export type KeyUpdate = { readonly kind: "keyUpdate" } & wire.KeyUpdate;
 export type AccessSync = { readonly kind: "accessSync" } & wire.AccessSync;
+export type LeaderQuery = { readonly kind: "leaderQuery" } & wire.LeaderQuery;
+export type LeaderQueryReply = { readonly kind: "leaderQueryReply" } & wire.LeaderQueryReply;
 export type NodeLoad = { readonly kind: "nodeLoad" } & wire.NodeLoad;
 export type ForwardsPending = { readonly kind: "forwardsPending" } & wire.ForwardsPending;
 export type ForwardsCanceled = { readonly kind: "forwardsCanceled" } & wire.ForwardsCanceled;
@@ -162,6 +164,8 @@ export type PeerMessage =
   | ShardWatch
   | NodeLoad
   | AccessSync
+  | LeaderQuery
+  | LeaderQueryReply
   | FeedRequest
   | FeedReply
   | RepairRequest

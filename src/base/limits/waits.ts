@@ -8,6 +8,7 @@ export type WaitLimit =
   | "noQuorumMsMax"
   | "accessLeaseMs"
   | "accessRefreshMsMax"
+  | "leaderQueryMsMax"
   | "commitMsMax"
   | "lockedMsMax"
   | "earlierCommandWaitMsMax"
@@ -57,6 +58,13 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     description: "Time that commands that need no quorum wait for the current users and scripts.",
     whenExceeded: "They use the last ones that the node knows.",
     simulatedRange: [100, 300],
+  },
+  leaderQueryMsMax: {
+    value: 2_000,
+    unit: "ms",
+    description: "Time that `WAIT` or `DEBUG OBJECT` waits for a reply from a shard's leader.",
+    whenExceeded: "`WAIT` asks again, and `DEBUG OBJECT` fails with `TRYAGAIN`.",
+    simulatedRange: [500, 2_000],
   },
   commitMsMax: {
     value: 8_000,

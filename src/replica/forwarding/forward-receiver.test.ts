@@ -58,6 +58,7 @@ class ReceiverFixture {
       sendKeepalive: (to, sessions) => this.sent.push(`${to}: has ${sessions.join()}`),
     },
     (_bytes, target, request) => this.#takeLong(target, request),
+    () => {},
   );
   readonly #takeLong: (target: ReplyTarget, request: number) => boolean;
 

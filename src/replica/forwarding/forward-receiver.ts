@@ -3,6 +3,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
+import type { DataCommand } from "../../commands/command.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { decodeOperation, operationCommandId } from "../../commands/internal/operation.ts";
 import { isForOtherShard, WRONG_SHARD_ERROR } from "../../commands/internal/operation-keys.ts";
@@ -105,6 +106,10 @@ class PeerSession implements ReplyTarget {
     this.#owner.respondLong(this, request, chunks, true);
   }
 
+  onTimed(command: DataCommand, usec: number, args: Args, sampledRuns: number): void {
+    if (sampledRuns === 0) this.#owner.onTimed(this.from, command, usec, args);
+  }
+
   isGone(request: number): boolean {
     return !this.#owner.isWanted(this, request);
   }
@@ -116,10 +121,19 @@ class PeerSession implements ReplyTarget {
  */
 export type StartLongRead = (bytes: Uint8Array, target: ReplyTarget, sequence: number) => boolean;
 
+/** Receives the run time of a command that node `from` has forwarded, if it can be slow. */
+export type ForwardTimeListener = (
+  from: number,
+  command: DataCommand,
+  usec: number,
+  args: Args,
+) => void;
+
 /** Receives the operations that other nodes forward to this one. */
 export class ForwardReceiver {
   /** The buffer for replies, which all sessions share. It holds one reply at a time. */
   readonly writer: RespWriter = new RespWriter(64 * 1024);
+  readonly onTimed: ForwardTimeListener;
   readonly #nodes: ResponseTransport;
   readonly #startLongRead: StartLongRead;
   /** By sender, then by session ID. A combined string key would cost time for every operation. */
@@ -135,7 +149,12 @@ export class ForwardReceiver {
   /** Scratch space for the arguments of the write that is being checked. */
   readonly #args = new Args();
 
-  constructor(nodes: ResponseTransport, startLongRead: StartLongRead) {
+  constructor(
+    nodes: ResponseTransport,
+    startLongRead: StartLongRead,
+    onTimed: ForwardTimeListener,
+  ) {
+    this.onTimed = onTimed;
     this.#nodes = nodes;
     this.#startLongRead = startLongRead;
   }

@@ -1,12 +1,11 @@
 // The DEBUG command, for tests. Subcommands that can block the node require `--debug-commands`.
 // Those that are specific to Redis internals return an error that suggests an alternative.
-import { CORRUPT_VALUE_ERROR, unlessCorrupt } from "../../storage/disk/value-log.ts";
-import { slotOf } from "../../base/slot.ts";
-import { findKey } from "../../commands/arguments.ts";
-import { encodingOf } from "../../commands/keys/encoding.ts";
+import { slotOfKey } from "../../base/slot.ts";
+import { describeKey } from "../../commands/keys/describe-key.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
+import { replyLater } from "../core/deferred-replies.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
 import { echoed, family, argumentText, writeHelp } from "./family.ts";
@@ -16,6 +15,8 @@ const SLEEP_SECONDS_MAX = 60;
 const NOT_ALLOWED =
   "ERR DEBUG command not allowed. This subcommand is only for tests. To inspect the server, " +
   "use INFO, SLOWLOG or CLIENT LIST";
+const REMOTE_IN_MULTI = "ERR this node has no replica of the key. Send DEBUG OBJECT outside MULTI";
+const NO_LEADER = "TRYAGAIN this node has no replica of the key, and its leader did not respond";
 
 /** A subcommand of DEBUG. Each takes exactly one argument. */
 interface DebugCommand {
@@ -37,26 +38,21 @@ function sleep({ server }: Pick<Session, "server">, args: Args, reply: ReplyWrit
   reply.ok();
 }
 
-/** DEBUG OBJECT: describes a key in the local replica, in the format of Redis. */
+/** DEBUG OBJECT: describes a key in the local replica or, if there is none, in the leader's. */
 function object(session: Session, args: Args, reply: ReplyWriter): void {
-  const { backend } = session.server;
-  const slot = slotOf(args.view, args.offset(2), args.length(2));
-  const context = backend.localContext(session.state.database, slot);
-  const ref = unlessCorrupt(() => findKey(context, args, 2));
-  const encoding = ref ? unlessCorrupt(() => encodingOf(context, args, 2, ref)) : null;
-  if (ref === null || encoding === null) {
-    reply.error(ref === 0 ? "ERR no such key" : CORRUPT_VALUE_ERROR);
-    return;
+  const { backend, node, writer } = session.server;
+  const { database } = session.state;
+  const key = Buffer.from(args.bytesAt(2));
+  const slot = slotOfKey(key);
+  if (backend.hasReplica(slot)) describeKey(backend.localContext(database, slot), key, reply);
+  // A transaction has its own writer, and cannot wait for another node.
+  else if (reply !== writer) reply.error(REMOTE_IN_MULTI);
+  else {
+    replyLater(session, async () => {
+      const encoded = await node.describeRemoteKey(database, key);
+      return (late) => (encoded === null ? late.error(NO_LEADER) : late.raw(Buffer.from(encoded)));
+    });
   }
-  const fields = {
-    refcount: 1,
-    encoding,
-    serializedlength: context.keyspace.valueLengthOf(ref),
-    lru: 0,
-    lru_seconds_idle: 0,
-  };
-  const words = Object.entries(fields).map(([name, value]) => `${name}:${value}`);
-  reply.simple(`Value at:0x${ref.toString(16)} ${words.join(" ")}`);
 }
 
 function sample(_session: unknown, args: Args, reply: ReplyWriter): void {
@@ -103,7 +99,7 @@ const UNSUPPORTED = new Map<string, string>([
 const subcommands: readonly DebugCommand[] = [
   {
     syntax: "OBJECT <key>",
-    summary: "Returns details about a key's value in this node's replica.",
+    summary: "Returns details about a key's value.",
     isGuarded: false,
     run: object,
   },

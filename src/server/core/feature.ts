@@ -110,7 +110,7 @@ export interface FeaturePart {
    * Called for a slow command. The threshold is the lowest of all parts, so it may be below this
    * part's own. See `RespServer.setSlowThreshold`.
    */
-  onSlow?(session: Session, entry: CommandEntry, usec: number, args: Args): void;
+  onSlow?(client: SlowClient, entry: CommandEntry, usec: number, args: Args): void;
   /** Samples a command that has just run. Returns the number of commands until the next sample. */
   onSample?(session: Session, args: Args): number;
   /** Called on CONFIG RESETSTAT. */
@@ -191,3 +191,9 @@ export function parametersOf(features: readonly Feature[]): Parameter[] {
  * - `later`: while this command or another one is running.
  */
 export type PermissionCheckTime = "comes" | "queued" | "later";
+
+/** The sender of a slow command. */
+export interface SlowClient {
+  readonly address: string;
+  readonly name: string;
+}

@@ -63,10 +63,16 @@ export function portFor({ state }: Session, member: NodeDetail): number {
  * Whether this node presents itself as a Redis master. It does if it leads any shard, or if it
  * shares its address with the system shard's leader, as with `--workers`. A node must never report
  * its own address as that of its master.
+ *
+ * Sentinels name only the system shard's leader as the master, and their clients reject a replica
+ * that calls itself one. With Sentinels, other shards therefore count only for cluster clients.
  */
 export function isMaster(session: Session): boolean {
   const { node } = session.server;
-  if (node.report.role() === "leader") return true;
+  if (node.report.leadsSystemShard()) return true;
+  const { onClusterPort, hasRequestedTopology } = session.state;
+  const countsAllShards = onClusterPort || hasRequestedTopology || !node.report.hasSentinels();
+  if (countsAllShards && node.report.role() === "leader") return true;
   const members = node.report.nodes();
   const leader = members.find((member) => member.isLeader && !member.isSelf);
   const self = members.find((member) => member.isSelf);

@@ -305,7 +305,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
   recordTime(entry: CommandEntry, usec: number, args: Args): void {
     entry.recordTime(usec);
     if (usec < this.server.slowUsec) return;
-    for (const part of this.server.parts) part.onSlow?.(this, entry, usec, args);
+    const client = { address: this.connection.remote, name: this.state.name };
+    for (const part of this.server.parts) part.onSlow?.(client, entry, usec, args);
   }
 
   /** Like {@link replyError}, but also marks an open transaction as failed, so that EXEC aborts. */

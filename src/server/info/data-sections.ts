@@ -4,7 +4,12 @@ import type { CertificateView, NodeView } from "../node-view.ts";
 import { isMaster, portFor } from "../core/redirection.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
-import { comparableShards, slotCount, combinedProgress } from "../report/shard-sums.ts";
+import {
+  comparableShards,
+  slotCount,
+  combinedProgress,
+  connectedFollowers,
+} from "../report/shard-sums.ts";
 import { loadingFields } from "./loading.ts";
 import { summedSection, flag, type InfoField, type InfoSection, ratio, zeros } from "./section.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
@@ -174,7 +179,8 @@ function leaderFields(session: Session): InfoField[] {
       `${address},state=${state},offset=${replica.durableIndex ?? 0},lag=${lag}`,
     ];
   });
-  return [["role", "master"], ["connected_slaves", replicas.length], ...lines];
+  const followers = connectedFollowers(node.report.shards(), members);
+  return [["role", "master"], ["connected_slaves", followers], ...lines];
 }
 
 /** Maps the phase of a snapshot transfer to the replica state that Redis reports. */

@@ -57,6 +57,8 @@ export interface ShardDetail extends ShardReport, ReplicaProgress {
    * The highest durable log index by node ID. It covers this node and, on the leader, all replicas.
    */
   readonly durable: ReadonlyMap<number, number>;
+  /** The number of voters, or 0 if it is unknown. */
+  readonly voterCount: number;
 }
 
 /** The statistics of a local replica that only metrics use. */
@@ -234,6 +236,15 @@ export class ClusterReporter {
     return this.#cluster.node.system.replica.isLeader;
   }
 
+  /** Returns true if any member answers as a Sentinel. */
+  hasSentinels(): boolean {
+    const { heartbeats } = this.#cluster.node;
+    const { members } = this.#cluster.membership.memberList;
+    return (
+      heartbeats.sentinelPort > 0 || members.some(({ id }) => heartbeats.sentinelPortOf(id) > 0)
+    );
+  }
+
   /**
    * Returns true if the system shard and every shard that owns slots have a leader. Shards without
    * slots are ignored, because a shard that was just created needs time to elect one.
@@ -301,6 +312,7 @@ export class ClusterReporter {
       retriedWriteBytes: applier.sessions.bytes,
       leaseMs: Number.isFinite(leaseMs) ? Math.max(0, leaseMs) : 0,
       durable,
+      voterCount: raft.conf.voters.length,
     });
   }
 
@@ -314,7 +326,8 @@ export class ClusterReporter {
       : (planned?.nodes ?? planned?.voters);
     const placement = this.#placementOf(number, remote?.leaderAt(this.#nowMs) ?? 0, nodes ?? []);
     const term = status?.term ?? 0;
-    return { ...placement, role: "follower", ...NO_PROGRESS, term, durable: new Map() };
+    const voterCount = status?.voters.length ?? 0;
+    return { ...placement, role: "follower", ...NO_PROGRESS, term, voterCount, durable: new Map() };
   }
 
   /** Returns the identity, slots, leader and nodes of a shard. */

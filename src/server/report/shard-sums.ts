@@ -1,6 +1,7 @@
 // Combines the progress of several shards into one value, for Redis replies that assume a single
 // log with one master and its replicas.
-import type { ReplicaProgress, ShardDetail } from "./cluster-report.ts";
+import { SYSTEM_SHARD } from "../../storage/ownership.ts";
+import type { NodeDetail, ReplicaProgress, ShardDetail } from "./cluster-report.ts";
 import type { ShardReport } from "./types.ts";
 
 /**
@@ -10,6 +11,26 @@ import type { ShardReport } from "./types.ts";
 export function comparableShards(shards: readonly ShardDetail[]): readonly ShardDetail[] {
   const led = shards.filter(({ role }) => role === "leader");
   return led.length === 0 ? shards : led;
+}
+
+/** Whether clients can have written to a shard. A shard that was just added has no slots yet. */
+export function storesData({ number, slots }: ShardDetail): boolean {
+  return slots.length > 0 || number === SYSTEM_SHARD;
+}
+
+/**
+ * Returns the number of online followers of the shard that has the fewest. Clients pass this number
+ * to WAIT, so it must not include nodes that never receive a write.
+ */
+export function connectedFollowers(
+  shards: readonly ShardDetail[],
+  members: readonly NodeDetail[],
+): number {
+  const online = new Set(members.filter(({ isOnline }) => isOnline).map(({ id }) => id));
+  const counts = shards
+    .filter(storesData)
+    .map(({ nodes }) => nodes.filter((id) => online.has(id)).length);
+  return Math.max(0, Math.min(online.size, ...counts) - 1);
 }
 
 /** Returns the number of slots that a shard owns. */

@@ -32,7 +32,7 @@ export function clusterReport({ identity, report }: NodeView): ClusterReport {
       return node;
     }),
     shards: report.shards().map((detail) => {
-      const { retriedWriteBytes: _a, leaseMs: _b, durable: _c, ...shard } = detail;
+      const { retriedWriteBytes: _a, leaseMs: _b, durable: _c, voterCount: _d, ...shard } = detail;
       return shard;
     }),
   };

@@ -172,6 +172,10 @@ export class FakeNode implements NodeView, ClusterReports {
     return this.roleNow === "leader";
   }
 
+  hasSentinels(): boolean {
+    return false;
+  }
+
   nodes(): readonly NodeDetail[] {
     return this.memberList;
   }
@@ -200,7 +204,12 @@ export class FakeNode implements NodeView, ClusterReports {
       if (durableIndex !== null) durable.set(id, durableIndex);
     }
     const rest = { firstSlot: 0, lastSlot: 16383, role: this.roleNow, durable };
-    return this.shardList.map((shard) => ({ ...rest, ...this.progressNow, ...shard }));
+    return this.shardList.map((shard) => ({
+      ...rest,
+      voterCount: shard.nodes.length,
+      ...this.progressNow,
+      ...shard,
+    }));
   }
 
   leaderAt(slot: number): NodeDetail | null {
@@ -333,6 +342,14 @@ export class FakeNode implements NodeView, ClusterReports {
 
   keysInSlot(slot: number, count: number): readonly Uint8Array[] {
     return slot === 1 ? this.slotKeys.slice(0, count) : [];
+  }
+
+  async replicationProgress(): Promise<[]> {
+    return [];
+  }
+
+  async describeRemoteKey(): Promise<null> {
+    return null;
   }
 
   change<K extends keyof NodeSettings>(name: K, value: NodeSettings[K]): string | null {

@@ -38,6 +38,8 @@ export const FrameType = {
   repairRequest: 27,
   repairReply: 28,
   accessSync: 29,
+  leaderQuery: 30,
+  leaderQueryReply: 31,
   ping: 240,
   pong: 241,
   fragmentFirst: 242,
@@ -864,6 +866,104 @@ export function writeAccessSync(obj: AccessSync, pbf: PbfWriter): void {
   if (obj.leaseMs) pbf.writeVarintField(6, obj.leaseMs);
   if (obj.holders) pbf.writePackedVarint(7, obj.holders as number[]);
   if (obj.holdersMs) pbf.writePackedVarint(8, obj.holdersMs as number[]);
+}
+
+/** `LeaderQuery` in proto/kvorum.proto. */
+export interface LeaderQuery {
+  readonly request: number;
+  readonly progress: readonly ReplicationProgress[];
+  readonly keyShard: number;
+  readonly database: number;
+  readonly key: Uint8Array | undefined;
+}
+
+/** Decodes `LeaderQuery`. Missing fields are zero, empty or undefined. */
+export function readLeaderQuery(pbf: PbfReader, end?: number): LeaderQuery {
+  const obj: Filling<LeaderQuery> = {
+    request: 0,
+    progress: [],
+    keyShard: 0,
+    database: 0,
+    key: undefined,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.request = pbf.readVarint();
+    else if (field === 2) obj.progress.push(readReplicationProgress(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 3) obj.keyShard = pbf.readVarint();
+    else if (field === 4) obj.database = pbf.readVarint();
+    else if (field === 5) obj.key = pbf.readBytes();
+  }
+  return obj;
+}
+
+/** Encodes `LeaderQuery`, omitting zero and empty fields. */
+export function writeLeaderQuery(obj: LeaderQuery, pbf: PbfWriter): void {
+  if (obj.request) pbf.writeVarintField(1, obj.request);
+  if (obj.progress) for (const item of obj.progress) pbf.writeMessage(2, writeReplicationProgress, item);
+  if (obj.keyShard) pbf.writeVarintField(3, obj.keyShard);
+  if (obj.database) pbf.writeVarintField(4, obj.database);
+  if (obj.key != null) pbf.writeBytesField(5, obj.key);
+}
+
+/** `LeaderQueryReply` in proto/kvorum.proto. */
+export interface LeaderQueryReply {
+  readonly request: number;
+  readonly progress: readonly ReplicationProgress[];
+  readonly description: string;
+}
+
+/** Decodes `LeaderQueryReply`. Missing fields are zero, empty or undefined. */
+export function readLeaderQueryReply(pbf: PbfReader, end?: number): LeaderQueryReply {
+  const obj: Filling<LeaderQueryReply> = {
+    request: 0,
+    progress: [],
+    description: "",
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.request = pbf.readVarint();
+    else if (field === 2) obj.progress.push(readReplicationProgress(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 3) obj.description = pbf.readString();
+  }
+  return obj;
+}
+
+/** Encodes `LeaderQueryReply`, omitting zero and empty fields. */
+export function writeLeaderQueryReply(obj: LeaderQueryReply, pbf: PbfWriter): void {
+  if (obj.request) pbf.writeVarintField(1, obj.request);
+  if (obj.progress) for (const item of obj.progress) pbf.writeMessage(2, writeReplicationProgress, item);
+  if (obj.description) pbf.writeStringField(3, obj.description);
+}
+
+/** `ReplicationProgress` in proto/kvorum.proto. */
+export interface ReplicationProgress {
+  readonly shard: number;
+  readonly index: number;
+  readonly replicas: number;
+}
+
+/** Decodes `ReplicationProgress`. Missing fields are zero, empty or undefined. */
+export function readReplicationProgress(pbf: PbfReader, end?: number): ReplicationProgress {
+  const obj: Filling<ReplicationProgress> = {
+    shard: 0,
+    index: 0,
+    replicas: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.shard = pbf.readVarint();
+    else if (field === 2) obj.index = pbf.readVarint();
+    else if (field === 3) obj.replicas = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Encodes `ReplicationProgress`, omitting zero and empty fields. */
+export function writeReplicationProgress(obj: ReplicationProgress, pbf: PbfWriter): void {
+  if (obj.shard) pbf.writeVarintField(1, obj.shard);
+  if (obj.index) pbf.writeVarintField(2, obj.index);
+  if (obj.replicas) pbf.writeVarintField(3, obj.replicas);
 }
 
 /** `NodeLoad` in proto/kvorum.proto. */

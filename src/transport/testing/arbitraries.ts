@@ -291,6 +291,20 @@ export const messagesByKind: {
     holders: fc.array(uint53),
     holdersMs: fc.array(uint53),
   }),
+  leaderQuery: fc.record({
+    kind: fc.constant("leaderQuery"),
+    request: uint53,
+    progress: fc.array(fc.record({ shard: uint53, index: uint53, replicas: fc.nat() })),
+    keyShard: uint53,
+    database: fc.nat(),
+    key: bytes,
+  }),
+  leaderQueryReply: fc.record({
+    kind: fc.constant("leaderQueryReply"),
+    request: uint53,
+    progress: fc.array(fc.record({ shard: uint53, index: uint53, replicas: fc.nat() })),
+    description: fc.string(),
+  }),
   nodeLoad: fc.record({
     kind: fc.constant("nodeLoad"),
     busyPermille: fc.nat(1000),

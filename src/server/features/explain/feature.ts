@@ -137,8 +137,7 @@ class Explanation implements Connection, BatchObserver {
     const { node } = this.#caller.server;
     const [shard] = this.#shards;
     const leader =
-      this.#leader ||
-      (node.report.localShards().find(({ number }) => number === shard)?.leader ?? 0);
+      this.#leader || (node.report.shards().find(({ number }) => number === shard)?.leader ?? 0);
     writeMap(reply, {
       node: node.identity.nodeId,
       slot: this.#slot,

@@ -5,7 +5,7 @@ import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { hostWide, tunable } from "../../config/parameter.ts";
 import { readInteger, UNBOUNDED } from "../../config/values.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import type { Feature, FeaturePart } from "../../core/feature.ts";
+import type { Feature, FeaturePart, SlowClient } from "../../core/feature.ts";
 import type { NodeView } from "../../node-view.ts";
 import { latencyGraph } from "./latency-graph.ts";
 import {
@@ -34,7 +34,7 @@ class Latency extends LatencyMonitor implements FeaturePart {
     this.#server.setSlowThreshold(this, ms === 0 ? Infinity : ms * 1000);
   }
 
-  onSlow(_session: Session, _entry: CommandEntry, usec: number): void {
+  onSlow(_client: SlowClient, _entry: CommandEntry, usec: number): void {
     this.record("command", usec / 1000, this.#server.nowMs());
   }
 

@@ -7,7 +7,7 @@ import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { hostWide, tunable } from "../../config/parameter.ts";
 import { readInteger, UNBOUNDED } from "../../config/values.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import type { Feature, FeaturePart } from "../../core/feature.ts";
+import type { Feature, FeaturePart, SlowClient } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
 import { withOtherWorkers, type WorkerTask } from "../../core/workers.ts";
@@ -61,15 +61,15 @@ export class SlowLog implements FeaturePart {
     if (this.entries.length > lengthMax) this.entries.length = lengthMax;
   }
 
-  onSlow({ connection, state }: Session, entry: CommandEntry, usec: number, args: Args): void {
+  onSlow(client: SlowClient, entry: CommandEntry, usec: number, args: Args): void {
     if (this.#thresholdUsec < 0 || usec < this.#thresholdUsec || this.lengthMax === 0) return;
     this.entries.unshift({
       id: this.#idOf(this.total++),
       time: Math.floor(this.#server.nowMs() / 1000),
       usec: Math.round(usec),
       args: shownArguments(entry, args),
-      client: connection.remote,
-      clientName: state.name,
+      client: client.address,
+      clientName: client.name,
     });
     this.resize(this.lengthMax);
   }

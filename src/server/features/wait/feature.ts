@@ -4,59 +4,18 @@ import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import type { Feature } from "../../core/feature.ts";
-import type { NodeView } from "../../node-view.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { family } from "../../commands/family.ts";
-import type { ShardDetail } from "../../report/cluster-report.ts";
+import { AwaitedWrites, type CountCheck, type ReplicaCounts } from "./awaited-writes.ts";
 
 /** The polling interval. */
 const POLL_MS = 5;
+/** The interval between queries to other leaders grows to this during a long wait. */
+const QUERY_INTERVAL_MS = 100;
 const NOT_SYNCED =
   "ERR WAITAOF requires a node that syncs every write. Restart the node with --fsync always " +
   "(the default)";
-
-/** The number of replicas that are known to have the log up to some index on disk. */
-interface ReplicaCounts {
-  /** 1 if this node has the log up to that index, and otherwise 0. */
-  readonly local: number;
-  /** The number of other nodes that have the log up to that index. */
-  readonly others: number;
-}
-
-/** For each shard, the log index that covers the awaited writes. */
-type Indexes = ReadonlyMap<number, number>;
-
-/** Returns the minimum replica counts over all the awaited shards. */
-function replicaCountsOf(node: NodeView, indexes: Indexes): ReplicaCounts {
-  const voters = node.report.nodes().filter((member) => member.isVoter).length;
-  const replicas = node.report.shards().flatMap((shard) => {
-    const index = indexes.get(shard.number);
-    return index === undefined ? [] : [replicaCountsIn(shard, index, node.identity.nodeId, voters)];
-  });
-  return {
-    local: Math.min(...replicas.map(({ local }) => local)),
-    others: Math.min(...replicas.map(({ others }) => others)),
-  };
-}
-
-/**
- * Returns the replica counts of one shard. A node that is not the leader can only infer that an
- * acknowledged write is on a quorum, and counts itself as one member of that quorum.
- */
-function replicaCountsIn(
-  { role, durable, nodes }: ShardDetail,
-  index: number,
-  self: number,
-  voters: number,
-): ReplicaCounts {
-  // A shard may have replicas on only some of the nodes.
-  const replicas = Math.min(voters, nodes.length);
-  if (role !== "leader") return { local: 1, others: Math.floor(replicas / 2) };
-  const having = [...durable].filter(([, reached]) => reached >= index);
-  const others = having.filter(([id]) => id !== self).length;
-  return { local: having.length - others, others };
-}
 
 function wait(session: Session, args: Args, reply: ReplyWriter): void {
   const wanted = integerArgument(args, 1);
@@ -97,7 +56,7 @@ function waitFor(
   args: Args,
   timeoutAt: number,
   reply: ReplyWriter,
-  isEnough: (replicas: ReplicaCounts) => boolean,
+  isEnough: CountCheck,
   write: (replicas: ReplicaCounts, reply: ReplyWriter) => void,
 ): void {
   const { node, clock, scheduler } = session.server;
@@ -107,28 +66,36 @@ function waitFor(
     reply.error(`ERR timeout is ${isNegative ? "negative" : "not an integer or out of range"}`);
     return;
   }
-  // WAIT and WAITAOF run only when all earlier commands of the session have been answered, so its
-  // writes have been applied on the leader.
-  const all = node.report.shards();
-  const written = all.filter(({ slots }) => session.state.writtenSlots.mayBeIn(slots));
-  // A node may briefly not know which shard a slot has migrated to.
-  const shards = written.length > 0 ? written : all;
-  const indexes = new Map(shards.map(({ number, commitIndex }) => [number, commitIndex]));
-  const present = replicaCountsOf(node, indexes);
+  const writes = new AwaitedWrites(node, session.state.writtenSlots);
+  const present = writes.counts();
   if (isEnough(present)) {
     write(present, reply);
     return;
   }
   const respond = deferReply(session);
-  const endMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : clock.monotonicMs() + timeoutMs;
-  const poll = (): void => {
-    if (session.closed) return;
-    const replicas = replicaCountsOf(node, indexes);
-    const leftMs = endMs - clock.monotonicMs();
-    if (isEnough(replicas) || leftMs <= 0) respond((late) => write(replicas, late));
-    else scheduler.after(Math.min(POLL_MS, leftMs), poll);
+  const startMs = clock.monotonicMs();
+  const endMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : startMs + timeoutMs;
+  let hasEnded = false;
+  const check = (): void => {
+    hasEnded ||= session.closed;
+    if (hasEnded) return;
+    const replicas = writes.counts();
+    hasEnded = isEnough(replicas) || clock.monotonicMs() >= endMs;
+    if (hasEnded) respond((late) => write(replicas, late));
   };
-  scheduler.after(Math.min(POLL_MS, timeoutMs || POLL_MS), poll);
+  let queryAtMs = startMs;
+  const poll = (): void => {
+    const nowMs = clock.monotonicMs();
+    if (nowMs >= queryAtMs) {
+      queryAtMs = nowMs + Math.min((nowMs - startMs) / 4, QUERY_INTERVAL_MS);
+      writes.refresh(isEnough, check);
+    }
+    scheduler.after(Math.max(1, Math.min(POLL_MS, endMs - nowMs)), () => {
+      check();
+      if (!hasEnded) poll();
+    });
+  };
+  poll();
 }
 
 const commands = family("server", [

@@ -1,0 +1,107 @@
+// Asks the leader of a shard for facts that are not part of the replicated state, so that no read
+// command can return them: the progress of its followers, and how it stores a key.
+import { limits } from "../../base/limits/limits.ts";
+import { slotOfKey } from "../../base/slot.ts";
+import { describeKey } from "../../commands/keys/describe-key.ts";
+import type { Scheduler } from "../../platform/clock.ts";
+import { membersOf } from "../../raft/conf-change.ts";
+import type { Replica } from "../../replica/replica.ts";
+import { RespWriter } from "../../resp/writer.ts";
+import { DATABASE_COUNT } from "../../storage/keyspace.ts";
+import type { ReplicationProgress } from "../../transport/generated/messages.ts";
+import type { LeaderQuery, LeaderQueryReply } from "../../transport/peer-message.ts";
+import { LEVEL_LEADER_QUERIES } from "../feature-level.ts";
+
+const NO_BYTES = new Uint8Array(0);
+
+/** What the queries need from their node. */
+export interface LeaderQueriesOwner {
+  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
+  readonly environment: { readonly scheduler: Scheduler };
+  readonly counterBase: number;
+  versionOf(id: number): number;
+  send(to: number, message: LeaderQuery | LeaderQueryReply): boolean;
+}
+
+export class LeaderQueries {
+  readonly #node: LeaderQueriesOwner;
+  readonly #open = new Map<number, (reply: LeaderQueryReply | null) => void>();
+  #nextRequest: number;
+
+  constructor(node: LeaderQueriesOwner) {
+    this.#node = node;
+    this.#nextRequest = node.counterBase;
+  }
+
+  /** Returns the current progress of those shards that the node leads, if it responds. */
+  async progress(
+    leader: number,
+    progress: readonly ReplicationProgress[],
+  ): Promise<readonly ReplicationProgress[]> {
+    const reply = await this.#ask(leader, { progress, keyShard: 0, database: 0, key: NO_BYTES });
+    return reply?.progress ?? [];
+  }
+
+  /** Returns the encoded reply of `DEBUG OBJECT`, or null if the node does not supply it. */
+  async describeKey(
+    leader: number,
+    keyShard: number,
+    database: number,
+    key: Uint8Array,
+  ): Promise<string | null> {
+    const reply = await this.#ask(leader, { progress: [], keyShard, database, key });
+    return reply === null || reply.description === "" ? null : reply.description;
+  }
+
+  onMessage(from: number, message: LeaderQuery | LeaderQueryReply): void {
+    if (message.kind === "leaderQuery") this.#answer(from, message);
+    else this.#open.get(message.request)?.(message);
+  }
+
+  #answer(from: number, query: LeaderQuery): void {
+    this.#node.send(from, {
+      kind: "leaderQueryReply",
+      request: query.request,
+      progress: query.progress.flatMap((each) => this.#progressOf(each) ?? []),
+      description: this.#descriptionOf(query),
+    });
+  }
+
+  #progressOf({ shard, index: wanted }: ReplicationProgress): ReplicationProgress | null {
+    const replica = this.#node.shards.get(shard)?.replica;
+    // Until a leader serves, its commit index may be below that of an acknowledged write.
+    if (replica?.serving !== true) return null;
+    const { raft } = replica;
+    const index = wanted === 0 ? raft.commitIndex : wanted;
+    const hasIndex = (id: number): boolean =>
+      (id === raft.id ? raft.persistedIndex : (raft.progress(id)?.match ?? 0)) >= index;
+    return { shard, index, replicas: [...new Set(membersOf(raft.conf))].filter(hasIndex).length };
+  }
+
+  #descriptionOf({ keyShard, database, key = NO_BYTES }: LeaderQuery): string {
+    const replica = this.#node.shards.get(keyShard)?.replica;
+    if (replica?.serving !== true || database >= DATABASE_COUNT) return "";
+    if (!replica.applier.keyspace.ownership.has(slotOfKey(key))) return "";
+    const writer = new RespWriter(256);
+    describeKey(replica.localContext(database), key, writer);
+    return Buffer.from(writer.take()).toString();
+  }
+
+  #ask(to: number, query: Omit<LeaderQuery, "kind" | "request">): Promise<LeaderQueryReply | null> {
+    const node = this.#node;
+    const request = this.#nextRequest++;
+    const isSent =
+      node.versionOf(to) >= LEVEL_LEADER_QUERIES &&
+      node.send(to, { kind: "leaderQuery", request, ...query });
+    if (!isSent) return Promise.resolve(null);
+    return new Promise((resolve) => {
+      const end = (reply: LeaderQueryReply | null): void => {
+        timer.cancel();
+        this.#open.delete(request);
+        resolve(reply);
+      };
+      const timer = node.environment.scheduler.after(limits.leaderQueryMsMax, () => end(null));
+      this.#open.set(request, end);
+    });
+  }
+}
