@@ -1,4 +1,5 @@
 // The workloads that send plain commands from 50 connections.
+import { SLOT_COUNT, slotOfKey } from "../../src/base/slot.ts";
 import { keyOf, randomSource, respCommand } from "../load/keys.ts";
 import { preload } from "../load/fill.ts";
 import { KEYS, VALUE_BYTES } from "../row.ts";
@@ -55,7 +56,7 @@ function encodeSlice(
 }
 
 function workloadOf(spec: CommandSpec): Workload {
-  const { name, title, depth, fsync = "no", nodes = 1 } = spec;
+  const { name, title, depth, fsync = "no", nodes = 1, shards = 1 } = spec;
   const { commands = depth === 1 ? 1_000 : 4_000, commandsPerOperation = 1 } = spec;
   const operations = commands / commandsPerOperation;
   const coldSlices = Math.ceil(COLD_OPERATIONS / operations);
@@ -68,6 +69,7 @@ function workloadOf(spec: CommandSpec): Workload {
     title,
     fsync,
     nodes,
+    shards,
     operations,
     coldSlices,
     async open({ leaderPort, followerPorts }) {
@@ -121,6 +123,14 @@ function consume({ client, position }: Draw): string[] {
   const key = `stream:${client}`;
   if (position % 2 === 1) return ["XACK", key, "g", `1800000000000-${position >> 1}`];
   return ["XREADGROUP", "GROUP", "g", "c", "COUNT", "1", "STREAMS", key, ">"];
+}
+
+/** Returns a key in the given third of the slots, which is one shard of three. */
+function keyInThird(key: number, third: number): string {
+  for (let suffix = 0; ; suffix++) {
+    const name = `${keyOf(key)}:${suffix}`;
+    if (Math.floor((slotOfKey(Buffer.from(name)) * 3) / SLOT_COUNT) === third) return name;
+  }
 }
 
 const get = { needsKeys: true, command: ({ key }: Draw): string[] => ["GET", keyOf(key)] };
@@ -178,6 +188,15 @@ const SPECS: readonly CommandSpec[] = [
     integerMin: 1,
     command: consume,
     prepare: fillStreams,
+  },
+  { ...set, name: "sharded-set", title: "SET on three shards", depth: 1, shards: 3 },
+  { ...get, name: "sharded-get", title: "GET on three shards", depth: 1, shards: 3 },
+  {
+    name: "cross-shard-mset",
+    title: "MSET of two keys in different shards",
+    depth: 1,
+    shards: 3,
+    command: ({ key }) => ["MSET", keyInThird(key, 0), VALUE, keyInThird(key, 2), VALUE],
   },
   {
     ...set,

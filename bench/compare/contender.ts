@@ -10,6 +10,8 @@ export interface Setup {
   readonly fsync: "no" | "always";
   /** More than one node is possible only with Kvorum. */
   readonly nodes: number;
+  /** The default is 1. Other products ignore it. */
+  readonly shards?: number;
 }
 
 /** A server or cluster that serves requests. */
@@ -66,14 +68,15 @@ export function kvorumBuild(name: string, command: readonly string[]): Contender
   return {
     name,
     nodesMax: Infinity,
-    async start(children, { fsync, nodes }) {
+    async start(children, { fsync, nodes, shards = 1 }) {
       const cluster = await startKvorumCluster(children, {
         nodes,
+        shards,
         fsync,
         command: command.at(-1)!,
         wrapper: () => command.slice(0, -1),
         // Automatic sharding would change the configuration during a measurement.
-        flags: nodes > 1 ? ["--balance", "off"] : [],
+        flags: nodes > 1 || shards > 1 ? ["--balance", "off"] : [],
       });
       const { ports, pids } = cluster;
       const poll = (): Promise<number | null> => findLeaderPort(ports).catch(() => null);

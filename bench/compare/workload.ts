@@ -21,5 +21,5 @@ export interface Workload extends Setup {
   readonly coldSlices: number;
   /** The products that are not measured with this workload. */
   readonly excludes?: readonly string[];
-  open(deployment: Deployment): Promise<Driver>;
+  open(deployment: Pick<Deployment, "leaderPort" | "followerPorts">): Promise<Driver>;
 }
