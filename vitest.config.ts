@@ -9,6 +9,7 @@ const IN_PROCESS = "{bench,proto,sim,src,tools,test/conformance,test/raft,test/r
 const SLOW = "**/*.{sim,slow}.test.ts";
 const SCALED = "**/*.scaled.test.ts";
 const TIMED = "test/**/*.timed.test.ts";
+const RELEASE = "test/**/*.release.test.ts";
 const SMOKE = "test/smoke/**/*.test.ts";
 
 /** `freePort` has this many port ranges. */
@@ -63,7 +64,7 @@ const PROJECTS = [
     ...WITH_PROCESSES,
     name: "process",
     include: ["test/**/*.test.ts"],
-    exclude: [`${IN_PROCESS}/**`, SMOKE, TIMED],
+    exclude: [`${IN_PROCESS}/**`, SMOKE, TIMED, RELEASE],
     sequence: { groupOrder: 2 },
   },
   {
@@ -72,6 +73,13 @@ const PROJECTS = [
     include: [TIMED],
     fileParallelism: false,
     sequence: { groupOrder: 3 },
+  },
+  {
+    ...COMMON,
+    name: "release",
+    include: [RELEASE],
+    fileParallelism: false,
+    sequence: { groupOrder: 4 },
   },
 ];
 

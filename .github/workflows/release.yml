@@ -30,6 +30,7 @@ jobs:
           - disk-engine
           - four-shards
           - five-nodes
+          - job-queues
           - nemesis # runs every profile in sim/nemesis/profiles.ts
           - upgrade
           - redis-suite
@@ -44,7 +45,7 @@ jobs:
       # With micromamba, .ci/install also gets Redis 8.8, Kvrocks and Celery.
       - uses: mamba-org/setup-micromamba@v2
       - run: npm ci
-      - run: .ci/install
+      - run: .ci/install --release
       - name: Get the sources of Redis
         if: matrix.part == 'redis-suite'
         uses: actions/checkout@v4

@@ -59,6 +59,8 @@ const TABLE = {
   slowFeedReaderMib: { full: 64, release: 256 },
   randomHttpRequests: { full: 500, release: 5_000 },
   largeReplyRounds: { full: 2, release: 4 },
+  /** The backlog of each job queue while its cluster grows. Only the release tier runs this. */
+  queueBacklogMb: { full: 100, release: 100 },
 } as const;
 
 /** The name of a row of the table. */

@@ -120,6 +120,11 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
     run: (steps) =>
       testProcesses(variant(steps, { KVORUM_TEST_NODES: "5", KVORUM_TEST_SHARDS: "4" }), suites()),
   },
+  {
+    name: "job-queues",
+    summary: "job queues with a backlog in a growing cluster; needs .ci/install --release",
+    run: (steps) => steps.test("job queues", { projects: ["release"] }),
+  },
   { name: "nemesis", summary: "every profile of real processes under faults", run: runNemesis },
   { name: "upgrade", summary: "clusters with mixed versions, simulated and real", run: runUpgrade },
   { name: "redis-suite", summary: "Redis's own tests; needs REDIS_SOURCE", run: runRedisSuite },
