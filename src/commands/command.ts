@@ -6,7 +6,7 @@ import type { ScratchKeyspace } from "../storage/slots/scratch-keyspace.ts";
 import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 import type { SystemChanges } from "./internal/system.ts";
-import type { WriteRules } from "./rules.ts";
+import type { CrossShardRule, WriteRules } from "./rules.ts";
 import type { ConsumerGroup } from "./streams/consumer-group.ts";
 import type { IdList } from "./streams/stream-id.ts";
 
@@ -481,6 +481,8 @@ export interface DataCommand extends CommandDescription, OptionalRules {
   readonly loadDerivedKeys?:
     | ((context: CommandContext, args: Args, isInMemory: IsInMemory) => void)
     | undefined;
+  /** Required of a client command that can use several keys. */
+  readonly crossShard?: CrossShardRule | undefined;
   /** For a blocking command: how it waits for data. */
   readonly waits?: BlockingSpec | undefined;
   /** Whether the write is cheap and has a short reply, whatever its keys contain. */

@@ -43,7 +43,11 @@ export function defineCommands(group: string, rows: readonly DataRow[]): DataCom
 
 /** Defines one data command from its row. */
 export function defineCommand(group: string, row: DataRow): DataCommand {
-  return commandFrom(group, row);
+  const command = commandFrom(group, row);
+  const { first, last, countAt, keyword, namedBy, storeAt } = command.keys;
+  const hasSeveralKeys = first !== last || (countAt ?? keyword ?? namedBy ?? storeAt) !== undefined;
+  invariant(!hasSeveralKeys || row.crossShard !== undefined, `${row.name} has a cross-shard rule`);
+  return command;
 }
 
 function commandFrom(group: string, row: RowFields): DataCommand {
@@ -75,6 +79,7 @@ function commandFrom(group: string, row: RowFields): DataCommand {
     long: row.long,
     spanOf: row.spanOf,
     loadDerivedKeys: row.loadDerivedKeys,
+    crossShard: row.crossShard,
     waits: row.waits,
     isShort: row.isShort,
     events: row.events,

@@ -129,4 +129,14 @@ export const CommandId = {
   /** The two halves of `stampedOnce` in such a transaction. See `once.ts`. */
   findToken: 247,
   storeToken: 248,
+  /**
+   * The steps of commands with keys in several shards. See `value-transfer.ts` and
+   * `command-halves.ts`.
+   */
+  exportValues: 249,
+  storeValue: 250,
+  receiveMember: 251,
+  takeDeadLetters: 271,
+  addDeadLetters: 272,
+  lockAbove: 273,
 } as const;

@@ -61,6 +61,7 @@ export type NamedEventSpec =
   | "moves"
   | "copies"
   | "restores"
+  | "storesValue"
   | "expires"
   | "evicts"
   | "expiresOrPersists"
@@ -74,6 +75,7 @@ export type NamedEventSpec =
   | "movesElement"
   | "movesLastElement"
   | "movesMember"
+  | "receivesMember"
   | "setsScores"
   | "addsTimed"
   | "persistsElements"
@@ -111,6 +113,7 @@ export type NamedFeedSpec =
   | "removes"
   | "renames"
   | "moves"
+  | "storesValue"
   | "updatesTtl"
   | "flushesDatabase"
   | "flushesAll"
@@ -126,6 +129,7 @@ export type NamedFeedSpec =
   | "movesLastElement"
   | "movesElements"
   | "movesMember"
+  | "receivesMember"
   | "setsScores"
   | "getDeleteFields"
   | "incrementsField"
@@ -198,3 +202,41 @@ export type MemoryTrait =
   | "padsToByte"
   | "padsToBit"
   | "padsToFields";
+
+/** How a command runs on keys in several shards. See docs/internals/cross-shard-commands.md. */
+export type CrossShardRule = NamedCrossShardRule | GatherRule;
+
+/** The command runs on copies of its sources. A write must change only its first key. */
+export interface GatherRule {
+  /** The types that a source may have. */
+  readonly gathers: readonly ("string" | "set" | "zset")[];
+  /** The source that contains all members of the result. Larger sources are then not copied. */
+  readonly subsetOf?: "smallest" | "first";
+}
+
+/** The cross-shard rules without parameters. */
+export type NamedCrossShardRule =
+  // The command itself runs on some of its keys.
+  | "listsValues"
+  | "sumsCounts"
+  | "setsAll"
+  | "popsFirst"
+  | "readsStreams"
+  // Data from one key goes to another.
+  | "movesElement"
+  | "movesLastElement"
+  | "movesElements"
+  | "movesMember"
+  | "releasesEntries"
+  | "locks"
+  | "renames"
+  | "renamesIfFree"
+  | "copies"
+  | "storesFromSource"
+  | "sorts"
+  // The command covers all keys.
+  | "scansKeys"
+  | "listsKeys"
+  | "countsKeys"
+  | "picksKey"
+  | "changesDatabases";

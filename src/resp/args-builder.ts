@@ -53,6 +53,11 @@ export function argsFrom(args: Args, from: number): Args {
   return inner;
 }
 
+/** Lists the arguments from index `from` up to, but not including, `end`. The memory is shared. */
+export function argumentsOf(args: Args, from: number, end: number = args.count): Uint8Array[] {
+  return Array.from({ length: end - from }, (_, at) => args.bytesAt(from + at));
+}
+
 /** The default size of the reusable buffer. A larger command gets a temporary buffer. */
 const REUSED_BYTES_MAX = 64 * 1024;
 

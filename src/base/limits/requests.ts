@@ -12,6 +12,7 @@ export type RequestLimit =
   | "operationBytesMax"
   | "legacyOperationBytesMax"
   | "batchBytesMax"
+  | "eagerGatherBytesMax"
   | "txnPrepareBytesMax"
   | "pipelineValueBytesMax"
   | "pipelineBackoffMs"
@@ -105,6 +106,15 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "Size of a batch of commands in one Raft log entry, so that a large entry does not delay " +
       "them.",
     whenExceeded: "Further commands go into the next entry.",
+  },
+  eagerGatherBytesMax: {
+    value: 8 * KIB,
+    unit: "bytes",
+    description:
+      "Sets that a shard sends for an intersection or difference before all sizes are known.",
+    whenExceeded:
+      "The command takes up to two more round trips, and copies only the sets that it needs.",
+    simulatedRange: [1, 256],
   },
   txnPrepareBytesMax: {
     value: (of) => Math.min(16 * MIB, of("messageBytesMax") / 16),

@@ -17,7 +17,7 @@ import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { CrossShardOutcome, TxnGateway } from "../transactions/txn-gateway.ts";
 import type { MigrationPauses } from "../transactions/migration-pauses.ts";
-import { itemsOf } from "../transactions/reply-parts.ts";
+import { itemsOf } from "../../resp/reply-parts.ts";
 import type { SlotOwners } from "../transactions/cross-shard-operation.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import { runScripts, ScriptRequest } from "./script-request.ts";

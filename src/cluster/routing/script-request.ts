@@ -11,7 +11,7 @@ import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
-import { stringsAt } from "../transactions/reply-parts.ts";
+import { stringsAt } from "../../resp/reply-parts.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
 import type { Failure } from "../../replica/outcome.ts";

@@ -3,8 +3,7 @@
 // map.
 import { limits } from "../../base/limits/limits.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
-import { viewOf } from "../../base/bytes.ts";
-import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import { SLOT_COUNT, slotOfKey } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { parseCursor } from "../../commands/keys/scan.ts";
 import { encodeScanCursor, decodeScanCursor, PARTS_MAX } from "../../base/scan-cursor.ts";
@@ -20,14 +19,18 @@ import type { Args } from "../../resp/args.ts";
 import { replyOf } from "../../replica/outcome.ts";
 import { confirmLeaders } from "./confirm-leaders.ts";
 import { bulkOf, isError, type LogPort, SHARD_REMOVED } from "./log-port.ts";
-import { numberAt, type ReplyString, stringAt, stringsAt } from "./reply-parts.ts";
+import {
+  arrayOfStrings,
+  numberAt,
+  scanPageOf,
+  scanReply,
+  stringsAt,
+} from "../../resp/reply-parts.ts";
 import type { CrossShardOperation, SlotOwners } from "./cross-shard-operation.ts";
 
 const HASH_RANGE = 2 ** 32;
 /** A cursor that is past all keys. */
 const BEYOND_ALL = 2 ** 53;
-/** The length of the RESP header of an array with two elements. */
-const SCAN_HEAD_BYTES = 4;
 const NIL = Buffer.from("$-1\r\n");
 const SOME = Buffer.from("+SOME\r\n");
 const NIL_RESP3 = Buffer.from("_\r\n");
@@ -162,10 +165,9 @@ export class AllKeysReader {
       while (end < SLOT_COUNT && part[end] === 1 && map.shardOf(end) === shard) end++;
       const reply = await this.#readAt(slot, place, operation, map);
       if (reply === null || isError(reply)) return reply;
-      const next = stringAt(reply, SCAN_HEAD_BYTES);
-      const position = Number(Buffer.from(next.content).toString());
-      const found = stringsAt(reply, SCAN_HEAD_BYTES + next.whole.length);
-      const keys = found.filter((key) => slotOfKey(key) < end);
+      const { cursor: next, keys: found } = scanPageOf(reply);
+      const position = Number(next);
+      const keys = found.filter((key) => slotOfKey(key.content) < end);
       const limit = end * HASH_RANGE;
       place = position === 0 ? limit : Math.min(position, limit);
       const isOver = part.indexOf(1, Math.floor(place / HASH_RANGE)) === -1;
@@ -258,19 +260,6 @@ function slotSetOf(map: SlotOwners): ScanSlotSet {
   return Uint8Array.from({ length: SLOT_COUNT }, isIn);
 }
 
-function scanReply(cursor: string, keys: readonly ReplyString[]): Buffer {
-  const head = Buffer.from(`*2\r\n$${cursor.length}\r\n${cursor}\r\n`);
-  return Buffer.concat([head, arrayOf(keys)]);
-}
-
-function slotOfKey({ content }: ReplyString): number {
-  return slotOf(viewOf(content), 0, content.length);
-}
-
-function arrayOf(keys: readonly ReplyString[]): Buffer {
-  return Buffer.concat([Buffer.from(`*${keys.length}\r\n`), ...keys.map(({ whole }) => whole)]);
-}
-
 /** Concatenates RESP arrays without parsing their elements, of which there may be millions. */
 function joined(lists: readonly Buffer[]): Buffer {
   const count = lists.reduce((sum, reply) => sum + numberAt(reply), 0);
@@ -282,7 +271,7 @@ function joined(lists: readonly Buffer[]): Buffer {
 function withoutDuplicates(lists: readonly Buffer[]): Buffer {
   const keys = lists.flatMap((reply) => stringsAt(reply));
   const byName = new Map(keys.map((key) => [Buffer.from(key.content).toString("latin1"), key]));
-  return arrayOf([...byName.values()]);
+  return arrayOfStrings([...byName.values()]);
 }
 
 /** A set of hash slots, with a 1 at the index of each slot that it contains. */

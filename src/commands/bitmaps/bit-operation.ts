@@ -27,6 +27,7 @@ export const bitOperationCommands: readonly DataCommand[] = defineCommands("bitm
     redisReplica: "send",
     blind: false,
     memory: ["stores", "copiesLargest"],
+    crossShard: { gathers: ["string"] },
     apply: bitop,
   },
 ]);

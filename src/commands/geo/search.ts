@@ -78,6 +78,7 @@ export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
     redisReplica: "send",
     blind: false,
     memory: ["collects", "stores"],
+    crossShard: "storesFromSource",
     apply: searchHandler({ name: "GEOSEARCHSTORE", keyAt: 2, center: "options", store: "word" }),
   },
   {
@@ -88,6 +89,7 @@ export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
     summary: "Finds the members within a radius of a position, and can store them in another key.",
     syntax: `key ${POSITION} ${RADIUS} ${WITH} ${COUNT} ${ORDER} ${STORE}`,
     since: "3.2.0",
+    crossShard: "storesFromSource",
     apply: searchHandler({ name: "GEORADIUS", keyAt: 1, center: "position", store: "keys" }),
   },
   {
@@ -108,6 +110,7 @@ export const searchCommands: readonly DataCommand[] = defineCommands("geo", [
     summary: "Finds the members within a radius of a member, and can store them in another key.",
     syntax: `key member ${RADIUS} ${WITH} ${COUNT} ${ORDER} ${STORE}`,
     since: "3.2.0",
+    crossShard: "storesFromSource",
     apply: searchHandler({ name: "GEORADIUSBYMEMBER", keyAt: 1, center: "member", store: "keys" }),
   },
   {

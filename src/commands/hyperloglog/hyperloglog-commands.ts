@@ -59,6 +59,7 @@ export const hyperLogLogCommands: readonly DataCommand[] = defineCommands("hyper
     since: "2.8.9",
     complexity: "O(N) for N keys, each with 16384 registers",
     costsByValue: true,
+    crossShard: { gathers: ["string"] },
     apply: pfcount,
   },
   {
@@ -77,6 +78,7 @@ export const hyperLogLogCommands: readonly DataCommand[] = defineCommands("hyper
     redisReplica: "send",
     blind: false,
     memory: [],
+    crossShard: { gathers: ["string"] },
     apply: pfmerge,
   },
 ]).concat(debugCommands);

@@ -1,5 +1,6 @@
 // The list of the internal commands of cross-shard transactions.
 import type { DataCommand } from "../command.ts";
+import { commandHalves } from "./command-halves.ts";
 import { commitTxnCommand } from "./txn-commit.ts";
 import { commitPartsCommand } from "./txn-decision.ts";
 import { lockTxnCommand } from "./txn-lock.ts";
@@ -10,6 +11,7 @@ import {
   finalizeTxnCommand,
   prepareTxnCommand,
 } from "./txn-steps.ts";
+import { exportValuesCommand, storeValueCommand } from "./value-transfer.ts";
 
 export const txnCommands: readonly DataCommand[] = [
   prepareTxnCommand,
@@ -20,4 +22,7 @@ export const txnCommands: readonly DataCommand[] = [
   lockTxnCommand,
   commitPartsCommand,
   runPartCommand,
+  exportValuesCommand,
+  storeValueCommand,
+  ...commandHalves,
 ];

@@ -12,6 +12,7 @@ import { applyObserved, matchesArity } from "../arguments.ts";
 import type { CommandContext, DataCommand, PinnedValues } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { CommandTable, dataCommands } from "../table.ts";
+import { commandHalves } from "./command-halves.ts";
 import { storeTokenCommand } from "./once.ts";
 import {
   decodeOperation,
@@ -32,6 +33,7 @@ import {
 } from "./txn-format.ts";
 import { type PreparedTxn, preparedTxn } from "./txn-records.ts";
 import { finalizeHeader, release, stateOf } from "./txn-steps.ts";
+import { storeValueCommand } from "./value-transfer.ts";
 
 /** The index of the first write among the arguments of {@link runPartCommand}. */
 export const FIRST_PART_WRITE = 3;
@@ -53,6 +55,8 @@ export const PartResult = {
 /** The commands that a part can contain. */
 const partCommands: CommandTable<DataCommand> = new CommandTable([
   ...dataCommands,
+  ...commandHalves,
+  storeValueCommand,
   storeTokenCommand,
   replicateCommand,
 ]);

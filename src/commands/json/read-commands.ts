@@ -51,6 +51,7 @@ export const readCommands: readonly DataCommand[] = defineJsonCommands([
       "Returns the values at one path in several documents, with null for a key without a " +
       "document.",
     syntax: "key [key ...] path",
+    crossShard: "listsValues",
     run: getMany,
   },
   {

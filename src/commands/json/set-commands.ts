@@ -61,6 +61,7 @@ export const setCommands: readonly DataCommand[] = defineJsonCommands([
     ...JSON_WRITE,
     events: "setsDocuments",
     feed: "setsDocuments",
+    crossShard: "setsAll",
     run: setMany,
   },
   {

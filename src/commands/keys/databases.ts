@@ -28,6 +28,7 @@ export const databaseCommands: readonly DataCommand[] = defineCommands("generic"
     redisReplica: "send",
     blind: false,
     memory: ["stores"],
+    crossShard: "changesDatabases",
     apply: swapdb,
   },
   {
@@ -37,6 +38,7 @@ export const databaseCommands: readonly DataCommand[] = defineCommands("generic"
     tips: [ALL_SHARDS, "nondeterministic_output"],
     summary: "Returns a randomly chosen key of the selected database.",
     since: "1.0.0",
+    crossShard: "picksKey",
     apply: randomkey,
   },
   {
@@ -48,6 +50,7 @@ export const databaseCommands: readonly DataCommand[] = defineCommands("generic"
     categories: ["keyspace"],
     summary: "Returns how many keys the selected database contains.",
     since: "1.0.0",
+    crossShard: "countsKeys",
     apply: (context, _args, reply) => reply.integer(context.keyspace.size(context.database)),
   },
   {
@@ -67,6 +70,7 @@ export const databaseCommands: readonly DataCommand[] = defineCommands("generic"
     redisReplica: "send",
     blind: false,
     memory: [],
+    crossShard: "changesDatabases",
     apply: flushdb,
   },
   {
@@ -86,6 +90,7 @@ export const databaseCommands: readonly DataCommand[] = defineCommands("generic"
     redisReplica: "send",
     blind: false,
     memory: [],
+    crossShard: "changesDatabases",
     apply: flushall,
   },
 ]);

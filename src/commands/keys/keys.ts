@@ -50,6 +50,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     redisReplica: "send",
     blind: true,
     memory: [],
+    crossShard: "sumsCounts",
     apply: remove,
   },
   {
@@ -68,6 +69,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     redisReplica: "send",
     blind: true,
     memory: [],
+    crossShard: "sumsCounts",
     apply: remove,
   },
   {
@@ -80,6 +82,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     syntax: "key [key ...]",
     since: "1.0.0",
     complexity: "O(N) for N keys",
+    crossShard: "sumsCounts",
     apply: exists,
     long: longCount,
   },
@@ -93,6 +96,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     syntax: "key [key ...]",
     since: "3.2.1",
     complexity: "O(N) for N keys",
+    crossShard: "sumsCounts",
     apply: touch,
     long: longCount,
   },
@@ -122,6 +126,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     redisReplica: "send",
     blind: false,
     memory: ["stores"],
+    crossShard: "renames",
     apply: (context, args, reply) => rename(context, args, reply, false),
   },
   {
@@ -140,6 +145,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     redisReplica: "send",
     blind: false,
     memory: ["stores"],
+    crossShard: "renamesIfFree",
     apply: (context, args, reply) => rename(context, args, reply, true),
   },
   {
@@ -158,6 +164,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     redisReplica: "send",
     blind: false,
     memory: ["stores", "copiesFirst"],
+    crossShard: "copies",
     apply: copy,
   },
   {

@@ -41,6 +41,7 @@ export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
     syntax: "pattern:pattern",
     since: "1.0.0",
     complexity: "O(N) for N keys in the database",
+    crossShard: "listsKeys",
     apply: keys,
     long: longKeys,
   },
@@ -54,6 +55,7 @@ export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
     syntax: "cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [TYPE type]",
     since: "2.8.0",
     complexity: "O(1) per call with the default COUNT, O(N) for a full iteration",
+    crossShard: "scansKeys",
     apply: scan,
     spanOf,
   },
@@ -75,9 +77,8 @@ class KeyWalk {
   readonly #visit = (ref: Ref): boolean => {
     const keyspace = this.#keyspace!;
     if (this.#passes(ref, keyspace, this.#args!)) this.#add(ref);
-    // A long key counts as several keys, because the pattern is compared with each of its bytes.
     const isCompared = this.patternIndex !== 0;
-    this.budget -= isCompared ? Math.ceil((keyspace.keyLengthOf(ref) + 1) / KEY_BYTES) : 1;
+    this.budget -= isCompared ? matchCostOf(keyspace.keyLengthOf(ref)) : 1;
     return this.budget > 0;
   };
 
@@ -158,6 +159,19 @@ function beginScan(args: Args): string | undefined {
   // SCAN does not yield to other commands, so its work is capped regardless of COUNT.
   walk.budget = Math.min(walk.budget, Math.ceil(SCAN_WORK_MAX / patternWork));
   return error;
+}
+
+/** A long key counts as several keys, because the pattern is compared with each of its bytes. */
+function matchCostOf(keyLength: number): number {
+  return Math.ceil((keyLength + 1) / KEY_BYTES);
+}
+
+/** Returns the budget of a `SCAN` call and what a key costs of it, or an error message. */
+export function scanBudgetOf(
+  args: Args,
+): { readonly budget: number; readonly costOf: (keyLength: number) => number } | string {
+  const error = beginScan(args);
+  return error ?? { budget: walk.budget, costOf: walk.patternIndex === 0 ? () => 1 : matchCostOf };
 }
 
 function spanOf(args: Args): KeySpan | null {

@@ -58,6 +58,7 @@ export const listMoveManyCommands: readonly DataCommand[] = defineCommands("list
       "Moves up to COUNT elements, or EXACTLY that many, from one list to another and returns " +
       "them.",
     syntax: `${ENDS} ${COUNT_SYNTAX}`,
+    crossShard: "movesElements",
     apply(context, args, reply) {
       const move = parseMove(args, TIMEOUT_AT);
       if (typeof move === "string") reply.error(move);
@@ -73,6 +74,7 @@ export const listMoveManyCommands: readonly DataCommand[] = defineCommands("list
       "Works like LMOVEM, but blocks until the source has an element, or as many as EXACTLY " +
       "requires.",
     syntax: `${ENDS} timeout:double ${COUNT_SYNTAX}`,
+    crossShard: "movesElements",
     apply(context, args, reply) {
       const move = parseMove(args, TIMEOUT_AT + 1);
       if (typeof move === "string") reply.error(move);
@@ -115,6 +117,12 @@ function parseMove(args: Args, at: number): ListMove | string {
   const count = integerArgument(args, at + 1);
   if (!(count > 0)) return "ERR count should be greater than 0";
   return { from, to, count, countMin: isExact ? count : 1, isBulk };
+}
+
+/** Parses the arguments of LMOVEM or BLMOVEM, which must be valid. */
+export function validMoveOf(args: Args): ListMove {
+  const at = args.count - COUNT_ARGS;
+  return parseMove(args, at < TIMEOUT_AT ? args.count : at) as ListMove;
 }
 
 /**

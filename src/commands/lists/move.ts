@@ -35,6 +35,7 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
     since: "6.2.0",
     events: "movesElement",
     feed: "movesElement",
+    crossShard: "movesElement",
     apply: lmove,
   },
   {
@@ -48,6 +49,7 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
     since: "1.2.0",
     events: "movesLastElement",
     feed: "movesLastElement",
+    crossShard: "movesLastElement",
     apply: (context, args, reply) => move(context, args, reply, "right", "left"),
   },
   {
@@ -60,6 +62,7 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
     since: "6.2.0",
     events: "movesElement",
     feed: "movesElement",
+    crossShard: "movesElement",
     apply: (context, args, reply) => {
       // An invalid direction is reported before an invalid timeout.
       if (hasEnds(args) && rejectInvalidTimeout(context, args, reply, BLMOVE_TIMEOUT_AT)) return;
@@ -77,6 +80,7 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
     since: "2.2.0",
     events: "movesLastElement",
     feed: "movesLastElement",
+    crossShard: "movesLastElement",
     apply: (context, args, reply) => {
       if (rejectInvalidTimeout(context, args, reply, BRPOPLPUSH_TIMEOUT_AT)) return;
       move(context, args, reply, "right", "left");

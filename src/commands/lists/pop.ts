@@ -65,6 +65,7 @@ export const listPopCommands: readonly DataCommand[] = defineCommands("list", [
     summary:
       "Pops the first element of the first non-empty list. Blocks while all the lists are empty.",
     events: { kind: "changes", class: "l", name: "lpop", keys: "all" },
+    crossShard: "popsFirst",
     apply: popFirst("left"),
   },
   {
@@ -74,6 +75,7 @@ export const listPopCommands: readonly DataCommand[] = defineCommands("list", [
     summary:
       "Pops the last element of the first non-empty list. Blocks while all the lists are empty.",
     events: { kind: "changes", class: "l", name: "rpop", keys: "all" },
+    crossShard: "popsFirst",
     apply: popFirst("right"),
   },
 ]);
@@ -151,6 +153,7 @@ export const listMultiPopCommands: readonly DataCommand[] = defineCommands("list
     id: 317,
     summary: "Pops elements from either end of the first non-empty list.",
     syntax: "numkeys:integer key [key ...] LEFT|RIGHT [COUNT count:integer]",
+    crossShard: "popsFirst",
   },
   {
     ...MULTI_POP,
@@ -159,5 +162,6 @@ export const listMultiPopCommands: readonly DataCommand[] = defineCommands("list
     id: 322,
     summary: "Works like LMPOP, but blocks while all the lists are empty.",
     syntax: "timeout:double numkeys:integer key [key ...] LEFT|RIGHT [COUNT count:integer]",
+    crossShard: "popsFirst",
   },
 ]);

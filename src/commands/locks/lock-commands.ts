@@ -35,7 +35,7 @@ const [KEY, OWNER, LEASE, FIRST_OPTION] = [1, 2, 3, 4];
 
 const waits: BlockingSpec = {
   timeoutMs(args) {
-    const options = optionsOf(args);
+    const options = parseLockOptions(args);
     return typeof options === "string" ? -1 : options.waitMs;
   },
   keys: () => ({ first: KEY, last: KEY }),
@@ -71,6 +71,7 @@ export const lockCommands: readonly DataCommand[] = defineCommands("string", [
     redisReplica: "resync",
     blind: false,
     memory: [],
+    crossShard: "locks",
     apply: lock,
     waits,
   },
@@ -127,7 +128,8 @@ interface LockCommandOptions {
   readonly counterAt: number;
 }
 
-function optionsOf(args: Args): LockCommandOptions | string {
+/** Returns the options of `KV.LOCK`, or an error message. */
+export function parseLockOptions(args: Args): LockCommandOptions | string {
   let [waitMs, counterAt] = [-1, 0];
   for (let index = FIRST_OPTION; index < args.count; index += 2) {
     if (index + 1 === args.count) return SYNTAX_ERROR;
@@ -143,26 +145,50 @@ function optionsOf(args: Args): LockCommandOptions | string {
 }
 
 function lock(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  const options = optionsOf(args);
+  const options = parseLockOptions(args);
   if (typeof options === "string") {
     reply.error(errorFor(context, options));
     return;
   }
+  const { counterAt } = options;
+  let counted = 0;
+  const fence = acquireLock(context, args, reply, () =>
+    counterAt === 0 ? 0 : (counted = counterOf(context, args, counterAt)),
+  );
+  if (fence === 0 || counterAt === 0) return;
+  const last = Math.max(fence, counted);
+  store(context, args, counterAt, Buffer.from(`${last}`), counterEndMs(last, context.nowMs));
+}
+
+/**
+ * Returns when a counter with the value `last` expires. Clients that derive tokens from the counter
+ * also use the time, so they do not need it once the time is far beyond its value.
+ */
+export function counterEndMs(last: number, nowMs: number): number {
+  return Math.max(last, nowMs) + limits.fenceCounterMs;
+}
+
+/** Runs `KV.LOCK` without updating its counter. Returns the fencing token, or 0 on failure. */
+export function acquireLock(
+  context: CommandContext,
+  args: Args,
+  reply: ReplyWriter,
+  readCounter: () => number,
+): number {
   const ref = findKey(context, args, KEY);
-  if (rejectWrongType(context, ref, reply)) return;
+  if (rejectWrongType(context, ref, reply)) return 0;
   const held = ownFence(context.keyspace, ref, args);
   if (ref !== 0 && held === 0) {
     reply.nil();
-    return;
+    return 0;
   }
-  const { counterAt } = options;
-  const counted = counterAt === 0 ? 0 : counterOf(context, args, counterAt);
+  const counted = readCounter();
   const slot = slotOf(args.view, args.offset(KEY), args.length(KEY));
   const fences = readFences(context, slot);
   const lastIssued = lastFenceOf(fences, args.bytesAt(KEY));
   if (!(counted >= 0 && counted <= Math.max(COUNTER_MAX, lastIssued))) {
     reply.error(errorFor(context, BAD_COUNTER));
-    return;
+    return 0;
   }
   // Use the time if possible, so that tokens also increase in a restored cluster or a promoted
   // standby.
@@ -170,14 +196,8 @@ function lock(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (held === 0) recordFence(context, slot, fences, args.bytesAt(KEY), fence);
   const holder = Buffer.concat([Buffer.from(`${fence} `), args.bytesAt(OWNER)]);
   store(context, args, KEY, holder, leaseEnd(context, args));
-  if (counterAt > 0) {
-    // Clients that derive tokens from the counter also use the time, so the counter can expire once
-    // the time is far beyond its value.
-    const last = Math.max(fence, counted);
-    const endMs = Math.max(last, context.nowMs) + limits.fenceCounterMs;
-    store(context, args, counterAt, Buffer.from(`${last}`), endMs);
-  }
   reply.integer(fence);
+  return fence;
 }
 
 function renew(context: CommandContext, args: Args, reply: ReplyWriter): void {

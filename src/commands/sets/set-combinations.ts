@@ -49,6 +49,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     complexity: "O(N*M) for M sets, of which the smallest has N members",
     costsByValue: true,
     memory: ["collects", "reportsCopies"],
+    crossShard: { gathers: ["set"], subsetOf: "smallest" },
     apply: (context, args, reply) => replyResult(context, args, INTERSECTION, reply),
   },
   {
@@ -61,6 +62,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     complexity: "O(N*M) for M sets, of which the smallest has N members",
     costsByValue: true,
     memory: ["collects", "reportsCopies"],
+    crossShard: { gathers: ["set"], subsetOf: "smallest" },
     apply: (context, args, reply) => count(context, args, INTERSECTION, reply),
   },
   {
@@ -76,6 +78,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     costsByValue: true,
     semantics: Semantics.queuesAndLocks,
     memory: ["collects", "reportsCopies"],
+    crossShard: { gathers: ["set"] },
     apply: (context, args, reply) => count(context, args, UNION, reply),
   },
   {
@@ -91,6 +94,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     costsByValue: true,
     semantics: Semantics.queuesAndLocks,
     memory: ["collects", "reportsCopies"],
+    crossShard: { gathers: ["set"], subsetOf: "first" },
     apply: (context, args, reply) => count(context, args, DIFFERENCE, reply),
   },
   {
@@ -109,6 +113,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     redisReplica: "send",
     blind: false,
     memory: ["collects", "reportsCopies", "stores"],
+    crossShard: { gathers: ["set"], subsetOf: "smallest" },
     apply: (context, args, reply) => store(context, args, INTERSECTION, reply),
   },
   {
@@ -122,6 +127,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     complexity: "O(N) for N members in all sets",
     costsByValue: true,
     memory: ["collects", "reportsCopies"],
+    crossShard: { gathers: ["set"] },
     apply: (context, args, reply) => replyResult(context, args, UNION, reply),
   },
   {
@@ -140,6 +146,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     redisReplica: "send",
     blind: false,
     memory: ["collects", "reportsCopies", "stores"],
+    crossShard: { gathers: ["set"] },
     apply: (context, args, reply) => store(context, args, UNION, reply),
   },
   {
@@ -154,6 +161,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     complexity: "O(N) for N members in all sets",
     costsByValue: true,
     memory: ["collects", "reportsCopies"],
+    crossShard: { gathers: ["set"], subsetOf: "first" },
     apply: (context, args, reply) => replyResult(context, args, DIFFERENCE, reply),
   },
   {
@@ -172,6 +180,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     redisReplica: "send",
     blind: false,
     memory: ["collects", "reportsCopies", "stores"],
+    crossShard: { gathers: ["set"], subsetOf: "first" },
     apply: (context, args, reply) => store(context, args, DIFFERENCE, reply),
   },
 ]);

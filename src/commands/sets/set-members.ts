@@ -63,6 +63,7 @@ export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
     redisReplica: "send",
     blind: false,
     memory: [],
+    crossShard: "movesMember",
     apply: smove,
   },
   {

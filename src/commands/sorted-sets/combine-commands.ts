@@ -49,6 +49,7 @@ export const combineCommands: readonly DataCommand[] = defineCommands("sorted-se
     syntax: `numkeys:integer key [key ...] ${SUM_SYNTAX} [WITHSCORES]`,
     complexity: UNION_COST,
     memory: ["collects"],
+    crossShard: { gathers: ["set", "zset"] },
     apply: combineHandler("zunion", "union", "reply"),
   },
   {
@@ -59,6 +60,7 @@ export const combineCommands: readonly DataCommand[] = defineCommands("sorted-se
     syntax: `destination:key numkeys:integer key [key ...] ${SUM_SYNTAX}`,
     complexity: UNION_COST,
     events: { kind: "stores", class: "z", name: "zunionstore" },
+    crossShard: { gathers: ["set", "zset"] },
     apply: combineHandler("zunionstore", "union", "store"),
   },
   {
@@ -70,6 +72,7 @@ export const combineCommands: readonly DataCommand[] = defineCommands("sorted-se
     syntax: `numkeys:integer key [key ...] ${SUM_SYNTAX} [WITHSCORES]`,
     complexity: INTERSECTION_COST,
     memory: ["collects"],
+    crossShard: { gathers: ["set", "zset"], subsetOf: "smallest" },
     apply: combineHandler("zinter", "intersection", "reply"),
   },
   {
@@ -81,6 +84,7 @@ export const combineCommands: readonly DataCommand[] = defineCommands("sorted-se
     syntax: `destination:key numkeys:integer key [key ...] ${SUM_SYNTAX}`,
     complexity: INTERSECTION_COST,
     events: { kind: "stores", class: "z", name: "zinterstore" },
+    crossShard: { gathers: ["set", "zset"], subsetOf: "smallest" },
     apply: combineHandler("zinterstore", "intersection", "store"),
   },
   {
@@ -92,6 +96,7 @@ export const combineCommands: readonly DataCommand[] = defineCommands("sorted-se
     since: "7.0.0",
     complexity: "O(N K log N), with N members in the smallest of K sets",
     memory: ["collects"],
+    crossShard: { gathers: ["set", "zset"], subsetOf: "smallest" },
     apply: combineHandler("zintercard", "intersection", "count"),
   },
   {
@@ -102,6 +107,7 @@ export const combineCommands: readonly DataCommand[] = defineCommands("sorted-se
     syntax: "numkeys:integer key [key ...] [WITHSCORES]",
     complexity: DIFFERENCE_COST,
     memory: ["collects"],
+    crossShard: { gathers: ["set", "zset"], subsetOf: "first" },
     apply: combineHandler("zdiff", "difference", "reply"),
   },
   {
@@ -114,6 +120,7 @@ export const combineCommands: readonly DataCommand[] = defineCommands("sorted-se
     since: "6.2.0",
     complexity: DIFFERENCE_COST,
     events: { kind: "stores", class: "z", name: "zdiffstore" },
+    crossShard: { gathers: ["set", "zset"], subsetOf: "first" },
     apply: combineHandler("zdiffstore", "difference", "store"),
   },
 ]);

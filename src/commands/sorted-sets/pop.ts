@@ -93,6 +93,7 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
       "empty.",
     syntax: "key [key ...] timeout:double",
     events: { kind: "changes", class: "z", name: "zpopmin", keys: "all" },
+    crossShard: "popsFirst",
     apply: blockingPopHandler(false),
   },
   {
@@ -104,6 +105,7 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
       "empty.",
     syntax: "key [key ...] timeout:double",
     events: { kind: "changes", class: "z", name: "zpopmax", keys: "all" },
+    crossShard: "popsFirst",
     apply: blockingPopHandler(true),
   },
   {
@@ -114,6 +116,7 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
     summary:
       "Pops the lowest-scoring or highest-scoring members of the first non-empty sorted set.",
     syntax: "numkeys:integer key [key ...] (where=MIN|MAX) [COUNT count:integer]",
+    crossShard: "popsFirst",
   },
   {
     ...MULTI_POP,
@@ -122,6 +125,7 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
     id: 476,
     summary: "Works like ZMPOP, but blocks while all the sorted sets are empty.",
     syntax: "timeout:double numkeys:integer key [key ...] (where=MIN|MAX) [COUNT count:integer]",
+    crossShard: "popsFirst",
   },
 ]);
 

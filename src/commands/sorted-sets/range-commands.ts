@@ -97,6 +97,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
     redisReplica: "send",
     blind: false,
     memory: ["collects", "stores"],
+    crossShard: "storesFromSource",
     apply: zrangestore,
   },
 ]);

@@ -51,6 +51,7 @@ export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
     redisReplica: "send",
     blind: false,
     memory: ["collects", "stores"],
+    crossShard: "sorts",
     apply: (context, args, reply) => sort(context, args, reply, true),
   },
   {
@@ -66,12 +67,17 @@ export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
     costsByValue: true,
     loadDerivedKeys: requestDerivedKeys,
     memory: ["collects"],
+    crossShard: "sorts",
     apply: (context, args, reply) => sort(context, args, reply, false),
   },
 ]);
 
 function sort(context: CommandContext, args: Args, reply: ReplyWriter, mayStore: boolean): void {
-  const options = parseSortOptions(context, args, mayStore);
+  const options = parseSortOptions(
+    args,
+    mayStore,
+    (at) => new SortPattern(context, args, at, null),
+  );
   if (typeof options === "string") {
     reply.error(options);
     return;
@@ -87,6 +93,18 @@ function sort(context: CommandContext, args: Args, reply: ReplyWriter, mayStore:
     reply.error(TOO_MANY);
     return;
   }
+  sortElements(context, args, elements, type, options, reply);
+}
+
+/** Sorts the elements of a value of the given record type, and returns or stores the results. */
+export function sortElements(
+  context: CommandContext,
+  args: Args,
+  elements: RangeList,
+  type: number,
+  options: SortOptions,
+  reply: ReplyWriter,
+): void {
   expectWork(context, elements.count);
   const order = orderOf(elements, type, options);
   if (order === null) {
@@ -104,7 +122,11 @@ function sort(context: CommandContext, args: Args, reply: ReplyWriter, mayStore:
  * missing from memory, so that it is loaded before the real run.
  */
 function requestDerivedKeys(context: CommandContext, args: Args, isInMemory: IsInMemory): void {
-  const options = parseSortOptions(context, args, true, isInMemory);
+  const options = parseSortOptions(
+    args,
+    true,
+    (at) => new SortPattern(context, args, at, isInMemory),
+  );
   if (typeof options === "string") return;
   if (![options.by, ...options.gets].some((pattern) => pattern?.hasStar === true)) return;
   const { keyspace, database } = context;
@@ -268,7 +290,7 @@ function elementsOf(
 }
 
 /** The parsed options of SORT. */
-interface SortOptions {
+export interface SortOptions {
   direction: Direction;
   isAlphabetic: boolean;
   /** The offset and count of LIMIT. A negative count means no limit. */
@@ -294,11 +316,10 @@ export function storeKeyAt(args: Args, from: number): number {
 }
 
 /** Parses the options. Returns an error message if they are invalid. */
-function parseSortOptions(
-  context: CommandContext,
+export function parseSortOptions(
   args: Args,
   mayStore: boolean,
-  isInMemory: IsInMemory | null = null,
+  patternAt: (index: number) => SortPattern,
 ): SortOptions | string {
   const options: SortOptions = {
     direction: 1,
@@ -321,10 +342,9 @@ function parseSortOptions(
       if (Number.isNaN(options.limitStart + options.limitCount)) return NOT_AN_INTEGER;
     } else if (mayStore && args.is(at, "STORE") && left >= 1) options.storeAt = ++at;
     else if (args.is(at, "BY") && left >= 1) {
-      options.by = new SortPattern(context, args, ++at, isInMemory);
+      options.by = patternAt(++at);
       options.staysUnsorted ||= !options.by.hasStar;
-    } else if (args.is(at, "GET") && left >= 1)
-      options.gets.push(new SortPattern(context, args, ++at, isInMemory));
+    } else if (args.is(at, "GET") && left >= 1) options.gets.push(patternAt(++at));
     else return SYNTAX_ERROR;
   }
   return options;

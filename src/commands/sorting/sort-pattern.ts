@@ -80,6 +80,16 @@ export class SortPattern extends ByteRange {
     }
     if (!this.hasStar) return false;
     const nameLength = this.#substitute(bytes, view, offset, length);
+    return this.lookUp(this.#name, nameLength);
+  }
+
+  /** The hash field that the pattern names. It is empty if the pattern refers to strings. */
+  protected get field(): Uint8Array {
+    return this.#args.bytes.subarray(this.#fieldAt, this.#fieldAt + this.#fieldLength);
+  }
+
+  /** Finds the value for the key at the start of the given buffer. */
+  protected lookUp(_name: Uint8Array, nameLength: number): boolean {
     const ref = this.#recordOf(nameLength);
     if (ref === 0) return false;
     const { keyspace } = this.#context;

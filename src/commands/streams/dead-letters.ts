@@ -2,7 +2,7 @@
 // delivered too often to another stream.
 import { RecordType } from "../../storage/keyspace.ts";
 import { Args } from "../../resp/args.ts";
-import { argsOf } from "../../resp/args-builder.ts";
+import { argsOf, argumentsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import { applyObserved, findKey, rejectWrongType } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
@@ -47,6 +47,27 @@ export interface DeadLetterArgs {
   readonly claimMs?: number;
 }
 
+/** The fields and values of a dead letter. */
+type DeadLetter = (string | Uint8Array)[];
+
+/** Set only during {@link collectDeadLetters}. */
+let collected: { readonly letters: Args[]; readonly countMax: number } | null = null;
+
+/**
+ * Runs a command whose dead-letter stream is in another shard, and returns the fields and values of
+ * its dead letters instead of adding them. Entries after the first `countMax` stay pending.
+ */
+export function collectDeadLetters(countMax: number, run: () => void): Args[] {
+  const letters: Args[] = [];
+  collected = { letters, countMax };
+  try {
+    run();
+  } finally {
+    collected = null;
+  }
+  return letters;
+}
+
 /** Validates the dead-letter key before any change. If invalid, replies and returns true. */
 export function rejectBadDeadLetterKey(
   context: CommandContext,
@@ -55,6 +76,7 @@ export function rejectBadDeadLetterKey(
   sources: { readonly first: number; readonly last: number },
   reply: ReplyWriter,
 ): boolean {
+  if (collected !== null) return false;
   for (let index = sources.first; index <= sources.last; index++) {
     if (Buffer.compare(args.bytesAt(index), args.bytesAt(deadIndex)) !== 0) continue;
     reply.error(errorFor(context, DEAD_LETTER_IS_SOURCE));
@@ -84,31 +106,40 @@ export function moveToDeadLetters(
   { group: { stream }, deliveries, consumer }: PendingEntries,
   id: StreamId,
 ): void {
-  target.open(context, args, deadIndex, findKey(context, args, deadIndex));
-  // A new ID must be below those of the target's delayed entries. If none is free, the entry stays
-  // pending, so that it is not lost.
-  if (!target.nextId(context.nowMs, freeId)) return;
+  const hasFreeId =
+    collected === null
+      ? hasFreeDeadLetterId(context, args, deadIndex)
+      : collected.letters.length < collected.countMax;
+  // The entry then stays pending, so that it is not lost.
+  if (!hasFreeId) return;
   const isCurrent = context.semantics >= Semantics.redis8;
-  const isRaised = isCurrent && freeId.sequence < FIRST_SEQUENCE;
-  if (isRaised) freeId.seqLow = FIRST_SEQUENCE;
   const [text, group] = [idText(id), args.bytesAt(groupIndex)];
   if (stream.seek(id)) {
     stream.readFieldValues(fieldValues);
-    const commandArgs: (string | Uint8Array)[] = [
-      "XADD",
-      args.bytesAt(deadIndex),
-      isRaised ? idText(freeId) : "*",
-    ];
-    for (let position = 0; position < fieldValues.count; position++)
-      commandArgs.push(fieldValues.bytesAt(position));
-    commandArgs.push("kv.id", text, "kv.group", group, "kv.tries", `${deliveries.signed}`);
-    if (reasonIndex !== 0) commandArgs.push("kv.reason", args.bytesAt(reasonIndex));
+    const letter: DeadLetter = argumentsOf(fieldValues, 0);
+    letter.push("kv.id", text, "kv.group", group, "kv.tries", `${deliveries.signed}`);
+    if (reasonIndex !== 0) letter.push("kv.reason", args.bytesAt(reasonIndex));
     else if (isCurrent && claimMs !== undefined && consumer !== RELEASED) {
-      commandArgs.push("kv.reason", ABANDONED);
+      letter.push("kv.reason", ABANDONED);
     }
-    applyObserved(XADD, context, argsOf(commandArgs), noReply);
+    if (collected === null) addDeadLetter(context, args.bytesAt(deadIndex), letter);
+    else collected.letters.push(argsOf(letter));
   }
   const commandArgs = ["XACKDEL", args.bytesAt(keyIndex), group, "ACKED", "IDS", "1", text];
   applyObserved(XACKDEL, context, argsOf(commandArgs), noReply);
   stream.open(context, args, keyIndex, findKey(context, args, keyIndex));
+}
+
+/** Whether the stream in an argument has an ID left below those of its delayed entries. */
+export function hasFreeDeadLetterId(context: CommandContext, args: Args, index: number): boolean {
+  target.open(context, args, index, findKey(context, args, index));
+  return target.nextId(context.nowMs, freeId);
+}
+
+/** Adds a dead letter with the ID that {@link hasFreeDeadLetterId} has just found. */
+export function addDeadLetter(context: CommandContext, key: Uint8Array, letter: DeadLetter): void {
+  const isRaised = context.semantics >= Semantics.redis8 && freeId.sequence < FIRST_SEQUENCE;
+  if (isRaised) freeId.seqLow = FIRST_SEQUENCE;
+  const args = argsOf(["XADD", key, isRaised ? idText(freeId) : "*", ...letter]);
+  applyObserved(XADD, context, args, noReply);
 }

@@ -27,8 +27,16 @@ export class ReadBudget {
     this.#hasEntry = false;
   }
 
+  get entries(): number {
+    return this.#entries;
+  }
+
   set entries(most: number) {
     this.#entries = most;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
   }
 
   set bytes(most: number) {
@@ -45,7 +53,7 @@ export class ReadBudget {
   }
 
   /** Charges for the stream's current entry. Pass null for an entry that has been deleted. */
-  charge(stream: StreamCursor | null): void {
+  charge(stream: Pick<StreamCursor, "replyBytes"> | null): void {
     this.#entries--;
     if (this.#bytes !== Infinity && stream !== null) this.#bytes -= stream.replyBytes;
     this.#hasEntry = true;

@@ -43,6 +43,7 @@ export const xnackCommand: DataCommand = defineCommand("stream", {
   redisReplica: "sendAsClaim",
   blind: false,
   memory: [],
+  crossShard: "releasesEntries",
   apply: xnack,
 });
 

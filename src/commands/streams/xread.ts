@@ -28,6 +28,7 @@ export const xreadCommand: DataCommand = defineCommand("stream", {
   since: "5.0.0",
   complexity: "O(log N + M) per stream, with N entries in the stream and M returned",
   costsByValue: true,
+  crossShard: "readsStreams",
   apply: xread,
   waits: {
     timeoutMs: (args) => options.waitMs(args, false),

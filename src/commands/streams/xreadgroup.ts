@@ -41,6 +41,7 @@ export const xreadgroupCommand: DataCommand = defineCommand("stream", {
   redisReplica: "send",
   blind: false,
   memory: ["returnsCountOrAll"],
+  crossShard: "readsStreams",
   apply: xreadgroup,
   waits: {
     timeoutMs: (args) => options.waitMs(args, true),

@@ -21,6 +21,7 @@ export const stringLcsCommands: readonly DataCommand[] = defineCommands("string"
     since: "7.0.0",
     complexity: "O(N*M) for strings of N and M bytes",
     costsByValue: true,
+    crossShard: { gathers: ["string"] },
     apply: lcs,
   },
 ]);

@@ -34,6 +34,7 @@ export const stringManyCommands: readonly DataCommand[] = defineCommands("string
     redisReplica: "send",
     blind: true,
     memory: [],
+    crossShard: "setsAll",
     apply: mset,
   },
   {
@@ -52,6 +53,7 @@ export const stringManyCommands: readonly DataCommand[] = defineCommands("string
     redisReplica: "send",
     blind: false,
     memory: [],
+    crossShard: "setsAll",
     apply: msetnx,
   },
   {
@@ -72,6 +74,7 @@ export const stringManyCommands: readonly DataCommand[] = defineCommands("string
     redisReplica: "resync",
     blind: false,
     memory: [],
+    crossShard: "setsAll",
     apply: msetex,
   },
 ]);

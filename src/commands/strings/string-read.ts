@@ -37,6 +37,7 @@ export const stringReadCommands: readonly DataCommand[] = defineCommands("string
     syntax: "key [key ...]",
     since: "1.0.0",
     complexity: "O(N) for N keys",
+    crossShard: "listsValues",
     apply: mget,
     long: longValues,
   },

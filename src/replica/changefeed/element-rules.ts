@@ -115,13 +115,21 @@ export function setsElements(family: ExpiringFamily): ChangeRuleKind {
   };
 }
 
-/** The rule for `SMOVE`. The destination may already have had the member, with a different TTL. */
+/** The rule for `SMOVE`. */
 export const movesMember: ChangeRuleKind = {
   before: ({ context }, args) => elements(context, args, 2),
-  record(changes, args, _event, before) {
+  record(changes, args, event, before) {
     changes.begin(EVENT.srem, "SREM", args).argument(args, 3);
     changes.out.end();
     changes.recordRemoved(EVENT.del);
+    receivesMember.record(changes, args, event, before);
+  },
+};
+
+/** The rule for the destination of `SMOVE`, which may have had the member with a different TTL. */
+export const receivesMember: ChangeRuleKind = {
+  before: ({ context }, args) => elements(context, args, 2),
+  record(changes, args, _event, before) {
     const target = open(EXPIRING_SETS, changes, args, 2);
     const isNew = target.count > before;
     if (isNew) {

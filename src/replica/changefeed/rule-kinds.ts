@@ -99,6 +99,15 @@ export function stores(removalEvent: number = EVENT.del): ChangeRuleKind {
   };
 }
 
+/** The rule for `kvorum.store-value`, which either replaces or removes its key. */
+export const storesValue: ChangeRuleKind = {
+  wantsPuts: true,
+  record(changes, _args, event) {
+    changes.recordRemoved(event);
+    changes.recordPut(event);
+  },
+};
+
 /** Records the whole value of each key that a command changed. */
 export function wholeKeys({ keys }: DataCommand): ChangeRuleKind {
   return {

@@ -3,6 +3,7 @@
 import { integerArgument } from "../../commands/arguments.ts";
 import type { CommandContext } from "../../commands/command.ts";
 import { delayedCount } from "../../commands/rdb/delayed-payload.ts";
+import { storedEventOf } from "../../commands/internal/value-transfer.ts";
 import { lastMultiSet } from "../../commands/json/last-multi-set.ts";
 import { ConsumerGroup } from "../../commands/streams/consumer-group.ts";
 import { StreamCursor } from "../../commands/streams/stream-cursor.ts";
@@ -55,12 +56,13 @@ function captureKeys(
   context: CommandContext,
   args: Args,
   indexes: Iterable<number>,
+  measure: Measure | null = null,
 ): ObservedKey[] {
   const seen = new Map<string, ObservedKey>();
   return Array.from(indexes, (index) => {
     const { buffer, byteOffset, length } = args.bytesAt(index);
     const name = Buffer.from(buffer, byteOffset, length).toString("latin1");
-    const key = seen.get(name) ?? new ObservedKey(context, args, index);
+    const key = seen.get(name) ?? new ObservedKey(context, args, index, context.database, measure);
     seen.set(name, key);
     return key;
   });
@@ -272,6 +274,27 @@ export const movesMember: EventRule = {
   },
 };
 
+/** The rule for the destination's half of `SMOVE`. */
+export const receivesMember: EventRule = {
+  name: "sadd",
+  keys: at(2, elements),
+  emit(events, [target]) {
+    if (target!.growth > 0) events.emitWrite(target!, "s", "sadd");
+  },
+};
+
+/** The rule for `kvorum.store-value`, whose arguments describe the event. */
+export const storesValue: EventRule = {
+  name: (args) => storedEventOf(args).name,
+  keys: at(1),
+  emit(events, keys, hasWritten, args) {
+    const { kind, class: eventClass, name } = storedEventOf(args);
+    if (kind === "leaves") events.emit(keys[0]!, eventClass, name);
+    else if (kind === "arrives") receivesValue(name, at(1)).emit(events, keys, hasWritten, args);
+    else ({ changes, stores })[kind](eventClass, name).emit(events, keys, hasWritten, args);
+  },
+};
+
 /**
  * Returns the rule for setting the TTL of elements, which deletes them if it has already passed.
  */
@@ -350,11 +373,7 @@ export function readStreams(context: CommandContext, args: Args): ObservedKey[] 
   const first = keywordKeysAt(xreadgroupCommand.keys, args);
   if (first === 0) return [];
   const end = first + Math.floor((args.count - first) / 2);
-  const measure = consumers(2);
-  return Array.from(
-    range(first, end),
-    (index) => new ObservedKey(context, args, index, context.database, measure),
-  );
+  return [...new Set(captureKeys(context, args, range(first, end), consumers(2)))];
 }
 
 /** The rule for the leader's internal command that removes expired keys and elements. */

@@ -18,7 +18,7 @@ import { RecordWriter } from "../snapshots/record-writer.ts";
 /** The version of the operation's writes. No loaded record has it, so it identifies the changes. */
 const CHANGED: number = 2 ** 48 - 1;
 /** A keyspace that has grown beyond this size is not reused. */
-const KEPT_BYTES_MAX: number = 8 * 1024 * 1024;
+export const KEPT_BYTES_MAX: number = 8 * 1024 * 1024;
 /** The limit for collected undeclared keys. Any others are reported by the next attempt. */
 const UNDECLARED_BYTES_MAX: number = 256 * 1024;
 const TWO_32 = 2 ** 32;

@@ -107,6 +107,21 @@ export class TxnKeys {
     return bytes > limitBytes ? null : records.write(bytes, removals);
   }
 
+  /** Measures the record of one key in one database. The result can write it as a chunk. */
+  recordOf(database: number, key: Uint8Array): Pick<RecordChunkBuilder, "bytes" | "write"> {
+    const store = this.#store;
+    const records = new RecordChunkBuilder(store, (this.#writer ??= new RecordWriter(store)));
+    const names = { bytes: key, view: viewOf(key), offsets: [0], lengths: [key.length], keys: 1 };
+    records.selectName(names, 0);
+    records.add(names, 0, database);
+    return records;
+  }
+
+  /** Stores the records of a chunk as part of the current write. */
+  load(chunk: Uint8Array): void {
+    (this.#loader ??= new TxnResultLoader(this.#store, this.#access)).loadWhole(chunk);
+  }
+
   /**
    * Returns the first expiration of any of the keys or their elements in Unix ms, or `Infinity`.
    */
@@ -170,8 +185,7 @@ export class TxnKeys {
       else swapDatabases(store, first, second);
     }
     for (const key of removed) this.#remove(key);
-    if (content.length > 0)
-      (this.#loader ??= new TxnResultLoader(store, this.#access)).loadWhole(content);
+    if (content.length > 0) this.load(content);
     // The memory engine cannot represent a corrupt key, and all replicas must have the same keys.
     const policy = lost.length === 0 ? null : store.residency?.reader.onlyReplica;
     if (policy?.isOnlyReplica() !== true) return;

@@ -1,8 +1,10 @@
-// Splits the RESP replies of shards into their elements without copying. The input must be well
-// formed.
+// Splits the RESP replies of shards into their elements without copying, and joins elements. The
+// input must be well formed.
 
 const LF = 0x0a;
 const MINUS = 0x2d;
+/** The length of the header of an array with two elements. */
+const PAIR_HEAD_BYTES = 4;
 /** For each aggregate type, the number of values per item that its header counts. */
 const VALUES_BY_TYPE: Readonly<Record<string, number>> = { "*": 1, "~": 1, ">": 1, "%": 2 };
 
@@ -63,4 +65,26 @@ export function stringsAt(reply: Uint8Array, at = 0): ReplyString[] {
     next += string.whole.length;
   }
   return strings;
+}
+
+/** Joins encoded elements into an array. */
+export function arrayOf(items: readonly Uint8Array[]): Buffer {
+  return Buffer.concat([Buffer.from(`*${items.length}\r\n`), ...items]);
+}
+
+/** Joins bulk strings into an array. */
+export function arrayOfStrings(strings: readonly ReplyString[]): Buffer {
+  return arrayOf(strings.map(({ whole }) => whole));
+}
+
+/** Splits a reply of `SCAN`. */
+export function scanPageOf(reply: Uint8Array): { cursor: string; keys: ReplyString[] } {
+  const { whole, content } = stringAt(reply, PAIR_HEAD_BYTES);
+  const keys = stringsAt(reply, PAIR_HEAD_BYTES + whole.length);
+  return { cursor: Buffer.from(content).toString(), keys };
+}
+
+/** Builds a reply of `SCAN`. */
+export function scanReply(cursor: string, keys: readonly ReplyString[]): Buffer {
+  return arrayOf([Buffer.from(`$${cursor.length}\r\n${cursor}\r\n`), arrayOfStrings(keys)]);
 }

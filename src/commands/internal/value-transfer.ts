@@ -1,0 +1,89 @@
+// The internal commands that copy whole values between shards, as the records of a snapshot chunk.
+// See docs/internals/cross-shard-commands.md.
+import type { Args } from "../../resp/args.ts";
+import type { ReplyWriter } from "../../resp/reply-writer.ts";
+import { RecordType } from "../../storage/keyspace.ts";
+import { expiringPoolOf } from "../../storage/values.ts";
+import { FIRST_KEY, integerArgument, openValue, readKey, removeKey } from "../arguments.ts";
+import type { CommandContext, DataCommand } from "../command.ts";
+import { internalCommand } from "../define.ts";
+import type { EventSpec } from "../rules.ts";
+import { replyBytes } from "./txn-steps.ts";
+
+const FIRST_EXPORTED = 3;
+const RECORD_AT = 5;
+
+/** The keyspace notification of a stored value. */
+export interface StoredEvent {
+  /** The kind of an `EventSpec`, or which key of a rename or copy this is. */
+  readonly kind: "changes" | "stores" | "leaves" | "arrives";
+  readonly class: Extract<EventSpec, { class: string }>["class"];
+  readonly name: string;
+}
+
+/**
+ * The arguments are a bit mask of record types, a budget in bytes, and the keys. For each key, the
+ * reply has its type, its number of members, the size of its record, and the record. A key of
+ * another type has the size 0, and a record that exceeds the remaining budget is null.
+ */
+export const exportValuesCommand: DataCommand = internalCommand("transactions", {
+  name: "kvorum.export-values",
+  since: "0.5.0",
+  arity: -4,
+  flags: ["readonly"],
+  keys: { first: FIRST_EXPORTED, last: -1, step: 1 },
+  summary: "Internal: returns the values of keys for a command with keys in several shards.",
+  complexity: "O(N) for N bytes returned",
+  costsByValue: true,
+  apply: exportValues,
+});
+
+/**
+ * The arguments are a key, the three fields of a {@link StoredEvent}, and the record of that key in
+ * the selected database. An empty record removes the key.
+ */
+export const storeValueCommand: DataCommand = internalCommand("transactions", {
+  name: "kvorum.store-value",
+  since: "0.5.0",
+  arity: RECORD_AT + 1,
+  flags: ["write"],
+  keys: FIRST_KEY,
+  summary: "Internal: stores the result of a command with keys in several shards.",
+  complexity: "O(N) for N bytes in the value",
+  events: "storesValue",
+  feed: "storesValue",
+  blind: true,
+  apply(context, args, reply) {
+    if (args.length(RECORD_AT) === 0) removeKey(context, args, 1);
+    else context.keyspace.txnKeys.load(args.bytesAt(RECORD_AT));
+    reply.ok();
+  },
+});
+
+/** Decodes the event in the arguments of {@link storeValueCommand}. */
+export function storedEventOf(args: Args): StoredEvent {
+  return { kind: args.text(2), class: args.text(3), name: args.text(4) } as StoredEvent;
+}
+
+function exportValues(context: CommandContext, args: Args, reply: ReplyWriter): void {
+  const { keyspace, database } = context;
+  const types = integerArgument(args, 1);
+  let budget = integerArgument(args, 2);
+  reply.array(args.count - FIRST_EXPORTED);
+  for (let index = FIRST_EXPORTED; index < args.count; index++) {
+    const ref = readKey(context, args, index);
+    const type = ref === 0 ? RecordType.none : keyspace.typeOf(ref);
+    const isWanted = ref !== 0 && (types & (1 << type)) !== 0;
+    const pool = isWanted ? expiringPoolOf(keyspace, type) : null;
+    reply.array(4);
+    reply.integer(type);
+    reply.integer(pool ? openValue(pool, context, args, index, ref).count : 0);
+    const record = isWanted ? keyspace.txnKeys.recordOf(database, args.bytesAt(index)) : null;
+    reply.integer(record?.bytes ?? 0);
+    if (record === null || record.bytes > budget) reply.nil();
+    else {
+      budget -= record.bytes;
+      replyBytes(reply, record.write());
+    }
+  }
+}

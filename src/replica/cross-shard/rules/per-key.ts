@@ -1,0 +1,84 @@
+// The rules that run the client's own command on subsets of its keys.
+import { argumentsOf } from "../../../resp/args-builder.ts";
+import { checked, type CommandRun } from "./command-run.ts";
+import { elementsOf, integerReply, isError, joined, sumOf } from "./replies.ts";
+
+const NOT_SET = integerReply(0);
+const NIL = Buffer.from("$-1\r\n");
+
+/** The keys of a command, each of which may be followed by its own arguments. */
+class KeyList {
+  readonly indexes: readonly number[];
+  /** The index of the first argument after the list. */
+  readonly end: number;
+  readonly #run: CommandRun;
+  readonly #step: number;
+
+  constructor(run: CommandRun) {
+    const { countAt, countStep = 1, step } = run.command.keys;
+    this.#run = run;
+    this.#step = countAt === undefined ? step : countStep;
+    this.indexes = run.keyIndexes();
+    this.end = this.indexes.at(-1)! + this.#step;
+  }
+
+  byShard(): number[][] {
+    return this.#run.byShard(this.indexes, (index) => this.#run.args.bytesAt(index));
+  }
+
+  /** Runs the command with only the keys at these indexes. */
+  callWith(indexes: readonly number[]): Uint8Array {
+    const { args, command } = this.#run;
+    const { countAt, first } = command.keys;
+    return this.#run.tryCall(command.name, [
+      ...argumentsOf(args, 1, countAt ?? first),
+      ...(countAt === undefined ? [] : [`${indexes.length}`]),
+      ...indexes.flatMap((index) => argumentsOf(args, index, index + this.#step)),
+      ...argumentsOf(args, this.end),
+    ]);
+  }
+}
+
+/** The rule for a command that returns one element for each key. */
+export function listsValues(run: CommandRun): Uint8Array {
+  const keys = new KeyList(run);
+  const values: Uint8Array[] = keys.indexes.map(() => NIL);
+  for (const group of keys.byShard()) {
+    const found = elementsOf(checked(keys.callWith(group)));
+    for (const [at, index] of group.entries()) values[index - keys.indexes[0]!] = found[at] ?? NIL;
+  }
+  return joined(run.protocol, values, (reply) => reply.array(values.length));
+}
+
+/** The rule for a command that returns a number of keys. */
+export function sumsCounts(run: CommandRun): Uint8Array {
+  const keys = new KeyList(run);
+  return integerReply(sumOf(keys.byShard().map((group) => checked(keys.callWith(group)))));
+}
+
+/** The rule for a command that sets all of its keys, or none if it fails or returns 0. */
+export function setsAll(run: CommandRun): Uint8Array {
+  const keys = new KeyList(run);
+  if (keys.end > run.args.count) return run.validate();
+  const groups = keys.byShard();
+  const replies = groups.map((group) => keys.callWith(group));
+  const errors = replies.filter(isError);
+  const refusal = errors[0] ?? replies.find((reply) => Buffer.compare(reply, NOT_SET) === 0);
+  if (refusal === undefined) return replies[0]!;
+  run.rollBack();
+  if (errors.every((error) => Buffer.compare(error, refusal) === 0)) return refusal;
+  // The shards have different errors, and that of the earliest key takes precedence.
+  const failed = groups.filter((_, at) => isError(replies[at]!)).flat();
+  failed.sort((left, right) => left - right);
+  return failed.map((index) => run.dryRun(() => keys.callWith([index]))).find(isError) ?? refusal;
+}
+
+/** The rule for a command that pops from the first of its keys that exists. */
+export function popsFirst(run: CommandRun): Uint8Array {
+  const empty = run.validate();
+  const keys = new KeyList(run);
+  // Checking all keys takes one round trip. Stopping at the first could take one for each key.
+  const exists = keys.indexes.map((index) => run.exists(run.args.bytesAt(index)));
+  const first = keys.indexes[exists.indexOf(true)];
+  return first === undefined ? empty : checked(keys.callWith([first]));
+}

@@ -1,0 +1,58 @@
+// Runs a data command on the data of all shards, by the `crossShard` rule in its row. See
+// docs/internals/cross-shard-commands.md.
+import { usesUndeclaredKeys, visitSlots } from "../../../commands/internal/operation-keys.ts";
+import type { NamedCrossShardRule } from "../../../commands/rules.ts";
+import type { ClientCall, ShardedData } from "../sharded-data.ts";
+import { changesDatabases, countsKeys, listsKeys, picksKey, scansKeys } from "./all-keys.ts";
+import { CommandFailure, CommandRun } from "./command-run.ts";
+import { gathers } from "./gather.ts";
+import { locks } from "./lock.ts";
+import { movesElement, movesElements, movesMember } from "./moves.ts";
+import { listsValues, popsFirst, setsAll, sumsCounts } from "./per-key.ts";
+import { sorts } from "./sort.ts";
+import { copies, renames, renamesIfFree, storesFromSource } from "./stores.ts";
+import { readsStreams, releasesEntries } from "./streams.ts";
+
+const RULES: Readonly<Record<NamedCrossShardRule, (run: CommandRun) => Uint8Array>> = {
+  listsValues,
+  sumsCounts,
+  setsAll,
+  popsFirst,
+  readsStreams,
+  movesElement: (run) => movesElement(run, run.args.is(3, "LEFT"), run.args.is(4, "LEFT")),
+  movesLastElement: (run) => movesElement(run, false, true),
+  movesElements,
+  movesMember,
+  releasesEntries,
+  locks,
+  renames,
+  renamesIfFree,
+  copies,
+  storesFromSource,
+  sorts,
+  scansKeys,
+  listsKeys,
+  countsKeys,
+  picksKey,
+  changesDatabases,
+};
+
+/** Returns the RESP reply of a command whose arity and permissions have been checked. */
+export function runCommand(data: ShardedData, call: ClientCall): Uint8Array {
+  const rule = call.command.crossShard;
+  if (rule === undefined || isInOneShard(data, call)) return data.call(call);
+  const run = new CommandRun(data, call);
+  try {
+    return typeof rule === "string" ? RULES[rule](run) : gathers(run, rule);
+  } catch (error) {
+    if (!(error instanceof CommandFailure)) throw error;
+    run.rollBack();
+    return error.reply;
+  }
+}
+
+function isInOneShard(data: ShardedData, { command, args }: ClientCall): boolean {
+  let first: number | undefined;
+  const isSame = (slot: number): boolean => (first ??= data.shardOf(slot)) === data.shardOf(slot);
+  return visitSlots(command, args, isSame) && !usesUndeclaredKeys(command, args);
+}
