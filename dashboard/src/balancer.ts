@@ -1,7 +1,7 @@
 // Labels for the balancer's actions, which the API identifies by a single word.
 import type { BalanceReport } from "../../src/server/report/types.ts";
 
-const LABELS: Readonly<Record<BalanceReport["change"], string>> = {
+const LABELS: Readonly<Record<BalanceReport["change"] | "colocate", string>> = {
   workers: "Create shards for the worker processes",
   divide: "Add shards to distribute the load",
   even: "Migrate hash slots to balance the load",
@@ -10,6 +10,8 @@ const LABELS: Readonly<Record<BalanceReport["change"], string>> = {
   fit: "Rebalance data by node capacity",
   relieve: "Migrate hash slots away from a node that is near capacity",
   split: "Split a large shard",
+  undo: "Merge all shards to avoid cross-shard operations",
+  colocate: "Migrate related hash slots to one shard",
   none: "No change",
 };
 

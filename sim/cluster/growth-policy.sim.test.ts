@@ -98,8 +98,8 @@ test("a use is forgotten only while clients send other commands", async () => {
 test("a busy leader does not split a queue either", async () => {
   const site = await filledCluster();
   await site.command(MOVE);
-  await site.command("CLUSTER SLOTS");
-  await site.pipeline(Array.from({ length: 10_000 }, () => ["GET", "a"]));
+  const reads = Array.from({ length: 10_000 }, () => ["GET", "a"]);
+  await site.pipeline([["CLUSTER", "SLOTS"], ...reads]);
   site.busy.set(site.leader, 0.9);
   expect(await reasonForOneShard(site)).toContain("To shard anyway, run kvorum shard split 1");
 });

@@ -98,6 +98,7 @@ export type ClusterFeature =
   | "replicationFactor"
   | "pipelineBudgets"
   | "crossSlotHistory"
+  | "colocation"
   | "loggedReads"
   | "loggedJsonReads"
   | "commandTxns"
@@ -133,6 +134,8 @@ const MINIMUM_LEVELS: Readonly<Record<ClusterFeature, number>> = {
   pipelineBudgets: LEVEL_UNIFORM_CHECKS,
   /** The system data records whether clients use keys of several slots together. */
   crossSlotHistory: LEVEL_UNIFORM_CHECKS,
+  /** The balancer measures slots, keeps related ones in one shard, and undoes splits. */
+  colocation: LEVEL_COMMAND_TXNS,
   /** Reads other than those of JSON have the same result in a log entry as outside the log. */
   loggedReads: LEVEL_RECOVERY_AND_JSON_8,
   /** JSON reads do too. */

@@ -9,6 +9,8 @@ import {
   distributedPlan,
 } from "../cluster/rebalance/planner/size-recommendations.ts";
 import { isDistributed } from "../cluster/rebalance/planner/load-recommendations.ts";
+import { crossShardRatioOf } from "../cluster/rebalance/colocation/key-use-stats.ts";
+import { slotOwnersIn } from "../cluster/rebalance/planner/choose-splits.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
 import { newShardRejection, drainRejection } from "../cluster/membership/quorum-checks.ts";
 import { placeReplicas } from "../cluster/rebalance/placement/place-replicas.ts";
@@ -43,6 +45,8 @@ import {
 import type {
   BalanceReport,
   CapacityReport,
+  CrossShardPrefix,
+  CrossShardReport,
   ShardingReport,
   PlannedShardReport,
   ReportedSlotRange,
@@ -216,6 +220,38 @@ export class ClusterSharding {
     return this.#cluster.node.balancer.unshardedReason;
   }
 
+  /** The setting `shard-split-size`. */
+  get splitBytes(): number {
+    return this.#cluster.node.balancer.splitBytes;
+  }
+
+  set splitBytes(bytes: number) {
+    this.#cluster.node.balancer.splitBytes = bytes;
+  }
+
+  /** Null if one shard has all slots. */
+  get crossShard(): CrossShardReport | null {
+    const { balancer, loadStats, router } = this.#cluster.node;
+    if (router.map.owners.length <= 1) return null;
+    const use = loadStats.clusterKeyUse();
+    const permille = Math.round(crossShardRatioOf(use) * 1000);
+    const perSecond = Math.round(use.crossShardOperations / 6) / 10;
+    const gatherFailure =
+      use.gatherFailure &&
+      "a command with large values in several shards failed within the last hour, because " +
+        `${use.gatherFailure}. Give its keys the same hash tag`;
+    const remedy = permille > 0 && perSecond > 0 ? balancer.crossShard.remedy : "";
+    return { permille, perSecond, remedy, gatherFailure };
+  }
+
+  /** Returns the most frequent prefixes first. The caller must check the user's permissions. */
+  crossShardPrefixes(): CrossShardPrefix[] {
+    const { prefixes, crossShardOperations } = this.#cluster.node.loadStats.clusterKeyUse();
+    return prefixes.map(({ prefix, rate }) => {
+      return { prefix, permille: Math.round((rate / Math.max(rate, crossShardOperations)) * 1000) };
+    });
+  }
+
   advice(): Omit<BalanceReport, "balance"> {
     const { balancer, loadStats, shardSet } = this.#cluster.node;
     const advice = balancer.recommendation();
@@ -253,11 +289,15 @@ export class ClusterSharding {
       if (reason !== null) return `ERR ${reason}`;
       effect = "nodeId" in request ? this.#effectOnNode(request) : this.#effectOf(plan, changed);
       if (request.kind === "copies") effect = `${this.#effectOnRedundancy(changed)}; ${effect}`;
-      if (request.kind === "copies" || "nodeId" in request) return changed;
-      // The balancer would not undo this split, so it stays in charge of growth.
-      if (request.kind === "split" && isDistributed(plan)) return changed;
+      if ("nodeId" in request) return changed;
+      const chosen = node.level.supports("colocation")
+        ? choiceOf(request, plan, changed)
+        : undefined;
+      // The balancer would not undo these changes, so it stays in charge of growth.
+      if (request.kind === "copies" || (request.kind === "split" && isDistributed(plan)))
+        return { ...changed, chosen };
       // Mark the layout as the operator's choice, so that the balancer does not undo it.
-      return { ...changed, isOwn: false };
+      return { ...changed, chosen, isOwn: false };
     };
     if (isDryRun) {
       const changed = update(sharding.withReplicationFactor(shardSet.plan));
@@ -347,7 +387,8 @@ export class ClusterSharding {
       if (!hasSpareHosts(view)) return view.plan;
       // If no shard can be split now, the balancer does that later.
       const maySplit = level.supports("shardSplits") && pendingSplitsOf(plan).length === 0;
-      return maySplit ? distributedPlan(view) : { ...view.plan, isOwn: true };
+      if (!maySplit) return { ...view.plan, isOwn: true };
+      return distributedPlan({ ...view, plan: balancer.crossShard.withCurrentSets(view.plan) });
     }
     if (request.kind === "split") return planOperatorSplit(plan, request, this.#owners());
     if (request.kind === "add") {
@@ -447,6 +488,17 @@ export class ClusterSharding {
     if (slots > 0) parts.push(`about ${mebibytes} MiB`);
     return parts.join(", ");
   }
+}
+
+/** Returns the value of `ShardPlan.chosen` after an operator's request. */
+function choiceOf(
+  request: ShardingRequest,
+  before: ShardPlan,
+  after: ShardPlan,
+): ShardPlan["chosen"] {
+  if (slotOwnersIn(after).length === 1) return undefined;
+  if ("slots" in request) return "slots";
+  return request.kind === "spread" ? "shards" : (before.chosen ?? "shards");
 }
 
 function heatOf(loads: Float64Array): number[] {

@@ -3,6 +3,7 @@ import { requestJson } from "../api.ts";
 import { changeText } from "../balancer.ts";
 import { capitalized, formatTime, formatPercent, formatSize, formatDuration } from "../format.ts";
 import { type Bar, Bars, SlotLoad } from "./bars.tsx";
+import { CrossShard } from "./cross-shard.tsx";
 import { LoadedView, useLoaded } from "./states.tsx";
 import { Table } from "./table.tsx";
 import type { BalanceReport, CapacityReport } from "../../../src/server/report/types.ts";
@@ -41,6 +42,7 @@ export function Balance({ capacities }: { capacities: readonly CapacityReport[] 
             />
             <SlotLoad heat={report.heat} />
           </section>
+          {report.crossShard !== undefined && <CrossShard {...report.crossShard} />}
           <Balancer {...report} />
         </>
       )}

@@ -24,6 +24,10 @@ export type ReplicationLimit =
   | "shardBytesMax"
   | "joinCopyBytesMax"
   | "crossSlotPeriodMs"
+  | "slotSetSlotsMax"
+  | "sampledKeysMax"
+  | "sketchItemsMax"
+  | "gatherWaitMsMax"
   | "joinWaitMsMax"
   | "splitAttemptMs"
   | "splitLockWaitMsMax"
@@ -188,7 +192,8 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
   shardBytesMax: {
     value: 32 * 1024 * MIB,
     unit: "bytes",
-    description: "Data that one shard stores, in memory or on disk.",
+    description:
+      "Data that one shard stores, in memory or on disk. The default of `shard-split-size`.",
     whenExceeded: "The balancer splits the shard, so that a replica can be moved in minutes.",
     simulatedRange: [64 * MIB, 1024 * MIB],
   },
@@ -208,6 +213,38 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "The record ages if clients send only other commands. It lasts for 168 such periods, or " +
       "24 for commands like `MGET`.",
     simulatedRange: [500, 10_000],
+  },
+  slotSetSlotsMax: {
+    value: 256,
+    unit: "number",
+    description:
+      "Slots in all sets that the balancer keeps together, or that one command brings together.",
+    whenExceeded: "The least used slots stay apart. A command with large values fails.",
+    simulatedRange: [16, 256],
+  },
+  sampledKeysMax: {
+    value: 32,
+    unit: "number",
+    description: "Keys of one sampled operation that the balancer examines.",
+    whenExceeded: "The other keys are ignored.",
+    simulatedRange: [4, 32],
+  },
+  sketchItemsMax: {
+    value: 1_024,
+    unit: "number",
+    description:
+      "Pairs of slots, key prefixes or cluster clients that a node tracks for the balancer.",
+    whenExceeded: "Rare pairs and prefixes are forgotten, and further clients are ignored.",
+    simulatedRange: [16, 256],
+  },
+  gatherWaitMsMax: {
+    value: 10_000,
+    unit: "ms",
+    description:
+      "Time that a command with large values waits for its slots to migrate to one shard.",
+    whenExceeded:
+      "The command fails without effect. The migration continues, so a retry can succeed.",
+    simulatedRange: [500, 5_000],
   },
   joinWaitMsMax: {
     value: 120_000,

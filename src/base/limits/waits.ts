@@ -62,8 +62,8 @@ export const waitLimits: Record<WaitLimit, Limit> = {
   leaderQueryMsMax: {
     value: 2_000,
     unit: "ms",
-    description: "Time that `WAIT` or `DEBUG OBJECT` waits for a reply from a shard's leader.",
-    whenExceeded: "`WAIT` asks again, and `DEBUG OBJECT` fails with `TRYAGAIN`.",
+    description: "Time that `WAIT`, `DEBUG OBJECT` or the balancer waits for a shard's leader.",
+    whenExceeded: "`WAIT` and the balancer ask again, and `DEBUG OBJECT` fails with `TRYAGAIN`.",
     simulatedRange: [500, 2_000],
   },
   commitMsMax: {

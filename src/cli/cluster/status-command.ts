@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { queryCluster } from "./cluster-status.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "../connect-flags.ts";
+import { readPrefixes } from "./cross-shard-text.ts";
 import { largeKeyLines } from "./large-keys.ts";
 import { isServing, statusJson, statusText } from "./status-text.ts";
 import { unfinishedImportLines } from "./unfinished-imports.ts";
@@ -28,7 +29,12 @@ export function addStatusCommand(program: Command): void {
     .action(async (flags: ConnectFlags & { readonly json: boolean }) => {
       const status = await queryCluster(addressOf(flags));
       const columns = terminalColumns();
-      process.stdout.write(`${flags.json ? statusJson(status) : statusText(status, columns)}\n`);
+      const crosses = status.some(({ report }) => report?.sharing?.crossShard?.remedy);
+      const prefixes = crosses ? await readPrefixes(addressOf(flags)) : null;
+      const text = flags.json
+        ? statusJson(status, prefixes)
+        : statusText(status, columns, prefixes);
+      process.stdout.write(`${text}\n`);
       const large = flags.json ? [] : await largeKeyLines(addressOf(flags), status);
       // Without a leader, reading a key would block.
       const readsKeys = !flags.json && isServing(status);

@@ -2,11 +2,13 @@
 // advice for the operator.
 import type {
   BackupReport,
+  CrossShardPrefix,
   StandbyReport,
   DistributionReport,
   StatusReport,
 } from "../../server/report/types.ts";
 import { type QueriedNode, startupText } from "./cluster-status.ts";
+import { crossShardLines } from "./cross-shard-text.ts";
 import { standbyText } from "./standby-text.ts";
 import { busyValueLines, corruptionLines, scrubLines } from "./scrub-text.ts";
 import { placementLines } from "./placement-text.ts";
@@ -17,6 +19,7 @@ import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { type Column, lagText, textTable, wrapIndented } from "../../terminal/text-table.ts";
 
 type QueriedNodes = readonly QueriedNode[];
+type Prefixes = readonly CrossShardPrefix[] | null;
 
 const COLUMNS: readonly Column[] = [
   { heading: "NODE", side: "right" },
@@ -41,7 +44,11 @@ const CERTIFICATE_NOTICE_MS = 14 * DAY_MS;
 const DISK_FULL_NOTICE_MS = 2 * DAY_MS;
 
 /** Formats the status as text. The lines below the table are wrapped at `columns`. */
-export function statusText(nodes: QueriedNodes, columns: number = Infinity): string {
+export function statusText(
+  nodes: QueriedNodes,
+  columns: number = Infinity,
+  prefixes: Prefixes = null,
+): string {
   const leader = leaderOf(nodes);
   const hidden = new Set<string>();
   if (nodes.every(({ zone }) => zone === "")) hidden.add("ZONE");
@@ -54,7 +61,14 @@ export function statusText(nodes: QueriedNodes, columns: number = Infinity): str
   );
   const following = standbyReportOf(nodes);
   const follows = following === null ? [] : [`this cluster ${standbyText(following)}`];
-  const lines = [...adviceOn(nodes), ...follows, ...scrubLines(nodes), ...backupLines(nodes)];
+  const crossing = crossShardLines(leader?.sharing?.crossShard, prefixes);
+  const lines = [
+    ...adviceOn(nodes),
+    ...crossing,
+    ...follows,
+    ...scrubLines(nodes),
+    ...backupLines(nodes),
+  ];
   const advice = lines.map((line) => wrapIndented(line, columns));
   return [...textTable(COLUMNS.filter(isShown), rows), "", ...advice].join("\n");
 }
@@ -530,7 +544,7 @@ export function isServing(nodes: QueriedNodes): boolean {
 }
 
 /** Formats the status as JSON. */
-export function statusJson(nodes: QueriedNodes): string {
+export function statusJson(nodes: QueriedNodes, prefixes: Prefixes = null): string {
   const leader = leaderOf(nodes);
   const summary = {
     healthy: isHealthy(nodes),
@@ -541,6 +555,7 @@ export function statusJson(nodes: QueriedNodes): string {
     backups: backupsOf(nodes) ?? [],
     following: standbyReportOf(nodes),
     sharing: leader?.sharing ?? null,
+    ...(prefixes !== null && { crossShardPrefixes: prefixes }),
     nodes: nodes.map((node) => nodeJson(node, leader)),
     ...(leader === null || leader.shards.length === 0 ? {} : { shards: leader.shards }),
   };

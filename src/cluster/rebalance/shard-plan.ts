@@ -40,6 +40,9 @@ export interface PlannedShard {
 /** A range of consecutive hash slots, including both ends. */
 export type SlotRange = readonly [first: number, last: number];
 
+/** Slots that clients use together, in ascending order. */
+export type SlotSet = readonly number[];
+
 /**
  * The recovery of a shard that an operator abandoned after it lost its quorum. It lasts until all
  * of the shard's slots have a new owner. See docs/internals/abandoning-shards.md.
@@ -105,6 +108,18 @@ export interface ShardPlan {
    * docs/internals/feature-levels.md).
    */
   readonly recovery?: readonly ShardRecovery[];
+  /**
+   * The disjoint sets that splits and migrations keep in one shard. This field and the following
+   * ones require feature level 14.
+   */
+  readonly sets?: readonly SlotSet[];
+  /**
+   * What an operator has chosen, even if the balancer is in charge of growth (`isOwn`): to have
+   * several shards, or also where particular slots are.
+   */
+  readonly chosen?: "shards" | "slots" | undefined;
+  /** How often the balancer has undone its splits, and the Unix time until which it makes none. */
+  readonly undone?: { readonly count: number; readonly untilMs: number };
 }
 
 /** The plan of a cluster that has never been sharded: the system shard owns all slots. */
@@ -121,7 +136,7 @@ export function decodePlan(text: string | undefined): ShardPlan {
 /** Encodes a plan canonically, omitting empty fields, so that equal plans have equal text. */
 export function encodePlan(plan: ShardPlan): string {
   const { version, lastId, shards, copies, isOwn, ended, drained = [], lost = [] } = plan;
-  const { weights = [], recovery = [] } = plan;
+  const { weights = [], recovery = [], sets = [], chosen, undone } = plan;
   return JSON.stringify({
     version,
     lastId,
@@ -132,6 +147,9 @@ export function encodePlan(plan: ShardPlan): string {
     drained: drained.length === 0 ? undefined : drained,
     lost: lost.length === 0 ? undefined : lost,
     recovery: recovery.length === 0 ? undefined : recovery,
+    sets: sets.length === 0 ? undefined : sets,
+    chosen,
+    undone,
     shards: shards.map(({ id, voters, slots, leaves, nodes, splitFrom, isPending, density }) => {
       return {
         id,

@@ -25,6 +25,7 @@ import type { QueuedOperation } from "./queued-operation.ts";
 import type { CommandRoute, SlotMap } from "./slot-map.ts";
 import { isError } from "../transactions/log-port.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
+import { type CrossShardBalancing, reportToBalancer } from "./cross-shard-feedback.ts";
 import { failureFor } from "../../replica/read-failure.ts";
 
 /** The components that run a cross-shard operation on the node of its client. */
@@ -100,6 +101,7 @@ export async function runCrossShard(
   map: SlotMap,
   route: CommandRoute,
   operations: readonly QueuedOperation[],
+  balancing: CrossShardBalancing,
 ): Promise<readonly QueuedOperation[]> {
   const { bytes, command, slots, target, sequence, isWrite } = operations[0]!;
   const isAllKeysRead = readsAllKeys(command.id);
@@ -138,6 +140,8 @@ export async function runCrossShard(
     ? migrationPauses.during(operations[0]!, owners, attempt)
     : attempt);
   if (outcome.outcome === "again") return operations;
+  const moving = reportToBalancer(balancing, operations[0]!, undeclared, outcome);
+  if (moving !== null && (await moving)) return operations;
   if (outcome.outcome === "done") {
     target.rawReply(sequence, outcome.reply, !isWrite);
     if (outcome.usec !== undefined) target.onTimed?.(command, outcome.usec, args, 0);

@@ -1,5 +1,5 @@
 // Asks the leader of a shard for facts that are not part of the replicated state, so that no read
-// command can return them: the progress of its followers, and how it stores a key.
+// command can return them: the progress of its followers, how it stores a key, and slot sizes.
 import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { describeKey } from "../../commands/keys/describe-key.ts";
@@ -13,11 +13,22 @@ import type { LeaderQuery, LeaderQueryReply } from "../../transport/peer-message
 import { LEVEL_LEADER_QUERIES } from "../feature-level.ts";
 
 const NO_BYTES = new Uint8Array(0);
+const EMPTY_QUERY = {
+  progress: [],
+  keyShard: 0,
+  database: 0,
+  key: NO_BYTES,
+  slotShard: 0,
+  slots: [],
+};
 
 /** What the queries need from their node. */
 export interface LeaderQueriesOwner {
   readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-  readonly environment: { readonly scheduler: Scheduler };
+  readonly environment: { readonly scheduler: Scheduler; readonly onFatal: (error: Error) => void };
+  readonly balancer: {
+    readonly meter: { measureLocally(shard: number, slots: readonly number[]): Promise<number[]> };
+  };
   readonly counterBase: number;
   versionOf(id: number): number;
   send(to: number, message: LeaderQuery | LeaderQueryReply): boolean;
@@ -38,7 +49,7 @@ export class LeaderQueries {
     leader: number,
     progress: readonly ReplicationProgress[],
   ): Promise<readonly ReplicationProgress[]> {
-    const reply = await this.#ask(leader, { progress, keyShard: 0, database: 0, key: NO_BYTES });
+    const reply = await this.#ask(leader, { progress });
     return reply?.progress ?? [];
   }
 
@@ -49,21 +60,37 @@ export class LeaderQueries {
     database: number,
     key: Uint8Array,
   ): Promise<string | null> {
-    const reply = await this.#ask(leader, { progress: [], keyShard, database, key });
+    const reply = await this.#ask(leader, { keyShard, database, key });
     return reply === null || reply.description === "" ? null : reply.description;
   }
 
-  onMessage(from: number, message: LeaderQuery | LeaderQueryReply): void {
-    if (message.kind === "leaderQuery") this.#answer(from, message);
-    else this.#open.get(message.request)?.(message);
+  /** Returns the sizes of the first of these slots, or none if the node does not respond. */
+  async slotBytes(
+    leader: number,
+    slotShard: number,
+    slots: readonly number[],
+  ): Promise<readonly number[]> {
+    return (await this.#ask(leader, { slotShard, slots }))?.slotBytes ?? [];
   }
 
-  #answer(from: number, query: LeaderQuery): void {
+  onMessage(from: number, message: LeaderQuery | LeaderQueryReply): void {
+    if (message.kind === "leaderQueryReply") this.#open.get(message.request)?.(message);
+    else if (message.slotShard === 0) this.#answer(from, message, []);
+    else {
+      this.#node.balancer.meter
+        .measureLocally(message.slotShard, message.slots)
+        .then((slotBytes) => this.#answer(from, message, slotBytes))
+        .catch(this.#node.environment.onFatal);
+    }
+  }
+
+  #answer(from: number, query: LeaderQuery, slotBytes: readonly number[]): void {
     this.#node.send(from, {
       kind: "leaderQueryReply",
       request: query.request,
       progress: query.progress.flatMap((each) => this.#progressOf(each) ?? []),
       description: this.#descriptionOf(query),
+      slotBytes,
     });
   }
 
@@ -87,12 +114,15 @@ export class LeaderQueries {
     return Buffer.from(writer.take()).toString();
   }
 
-  #ask(to: number, query: Omit<LeaderQuery, "kind" | "request">): Promise<LeaderQueryReply | null> {
+  #ask(
+    to: number,
+    query: Partial<Omit<LeaderQuery, "kind" | "request">>,
+  ): Promise<LeaderQueryReply | null> {
     const node = this.#node;
     const request = this.#nextRequest++;
     const isSent =
       node.versionOf(to) >= LEVEL_LEADER_QUERIES &&
-      node.send(to, { kind: "leaderQuery", request, ...query });
+      node.send(to, { kind: "leaderQuery", request, ...EMPTY_QUERY, ...query });
     if (!isSent) return Promise.resolve(null);
     return new Promise((resolve) => {
       const end = (reply: LeaderQueryReply | null): void => {

@@ -10,11 +10,12 @@ import { PipelineBatcher } from "./pipeline-batcher.ts";
 import type { SessionQueuesHost } from "./session-queues.ts";
 import type { SharedLogFrame } from "./shared-log-frame.ts";
 import { runPipeline, runCrossShard, type CrossShardServices } from "./cross-shard-operations.ts";
+import type { CrossShardBalancing } from "./cross-shard-feedback.ts";
 import type { CommandRoute, RouteResolver, SlotMap } from "./slot-map.ts";
 import type { FeatureSupport } from "../feature-level.ts";
 
 /** What the session queues need from their node to dispatch operations. */
-export interface QueueDispatcherOwner {
+export interface QueueDispatcherOwner extends CrossShardBalancing {
   readonly level: FeatureSupport<"readPipelines" | "pipelineBudgets">;
   readonly environment: { readonly clock: Clock };
   /** The system shard, which runs the commands that have no keys. */
@@ -61,7 +62,7 @@ export class QueueDispatcher implements SessionQueuesHost {
     operations: readonly QueuedOperation[],
     route: CommandRoute,
   ): Promise<readonly QueuedOperation[]> {
-    return runCrossShard(this.#node.transactions, this.#map, route, operations);
+    return runCrossShard(this.#node.transactions, this.#map, route, operations, this.#node);
   }
 
   runPipeline(pipeline: CrossShardPipeline): Promise<readonly QueuedOperation[]> {

@@ -35,8 +35,6 @@ import type { FeatureSupport } from "../feature-level.ts";
 
 /** Receives samples of the use of hash slots, for the balancer. */
 interface SlotUseCounter {
-  /** True if a client has requested the slot map. */
-  isMapped: boolean;
   add(slot: number, isCrossSlot: boolean, weight: number): void;
 }
 
@@ -270,10 +268,6 @@ export class Router {
 
   announceLongWork(): void {
     this.#heartbeats.announceLongWork();
-  }
-
-  noteSlotMapRequested(): void {
-    this.#loads.isMapped = true;
   }
 
   get isOrderRelaxed(): boolean {

@@ -65,6 +65,7 @@ test("blind writes do not transfer the old values, however large they are", asyn
   for (const key of keys) await cluster.run(1, "rpush", key, "x".repeat(5000));
   await cluster.run(1, "expire", "key1", "1000");
   changeLimits({ txnPrepareBytesMax: 4096 });
+  cluster.machine(2).node!.node.balancer.mode = "off";
   expect(await cluster.run(2, "sunionstore", ...keys)).toMatch(
     /^-ERR .* contain more than 4.* KiB/,
   );

@@ -2,7 +2,7 @@
 // nodes): resharding, splits, slot migration, the replication factor and draining.
 import * as z from "zod";
 import { SHARDS_MAX } from "../../cluster/rebalance/shard-plan.ts";
-import { textOf } from "../json-values.ts";
+import { itemsOf, textOf } from "../json-values.ts";
 import { Problem } from "../problem.ts";
 import { type HttpCall, pathParameter, route, type HttpRoute } from "../route.ts";
 import { runCommand } from "../run-command.ts";
@@ -101,18 +101,47 @@ const plan = route({
       "fit",
       "relieve",
       "split",
+      "undo",
       "none",
     ]),
     reason: z.string(),
     effect: z.string().describe("What would be migrated; empty if nothing"),
     nodes: z.array(z.object({ id: z.number(), busyPermille: z.number() })),
     heat: z.array(z.number()).describe("Commands per second in each of 64 equal slot ranges"),
+    crossShard: z
+      .object({
+        permille: z.number(),
+        perSecond: z.number(),
+        remedy: z.string(),
+        gatherFailure: z.string(),
+      })
+      .optional()
+      .describe("The recent operations with keys in several shards; absent with one shard"),
     changes: z.array(z.object({ atMs: z.number(), change: z.string(), reason: z.string() })),
   }),
   example: "$URL/v1/cluster/shards/plan",
   run: ({ context }) => {
     const { sharding } = context.server.node;
-    return { balance: sharding.balance, ...sharding.advice() };
+    const { balance, crossShard } = sharding;
+    return { balance, ...sharding.advice(), ...(crossShard !== null && { crossShard }) };
+  },
+});
+
+const prefixes = route({
+  method: "GET",
+  path: "/v1/cluster/shards/prefixes",
+  group: "Cluster",
+  summary: "List the key prefixes that cross-shard operations use most",
+  notes:
+    "Requires the permission for `KV.SHARD PREFIXES`, and omits keys that the user may not read.",
+  response: z.object({ prefixes: z.array(z.object({ prefix: z.string(), permille: z.number() })) }),
+  example: "$URL/v1/cluster/shards/prefixes",
+  run: async (call) => {
+    const reply = await runCommand(call, 0, ["KV.SHARD", "PREFIXES"]);
+    const rows = itemsOf(reply).map(itemsOf);
+    return {
+      prefixes: rows.map((row) => ({ prefix: textOf(row[1]), permille: Number(textOf(row[3])) })),
+    };
   },
 });
 
@@ -277,6 +306,7 @@ async function runShardCommand(
 export const shardRoutes: readonly HttpRoute[] = [
   list,
   plan,
+  prefixes,
   add,
   reshard,
   replicationFactor,

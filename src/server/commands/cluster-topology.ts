@@ -8,7 +8,9 @@ import { type ReplyFields, writeMap } from "./family.ts";
 /** Returns the topology, and marks the session as a cluster client, which may receive redirects. */
 function topologyFor(session: Session): readonly Master[] {
   session.state.hasRequestedTopology = true;
-  session.server.backend.noteSlotMapRequested();
+  // Tools such as `kvorum status` send CLUSTER SHARDS too, but without a library name.
+  if (session.lastEntry?.name !== "cluster|shards" || session.state.libraryName !== "")
+    session.server.keyCounts?.onSlotMapRequest(session);
   return mastersOf(session.server.node);
 }
 

@@ -60,6 +60,13 @@ function plan({ server }: Session, _args: Args, reply: ReplyWriter): void {
   });
 }
 
+function prefixes({ server, state }: Session, _args: Args, reply: ReplyWriter): void {
+  const all = server.node.sharding.crossShardPrefixes();
+  const visible = all.filter(({ prefix }) => state.user.mayRead(Buffer.from(prefix)));
+  reply.array(visible.length);
+  for (const { prefix, permille } of visible) writeMap(reply, { prefix, permille });
+}
+
 /** Parses a request from the arguments before index `end`. A string result is an error reply. */
 type RequestParser = (args: Args, end: number) => ShardingRequest | string;
 
@@ -287,6 +294,17 @@ export const shardCommands: readonly SessionCommand[] = container(
         "Returns the balancer's current recommendation, its reason, and the changes made so far.",
       complexity: "O(N) where N is the number of slots",
       run: plan,
+    },
+    {
+      ...ADMIN,
+      name: "prefixes",
+      since: "0.5.0",
+      tips: ["nondeterministic_output"],
+      summary:
+        "Returns the key prefixes that cross-shard operations use most, with their shares in " +
+        "thousandths. Omits those that the user may not read.",
+      complexity: "O(N) where N is the number of nodes",
+      run: prefixes,
     },
     {
       ...ADMIN,

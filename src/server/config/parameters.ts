@@ -420,6 +420,22 @@ const transferRateMax = shared(
   }),
 );
 
+const shardSplitSize = shared(
+  tunable({
+    name: "shard-split-size",
+    value: "bytes",
+    defaultValue: "32gb",
+    summary:
+      "Amount of data at which the balancer splits a shard in half; at least 1mb. Lower it in a " +
+      "test cluster to see how an application behaves on several shards.",
+    get: ({ node }) => String(node.sharding.splitBytes),
+    read: (text) => readMemory(text, MIB, UNBOUNDED),
+    set: ({ node }, value) => {
+      node.sharding.splitBytes = value;
+    },
+  }),
+);
+
 const logLevel = hostWide(
   live({
     name: "loglevel",
@@ -442,6 +458,7 @@ export const baseParameters: readonly Parameter[] = [
   ...replicationFactorNames,
   capacity,
   transferRateMax,
+  shardSplitSize,
   connectionOrder,
   logLevel,
   ...singleValueParameters,

@@ -176,8 +176,6 @@ export interface Backend {
    * with very many arguments, so that they do not start an election.
    */
   announceLongWork(): void;
-  /** Records that a client has requested the slot map. */
-  noteSlotMapRequested(): void;
   /** Whether the commands of a connection are ordered only within each shard, not across shards. */
   isOrderRelaxed: boolean;
   /** The total size of the open operations, in bytes. */

@@ -80,7 +80,8 @@ export function isMaster(session: Session): boolean {
   return portFor(session, leader) === portFor(session, self);
 }
 
-function followsRedirects(session: Session): boolean {
+/** Whether the client of a connection is sent `MOVED` redirections. */
+export function followsRedirects(session: Session): boolean {
   const { state, server } = session;
   if (isKvorumLibrary(state) && !state.hasRequestedTopology) return false;
   if (state.onClusterPort) return true;

@@ -74,6 +74,8 @@ export type AccessService = Readonly<AccessGate>;
 export interface HotKeyService {
   top(length: number): HotKeysView;
   observeScript(script: Args): ScriptCallObserver | null;
+  observeTransaction(transaction: OpenTransaction, watched: WatchedKeys | null): void;
+  onSlotMapRequest(session: Session): void;
 }
 
 /** Detects, for the balancer, that clients use keys of several hash slots together. */

@@ -136,6 +136,18 @@ const shardingMetrics = unlabeledMetrics(
         "with `balance off`. Reported by the leader of the system shard.",
       (server) => (isRebalanceRecommended(server) ? 1 : 0),
     ],
+    [
+      "kvorum_cross_shard_ratio",
+      "Fraction of the cluster's recent operations that use keys in several shards; `kvorum " +
+        "status` shows their key prefixes. Reported by the leader of the system shard.",
+      ({ node }) => (node.sharding.crossShard?.permille ?? 0) / 1000,
+    ],
+    [
+      "kvorum_cross_shard_gather_failed",
+      "1 if a command failed within the last hour because its large values are in several " +
+        "shards; `kvorum status` shows why. Reported by the leader of the system shard.",
+      ({ node }) => (node.sharding.crossShard?.gatherFailure ? 1 : 0),
+    ],
   ],
 );
 

@@ -86,13 +86,14 @@ export function statusReport(server: RespServer): StatusReport {
 
 function distributionReport({ sharding }: NodeView): DistributionReport {
   const { movesFromMs: _a, drained: _b, shards, ...rest } = sharding.state();
-  const { unshardedReason } = sharding;
+  const { unshardedReason, crossShard } = sharding;
   const used = shards.length === 1 ? [] : shards.filter((shard) => shard.slotCount > 0);
   const voterSets = [...new Map(used.map(({ voterIds }) => [voterIds.join(), voterIds])).values()];
   return {
     ...rest,
     balance: sharding.balance,
     ...(unshardedReason !== null && { unshardedReason }),
+    ...(crossShard !== null && { crossShard }),
     comingSlots: migratingSlotCount(shards),
     splittingShards: splittingShardsOf(shards),
     largeSlots: shards.flatMap(({ largeSlots }) => largeSlots),

@@ -272,6 +272,23 @@ export interface CapacityReport {
   readonly isFilling: boolean;
 }
 
+/** The recent operations with keys in several shards, from the clients of all nodes. */
+export interface CrossShardReport {
+  /** Their share of all commands with keys, scripts and transactions, in thousandths. */
+  readonly permille: number;
+  readonly perSecond: number;
+  /** What would reduce them. Empty if there are hardly any. */
+  readonly remedy: string;
+  /** Why a command with large values failed within the last hour. Empty if none did. */
+  readonly gatherFailure: string;
+}
+
+/** A pattern such as `bull:mail:*`, and the share of the cross-shard operations that use it. */
+export interface CrossShardPrefix {
+  readonly prefix: string;
+  readonly permille: number;
+}
+
 /** How data is distributed over the nodes, for `kvorum status`. */
 export interface DistributionReport extends Omit<
   ShardingReport,
@@ -281,6 +298,8 @@ export interface DistributionReport extends Omit<
   readonly balance: BalanceReport["balance"];
   /** Why the data stays in one shard despite spare hosts, and how to override that, if it does. */
   readonly unshardedReason?: string;
+  /** Absent with one shard, and in earlier releases. */
+  readonly crossShard?: CrossShardReport;
   /** The number of slots that have yet to migrate. */
   readonly comingSlots: number;
   /** The shards that have a pending split. Absent in earlier releases. */
@@ -327,6 +346,7 @@ export interface PlannedShardReport {
  * - "fit": adjust the weights of nodes to their capacities.
  * - "relieve": migrate slots because a node is near capacity. Only earlier releases do this.
  * - "split": split a shard that is too large.
+ * - "undo": merge all shards because many operations cross them.
  * - "none": change nothing.
  */
 export interface BalanceReport {
@@ -341,6 +361,7 @@ export interface BalanceReport {
     | "fit"
     | "relieve"
     | "split"
+    | "undo"
     | "none";
   /** The reason for the recommendation, or the reason why there is none. */
   readonly reason: string;
@@ -350,7 +371,12 @@ export interface BalanceReport {
   readonly nodes: readonly { readonly id: number; readonly busyPermille: number }[];
   /** The commands per second in each of 64 equal slot ranges, as reported by active nodes. */
   readonly heat: readonly number[];
-  /** The changes that the balancer has made, newest first. `atMs` is a Unix time. */
+  /** Absent with one shard. */
+  readonly crossShard?: CrossShardReport;
+  /**
+   * The changes that the balancer has made, newest first. `atMs` is a Unix time. A change can also
+   * be "colocate", which migrates slots that are used together to one shard.
+   */
   readonly changes: readonly Readonly<{ atMs: number; change: string; reason: string }>[];
 }
 

@@ -79,8 +79,6 @@ export class FakeBackend implements Backend {
 
   recordSlotAccess(): void {}
 
-  noteSlotMapRequested(): void {}
-
   announceLongWork(): void {}
 
   leaseReadTime(): ReadTime | null {

@@ -3,7 +3,12 @@
 import type { AbandonRequest } from "../../cluster/rebalance/migration/abandon-request.ts";
 import { DbError } from "../../base/errors.ts";
 import type { ShardingView, ShardingRequest } from "../cluster-sharding.ts";
-import type { BalanceReport, ShardingReport } from "../report/types.ts";
+import type {
+  BalanceReport,
+  CrossShardPrefix,
+  CrossShardReport,
+  ShardingReport,
+} from "../report/types.ts";
 
 type BalanceAdvice = Omit<BalanceReport, "balance">;
 
@@ -50,6 +55,12 @@ export class FakeSharding implements ShardingView {
   capacityBytes = 0;
   unshardedReason: string | null = null;
   transferRateMax = 0;
+  splitBytes: number = 32 * 1024 ** 3;
+  crossShard: CrossShardReport | null = null;
+
+  crossShardPrefixes(): CrossShardPrefix[] {
+    return [];
+  }
 
   legacyReplicationFactor(): number | null {
     return null;

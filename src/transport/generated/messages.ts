@@ -875,6 +875,8 @@ export interface LeaderQuery {
   readonly keyShard: number;
   readonly database: number;
   readonly key: Uint8Array | undefined;
+  readonly slotShard: number;
+  readonly slots: readonly number[];
 }
 
 /** Decodes `LeaderQuery`. Missing fields are zero, empty or undefined. */
@@ -885,6 +887,8 @@ export function readLeaderQuery(pbf: PbfReader, end?: number): LeaderQuery {
     keyShard: 0,
     database: 0,
     key: undefined,
+    slotShard: 0,
+    slots: [],
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -893,6 +897,8 @@ export function readLeaderQuery(pbf: PbfReader, end?: number): LeaderQuery {
     else if (field === 3) obj.keyShard = pbf.readVarint();
     else if (field === 4) obj.database = pbf.readVarint();
     else if (field === 5) obj.key = pbf.readBytes();
+    else if (field === 6) obj.slotShard = pbf.readVarint();
+    else if (field === 7) pbf.readPackedVarint(obj.slots);
   }
   return obj;
 }
@@ -904,6 +910,8 @@ export function writeLeaderQuery(obj: LeaderQuery, pbf: PbfWriter): void {
   if (obj.keyShard) pbf.writeVarintField(3, obj.keyShard);
   if (obj.database) pbf.writeVarintField(4, obj.database);
   if (obj.key != null) pbf.writeBytesField(5, obj.key);
+  if (obj.slotShard) pbf.writeVarintField(6, obj.slotShard);
+  if (obj.slots) pbf.writePackedVarint(7, obj.slots as number[]);
 }
 
 /** `LeaderQueryReply` in proto/kvorum.proto. */
@@ -911,6 +919,7 @@ export interface LeaderQueryReply {
   readonly request: number;
   readonly progress: readonly ReplicationProgress[];
   readonly description: string;
+  readonly slotBytes: readonly number[];
 }
 
 /** Decodes `LeaderQueryReply`. Missing fields are zero, empty or undefined. */
@@ -919,12 +928,14 @@ export function readLeaderQueryReply(pbf: PbfReader, end?: number): LeaderQueryR
     request: 0,
     progress: [],
     description: "",
+    slotBytes: [],
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.request = pbf.readVarint();
     else if (field === 2) obj.progress.push(readReplicationProgress(pbf, pbf.readVarint() + pbf.pos));
     else if (field === 3) obj.description = pbf.readString();
+    else if (field === 4) pbf.readPackedVarint(obj.slotBytes);
   }
   return obj;
 }
@@ -934,6 +945,7 @@ export function writeLeaderQueryReply(obj: LeaderQueryReply, pbf: PbfWriter): vo
   if (obj.request) pbf.writeVarintField(1, obj.request);
   if (obj.progress) for (const item of obj.progress) pbf.writeMessage(2, writeReplicationProgress, item);
   if (obj.description) pbf.writeStringField(3, obj.description);
+  if (obj.slotBytes) pbf.writePackedVarint(4, obj.slotBytes as number[]);
 }
 
 /** `ReplicationProgress` in proto/kvorum.proto. */
@@ -973,6 +985,7 @@ export interface NodeLoad {
   readonly crossSlotCommands: number;
   readonly slots: readonly number[];
   readonly isMapped: boolean;
+  readonly keyUse: KeyUse | undefined;
 }
 
 /** Decodes `NodeLoad`. Missing fields are zero, empty or undefined. */
@@ -983,6 +996,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
     crossSlotCommands: 0,
     slots: [],
     isMapped: false,
+    keyUse: undefined,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -991,6 +1005,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
     else if (field === 3) obj.crossSlotCommands = pbf.readVarint();
     else if (field === 4) pbf.readPackedVarint(obj.slots);
     else if (field === 5) obj.isMapped = pbf.readBoolean();
+    else if (field === 6) obj.keyUse = readKeyUse(pbf, pbf.readVarint() + pbf.pos);
   }
   return obj;
 }
@@ -1002,6 +1017,97 @@ export function writeNodeLoad(obj: NodeLoad, pbf: PbfWriter): void {
   if (obj.crossSlotCommands) pbf.writeVarintField(3, obj.crossSlotCommands);
   if (obj.slots) pbf.writePackedVarint(4, obj.slots as number[]);
   if (obj.isMapped) pbf.writeBooleanField(5, obj.isMapped);
+  if (obj.keyUse) pbf.writeMessage(6, writeKeyUse, obj.keyUse);
+}
+
+/** `KeyUse` in proto/kvorum.proto. */
+export interface KeyUse {
+  readonly operations: number;
+  readonly crossShardOperations: number;
+  readonly pairs: readonly SlotPairRate[];
+  readonly prefixes: readonly KeyPrefixRate[];
+  readonly gatherFailure: string;
+}
+
+/** Decodes `KeyUse`. Missing fields are zero, empty or undefined. */
+export function readKeyUse(pbf: PbfReader, end?: number): KeyUse {
+  const obj: Filling<KeyUse> = {
+    operations: 0,
+    crossShardOperations: 0,
+    pairs: [],
+    prefixes: [],
+    gatherFailure: "",
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.operations = pbf.readVarint();
+    else if (field === 2) obj.crossShardOperations = pbf.readVarint();
+    else if (field === 3) obj.pairs.push(readSlotPairRate(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 4) obj.prefixes.push(readKeyPrefixRate(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 5) obj.gatherFailure = pbf.readString();
+  }
+  return obj;
+}
+
+/** Encodes `KeyUse`, omitting zero and empty fields. */
+export function writeKeyUse(obj: KeyUse, pbf: PbfWriter): void {
+  if (obj.operations) pbf.writeVarintField(1, obj.operations);
+  if (obj.crossShardOperations) pbf.writeVarintField(2, obj.crossShardOperations);
+  if (obj.pairs) for (const item of obj.pairs) pbf.writeMessage(3, writeSlotPairRate, item);
+  if (obj.prefixes) for (const item of obj.prefixes) pbf.writeMessage(4, writeKeyPrefixRate, item);
+  if (obj.gatherFailure) pbf.writeStringField(5, obj.gatherFailure);
+}
+
+/** `SlotPairRate` in proto/kvorum.proto. */
+export interface SlotPairRate {
+  readonly pair: number;
+  readonly rate: number;
+}
+
+/** Decodes `SlotPairRate`. Missing fields are zero, empty or undefined. */
+export function readSlotPairRate(pbf: PbfReader, end?: number): SlotPairRate {
+  const obj: Filling<SlotPairRate> = {
+    pair: 0,
+    rate: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.pair = pbf.readVarint();
+    else if (field === 2) obj.rate = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Encodes `SlotPairRate`, omitting zero and empty fields. */
+export function writeSlotPairRate(obj: SlotPairRate, pbf: PbfWriter): void {
+  if (obj.pair) pbf.writeVarintField(1, obj.pair);
+  if (obj.rate) pbf.writeVarintField(2, obj.rate);
+}
+
+/** `KeyPrefixRate` in proto/kvorum.proto. */
+export interface KeyPrefixRate {
+  readonly prefix: string;
+  readonly rate: number;
+}
+
+/** Decodes `KeyPrefixRate`. Missing fields are zero, empty or undefined. */
+export function readKeyPrefixRate(pbf: PbfReader, end?: number): KeyPrefixRate {
+  const obj: Filling<KeyPrefixRate> = {
+    prefix: "",
+    rate: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.prefix = pbf.readString();
+    else if (field === 2) obj.rate = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Encodes `KeyPrefixRate`, omitting zero and empty fields. */
+export function writeKeyPrefixRate(obj: KeyPrefixRate, pbf: PbfWriter): void {
+  if (obj.prefix) pbf.writeStringField(1, obj.prefix);
+  if (obj.rate) pbf.writeVarintField(2, obj.rate);
 }
 
 /** `ChannelMessage` in proto/kvorum.proto. */

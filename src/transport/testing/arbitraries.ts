@@ -293,6 +293,8 @@ export const messagesByKind: {
   }),
   leaderQuery: fc.record({
     kind: fc.constant("leaderQuery"),
+    slotShard: uint53,
+    slots: fc.array(uint53),
     request: uint53,
     progress: fc.array(fc.record({ shard: uint53, index: uint53, replicas: fc.nat() })),
     keyShard: uint53,
@@ -301,6 +303,7 @@ export const messagesByKind: {
   }),
   leaderQueryReply: fc.record({
     kind: fc.constant("leaderQueryReply"),
+    slotBytes: fc.array(uint53),
     request: uint53,
     progress: fc.array(fc.record({ shard: uint53, index: uint53, replicas: fc.nat() })),
     description: fc.string(),
@@ -312,6 +315,13 @@ export const messagesByKind: {
     crossSlotCommands: uint53,
     slots: fc.array(uint53),
     isMapped: fc.boolean(),
+    keyUse: fc.record({
+      operations: uint53,
+      crossShardOperations: uint53,
+      pairs: fc.array(fc.record({ pair: fc.nat(), rate: uint53 })),
+      prefixes: fc.array(fc.record({ prefix: fc.string(), rate: uint53 })),
+      gatherFailure: fc.string(),
+    }),
   }),
   feedRequest: fc.record({
     kind: fc.constant("feedRequest"),

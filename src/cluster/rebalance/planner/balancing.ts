@@ -18,7 +18,10 @@ import {
 } from "./load-recommendations.ts";
 import { JOIN_SETTLE_MS, JoiningNodes, type JoiningNodesOwner } from "./joining-nodes.ts";
 import { CrossSlotHistory, type CrossSlotKind } from "./cross-slot-history.ts";
-import { crossSlotReason, reasonToStayUnsharded } from "./growth-policy.ts";
+import { CrossShardPolicy, type CrossShardPolicyOwner } from "./cross-shard-policy.ts";
+import { SlotMeter, type SlotMeterOwner } from "../colocation/slot-sizes.ts";
+import { backoffReason } from "./undo-splits.ts";
+import { crossSlotReason, isUnsharded, reasonToStayUnsharded } from "./growth-policy.ts";
 import { MigrationProgress } from "./migration-progress.ts";
 import { CapacityThrottle, type CapacityThrottleOwner } from "./capacity-throttle.ts";
 import {
@@ -30,7 +33,7 @@ import {
   isAutomatic,
   recommendWeights,
   type SizeView,
-  SPLIT_PERMILLE,
+  fitsInOneShard,
   type ShardSize,
 } from "./size-recommendations.ts";
 import type { NodeCapacity } from "../../../transport/generated/messages.ts";
@@ -54,6 +57,7 @@ const STABLE_MS: Readonly<Record<PlanRecommendation["kind"], number>> = {
   // large one.
   fit: 1_000,
   split: 10_000,
+  undo: 600_000,
 };
 const URGENT_MS = 2_000;
 /** Each migration for load within this period doubles the wait for the next. */
@@ -107,12 +111,16 @@ export interface BalancerOwner extends CapacityThrottleOwner, JoiningNodesOwner 
 
 export class Balancer {
   mode: BalanceMode = "on";
+  /** The setting `shard-split-size`. */
+  splitBytes: number = limits.shardBytesMax;
   /** A factor for all waiting times. The simulator changes it. */
   waitFactor = 1;
   /** The simulator turns this off in some runs, because its workloads always span slots. */
   mayDeferFirstSplit = true;
   readonly progress: MigrationProgress = new MigrationProgress();
   readonly joining: JoiningNodes;
+  readonly meter: SlotMeter;
+  readonly crossShard: CrossShardPolicy;
   readonly crossSlotUse: Readonly<Record<CrossSlotKind, CrossSlotHistory>>;
   readonly #node: BalancerOwner;
   readonly #throttle: CapacityThrottle;
@@ -131,8 +139,10 @@ export class Balancer {
   #changedMs = Number.NEGATIVE_INFINITY;
   #isChanging = false;
 
-  constructor(node: BalancerOwner) {
+  constructor(node: BalancerOwner & CrossShardPolicyOwner & SlotMeterOwner) {
     this.#node = node;
+    this.meter = new SlotMeter(node);
+    this.crossShard = new CrossShardPolicy(node, this);
     this.#throttle = new CapacityThrottle(node);
     this.joining = new JoiningNodes(node, this);
     this.crossSlotUse = {
@@ -177,8 +187,24 @@ export class Balancer {
 
   get #decidesFirstSplit(): boolean {
     const { sharding, shardSet } = this.#node;
-    if (!this.mayDeferFirstSplit) return false;
-    return sharding.replicationFactor !== null && shardSet.plan.shards.length === 1;
+    if (!isUnsharded(shardSet.plan)) return false;
+    if (shardSet.plan.undone !== undefined) return true;
+    return this.mayDeferFirstSplit && sharding.replicationFactor !== null;
+  }
+
+  /** Whether one shard has all slots, so that {@link crossSlotUse} matters. */
+  get isUnsharded(): boolean {
+    return isUnsharded(this.#node.shardSet.plan);
+  }
+
+  get #backoffReason(): string | null {
+    return backoffReason(this.#node.shardSet.plan, this.#node.environment.clock.wallMs());
+  }
+
+  get #isSplitting(): boolean {
+    return this.#node.shardSet.plan.shards.some(
+      ({ id, isPending }) => isPending === true || this.#node.loadStats.sizeOf(id).isSplitting,
+    );
   }
 
   #reasonToStay(view: SizeView): string | null {
@@ -187,6 +213,7 @@ export class Balancer {
     return reasonToStayUnsharded(view, {
       commandsPerSecond: nodes.reduce((sum, { commands }) => sum + commands, 0),
       crossSlotCommand: related.command ?? bulk.command,
+      backoffReason: this.#backoffReason,
     });
   }
 
@@ -199,11 +226,9 @@ export class Balancer {
   recommendation(): PlanRecommendation | string {
     const { shardSet, sharding } = this.#node;
     if (!sharding.isMigrationEnabled) return "slot migration is not available yet";
-    const isSplitting = shardSet.plan.shards.some(
-      ({ id, isPending }) => isPending === true || this.#node.loadStats.sizeOf(id).isSplitting,
-    );
-    if (isSplitting) return "a shard split is in progress";
-    const view = this.sizeView(sharding.withReplicationFactor(shardSet.plan));
+    if (this.#isSplitting) return "a shard split is in progress";
+    const plan = this.crossShard.withCurrentSets(sharding.withReplicationFactor(shardSet.plan));
+    const view = this.sizeView(plan);
     const bySize =
       this.#node.level.supports("replicationFactor") && sharding.replicationFactor !== null;
     const fit = bySize ? recommendWeights(view) : null;
@@ -234,6 +259,7 @@ export class Balancer {
     return {
       plan,
       members: this.#node.members(),
+      splitBytes: this.splitBytes,
       failureDomainOf,
       capacities: new Map(eligible.map(({ id }) => [id, loadStats.capacityOf(id)])),
       sizeOf: (id) => loadStats.sizeOf(id),
@@ -247,6 +273,8 @@ export class Balancer {
   #recommendByLoad(view: SizeView): PlanRecommendation | string {
     const { loadStats } = this.#node;
     const { plan, failureDomainOf } = view;
+    const undo = this.#replicasLeft > 0 ? null : this.crossShard.recommendUndo(view);
+    if (undo !== null && typeof undo !== "string") return undo;
     const nodes = loadStats.nodes().filter(({ id }) => failureDomainOf(id).isReplica !== true);
     const ids = nodes.map(({ id }) => id);
     const hasWorkers = countHosts(ids, failureDomainOf) < ids.length;
@@ -258,21 +286,17 @@ export class Balancer {
       demand: () => loadStats.demand(),
     });
     if (typeof recommendation === "string") return recommendation;
-    const command = this.#decidesFirstSplit ? this.crossSlotUse.related.command : null;
-    if (recommendation.kind === "divide" && command !== null) {
-      const override = `To shard anyway, run kvorum shard split ${SYSTEM_SHARD}`;
-      return `${recommendation.reason}, but ${crossSlotReason(command)}. ${override}`;
+    if (recommendation.kind === "divide" && this.#decidesFirstSplit) {
+      const { command } = this.crossSlotUse.related;
+      const obstacle = this.#backoffReason ?? (command === null ? null : crossSlotReason(command));
+      const override = `To shard anyway, run kvorum shard split ${plannedOwners(plan)[0]}`;
+      if (obstacle !== null) return `${recommendation.reason}, but ${obstacle}. ${override}`;
     }
     // Transfers keep nodes busy for a while, and the leaders change when they are complete.
     if (this.#replicasLeft > 0 && recommendation.kind !== "workers")
       return "replicas are being moved";
-    if (recommendation.kind === "join") {
-      const sizes = plan.shards.map(({ id }) => view.sizeOf(id));
-      const permille = sizes.reduce((sum, size) => sum + size.addressedPermille, 0);
-      const bytes = sizes.reduce((sum, size) => sum + size.bytes, 0);
-      const fits = permille * 2 < SPLIT_PERMILLE && bytes * 2 < limits.shardBytesMax;
-      return fits ? recommendation : "the data is too large for one shard";
-    }
+    if (recommendation.kind === "join" && !fitsInOneShard(view))
+      return "the data is too large for one shard";
     if (recommendation.kind !== "even") return recommendation;
     const after = highestUsage(view, recommendation.plan);
     const nearsCapacity =
@@ -298,10 +322,18 @@ export class Balancer {
       this.mode === "on" && this.#node.level.supports("replicationFactor"),
     );
     this.joining.tick();
+    this.crossShard.gathers.tick(nowMs);
     const { joinedMs } = this.joining;
     if (this.mode === "off" || !system.replica.serving || this.#isChanging) return;
     if (nowMs - this.#checkedMs < CHECK_MS) return;
     this.#checkedMs = nowMs;
+    const isSettled = this.progress.slotsLeft === 0 && !this.#isSplitting;
+    const mayMove = this.mode === "on" && isSettled && shardSet.plan.recovery === undefined;
+    const uniting = mayMove ? this.crossShard.uniteSets(nowMs) : null;
+    if (uniting !== null) {
+      this.#waitFor(uniting);
+      return;
+    }
     const recommendation = this.recommendation();
     const kind = typeof recommendation === "string" ? null : recommendation.kind;
     if (kind !== this.#kind || shardSet.plan !== this.#plan) {
@@ -310,7 +342,7 @@ export class Balancer {
       this.#sinceMs = nowMs;
     }
     if (typeof recommendation === "string") return;
-    // A split cannot be undone, so it waits until no more nodes join.
+    // A split is expensive to undo, so it waits until no more nodes join.
     if (kind === "grow" || kind === "workers") this.#sinceMs = Math.max(this.#sinceMs, joinedMs);
     const isAwaited = kind === "grow" && this.joining.areWaiting;
     const isPressing =
@@ -322,15 +354,17 @@ export class Balancer {
     );
     if (nowMs - this.#sinceMs < stableMs * this.waitFactor) return;
     this.#changedMs = nowMs;
-    const isActing = this.mode === "on";
-    const message = isActing ? "balancer: rebalancing" : "balancer: rebalancing recommended";
-    environment.report("info", message, {
-      change: recommendation.kind,
-      reason: recommendation.reason,
-    });
-    if (!isActing) return;
+    const details = { change: recommendation.kind, reason: recommendation.reason };
+    if (this.mode !== "on")
+      environment.report("info", "balancer: rebalancing recommended", details);
+    else if (kind === "undo") this.#waitFor(this.#undo(shardSet.plan, recommendation));
+    else this.#waitFor(this.apply(shardSet.plan, recommendation));
+  }
+
+  #waitFor(change: Promise<void>): void {
+    const { environment } = this.#node;
     this.#isChanging = true;
-    this.#apply(recommendation)
+    change
       .finally(() => {
         this.#isChanging = false;
       })
@@ -349,13 +383,25 @@ export class Balancer {
     return STABLE_MS[kind] * 2 ** tries.length;
   }
 
-  async #apply({ kind, reason, plan }: PlanRecommendation): Promise<void> {
-    const { sharding, shardSet, environment, transactions } = this.#node;
-    invariant(plan.lastId >= shardSet.plan.lastId, "a shard number is never reused");
-    const before = encodePlan(sharding.withReplicationFactor(shardSet.plan));
+  async #undo(before: ShardPlan, recommendation: PlanRecommendation): Promise<void> {
+    const plan = await this.crossShard.planUndo(before);
+    if (typeof plan === "string")
+      this.#node.environment.report("info", "balancer: change not applied", { why: plan });
+    else if (this.mode === "on") await this.apply(before, { ...recommendation, plan });
+  }
+
+  /** Replaces the plan `before`, unless it has changed, and records that in the history. */
+  async apply(
+    before: ShardPlan,
+    { kind, reason, plan }: Omit<PlanRecommendation, "kind"> & { readonly kind: string },
+  ): Promise<void> {
+    const { sharding, environment, transactions } = this.#node;
+    invariant(plan.lastId >= before.lastId, "a shard number is never reused");
+    environment.report("info", "balancer: rebalancing", { change: kind, reason });
+    const expected = encodePlan(sharding.withReplicationFactor(before));
     // A concurrent change of the plan takes precedence over the recommendation.
     const rejection = await sharding.change((present) =>
-      encodePlan(present) === before ? plan : CONCURRENT_CHANGE,
+      encodePlan(present) === expected ? plan : CONCURRENT_CHANGE,
     );
     if (rejection !== null) {
       environment.report("info", "balancer: change not applied", { why: rejection });

@@ -1,7 +1,10 @@
 // Chooses the slots of the shards that splits create. Each part is a run of its source's slots, so
-// that the number of slot ranges stays small. The functions are pure.
+// that the number of slot ranges stays small, except that slot sets stay whole. The functions are
+// pure.
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
+import { intactParts, partsWithWholeSets, withSetWeights } from "../colocation/slot-sets.ts";
 import {
+  plannedOwners,
   type PlannedShard,
   plannedSlotCount,
   type ShardPlan,
@@ -35,11 +38,13 @@ export function withEqualSplits(
   { weights, emptiesSystemShard = false, largestSlotOf }: SplitOptions = {},
 ): ShardPlan {
   let result = plan;
+  const sets = plan.sets === undefined ? [] : intactParts(plan.sets, plannedOwners(plan));
+  const setWeights = weights && withSetWeights(weights, sets);
   for (const { id, slots } of slotOwnersIn(plan)) {
     const count = partCounts.get(id) ?? 1;
     const keepsPart = id !== SYSTEM_SHARD || !emptiesSystemShard;
     if (count === 1 && keepsPart) continue;
-    const parts = equalParts(slots, count, weights);
+    const parts = partsWithWholeSets(equalParts(slots, count, setWeights), sets);
     if (keepsPart) {
       const slot = largestSlotOf?.(id) ?? -1;
       const kept = parts.findIndex((part) =>

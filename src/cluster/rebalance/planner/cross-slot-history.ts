@@ -1,5 +1,5 @@
-// Remembers that clients use keys of several slots together, which sharding would slow down or
-// break. The record is in the system data, so it survives restarts and leader changes. It ages only
+// Remembers that clients use keys of several slots together, which sharding would slow
+// down. The record is in the system data, so it survives restarts and leader changes. It ages only
 // while clients send other commands, because a quiet period says nothing about the application.
 import { limits } from "../../../base/limits/limits.ts";
 import { readSystemValue, systemSetCommand } from "../../../commands/internal/system.ts";
@@ -13,8 +13,7 @@ import type { ShardLogs } from "../../transactions/shard-logs.ts";
 
 /**
  * How a command uses its keys. The names are stored.
- * - `related`: as a transaction, a script or `LMOVE` does. Across shards, it copies whole values
- *   through the Raft log, and fails if they are large.
+ * - `related`: as a transaction, a script or `LMOVE` does. Across shards, it is much slower.
  * - `bulk`: independently, as `MGET`, `MSET` or `DEL` does. Across shards, it is slower.
  */
 export type CrossSlotKind = "related" | "bulk";

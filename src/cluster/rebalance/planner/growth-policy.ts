@@ -1,11 +1,11 @@
 // Decides whether a cluster stays in one shard although it has more hosts than its replication
-// factor. The first split changes the cost of commands that span slots, and is not undone.
+// factor. The first split changes the cost of commands that span slots, and is expensive to undo.
 import { limits } from "../../../base/limits/limits.ts";
-import { bytesText } from "../../../base/sizes.ts";
-import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { countHosts } from "../placement/failure-domains.ts";
+import type { ShardPlan } from "../shard-plan.ts";
+import { slotOwnersIn } from "./choose-splits.ts";
 import { COMMANDS_MIN } from "./load-recommendations.ts";
-import { isNearCapacity, type SizeView } from "./size-recommendations.ts";
+import { isNearCapacity, type SizeView, totalBytesOf } from "./size-recommendations.ts";
 
 /**
  * Below this usage, a forecast that a node will be full does not force a split. A queue that builds
@@ -18,6 +18,14 @@ export interface Workload {
   readonly commandsPerSecond: number;
   /** A command that has used keys in several slots, or null. */
   readonly crossSlotCommand: string | null;
+  /** Present while a split that was undone prevents another. See `backoffReason`. */
+  readonly backoffReason?: string | null;
+}
+
+/** Whether the cluster has not been split, or the balancer has undone its splits. */
+export function isUnsharded(plan: ShardPlan): boolean {
+  if (plan.shards.length === 1) return true;
+  return plan.undone !== undefined && plan.isOwn === true && slotOwnersIn(plan).length === 1;
 }
 
 /** Returns why the data should stay in one shard, as a clause, or null if it may be spread. */
@@ -25,9 +33,10 @@ export function reasonToStayUnsharded(view: SizeView, workload: Workload): strin
   const { plan, capacities, failureDomainOf } = view;
   // An operator who starts several workers on a host has asked for shards.
   const hasWorkers = countHosts(capacities.keys(), failureDomainOf) < capacities.size;
-  if (plan.shards.length > 1 || hasWorkers || needsCapacity(view)) return null;
+  if (!isUnsharded(plan) || hasWorkers || needsCapacity(view)) return null;
+  if (typeof workload.backoffReason === "string") return workload.backoffReason;
   if (workload.crossSlotCommand !== null) return crossSlotReason(workload.crossSlotCommand);
-  const hasLittleData = view.sizeOf(SYSTEM_SHARD).bytes <= limits.joinCopyBytesMax;
+  const hasLittleData = totalBytesOf(view) <= limits.joinCopyBytesMax;
   return hasLittleData && workload.commandsPerSecond < COMMANDS_MIN
     ? "there is too little data and traffic to judge whether sharding would help"
     : null;
@@ -37,14 +46,13 @@ export function reasonToStayUnsharded(view: SizeView, workload: Workload): strin
 export function crossSlotReason(command: string): string {
   return (
     `clients use keys of several hash slots together (for example in ${command}). Unless ` +
-    "those keys share a hash tag, sharding slows such commands down and rejects them above " +
-    `${bytesText(limits.txnPrepareBytesMax)}, which stops a job queue with a larger backlog`
+    "those keys share a hash tag, sharding slows such commands down"
   );
 }
 
 /** Whether a node is near capacity, or would be once it has received all data. */
 function needsCapacity(view: SizeView): boolean {
-  const { bytes } = view.sizeOf(SYSTEM_SHARD);
+  const bytes = totalBytesOf(view);
   return [...view.capacities.values()].some((capacity) => {
     if (capacity === undefined) return false;
     const heldBytes = Math.max(capacity.heldBytes, bytes);

@@ -2,6 +2,7 @@
 // shard. It is a pure function of the placement plan and the nodes' statistics, so table-driven
 // tests can cover it. See decision 0032.
 import { invariant } from "../../../base/invariant.ts";
+import { intactParts, withSetWeights, withWholeSets } from "../colocation/slot-sets.ts";
 import {
   plannedOwners,
   type PlannedShard,
@@ -62,7 +63,7 @@ export interface NodeLoadStats {
   readonly cores: number;
   /** The commands per second from its clients. */
   readonly commands: number;
-  /** True if its clients have requested the slot map, so they can connect to other nodes. */
+  /** True if most commands come from clients that would send them to the leaders of new shards. */
   readonly isMapped: boolean;
 }
 
@@ -97,9 +98,10 @@ export interface SlotDemand {
  * - `grow`: split shards and move replicas to distribute the data over the hosts.
  * - `fit`: adjust the weights of nodes to their capacities.
  * - `split`: split a shard that is too large.
+ * - `undo`: merge all shards because many operations cross them.
  */
 export interface PlanRecommendation {
-  readonly kind: "workers" | "divide" | "even" | "join" | "grow" | "fit" | "split";
+  readonly kind: "workers" | "divide" | "even" | "join" | "grow" | "fit" | "split" | "undo";
   readonly reason: string;
   readonly plan: ShardPlan;
   /** True if writes may soon be rejected without this change. */
@@ -125,7 +127,11 @@ export function recommendByLoad(view: BalanceView): PlanRecommendation | string 
   const mayMerge = !isSingleShard && plan.isOwn === true && !isDistributed(plan);
   if (busiest.busyPermille < IDLE_PERMILLE && mayMerge) {
     const reason = `no node has been more than ${percent(busiest.busyPermille)} busy`;
-    return { kind: "join", reason, plan: { ...reshardedPlan(plan, 1, []), isOwn: true } };
+    return {
+      kind: "join",
+      reason,
+      plan: { ...reshardedPlan(plan, 1, []), isOwn: true, chosen: undefined },
+    };
   }
   const more = present < nodes.length ? shardForLoad(view, busiest, present) : null;
   if (more !== null && typeof more !== "string") return more;
@@ -164,8 +170,8 @@ function shardForLoad(
   const commands = nodes.reduce((sum, node) => sum + node.commands, 0);
   if (!busiest.isMapped && busiest.commands > commands * GATEWAY_SHARE_MAX) {
     return (
-      `${busy}, but its clients connect only to that node. Use a Redis Cluster client, which ` +
-      "discovers all nodes"
+      `${busy}, but its clients connect only to that node. Use the Node.js library, or a Redis ` +
+      "Cluster client with nodes that have a --cluster-port"
     );
   }
   const { loads, crossSlotPermille } = view.demand();
@@ -233,7 +239,10 @@ function areLeadersBalanced(view: BalanceView, loads: Float64Array): boolean {
 
 function balancedPlan(view: ShardingInputs, loads: Float64Array): ShardPlan {
   const { plan } = view;
-  return withOwners(plan, balanceSlots(plannedOwners(plan), slotOwnersOf(view), weightsOf(loads)));
+  const owners = plannedOwners(plan);
+  const sets = intactParts(plan.sets ?? [], owners);
+  const balanced = balanceSlots(owners, slotOwnersOf(view), withSetWeights(weightsOf(loads), sets));
+  return withOwners(plan, withWholeSets(balanced, sets));
 }
 
 /** Returns the busiest shard and the ratio of its load to the mean. */
@@ -261,7 +270,7 @@ function isSystemShardEmpty({ shards }: ShardPlan): boolean {
   return plannedSlotCount(shards[0]!) === 0;
 }
 
-/** Whether the shards exist for more hosts or workers, so that the balancer never merges them. */
+/** Whether the shards exist for more hosts or workers, so that low load does not merge them. */
 export function isDistributed(plan: ShardPlan): boolean {
   return isSystemShardEmpty(plan) || plan.shards.some(({ nodes }) => nodes !== undefined);
 }

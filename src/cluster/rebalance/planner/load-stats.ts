@@ -2,7 +2,7 @@
 // others, so that any node can compute the balancer's recommendation.
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
-import type { NodeCapacity } from "../../../transport/generated/messages.ts";
+import type { KeyUse, NodeCapacity } from "../../../transport/generated/messages.ts";
 import type { NodeLoad } from "../../../transport/peer-message.ts";
 import type { SlotDemand, NodeLoadStats } from "./load-recommendations.ts";
 import type { ShardSize } from "./size-recommendations.ts";
@@ -14,6 +14,7 @@ import type { Heartbeats } from "../../heartbeats.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import type { RemoteShard } from "../../routing/remote-shard.ts";
 import { isSplitting } from "../../routing/shard-status.ts";
+import { KeyUseStats, sumOfKeyUses } from "../colocation/key-use-stats.ts";
 import type { MigrationSource } from "../migration/migration-source.ts";
 
 const SECOND_MS = 1_000;
@@ -23,7 +24,7 @@ const SEND_MS = 2_000;
 const FRESH_MS = 10_000;
 /** The window over which utilization is measured. Shorter spikes should not cause rebalancing. */
 const BUSY_WINDOW_MS = 10_000;
-/** A node below this utilization sends nothing, and other nodes treat it as idle. */
+/** A node below this utilization usually sends nothing, and other nodes treat it as idle. */
 const SEND_PERMILLE_MIN = 50;
 /** The first version of the peer protocol that has the `nodeLoad` message. */
 const PROTOCOL_VERSION_MIN = 6;
@@ -33,6 +34,7 @@ interface ReceivedLoad {
   readonly busyPermille: number;
   readonly isMapped: boolean;
   readonly rates: SlotRates;
+  readonly keyUse: KeyUse | undefined;
 }
 
 /** What the collection of load statistics needs from the node. */
@@ -41,6 +43,7 @@ export interface LoadStatsOwner {
   readonly remoteShards: { readonly byId: ReadonlyMap<number, RemoteShard> };
   readonly heartbeats: Heartbeats;
   readonly identity: Identity;
+  readonly router: { readonly map: { ownerOf(slot: number): number } };
   readonly sharding: { migrationSourceOf(shard: LoadStatsShard): MigrationSource };
   readonly shards: ReadonlyMap<number, LoadStatsShard>;
   readonly shardSet: { readonly capacity: { readonly estimate: NodeCapacity | undefined } };
@@ -58,6 +61,7 @@ export interface LoadStatsShard {
 export class LoadStats {
   /** The load from this node's clients, regardless of which node runs their commands. */
   readonly loads: SlotLoads = new SlotLoads();
+  readonly keyUse: KeyUseStats = new KeyUseStats((slot) => this.#node.router.map.ownerOf(slot));
   /**
    * Returns the total busy time of the event loop. The default returns 0, and is replaced where the
    * time can be measured.
@@ -86,6 +90,7 @@ export class LoadStats {
     if (nowMs - this.#secondAtMs < SECOND_MS) return;
     this.#secondAtMs = nowMs;
     this.loads.tick();
+    this.keyUse.tick();
     this.#measure(nowMs);
     if (nowMs - this.#sentAtMs < SEND_MS) return;
     this.#sentAtMs = nowMs;
@@ -104,7 +109,8 @@ export class LoadStats {
   }
 
   #broadcast(): void {
-    if (this.busyPermille < SEND_PERMILLE_MIN) return;
+    const keyUse = this.keyUse.report();
+    if (this.busyPermille < SEND_PERMILLE_MIN && !this.#isOfInterest(keyUse)) return;
     const { identity } = this.#node;
     const others = this.#node
       .members()
@@ -118,13 +124,26 @@ export class LoadStats {
       crossSlotCommands: Math.round(crossSlotCommands),
       slots: [...slots].flatMap(([slot, rate]) => [slot, Math.round(rate)]),
       isMapped: this.loads.isMapped,
+      keyUse,
     };
     for (const id of others) this.#node.send(id, message);
   }
 
+  /** While any operations cross shards, all others are needed to compute their share. */
+  #isOfInterest({ operations, pairs, gatherFailure }: KeyUse): boolean {
+    if (pairs.length > 0 || gatherFailure !== "") return true;
+    return operations > 0 && this.clusterKeyUse().crossShardOperations > 0;
+  }
+
+  /** Returns how the clients of all nodes use keys together. */
+  clusterKeyUse(): KeyUse {
+    const received = this.#node.members().flatMap((id) => this.#recentLoadOf(id)?.keyUse ?? []);
+    return sumOfKeyUses([this.keyUse.report(), ...received]);
+  }
+
   onLoad(
     from: number,
-    { busyPermille, commands, crossSlotCommands, slots, isMapped }: NodeLoad,
+    { busyPermille, commands, crossSlotCommands, slots, isMapped, keyUse }: NodeLoad,
   ): void {
     const rates = new Map<number, number>();
     for (let at = 0; at + 1 < slots.length; at += 2) {
@@ -135,6 +154,7 @@ export class LoadStats {
       atMs,
       busyPermille,
       isMapped,
+      keyUse,
       rates: { commands, crossSlotCommands, slots: rates },
     });
   }

@@ -74,6 +74,7 @@ class HostModel {
       failureDomainOf,
       capacities: new Map(capacities),
       sizeOf,
+      splitBytes: 32 * GIB,
     };
   }
 

@@ -49,7 +49,7 @@ const SPLIT_GAIN_RATIO = 1.05;
 /** The factor by which the search for a sharding raises the number of shards in each step. */
 const SEARCH_STEP = 1.2;
 /** A shard is split when it uses this much of its addressable memory, in thousandths. */
-export const SPLIT_PERMILLE = 700;
+const SPLIT_PERMILLE = 700;
 
 /** The size of a shard's data, in bytes and in thousandths of the memory that it can address. */
 export interface ShardSize {
@@ -69,7 +69,23 @@ export interface SizeView {
    * member does not report it.
    */
   readonly capacities: ReadonlyMap<number, NodeCapacity | undefined>;
+  /** The setting `shard-split-size`. */
+  readonly splitBytes: number;
   sizeOf(shard: number): ShardSize;
+}
+
+/** Returns the size of the data in all shards. */
+export function totalBytesOf(view: SizeView): number {
+  return view.plan.shards.reduce((sum, { id }) => sum + view.sizeOf(id).bytes, 0);
+}
+
+/** Whether one shard with all data could double in size before it is split. */
+export function fitsInOneShard(view: SizeView): boolean {
+  const permille = view.plan.shards.reduce(
+    (sum, { id }) => sum + view.sizeOf(id).addressedPermille,
+    0,
+  );
+  return permille * 2 < SPLIT_PERMILLE && totalBytesOf(view) * 2 < view.splitBytes;
 }
 
 /** Returns whether a node is near capacity, or will be full within a day. */
@@ -161,7 +177,7 @@ export function recommendSplit(view: SizeView): PlanRecommendation | null {
   const { plan } = view;
   if (plan.shards.length >= SHARDS_MAX) return null;
   for (const shard of plan.shards) {
-    const reason = plannedSlotCount(shard) > 1 ? oversizeReason(view.sizeOf(shard.id)) : null;
+    const reason = plannedSlotCount(shard) > 1 ? oversizeReason(view, shard.id) : null;
     if (reason === null) continue;
     const halved = withEqualSplits(plan, new Map([[shard.id, 2]]), {
       largestSlotOf: (id) => view.sizeOf(id).largeSlots[0],
@@ -172,10 +188,11 @@ export function recommendSplit(view: SizeView): PlanRecommendation | null {
   return null;
 }
 
-function oversizeReason({ bytes, addressedPermille }: ShardSize): string | null {
+function oversizeReason(view: SizeView, id: number): string | null {
+  const { bytes, addressedPermille } = view.sizeOf(id);
   if (addressedPermille >= SPLIT_PERMILLE)
     return `uses ${Math.round(addressedPermille / 10)}% of the memory that one shard can address`;
-  return bytes > limits.shardBytesMax ? `stores ${bytesText(bytes)}` : null;
+  return bytes > view.splitBytes ? `stores ${bytesText(bytes)}` : null;
 }
 
 /**

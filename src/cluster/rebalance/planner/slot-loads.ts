@@ -14,7 +14,7 @@ export interface SlotRates {
   readonly commands: number;
   /**
    * The commands that span slots: they have keys in several slots, or directly follow a pipelined
-   * command for another slot.
+   * command for another slot, from a client that cannot route them separately.
    */
   readonly crossSlotCommands: number;
   /** The rates of the busiest slots. */
@@ -25,7 +25,7 @@ export class SlotLoads {
   readonly #counts = new Float64Array(SLOT_COUNT);
   #commands = 0;
   #crossSlot = 0;
-  /** True if clients have requested the slot map, so they can find all nodes. */
+  /** See `NodeLoadStats.isMapped`. */
   isMapped = false;
   /** The divisor that converts a decayed count to a rate. It is smaller in the first seconds. */
   #seconds = 0;

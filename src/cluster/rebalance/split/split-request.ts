@@ -1,6 +1,7 @@
 // Validates an operator's request to split a shard, and turns it into a change of the placement
 // plan. See docs/internals/shard-splits.md.
 import { SLOT_COUNT } from "../../../base/slot.ts";
+import { partsWithWholeSets } from "../colocation/slot-sets.ts";
 import {
   plannedOwners,
   rangesOf,
@@ -36,7 +37,8 @@ export function planOperatorSplit(
   if ("parts" in request) {
     const slots = [...planned.keys()].filter((slot) => planned[slot] === id);
     if (slots.length >= request.parts) {
-      return withSplit(plan, id, equalParts(slots, request.parts).slice(1));
+      const parts = partsWithWholeSets(equalParts(slots, request.parts), plan.sets);
+      return withSplit(plan, id, parts.slice(1));
     }
     const has = `${slots.length} ${slots.length === 1 ? "slot" : "slots"}`;
     return `ERR shard ${id} has ${has}, which is too few for ${request.parts} parts`;

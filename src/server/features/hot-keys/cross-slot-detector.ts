@@ -18,6 +18,7 @@ const WINDOW_SECONDS = 60;
 
 export class CrossSlotDetector implements FeaturePart, CrossSlotService {
   onUse: ((kind: CrossSlotKind, command: string) => void) | null = null;
+  isUnsharded: () => boolean = () => true;
   readonly #server: RespServer;
   /** One report per second is enough, so further commands in that second are not checked. */
   #hasReported = false;
@@ -28,9 +29,9 @@ export class CrossSlotDetector implements FeaturePart, CrossSlotService {
     server.crossSlotUse = this;
   }
 
-  /** Whether a use of related keys would be reported. It matters only before the first split. */
+  /** Whether a use of related keys would be reported. It matters only with one shard. */
   get isChecking(): boolean {
-    return !this.#hasReported && !this.#server.backend.isSharded;
+    return !this.#hasReported && this.isUnsharded();
   }
 
   checkCommand(outer: CommandEntry, line: Args): void {

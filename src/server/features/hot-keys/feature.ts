@@ -70,6 +70,8 @@ export const hotKeysFeature: Feature = {
   attach(server, { node }) {
     server.get(CrossSlotDetector).onUse = (kind, command) =>
       node.balancer.crossSlotUse[kind].record(command);
+    server.get(CrossSlotDetector).isUnsharded = () => node.balancer.isUnsharded;
+    server.get(HotKeys).loadStats = node.loadStats;
   },
   commands,
   metricsAfter: {

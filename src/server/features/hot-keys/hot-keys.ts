@@ -20,7 +20,16 @@ import type { Session } from "../../core/session.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { HotKeysView, HotKeyService } from "../../core/services.ts";
 import { CrossSlotDetector } from "./cross-slot-detector.ts";
-import { commandSpansSlots, keyedCommandOf, slotAt } from "./key-use.ts";
+import {
+  commandSpansSlots,
+  keyedCommandOf,
+  keysOfCommand,
+  keysOfTransaction,
+  slotAt,
+} from "./key-use.ts";
+import { RoutingClients } from "./routing-clients.ts";
+import type { LoadStats } from "../../../cluster/rebalance/planner/load-stats.ts";
+import type { OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
 
 /** The maximum sampling interval, in commands. */
 const INTERVAL_MAX = 2048;
@@ -42,7 +51,10 @@ interface SlotSample {
 
 /** The always-on access counts of one server. */
 export class HotKeys implements FeaturePart, HotKeyService {
+  loadStats: Pick<LoadStats, "keyUse" | "loads"> | null = null;
   readonly #server: RespServer;
+  readonly #routing = new RoutingClients();
+  #isMapped = false;
   #sketch = new TopSketch();
   #last = new TopSketch();
   #interval = 1;
@@ -74,7 +86,20 @@ export class HotKeys implements FeaturePart, HotKeyService {
     if (index === 0) return left;
     this.#server.get(CrossSlotDetector).countSample(entry!, spansSlots, weight);
     this.#countKey(session.state.database, args, index, weight);
+    this.#routing.countSample(session, weight);
+    if (session.state.transaction === null)
+      this.loadStats?.keyUse.addOperation(spansSlots ? keysOfCommand(entry!, args) : [], weight);
     return left;
+  }
+
+  observeTransaction(transaction: OpenTransaction, watched: WatchedKeys | null): void {
+    if (this.#randomBelow(this.#interval) !== 0) return;
+    const keys = keysOfTransaction(transaction, watched);
+    if (keys.length > 0) this.loadStats?.keyUse.addOperation(keys, this.#interval);
+  }
+
+  onSlotMapRequest(session: Session): void {
+    this.#routing.onSlotMapRequest(session);
   }
 
   /** The client's node samples the declared keys of a script. Only the leader sees the others. */
@@ -85,6 +110,8 @@ export class HotKeys implements FeaturePart, HotKeyService {
     if (!isSampled && !detector.isChecking) return null;
     if (isSampled) this.#countSample();
     const declaredSlot = firstSlotOf(scriptCommand, script);
+    // A script that uses a key several times provides only one sample of its pair.
+    const slots = declaredSlot === NO_SLOT ? [] : [declaredSlot];
     let accessesLeft = isSampled ? SCRIPT_ACCESSES_MAX : 0;
     return (command, args, database) => {
       if (accessesLeft <= 0 && !detector.isChecking) return;
@@ -95,6 +122,8 @@ export class HotKeys implements FeaturePart, HotKeyService {
         if (accessesLeft-- <= 0 || isDeclared(script, args.bytesAt(index))) return true;
         this.#countKey(database, args, index, weight);
         if (slot !== declaredSlot) this.#server.backend.recordSlotAccess(slot, true, weight);
+        if (!slots.includes(slot) && slots.push(slot) > 1)
+          this.loadStats?.keyUse.addPair(slots[0]!, slot, weight);
         return true;
       });
       if (spansSlots && detector.isChecking) detector.report("a script");
@@ -123,7 +152,7 @@ export class HotKeys implements FeaturePart, HotKeyService {
     // `work` is reset whenever a session's input starts to run, so a value above 0 means that this
     // command was pipelined with the previous one.
     const follows = before.session === session && work > 0 && slot !== before.slot;
-    const isMultiSlot = before.isMultiSlot || follows;
+    const isMultiSlot = before.isMultiSlot || (follows && !this.#routing.includes(session));
     if (before.slot !== NO_SLOT) backend.recordSlotAccess(before.slot, isMultiSlot, before.weight);
     if (slot !== NO_SLOT) backend.recordSlotAccess(slot, isMultiSlot, weight);
   }
@@ -149,6 +178,9 @@ export class HotKeys implements FeaturePart, HotKeyService {
   }
 
   onSecond(): void {
+    this.#routing.onSecond();
+    if (this.loadStats !== null && this.#isMapped !== this.#routing.areMajority)
+      this.loadStats.loads.isMapped = this.#isMapped = this.#routing.areMajority;
     if (++this.#seconds < PERIOD_SECONDS) return;
     this.#last = this.#sketch;
     this.#lastSeconds = this.#seconds;

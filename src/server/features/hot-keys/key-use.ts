@@ -1,4 +1,5 @@
 // Finds the keys of a client's command or transaction, and whether they span hash slots.
+import { limits } from "../../../base/limits/limits.ts";
 import { NO_SLOT, slotOf } from "../../../base/slot.ts";
 import {
   encodedUsesUndeclaredKeys,
@@ -38,6 +39,30 @@ export function commandSpansSlots({ data, description }: CommandEntry, args: Arg
   const isSame = sameSlotCheck();
   if (visitKeys(description.keys, args, (index) => isSame(slotAt(args, index))) !== 0) return true;
   return data !== null && usesUndeclaredKeys(data, args);
+}
+
+/** Returns the first keys of a command. They are valid as long as its arguments. */
+export function keysOfCommand({ description }: CommandEntry, args: Args): Uint8Array[] {
+  const keys: Uint8Array[] = [];
+  visitKeys(description.keys, args, (at) => keys.push(args.bytesAt(at)) < limits.sampledKeysMax);
+  return keys;
+}
+
+/** Returns the first keys of a transaction, including watched ones. */
+export function keysOfTransaction(
+  { operations: { bytes, view }, starts }: OpenTransaction,
+  watched: WatchedKeys | null,
+): Uint8Array[] {
+  const keys: Uint8Array[] = [];
+  const add = (from: Uint8Array, at: number, length: number): boolean =>
+    keys.push(from.subarray(at, at + length)) < limits.sampledKeysMax;
+  const hasRoom = starts.every((start) =>
+    visitSlotsOfEncoded(bytes, view, start, (_, at, length) => add(bytes, at, length)),
+  );
+  if (watched === null || !hasRoom) return keys;
+  const list = argsOfParts([watched.list.bytes.subarray(0, watched.list.length)]);
+  visitWatched(list, (at, length) => add(list.bytes, at, length));
+  return keys;
 }
 
 /** Whether the commands and watched keys of a transaction use several slots. */

@@ -141,6 +141,7 @@ function runQueued(
   const { entries, failed, writes } = transaction;
   if (!failed) {
     session.server.crossSlotUse?.checkTransaction(transaction, session.state.watched);
+    session.server.keyCounts?.observeTransaction(transaction, session.state.watched);
     const { server } = session;
     const rejection =
       (token === null ? null : server.standby?.writeRejection) ??

@@ -1,0 +1,131 @@
+// Tests which slots count as related, how they form sets, and that changes of the plan keep them.
+import { afterEach, expect, test } from "vitest";
+import { changeLimits, limits } from "../../../base/limits/limits.ts";
+import { SLOT_COUNT, slotOfKey } from "../../../base/slot.ts";
+import { withEqualSplits } from "../planner/choose-splits.ts";
+import { type PlanRecommendation, recommendByLoad } from "../planner/load-recommendations.ts";
+import {
+  decodePlan,
+  encodePlan,
+  plannedOwners,
+  reshardedPlan,
+  type ShardPlan,
+  SINGLE_SHARD_PLAN,
+} from "../shard-plan.ts";
+import { planOperatorSplit } from "../split/split-request.ts";
+import { crossShardRatioOf, KeyUseStats, prefixOf, relatedPairsOf } from "./key-use-stats.ts";
+import { withSlotsTogether } from "./slot-moves.ts";
+import { partsWithWholeSets, withPairs } from "./slot-sets.ts";
+
+const THREE = reshardedPlan(SINGLE_SHARD_PLAN, 3, [1, 2, 3]);
+const keys = (...names: string[]): Buffer[] => names.map((name) => Buffer.from(name));
+const ownersOf = (plan: ShardPlan | string, slots: number[]): number[] =>
+  slots.map((slot) => plannedOwners(plan as ShardPlan)[slot]!);
+
+afterEach(() => changeLimits({}));
+
+test.each([
+  ["bull:mail:wait", "bull:mail:*"],
+  ["rq:job:af31:log", "rq:job:*"],
+  ["user:17:name", "user:*"],
+  ["celery", "celery"],
+  ["celery-task-meta-af31", "celery-task-meta-*"],
+  ["größe\u001B[2J", "größe*"],
+  ["x".repeat(100), `${"x".repeat(48)}*`],
+])("the prefix of %j is %j", (key, prefix) => {
+  expect(prefixOf(Buffer.from(key))).toBe(prefix);
+});
+
+test("finds a rare fixed pair among random ones, and forgets it", () => {
+  const stats = new KeyUseStats((slot) => slot);
+  for (let at = 0; at < 6_000; at++) {
+    stats.addOperation(at % 300 === 0 ? keys("b", "a") : keys(`x:${at}`, `y:${at}`), 100);
+    stats.addOperation([], 300);
+  }
+  const loads = new Float64Array(SLOT_COUNT);
+  const use = stats.report();
+  expect(relatedPairsOf(use, loads)).toEqual([keys("b", "a").map((key) => slotOfKey(key))]);
+  expect(crossShardRatioOf(use)).toBeCloseTo(0.25);
+  // Both keys are mostly used without the other.
+  expect(relatedPairsOf(use, loads.fill(10_000))).toEqual([]);
+  for (let second = 0; second < 300; second++) stats.tick();
+  expect(stats.report()).toMatchObject({ operations: 0, pairs: [], prefixes: [] });
+});
+
+test("joins pairs into sets, and displaces only idle sets at the limit", () => {
+  expect(
+    withPairs(
+      [[1, 2]],
+      [
+        [2, 3],
+        [8, 9],
+      ],
+    ),
+  ).toEqual([
+    [1, 2, 3],
+    [8, 9],
+  ]);
+  changeLimits({ slotSetSlotsMax: 4 });
+  expect(
+    withPairs(
+      [
+        [1, 2],
+        [3, 4],
+      ],
+      [
+        [5, 6],
+        [7, 8],
+        [3, 4],
+      ],
+    ),
+  ).toEqual([
+    [3, 4],
+    [5, 6],
+  ]);
+});
+
+test("splits keep a set whole, unless an operator names its slots or nothing else is left", () => {
+  const set = [6_000, 12_000, 16_000];
+  const plan = decodePlan(encodePlan({ ...SINGLE_SHARD_PLAN, sets: [set] }));
+  const owners = plannedOwners(plan);
+  expect(ownersOf(withEqualSplits(plan, new Map([[1, 3]])), set)).toEqual([2, 2, 2]);
+  expect(ownersOf(planOperatorSplit(plan, { id: 1, parts: 3 }, owners), set)).toEqual([2, 2, 2]);
+  const named = planOperatorSplit(plan, { id: 1, slots: [[12_000, 12_000]] }, owners);
+  expect(ownersOf(named, set)).toEqual([1, 2, 1]);
+  expect(partsWithWholeSets([[[1, 1]], [[2, 2]]], [[1, 2]])).toEqual([[[1, 1]], [[2, 2]]]);
+});
+
+test("a migration for load moves a set as one slot", () => {
+  const set = [10, 500, 1_000, 1_500];
+  const loads = new Float64Array(SLOT_COUNT).fill(100, 0, 1_600);
+  const nodes = [1, 2, 3].map((id) => {
+    return { id, busyPermille: 900, host: `${id}`, cores: 2, commands: 1, isMapped: true };
+  });
+  const shardsOfSet = (plan: ShardPlan): number => {
+    const demand = () => ({ loads, crossSlotPermille: 0 });
+    const result = recommendByLoad({
+      plan,
+      nodes,
+      hasWorkers: false,
+      leaderOf: (id) => id,
+      demand,
+    });
+    return new Set(ownersOf((result as PlanRecommendation).plan, set)).size;
+  };
+  expect(shardsOfSet(THREE)).toBeGreaterThan(1);
+  expect(shardsOfSet({ ...THREE, sets: [set] })).toBe(1);
+});
+
+test("slots move to the largest one, if they can migrate and fit there", () => {
+  const bytes = limits.slotBytesMax;
+  const slots = [
+    { slot: 16_000, shard: 3, bytes: bytes * 9 },
+    { slot: 6_000, shard: 2, bytes },
+    { slot: 0, shard: 1, bytes },
+  ];
+  expect(ownersOf(withSlotsTogether(THREE, slots, new Map()), [0, 1, 6_000])).toEqual([3, 1, 3]);
+  expect(withSlotsTogether(THREE, slots, new Map(), bytes)).toContain("more than 64 MiB");
+  const placed = { ...THREE, shards: THREE.shards.with(1, { ...THREE.shards[1]!, nodes: [2] }) };
+  const full = new Map([[3, { bytes: bytes * 10, heldBytes: bytes * 9, leftMs: 0, cores: 2 }]]);
+  expect(withSlotsTogether(placed, slots, full)).toContain("node 3 lacks the capacity");
+});

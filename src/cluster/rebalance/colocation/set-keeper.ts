@@ -1,0 +1,74 @@
+// Migrates the slots of each set that spans shards to its largest slot, and stores the sets in the
+// placement plan. It runs on the system shard's leader, next to the balancer's recommendations.
+import { plannedOwners, type ShardPlan, type SlotSet } from "../shard-plan.ts";
+import type { SlotPair } from "./key-use-stats.ts";
+import type { ColocatingBalancer } from "./large-gathers.ts";
+import { withSlotsTogether } from "./slot-moves.ts";
+import { withPairs } from "./slot-sets.ts";
+
+/** How long related slots must be apart before they move. Each attempt doubles the wait. */
+const STABLE_MS = 30_000;
+/** The longest wait. After this time without an attempt, the wait is short again. */
+const STABLE_MS_MAX = 3_600_000;
+
+/** Whether the balancer may move slots for speed, because no operator has placed them. */
+export function mayColocate({ isOwn, chosen }: ShardPlan): boolean {
+  return isOwn === true && chosen !== "slots";
+}
+
+/** Returns the sets with a pair that is in use and spans shards. */
+export function dividedSetsOf(plan: ShardPlan, pairs: readonly SlotPair[]): SlotSet[] {
+  if (pairs.length === 0) return [];
+  const owners = plannedOwners(plan);
+  const apart = pairs.filter(([one, other]) => owners[one] !== owners[other]);
+  return withPairs(plan.sets ?? [], pairs).filter((set) =>
+    apart.some((pair) => pair.every((slot) => set.includes(slot))),
+  );
+}
+
+export class SetKeeper {
+  /** Why the last attempt left a set divided, as a clause, or null. */
+  obstacle: string | null = null;
+  readonly #balancer: ColocatingBalancer & { readonly waitFactor: number };
+  /** The number of consecutive checks that found a divided set. */
+  #dividedSeconds = 0;
+  #waitMs = STABLE_MS;
+  #attemptMs = 0;
+
+  constructor(balancer: ColocatingBalancer & { readonly waitFactor: number }) {
+    this.#balancer = balancer;
+  }
+
+  /** Starts a change if one is due. Called once per second while no slots are moving. */
+  check(plan: ShardPlan, pairs: readonly SlotPair[], nowMs: number): Promise<void> | null {
+    const divided = mayColocate(plan) ? dividedSetsOf(plan, pairs) : [];
+    if (divided.length === 0) {
+      this.#dividedSeconds = 0;
+      this.obstacle = null;
+      if (nowMs - this.#attemptMs > STABLE_MS_MAX) this.#waitMs = STABLE_MS;
+      return null;
+    }
+    if (++this.#dividedSeconds * 1000 < this.#waitMs * this.#balancer.waitFactor) return null;
+    this.#dividedSeconds = 0;
+    this.#attemptMs = nowMs;
+    this.#waitMs = Math.min(STABLE_MS_MAX, this.#waitMs * 2);
+    return this.#unite(plan, withPairs(plan.sets ?? [], pairs), divided);
+  }
+
+  async #unite(before: ShardPlan, sets: SlotSet[], divided: readonly SlotSet[]): Promise<void> {
+    const sized = await this.#balancer.meter.measure(divided.flat());
+    if (sized === null) return;
+    const { capacities } = this.#balancer.sizeView(before);
+    let plan: ShardPlan = { ...before, sets };
+    let count = 0;
+    this.obstacle = null;
+    for (const set of divided) {
+      const slots = sized.filter(({ slot }) => set.includes(slot));
+      const next = withSlotsTogether(plan, slots, capacities);
+      if (typeof next === "string") this.obstacle = next;
+      else [plan, count] = [next, count + set.length];
+    }
+    const reason = `clients often use ${count} slots together that were in different shards`;
+    if (count > 0) await this.#balancer.apply(before, { kind: "colocate", reason, plan });
+  }
+}

@@ -1,0 +1,48 @@
+// Decides in which shard measured slots come together, and whether they can. The functions are
+// pure.
+import { limitText } from "../../../base/limits/limit.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { isPlannedAt, plannedOwners, type ShardPlan, withSlotsAt } from "../shard-plan.ts";
+import type { NodeCapacity } from "../../../transport/generated/messages.ts";
+import type { SizedSlot } from "./slot-sizes.ts";
+
+/** A move may fill a node up to this fraction of its capacity. */
+const USAGE_MAX = 0.9;
+
+/**
+ * Returns the plan that has all slots in the shard of the largest one, or the obstacle as a clause.
+ *
+ * @param slots In descending order of size.
+ * @param bytesMax The limit for the total size of the slots that move.
+ */
+export function withSlotsTogether(
+  plan: ShardPlan,
+  slots: readonly SizedSlot[],
+  capacities: ReadonlyMap<number, NodeCapacity | undefined>,
+  bytesMax: number = Infinity,
+): ShardPlan | string {
+  const shards = new Map(plan.shards.map((shard) => [shard.id, shard]));
+  const present = shards.get(slots[0]!.shard);
+  const isStaying = present !== undefined && present.slots.length > 0;
+  const target = isStaying ? present : shards.get(plannedOwners(plan)[slots[0]!.slot]!)!;
+  const moving = slots.filter(({ shard }) => shard !== target.id);
+  if (bytesOf(moving) > bytesMax || moving.some(({ bytes }) => bytes > limits.slotBytesMax))
+    return `the slots to migrate contain more than ${limitText(limits.slotBytesMax)}`;
+  for (const [node, capacity] of capacities) {
+    if (capacity === undefined || !isPlannedAt(target, node)) continue;
+    const added = bytesOf(
+      moving.filter(({ shard }) => shards.get(shard)?.nodes?.includes(node) === false),
+    );
+    if (added > 0 && capacity.heldBytes + added > capacity.bytes * USAGE_MAX)
+      return `node ${node} lacks the capacity for the slots`;
+  }
+  return withSlotsAt(
+    plan,
+    target.id,
+    slots.map(({ slot }) => [slot, slot]),
+  )!;
+}
+
+function bytesOf(slots: readonly SizedSlot[]): number {
+  return slots.reduce((sum, { bytes }) => sum + bytes, 0);
+}
