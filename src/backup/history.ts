@@ -88,14 +88,23 @@ export async function historyOf(
           await replay.applyUpTo(run.span.toMs);
           // Copy the results, because the watcher keeps the whole shard in memory.
           const { changes, txnChanges, spans, truncatedAtMs } = watcher;
-          return { changes, txnChanges, spans, truncatedAtMs };
+          const { commitTimes, partChanges, lockingTxn } = watcher;
+          return {
+            changes,
+            txnChanges,
+            spans,
+            truncatedAtMs,
+            commitTimes,
+            partChanges,
+            lockingTxn,
+          };
         } finally {
           await replay.state.close();
         }
       };
       results.push(await (hasValues ? host.withDirectory(watch) : watch(null)));
     }
-    return { ...mergeResults(results), corruption };
+    return { ...mergeResults(atCommitTimes(results)), corruption };
   };
   const needed = Math.min(...runs.map((run) => rootOf(run).recoveryPoint.number));
   // Without a split to replay, no first state is saved.
@@ -156,7 +165,39 @@ async function runsOf(
   return { runs: runs.filter(({ span }) => span.fromMs <= span.toMs), corruption };
 }
 
-type WatchResult = Pick<KeyWatcher, "changes" | "txnChanges" | "spans" | "truncatedAtMs">;
+type WatchResult = Pick<
+  KeyWatcher,
+  | "changes"
+  | "txnChanges"
+  | "spans"
+  | "truncatedAtMs"
+  | "commitTimes"
+  | "partChanges"
+  | "lockingTxn"
+>;
+
+/**
+ * Gives the changes of each part the time of its commit, from which on a restore contains them. If
+ * a run ends before a committed part, the key's changes are known only until that commit.
+ */
+function atCommitTimes(results: readonly WatchResult[]): WatchResult[] {
+  const times = new Map<string | null | undefined, number>(
+    results.flatMap(({ commitTimes }) => [...commitTimes]),
+  );
+  const truncatedAtMs = Math.min(...results.map((each) => each.truncatedAtMs));
+  return results.map((result) => {
+    const changes = result.changes.map((change) => {
+      const commitMs = times.get(result.partChanges.get(change));
+      // A change after the truncation is reported by the next request.
+      if (commitMs === undefined || change.timeMs >= truncatedAtMs) return change;
+      return { ...change, timeMs: Math.max(commitMs, result.spans[0]!.fromMs) };
+    });
+    const knownMs = (times.get(result.lockingTxn) ?? Infinity) - 1;
+    const endMs = Math.max(knownMs, changes.at(-1)?.timeMs ?? 0);
+    const spans = result.spans.map(({ fromMs, toMs }) => ({ fromMs, toMs: Math.min(toMs, endMs) }));
+    return { ...result, changes, spans };
+  });
+}
 
 function mergeResults(results: readonly WatchResult[]): Omit<KeyHistory, "corruption"> {
   const truncatedAtMs = Math.min(...results.map((each) => each.truncatedAtMs));

@@ -5,6 +5,12 @@ import { slotOf } from "../base/slot.ts";
 import type { CommandContext, CommandObserver, DataCommand } from "../commands/command.ts";
 import { CommandId } from "../commands/ids.ts";
 import { commitTxnCommand } from "../commands/internal/txn-commit.ts";
+import { commitPartsCommand, decidedTxnOf } from "../commands/internal/txn-decision.ts";
+import { type TxnId, txnIdAt } from "../commands/internal/txn-format.ts";
+import { runPartCommand } from "../commands/internal/txn-part.ts";
+import { stepOfPart, txnName } from "../commands/internal/txn-pending.ts";
+import { preparedTxns, storedOutcomes } from "../commands/internal/txn-records.ts";
+import { namedKeys } from "../commands/internal/operation-keys.ts";
 import { evictKeysCommand } from "../commands/internal/evict-keys.ts";
 import { expireKeysCommand } from "../commands/internal/expire-keys.ts";
 import { onceCommand, stampedOnceCommand } from "../commands/internal/once.ts";
@@ -65,6 +71,10 @@ export interface TimeSpan {
 export class KeyWatcher implements CommandObserver {
   readonly changes: KeyChange[] = [];
   readonly txnChanges: TxnKeyHistory[] = [];
+  /** The commit times of the transactions whose parts may change the key, by `txnName`. */
+  readonly commitTimes: Map<string, number> = new Map();
+  /** The transaction of each change that a part has made. */
+  readonly partChanges: Map<KeyChange, string> = new Map();
   readonly spans: TimeSpan[] = [];
   /** Changes from this time on are omitted, because there are too many. */
   truncatedAtMs: number = Infinity;
@@ -101,7 +111,11 @@ export class KeyWatcher implements CommandObserver {
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
     const outer = this.#within;
     this.#within = withinOf(command, args) ?? outer;
-    if (context.keyspace === this.#applier.keyspace)
+    if (command === commitPartsCommand) {
+      command.apply(context, args, reply);
+      this.#recordCommit(decidedTxnOf(args));
+    } else if (command === runPartCommand) this.#runPart(context, args, reply);
+    else if (context.keyspace === this.#applier.keyspace)
       this.#runInShard(command, context, args, reply);
     else this.#runInScratch(command, context, args, reply);
     this.#within = outer;
@@ -110,6 +124,31 @@ export class KeyWatcher implements CommandObserver {
   onMiss(): void {}
 
   onReplaced(): void {}
+
+  /** The name of the transaction that has locked the key's slot, or null. */
+  get lockingTxn(): string | null {
+    const { keyspace } = this.#applier;
+    const txn = preparedTxns(keyspace).find(({ lock }) =>
+      keyspace.ownership.lockOf(lock)!.slots.includes(this.#slot),
+    );
+    return txn === undefined ? null : txnName(txn);
+  }
+
+  #recordCommit(txn: TxnId): void {
+    const { keyspace, hlcMs } = this.#applier;
+    const mayChangeKey = storedOutcomes(keyspace, txn).some(({ changes }) => {
+      const { keys, allSlots } = namedKeys(runPartCommand, stepOfPart(txn, changes));
+      return allSlots || keys.some((key) => Buffer.compare(key, this.#key.bytesAt(0)) === 0);
+    });
+    if (mayChangeKey && !this.commitTimes.has(txnName(txn)) && this.#hasCapacity())
+      this.commitTimes.set(txnName(txn), hlcMs);
+  }
+
+  #runPart(context: CommandContext, args: Args, reply: ReplyWriter): void {
+    const [name, from] = [txnName(txnIdAt(args.view, args.offset(1))), this.changes.length];
+    runPartCommand.apply(context, args, reply);
+    for (const change of this.changes.slice(from)) this.partChanges.set(change, name);
+  }
 
   get #ownsSlot(): boolean {
     return this.#applier.keyspace.ownership.has(this.#slot);
@@ -215,7 +254,8 @@ export class KeyWatcher implements CommandObserver {
 
   #hasCapacity(): boolean {
     const timeMs = this.#applier.hlcMs;
-    const isFull = this.changes.length + this.txnChanges.length >= limits.historyChangesMax;
+    const count = Math.max(this.changes.length + this.txnChanges.length, this.commitTimes.size);
+    const isFull = count >= limits.historyChangesMax;
     // Stop at a millisecond boundary, so that `--since` can continue exactly there.
     if (isFull) this.truncatedAtMs = Math.min(this.truncatedAtMs, timeMs + 1);
     return timeMs < this.truncatedAtMs;
@@ -225,6 +265,7 @@ export class KeyWatcher implements CommandObserver {
 /** Whether a command contains others as a transaction or a script. Null if it does not. */
 function withinOf(command: DataCommand, args: Args): KeyChange["within"] {
   if (command === effectsCommand) return "script";
+  if (command === runPartCommand) return "transaction";
   const isWrapper = [commitTxnCommand, onceCommand, stampedOnceCommand].includes(command);
   return (isWrapper ? innerCommandId(args) : command.id) === execCommand.id ? "transaction" : null;
 }

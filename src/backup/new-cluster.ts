@@ -189,7 +189,8 @@ export class NewCluster {
   /** Copies the shards of the first node to the others, and gives each node its identity. */
   async #writeNodes(): Promise<CreatedCluster> {
     const { engine, hashSeed, hasCompressed = false } = this.#origin;
-    const [directories, snapshots] = [this.#directories, this.#snapshots];
+    const directories = this.#directories;
+    const snapshots = this.#snapshots.toSorted((left, right) => left.shard - right.shard);
     const { disk, random } = this.host;
     const clusterId = newClusterId(random);
     for (const [at, directory] of directories.entries()) {

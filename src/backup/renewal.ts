@@ -1,6 +1,6 @@
 // Renewal adapts the restored state of a shard to a new cluster: versions, locks, fencing tokens,
-// expiration times and the placement plan. Transactions and migrations that are still open are
-// resolved by the cluster at startup, as after a power failure.
+// expiration times and the placement plan. Migrations and uncommitted transactions are resolved by
+// the cluster at startup, as after a power failure.
 import { viewOf } from "../base/bytes.ts";
 import { limits } from "../base/limits/limits.ts";
 import { SLOT_COUNT } from "../base/slot.ts";
@@ -29,14 +29,14 @@ const STEP_KEYS = 10_000;
 const STEP_ELEMENTS = 256;
 
 /**
- * Extra changes for a shard that was restored to a different time than others, or with other shards
- * missing (see `salvage/reconcile.ts`). They are part of the renewal's entry.
+ * The changes that make a restored shard agree with the others. They are part of the renewal's
+ * entry, and must complete the shard's committed transactions, whose parts need unchanged data.
  */
 export interface RestoreRepair {
   /** Runs before all other changes. */
   apply(applier: Applier): void;
   /** By slot, a fencing token that the next one must exceed, or 0 if the clock ensures that. */
-  readonly fences: Float64Array;
+  readonly fences?: Float64Array;
 }
 
 /** The parameters for adapting a restored shard to its new cluster. */
@@ -68,7 +68,7 @@ export async function renew(state: OfflineShard, renewal: RenewalOptions): Promi
   keyspace.writePosition = 0;
   keyspace.nowMs = applier.timeMs;
   renewal.repair?.apply(applier);
-  // Slots that a transaction or a migration has locked are changed too.
+  // No part will run under the remaining slot locks, so their slots are changed too.
   const slotLocks = [...ownership.locks];
   for (const lock of slotLocks) ownership.unlock(lock);
   // A key is recognized as a lock by its slot's last fencing token, so drop the locks before those
@@ -122,7 +122,7 @@ export function fencesAhead(applier: Applier, nowMs: number): Map<number, number
 function skipFences({ keyspace, context, timeMs }: Applier, renewal: RenewalOptions): void {
   const { nowMs, reachedMs, repair } = renewal;
   for (const slot of keyspace.ownership.slots) {
-    const lowest = repair?.fences[slot] ?? 0;
+    const lowest = repair?.fences?.[slot] ?? 0;
     if (lowest > 0) raiseFences(context, slot, lowest);
     // An empty shard that replaces a missing one has no clock yet.
     skipLostFences(context, slot, timeMs || reachedMs, nowMs);

@@ -3,8 +3,14 @@ import { DbError } from "../base/errors.ts";
 import type { Engine } from "../cluster/node-environment.ts";
 import { decodePlan, PLAN_NAME, type ShardPlan } from "../cluster/rebalance/shard-plan.ts";
 import { readSystemValue } from "../commands/internal/system.ts";
-import { isSplitOff } from "../commands/internal/txn-records.ts";
-import { SYSTEM_SHARD } from "../storage/ownership.ts";
+import { completeTxn, pendingTxns } from "../commands/internal/txn-pending.ts";
+import {
+  type CommittedTxn,
+  committedTxns,
+  isSplitOff,
+  preparedTxns,
+} from "../commands/internal/txn-records.ts";
+import { isTxnLock, SYSTEM_SHARD } from "../storage/ownership.ts";
 import type { Random } from "../platform/random.ts";
 import type { Applier } from "../replica/apply/applier.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
@@ -165,7 +171,8 @@ interface BackupShards {
 
 /**
  * Restores a complete recovery point, one shard at a time, so that memory is needed for only one.
- * The system shard lists the others.
+ * The system shard lists the others. A shard with the lock of a coordinator that has not been read
+ * yet is replayed again after all others.
  * @returns False, with no shard added, if the slots of an abandoned shard had no owner at `timeMs`.
  */
 async function copyShards(
@@ -175,13 +182,16 @@ async function copyShards(
   const wanted = [SYSTEM_SHARD];
   /** By shard, the sources of the planned splits whose targets the backup lacks at this time. */
   const unsplit = new Map<number, number>();
-  for (const shard of wanted) {
+  const records = new Map<number, readonly CommittedTxn[]>();
+  const postponed: number[] = [];
+  for (let shard = wanted.shift(); shard !== undefined; shard = wanted.shift() ?? postponed.pop()) {
+    const isFirstReplay = !records.has(shard);
     const source = sourceOf(shard);
     const { state, applyLog } = await source.open(cluster.valueDirectoryOf(shard), cluster.files);
     try {
       await applyLog(() => {});
       const { keyspace } = state.applier;
-      if (shard === SYSTEM_SHARD) {
+      if (shard === SYSTEM_SHARD && isFirstReplay) {
         const plan: ShardPlan = decodePlan(readSystemValue(keyspace, PLAN_NAME));
         if (plan.recovery !== undefined) return false;
         for (const { id, splitFrom = 0 } of plan.shards.slice(1)) {
@@ -190,10 +200,20 @@ async function copyShards(
         }
       }
       // Only the source's state shows whether a split has happened. The plan may lag or be ahead.
-      for (const [target, from] of unsplit) {
+      for (const [target, from] of isFirstReplay ? unsplit : []) {
         if (from === shard && isSplitOff(keyspace, target)) wanted.push(target);
       }
-      await cluster.add(state, timeMs, null, [...unsplit.keys()]);
+      records.set(shard, committedTxns(keyspace));
+      const locks = preparedTxns(keyspace).filter(({ lock }) => isTxnLock(lock));
+      if (isFirstReplay && locks.some(({ coordinatorShard }) => !records.has(coordinatorShard))) {
+        postponed.push(shard);
+        continue;
+      }
+      const pending = pendingTxns(shard, locks, (coordinator) => records.get(coordinator));
+      const apply = ({ context }: Applier): void => {
+        for (const txn of pending) completeTxn(context, txn);
+      };
+      await cluster.add(state, timeMs, { apply }, [...unsplit.keys()]);
     } finally {
       await state.close();
     }

@@ -1,4 +1,7 @@
 // Lists the keys in the results that a cross-shard transaction writes back to a participant.
+import { usesUndeclaredKeys, visitSlots } from "../../commands/internal/operation-keys.ts";
+import { runPartCommand } from "../../commands/internal/txn-part.ts";
+import type { Args } from "../../resp/args.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { readChanges } from "../../storage/slots/txn-changes.ts";
@@ -11,6 +14,16 @@ export interface KeyNames {
   readonly hasAllKeys: boolean;
   /** The hash slots that it had locked, if only those are known. */
   readonly slots?: readonly number[];
+}
+
+/** Returns the keys of the commands in the step that runs a part. */
+export function keysOfPart(step: Args): KeyNames {
+  const keys = new Set<string>();
+  visitSlots(runPartCommand, step, (_slot, at, length) => {
+    keys.add(Buffer.from(step.bytes.subarray(at, at + length)).toString("latin1"));
+    return true;
+  });
+  return { keys: [...keys], hasAllKeys: usesUndeclaredKeys(runPartCommand, step) };
 }
 
 /** Loads the results into a scratch keyspace to find their keys. */

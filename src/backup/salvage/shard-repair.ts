@@ -16,7 +16,7 @@ import {
   preparedTxns,
   committedTxns,
 } from "../../commands/internal/txn-records.ts";
-import { changesFor } from "../../commands/internal/txn-steps.ts";
+import { completeTxn } from "../../commands/internal/txn-pending.ts";
 import { systemSetCommand } from "../../commands/internal/system.ts";
 import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
@@ -27,7 +27,6 @@ import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import type { RestoreRepair } from "../renewal.ts";
 import type { SlotSources, Surveys } from "./slot-owners.ts";
-import { txnName } from "./step-recorder.ts";
 import { awaitedResults } from "./transactions.ts";
 
 /**
@@ -88,7 +87,7 @@ export class ShardRepair implements CommandObserver, RestoreRepair {
   /** Changes the state after its log is applied. */
   apply({ keyspace, context }: Applier): void {
     const { plan } = this.#decisions;
-    this.#releaseLocks(keyspace);
+    this.#releaseLocks(context);
     // A cluster that was never sharded has no plan, and keeps the format of a single shard.
     if (plan.lastId > SYSTEM_SHARD) this.#assignSlots(keyspace);
     if (plan.lastId > SYSTEM_SHARD && this.#shard === SYSTEM_SHARD) {
@@ -101,18 +100,18 @@ export class ShardRepair implements CommandObserver, RestoreRepair {
   }
 
   /** Completes the transactions that their coordinator has committed, and aborts all others. */
-  #releaseLocks(keyspace: MemoryKeyspace): void {
+  #releaseLocks(context: CommandContext): void {
+    const { keyspace } = context;
     const { surveys } = this.#decisions;
     const { ownership, txnKeys, slotMigrator } = keyspace;
+    for (const prepared of preparedTxns(keyspace)) {
+      const changes = awaitedResults(surveys.get(this.#shard)!, prepared, surveys);
+      if (changes === null) deletePrepared(keyspace, prepared);
+      else completeTxn(context, { prepared, changes });
+    }
     for (const lock of [...ownership.locks]) {
       if (isTxnLock(lock.move)) txnKeys.unlock(lock);
       else slotMigrator.unlock(lock);
-    }
-    for (const prepareRecord of preparedTxns(keyspace)) {
-      deletePrepared(keyspace, prepareRecord);
-      const results = awaitedResults(surveys.get(this.#shard)!, txnName(prepareRecord), surveys);
-      const changes = results && changesFor(prepareRecord, results);
-      if (changes !== null) txnKeys.applyChanges(changes);
     }
     for (const commitRecord of committedTxns(keyspace)) deleteCommitted(keyspace, commitRecord);
   }

@@ -3,6 +3,7 @@
 // docs/internals/restore-from-data-directories.md.
 import { decodeMemberList } from "../../cluster/membership/member-list.ts";
 import { decodePlan, PLAN_NAME, type ShardPlan } from "../../cluster/rebalance/shard-plan.ts";
+import { txnName } from "../../commands/internal/txn-pending.ts";
 import { preparedTxns, hasEnded } from "../../commands/internal/txn-records.ts";
 import { readSystemValue } from "../../commands/internal/system.ts";
 import type { SlotOwnership } from "../../storage/ownership.ts";
@@ -10,7 +11,7 @@ import type { ReplayFiles } from "../first-states.ts";
 import type { NewCluster } from "../new-cluster.ts";
 import { fencesAhead } from "../renewal.ts";
 import type { OfflineShard } from "../offline-shard.ts";
-import { txnName, StepRecorder, type RecordedSteps } from "./step-recorder.ts";
+import { StepRecorder, type RecordedSteps } from "./step-recorder.ts";
 
 /** A shard at its snapshot, with the log that follows. */
 export interface OpenShard {
@@ -68,8 +69,8 @@ export function isRecordedOwner(shard: number, surveys: readonly ShardSurvey[]):
 /**
  * Surveys a shard.
  *
- * @param lower The surveys of the shards with lower numbers, which are the only ones that can be
- *   participants of a transaction that this shard coordinates.
+ * @param lower The surveys of the shards with lower numbers. Only they can wait for values
+ *   from a transaction that this shard coordinates.
  */
 export async function surveyShard(
   cluster: NewCluster,

@@ -33,12 +33,16 @@ import {
   readSplit,
   splitShardCommand,
 } from "../../commands/internal/split-shard.ts";
+import { commitPartsCommand, decidedTxnOf } from "../../commands/internal/txn-decision.ts";
+import { lockTxnCommand, slotsAddedBy } from "../../commands/internal/txn-lock.ts";
+import { isPart, readPartHeader, runPartCommand } from "../../commands/internal/txn-part.ts";
+import { stepOfPart, txnName } from "../../commands/internal/txn-pending.ts";
 import type { TxnKeyNames } from "../../storage/txn-key-names.ts";
 import { isTxnLock, type SlotLock, ALL_SLOTS_TXN_LOCK } from "../../storage/ownership.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { changedKeys, type KeyNames } from "./changed-keys.ts";
+import { changedKeys, type KeyNames, keysOfPart } from "./changed-keys.ts";
 
 /** The index of the first key among the arguments of a prepare step. */
 const FIRST_PREPARED_KEY = 3;
@@ -51,6 +55,8 @@ export interface PrepareStep {
   /** The hybrid logical timestamp of the step, or null if the step is in the snapshot. */
   readonly hlcMs: number | null;
   readonly names: KeyNames;
+  /** The indexes of the lock steps in the log that have acquired, extended or confirmed the lock. */
+  readonly lockIndexes?: readonly number[];
 }
 
 /** A participant has written back the results of a transaction. */
@@ -68,16 +74,18 @@ export interface ResultPart {
    * 0.3.0), which does not record it.
    */
   readonly lockNumber: number | null;
+  /** The index of the participant's last lock step. Null if the results are values. */
+  readonly lockIndex: number | null;
   readonly names: KeyNames;
-  /** The encoded results. Null unless a participant is still waiting for them. */
-  readonly changes: Uint8Array | null;
+  /** The encoded results. Null if the participant is known not to wait for them. */
+  changes: Uint8Array | null;
 }
 
 /** A coordinator shard has committed a transaction that changes keys of participants. */
 export interface CommitStep {
   readonly index: number;
   readonly hlcMs: number;
-  /** The coordinator's own keys. Null if the step is in the snapshot. */
+  /** The coordinator's own keys. Null if the step is in the snapshot, or has committed parts. */
   readonly names: KeyNames | null;
   readonly parts: readonly ResultPart[];
 }
@@ -120,11 +128,6 @@ export interface RecordedSteps {
   readonly splits: Map<number, number>;
 }
 
-/** Identifies a transaction or migration in all shards. */
-export function txnName({ owner, number }: TxnId): string {
-  return `${owner}/${number}`;
-}
-
 /** Must be created after the snapshot is loaded and before any entry is applied. */
 export class StepRecorder implements CommandObserver {
   readonly steps: RecordedSteps = {
@@ -138,17 +141,13 @@ export class StepRecorder implements CommandObserver {
   readonly #applier: Applier;
   readonly #awaited: ReadonlySet<string>;
 
-  /** @param awaited The transactions for whose results some participant still waits. */
+  /** @param awaited The transactions for whose results a shard with a lower number waits. */
   constructor(applier: Applier, awaited: ReadonlySet<string>) {
     this.#applier = applier;
     this.#awaited = awaited;
     const { keyspace, appliedIndex: index, hlcMs } = applier;
     for (const prepareRecord of preparedTxns(keyspace).filter(({ lock }) => isTxnLock(lock))) {
-      const hasAllKeys = prepareRecord.lock === ALL_SLOTS_TXN_LOCK;
-      const slots = hasAllKeys
-        ? []
-        : [...(keyspace.ownership.lockOf(prepareRecord.lock)?.slots ?? [])];
-      const names = { keys: [], hasAllKeys, slots };
+      const names = this.#lockedSlotsOf(prepareRecord);
       this.steps.prepared.set(txnName(prepareRecord), { prepareRecord, hlcMs: null, names });
     }
     for (const commitRecord of committedTxns(keyspace)) {
@@ -158,6 +157,7 @@ export class StepRecorder implements CommandObserver {
       )
         continue;
       const parts = commitRecord.outcomes.map((outcome) => {
+        if (isPart(outcome.changes)) return this.#commandsOf(commitRecord, outcome);
         const changes = outcome.changes.subarray(
           isCoordinatorDriven(commitRecord) ? LOCK_NUMBER_BYTES : 0,
         );
@@ -170,7 +170,10 @@ export class StepRecorder implements CommandObserver {
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
     const apply = (): void => command.apply(context, args, reply);
     if (command === prepareTxnCommand) this.#prepare(args, apply);
-    else if (command === finalizeTxnCommand) this.#finalize(args, apply);
+    else if (command === lockTxnCommand) this.#lock(args, apply);
+    else if (command === finalizeTxnCommand) this.#finalize(args, false, apply);
+    else if (command === runPartCommand) this.#finalize(args, true, apply);
+    else if (command === commitPartsCommand) this.#commitParts(args, apply);
     else if (command === commitTxnCommand) this.#commit(args, apply);
     else if (command === importSlotsCommand) this.#arrive(args, apply);
     else if (command === splitShardCommand) this.#split(args, apply);
@@ -199,7 +202,30 @@ export class StepRecorder implements CommandObserver {
     this.steps.prepared.set(txnName(txn), { prepareRecord, hlcMs, names });
   }
 
-  #finalize(args: Args, apply: () => void): void {
+  #lock(args: Args, apply: () => void): void {
+    const { keyspace, context, hlcMs } = this.#applier;
+    const txn = txnIdAt(args.view, args.offset(1));
+    apply();
+    if (slotsAddedBy(keyspace, args)?.length !== 0) return;
+    const prepareRecord = preparedTxn(keyspace, txn)!;
+    const known = this.steps.prepared.get(txnName(txn));
+    // As for a prepare step, the lock that the snapshot held stays recorded.
+    if (known !== undefined && known.prepareRecord.lockNumber !== prepareRecord.lockNumber) return;
+    this.steps.prepared.set(txnName(txn), {
+      prepareRecord,
+      hlcMs: known === undefined ? hlcMs : known.hlcMs,
+      names: this.#lockedSlotsOf(prepareRecord),
+      lockIndexes: [...(known?.lockIndexes ?? []), context.index],
+    });
+  }
+
+  #lockedSlotsOf({ lock }: PreparedTxn): KeyNames {
+    const hasAllKeys = lock === ALL_SLOTS_TXN_LOCK;
+    const slots = hasAllKeys ? [] : (this.#applier.keyspace.ownership.lockOf(lock)?.slots ?? []);
+    return { keys: [], hasAllKeys, slots };
+  }
+
+  #finalize(args: Args, runsPart: boolean, apply: () => void): void {
     const { keyspace, hlcMs } = this.#applier;
     const txn = txnIdAt(args.view, args.offset(1));
     const [name, prepareRecord] = [txnName(txn), preparedTxn(keyspace, txn)];
@@ -212,9 +238,13 @@ export class StepRecorder implements CommandObserver {
     const prepared = this.steps.prepared.get(name)!;
     const isInLog = prepared.hlcMs !== null;
     if (isInLog) this.steps.prepared.delete(name);
-    const changes = changesFor(prepareRecord, args.bytesAt(2))!;
-    if (changes.length === 0) return;
-    const names = isInLog ? prepared.names : changedKeys(changes);
+    const changes = runsPart ? null : changesFor(prepareRecord, args.bytesAt(2))!;
+    if (changes?.length === 0) return;
+    let { names } = prepared;
+    if (changes === null) names = keysOfPart(args);
+    else if (!isInLog) names = changedKeys(changes);
+    for (const part of this.steps.decided.get(name)?.parts ?? [])
+      if (part.shard === keyspace.ownership.shard) part.changes = null;
     this.steps.finalized.set(name, { coordinator: prepareRecord.coordinatorShard, hlcMs, names });
   }
 
@@ -233,10 +263,34 @@ export class StepRecorder implements CommandObserver {
     this.steps.decided.set(txnName(id), { index: context.index, hlcMs, names, parts });
   }
 
+  #commitParts(args: Args, apply: () => void): void {
+    const { keyspace, context, hlcMs } = this.#applier;
+    const txn = decidedTxnOf(args);
+    apply();
+    const parts = storedOutcomes(keyspace, txn).map((outcome) => this.#commandsOf(txn, outcome));
+    if (parts.length === 0 || this.steps.decided.has(txnName(txn))) return;
+    this.steps.decided.set(txnName(txn), { index: context.index, hlcMs, names: null, parts });
+  }
+
+  #commandsOf(txn: TxnId, { shard, changes }: TxnOutcome): ResultPart {
+    const step = stepOfPart(txn, changes);
+    const { lockNumber, lockIndex } = readPartHeader(step);
+    // A part can be for any shard, and only those with lower numbers have been surveyed.
+    const mayWait =
+      shard >= this.#applier.keyspace.ownership.shard || this.#awaited.has(txnName(txn));
+    return {
+      shard,
+      lockNumber,
+      lockIndex,
+      names: keysOfPart(step),
+      changes: mayWait ? changes : null,
+    };
+  }
+
   #partOf(txn: TxnId, { shard, changes }: TxnOutcome, names: KeyNames): ResultPart {
     const lockNumber = isCoordinatorDriven(txn) ? viewOf(changes).getFloat64(0, true) : null;
     const isAwaited = this.#awaited.has(txnName(txn));
-    return { shard, lockNumber, names, changes: isAwaited ? changes : null };
+    return { shard, lockNumber, lockIndex: null, names, changes: isAwaited ? changes : null };
   }
 
   #arrive(args: Args, apply: () => void): void {

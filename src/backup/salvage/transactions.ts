@@ -1,6 +1,8 @@
 // Matches the steps of cross-shard transactions across the restored shards, to find those that are
 // applied in only some shards, and the periods for which that cannot be determined.
 import { rangesOf, type SlotRange } from "../../cluster/rebalance/shard-plan.ts";
+import { txnName } from "../../commands/internal/txn-pending.ts";
+import type { PreparedTxn } from "../../commands/internal/txn-records.ts";
 import type { KeyNames } from "./changed-keys.ts";
 import type { ShardSurvey } from "./shard-survey.ts";
 import { isSeenAtSource, type SlotSources, type Surveys } from "./slot-owners.ts";
@@ -54,14 +56,28 @@ const UNKNOWN_KEYS: KeyNames = { keys: [], hasAllKeys: false };
 
 /** The results that complete a participant's open transaction, or null if it is aborted. */
 export function awaitedResults(
-  { shard, steps }: ShardSurvey,
-  name: string,
+  participant: ShardSurvey,
+  prepared: PreparedTxn,
   surveys: Surveys,
 ): Uint8Array | null {
-  const prepared = steps.prepared.get(name);
-  const decided =
-    prepared && surveys.get(prepared.prepareRecord.coordinatorShard)?.steps.decided.get(name);
-  return decided?.parts.find((part) => part.shard === shard)?.changes ?? null;
+  const name = txnName(prepared);
+  const decided = surveys.get(prepared.coordinatorShard)?.steps.decided.get(name);
+  const part = decided?.parts.find(({ shard }) => shard === participant.shard);
+  if (part === undefined || (part.lockNumber ?? 0) !== prepared.lockNumber) return null;
+  return hasLastLock(participant, name, part) ? part.changes : null;
+}
+
+/**
+ * Whether a participant's log reaches the last extension of a lock. Otherwise the part would run on
+ * slots that miss earlier writes, or that the shard does not own yet.
+ */
+function hasLastLock(
+  { snapshot, steps }: ShardSurvey,
+  name: string,
+  { lockIndex }: ResultPart,
+): boolean {
+  if (lockIndex === null || lockIndex <= snapshot.index) return true;
+  return steps.prepared.get(name)?.lockIndexes?.includes(lockIndex) === true;
 }
 
 /** Lists the incomplete transactions that the logs and snapshots show, newest first. */
@@ -79,7 +95,9 @@ export function findIncomplete(shards: RestoredShards): IncompleteTransaction[] 
         state: "applied",
         ...(decided.names ?? UNKNOWN_KEYS),
       } as const;
-      found.push({ timeMs: decided.hlcMs, parts: [...parts, own] });
+      // Only a commit with values changes the coordinator's keys itself.
+      const hasValues = decided.parts[0]!.lockIndex === null;
+      found.push({ timeMs: decided.hlcMs, parts: hasValues ? [...parts, own] : parts });
     }
   }
   return [...found, ...findUndecided(shards)].toSorted((left, right) => right.timeMs - left.timeMs);
@@ -88,11 +106,12 @@ export function findIncomplete(shards: RestoredShards): IncompleteTransaction[] 
 /** Whether a participant has the results. Null if the participant has left the cluster. */
 function stateOf(
   name: string,
-  { shard, lockNumber }: ResultPart,
+  part: ResultPart,
   decided: CommitStep,
   coordinator: ShardSurvey,
   { surveys, isMissing, isConsistent }: RestoredShards,
 ): PartState | null {
+  const { shard, lockNumber } = part;
   const participant = surveys.get(shard);
   if (participant === undefined) return isMissing(shard) ? "lost" : null;
   const { steps, openTxns, snapshot } = participant;
@@ -102,7 +121,8 @@ function stateOf(
     prepared !== undefined && prepared.prepareRecord.lockNumber === (lockNumber ?? 0);
   // The restore completes the transaction if the lock is still held. Otherwise the log shows an
   // abort.
-  if (isSameLock) return openTxns.has(name) ? "applied" : "lost";
+  if (isSameLock)
+    return openTxns.has(name) && hasLastLock(participant, name, part) ? "applied" : "lost";
   if (lockNumber === null) return decided.hlcMs < snapshot.hlcMs ? "applied" : "unknown";
   if (Math.floor(lockNumber / POSITIONS) > snapshot.index) return "lost";
   // The lock began and ended inside the snapshot, with the outcome that the old cluster committed.
@@ -145,8 +165,9 @@ function findUndecided({
     let state: PartState | null = isMissing(coordinatorShard) ? "lost" : null;
     if (coordinator !== undefined && !isConsistent)
       state = coordinatorState(coordinator, timeMs, parts);
-    return state === null
-      ? []
+    if (state === null) return [];
+    return parts.some(({ shard }) => shard === coordinatorShard)
+      ? [{ timeMs, parts }]
       : [{ timeMs, parts: [...parts, { shard: coordinatorShard, state, ...UNKNOWN_KEYS }] }];
   });
 }

@@ -12,6 +12,8 @@ import {
   type CommittedTxn,
   committedTxns,
 } from "../../commands/internal/txn-records.ts";
+import { isPart } from "../../commands/internal/txn-part.ts";
+import { pendingTxns } from "../../commands/internal/txn-pending.ts";
 import { changesFor } from "../../commands/internal/txn-steps.ts";
 import { runAllSteps, type WriteSteps } from "../../commands/rdb/payload-writer.ts";
 import { DATABASE_COUNT, type Keyspace, type Ref } from "../../storage/keyspace.ts";
@@ -21,11 +23,11 @@ import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { readChanges } from "../../storage/slots/txn-changes.ts";
 import { SnapshotRecordReader } from "../../storage/snapshots/snapshot-record-reader.ts";
 import type { KeyspaceSnapshot } from "../../storage/snapshots/keyspace-snapshot.ts";
-import { isTxnLock } from "../../storage/ownership.ts";
 import { sleep } from "../../platform/clock.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import { ApplyContext } from "../../replica/apply/apply-context.ts";
 import { cutShards, tryAgainError, whenApplied, type CutOwner } from "./cut.ts";
+import { PendingParts } from "./pending-parts.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ShardPlan } from "../rebalance/shard-plan.ts";
 
@@ -91,6 +93,8 @@ export class PinnedCut {
    */
   readonly #pendingResults: MemoryKeyspace;
   readonly #pendingNames = new Set<string>();
+  /** By shard, the committed parts that the walk must run. */
+  readonly #pendingParts = new Map<number, PendingParts>();
 
   private constructor(node: PinnedCutOwner) {
     this.#node = node;
@@ -100,9 +104,11 @@ export class PinnedCut {
   /**
    * Pins a cut that contains every write acknowledged before the call, and no partial transaction.
    *
+   * @param hasStream Whether the reader also gets the changes after the cut. The parts that have
+   *   not run yet are then left out, because it would apply their commands twice.
    * @throws DbError as {@link cutShards} and {@link requireAllShards} do.
    */
-  static async create(node: PinnedCutOwner): Promise<PinnedCut> {
+  static async create(node: PinnedCutOwner, hasStream = false): Promise<PinnedCut> {
     const { clock, scheduler } = node.environment;
     // Retry here, because redis-cli does not, and adding a shard or flushing a database is brief.
     const endMs = clock.monotonicMs() + limits.backupLagMsMax;
@@ -111,7 +117,7 @@ export class PinnedCut {
       const cut = new PinnedCut(node);
       try {
         await cut.#pin();
-        cut.#resolveInProgress();
+        cut.#resolveInProgress(hasStream);
         return cut;
       } catch (error) {
         cut.release();
@@ -159,36 +165,42 @@ export class PinnedCut {
       return visit(context, database, ref);
     };
     const large: [database: number, ref: Ref][] = [];
+    const parts = state === null ? undefined : this.#pendingParts.get(state.shard.id);
     const records = new SnapshotRecordReader(keyspace, (database, ref) => {
-      if (database >= DATABASE_COUNT) return false;
-      if (state !== null && !this.#isLatest(state.shard.id, keyspace, database, ref)) return false;
+      if (parts?.uses(keyOf(keyspace, ref)) === true) return "insert";
+      if (database >= DATABASE_COUNT) return "free";
+      if (state !== null && !this.#isLatest(state.shard.id, keyspace, database, ref)) return "free";
       if (
         keyspace.store.arena.isTree(ref) &&
         keyspace.footprintOf(ref) >= limits.changeValueBytesMax
       ) {
         large.push([database, ref]);
-        return true;
+        return "keep";
       }
       const steps = begin(database, ref);
       if (steps !== undefined) runAllSteps(steps);
-      return false;
+      return "free";
     });
-    for (;;) {
-      this.#requireReplica(state);
-      await stream.prepare();
-      this.#requireReplica(state);
-      const length = stream.next(buffer);
-      if (length === 0) return;
-      records.add(buffer.subarray(0, length));
-      for (const [database, ref] of large.splice(0)) {
+    const visitInSteps = async (list: typeof large): Promise<void> => {
+      for (const [database, ref] of list) {
         for (const _ of begin(database, ref) ?? []) {
           await pause();
           this.#requireReplica(state);
         }
       }
+    };
+    for (;;) {
+      this.#requireReplica(state);
+      await stream.prepare();
+      this.#requireReplica(state);
+      const length = stream.next(buffer);
+      if (length === 0) break;
+      records.add(buffer.subarray(0, length));
+      await visitInSteps(large.splice(0));
       records.releaseKept();
       await pause();
     }
+    if (parts !== undefined) await visitInSteps(this.#runParts(parts, keyspace));
   }
 
   /** Releases the pins. The caller must always call this last. */
@@ -226,7 +238,7 @@ export class PinnedCut {
   }
 
   /** Resolves the slot migrations and cross-shard transactions that were in progress at the cut. */
-  #resolveInProgress(): void {
+  #resolveInProgress(hasStream: boolean): void {
     const states = [...this.#states.values()];
     const best = new Uint32Array(SLOT_COUNT);
     for (const { shard, claims } of states) {
@@ -238,7 +250,7 @@ export class PinnedCut {
     }
     if (best.includes(0)) throw tryAgainError(`no shard owns slot ${best.indexOf(0)}`);
     const pending = this.#pendingResults;
-    for (const changes of states.flatMap((state) => this.#pendingResultsOf(state))) {
+    for (const changes of states.flatMap((state) => this.#resolveTxnsOf(state, hasStream))) {
       const { databaseChanges, removed } = readChanges(changes);
       if (databaseChanges.length > 0) throw tryAgainError("databases are being flushed or swapped");
       for (const { database, key } of removed) this.#pendingNames.add(nameOf(database, key));
@@ -255,20 +267,23 @@ export class PinnedCut {
     this.hasTimedMembers = all.some((each) => each.hasTimedMembers);
   }
 
-  /**
-   * Returns the results that a participant has yet to apply. A transaction that it has prepared is
-   * committed exactly if the coordinator shard has a record of it.
-   */
-  #pendingResultsOf({ shard, prepared }: PinnedShardState): Uint8Array[] {
-    return prepared.flatMap((txn) => {
-      const isSame = ({ owner, number }: CommittedTxn): boolean =>
-        owner === txn.owner && number === txn.number;
-      const outcomes = this.#states.get(txn.coordinatorShard)?.committed.find(isSame)?.outcomes;
-      const shardChanges = outcomes?.find((outcome) => outcome.shard === shard.id)?.changes;
-      const changes =
-        shardChanges !== undefined && isTxnLock(txn.lock) ? changesFor(txn, shardChanges) : null;
-      return changes === null ? [] : [changes];
-    });
+  /** Returns the values that a participant has yet to apply, and records its pending parts. */
+  #resolveTxnsOf({ shard, prepared }: PinnedShardState, hasStream: boolean): Uint8Array[] {
+    const pending = pendingTxns(shard.id, prepared, (id) => this.#states.get(id)?.committed);
+    const parts = PendingParts.among(pending);
+    if (parts !== null && !hasStream) this.#pendingParts.set(shard.id, parts);
+    const values = pending.filter(({ changes }) => !isPart(changes));
+    return values.map((txn) => changesFor(txn.prepared, txn.changes)!);
+  }
+
+  /** Runs a shard's pending parts after its other keys have been visited. */
+  #runParts(parts: PendingParts, keyspace: MemoryKeyspace): [database: number, ref: Ref][] {
+    const records = parts.run(keyspace);
+    const { hasTimedFields, hasTimedMembers } = expiringElementsIn(keyspace);
+    // The caller has already chosen a file format.
+    if ((hasTimedFields && !this.hasTimedFields) || (hasTimedMembers && !this.hasTimedMembers))
+      throw tryAgainError("a transaction in progress has set the first TTL of a field or member");
+    return records;
   }
 
   /**

@@ -7,12 +7,17 @@ import { slotOf } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { needsValues } from "../../commands/blind-writes.ts";
-import { operationCommandId, operationLength } from "../../commands/internal/operation.ts";
+import {
+  decodeOperation,
+  operationCommandId,
+  operationLength,
+} from "../../commands/internal/operation.ts";
 import { clientOperationAt, visitSteps } from "../../commands/internal/operation-keys.ts";
 import { visitWatched, watchedDatabase } from "../../commands/internal/transaction.ts";
 import { corruptionOfStep } from "../../commands/internal/txn-corruption.ts";
 import { changesSlots } from "../../commands/internal/proposal-checks.ts";
 import { readTxnHeader } from "../../commands/internal/txn-format.ts";
+import { lockOfPart } from "../../commands/internal/txn-part.ts";
 import { preparedTxn } from "../../commands/internal/txn-records.ts";
 import { changesFor } from "../../commands/internal/txn-steps.ts";
 import { loadChangedKeys, loadPinnedMigratingSlots } from "../../storage/disk/changed-keys.ts";
@@ -27,7 +32,7 @@ import {
   ENTRY_HEADER_BYTES,
   readEntryHeader,
 } from "../../replica/apply/entry-header.ts";
-import type { Args } from "../../resp/args.ts";
+import { Args } from "../../resp/args.ts";
 
 /** The operation at offset `at` of an entry needs corrupt data. */
 export interface CorruptUse {
@@ -78,7 +83,7 @@ export function loadEntryKeys(
   let at = ENTRY_HEADER_BYTES;
   try {
     for (let left = header.operations; left > 0; left--, at += operationLength(view, at)) {
-      if (!isChecked(at)) continue;
+      if (!isChecked(at) || isObsoletePart(keyspace, data, view, at)) continue;
       const error = corruptionOfStep(keyspace, data, view, at);
       if (error !== null) return { error, at };
       visitSteps(data, view, at, visit);
@@ -88,6 +93,19 @@ export function loadEntryKeys(
     throw error;
   }
   return null;
+}
+
+/** A part that has already run needs no data, so it must not wait for a repair. */
+function isObsoletePart(
+  keyspace: MemoryKeyspace,
+  data: Uint8Array,
+  view: DataView,
+  at: number,
+): boolean {
+  if (operationCommandId(view, at) !== CommandId.runPart) return false;
+  const args = new Args(8);
+  decodeOperation(data, view, at, args);
+  return lockOfPart(keyspace, args) === null;
 }
 
 /** A finalize step has no key arguments. Its keys are in the changes that it carries. */

@@ -41,7 +41,7 @@ export class NeededPages {
 
   constructor(applier: Applier, { clock, random }: NodeEnvironment) {
     this.#applier = applier;
-    this.#speculative = new SpeculativeState(applier, clock, random);
+    this.#speculative = SpeculativeState.forDryRuns(applier, clock, random);
   }
 
   /**

@@ -75,11 +75,13 @@ export class OnlyReplica {
   /**
    * Deletes the keys of a corrupt value log entry, unless it has become readable again. No snapshot
    * or long read may be using the store. Returns false if the entry's hash table leaf is also
-   * corrupt, which must be handled first.
+   * corrupt, which must be handled first, or if a transaction has locked its slot.
    */
   discard(store: KeyspaceStore, corruptEntry: CorruptEntry): boolean {
     const { id: shard, snapshots, values } = this.#shard;
     const { db, slot, location, error } = corruptEntry;
+    // A transaction's part must find the data on which it was evaluated.
+    if (store.ownership.isLocked(slot) && !store.ownership.isMigrating(slot)) return false;
     const isNeeded = unlessCorrupt(() => repairLocally(store, corruptEntry) === "needed");
     if (isNeeded === null) return false;
     if (!isNeeded || isReadableAgain(store, corruptEntry)) return true;

@@ -17,7 +17,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { operationCommandId } from "../../commands/internal/operation.ts";
 import { isChecksumMismatch } from "../../storage/disk/value-log.ts";
-import { changesSlots } from "../../commands/internal/proposal-checks.ts";
+import { changesSlots, isFinalizeStep } from "../../commands/internal/proposal-checks.ts";
 import { SpeculativeState } from "../../replica/scripts/speculative-state.ts";
 import { CorruptSteps, type LostSlot } from "./corrupt-steps.ts";
 import { formatKeys } from "./only-replica.ts";
@@ -69,7 +69,7 @@ export class ValueLogMaintenance {
     this.#skipped = shard.skipped;
     replica.persister.onEntries = (entries) => {
       const { context, keyspace } = replica.applier;
-      if (keyspace.hasColdValues) fetchAhead(keyspace.prefetch, context, entries);
+      if (keyspace.hasColdValues) fetchAhead(keyspace, context, entries);
     };
     this.attach(replica.applier.keyspace);
   }
@@ -170,16 +170,27 @@ export class ValueLogMaintenance {
     const mayBeApplied = entry.index <= this.#startupIndex || this.#hasLearners;
     if (mayBeApplied && (hasNewFailures || watchesSlot(entry.data, this.#lostSlots)))
       this.#skipSteps(entry, failed);
-    else if (hasNewFailures) this.#skipped.record(entry, skipped);
+    else if (hasNewFailures) this.#failOperations(entry, skipped, failed);
     else if (failed.size > 0) this.#entries.saveSoon();
     return !this.#skipped.blocksApplying;
+  }
+
+  /**
+   * Fails the operations of a new entry that need corrupt data. A part cannot fail, because it has
+   * committed. Its writes are skipped as in a replay, once the other failures are durable.
+   */
+  #failOperations(entry: Entry, corrupt: ReadonlySet<number>, failed: ReadonlySet<number>): void {
+    const view = viewOf(entry.data);
+    const failing = [...corrupt].filter((at) => operationCommandId(view, at) !== CommandId.runPart);
+    if (failing.length > failed.size) this.#skipped.record(entry, new Set(failing));
+    else this.#skipSteps(entry, failed);
   }
 
   get #hasLearners(): boolean {
     return this.#replica.raft.conf.learners.length > 0;
   }
 
-  /** Prepares an entry that may have been applied in full, before a restart or by a learner. */
+  /** Prepares an entry whose writes may have been acknowledged, or applied by a learner. */
   #skipSteps(entry: Entry, failed: ReadonlySet<number>): void {
     const { applier, options } = this.#replica;
     const { environment } = this.#node;
@@ -189,7 +200,10 @@ export class ValueLogMaintenance {
       isReplay: index <= this.#startupIndex,
       lostSlots: this.#lostSlots,
     });
-    steps.findIn(entry, new SpeculativeState(applier, environment.clock, environment.random));
+    steps.findIn(
+      entry,
+      SpeculativeState.forDryRuns(applier, environment.clock, environment.random),
+    );
     applier.context.stepFilter = steps;
     const { count, lostKeys } = steps;
     if (count === 0) return;
@@ -232,11 +246,11 @@ export class ValueLogMaintenance {
         return false;
       }
       // If the keys of a corrupt leaf were salvaged just before a crash, no snapshot has them.
-      const mayBeAcknowledged = index <= this.#startupIndex || id === CommandId.finalizeTxn;
+      const mayBeAcknowledged = index <= this.#startupIndex || isFinalizeStep(id);
       const isSalvaged = mayBeAcknowledged && this.#entries.salvageFor(error);
       from = isSalvaged ? at : at + 1;
       // Slots must still be locked and unlocked, because the transaction may have committed.
-      if (isSalvaged || changesSlots(id)) continue;
+      if (isSalvaged || (changesSlots(id) && id !== CommandId.runPart)) continue;
       // A missing file or a failed read may be temporary, and must not cost an acknowledged write.
       if (isChecksumMismatch(error)) skipped.add(at);
     }

@@ -245,7 +245,7 @@ function loadKeys(
   const bytesMax = recordBytesMax(flags.budgetCode);
   const read = (): (Uint8Array | null)[] => [keyspace.txnKeys.read(own, bytesMax, flags.keysOnly)];
   const contents = stepFilter
-    ? (unlessCorrupt(read) ?? readEach(keyspace, own, bytesMax, stepFilter))
+    ? (unlessCorrupt(read) ?? readEach(keyspace, own, flags, stepFilter))
     : read();
   if (contents.includes(null)) return false;
   if (!flags.keysOnly && !flags.hasAllKeys && !stepFilter) keyspace.txnKeys.recordAccess(own);
@@ -260,12 +260,13 @@ function loadKeys(
 function readEach(
   { txnKeys }: Keyspace,
   names: TxnKeyNames,
-  bytesMax: number,
+  { budgetCode, keysOnly }: TxnFlags,
   filter: StepFilter,
 ): (Uint8Array | null)[] {
+  const bytesMax = recordBytesMax(budgetCode);
   return names.offsets.map((offset, at) => {
     try {
-      return txnKeys.read(nameAt(names, at), bytesMax);
+      return txnKeys.read(nameAt(names, at), bytesMax, keysOnly);
     } catch (error) {
       if (!isValueCorruption(error) || at >= names.keys) throw error;
       const key = names.bytes.subarray(offset, offset + names.lengths[at]!);

@@ -1,6 +1,6 @@
 // Finds the likely keys of encoded operations without decoding them, so that they can be
 // prefetched.
-import { isLikelyBlind } from "../../commands/blind-writes.ts";
+import { isLikelyBlind, needsValues } from "../../commands/blind-writes.ts";
 import type { CommandContext } from "../../commands/command.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import {
@@ -10,6 +10,11 @@ import {
   operationDatabase,
   operationLength,
 } from "../../commands/internal/operation.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { visitSteps } from "../../commands/internal/operation-keys.ts";
+import { visitKeys } from "../../commands/table.ts";
+import { unlessCorrupt } from "../../storage/disk/value-log.ts";
+import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { type KeyPrefetch, PREFETCH_KEYS_MAX } from "../../storage/key-prefetch.ts";
 import { STORED_DATABASES } from "../../storage/keyspace.ts";
 import { viewOf } from "../../base/bytes.ts";
@@ -51,10 +56,11 @@ const header = emptyHeader();
  * loads only the key.
  */
 export function fetchAhead(
-  prefetch: KeyPrefetch,
-  context: Pick<CommandContext, "observer">,
+  keyspace: MemoryKeyspace,
+  context: CommandContext,
   entries: readonly Entry[],
 ): void {
+  const { prefetch } = keyspace;
   for (const { type, data } of entries) {
     if (type !== EntryType.normal) continue;
     const view = viewOf(data);
@@ -65,12 +71,38 @@ export function fetchAhead(
       let blind = 0;
       for (let position = 0; position < count; position++) {
         if (context.observer === null && isBlindOperation(data, view, at)) blind |= 1 << position;
+        if (isPartAt(data, view, at)) fetchPart(keyspace, context, data, at);
         at = expectKey(prefetch, position, data, view, at);
       }
       prefetch.fetch(count, blind);
     }
   }
   prefetch.reset();
+}
+
+function isPartAt(data: Uint8Array, view: DataView, at: number): boolean {
+  return (
+    firstArgumentAt(data, at) <= data.length && operationCommandId(view, at) === CommandId.runPart
+  );
+}
+
+/** Only the replica that has evaluated the commands of a part has loaded their keys. */
+function fetchPart(
+  keyspace: MemoryKeyspace,
+  context: CommandContext,
+  data: Uint8Array,
+  at: number,
+): void {
+  visitSteps(data, viewOf(data), at, (command, args, database) => {
+    const withValue = needsValues(context, command, args);
+    visitKeys(command.keys, args, (index) => {
+      // Corruption is handled before the entry is applied.
+      void unlessCorrupt(() =>
+        keyspace.fetch(database, args.view, args.offset(index), args.length(index), withValue),
+      );
+      return !keyspace.store.residency!.reader.cache.isFull;
+    });
+  });
 }
 
 function isBlindOperation(data: Uint8Array, view: DataView, at: number): boolean {

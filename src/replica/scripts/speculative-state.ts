@@ -7,6 +7,9 @@ import { invariant } from "../../base/invariant.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { changesSlots, timeCarriedBy } from "../../commands/internal/proposal-checks.ts";
+import { lockOfPart, runPartCommand, runWrites } from "../../commands/internal/txn-part.ts";
+import { deletePrepared } from "../../commands/internal/txn-records.ts";
+import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { stateOf } from "../../commands/internal/txn-steps.ts";
 import { releaseBytes } from "../../commands/internal/steps.ts";
 import { CommandTable } from "../../commands/table.ts";
@@ -45,6 +48,24 @@ const commands: CommandTable<DataCommand> = new CommandTable(
   appliedCommands.all.map((command) => (changesSlots(command.id) ? clockOnly(command) : command)),
 );
 
+/** Runs the writes of a part, although its slots stay locked. */
+const tentativePart: DataCommand = {
+  ...runPartCommand,
+  apply(context, args) {
+    const { keyspace } = context;
+    const prepared = lockOfPart(keyspace, args);
+    if (prepared === null) return;
+    invariant(keyspace instanceof MemoryKeyspace, "a dry run uses the keyspace of its shard");
+    stateOf(context).advanceClock(timeCarriedBy(runPartCommand.id, args));
+    deletePrepared(keyspace, prepared);
+    keyspace.store.ignoresLocks = true;
+    runWrites(context, args);
+  },
+};
+const dryRunCommands: CommandTable<DataCommand> = new CommandTable(
+  commands.all.map((command) => (command.id === runPartCommand.id ? tentativePart : command)),
+);
+
 function clockOnly(command: DataCommand): DataCommand {
   return {
     ...command,
@@ -80,11 +101,21 @@ export class SpeculativeState extends OperationRunner {
    */
   #open: (() => boolean) | null = null;
 
-  constructor(applier: Applier, clock: Clock, random: Random) {
-    super(applier.keyspace, new SessionTable(applier.sessions), commands);
+  constructor(
+    applier: Applier,
+    clock: Clock,
+    random: Random,
+    table: CommandTable<DataCommand> = commands,
+  ) {
+    super(applier.keyspace, new SessionTable(applier.sessions), table);
     this.applier = applier;
     this.#clock = clock;
     this.#random = random;
+  }
+
+  /** Returns a state that also runs the parts of transactions, to find what an entry needs. */
+  static forDryRuns(applier: Applier, clock: Clock, random: Random): SpeculativeState {
+    return new SpeculativeState(applier, clock, random, dryRunCommands);
   }
 
   /**

@@ -103,17 +103,20 @@ export class WriteBudget {
   /** Makes a dry run, which ends at the first script or when the budget is exhausted. */
   #measure(batch: Batch, applier: Applier, header: EntryHeader, bytesMax: number): BatchVerdict {
     if (this.#speculative?.applier !== applier)
-      this.#speculative = new SpeculativeState(applier, this.#clock, this.#random);
+      this.#speculative = SpeculativeState.forDryRuns(applier, this.#clock, this.#random);
     const speculative = this.#speculative;
     const meter = new WriteMeter(bytesMax);
     speculative.context.observer = new MeteringObserver(meter);
+    let isTorn = false;
     const run: WriteCheck = (bytes, view, at, isFirst) => {
       const id = operationCommandId(view, at);
-      if (isScripted(id)) return false;
+      if (isScripted(id) || isTorn) return false;
       meter.isEnforced = !isFirst || !NEVER_REJECTED.has(id);
       meter.hasToken = hasToken(bytes, view, at);
       try {
-        return speculative.tryRun(bytes, view, at) || CORRUPT_VALUE_ERROR;
+        isTorn = !speculative.tryRun(bytes, view, at);
+        // A part has committed, so its corrupt data is repaired or skipped when it is applied.
+        return !isTorn || (id === CommandId.runPart ? isFirst : CORRUPT_VALUE_ERROR);
       } catch (error) {
         if (error instanceof OverBudget) return error.message;
         throw error;

@@ -27,7 +27,8 @@ export function markValueLost(store: KeyspaceStore, database: number, key: Uint8
   const { arena, ownership, writeIndex, writePosition } = store;
   const db = store.databases[database]!;
   const old = unlessCorrupt(() => store.locate(db, key, viewOf(key), 0, key.length));
-  if (!ownership.has(store.slot) || ownership.isLocked(store.slot)) return false;
+  const isLocked = ownership.isLocked(store.slot) && !store.ignoresLocks;
+  if (!ownership.has(store.slot) || isLocked) return false;
   // The skipped command may have removed the key, which a WATCH on a missing key must notice.
   store.noteRemoval();
   if (old === null) {

@@ -119,7 +119,9 @@ export class Offloader {
       return !isDone();
     };
     const visitLeaf = (db: StoredDatabase, leaf: number, slot: number): number => {
-      if (store.ownership.isLocked(slot)) return 1;
+      // A transaction will soon use its slots, but it may have locked all and read much of them.
+      const { ownership } = store;
+      if (options.includesUsed ? ownership.isMigrating(slot) : ownership.isLocked(slot)) return 1;
       let examined = selection.add(db, leaf);
       if (pageWalk.isActive && !isDone()) examined += pageWalk.run(EXAMINED_RECORDS_MAX, visitPage);
       return pageWalk.isActive || isDone() ? Infinity : examined;

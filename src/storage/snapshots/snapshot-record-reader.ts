@@ -1,4 +1,4 @@
-// Passes each record of a snapshot to a visitor, without keeping any.
+// Passes each record of a snapshot to a visitor, and keeps only those that it selects.
 import type { Ref } from "../keyspace.ts";
 import type { MemoryKeyspace } from "../memory-keyspace.ts";
 import type { StoredDatabase } from "../tables/database.ts";
@@ -8,10 +8,10 @@ import { SnapshotLoader } from "./snapshot-loader.ts";
 const CLEAN_MS_MAX = 1_000;
 
 /**
- * Receives a record that is in no table, and is valid only during the call. If it returns true, the
- * record stays valid until `releaseKept`.
+ * Receives a record that is in no table. Returns whether to free it, to keep it until
+ * `releaseKept`, or to insert it into the keyspace.
  */
-export type SnapshotRecordVisitor = (database: number, ref: Ref) => boolean;
+export type SnapshotRecordVisitor = (database: number, ref: Ref) => "free" | "keep" | "insert";
 
 /** Accepts chunks like a `SnapshotLoader`, but `finish` must not be called. */
 export class SnapshotRecordReader extends SnapshotLoader {
@@ -19,7 +19,7 @@ export class SnapshotRecordReader extends SnapshotLoader {
   readonly #visit: SnapshotRecordVisitor;
   readonly #kept: Ref[] = [];
 
-  /** @param keyspace An empty keyspace that only provides memory, and stays empty. */
+  /** @param keyspace An empty keyspace that provides the memory. */
   constructor(keyspace: MemoryKeyspace, visit: SnapshotRecordVisitor) {
     super(keyspace);
     this.#keyspace = keyspace;
@@ -33,7 +33,11 @@ export class SnapshotRecordReader extends SnapshotLoader {
   }
 
   protected override adopt(db: StoredDatabase, ref: Ref): void {
-    if (this.#visit(this.store.databases.indexOf(db), ref)) this.#kept.push(ref);
+    const action = this.#visit(this.store.databases.indexOf(db), ref);
+    if (action === "insert") {
+      super.adopt(db, ref);
+      this.filler.finish();
+    } else if (action === "keep") this.#kept.push(ref);
     else this.#free(ref);
     // Compact now, while no record is partly loaded.
     if (this.#kept.length === 0 && this.#keyspace.needsCleaning)

@@ -6,6 +6,7 @@ import { limits } from "../../../base/limits/limits.ts";
 import { skipLostFences } from "../../../commands/locks/fences.ts";
 import { type DroppedLock, dropHeldLocks } from "../../../commands/locks/held-locks.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
+import { completeTxn, pendingTxns, txnName } from "../../../commands/internal/txn-pending.ts";
 import { preparedTxns, committedTxns } from "../../../commands/internal/txn-records.ts";
 import type { SlotDelivery } from "../../../commands/internal/migration-steps.ts";
 import { DATABASE_COUNT } from "../../../storage/keyspace.ts";
@@ -54,9 +55,13 @@ export class SurvivingReplica {
     this.#clock = clock;
     this.#hashSeed = hashSeed;
     for (const replica of replicas) this.#applyLog(replica);
-    for (const { keyspace } of this.#appliers) {
+    for (const { keyspace, context } of this.#appliers) {
       keyspace.store.adoption?.step(Infinity);
-      this.unfinished += preparedTxns(keyspace).length + committedTxns(keyspace).length;
+      const [locks, records] = [preparedTxns(keyspace), committedTxns(keyspace)];
+      this.unfinished += new Set([...locks, ...records].map(txnName)).size;
+      // As a coordinator, the shard has the parts that it has committed for its own keys.
+      for (const txn of pendingTxns(keyspace.ownership.shard, locks, () => records))
+        completeTxn(context, txn);
       for (const lock of [...keyspace.ownership.locks]) {
         if (isTxnLock(lock.move)) keyspace.txnKeys.unlock(lock);
         else keyspace.slotMigrator.unlock(lock);

@@ -271,7 +271,7 @@ export class RedisReplicas implements FeaturePart {
     requireAllShards(node);
     return this.#syncQueue.run(node, async () => {
       link.requireOpen();
-      const cut = await PinnedCut.create(node);
+      const cut = await PinnedCut.create(node, link.isReplica);
       try {
         // The system data contains the function libraries.
         systemData.refresh();
