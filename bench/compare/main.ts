@@ -2,7 +2,6 @@
 // with Redis precisely enough to judge a single optimization.
 import { writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { commandOf, missingHistory } from "../../test/support/releases.ts";
 import { parsePositive, splitNames } from "../options.ts";
 import { Children } from "../servers/children.ts";
 import { kvorumPath } from "../servers/kvorum.ts";
@@ -36,7 +35,6 @@ ${workloads.map(({ name, title }) => `      ${name.padEnd(18)}${title}\n`).join(
       startup           CPU time until a server is ready
       idle, idle-shards CPU time of one idle node, and of three with 1 or 64 shards
   --build NAME=COMMAND  another build to compare with, such as old=../old/bin/kvorum; repeatable
-  --release VERSION     a release to compare with, built from the git history; repeatable
   --peers NAMES         other products: redis, valkey, kvrocks (default: redis; "" for none)
                         REDIS_SERVER and KVROCKS select other executables
   --chart FILE          write an SVG chart of the warm throughput, and print a Markdown table
@@ -48,12 +46,6 @@ function parseBuild(text: string): Contender {
   const [, name, command] = /^([^=]+)=(.+)$/.exec(text) ?? [];
   if (command === undefined) throw new RangeError(`--build: ${text} is not NAME=COMMAND`);
   return kvorumBuild(name!, command.split(" "));
-}
-
-function releaseBuild(version: string): Contender {
-  const command = commandOf(version);
-  if (command === null) throw new Error(missingHistory(version));
-  return kvorumBuild(version, [command]);
 }
 
 function peerNamed(name: string): Contender {
@@ -91,7 +83,6 @@ const { values } = parseArgs({
   options: {
     workloads: { type: "string", default: NAMES.join() },
     build: { type: "string", multiple: true, default: [] },
-    release: { type: "string", multiple: true, default: [] },
     peers: { type: "string", default: "redis" },
     chart: { type: "string" },
     warm: { type: "string", default: "40" },
@@ -106,11 +97,7 @@ else {
   if (unknown !== undefined)
     throw new RangeError(`--workloads: ${unknown} is not a workload; see --help`);
   const [cold, warm] = [parseRounds("cold", values.cold), parseRounds("warm", values.warm)];
-  const builds = [
-    ...values.release.map(releaseBuild),
-    ...values.build.map(parseBuild),
-    kvorumBuild("kvorum", [kvorumPath]),
-  ];
+  const builds = [...values.build.map(parseBuild), kvorumBuild("kvorum", [kvorumPath])];
   const run = {
     children: new Children(),
     contenders: [...splitNames(values.peers).map(peerNamed), ...builds],
