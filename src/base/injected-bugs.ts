@@ -134,6 +134,22 @@ export const injectedBugs = {
   extensionLocksNothing: false,
   /** A group of requests commits although one of them has already committed elsewhere. */
   groupCommitsKnownRequest: false,
+  /** A replica evaluates commands although it does not have the lock of their transaction. */
+  evaluatedOnLaggingReplica: false,
+  /** Replies from unlocked slots are trusted after those slots have been locked. */
+  repliesKeptAfterExtension: false,
+  /** A run commits although it has guessed a wrong reply. */
+  guessedRepliesCommitted: false,
+  /** A run commits although some of its slots were locked only afterward. */
+  probeCommitted: false,
+  /** A transaction that has locks waits for further ones. */
+  extensionWaits: false,
+  /** The tentative writes of an evaluation stay open while other work runs. */
+  evaluationOpenAcrossAwait: false,
+  /** A transaction that logs commands does not use up its idempotency token. */
+  txnTokenNotStored: false,
+  /** A transaction that logs commands runs although a watched key has changed. */
+  txnIgnoresWatch: false,
   /** A shard adopts another shard's clock, however far ahead it is. */
   clockSkewUnbounded: false,
   /** Replies between nodes do not carry the hybrid logical timestamp. */

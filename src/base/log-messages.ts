@@ -80,6 +80,7 @@ export const LOG_MESSAGES = [
   "corrupt data: repaired",
   "corrupt data: logged writes skipped",
   "cannot record skipped writes",
+  "a cross-shard transaction had other results than its client received",
   "corrupt data: resyncing from another replica",
   "corrupt data: no replica can repair it, so commands that need it fail",
   "corrupt data: these keys lost their values; set or delete them",

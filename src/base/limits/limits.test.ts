@@ -14,6 +14,7 @@ import { libraryLimits } from "./library.ts";
 import { requestLimits } from "./requests.ts";
 import { scriptLimits } from "./scripts.ts";
 import { sentinelLimits } from "./sentinel.ts";
+import { transactionLimits } from "./transactions.ts";
 import { waitLimits } from "./waits.ts";
 
 afterEach(() => changeLimits({}));
@@ -36,6 +37,7 @@ const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
   "Change feed": feedLimits,
   "Pub/Sub and notifications": channelLimits,
   Sentinel: sentinelLimits,
+  "Cross-shard transactions": transactionLimits,
   "Standby clusters and imports": standbyLimits,
   HTTP: httpLimits,
   "Scripts and users": scriptLimits,

@@ -13,6 +13,7 @@ import type { Limit } from "./limit.ts";
 import { type RequestLimit, requestLimits } from "./requests.ts";
 import { type ScriptLimit, scriptLimits } from "./scripts.ts";
 import { type SentinelLimit, sentinelLimits } from "./sentinel.ts";
+import { type TransactionLimit, transactionLimits } from "./transactions.ts";
 import { type WaitLimit, waitLimits } from "./waits.ts";
 
 /** The name of any built-in limit. */
@@ -29,6 +30,7 @@ export type LimitName =
   | SentinelLimit
   | HttpLimit
   | ScriptLimit
+  | TransactionLimit
   | LibraryLimit;
 
 /** The definitions of all limits, by name. */
@@ -45,6 +47,7 @@ export const limitDefinitions: Readonly<Record<LimitName, Limit>> = {
   ...sentinelLimits,
   ...httpLimits,
   ...scriptLimits,
+  ...transactionLimits,
   ...libraryLimits,
 };
 

@@ -15,6 +15,14 @@ export const SHARD_BUGS = [
   "partRunsAtEntryTime",
   "extensionLocksNothing",
   "groupCommitsKnownRequest",
+  "evaluatedOnLaggingReplica",
+  "repliesKeptAfterExtension",
+  "guessedRepliesCommitted",
+  "probeCommitted",
+  "extensionWaits",
+  "evaluationOpenAcrossAwait",
+  "txnTokenNotStored",
+  "txnIgnoresWatch",
   "migratedVersionsReused",
 ] as const;
 

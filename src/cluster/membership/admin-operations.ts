@@ -9,6 +9,7 @@ import type { MembershipLeader } from "./membership-leader.ts";
 import { memberOf } from "./member-list.ts";
 import type { Membership } from "./membership.ts";
 import type { Replica } from "../../replica/replica.ts";
+import type { GroupTxn } from "../transactions/group-txn.ts";
 import type { LongScript } from "../../replica/scripts/long-script.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -43,6 +44,7 @@ export interface AdminOperationsOwner {
   readonly identity: Identity;
   readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
   readonly system: { readonly replica: Replica };
+  readonly transactions: { longScriptsOf(replica: Replica): readonly GroupTxn[] };
 }
 
 /**
@@ -178,6 +180,17 @@ export class AdminOperations {
     const kills: Promise<AdminReply>[] = [];
     let rejection: string | null = null;
     for (const { replica } of led) {
+      for (const txn of this.#node.transactions.longScriptsOf(replica)) {
+        const error = txn.scripts.kill(isFunction);
+        if (error !== null) rejection ??= error;
+        else
+          kills.push(
+            this.#awaitKill(
+              () => txn.state === "committed",
+              () => txn.state === "abandoned",
+            ),
+          );
+      }
       const script = replica.proposer.longScript;
       if (script === null || script.hasFinished) continue;
       const error = script.kill(isFunction);
@@ -197,7 +210,7 @@ export class AdminOperations {
    * Waits until the entry with the error of a killed script is committed. If the leader changes
    * before that, the script runs again on the new leader, and must be killed there.
    */
-  async #confirmKill({ raft, proposer }: Replica, script: LongScript): Promise<AdminReply> {
+  #confirmKill({ raft, proposer }: Replica, script: LongScript): Promise<AdminReply> {
     const { term } = raft;
     const isAbandoned = (): boolean =>
       raft.term !== term ||
@@ -205,6 +218,10 @@ export class AdminOperations {
       (script.entryIndex === 0 && proposer.longScript !== script);
     const isCommitted = (): boolean =>
       script.entryIndex !== 0 && raft.commitIndex >= script.entryIndex;
+    return this.#awaitKill(isCommitted, isAbandoned);
+  }
+
+  async #awaitKill(isCommitted: () => boolean, isAbandoned: () => boolean): Promise<AdminReply> {
     const isDecided = (): boolean => isAbandoned() || isCommitted();
     if (await this.#membership.waitUntil(isDecided, OPERATION_MS_MAX)) {
       return reply(isAbandoned() ? AdminOutcome.adminNotLeader : AdminOutcome.adminDone);

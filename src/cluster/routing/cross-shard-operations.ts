@@ -13,16 +13,17 @@ import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import { execCommand } from "../../commands/internal/transaction.ts";
 import { readUndeclared } from "../../commands/internal/txn-format.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
+import { decodeCall } from "../../replica/cross-shard/sharded-data.ts";
+import type { SlotOwners } from "../transactions/cross-shard-operation.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { CrossShardOutcome, TxnGateway } from "../transactions/txn-gateway.ts";
 import type { MigrationPauses } from "../transactions/migration-pauses.ts";
-import { itemsOf } from "../../resp/reply-parts.ts";
-import type { SlotOwners } from "../transactions/cross-shard-operation.ts";
+import { itemsOf, stringsAt } from "../../resp/reply-parts.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
-import { runScripts, ScriptRequest } from "./script-request.ts";
+import { encodeScripts, runScripts, ScriptRequest } from "./script-request.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
-import type { CommandRoute, SlotMap } from "./slot-map.ts";
+import { type CommandRoute, type SlotMap, slotOwnersOf } from "./slot-map.ts";
 import { isError } from "../transactions/log-port.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { type CrossShardBalancing, reportToBalancer } from "./cross-shard-feedback.ts";
@@ -79,20 +80,8 @@ export async function runPipeline(
   return "answered";
 }
 
-function slotOwnersOf(map: SlotMap, shardScope?: readonly number[] | null): SlotOwners {
-  return {
-    shardOf: (slot) => map.ownerOf(slot),
-    shards: shardScope ?? map.owners,
-    isPartial: (shardScope ?? null) !== null,
-    get version() {
-      return map.version;
-    },
-  };
-}
-
 /**
- * Runs and answers one cross-shard operation, or several scripts of one connection whose declared
- * keys are in one shard.
+ * Runs and answers one cross-shard operation, or several scripts of one connection.
  *
  * @returns The operations that were not executed and must be queued again.
  */
@@ -127,6 +116,12 @@ export async function runCrossShard(
     target.split();
     return [];
   }
+  if (operations.length > 1 && gateway.logsCommands) {
+    const rest = await runScriptsAcrossShards(gateway, owners, operations, undeclared);
+    const answered = operations.length - (rest ?? operations).length;
+    if (undeclared !== null) balancing.loadStats.keyUse.addCrossing(undeclared.keys, answered);
+    if (rest !== null) return rest;
+  }
   const args = new Args(8);
   decodeOperation(bytes, viewOf(bytes), 0, args);
   const { protocol } = target;
@@ -147,4 +142,34 @@ export async function runCrossShard(
     if (outcome.usec !== undefined) target.onTimed?.(command, outcome.usec, args, 0);
   } else target.failReply(sequence, failureFor(outcome, bytes));
   return operations.slice(1);
+}
+
+/**
+ * Runs scripts of one connection in one transaction, and answers those that ran. Returns the
+ * others, or null if none has run and the first one must run separately.
+ */
+async function runScriptsAcrossShards(
+  gateway: TxnGateway,
+  owners: SlotOwners,
+  scripts: readonly QueuedOperation[],
+  undeclared: UndeclaredKeys | null,
+): Promise<readonly QueuedOperation[] | null> {
+  const encoded = encodeScripts(scripts);
+  const pipeline = { ...decodeCall(encoded, scripts[0]!.target.protocol), encoded };
+  const outcome = await gateway.run(pipeline, owners, undeclared);
+  if (outcome.outcome === "again") return scripts;
+  if (outcome.outcome !== "done") {
+    if (outcome.isTooLarge === true) return null;
+    for (const { target, sequence } of scripts) target.failReply(sequence, outcome);
+    return [];
+  }
+  // Without the stored reply, it is unknown how many of the scripts have run.
+  if (isError(outcome.reply)) {
+    for (const { target, sequence } of scripts) target.failReply(sequence, REPLY_DISCARDED);
+    return [];
+  }
+  const replies = stringsAt(outcome.reply);
+  for (const [at, { content }] of replies.entries())
+    scripts[at]!.target.rawReply(scripts[at]!.sequence, content);
+  return scripts.slice(replies.length);
 }

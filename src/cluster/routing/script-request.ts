@@ -41,11 +41,12 @@ export function runScripts(
   const { isWrite, sequence } = scripts[0]!;
   return new Promise((resolve) => {
     const request = new ScriptRequest(scripts, resolve);
-    shard.submitEncoded(isWrite, encoded(scripts), request, sequence);
+    shard.submitEncoded(isWrite, encodeScripts(scripts), request, sequence);
   });
 }
 
-function encoded(scripts: readonly QueuedOperation[]): Uint8Array {
+/** Encodes scripts as one operation. */
+export function encodeScripts(scripts: readonly QueuedOperation[]): Uint8Array {
   if (scripts.length === 1) return scripts[0]!.bytes;
   const buffer = new OperationBuffer(1024);
   const args = argsOfParts(scripts.map(({ bytes }) => bytes));

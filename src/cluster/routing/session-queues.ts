@@ -40,7 +40,7 @@ const SCRIPTS_BYTES_MAX = 1024 * 1024;
 /** What the session queues need to route and run operations. */
 export interface SessionQueuesHost extends Routing {
   /**
-   * Runs one cross-shard operation, or several scripts whose declared keys are in one shard.
+   * Runs one cross-shard operation, or several scripts that have the same route.
    * Resolves to the operations that were not executed and must be queued again.
    */
   runCrossShard(
@@ -329,13 +329,13 @@ export class SessionQueues {
   }
 
   /**
-   * Dequeues the first script and those directly after it whose keys are in the same shard. Sent
+   * Dequeues the first script and those directly after it that have the same route. Sent
    * separately, each would have to wait for the previous reply.
    */
   #takeScripts(sessionQueue: SessionQueue, route: CommandRoute): QueuedOperation[] {
     const scripts = [this.#dequeue(sessionQueue)];
     const first = scripts[0]!;
-    if (typeof route === "string" || !isBatchableScript(first)) return scripts;
+    if (!isBatchableScript(first)) return scripts;
     for (let bytes = first.bytes.length; scripts.length < SCRIPTS_MAX;) {
       const next = sessionQueue.waiting[0];
       if (next === undefined || next.target !== first.target || !isBatchableScript(next)) break;

@@ -5,6 +5,7 @@ import { NO_SLOT, SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { SYSTEM_SHARD, type MigratedSlots, type SlotOwnership } from "../../storage/ownership.ts";
 import type { RemoteShard } from "./remote-shard.ts";
 import type { LocalShard } from "./local-shard.ts";
+import type { SlotOwners } from "../transactions/cross-shard-operation.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -221,4 +222,16 @@ function hasFixedKeys({ keys, id }: DataCommand): boolean {
   return (
     countAt === undefined && keyword === undefined && namedBy === undefined && storeAt === undefined
   );
+}
+
+/** Returns the view of a slot map for one cross-shard operation. */
+export function slotOwnersOf(map: SlotMap, shardScope?: readonly number[] | null): SlotOwners {
+  return {
+    shardOf: (slot) => map.ownerOf(slot),
+    shards: shardScope ?? map.owners,
+    isPartial: (shardScope ?? null) !== null,
+    get version() {
+      return map.version;
+    },
+  };
 }

@@ -22,6 +22,9 @@ import { ApplyContext } from "../../replica/apply/apply-context.ts";
 import type { DoneOutcome, Outcome } from "../../replica/outcome.ts";
 import type { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
+import type { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
+import { CommandRead } from "./command-reads.ts";
+import type { SlotOwners } from "./cross-shard-operation.ts";
 import { confirmLeaders } from "./confirm-leaders.ts";
 import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 
@@ -30,12 +33,12 @@ const ATTEMPTS_MAX = 2;
 
 /** What cross-shard reads need from the node. */
 export interface CrossShardReaderHost {
-  /** The cluster's hash seed, so that keys have the same hashes here as in their shards. */
-  readonly hashSeed: readonly [number, number];
+  readonly empty: EmptyShard;
   readonly random: Random;
   readonly clock: Clock;
   /** The maximum number of elements that a command may visit. */
   readonly workMax: number;
+  readonly semantics: number;
   /** This node's counters of keyspace hits and misses, and its observer of commands. */
   readonly reading: Pick<ApplyContext, "hits" | "misses" | "observer">;
 }
@@ -72,13 +75,25 @@ export class CrossShardReader {
   /**
    * Returns the outcome, or null if the read must run as a transaction: its keys kept changing, a
    * shard could not send them, or it uses undeclared keys.
+   *
+   * @param map If it is given, the commands are first sent to the shards instead.
    */
-  async read(read: CrossShardRead, groups: readonly ShardKeys[]): Promise<Outcome | null> {
+  async read(
+    read: CrossShardRead,
+    groups: readonly ShardKeys[],
+    map: SlotOwners | null,
+  ): Promise<Outcome | null> {
     if (read.needsQuorum === true) {
       const shards = groups.map(({ shard }) => shard);
       // A transaction may contain reads that report elapsed time, such as XPENDING.
       const failure = await confirmLeaders(this.#port, shards, read.command.id === CommandId.exec);
       if (failure !== null) return failure === SHARD_REMOVED ? null : failure;
+    }
+    if (map !== null) {
+      const { empty, clock, workMax, semantics } = this.#host;
+      const pinned = { timeMs: clock.wallMs(), workMax, semantics };
+      const reply = await new CommandRead(empty, map, pinned).run(this.#port, read);
+      if (reply !== null) return { outcome: "done", reply, usec: 0 };
     }
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const fetches = groups.map(({ shard, keys }) => this.#fetch(shard, keys, read));
@@ -135,8 +150,8 @@ export class CrossShardReader {
     found: readonly KeysReadResult[],
     nowMs: number,
   ): DoneOutcome | null {
-    const { hashSeed, random, workMax, reading } = this.#host;
-    const [seed0, seed1] = hashSeed;
+    const { empty, random, workMax, reading } = this.#host;
+    const [seed0, seed1] = empty.hashSeed;
     const startMs = this.#host.clock.monotonicMs();
     this.#scratch ??= new ScratchKeyspace(new MemoryKeyspace({ seed0, seed1 }));
     const scratch = this.#scratch;

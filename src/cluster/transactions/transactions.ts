@@ -35,12 +35,19 @@ import { termOf } from "../../commands/internal/txn-format.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import type { FeatureSupport } from "../feature-level.ts";
+import { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
+import type { EvaluatingReplica } from "../../replica/cross-shard/evaluator.ts";
+import { serveEvaluation } from "../../replica/cross-shard/serve-evaluation.ts";
+import { type SlotMap, slotOwnersOf } from "../routing/slot-map.ts";
+import type { GroupTxn } from "./group-txn.ts";
+import { TxnGroups } from "./txn-groups.ts";
+import { TxnCounts, type TxnHost } from "./txn-host.ts";
 
 const RECOVERY_SCAN_MS = 250;
 
 /** What cross-shard transactions need of their node. */
 export interface TransactionsOwner {
-  readonly level: FeatureSupport<"leaderCoordination">;
+  readonly level: FeatureSupport<"leaderCoordination" | "commandTxns">;
   readonly environment: NodeEnvironment;
   readonly identity: { readonly hashSeed: readonly [number, number] };
   readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
@@ -48,10 +55,14 @@ export interface TransactionsOwner {
   readonly replicas: {
     readonly identities: WriterIdentities;
     readonly workMax: number;
+    readonly semantics: number;
     isTicked(replica: Replica): boolean;
   };
-  /** Rejects an operation that is too large for the Raft log. */
-  readonly router: { readonly operationLimit: { rejectionOfArgs(args: Args): string | null } };
+  readonly router: {
+    readonly map: SlotMap;
+    /** Rejects an operation that is too large for the Raft log. */
+    readonly operationLimit: { rejectionOfArgs(args: Args): string | null };
+  };
   /** Answers the request of a slot migration's target shard. */
   readonly sharding: {
     exportSlots(replica: Replica, wanted: SlotRequest): Promise<Uint8Array | null>;
@@ -62,11 +73,15 @@ export class Transactions {
   readonly gateway: TxnGateway;
   readonly migrationPauses: MigrationPauses;
   readonly logs: ShardLogs;
+  readonly counts: TxnCounts = new TxnCounts();
   readonly #node: TransactionsOwner;
   readonly #finalizer: TxnFinalizer;
   readonly #recovery: TxnRecovery;
   readonly #coordinators = new WeakMap<Replica, TxnCoordinator>();
+  readonly #groups = new WeakMap<TxnCoordinator, TxnGroups>();
+  readonly #empty: EmptyShard;
   #scannedMs = 0;
+  #isClosed = false;
 
   constructor(node: TransactionsOwner) {
     const { shardSet, environment, replicas } = node;
@@ -75,19 +90,30 @@ export class Transactions {
     this.logs = new ShardLogs(shardSet, identities, environment.clock, (args) =>
       node.router.operationLimit.rejectionOfArgs(args),
     );
+    this.#empty = new EmptyShard(node.identity.hashSeed);
     const reads = {
-      hashSeed: node.identity.hashSeed,
+      empty: this.#empty,
       random: environment.random,
       clock: environment.clock,
       get workMax() {
         return replicas.workMax;
+      },
+      get semantics() {
+        return replicas.semantics;
       },
       get reading() {
         return node.shards.get(SYSTEM_SHARD)!.replica.applier.reading;
       },
     };
     const own = identities.allocate("coordinator");
-    this.#finalizer = new TxnFinalizer(this.logs);
+    this.#finalizer = new TxnFinalizer(this.logs, (shard) => {
+      this.counts.divergedParts++;
+      environment.report(
+        "error",
+        "a cross-shard transaction had other results than its client received",
+        { shard },
+      );
+    });
     this.gateway = new TxnGateway(this.logs, this.#finalizer, own, reads, node.level);
     this.migrationPauses = new MigrationPauses(this.logs, reads.clock);
     this.#recovery = new TxnRecovery(this.#finalizer);
@@ -116,9 +142,53 @@ export class Transactions {
     return coordinator;
   }
 
-  /**
-   * Accepts a request to a shard's leader: a transaction, a status query or a request for slots.
-   */
+  #groupsOf(replica: Replica, coordinator: TxnCoordinator): TxnGroups {
+    const known = this.#groups.get(coordinator);
+    if (known !== undefined) return known;
+    const { environment, replicas, router, shards } = this.#node;
+    const host: TxnHost = {
+      port: this.logs,
+      scheduler: environment.scheduler,
+      scripts: replica.proposer.scripts,
+      counts: this.counts,
+      settings: replicas,
+      empty: this.#empty,
+      onFatal: environment.onFatal,
+      localReplica: (shard) => this.#localReplica(shard),
+      slotOwners: () => slotOwnersOf(router.map),
+      isLeading: () =>
+        !this.#isClosed &&
+        replica.isLeader &&
+        replica.raft.term === coordinator.term &&
+        shards.get(coordinator.shard)?.replica === replica,
+    };
+    const groups = new TxnGroups(host, coordinator);
+    this.#groups.set(coordinator, groups);
+    return groups;
+  }
+
+  #localReplica(shard: number): EvaluatingReplica | null {
+    const replica = this.#node.shards.get(shard)?.replica;
+    if (replica === undefined || replica.raft.isStateLost || this.#isClosed) return null;
+    const { applier, isLeader, proposer } = replica;
+    return { applier, isLeader, budgetBytes: proposer.budget.bytesMax() };
+  }
+
+  /** Returns the transactions of a coordinator shard whose scripts are running in a thread. */
+  longScriptsOf(replica: Replica): GroupTxn[] {
+    const coordinator = this.#coordinators.get(replica);
+    const running = coordinator && this.#groups.get(coordinator)?.running;
+    return [...(running ?? [])].filter(
+      ({ state, scripts }) => state === "running" && scripts.usesThread,
+    );
+  }
+
+  /** Stops all evaluations and scripts, because the node is shutting down. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** Accepts a request that a shard's leader handles without logging it. */
   onLeaderRequest(
     replica: Replica,
     bytes: Uint8Array,
@@ -149,6 +219,13 @@ export class Transactions {
     }
     if (id === CommandId.queryTxnStatus) {
       sendReply(target, sequence, await this.#answerStatusQuery(replica, coordinator, args));
+    } else if (id === CommandId.evaluate) {
+      const rejection = replica.proposer.scripts.services.writeRejection(true);
+      sendReply(
+        target,
+        sequence,
+        await serveEvaluation(args, () => this.#localReplica(coordinator.shard), rejection),
+      );
     } else if (id === CommandId.exportSlots) {
       const wanted = readSlotRequest(args);
       const allowed = this.migrationPauses.filterRequest(wanted);
@@ -157,11 +234,11 @@ export class Transactions {
       if (wanted.slots.length === 0) sendReply(target, sequence, new Uint8Array(0));
       else sendReply(target, sequence, await this.#node.sharding.exportSlots(replica, allowed));
     } else {
-      invariant(
-        id === CommandId.transact,
-        "a request to a leader is a status query, a request for slots or a transaction",
-      );
-      const result = await coordinator.runRequest(readTxnRequest(args));
+      invariant(id === CommandId.transact, "any other request to a leader is a transaction");
+      const request = readTxnRequest(args);
+      const runner =
+        request.logsCommands === true ? this.#groupsOf(replica, coordinator) : coordinator;
+      const result = await runner.runRequest(request);
       if (result.outcome === "done") {
         sendReply(target, sequence, result.reply);
         target.onTimed?.(requestTxnCommand, result.usec ?? 0, args, 0);
@@ -215,7 +292,11 @@ export class Transactions {
     const led = [...shards].filter(
       ([, { replica }]) => replica.serving && replicas.isTicked(replica),
     );
-    const states = led.map(([id, { replica }]) => ({ id, keyspace: replica.applier.keyspace }));
+    const states = led.map(([id, { replica }]) => ({
+      id,
+      keyspace: replica.applier.keyspace,
+      term: replica.raft.term,
+    }));
     this.#recovery.scan(states, nowMs);
   }
 }

@@ -60,7 +60,7 @@ export interface CoordinatorReplica {
 export class TxnCoordinator {
   readonly shard: number;
   readonly term: number;
-  readonly #replica: CoordinatorReplica;
+  readonly replica: CoordinatorReplica;
   readonly #port: LogPort;
   readonly #finalizer: TxnFinalizer;
   #lastNumber = 0;
@@ -80,7 +80,7 @@ export class TxnCoordinator {
   ) {
     this.shard = shard;
     this.term = term;
-    this.#replica = replica;
+    this.replica = replica;
     this.#port = port;
     this.#finalizer = finalizer;
   }
@@ -135,7 +135,7 @@ export class TxnCoordinator {
     if (isRunning && !injectedBugs.runningTxnReportedEnded) return null;
     if (term > this.term && !isLatest && !injectedBugs.deposedLeaderReportsStatus) return null;
     failpoints.reached?.("txn.status.queried");
-    const { keyspace, timeMs } = this.#replica.applier;
+    const { keyspace, timeMs } = this.replica.applier;
     const due = storedOutcomes(keyspace, txn).find(({ shard }) => shard === participant);
     return packStatusReply(timeMs, due?.changes ?? NOTHING);
   }
@@ -149,8 +149,8 @@ export class TxnCoordinator {
       shards.at(-1)?.shard === this.shard,
       "a request is sent to the highest-numbered shard among its keys",
     );
-    const isDuplicate = !this.#replica.applier.sessions.isNew(requestId.owner, requestId.number);
-    if (isDuplicate) return this.#reject(transaction);
+    const isDuplicate = !this.replica.applier.sessions.isNew(requestId.owner, requestId.number);
+    if (isDuplicate) return this.reject(transaction);
     const participantKeys = shards
       .slice(0, -1)
       .reduce((sum, { names }) => sum + names.keys.length, 0);
@@ -161,7 +161,7 @@ export class TxnCoordinator {
   async #attempt(transaction: TxnRequest, noWait: boolean): Promise<Outcome> {
     const id = this.begin();
     const toPrepare: readonly ShardNames[] = transaction.shards.slice(0, -1);
-    const txn = txnHeaderOf(id, this.#replica.clock.acceptedMsMax);
+    const txn = txnHeaderOf(id, this.replica.clock.acceptedMsMax);
     const flags = noWait ? { ...transaction.flags, noWait } : transaction.flags;
     const { parts, participants } = await prepareAll(this.#port, txn, this.shard, toPrepare, flags);
     if (Array.isArray(parts)) {
@@ -172,7 +172,7 @@ export class TxnCoordinator {
     if (typeof parts !== "number") return parts;
     if (parts === TxnStatus.tooLarge) return this.#rejectAsTooLarge(transaction);
     const hasConflict = noWait && parts === TxnStatus.locked;
-    return hasConflict ? this.#attempt(transaction, false) : this.#reject(transaction);
+    return hasConflict ? this.#attempt(transaction, false) : this.reject(transaction);
   }
 
   /**
@@ -180,7 +180,7 @@ export class TxnCoordinator {
    * of the request can commit later. The entry guarantees that, or returns the stored reply if a
    * duplicate has already committed.
    */
-  #reject({ requestId, protocol }: TxnRequest): Promise<Outcome> {
+  reject({ requestId, protocol }: TxnRequest): Promise<Outcome> {
     const shards = [{ shard: this.shard, names: NO_NAMES }];
     const flags = { ...NO_FLAGS, isRejected: true };
     const empty = { requestId, protocol, flags, isScript: false, shards, operation: NOTHING };
@@ -192,7 +192,7 @@ export class TxnCoordinator {
    * text.
    */
   async #rejectAsTooLarge(transaction: TxnRequest): Promise<Outcome> {
-    const outcome = await this.#reject(transaction);
+    const outcome = await this.reject(transaction);
     if (outcome.outcome !== "done" || outcome.reply[0] !== TxnStatus.finished) return outcome;
     return { ...outcome, reply: Uint8Array.of(TxnStatus.tooLarge) };
   }
@@ -208,8 +208,7 @@ export class TxnCoordinator {
     const outcome = await this.#port.run(this.shard, command, commitArguments(commit, operation));
     const participants = parts.map(({ shard }) => shard);
     if (outcome.outcome !== "done") {
-      const isAborted = outcome.outcome === "notDone" || injectedBugs.abortOnUnknownCommit;
-      void this.end(id, participants, isAborted ? UNCHANGED : null);
+      void this.end(id, participants, resultOfFailedCommit(outcome));
       return outcome;
     }
     failpoints.reached?.("txn.committed");
@@ -219,6 +218,11 @@ export class TxnCoordinator {
     void this.end(id, participants, result);
     return { outcome: "done", reply: result.reply, usec: outcome.usec };
   }
+}
+
+/** Returns how a transaction ends if its commit has failed. See {@link TxnCoordinator.end}. */
+export function resultOfFailedCommit({ outcome }: Failure): TxnResult | null {
+  return outcome === "notDone" || injectedBugs.abortOnUnknownCommit ? UNCHANGED : null;
 }
 
 function txnHeaderOf({ owner, number }: TxnId, below: number): TxnHeader {

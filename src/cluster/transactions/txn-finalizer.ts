@@ -5,6 +5,7 @@ import { injectedBugs } from "../../base/injected-bugs.ts";
 import { queryStatusCommand } from "../../commands/internal/leader-requests.ts";
 import {
   isCoordinatorDriven,
+  termOf,
   type TxnHeader,
   type TxnId,
   type TxnOutcome,
@@ -18,7 +19,13 @@ import {
   finalizeArguments,
   finalizeTxnCommand,
 } from "../../commands/internal/txn-steps.ts";
-import { bytesOf, SHARD_REMOVED, type LogPort } from "./log-port.ts";
+import {
+  isPart,
+  partArguments,
+  PartResult,
+  runPartCommand,
+} from "../../commands/internal/txn-part.ts";
+import { bytesOf, numberOf, SHARD_REMOVED, type LogPort } from "./log-port.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { preparedTxns, committedTxns } from "../../commands/internal/txn-records.ts";
@@ -41,8 +48,15 @@ export class TxnFinalizer {
   readonly #port: LogPort;
   /** For each coordinator shard, the transactions whose records can be deleted. */
   readonly #finalized = new Map<number, TxnId[]>();
+  readonly #onDiverged: (shard: number) => void;
 
-  constructor(port: LogPort) {
+  /** @param onDiverged Called if a part has had other replies than when it was evaluated. */
+  constructor(
+    port: LogPort,
+    onDiverged: (shard: number) => void = () =>
+      invariant(false, "a part has its evaluated replies"),
+  ) {
+    this.#onDiverged = onDiverged;
     this.#port = port;
   }
 
@@ -53,24 +67,12 @@ export class TxnFinalizer {
     participants: readonly number[],
     { timeMs, outcomes }: TxnResult,
   ): Promise<boolean> {
-    invariant(
-      !participants.includes(coordinatorShard),
-      "a coordinator is never its own participant",
-    );
     const responses = participants.map((participant) => {
       const changes = outcomes.find(({ shard }) => shard === participant)?.changes ?? NOTHING;
-      return this.#port.run(
-        participant,
-        finalizeTxnCommand,
-        finalizeArguments(txn, timeMs, changes),
-      );
+      return this.#deliver(participant, txn, timeMs, changes);
     });
     if (injectedBugs.txnRecordDeletedEarly) await this.#cleanUpAt(coordinatorShard, [txn]);
-    // A removed shard counts as confirmed, because a shard is removed only if it has no locked
-    // keys.
-    const isConfirmed = (await Promise.all(responses)).every(
-      (response) => response.outcome === "done" || response === SHARD_REMOVED,
-    );
+    const isConfirmed = (await Promise.all(responses)).every(Boolean);
     if (!isConfirmed || outcomes.length === 0) return isConfirmed;
     const finalized = this.#finalized.get(coordinatorShard) ?? [];
     finalized.push(txn);
@@ -102,8 +104,22 @@ export class TxnFinalizer {
     // transaction records.
     const { timeMs, changes } =
       bytes === null ? { timeMs: 0, changes: NOTHING } : readStatusReply(bytes);
-    const args = finalizeArguments({ ...txn, below: 0 }, timeMs, changes);
-    const result = await this.#port.run(participant, finalizeTxnCommand, args);
+    return this.#deliver(participant, { ...txn, below: 0 }, timeMs, changes);
+  }
+
+  /** Sends a participant its part or its values. Resolves to true if it has confirmed them. */
+  async #deliver(
+    participant: number,
+    txn: TxnHeader,
+    timeMs: number,
+    changes: Uint8Array,
+  ): Promise<boolean> {
+    const result = await (isPart(changes)
+      ? this.#port.run(participant, runPartCommand, partArguments(txn, timeMs, changes))
+      : this.#port.run(participant, finalizeTxnCommand, finalizeArguments(txn, timeMs, changes)));
+    if (isPart(changes) && numberOf(result) === PartResult.diverged) this.#onDiverged(participant);
+    // A removed shard counts as confirmed, because a shard is removed only if it has no locked
+    // keys.
     return result.outcome === "done" || result === SHARD_REMOVED;
   }
 
@@ -128,6 +144,7 @@ export class TxnFinalizer {
 export interface LedShard {
   readonly id: number;
   readonly keyspace: Keyspace;
+  readonly term: number;
 }
 
 interface SeenRecord {
@@ -174,9 +191,11 @@ export class TxnRecovery {
         seen.isResuming = false;
       });
     };
-    for (const { id, keyspace } of shards) {
+    for (const { id, keyspace, term } of shards) {
       for (const prepared of keyspace.ownership.hasLocks ? preparedTxns(keyspace) : []) {
-        resumeIfOverdue(id, prepared, limits.txnStatusQueryMs, () =>
+        // Only this leader can end the transactions of its predecessors.
+        const isInherited = prepared.coordinatorShard === id && termOf(prepared) < term;
+        resumeIfOverdue(id, prepared, isInherited ? 0 : limits.txnStatusQueryMs, () =>
           this.#finalizer.resolveParticipant(prepared, prepared.coordinatorShard, id),
         );
       }

@@ -3,6 +3,8 @@
 // shard. See docs/internals/cross-shard-transactions.md.
 import { invariant } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { isStatusQuery } from "../../commands/internal/once.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
 import {
@@ -11,6 +13,7 @@ import {
   type TxnRequest,
 } from "../../commands/internal/leader-requests.ts";
 import {
+  budgetCodeOf,
   isStatus,
   type TxnHeader,
   TxnStatus,
@@ -49,6 +52,8 @@ const NEED_NO_VALUES: ReadonlySet<number> = new Set([
   CommandId.msetnx,
   CommandId.touch,
 ]);
+/** The reads that usually need only a small part of their values. */
+const READ_PARTS_OF_VALUES: ReadonlySet<string> = new Set(["exec", "json.mget", "xread"]);
 const TOO_MANY_UNDECLARED = notExecuted(
   "ERR this command accesses undeclared keys, and each attempt found more of them. Use a hash " +
     "tag to keep the keys in one shard",
@@ -68,7 +73,7 @@ export class TxnGateway implements TxnIdAllocator {
   readonly legacy: LegacyTxns;
   readonly #port: LogPort;
   readonly #identity: number;
-  readonly #level: FeatureSupport<"leaderCoordination">;
+  readonly #level: FeatureSupport<"leaderCoordination" | "commandTxns">;
   #lastNumber = 0;
   /** The numbers of the requests that a shard may still receive, in ascending order. */
   readonly #open = new Set<number>();
@@ -81,7 +86,7 @@ export class TxnGateway implements TxnIdAllocator {
     finalizer: TxnFinalizer,
     identity: number,
     host: CrossShardReaderHost,
-    level: FeatureSupport<"leaderCoordination">,
+    level: FeatureSupport<"leaderCoordination" | "commandTxns">,
   ) {
     this.#level = level;
     this.#port = port;
@@ -128,22 +133,45 @@ export class TxnGateway implements TxnIdAllocator {
       bytes: operation.encoded ?? encodedOperation(command.id, database, args),
       isScript: isScripted(command.id),
       keysOnly,
+      logsCommands: false,
       budgetCode: keysOnly ? 0 : (operation.budgetCode ?? 0),
       protocol,
       named,
       map,
     };
-    if (named.onlyReads && !named.readsAll) {
-      const groups = groupByShard(encoded, false);
-      const keys = groups.map(({ shard, names }) => ({ shard, keys: names.keys }));
-      const brief = command.id === CommandId.touch ? ReadPurpose.use : ReadPurpose.presence;
-      const purpose = keysOnly ? brief : ReadPurpose.values;
-      const done = await this.#keyReads.read({ ...operation, purpose }, keys);
-      if (done !== null) return done;
+    const done = named.onlyReads && !named.readsAll ? await this.#read(operation, encoded) : null;
+    if (done !== null) return done;
+    const complete = undeclared === null ? encoded : withUndeclared(encoded, undeclared);
+    if (!this.logsCommands) return this.#runWithUndeclared(complete);
+    if (readsNoData(operation, named)) {
+      // Values with expiring elements are sent even for a blind write.
+      const outcome = await this.#runWithUndeclared({
+        ...complete,
+        budgetCode: named.isBlind ? budgetFor(complete) : 0,
+      });
+      if (outcome.outcome !== "notDone" || outcome.isTooLarge !== true || !named.isBlind)
+        return outcome;
     }
-    return this.#runWithUndeclared(
-      undeclared === null ? encoded : withUndeclared(encoded, undeclared),
-    );
+    return this.#runWithUndeclared({ ...complete, logsCommands: true });
+  }
+
+  /** Whether transactions log commands instead of values. They can then contain several scripts. */
+  get logsCommands(): boolean {
+    return this.#level.supports("commandTxns");
+  }
+
+  /** Tries a read without locks. Returns null if it must run as a transaction. */
+  #read(operation: CrossShardOperation, routed: RoutedOperation): Promise<Outcome | null> {
+    const { command, budgetCode } = operation;
+    const keys = groupByShard(routed, false).map(({ shard, names }) => ({
+      shard,
+      keys: names.keys,
+    }));
+    const brief = command.id === CommandId.touch ? ReadPurpose.use : ReadPurpose.presence;
+    const read = { ...operation, purpose: routed.keysOnly ? brief : ReadPurpose.values };
+    if (!this.logsCommands || budgetCode !== undefined || !READ_PARTS_OF_VALUES.has(command.name))
+      return this.#keyReads.read(read, keys, null);
+    return this.#keyReads.read({ ...read, budgetCode: budgetFor(routed) }, keys, routed.map);
   }
 
   /**
@@ -204,6 +232,7 @@ interface RoutedOperation {
   readonly bytes: Uint8Array;
   readonly isScript: boolean;
   readonly keysOnly: boolean;
+  readonly logsCommands: boolean;
   readonly budgetCode: number;
   readonly protocol: number;
   readonly named: NamedKeys;
@@ -213,6 +242,23 @@ interface RoutedOperation {
 interface ShardKeyGroup {
   readonly shard: number;
   readonly names: { readonly keys: Uint8Array[]; readonly system: Uint8Array[] };
+}
+
+/**
+ * Whether the effects of an operation do not depend on the data. Its coordinator can then run it in
+ * the commit, which saves a lock. A flush, a swap and the status query of a token also qualify.
+ */
+function readsNoData({ command, args }: CrossShardOperation, named: NamedKeys): boolean {
+  const { id } = command;
+  if (id === CommandId.follow) return true;
+  if (id === CommandId.stampedOnce) return isStatusQuery(args.bytesAt(2));
+  if (id === CommandId.exec) return named.isBlind && args.length(1) === 0;
+  return !isScripted(id) && (named.isBlind || named.allSlots);
+}
+
+/** Returns the budget for the values of an operation that can also run without copying any. */
+function budgetFor({ bytes }: RoutedOperation): number {
+  return budgetCodeOf(limits.pipelineValueBytesMax + 8 * bytes.length);
 }
 
 function withUndeclared(
@@ -254,14 +300,14 @@ function transactionOf(
   operation: RoutedOperation,
   allSlots: boolean,
 ): Omit<TxnRequest, "requestId"> {
-  const { bytes, isScript, keysOnly, budgetCode, protocol, named } = operation;
+  const { bytes, isScript, keysOnly, logsCommands, budgetCode, protocol, named } = operation;
   const shards = groupByShard(operation, allSlots);
   // Only slots can be locked, so a participant with an idempotency token but no key locks all of
   // them.
   const hasKeylessParticipant = shards.slice(0, -1).some(({ names }) => names.keys.length === 0);
   if (hasKeylessParticipant && !allSlots) return transactionOf(operation, true);
   const flags = { allSlots, keysOnly, hasAllKeys: named.readsAll, noWait: false, budgetCode };
-  return { flags, isScript, protocol, shards, operation: bytes };
+  return { flags, isScript, logsCommands, protocol, shards, operation: bytes };
 }
 
 /**

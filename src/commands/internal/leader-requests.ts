@@ -106,6 +106,8 @@ export interface TxnRequest {
   readonly requestId: TxnHeader;
   readonly flags: TxnFlags;
   readonly isScript: boolean;
+  /** Whether the transaction logs commands instead of values. Requires feature level 14. */
+  readonly logsCommands?: boolean;
   /** The RESP version of the reply. */
   readonly protocol: number;
   /** In ascending order of shard number. The last one is the coordinator. */
@@ -114,6 +116,8 @@ export interface TxnRequest {
 }
 
 const TRANSACTION_BYTES = 3;
+const IS_SCRIPT = 1;
+const LOGS_COMMANDS = 2;
 const SHARD_BYTES = 4;
 
 /** Encodes the arguments of {@link requestTxnCommand}. */
@@ -121,11 +125,14 @@ export function txnRequestArguments(
   requestId: TxnHeader,
   transaction: Omit<TxnRequest, "requestId">,
 ): Args {
-  const { flags, protocol, isScript, shards, operation } = transaction;
+  const { flags, protocol, isScript, logsCommands = false, shards, operation } = transaction;
   const head = allocateTxnHeader(requestId, TRANSACTION_BYTES);
   head.setUint8(TXN_HEADER_BYTES, flagBits(flags));
   head.setUint8(TXN_HEADER_BYTES + 1, protocol);
-  head.setUint8(TXN_HEADER_BYTES + 2, Number(isScript));
+  head.setUint8(
+    TXN_HEADER_BYTES + 2,
+    (isScript ? IS_SCRIPT : 0) | (logsCommands ? LOGS_COMMANDS : 0),
+  );
   const parts: (Uint8Array | DataView)[] = [head, operation];
   for (const { shard, names } of shards) {
     const keys = packNames(names.keys, SHARD_BYTES);
@@ -146,8 +153,9 @@ export function readTxnRequest(args: Args): TxnRequest {
     const names = { keys, system: unpackNames(args.bytesAt(index + 1)) };
     shards.push({ shard: view.getUint32(args.offset(index), true), names });
   }
-  const [flags, protocol, isScript] = [flagsFrom(bytes[at]!), bytes[at + 1]!, bytes[at + 2] === 1];
-  return { requestId, flags, protocol, isScript, shards, operation: args.bytesAt(2) };
+  const [flags, protocol, kind] = [flagsFrom(bytes[at]!), bytes[at + 1]!, bytes[at + 2]!];
+  const [isScript, logsCommands] = [(kind & IS_SCRIPT) !== 0, (kind & LOGS_COMMANDS) !== 0];
+  return { requestId, flags, protocol, isScript, logsCommands, shards, operation: args.bytesAt(2) };
 }
 
 /** A target shard's request for slots. */

@@ -186,8 +186,13 @@ export function encodeOperation(
 const scratch: OperationBuffer = new OperationBuffer();
 
 /** Encodes an operation into a new buffer, which may come from Node's buffer pool. */
-export function encodedOperation(commandId: number, database: number, args: Args): Buffer {
-  encodeOperation(scratch, commandId, database, 0, args);
+export function encodedOperation(
+  commandId: number,
+  database: number,
+  args: Args,
+  flags = 0,
+): Buffer {
+  encodeOperation(scratch, commandId, database, flags, args);
   const bytes = Buffer.from(scratch.bytes.subarray(0, scratch.length));
   scratch.recycle();
   return bytes;

@@ -27,7 +27,7 @@ import {
   slotStatusOf,
 } from "./txn-steps.ts";
 
-const REPLY_BYTES = 29;
+const REPLY_BYTES = 25;
 
 /** A transaction's lock in one shard, as of its latest lock step. */
 export interface HeldLock {
@@ -35,7 +35,8 @@ export interface HeldLock {
   /** The Raft log index and the shard time of that step. */
   readonly index: number;
   readonly timeMs: number;
-  readonly slotCount: number;
+  /** The slots that the shard owns, if all of them were requested. Otherwise empty. */
+  readonly owned: readonly number[];
 }
 
 /**
@@ -66,7 +67,7 @@ export function readLockReply(reply: Uint8Array): HeldLock | number {
     lockNumber: view.getFloat64(1, true),
     index: view.getFloat64(9, true),
     timeMs: view.getFloat64(17, true),
-    slotCount: view.getUint32(25, true),
+    owned: unpackSlots(reply.subarray(REPLY_BYTES)),
   };
 }
 
@@ -110,14 +111,13 @@ function applyLock(context: CommandContext, args: Args): Uint8Array {
       txnKeys.lock({ ...lock, slots: ascending([...lock.slots, ...added]) });
     }
   }
-  const { lock, lockNumber } = preparedTxn(keyspace, txn)!;
+  const { lockNumber } = preparedTxn(keyspace, txn)!;
   const reply = Buffer.allocUnsafe(REPLY_BYTES);
   reply[0] = TxnStatus.done;
   reply.writeDoubleLE(lockNumber, 1);
   reply.writeDoubleLE(context.index, 9);
   reply.writeDoubleLE(context.nowMs, 17);
-  reply.writeUInt32LE(ownership.lockOf(lock)!.slots.length, 25);
-  return reply;
+  return allSlots ? Buffer.concat([reply, packSlots(ownLockOf(keyspace, args)!.slots)]) : reply;
 }
 
 function ascending(slots: readonly number[]): number[] {

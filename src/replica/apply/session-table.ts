@@ -30,7 +30,7 @@ export const REPLY_DISCARDED: Failure = uncertainFailure(
  * Replies up to this size are always stored. A longer one is replaced with `REPLY_NOT_STORED` if
  * the stored replies would exceed `limits.longRepliesBytesMax`.
  */
-const SHORT_REPLY_BYTES_MAX = 256;
+export const SHORT_REPLY_BYTES_MAX = 256;
 
 /**
  * Whether an operation is new and must run, has a stored reply, or must not run but has no reply.

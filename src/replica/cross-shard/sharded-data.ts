@@ -1,7 +1,16 @@
 // The data of all shards, as one run of a cross-shard transaction sees it. A command with keys in
 // several shards is expressed as calls, each of which has its keys in one shard.
+import { viewOf } from "../../base/bytes.ts";
 import type { DataCommand, PinnedValues } from "../../commands/command.ts";
-import type { Args } from "../../resp/args.ts";
+import { appliedCommands } from "../../commands/internal/applied-commands.ts";
+import {
+  decodeOperation,
+  encodedOperation,
+  OPERATION_RESP3,
+  operationCommandId,
+  operationDatabase,
+} from "../../commands/internal/operation.ts";
+import { Args } from "../../resp/args.ts";
 
 /** A command with the database and the RESP version of its client. */
 export interface ClientCall {
@@ -10,6 +19,19 @@ export interface ClientCall {
   readonly args: Args;
   readonly database: number;
   readonly protocol: number;
+}
+
+/** Encodes a call as an operation whose flags have its RESP version. */
+export function encodeCall({ command, args, database, protocol }: ClientCall): Uint8Array {
+  return encodedOperation(command.id, database, args, protocol === 3 ? OPERATION_RESP3 : 0);
+}
+
+/** Decodes an operation. The arguments point into its bytes. */
+export function decodeCall(bytes: Uint8Array, protocol: number): ClientCall {
+  const [view, args] = [viewOf(bytes), new Args(8)];
+  decodeOperation(bytes, view, 0, args);
+  const command = appliedCommands.byId(operationCommandId(view, 0))!;
+  return { command, args, database: operationDatabase(bytes, 0), protocol };
 }
 
 /**

@@ -26,7 +26,7 @@ import type { ShardClock } from "../shard-clock.ts";
 import { limits } from "../../base/limits/limits.ts";
 
 /** A script that runs for longer on the event loop is restarted in a thread. */
-const SCRIPT_MS_MAX = 50;
+export const SCRIPT_MS_MAX = 50;
 /**
  * The limit for a script that constantly calls commands. It is much faster on the event loop, so it
  * may stay there for longer if no other voter needs heartbeats.
@@ -36,7 +36,7 @@ const CALLS_MS_MAX = 1000;
  * How long scripts may block the event loop if there are other voters, which would start an
  * election if the leader were silent for much longer.
  */
-const BLOCKING_MS_MAX = 300;
+export const BLOCKING_MS_MAX = 300;
 /**
  * With other voters, the time limit for replaying a long script's earlier writes at the start of a
  * time slice. It is below `BLOCKING_MS_MAX` because the script then runs for as long again.

@@ -22,7 +22,7 @@ import {
   type OperationBuffer,
   operationDatabase,
 } from "../../commands/internal/operation.ts";
-import { ScriptFlag, SOURCE_INDEX, unscripted } from "../../commands/internal/script.ts";
+import { ScriptFlag, unscripted } from "../../commands/internal/script.ts";
 import { hasScriptStep, runTransaction } from "../../commands/internal/transaction.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import type { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
@@ -47,7 +47,8 @@ import {
   takeError,
   rollbackError,
 } from "./atomic-failure.ts";
-import { type DiskAbort, diskAbortOf, replyAbort, runWithPages, ScriptRun } from "./script-run.ts";
+import { type DiskAbort, diskAbortOf, runWithPages, ScriptRun } from "./script-run.ts";
+import { replyAbort } from "./script-calls.ts";
 import type { ScriptRunner } from "./script-runner.ts";
 
 /** The engine and the limits for the scripts of one entry. */
@@ -81,8 +82,6 @@ export interface AbortedScript {
  * runs.
  */
 const PIPELINE_MS_MAX = 20;
-/** The index of the first key in the arguments of `scriptCommand`. */
-const KEYS_FROM = 5;
 
 function partsBeforeInner(args: Args): Uint8Array[] {
   return Array.from({ length: args.count - 2 }, (_, place) => args.bytesAt(place + 1));
@@ -394,7 +393,7 @@ export class EffectsRecorder implements ScriptRecorder {
   #runScript(args: Args, database: number): void {
     if (this.#abortReason !== null) return;
     const { engine, limitMs, callsMsMax, killed, yieldsForDisk = false } = this.#settings;
-    const [flags = "", name = ""] = args.text(2).split(":");
+    const [flags = ""] = args.text(2).split(":");
     const user = args.text(1);
     // A long script, which has no time limit, has passed this check in its first attempt.
     const needsUsers = user !== "" && limitMs !== Infinity;
@@ -411,21 +410,8 @@ export class EffectsRecorder implements ScriptRecorder {
       onCall: this.#runner.services.observeScript(args),
     };
     const run = new ScriptRun(this.#runner, this.#contexts, this.#effects, options, database);
-    const isShared = this.sharedSource !== undefined;
-    const source = this.sharedSource ?? args.bytesAt(SOURCE_INDEX);
-    const argumentsFrom = KEYS_FROM + Number(args.text(4));
     const from = this.#reply.length;
-    if (name === "") {
-      const call = { source, isShared, words: args, keysFrom: KEYS_FROM, argumentsFrom };
-      engine.run(call, run, this.#reply);
-    } else {
-      const library = this.#runner.libraryOf(engine, source);
-      if (typeof library === "string") this.#reply.error(library);
-      else {
-        const call = { library, name, words: args, keysFrom: KEYS_FROM, argumentsFrom };
-        engine.runFunction(call, run, this.#reply);
-      }
-    }
+    this.#runner.invoke(engine, args, run, this.#reply, this.sharedSource);
     this.#abortReason = run.abortReason;
     this.diskRead = run.diskRead;
     const error = run.abortReason === null ? takeError(this.#reply, from) : null;

@@ -17,6 +17,20 @@ const BUSY = "BUSY Redis is busy running a script. You can only call";
  */
 const LONG_SLICE_MS = 50;
 
+/** Returns the error of a script or function that a user has killed. */
+export function killedError(isFunction: boolean): string {
+  return `${KILLED} ${killCommandOf(isFunction)}.`;
+}
+
+/** Returns the error for operations that wait for a long script or function. */
+export function busyError(isFunction: boolean): string {
+  return `${BUSY} ${killCommandOf(isFunction)} or SHUTDOWN NOSAVE.`;
+}
+
+function killCommandOf(isFunction: boolean): string {
+  return isFunction ? "FUNCTION KILL" : "SCRIPT KILL";
+}
+
 /**
  * Returns the same random numbers in every slice, so that replayed writes have the same results.
  */
@@ -104,11 +118,7 @@ export class LongScript {
 
   /** The `BUSY` error for operations that are waiting for the script. */
   get busyError(): string {
-    return `${BUSY} ${this.#killCommand} or SHUTDOWN NOSAVE.`;
-  }
-
-  get #killCommand(): string {
-    return this.isFunction ? "FUNCTION KILL" : "SCRIPT KILL";
+    return busyError(this.isFunction);
   }
 
   /**
@@ -147,7 +157,7 @@ export class LongScript {
    */
   kill(isFunction: boolean): string | null {
     if (isFunction !== this.isFunction) return this.busyError;
-    this.#killed ??= `${KILLED} ${this.#killCommand}.`;
+    this.#killed ??= killedError(isFunction);
     this.#engine.end();
     this.#scheduleIteration();
     return null;

@@ -11,12 +11,13 @@ import {
   OperationBuffer,
   operationCommandId,
 } from "../../commands/internal/operation.ts";
-import { isScripted, isTxnCommit } from "../../commands/internal/script.ts";
+import { isScripted, isTxnCommit, SOURCE_INDEX } from "../../commands/internal/script.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Threads } from "../../platform/threads.ts";
 import type { Entry } from "../../raft/types.ts";
-import type { FunctionEngine, ScriptLibrary } from "../../lua/script-engine.ts";
+import type { FunctionEngine, ScriptHost, ScriptLibrary } from "../../lua/script-engine.ts";
+import type { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import { BySource } from "../../lua/by-source.ts";
@@ -35,6 +36,8 @@ import { SpeculativeState, adoptTimeOfSteps } from "./speculative-state.ts";
 const ENTRY_MS_MAX = 20;
 /** An entry ends when its scripts have used this fraction of the memory budget. */
 const ENTRY_BUDGET_FRACTION = 1 / 8;
+/** The index of the first key in the arguments of `scriptCommand`. */
+const KEYS_FROM = 5;
 const LIBRARIES_MAX = 64;
 /** A library of this size takes about 100 ms to load. */
 const LONG_LIBRARY_BYTES = 256 * 1024;
@@ -131,6 +134,40 @@ export class ScriptRunner {
     await loadScripts();
     this.#isLoading = false;
     onReady();
+  }
+
+  /**
+   * Runs the script or function in the arguments of `scriptCommand`.
+   *
+   * @param sharedSource The source, if the arguments do not contain it.
+   */
+  invoke(
+    engine: FunctionEngine,
+    args: Args,
+    host: ScriptHost,
+    reply: RespWriter,
+    sharedSource?: Uint8Array,
+  ): void {
+    const [, name = ""] = args.text(2).split(":");
+    const source = sharedSource ?? args.bytesAt(SOURCE_INDEX);
+    const argumentsFrom = KEYS_FROM + Number(args.text(4));
+    if (name === "") {
+      const isShared = sharedSource !== undefined;
+      engine.run(
+        { source, isShared, words: args, keysFrom: KEYS_FROM, argumentsFrom },
+        host,
+        reply,
+      );
+      return;
+    }
+    const library = this.libraryOf(scriptEngine() ?? engine, source);
+    if (typeof library === "string") reply.error(library);
+    else
+      engine.runFunction(
+        { library, name, words: args, keysFrom: KEYS_FROM, argumentsFrom },
+        host,
+        reply,
+      );
   }
 
   /** Returns the library for a source, loading and caching it if needed, or an error message. */

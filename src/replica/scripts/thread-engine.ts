@@ -25,7 +25,7 @@ import {
   writeArgs,
 } from "../../lua/thread/messages.ts";
 import { ScriptProgress } from "./effects.ts";
-import { replyAbort, ScriptRun } from "./script-run.ts";
+import { replyAbort, ScriptCalls } from "./script-calls.ts";
 import type { ScriptThread } from "./script-thread.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 
@@ -132,7 +132,7 @@ export class ThreadEngine implements FunctionEngine {
     host: ScriptHost,
     reply: ReplyWriter,
   ): void {
-    invariant(host instanceof ScriptRun, "the host of a script in a thread is a ScriptRun");
+    invariant(host instanceof ScriptCalls, "the host of a script in a thread can be paused");
     if (host.abortReason !== null) {
       replyAbort(reply, host.abortReason);
       return;
@@ -175,30 +175,29 @@ export class ThreadEngine implements FunctionEngine {
   }
 
   /** Serves the script's calls until it ends or is aborted, or until the slice is over. */
-  #serve(run: SlicedRun, host: ScriptRun, start: () => void): void {
+  #serve(run: SlicedRun, host: ScriptCalls, start: () => void): void {
     const exchange = this.#exchange;
     const nowMs = this.#clock.monotonicMs();
     // After a slow replay, the slice is short, so that the next replay is hardly longer.
     const replayMs = this.#isSlow ? 0 : Math.min(nowMs - this.#sliceStartMs, this.#replayMsMax);
     const untilMs = nowMs + Math.max(SLICE_MS, replayMs, Math.min(2 * replayMs, LONG_SLICE_MS));
     const waitMs = Math.max(WAIT_MS, replayMs);
+    if (host.mustRepeatCall) this.#handleRequest(host);
     for (;;) {
+      if (host.abortReason !== null) {
+        this.end();
+        return;
+      }
       const leftMs = untilMs - this.#clock.monotonicMs();
-      if (leftMs <= 0 || !exchange.wait(Math.min(waitMs, leftMs))) {
+      if (leftMs <= 0 || host.mustRepeatCall || !exchange.wait(Math.min(waitMs, leftMs))) {
         host.pause(run);
-        if (host.abortReason !== null) {
-          this.end();
-          return;
-        }
-        host.flushLog();
+        if (host.abortReason !== null) continue;
         throw new SliceEnded();
       }
       if (!exchange.receive()) continue;
       if (kindOf(exchange.received) !== ThreadRequest.next) {
         this.#handleRequest(host);
-        if (host.abortReason === null) continue;
-        this.end();
-        return;
+        continue;
       }
       this.#thread.isIdle = true;
       if (run.isStarted) {
@@ -211,7 +210,7 @@ export class ThreadEngine implements FunctionEngine {
     }
   }
 
-  #handleRequest(host: ScriptRun): void {
+  #handleRequest(host: ScriptCalls): void {
     const { received } = this.#exchange;
     const args = this.#args;
     const reply = this.#reply;
@@ -219,7 +218,9 @@ export class ThreadEngine implements FunctionEngine {
     const kind = kindOf(received);
     if (kind === ThreadRequest.call) {
       reply.reset(protocolOf(received));
+      host.mustRepeatCall = false as boolean;
       host.call(args, reply);
+      if (host.mustRepeatCall) return;
     } else if (kind === ThreadRequest.mayRun) {
       const may = host.mayRun(args);
       const result = may === null ? AclResult.unknown : may ? AclResult.yes : AclResult.no;

@@ -46,6 +46,8 @@ import {
   requestTxnCommand,
 } from "../../../commands/internal/leader-requests.ts";
 import { type Outcome, uncertainFailure } from "../../../replica/outcome.ts";
+import { LATEST_SEMANTICS } from "../../../commands/semantics.ts";
+import { EmptyShard } from "../../../replica/cross-shard/empty-shard.ts";
 import { TxnCoordinator } from "../txn-coordinator.ts";
 import { TxnRecovery, TxnFinalizer } from "../txn-finalizer.ts";
 
@@ -138,8 +140,15 @@ export class TxnHarness implements LogPort {
     const random = { uint32: () => this.below(2 ** 32), fill: () => {} };
     const reading = { hits: 0, misses: 0, observer: null };
     const clock = { monotonicMs: () => 0, wallMs: () => 0 };
-    const reads = { hashSeed: [1, 2] as const, random, clock, workMax: Infinity, reading };
-    const level = { supports: () => !this.#isLegacy };
+    const reads = {
+      empty: new EmptyShard([1, 2]),
+      semantics: LATEST_SEMANTICS,
+      random,
+      clock,
+      workMax: Infinity,
+      reading,
+    };
+    const level = { supports: (feature: string) => !this.#isLegacy && feature !== "commandTxns" };
     return new TxnGateway(this, this.#finalizer, identity, reads, level);
   }
 
@@ -206,7 +215,11 @@ export class TxnHarness implements LogPort {
   /** Runs the recovery timer as if all transaction records were overdue. */
   runRecovery(): void {
     const recovery = new TxnRecovery(this.#finalizer);
-    const led = this.shards.map(({ shard, leader }) => ({ id: shard, keyspace: leader.keyspace }));
+    const led = this.shards.map(({ shard, leader }) => ({
+      id: shard,
+      keyspace: leader.keyspace,
+      term: this.#coordinators.get(shard)!.length,
+    }));
     for (const nowMs of [0, 10_000]) recovery.scan(led, nowMs);
   }
 

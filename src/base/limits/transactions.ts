@@ -1,0 +1,81 @@
+// Limits for running the commands of cross-shard transactions.
+import { KIB, type Limit, MIB } from "./limit.ts";
+
+/** The names of the limits in {@link transactionLimits}. */
+export type TransactionLimit =
+  | "txnGroupOperationsMax"
+  | "txnGroupWaitMsMax"
+  | "txnExtensionsMax"
+  | "txnLockedSlotsMax"
+  | "txnAllLockedMsMax"
+  | "txnGuessedRunsMax"
+  | "txnProbeMsMax"
+  | "txnEvaluationBytesMax"
+  | "txnRememberedBytesMax";
+
+/** The value and documentation of each transaction limit. */
+export const transactionLimits: Record<TransactionLimit, Limit> = {
+  txnGroupOperationsMax: {
+    value: 64,
+    unit: "number",
+    description: "Cross-shard operations on the same keys that are committed together.",
+    whenExceeded: "Further requests join the next group.",
+    simulatedRange: [1, 4],
+  },
+  txnGroupWaitMsMax: {
+    value: 500,
+    unit: "ms",
+    description: "Time that a cross-shard operation waits to join a group.",
+    whenExceeded: "It requests its locks, and waits for them like any other command.",
+    simulatedRange: [4, 100],
+  },
+  txnExtensionsMax: {
+    value: 4,
+    unit: "number",
+    description: "Times that a cross-shard script locks further keys that it has not declared.",
+    whenExceeded: "It runs again with all slots locked.",
+    simulatedRange: [1, 2],
+  },
+  txnLockedSlotsMax: {
+    value: 8_192,
+    unit: "number",
+    description: "Hash slots that a cross-shard transaction locks individually.",
+    whenExceeded: "It locks all slots.",
+    simulatedRange: [32, 256],
+  },
+  txnAllLockedMsMax: {
+    value: 5_000,
+    unit: "ms",
+    description:
+      "Time that a script keeps all slots of a sharded cluster locked, unless " +
+      "`busy-reply-threshold` is higher.",
+    whenExceeded: "The script is aborted and has no effect.",
+  },
+  txnGuessedRunsMax: {
+    value: 24,
+    unit: "number",
+    description: "Runs of a cross-shard script that end at an unknown reply of another node.",
+    whenExceeded: "It leaves its group, and then runs in a thread that waits for each reply.",
+    simulatedRange: [2, 6],
+  },
+  txnProbeMsMax: {
+    value: 2_000,
+    unit: "ms",
+    description: "Time that a long cross-shard script continues on guessed or unlocked data.",
+    whenExceeded: "It runs again with the real replies and further locks.",
+  },
+  txnEvaluationBytesMax: {
+    value: (of) => Math.min(16 * MIB, of("messageBytesMax") / 16),
+    unit: "bytes",
+    description: "Size of the replies that a shard sends together for a cross-shard transaction.",
+    whenExceeded: "The remaining replies take another request.",
+    simulatedRange: [KIB, 64 * KIB],
+  },
+  txnRememberedBytesMax: {
+    value: 1024 * MIB,
+    unit: "bytes",
+    description:
+      "Commands and replies that one cross-shard transaction exchanges with other nodes.",
+    whenExceeded: "The operation is aborted and has no effect.",
+  },
+};

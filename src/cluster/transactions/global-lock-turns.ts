@@ -1,0 +1,37 @@
+// Keeps scripts from locking the whole cluster all the time. Those of one coordinator take turns,
+// and after each turn the slots stay free for as long as they were locked.
+import { limits } from "../../base/limits/limits.ts";
+import { type Clock, type Scheduler, sleep } from "../../platform/clock.ts";
+
+export class GlobalLockTurns {
+  readonly #clock: Clock;
+  readonly #scheduler: Scheduler;
+  /** Resolves when the last turn and its pause have ended. */
+  #last: Promise<unknown> = Promise.resolve();
+
+  constructor(clock: Clock, scheduler: Scheduler) {
+    this.#clock = clock;
+    this.#scheduler = scheduler;
+  }
+
+  /**
+   * Waits for a turn. Returns null if it came too late. Otherwise returns the function that ends
+   * it, given the monotonic time since which the slots were locked, or `Infinity`.
+   */
+  async take(): Promise<((lockedSinceMs: number) => void) | null> {
+    const [previous, sinceMs] = [this.#last, this.#clock.monotonicMs()];
+    let pass: (pause?: Promise<void>) => void;
+    this.#last = new Promise<void>((resolve) => {
+      pass = resolve;
+    });
+    await previous;
+    const end = (lockedSinceMs: number): void => {
+      const heldMs = this.#clock.monotonicMs() - lockedSinceMs;
+      pass(heldMs > 0 ? sleep(this.#scheduler, heldMs) : undefined);
+    };
+    // A script can wait out one turn of the maximum length, with its pause.
+    if (this.#clock.monotonicMs() - sinceMs <= 3 * limits.txnAllLockedMsMax) return end;
+    end(Infinity);
+    return null;
+  }
+}

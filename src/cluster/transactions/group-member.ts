@@ -1,0 +1,71 @@
+// A gateway's request while it waits for a transaction of its coordinator, or takes part in one.
+import { viewOf } from "../../base/bytes.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { slotOfKey } from "../../base/slot.ts";
+import { CommandId } from "../../commands/ids.ts";
+import type { TxnRequest } from "../../commands/internal/leader-requests.ts";
+import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
+import { decodeOperation, operationCommandId } from "../../commands/internal/operation.ts";
+import { TxnStatus } from "../../commands/internal/txn-format.ts";
+import { SHORT_REPLY_BYTES_MAX } from "../../replica/apply/session-table.ts";
+import type { OperationResult } from "../../replica/cross-shard/group-run.ts";
+import type { TxnOperation } from "../../replica/cross-shard/operation-run.ts";
+import type { Outcome } from "../../replica/outcome.ts";
+import { Args } from "../../resp/args.ts";
+
+const RUN_AGAIN = Uint8Array.of(TxnStatus.finished);
+const TOO_LARGE = Uint8Array.of(TxnStatus.tooLarge);
+const LINE_END = Buffer.from("\r\n");
+
+export class GroupMember {
+  readonly request: TxnRequest;
+  /** The scripts of a pipeline, or else the one operation. */
+  readonly operations: readonly TxnOperation[];
+  /** The declared slots. There is at least one, because the time comes from the locks. */
+  readonly slots: ReadonlySet<number>;
+  readonly sinceMs: number;
+  readonly answer: (outcome: Outcome | Promise<Outcome>) => void;
+  /** True after its group has failed for a reason that may not concern this request. */
+  runsAlone = false;
+  readonly #isScriptPipeline: boolean;
+
+  constructor(request: TxnRequest, sinceMs: number, answer: GroupMember["answer"]) {
+    const { operation, protocol, shards } = request;
+    const slots = shards.flatMap(({ names }) => names.keys.map((key) => slotOfKey(key)));
+    this.request = request;
+    this.slots = new Set(slots.length === 0 || request.flags.allSlots ? [0, ...slots] : slots);
+    this.sinceMs = sinceMs;
+    this.answer = answer;
+    this.#isScriptPipeline = operationCommandId(viewOf(operation), 0) === CommandId.scriptPipeline;
+    const all = this.#isScriptPipeline ? argumentsOf(operation) : [operation];
+    this.operations = all.map((bytes) => ({ bytes, protocol }));
+  }
+
+  /** Returns the reply for the gateway, given the results of at least the first operation. */
+  replyOf(results: readonly OperationResult[]): Uint8Array {
+    const { reply, isAborted } = results[0]!;
+    // Only a pipeline of commands has a budget. One by one, its other commands can succeed.
+    if (reply === null || (isAborted && (this.request.flags.budgetCode ?? 0) > 0)) return TOO_LARGE;
+    if (!this.#isScriptPipeline) return reply;
+    const strings = results.flatMap((each) => [
+      Buffer.from(`$${each.reply!.length}\r\n`),
+      each.reply!,
+      LINE_END,
+    ]);
+    return Buffer.concat([Buffer.from(`*${results.length}\r\n`), ...strings]);
+  }
+}
+
+/** Returns what a retry of a request gets. If the request had no effect, it simply runs again. */
+export function storedReplyOf(reply: Uint8Array, results: readonly OperationResult[]): Uint8Array {
+  if (results.every(({ hasEffects, isAborted }) => !hasEffects && !isAborted)) return RUN_AGAIN;
+  return reply.length > Math.max(limits.longRepliesBytesMax, SHORT_REPLY_BYTES_MAX)
+    ? REPLY_NOT_STORED
+    : reply;
+}
+
+function argumentsOf(operation: Uint8Array): Uint8Array[] {
+  const args = new Args();
+  decodeOperation(operation, viewOf(operation), 0, args);
+  return Array.from({ length: args.count - 1 }, (_, at) => args.bytesAt(at + 1));
+}

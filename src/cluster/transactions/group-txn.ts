@@ -1,0 +1,165 @@
+// Drives the transaction of a group of requests through its attempts and its commit, and answers
+// the requests. See docs/internals/cross-shard-transactions.md.
+import { viewOf } from "../../base/bytes.ts";
+import { failpoints } from "../../base/failpoints.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { recordMiss } from "../../commands/arguments.ts";
+import { operationDatabase } from "../../commands/internal/operation.ts";
+import { commitPartsCommand, decisionArguments } from "../../commands/internal/txn-decision.ts";
+import { TxnStatus } from "../../commands/internal/txn-format.ts";
+import { unpackOutcomes } from "../../commands/internal/txn-records.ts";
+import { GroupRun, type OperationResult } from "../../replica/cross-shard/group-run.ts";
+import { RememberedReplies } from "../../replica/cross-shard/remembered-replies.ts";
+import { TxnScripts } from "../../replica/cross-shard/txn-scripts.ts";
+import { waitFailure } from "../../replica/outcome.ts";
+import type { GlobalLockTurns } from "./global-lock-turns.ts";
+import { type GroupMember, storedReplyOf } from "./group-member.ts";
+import { bytesOf } from "./log-port.ts";
+import { TxnAttempt, type TxnPlan, type ValidRun } from "./txn-attempt.ts";
+import { resultOfFailedCommit, type TxnCoordinator } from "./txn-coordinator.ts";
+import { type TxnResult, UNCHANGED } from "./txn-finalizer.ts";
+import type { TxnHost } from "./txn-host.ts";
+import type { ShardFailure, TxnLocks } from "./txn-locks.ts";
+
+/** After this many attempts, a transaction with undeclared keys locks all slots. */
+const PARTIAL_ATTEMPTS_MAX = 3;
+
+export class GroupTxn {
+  readonly scripts: TxnScripts;
+  /** "committing" means that no script runs any more. "abandoned" includes an unknown outcome. */
+  state: "running" | "committing" | "committed" | "abandoned" = "running";
+  readonly #host: TxnHost;
+  readonly #coordinator: TxnCoordinator;
+  readonly #plan: TxnPlan;
+  /** The requests that have no answer yet. */
+  #members: readonly GroupMember[];
+  /** Resolves when the locks of the last attempt have been released. */
+  released: Promise<unknown> = Promise.resolve();
+
+  constructor(host: TxnHost, coordinator: TxnCoordinator, members: readonly GroupMember[]) {
+    const seed = host.scripts.random.uint32();
+    this.scripts = new TxnScripts(host.scripts, host.scheduler, seed);
+    this.#host = host;
+    this.#coordinator = coordinator;
+    this.#members = members;
+    this.#plan = {
+      group: new GroupRun(
+        members.flatMap(({ operations }) => operations),
+        this.scripts,
+      ),
+      replies: new RememberedReplies(),
+      seed,
+      slots: new Set(members.flatMap(({ slots }) => [...slots])),
+    };
+  }
+
+  /** Returns the requests that have not run, and need another transaction. */
+  async run(turns: GlobalLockTurns): Promise<readonly GroupMember[]> {
+    let status = await this.#attemptOnSlots();
+    if (status === TxnStatus.needsAllSlots) status = await this.#attemptOnAll(turns);
+    if (this.state !== "committed") this.state = "abandoned";
+    if (status === TxnStatus.done) return this.#members;
+    for (const { request, answer } of this.#members) answer(this.#coordinator.reject(request));
+    return [];
+  }
+
+  async #attemptOnAll(turns: GlobalLockTurns): Promise<number> {
+    const hasScripts = this.#members.some(({ request }) => request.isScript);
+    const endTurn = hasScripts ? await turns.take() : undefined;
+    if (endTurn === null) {
+      for (const { answer } of this.#members) answer(waitFailure("lock", false));
+      this.#members = [];
+      return TxnStatus.done;
+    }
+    this.#host.counts.globalLocks++;
+    const status = await this.#attempt("all");
+    endTurn?.(this.scripts.allLockedSinceMs);
+    return status;
+  }
+
+  async #attemptOnSlots(): Promise<number> {
+    const { slots } = this.#plan;
+    const declared = slots.size;
+    const needsAll = this.#members.some(({ request }) => request.flags.allSlots);
+    if (needsAll || declared > limits.txnLockedSlotsMax) return TxnStatus.needsAllSlots;
+    for (let attempt = 1; attempt <= PARTIAL_ATTEMPTS_MAX; attempt++) {
+      const status = await this.#attempt(attempt === 1 ? "noWait" : "ordered");
+      if (status !== TxnStatus.locked && status !== TxnStatus.wrongShard) return status;
+      this.#host.counts.conflicts++;
+    }
+    return slots.size > declared ? TxnStatus.needsAllSlots : TxnStatus.finished;
+  }
+
+  /** Returns `TxnStatus.done` if no further attempt is needed. */
+  async #attempt(mode: "noWait" | "ordered" | "all"): Promise<number> {
+    const attempt = new TxnAttempt(this.#host, this.#coordinator, this.#plan);
+    const end = await attempt.run(mode);
+    if (typeof end !== "number" && "run" in end) return this.#commit(attempt.locks, end);
+    this.#end(attempt.locks, UNCHANGED);
+    if (typeof end === "number") return end;
+    this.#fail(attempt.locks, end);
+    return TxnStatus.done;
+  }
+
+  #end({ txn, participants }: TxnLocks, result: TxnResult | null): void {
+    this.released = this.#coordinator.end(txn, [...participants], result);
+  }
+
+  /** Fails the requests that certainly need an unavailable shard. The others get another chance. */
+  #fail(locks: TxnLocks, { shard, failure }: ShardFailure): void {
+    const isAlone = this.#members.length === 1;
+    this.#members = this.#members.filter((member) => {
+      const usesShard = [...member.slots].some((slot) => locks.shardOf(slot) === shard);
+      member.runsAlone = !isAlone && !usesShard;
+      if (!member.runsAlone) member.answer(failure);
+      return member.runsAlone;
+    });
+  }
+
+  async #commit(locks: TxnLocks, { run, results }: ValidRun): Promise<number> {
+    const unassigned = [...results];
+    const decided = this.#members.flatMap((member) => {
+      const own = unassigned.splice(0, member.operations.length);
+      return own.length === 0 ? [] : [{ member, own, reply: member.replyOf(own) }];
+    });
+    const requests = decided.map(({ member, own, reply }) => ({
+      requestId: member.request.requestId,
+      reply: storedReplyOf(reply, own),
+    }));
+    const [{ timeMs }, outcomes] = [run.pinned, run.parts()];
+    this.state = "committing";
+    const args = decisionArguments(locks.txn, timeMs, outcomes, requests);
+    const outcome = await this.#host.port.run(this.#coordinator.shard, commitPartsCommand, args);
+    const reply = bytesOf(outcome);
+    if (reply !== null && reply[0] !== TxnStatus.done) {
+      this.#end(locks, { timeMs, outcomes: unpackOutcomes(reply.subarray(1)) });
+      return TxnStatus.finished;
+    }
+    this.#members = this.#members.slice(decided.length);
+    if (outcome.outcome !== "done") {
+      this.#end(locks, resultOfFailedCommit(outcome));
+      for (const { member } of decided) member.answer(outcome);
+      return TxnStatus.done;
+    }
+    failpoints.reached?.("txn.committed");
+    this.state = "committed";
+    this.#host.counts.commits++;
+    this.#end(locks, { timeMs, outcomes });
+    for (const result of results) this.#report(result);
+    for (const { member, own, reply: bytes } of decided)
+      member.answer({ outcome: "done", reply: bytes, usec: own[0]!.usec });
+    return TxnStatus.done;
+  }
+
+  /** Makes the effects outside of the data visible. Only the committed run has them. */
+  #report({ details }: OperationResult): void {
+    const { reading } = this.#coordinator.replica.applier;
+    for (const script of details.scripts) script.onCommitted();
+    for (const message of details.messages) this.#host.scripts.services.publish(message);
+    for (const { operation, result } of details.reads) {
+      reading.hits += result!.hits;
+      reading.database = operationDatabase(operation, 0);
+      for (const key of result!.missed) recordMiss(reading, viewOf(key), 0, key.length);
+    }
+  }
+}

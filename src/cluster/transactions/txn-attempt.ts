@@ -1,0 +1,160 @@
+// One attempt of a cross-shard transaction, from its first locks to a run that may commit. It
+// repeats the run until that has used only locked slots and real replies.
+import { failpoints } from "../../base/failpoints.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { PinnedValues } from "../../commands/command.ts";
+import { evaluateCommand } from "../../commands/internal/leader-requests.ts";
+import { TxnStatus } from "../../commands/internal/txn-format.ts";
+import { sleep, yieldToLoop } from "../../platform/clock.ts";
+import { evaluateArguments, readEvaluations } from "../../replica/cross-shard/evaluation-format.ts";
+import type { GroupRun, OperationResult } from "../../replica/cross-shard/group-run.ts";
+import type { RememberedReplies } from "../../replica/cross-shard/remembered-replies.ts";
+import { TxnRun } from "../../replica/cross-shard/txn-run.ts";
+import { bytesOf } from "./log-port.ts";
+import type { TxnCoordinator } from "./txn-coordinator.ts";
+import type { TxnHost } from "./txn-host.ts";
+import { type Obstacle, obstacleOf, TxnLocks } from "./txn-locks.ts";
+
+/** The most by which the time is pinned ahead of the locks. */
+const LEAD_MS_MAX = 100;
+
+/** What the attempts of a transaction share. */
+export interface TxnPlan {
+  readonly group: GroupRun;
+  readonly replies: RememberedReplies;
+  readonly seed: number;
+  /** The declared slots, and those that runs have found. */
+  readonly slots: Set<number>;
+}
+
+/** A run that may commit. */
+export interface ValidRun {
+  readonly run: TxnRun;
+  readonly results: readonly OperationResult[];
+}
+
+export class TxnAttempt {
+  readonly locks: TxnLocks;
+  readonly #host: TxnHost;
+  readonly #coordinator: TxnCoordinator;
+  readonly #plan: TxnPlan;
+  #pinned: PinnedValues;
+  #extensions = 0;
+  /** The runs since the time was last pinned. */
+  #runs = 0;
+  /** The monotonic time at which the clocks reach the pinned time. */
+  #reachedAtMs = 0;
+  #obstacle: Obstacle | null = null;
+
+  /** Begins a transaction, which the caller must end. */
+  constructor(host: TxnHost, coordinator: TxnCoordinator, plan: TxnPlan) {
+    const { workMax, semantics } = host.settings;
+    this.locks = new TxnLocks(coordinator.begin(), host.port, host.slotOwners());
+    this.#host = host;
+    this.#coordinator = coordinator;
+    this.#plan = plan;
+    this.#pinned = { timeMs: 0, workMax, semantics };
+  }
+
+  /** @param mode Whether the first locks fail at a conflict, wait, or cover all slots. */
+  async run(mode: "noWait" | "ordered" | "all"): Promise<ValidRun | Obstacle> {
+    const { locks } = this;
+    const { group, replies, seed, slots } = this.#plan;
+    const { scripts, scheduler } = this.#host;
+    this.#obstacle = await (mode === "all"
+      ? locks.acquireAll()
+      : locks.acquire(slots, mode === "ordered"));
+    group.scripts.allLockedSinceMs = mode === "all" ? scripts.clock.monotonicMs() : Infinity;
+    if (this.#obstacle === null) failpoints.reached?.("txn.locked");
+    this.#pin();
+    while (this.#mayContinue()) {
+      if (++this.#runs % limits.txnGuessedRunsMax === 0) group.onManyRuns();
+      const { killed } = group.scripts;
+      const run = new TxnRun(this.#host, locks, replies, this.#pinned, seed);
+      const results = await this.#drive(run);
+      if (run.guessedShards.length > 0 && !(await this.#verify(run))) continue;
+      if (run.needsAll) return TxnStatus.needsAllSlots;
+      if (run.unlocked.size > 0) await this.#extend(run.unlocked);
+      else if (run.isIncomplete) await yieldToLoop(scheduler);
+      const isProbe = run.unlocked.size > 0 && !injectedBugs.probeCommitted;
+      if (isProbe || run.isIncomplete || !this.#mayContinue()) continue;
+      const aheadMs = this.#reachedAtMs - scripts.clock.monotonicMs();
+      if (aheadMs > 0) await sleep(scheduler, aheadMs);
+      // The script may have been killed after this run had ended.
+      if (group.scripts.killed === killed) return { run, results };
+    }
+    return this.#obstacle!;
+  }
+
+  #mayContinue(): boolean {
+    if (!this.#host.isLeading()) this.#obstacle ??= TxnStatus.finished;
+    return this.#obstacle === null;
+  }
+
+  /** Runs the operations. No tentative write stays open while they pause. */
+  async #drive(run: TxnRun): Promise<OperationResult[]> {
+    const steps = this.#plan.group.run(run);
+    for (let areRight = true; ;) {
+      let step;
+      try {
+        step = steps.next(areRight);
+        if (injectedBugs.evaluationOpenAcrossAwait) await yieldToLoop(this.#host.scheduler);
+      } finally {
+        run.close();
+      }
+      if (step.done === true) return step.value;
+      if (step.value === "verify") areRight = await this.#verify(run);
+      else await step.value;
+      run.isIncomplete ||= !this.#mayContinue();
+    }
+  }
+
+  /** Has the leaders evaluate the guessed calls. Returns whether all guesses were right. */
+  async #verify(run: TxnRun): Promise<boolean> {
+    if (!this.#mayContinue()) return false;
+    const requests = run.guessedShards.map(async (shard) => {
+      const args = evaluateArguments(shard.request());
+      const outcome = await this.#host.port.run(shard.terms.shard, evaluateCommand, args);
+      const bytes = bytesOf(outcome);
+      if (bytes === null) this.#obstacle ??= obstacleOf(shard.terms.shard, outcome);
+      return bytes === null ? [] : [readEvaluations(bytes)];
+    });
+    const replies = (await Promise.all(requests)).flat();
+    failpoints.reached?.("txn.evaluated");
+    return this.#mayContinue() && run.verify(replies);
+  }
+
+  async #extend(found: ReadonlySet<number>): Promise<void> {
+    const { slots } = this.#plan;
+    for (const slot of found) slots.add(slot);
+    if (++this.#extensions > limits.txnExtensionsMax || slots.size > limits.txnLockedSlotsMax)
+      this.#obstacle ??= TxnStatus.needsAllSlots;
+    if (!this.#mayContinue()) return;
+    this.#host.counts.extensions++;
+    this.#obstacle = await this.locks.acquire(found, false);
+    failpoints.reached?.("txn.extended");
+    this.#pin();
+  }
+
+  /**
+   * Pins a time that is not before any lock. A key that is named after the time changes with it, so
+   * from the second extension on, the time is pinned far enough ahead to outlast the next one.
+   */
+  #pin(): void {
+    const { replies, group } = this.#plan;
+    const lockTimes = [...this.locks.byShard.values()].map(({ timeMs }) => timeMs);
+    const neededMs = Math.min(
+      Math.max(...lockTimes),
+      this.#coordinator.replica.clock.acceptedMsMax,
+    );
+    replies.invalidate();
+    group.scripts.awaitsReplies = false;
+    this.#runs = 0;
+    if (this.#pinned.timeMs >= neededMs) return;
+    const leadMs =
+      this.#extensions < 2 ? 0 : Math.min(2 * (neededMs - this.#pinned.timeMs), LEAD_MS_MAX);
+    this.#pinned = { ...this.#pinned, timeMs: neededMs + leadMs };
+    this.#reachedAtMs = this.#host.scripts.clock.monotonicMs() + leadMs;
+  }
+}

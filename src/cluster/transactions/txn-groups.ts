@@ -1,0 +1,143 @@
+// Schedules the requests of one coordinator. Those that wait for the same slots run together as one
+// transaction, so that a hot key is locked once for many requests.
+import { failpoints } from "../../base/failpoints.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { TxnRequest } from "../../commands/internal/leader-requests.ts";
+import type { Outcome } from "../../replica/outcome.ts";
+import { GlobalLockTurns } from "./global-lock-turns.ts";
+import { GroupMember } from "./group-member.ts";
+import { GroupTxn } from "./group-txn.ts";
+import type { TxnCoordinator } from "./txn-coordinator.ts";
+import type { TxnHost } from "./txn-host.ts";
+
+/** Requests that will run together, with their numbers of operations and slots. */
+interface Group {
+  readonly members: GroupMember[];
+  operations: number;
+  slots: number;
+}
+
+export class TxnGroups {
+  /** The transactions that have not answered their requests yet. */
+  readonly running: Set<GroupTxn> = new Set();
+  readonly #host: TxnHost;
+  readonly #coordinator: TxnCoordinator;
+  readonly #turns: GlobalLockTurns;
+  /** The outcomes of the unanswered requests, by their ID. */
+  readonly #open = new Map<string, Promise<Outcome>>();
+  #waiting: GroupMember[] = [];
+  /** For each declared slot, the number of requests whose transactions may have locked it. */
+  readonly #busy = new Map<number, number>();
+  #isDispatchDue = false;
+  #hasTimer = false;
+
+  constructor(host: TxnHost, coordinator: TxnCoordinator) {
+    this.#host = host;
+    this.#coordinator = coordinator;
+    this.#turns = new GlobalLockTurns(host.scripts.clock, host.scheduler);
+  }
+
+  /** Runs a gateway's request at most once. The outcome has the client's reply or a `TxnStatus`. */
+  async runRequest(request: TxnRequest): Promise<Outcome> {
+    const { owner, number } = request.requestId;
+    const name = `${owner}/${number}`;
+    const known = this.#open.get(name);
+    if (known !== undefined) return known;
+    if (!this.#coordinator.replica.applier.sessions.isNew(owner, number))
+      return this.#coordinator.reject(request);
+    const answered = new Promise<Outcome>((answer) => {
+      const member = new GroupMember(request, this.#host.scripts.clock.monotonicMs(), answer);
+      this.#waiting.push(member);
+      if (this.#isBlocked(member)) this.#setTimer();
+      else this.#dispatchSoon();
+    });
+    this.#open.set(name, answered);
+    const outcome = await answered;
+    this.#open.delete(name);
+    return outcome;
+  }
+
+  #isBlocked({ slots }: GroupMember): boolean {
+    for (const slot of slots) if (this.#busy.has(slot)) return true;
+    return false;
+  }
+
+  /** Dispatches after the requests that have arrived together. */
+  #dispatchSoon(): void {
+    if (this.#isDispatchDue) return;
+    this.#isDispatchDue = true;
+    Promise.resolve()
+      .then(() => this.#dispatch())
+      .catch(this.#host.onFatal);
+  }
+
+  #setTimer(): void {
+    if (this.#hasTimer || this.#waiting.length === 0) return;
+    this.#hasTimer = true;
+    this.#host.scheduler.after(limits.txnGroupWaitMsMax / 2, () => {
+      this.#hasTimer = false;
+      this.#dispatchSoon();
+    });
+  }
+
+  /** Starts the requests whose slots are free. Overdue ones start anyway, and wait for the locks. */
+  #dispatch(): void {
+    this.#isDispatchDue = false;
+    const overdueMs = this.#host.scripts.clock.monotonicMs() - limits.txnGroupWaitMsMax;
+    const groups = new Set<Group>();
+    const bySlot = new Map<number, Group>();
+    this.#waiting = this.#waiting.filter((member) => {
+      const isOverdue = member.sinceMs <= overdueMs;
+      if (!isOverdue && this.#isBlocked(member)) return true;
+      const overlapping = new Set([...member.slots].flatMap((slot) => bySlot.get(slot) ?? []));
+      const joined = [...overlapping].find((group) => fits(group, member));
+      if (!isOverdue && overlapping.size > (joined === undefined ? 0 : 1)) return true;
+      const group = joined ?? { members: [], operations: 0, slots: 0 };
+      groups.add(group);
+      group.members.push(member);
+      group.operations += member.operations.length;
+      for (const slot of member.slots) {
+        if (bySlot.get(slot) !== group) group.slots++;
+        bySlot.set(slot, group);
+      }
+      return false;
+    });
+    for (const { members } of groups) this.#run(members).catch(this.#host.onFatal);
+    this.#setTimer();
+  }
+
+  async #run(members: readonly GroupMember[]): Promise<void> {
+    if (members.length > 1) failpoints.reached?.("txn.grouped");
+    const txn = new GroupTxn(this.#host, this.#coordinator, members);
+    this.#countBusy(members, 1);
+    this.running.add(txn);
+    const remaining = await txn.run(this.#turns);
+    this.running.delete(txn);
+    this.#waiting.unshift(...remaining);
+    this.#setTimer();
+    await txn.released;
+    this.#countBusy(members, -1);
+    this.#dispatchSoon();
+  }
+
+  #countBusy(members: readonly GroupMember[], change: 1 | -1): void {
+    for (const { slots } of members) {
+      for (const slot of slots) {
+        const count = (this.#busy.get(slot) ?? 0) + change;
+        if (count === 0) this.#busy.delete(slot);
+        else this.#busy.set(slot, count);
+      }
+    }
+  }
+}
+
+function fits({ members, operations, slots }: Group, member: GroupMember): boolean {
+  const first = members[0]!;
+  if (first.runsAlone || member.runsAlone) return false;
+  if (first.request.flags.allSlots !== member.request.flags.allSlots) return false;
+  if (member.request.operation.length > limits.scriptedEntryBytesMax) return false;
+  return (
+    operations < limits.txnGroupOperationsMax &&
+    slots + member.slots.size <= limits.txnLockedSlotsMax / 2
+  );
+}

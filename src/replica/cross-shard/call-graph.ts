@@ -1,0 +1,98 @@
+// The calls that one run of a transaction makes in one shard, and the earlier writes on which each
+// depends. To evaluate a call, a replica has to repeat only those writes.
+import type { SeededOperation } from "../../commands/internal/txn-part.ts";
+import type { Evaluation } from "./evaluator.ts";
+import type { RememberedCall } from "./remembered-replies.ts";
+
+/** A command whose keys are in one shard. */
+export interface ShardCall extends SeededOperation {
+  readonly isWrite: boolean;
+  /** Null if the command uses all keys of the shard. */
+  readonly slots: readonly number[] | null;
+  /** The calls on which it depends directly, and the length of the longest chain of them. */
+  readonly after: readonly ShardCall[];
+  readonly depth: number;
+  /** Its position among all calls of the run. */
+  readonly position: number;
+  /** The value of {@link CallGraph.rollbacks} when it was made. */
+  readonly branch: number;
+  /** Null if the local replica's result is authoritative. */
+  readonly remembered: RememberedCall | null;
+  /** The result that the run has used, which may be a guess. */
+  result: Evaluation | null;
+}
+
+export class CallGraph {
+  /** The writes that have not been rolled back, in order. */
+  readonly writes: ShardCall[] = [];
+  /** The number of times that writes were rolled back. */
+  rollbacks = 0;
+  /** The last write to each slot since the last flush or swap, and that flush or swap. */
+  #lastBySlot = new Map<number, ShardCall>();
+  #lastFlush: ShardCall | undefined;
+  /** Calls that together depend on all writes. */
+  #frontier: ShardCall[] = [];
+  /** For each write, the function that removes it from the graph. */
+  readonly #undo: (() => void)[] = [];
+
+  /** Returns the calls on which a new call would depend directly. */
+  predecessorsOf(slots: readonly number[] | null): ShardCall[] {
+    if (slots === null) return [...this.#frontier];
+    return slots
+      .map((slot) => this.#lastBySlot.get(slot) ?? this.#lastFlush)
+      .filter((call) => call !== undefined);
+  }
+
+  add(call: ShardCall): void {
+    const { isWrite, slots } = call;
+    if (isWrite) this.#addWrite(call);
+    if (slots === null && this.#frontier.length > 1) this.#frontier = [call];
+  }
+
+  #addWrite(call: ShardCall): void {
+    const { slots } = call;
+    const [lastBySlot, lastFlush, frontier] = [this.#lastBySlot, this.#lastFlush, this.#frontier];
+    const replaced = (slots ?? []).map((slot) => [slot, lastBySlot.get(slot)] as const);
+    this.writes.push(call);
+    frontier.push(call);
+    if (slots === null) [this.#lastBySlot, this.#lastFlush] = [new Map<number, ShardCall>(), call];
+    else for (const slot of slots) lastBySlot.set(slot, call);
+    this.#undo.push(() => {
+      [this.#lastBySlot, this.#lastFlush, this.#frontier] = [lastBySlot, lastFlush, frontier];
+      frontier.pop();
+      for (const [slot, earlier] of replaced) {
+        if (earlier === undefined) lastBySlot.delete(slot);
+        else lastBySlot.set(slot, earlier);
+      }
+    });
+  }
+
+  /** Removes the last write, and returns it. */
+  undoWrite(): ShardCall {
+    this.rollbacks++;
+    this.#undo.pop()!();
+    return this.writes.pop()!;
+  }
+}
+
+/**
+ * Returns calls together with the writes on which they depend, in their original order.
+ *
+ * @param covered The calls whose effects the replica already has. The new ones are added to it.
+ */
+export function withDependencies(
+  calls: readonly ShardCall[],
+  covered: Set<ShardCall>,
+): ShardCall[] {
+  const [needed, unvisited] = [[...calls], [...calls]];
+  for (const call of calls) if (call.isWrite) covered.add(call);
+  for (let call = unvisited.pop(); call !== undefined; call = unvisited.pop()) {
+    for (const earlier of call.after) {
+      if (covered.has(earlier)) continue;
+      covered.add(earlier);
+      unvisited.push(earlier);
+      if (earlier.isWrite) needed.push(earlier);
+    }
+  }
+  return needed.sort((left, right) => left.position - right.position);
+}

@@ -1,0 +1,196 @@
+// Evaluates commands of a cross-shard transaction on one replica: it runs them on tentative writes,
+// which are always rolled back. See docs/internals/cross-shard-transactions.md.
+import { viewOf } from "../../base/bytes.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
+import { isBlind } from "../../commands/blind-writes.ts";
+import type { CommandObserver, DataCommand, PinnedValues } from "../../commands/command.ts";
+import { appliedCommands } from "../../commands/internal/applied-commands.ts";
+import {
+  decodeOperation,
+  operationCommandId,
+  operationDatabase,
+} from "../../commands/internal/operation.ts";
+import { visitSlots } from "../../commands/internal/operation-keys.ts";
+import type { TxnId } from "../../commands/internal/txn-format.ts";
+import type { HeldLock } from "../../commands/internal/txn-lock.ts";
+import { runSeeded, type SeededOperation } from "../../commands/internal/txn-part.ts";
+import { preparedTxn } from "../../commands/internal/txn-records.ts";
+import { Args } from "../../resp/args.ts";
+import { RespWriter } from "../../resp/writer.ts";
+import { isValueCorruption } from "../../storage/disk/value-log.ts";
+import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { Applier } from "../apply/applier.ts";
+import { ApplyContext } from "../apply/apply-context.ts";
+import { diskAbortOf } from "../scripts/script-run.ts";
+import { OverBudget, WriteMeter } from "../write-memory/write-meter.ts";
+
+/** The version of evaluated writes. No applied write has it, so `WATCH` sees them as changes. */
+const TENTATIVE_VERSION: number = 2 ** 48 - 1;
+const NOTHING = new Uint8Array(0);
+const capture = new RespWriter(4096);
+
+/** Whether a command has run to its end, or why not. The numbers are sent between nodes. */
+export const EvaluationStatus = {
+  done: 0,
+  wrongShard: 1,
+  corrupt: 2,
+  overBudget: 3,
+  cold: 4,
+} as const;
+
+/** The result of evaluating one command. */
+export interface Evaluation {
+  readonly status: number;
+  readonly reply: Uint8Array;
+  /** For a read, the number of keys that it has found, and the keys that were missing. */
+  readonly hits: number;
+  readonly missed: readonly Uint8Array[];
+  /** For a write, what it adds to the memory that its part needs. See `WriteBudget`. */
+  readonly costBytes: number;
+}
+
+/** A local replica whose state is intact. It is valid until the event loop continues. */
+export interface EvaluatingReplica {
+  readonly applier: Applier;
+  readonly isLeader: boolean;
+  /** The memory that one entry of the shard may need. */
+  readonly budgetBytes: number;
+}
+
+/** Whether a replica has a transaction's slots in the state in which they were locked. */
+export function holdsLock(
+  { appliedIndex, keyspace }: Applier,
+  txn: TxnId,
+  { index, lockNumber }: Pick<HeldLock, "index" | "lockNumber">,
+): boolean {
+  if (injectedBugs.evaluatedOnLaggingReplica) return true;
+  return appliedIndex >= index && preparedTxn(keyspace, txn)?.lockNumber === lockNumber;
+}
+
+/**
+ * Construction opens the tentative writes. They must be closed before the event loop continues, and
+ * after any command whose status is not `done`.
+ */
+export class Evaluator {
+  /** The disk reads that commands with the status `cold` have started. */
+  readonly arrivals: Promise<unknown>[] = [];
+  /** If false, cold data is read synchronously. */
+  yieldsForDisk = true;
+  readonly context: ApplyContext;
+  readonly #pinned: PinnedValues;
+  readonly #meter: WriteMeter | null;
+  readonly #args = new Args(8);
+  readonly #restore: () => void;
+  #missed: Uint8Array[] = [];
+  readonly #missObserver: CommandObserver = {
+    run: (command, context, args, reply) => command.apply(context, args, reply),
+    onMiss: (_context, view, offset, length) => {
+      this.#missed.push(Buffer.from(new Uint8Array(view.buffer, view.byteOffset + offset, length)));
+    },
+    onReplaced() {},
+  };
+
+  constructor(keyspace: MemoryKeyspace, pinned: PinnedValues, budgetBytes: number) {
+    const { store, signals, access } = keyspace;
+    const { writeIndex, writePosition } = store;
+    const [watchCount, wasMuted] = [signals.watchCount, access?.muted === true];
+    this.context = new ApplyContext(keyspace);
+    this.#pinned = pinned;
+    this.#meter = budgetBytes === Infinity ? null : new WriteMeter(budgetBytes);
+    keyspace.begin();
+    keyspace.prefetch.reset();
+    store.ignoresLocks = true;
+    store.writeIndex = TENTATIVE_VERSION;
+    store.writePosition = 0;
+    // Blocked clients wake up when the part runs.
+    signals.watchCount = 0;
+    this.#restore = () => {
+      store.writeIndex = writeIndex;
+      store.writePosition = writePosition;
+      signals.watchCount = watchCount;
+      if (access !== null) access.muted = wasMuted;
+    };
+  }
+
+  /** Opens tentative writes on a replica. */
+  static on({ applier, budgetBytes }: EvaluatingReplica, pinned: PinnedValues): Evaluator {
+    const evaluator = new Evaluator(applier.keyspace, pinned, budgetBytes);
+    evaluator.context.onLongWork = applier.context.onLongWork;
+    return evaluator;
+  }
+
+  /** Rolls back all writes. */
+  close(): void {
+    this.context.keyspace.rollback();
+    this.#restore();
+  }
+
+  /** Starts to load the values of a command, and returns the status that it would have now. */
+  load({ operation }: SeededOperation): number {
+    const { keyspace } = this.context;
+    const view = viewOf(operation);
+    const args = this.#args;
+    decodeOperation(operation, view, 0, args);
+    const command = appliedCommands.byId(operationCommandId(view, 0))!;
+    if (!visitSlots(command, args, (slot) => keyspace.ownership.has(slot)))
+      return EvaluationStatus.wrongShard;
+    if (!keyspace.hasColdValues || isBlind(command, args)) return EvaluationStatus.done;
+    const database = operationDatabase(operation, 0);
+    const abort = diskAbortOf(keyspace, database, command, args, this.yieldsForDisk);
+    if (abort === null) return EvaluationStatus.done;
+    if (abort.arrival === null) return EvaluationStatus.corrupt;
+    this.arrivals.push(abort.arrival);
+    return EvaluationStatus.cold;
+  }
+
+  run(call: SeededOperation): Evaluation {
+    const { context } = this;
+    const args = this.#args;
+    let status = this.load(call);
+    const command = appliedCommands.byId(operationCommandId(args.view, 0))!;
+    const isWrite = command.flags.includes("write");
+    const costBefore = this.#meter?.cost.divisibleBytes ?? 0;
+    // The accesses of a write count when its part runs.
+    if (context.keyspace.access !== null) context.keyspace.access.muted = isWrite;
+    context.observer = isWrite ? null : this.#missObserver;
+    context.hits = 0;
+    this.#missed = [];
+    if (status === EvaluationStatus.done) {
+      context.runPinned(this.#pinned, () => {
+        runSeeded(context, args, 0, call.seed, capture, () => {
+          status = this.#apply(command, isWrite ? this.#meter : null);
+        });
+      });
+    }
+    return {
+      status,
+      reply: status === EvaluationStatus.done ? capture.take() : NOTHING,
+      hits: isWrite ? 0 : context.hits,
+      missed: this.#missed,
+      costBytes: (this.#meter?.cost.divisibleBytes ?? 0) - costBefore,
+    };
+  }
+
+  #apply(command: DataCommand, meter: WriteMeter | null): number {
+    const { context } = this;
+    const { pages } = context.keyspace;
+    const run = (): void => {
+      if (meter === null) command.apply(context, this.#args, capture);
+      else meter.run(command, context, this.#args, capture);
+    };
+    try {
+      if (pages?.hasPages !== true) {
+        run();
+        return EvaluationStatus.done;
+      }
+      const arrival = pages.attempt({ waits: this.yieldsForDisk, leavesMax: Infinity }, run);
+      if (arrival === null) return EvaluationStatus.done;
+      this.arrivals.push(arrival);
+      return EvaluationStatus.cold;
+    } catch (error) {
+      if (error instanceof OverBudget) return EvaluationStatus.overBudget;
+      if (isValueCorruption(error)) return EvaluationStatus.corrupt;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,88 @@
+// The replies that a transaction has received from other nodes. A script cannot wait for one, so
+// it guesses, and runs again when the real reply is known.
+import { viewOf } from "../../base/bytes.ts";
+import { crc32 } from "../../base/checksum.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
+import { operationArgumentCount, operationKind } from "../../commands/internal/operation.ts";
+import type { ShardCall } from "./call-graph.ts";
+import { type Evaluation, EvaluationStatus } from "./evaluator.ts";
+
+/** A command with its seed and its earlier writes, which determine its result under a lock. */
+export interface RememberedCall {
+  readonly id: number;
+  readonly operation: Uint8Array;
+  result: Evaluation | null;
+  /** The generation in which the result was received. */
+  generation: number;
+}
+
+export class RememberedReplies {
+  /** The shards whose local replica has failed to evaluate a call, so their leaders are asked. */
+  readonly distrusted: Set<number> = new Set();
+  /** The memory that one entry of each shard may need. */
+  readonly budgets: Map<number, number> = new Map();
+  /** The error with which one of the shards' leaders rejects writes that need more memory. */
+  rejection: string | null = null;
+  /** The calls of the current run and of the one before it. Older ones are forgotten. */
+  #current = new Map<string, RememberedCall>();
+  #previous = new Map<string, RememberedCall>();
+  /** The last real result of each command and number of arguments. */
+  readonly #similar = new Map<number, Evaluation>();
+  #generation = 1;
+  #lastId = 0;
+
+  beginRun(): void {
+    this.#previous = this.#current;
+    this.#current = new Map();
+  }
+
+  /** Turns all results into guesses, because the locks or the pinned time have changed. */
+  invalidate(): void {
+    if (!injectedBugs.repliesKeptAfterExtension) this.#generation++;
+  }
+
+  /** Returns the entry for a call, and creates one without a result if there is none. */
+  entryOf(
+    shard: number,
+    operation: Uint8Array,
+    seed: number,
+    after: readonly ShardCall[],
+  ): RememberedCall {
+    const earlier = after.map(({ remembered }) => remembered!.id).join();
+    for (
+      let name = `${shard} ${seed} ${earlier} ${crc32(operation, 0, operation.length)}`;
+      ;
+      name += "+"
+    ) {
+      const known = this.#current.get(name) ?? this.#previous.get(name);
+      const entry = known ?? { id: ++this.#lastId, operation, result: null, generation: 0 };
+      this.#current.set(name, entry);
+      if (Buffer.compare(entry.operation, operation) === 0) return entry;
+    }
+  }
+
+  /** Whether an entry's result was evaluated under the current locks and pinned values. */
+  isValid({ generation }: RememberedCall): boolean {
+    return generation === this.#generation;
+  }
+
+  store(entry: RememberedCall, result: Evaluation): void {
+    entry.result = result;
+    entry.generation = this.#generation;
+  }
+
+  /** Offers a real result as the guess for similar calls. */
+  offer(operation: Uint8Array, result: Evaluation): void {
+    if (result.status === EvaluationStatus.done) this.#similar.set(shapeOf(operation), result);
+  }
+
+  /** Returns the last result of a similar call. With it, a loop continues past unknown replies. */
+  similarTo(operation: Uint8Array): Evaluation | undefined {
+    return this.#similar.get(shapeOf(operation));
+  }
+}
+
+function shapeOf(operation: Uint8Array): number {
+  const view = viewOf(operation);
+  return operationKind(operation, view, 0) + operationArgumentCount(view, 0) * 2 ** 26;
+}

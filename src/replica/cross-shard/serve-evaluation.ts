@@ -1,0 +1,76 @@
+// A leader's side of a request to evaluate commands. It keeps no state, so duplicates and leader
+// changes are harmless.
+import { limits } from "../../base/limits/limits.ts";
+import type { Args } from "../../resp/args.ts";
+import {
+  type EvaluationRequest,
+  packEvaluations,
+  readEvaluationRequest,
+} from "./evaluation-format.ts";
+import {
+  type EvaluatingReplica,
+  type Evaluation,
+  EvaluationStatus,
+  Evaluator,
+  holdsLock,
+} from "./evaluator.ts";
+
+/**
+ * Returns the reply to `evaluateCommand`, or null if the replica does not have the lock.
+ *
+ * @param rejection The error with which this node rejects writes that need more memory, or null.
+ */
+export async function serveEvaluation(
+  args: Args,
+  currentReplica: () => EvaluatingReplica | null,
+  rejection: string | null,
+): Promise<Uint8Array | null> {
+  const request = readEvaluationRequest(args);
+  const { txn, lock } = request;
+  for (let waits = 0; ; waits++) {
+    const replica = currentReplica();
+    if (replica === null || (lock !== null && !holdsLock(replica.applier, txn, lock))) return null;
+    replica.applier.expectBytes(args.span);
+    const evaluations = evaluateAll(replica, request, waits < limits.scriptDiskWaitsMax);
+    if (Array.isArray(evaluations))
+      return packEvaluations({ budgetBytes: replica.budgetBytes, rejection, evaluations });
+    await evaluations;
+  }
+}
+
+/** Returns the results, or the disk reads after which the request must run again. */
+function evaluateAll(
+  replica: EvaluatingReplica,
+  { pinned, calls }: EvaluationRequest,
+  yieldsForDisk: boolean,
+): Evaluation[] | Promise<unknown> {
+  const evaluations: Evaluation[] = [];
+  let evaluator = Evaluator.on(replica, pinned);
+  let bytes = 0;
+  try {
+    for (const [nth, call] of calls.entries()) {
+      if (call.startsOver) {
+        evaluator.close();
+        evaluator = Evaluator.on(replica, pinned);
+      }
+      evaluator.yieldsForDisk = yieldsForDisk;
+      const evaluation = evaluator.run(call);
+      if (evaluation.status === EvaluationStatus.cold) {
+        const { arrivals } = evaluator;
+        evaluator.close();
+        evaluator = Evaluator.on(replica, pinned);
+        for (const later of calls.slice(nth + 1)) evaluator.load(later);
+        return Promise.all([...arrivals, ...evaluator.arrivals]);
+      }
+      // The failure of a repeated write counts for the next wanted command.
+      if (evaluation.status !== EvaluationStatus.done) return [...evaluations, evaluation];
+      if (!call.isWanted) continue;
+      evaluations.push(evaluation);
+      bytes += evaluation.reply.length;
+      if (bytes > limits.txnEvaluationBytesMax) break;
+    }
+    return evaluations;
+  } finally {
+    evaluator.close();
+  }
+}

@@ -1,0 +1,119 @@
+// One shard in one run of a cross-shard transaction. If the local replica has the locked state, it
+// evaluates the calls. Otherwise their results are remembered, or guessed and verified afterward.
+import { crc32 } from "../../base/checksum.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { PinnedValues } from "../../commands/command.ts";
+import type { TxnId } from "../../commands/internal/txn-format.ts";
+import type { HeldLock } from "../../commands/internal/txn-lock.ts";
+import { packPart } from "../../commands/internal/txn-part.ts";
+import { CallGraph, type ShardCall, withDependencies } from "./call-graph.ts";
+import type { EvaluationRequest, RequestedCall } from "./evaluation-format.ts";
+import {
+  type EvaluatingReplica,
+  type Evaluation,
+  EvaluationStatus,
+  Evaluator,
+  holdsLock,
+} from "./evaluator.ts";
+
+/** What stays the same for a shard during a run. */
+export interface ShardTerms {
+  readonly shard: number;
+  readonly txn: TxnId;
+  /** Null if the shard is only probed. */
+  readonly lock: HeldLock | null;
+  readonly pinned: PinnedValues;
+  readonly localReplica: () => EvaluatingReplica | null;
+}
+
+export class ShardRun {
+  readonly terms: ShardTerms;
+  readonly graph: CallGraph = new CallGraph();
+  /** Whether the results of the local replica are authoritative, and not only guesses. */
+  readonly isLocal: boolean;
+  /** The calls whose results were guessed, in order. */
+  guessed: ShardCall[] = [];
+  /** The memory that the writes need. */
+  costBytes = 0;
+  #evaluator: Evaluator | null = null;
+  /** The calls whose writes the evaluator has. */
+  readonly #covered = new Set<ShardCall>();
+  #hasFailed = false;
+
+  constructor(terms: ShardTerms, isDistrusted: boolean) {
+    const replica = terms.localReplica();
+    this.terms = terms;
+    this.isLocal = !isDistrusted && replica !== null && this.#isCurrent(replica);
+  }
+
+  #isCurrent({ applier, isLeader }: EvaluatingReplica): boolean {
+    const { txn, lock } = this.terms;
+    if (lock === null) return true;
+    // The leader chooses the keys to evict, so it must see the reads.
+    return (isLeader || applier.keyspace.access === null) && holdsLock(applier, txn, lock);
+  }
+
+  /** Evaluates a call on the local replica. Returns null if that has become impossible. */
+  evaluate(call: ShardCall): Evaluation | null {
+    const evaluator = (this.#evaluator ??= this.#open());
+    if (evaluator === null) return null;
+    let result: Evaluation | null = null;
+    for (const needed of withDependencies([call], this.#covered)) {
+      result = evaluator.run(needed);
+      if (result.status === EvaluationStatus.done) continue;
+      this.#hasFailed = true;
+      this.close();
+      return null;
+    }
+    return result;
+  }
+
+  #open(): Evaluator | null {
+    const replica = this.#hasFailed ? null : this.terms.localReplica();
+    if (replica === null || (this.isLocal && !this.#isCurrent(replica))) return null;
+    return Evaluator.on(replica, this.terms.pinned);
+  }
+
+  /** Rolls back the tentative writes. Later calls repeat those on which they depend. */
+  close(): void {
+    this.#evaluator?.close();
+    this.#evaluator = null;
+    this.#covered.clear();
+  }
+
+  /** Returns the request that evaluates the guessed calls, or the first ones if they are large. */
+  request(): EvaluationRequest {
+    const branches = new Map<number, ShardCall[]>();
+    let bytes = 0;
+    for (const call of this.guessed) {
+      if (!branches.has(call.branch)) branches.set(call.branch, []);
+      branches.get(call.branch)!.push(call);
+    }
+    const wanted = new Set(this.guessed);
+    const calls: RequestedCall[] = [];
+    for (const [branch, guessed] of branches) {
+      if (bytes > limits.txnEvaluationBytesMax) break;
+      for (const [nth, call] of withDependencies(guessed, new Set()).entries()) {
+        const { operation, seed } = call;
+        const isWanted = call.branch === branch && wanted.has(call);
+        calls.push({ operation, seed, isWanted, startsOver: nth === 0 && bytes > 0 });
+        bytes += operation.length;
+      }
+    }
+    return { ...this.terms, calls };
+  }
+
+  /** Encodes the writes as the shard's part. */
+  part(): Uint8Array {
+    const { lock, pinned } = this.terms;
+    const { writes } = this.graph;
+    const checksum = writes.reduce(
+      (sum, { result }) => crc32(result!.reply, 0, result!.reply.length, sum),
+      0,
+    );
+    return packPart(
+      { ...pinned, lockNumber: lock!.lockNumber, lockIndex: lock!.index, checksum },
+      writes,
+    );
+  }
+}

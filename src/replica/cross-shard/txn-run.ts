@@ -1,0 +1,315 @@
+// One run of a cross-shard transaction: it sends each call to its shard, and collects the writes.
+// A run may commit only if it has used no unlocked slot and no wrong guess.
+import { injectedBugs } from "../../base/injected-bugs.ts";
+import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { PinnedValues } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { visitSlots } from "../../commands/internal/operation-keys.ts";
+import type { TxnId, TxnOutcome } from "../../commands/internal/txn-format.ts";
+import type { HeldLock } from "../../commands/internal/txn-lock.ts";
+import type { ShardCall } from "./call-graph.ts";
+import type { EmptyShard } from "./empty-shard.ts";
+import type { EvaluationReply } from "./evaluation-format.ts";
+import { type EvaluatingReplica, type Evaluation, EvaluationStatus } from "./evaluator.ts";
+import type { RememberedReplies } from "./remembered-replies.ts";
+import { ShardRun } from "./shard-run.ts";
+import { type ClientCall, encodeCall, type ShardedData } from "./sharded-data.ts";
+
+/** The reply to all calls of a run that cannot continue. It never reaches a client. */
+export const RUN_STOPPED: Uint8Array = Buffer.from("-ERR the transaction will run again\r\n");
+/** The reads that must not repeat their result if they are repeated. */
+const RANDOM_READS: ReadonlySet<string> = new Set([
+  "hrandfield",
+  "randomkey",
+  "srandmember",
+  "zrandmember",
+]);
+/** The approximate memory of a remembered call, without its command and reply. */
+const REMEMBERED_CALL_BYTES = 512;
+
+/** The locks of a transaction. */
+export interface LockedSlots {
+  readonly txn: TxnId;
+  /** Whether all slots of all shards are locked. */
+  readonly hasAll: boolean;
+  readonly byShard: ReadonlyMap<number, HeldLock>;
+  has(slot: number): boolean;
+  /** Returns the owner of a slot. It is certain only if the slot is locked. */
+  shardOf(slot: number): number;
+}
+
+/** The data that a node has for evaluating calls. */
+export interface LocalData {
+  readonly empty: EmptyShard;
+  localReplica(shard: number): EvaluatingReplica | null;
+}
+
+/** Why an operation must end without any effect. */
+export type RunFailure =
+  | { readonly kind: "corrupt" | "tooLargeToGather" | "tooMuchRemembered" }
+  | { readonly kind: "overBudget"; readonly budgetBytes: number };
+
+/** Combines two numbers into a well-distributed seed. */
+export function mixSeed(seed: number, value: number): number {
+  const product = Math.imul(seed ^ value, 0x9e3779b1) + 0x7f4a7c15;
+  const mixed = Math.imul(product ^ (product >>> 15), 0x85ebca6b);
+  return (mixed ^ (mixed >>> 13)) >>> 0;
+}
+
+export class TxnRun implements ShardedData {
+  readonly pinned: PinnedValues;
+  /** The slots that the run has used without a lock, and whether it needs all of them. */
+  readonly unlocked: Set<number> = new Set();
+  needsAll = false;
+  /** The run has skipped calls, so its results mean nothing. */
+  isIncomplete = false;
+  /** Why the current operation cannot continue, or null. */
+  failure: RunFailure | null = null;
+  /** The size of the writes. */
+  writtenBytes = 0;
+  /** The number of calls, and how many were guessed without any knowledge of their keys. */
+  callCount = 0;
+  blindGuesses = 0;
+  /** The number of random numbers that the run has drawn. */
+  draws = 0;
+  /** The reads whose hits and misses are reported after the commit. Null if they are not. */
+  reportedReads: ShardCall[] | null = null;
+  readonly #local: LocalData;
+  readonly #locks: LockedSlots;
+  readonly #replies: RememberedReplies;
+  readonly #seed: number;
+  readonly #shards = new Map<number, ShardRun>();
+  /** The shard of each write, in order. */
+  readonly #written: ShardRun[] = [];
+  #rememberedBytes = 0;
+
+  constructor(
+    local: LocalData,
+    locks: LockedSlots,
+    replies: RememberedReplies,
+    pinned: PinnedValues,
+    seed: number,
+  ) {
+    this.#local = local;
+    this.#locks = locks;
+    this.#replies = replies;
+    this.pinned = pinned;
+    this.#seed = seed;
+    replies.beginRun();
+  }
+
+  get hashSeed(): readonly [number, number] {
+    return this.#local.empty.hashSeed;
+  }
+
+  /** The shards whose leaders must verify guesses. */
+  get guessedShards(): ShardRun[] {
+    return [...this.#shards.values()].filter(({ guessed }) => guessed.length > 0);
+  }
+
+  /** Whether the run may have seen data that never existed together. */
+  get isDoubtful(): boolean {
+    return this.isStopped || this.unlocked.size > 0 || this.guessedShards.length > 0;
+  }
+
+  get isStopped(): boolean {
+    return this.isIncomplete || this.failure !== null;
+  }
+
+  /** The error with which the leader of another shard rejects writes that need memory, or null. */
+  get rejection(): string | null {
+    return this.#replies.rejection;
+  }
+
+  shardOf(slot: number): number {
+    return this.#locks.shardOf(slot);
+  }
+
+  call(call: ClientCall): Uint8Array {
+    const slots: number[] = [];
+    visitSlots(call.command, call.args, (slot) => slots.push(slot) > 0);
+    if (slots.length > 0) return this.callSlots(slots, call);
+    return this.#local.empty.evaluate({ operation: encodeCall(call), seed: 0 }, this.pinned).reply;
+  }
+
+  /** Like {@link call}, for a command that uses these slots. */
+  callSlots(slots: readonly number[], call: ClientCall): Uint8Array {
+    if (this.isStopped) return RUN_STOPPED;
+    for (const slot of slots) if (!this.#locks.has(slot)) this.unlocked.add(slot);
+    return this.#call(this.shardOf(slots[0]!), slots, call);
+  }
+
+  allShards(): readonly number[] {
+    if (!this.#locks.hasAll && !this.isStopped) this.needsAll = this.isIncomplete = true;
+    return [...this.#locks.byShard.keys()].sort((left, right) => left - right);
+  }
+
+  callShard(shard: number, call: ClientCall): Uint8Array {
+    this.allShards();
+    return this.isStopped ? RUN_STOPPED : this.#call(shard, null, call);
+  }
+
+  savepoint(): number {
+    return this.#written.length;
+  }
+
+  rollBackTo(savepoint: number): void {
+    for (const shard of this.#written.splice(savepoint)) {
+      const { operation, result } = shard.graph.undoWrite();
+      this.writtenBytes -= operation.length;
+      shard.costBytes -= result!.costBytes;
+      shard.close();
+    }
+  }
+
+  random32(): number {
+    return mixSeed(~this.#seed, ++this.draws);
+  }
+
+  abortAsTooLarge(): void {
+    this.failure ??= { kind: "tooLargeToGather" };
+  }
+
+  /** Rolls back all tentative writes, so that the event loop may continue. The run can go on. */
+  close(): void {
+    for (const shard of this.#shards.values()) shard.close();
+  }
+
+  /** Encodes the parts of the shards that have writes. */
+  parts(): TxnOutcome[] {
+    return [...new Set(this.#written)].map((shard) => ({
+      shard: shard.terms.shard,
+      changes: shard.part(),
+    }));
+  }
+
+  /**
+   * Remembers the real results of the guessed calls. Returns whether all guesses were right.
+   *
+   * @param replies The replies to the requests of {@link guessedShards}, in the same order.
+   */
+  verify(replies: readonly EvaluationReply[]): boolean {
+    const remembered = this.#replies;
+    const { rejection } = remembered;
+    const results = this.guessedShards.flatMap((shard, at) => {
+      const reply = replies[at]!;
+      remembered.budgets.set(shard.terms.shard, reply.budgetBytes);
+      remembered.rejection ??= reply.rejection;
+      return shard.guessed
+        .splice(0)
+        .map((call, nth) => ({ shard, call, real: reply.evaluations[nth] }));
+    });
+    results.sort((left, right) => left.call.position - right.call.position);
+    const costs = new Map<ShardRun, number>();
+    let areRight = true;
+    for (const { shard, call, real } of results) {
+      const isDone = real?.status === EvaluationStatus.done;
+      // A failure may be the consequence of an earlier wrong guess.
+      if (real !== undefined && (isDone || areRight)) remembered.store(call.remembered!, real);
+      areRight &&= isDone && Buffer.compare(real.reply, call.result!.reply) === 0;
+      if (!areRight) continue;
+      call.result = real!;
+      costs.set(shard, (costs.get(shard) ?? shard.costBytes) + real!.costBytes);
+    }
+    const isAffordable = [...costs].every(([shard, bytes]) => bytes <= this.#budgetOf(shard));
+    if (injectedBugs.guessedRepliesCommitted) return true;
+    return areRight && isAffordable && remembered.rejection === rejection;
+  }
+
+  #call(id: number, slots: readonly number[] | null, client: ClientCall): Uint8Array {
+    const shard = this.#shardRun(id);
+    const call = this.#newCall(shard, slots, client);
+    const result = shard.isLocal ? shard.evaluate(call) : this.#recall(shard, call, client);
+    if (result === null) {
+      this.#replies.distrusted.add(id);
+      this.isIncomplete = true;
+      return RUN_STOPPED;
+    }
+    call.result = result;
+    if (shard.guessed.at(-1) !== call) this.#replies.offer(call.operation, result);
+    shard.graph.add(call);
+    if (call.isWrite) {
+      this.#written.push(shard);
+      this.writtenBytes += call.operation.length;
+      shard.costBytes += result.costBytes;
+    } else this.reportedReads?.push(call);
+    const budgetBytes = this.#budgetOf(shard);
+    if (result.status === EvaluationStatus.overBudget || shard.costBytes > budgetBytes)
+      this.failure = { kind: "overBudget", budgetBytes };
+    else if (result.status === EvaluationStatus.corrupt) this.failure = { kind: "corrupt" };
+    else if (result.status !== EvaluationStatus.done) {
+      invariant(this.unlocked.size > 0, "a shard owns the slots that it has locked");
+      this.isIncomplete = true;
+    }
+    return this.isStopped ? RUN_STOPPED : result.reply;
+  }
+
+  #newCall(
+    { graph, isLocal, terms }: ShardRun,
+    slots: readonly number[] | null,
+    client: ClientCall,
+  ): ShardCall {
+    const { id, name, flags } = client.command;
+    const operation = encodeCall(client);
+    const after = graph.predecessorsOf(slots);
+    const depth = after.reduce((most, earlier) => Math.max(most, earlier.depth + 1), 0);
+    // The seed does not depend on other slots, so that their wrong guesses do not change it.
+    const seed = RANDOM_READS.has(name)
+      ? this.random32()
+      : mixSeed(mixSeed(this.#seed, slots?.[0] ?? -1), depth);
+    return {
+      operation,
+      seed,
+      // An EXEC without commands checks a watched key.
+      isWrite: flags.includes("write") && id !== CommandId.exec,
+      slots,
+      after,
+      depth,
+      position: this.callCount++,
+      branch: graph.rollbacks,
+      remembered: isLocal ? null : this.#replies.entryOf(terms.shard, operation, seed, after),
+      result: null,
+    };
+  }
+
+  /** Returns the remembered result of a call, or else the best guess. */
+  #recall(shard: ShardRun, call: ShardCall, { command }: ClientCall): Evaluation {
+    const { operation, remembered } = call;
+    const { result } = remembered!;
+    this.#rememberedBytes += REMEMBERED_CALL_BYTES + operation.length + (result?.reply.length ?? 0);
+    if (this.#rememberedBytes > limits.txnRememberedBytesMax)
+      this.failure = { kind: "tooMuchRemembered" };
+    if (this.#replies.isValid(remembered!)) return result!;
+    shard.guessed.push(call);
+    let guess = result?.status === EvaluationStatus.done ? result : shard.evaluate(call);
+    if (guess === null) {
+      this.blindGuesses++;
+      const isInternal = command.name.startsWith("kvorum.");
+      const similar = isInternal ? undefined : this.#replies.similarTo(operation);
+      guess = similar ?? this.#local.empty.evaluate(call, this.pinned);
+    }
+    return { ...guess, costBytes: 0 };
+  }
+
+  #budgetOf({ terms }: ShardRun): number {
+    return this.#replies.budgets.get(terms.shard) ?? Infinity;
+  }
+
+  #shardRun(shard: number): ShardRun {
+    const known = this.#shards.get(shard);
+    if (known !== undefined) return known;
+    const { txn, byShard } = this.#locks;
+    const lock = byShard.get(shard) ?? null;
+    // A shard whose clock is too far ahead for the others keeps its own time.
+    const pinned = { ...this.pinned, timeMs: Math.max(this.pinned.timeMs, lock?.timeMs ?? 0) };
+    const localReplica = (): EvaluatingReplica | null => this.#local.localReplica(shard);
+    const made = new ShardRun(
+      { shard, txn, lock, pinned, localReplica },
+      this.#replies.distrusted.has(shard),
+    );
+    if (made.isLocal) this.#replies.budgets.set(shard, localReplica()!.budgetBytes);
+    this.#shards.set(shard, made);
+    return made;
+  }
+}

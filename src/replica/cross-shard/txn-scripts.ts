@@ -1,0 +1,176 @@
+// Runs the scripts of a cross-shard transaction, on the event loop or in a thread, with the same
+// inputs in each of the transaction's runs.
+import { limits } from "../../base/limits/limits.ts";
+import { type ScriptCallObserver, ScriptFlag } from "../../commands/internal/script.ts";
+import { loadScripts, scriptEngine } from "../../lua/loaded-engine.ts";
+import { type Scheduler, yieldToLoop } from "../../platform/clock.ts";
+import type { Args } from "../../resp/args.ts";
+import type { RespWriter } from "../../resp/writer.ts";
+import { BLOCKING_MS_MAX, SCRIPT_MS_MAX } from "../operations/proposer.ts";
+import { busyError, killedError } from "../scripts/long-script.ts";
+import type { ScriptRunner } from "../scripts/script-runner.ts";
+import { SliceEnded, ThreadEngine } from "../scripts/thread-engine.ts";
+import type { ClientCall } from "./sharded-data.ts";
+import { mixSeed, type TxnRun } from "./txn-run.ts";
+import { type OperationEffects, SCRIPT_STOPPED, TxnScript } from "./txn-script.ts";
+
+/** The interval at which the limits of a script that only computes are checked. */
+const CHECK_MS = 20;
+const ALL_LOCKED_TOO_LONG =
+  "ERR the script was aborted and had no effect: it has locked all shards for longer than " +
+  "busy-reply-threshold. Process fewer keys in each call, or raise that setting";
+
+/**
+ * Synchronous work that can pause. It yields a promise to wait for, or "verify" to have the guesses
+ * of its run verified, and then receives whether they were right. Unlike an async function, it lets
+ * its caller close the tentative writes before any other code runs.
+ */
+export type Pausable<Result> = Generator<Promise<unknown> | "verify", Result, boolean>;
+
+export class TxnScripts {
+  /** Whether scripts run in a thread, and whether they wait there for the replies of other nodes. */
+  usesThread = false;
+  awaitsReplies = false;
+  /** The monotonic time since which all slots have been locked, or `Infinity`. */
+  allLockedSinceMs: number = Infinity;
+  /** The error of a script that a user has killed, or whose thread has failed. */
+  killed: string | null = null;
+  readonly runner: ScriptRunner;
+  readonly #scheduler: Scheduler;
+  readonly #seed: number;
+  /** For each script of a run, the result of `TIME` at `#timeMs`, and its observer. */
+  #times: number[] = [];
+  #timeMs = 0;
+  readonly #observers: (ScriptCallObserver | null)[] = [];
+  #started = 0;
+  #isFunction = false;
+
+  constructor(runner: ScriptRunner, scheduler: Scheduler, seed: number) {
+    this.runner = runner;
+    this.#scheduler = scheduler;
+    this.#seed = seed;
+  }
+
+  beginRun({ pinned }: TxnRun): void {
+    if (pinned.timeMs !== this.#timeMs) this.#times = [];
+    this.#timeMs = pinned.timeMs;
+    this.#started = 0;
+  }
+
+  /** Aborts the script in the thread. Returns an error if the wrong command was used for that. */
+  kill(isFunction: boolean): string | null {
+    if (isFunction !== this.#isFunction) return busyError(this.#isFunction);
+    this.killed ??= killedError(isFunction);
+    return null;
+  }
+
+  /** Runs a script, and returns its host. Unless it was aborted, it has written one reply. */
+  *run(
+    run: TxnRun,
+    effects: OperationEffects,
+    { args, database }: ClientCall,
+    followsWrite: boolean,
+    reply: RespWriter,
+  ): Pausable<TxnScript> {
+    const { services, microseconds, clock } = this.runner;
+    const [flags = "", name = ""] = args.text(2).split(":");
+    const [user, nth] = [args.text(1), this.#started++];
+    this.#isFunction = name !== "";
+    if (this.awaitsReplies && run.guessedShards.length > 0 && !(yield "verify"))
+      run.isIncomplete = true;
+    const error = user === "" ? null : yield* this.#awaitUsers();
+    while (scriptEngine() === null) yield loadScripts();
+    if (nth === this.#observers.length) this.#observers.push(services.observeScript(args));
+    const options = {
+      ...this.#timeLimits(),
+      user,
+      isReadOnly: flags.includes(ScriptFlag.onlyReads),
+      ignoresFullMemory: flags.includes(ScriptFlag.ignoresFullMemory),
+      followsWrite,
+      killed: error ?? this.#abortErrorOf(run),
+      yieldsForDisk: true,
+      onCall: this.#observers[nth] ?? null,
+      seed: mixSeed(this.#seed + 1, nth),
+      usec: (this.#times[nth] ??= microseconds.at(this.#timeMs, clock.monotonicMs())),
+    };
+    const script = new TxnScript(this.runner, run, effects, options, database);
+    if (script.abortReason !== null) return script;
+    if (this.usesThread) yield* this.#runInThread(run, script, args, reply);
+    else this.runner.invoke(scriptEngine()!, args, script, reply);
+    return script;
+  }
+
+  /** Waits until this node has the current users. Returns an error if it cannot get them. */
+  *#awaitUsers(): Pausable<string | null> {
+    for (;;) {
+      const wait = this.runner.services.awaitUsers();
+      if (wait === null) return null;
+      if (wait.arrival === null) return wait.end;
+      yield wait.arrival;
+    }
+  }
+
+  #timeLimits(): { readonly limitMs: number; readonly callsMsMax: number } {
+    const { services, threads } = this.runner;
+    const blockingMsMax = Math.min(services.limitMs, BLOCKING_MS_MAX);
+    if (threads === null) return { limitMs: blockingMsMax, callsMsMax: 0 };
+    return {
+      limitMs: this.usesThread ? Infinity : SCRIPT_MS_MAX,
+      callsMsMax: this.usesThread ? Infinity : blockingMsMax,
+    };
+  }
+
+  #abortErrorOf(run: TxnRun): string | null {
+    const { services, clock } = this.runner;
+    if (run.isStopped) return SCRIPT_STOPPED;
+    const limitMs = Math.max(services.limitMs, limits.txnAllLockedMsMax);
+    return (
+      this.killed ??
+      (clock.monotonicMs() - this.allLockedSinceMs > limitMs ? ALL_LOCKED_TOO_LONG : null)
+    );
+  }
+
+  *#runInThread(run: TxnRun, script: TxnScript, args: Args, reply: RespWriter): Pausable<void> {
+    const { spare, threads, clock } = this.runner;
+    const thread = spare.acquire(threads!);
+    const engine = new ThreadEngine(thread, clock);
+    let wake: (() => void) | null = null;
+    let certainAtMs = clock.monotonicMs();
+    thread.listener = {
+      onKnock: () => wake?.(),
+      onFailed: ({ message }) => {
+        this.killed ??= `ERR the script was aborted and had no effect: ${message}`;
+      },
+    };
+    const nextCall = (): Promise<void> =>
+      new Promise((resolve) => {
+        wake = resolve;
+        this.#scheduler.after(CHECK_MS, resolve);
+      });
+    script.awaitsReplies = this.awaitsReplies;
+    try {
+      while (!this.#runSlice(engine, script, args, reply)) {
+        if (script.mustRepeatCall) yield "verify";
+        else yield engine.hasWork ? yieldToLoop(this.#scheduler) : nextCall();
+        // A script that has seen impossible data may never end.
+        if (!run.isDoubtful) certainAtMs = clock.monotonicMs();
+        else if (clock.monotonicMs() - certainAtMs > limits.txnProbeMsMax) run.isIncomplete = true;
+        script.abortReason ??= this.#abortErrorOf(run);
+      }
+    } finally {
+      spare.release(thread, clock.monotonicMs());
+    }
+  }
+
+  /** Returns whether the script has ended. */
+  #runSlice(engine: ThreadEngine, script: TxnScript, args: Args, reply: RespWriter): boolean {
+    engine.begin(Infinity);
+    try {
+      this.runner.invoke(engine, args, script, reply);
+      return true;
+    } catch (error) {
+      if (error instanceof SliceEnded) return false;
+      throw error;
+    }
+  }
+}
