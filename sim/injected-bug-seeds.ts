@@ -276,6 +276,12 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   },
   resentReadSeesLaterWrite: { seed: 33, short: true, workload: "equivalence", rule: SINGLE_NODE },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
+  standbyAppliesPartsSingly: {
+    seed: 1,
+    short: true,
+    workload: "standby",
+    rule: "a standby has the primary's data",
+  },
   clockUpperBoundIgnored: byScenario("clock behind", 8, "expiring strings are linearizable"),
   runningTxnReportedEnded: byScenario("slow commit", 8, SERIALIZABLE),
   txnCommittedByOtherLeader: byScenario("late commit", 13, SERIALIZABLE),

@@ -313,8 +313,34 @@ test("splits and leader failures in both clusters lose nothing", async () => {
       expect(one).toBe(other);
       killed.start();
       await site.poll("it is back", async () => site.fleet.isCaughtUp(killed));
+      await site.poll("it serves", async () => (await site.sendTo(killed, "EXISTS", "m")) === "1");
     }
   }
   expect(await regions.promote()).toMatchObject({ isCaughtUp: true, newerKeys: 0 });
   expect(await contentsOf(standby)).toEqual(await contentsOf(primary));
+});
+
+test.each([1, 2])("a standby of %i shards has only whole cross-shard transactions", async (n) => {
+  changeLimits({ standbyBatchBytes: 1 });
+  const regions = await Regions.of([1, 3], [1, n]);
+  const { primary, standby } = regions;
+  for (const client of [primary.client(), primary.client()]) {
+    const commands = Array.from({ length: 40 }, (_, round) => [
+      ["MSET", "a", `${round}`, "f", `${round}`],
+      ["MULTI"],
+      ...PAIR.map((key) => ["RPUSH", key, "x"]),
+      ["EXEC"],
+    ]);
+    void client.callAll(commands.flat());
+  }
+  const readWhole = async (): Promise<number> => {
+    const [one, other] = await regions.lengths();
+    expect(one).toBe(other);
+    expect(new Set((await standby.send("MGET", "a", "f")) as string[]).size).toBe(1);
+    return Number(one);
+  };
+  while ((await readWhole()) < 10) await standby.advance(1);
+  for (const machine of primary.fleet.machines) machine.kill();
+  await regions.promote();
+  await readWhole();
 });

@@ -10,7 +10,7 @@ import {
 } from "../../src/cluster/changefeed/position.ts";
 import type { RetainedChanges } from "../../src/cluster/changefeed/retained-changes.ts";
 import type { ShardHistory } from "../../src/cluster/changefeed/shard-history.ts";
-import { readChange } from "../../src/replica/changefeed/change-format.ts";
+import { isMarker, readChange } from "../../src/replica/changefeed/change-format.ts";
 import type { Fleet } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { DATA_DIRECTORY } from "../cluster/server.ts";
@@ -103,6 +103,7 @@ export class RetentionMonitor {
           picked.data,
           shard,
         )) {
+          if (isMarker(view, offset)) continue;
           goTo(position, summarizeChange(position, readChange(bytes, view, offset)));
         }
         goTo(picked.until, null);

@@ -1,5 +1,5 @@
 // Runs a standby cluster with its own faults beside the cluster of a run. Its clients must never
-// see a counter go back or half of a transaction within a slot. After the faults it must reach the
+// see a counter go back or half of a transaction. After the faults it must reach the
 // primary's data, and a promotion must include the last write.
 import { FAILPOINTS } from "../../src/base/failpoints.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
@@ -15,7 +15,7 @@ import { FAULT_CLASSES, FaultContext, type FaultKind } from "../faults/fault-con
 import { FaultScheduler } from "../faults/fault-scheduler.ts";
 import { pick } from "../workloads/change-feed.ts";
 import { plainReply, WorkloadClient } from "../workloads/client.ts";
-import { STANDBY_PAIR } from "../workloads/standby.ts";
+import { STANDBY_COUNTERS, STANDBY_PAIR, STANDBY_VALUES } from "../workloads/standby.ts";
 import type { PhaseContext } from "./catch-up.ts";
 import { dataOf } from "./cluster-data.ts";
 import type { Transcript } from "./transcript.ts";
@@ -133,7 +133,16 @@ export class StandbyRun {
       if (left !== right || left! < highest)
         this.#phase.reportFinding(`after ${highest}, a client read ${left} and ${right}`);
       highest = left!;
+      await this.#checkWhole(client, pick(client.random, [STANDBY_COUNTERS, STANDBY_VALUES]));
     }
+  }
+
+  async #checkWhole(client: WorkloadClient, keys: readonly string[]): Promise<void> {
+    if (!(await client.ensureConnected())) return;
+    const reply = (await client.send(["MGET", ...keys])).replies?.[0];
+    const values = reply?.kind === "array" ? itemsOf(reply).map(textOf) : [];
+    if (new Set(values).size > 1)
+      this.#phase.reportFinding(`a client read a part of a transaction: ${values.join(", ")}`);
   }
 
   /** Describes the first key that differs between the clusters, or returns null. */

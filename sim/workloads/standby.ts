@@ -1,4 +1,4 @@
-// The writes on a primary cluster that are meant for its standby: values of all types, and two
+// The writes on a primary cluster that are meant for its standby: values of all types, and
 // counters that the standby's clients read. `sim/run/standby.ts` runs the standby and checks it.
 import type { CheckResult } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
@@ -8,6 +8,12 @@ import type { Workload } from "./workload.ts";
 
 /** Two counters in one slot, which are always incremented together. */
 export const STANDBY_PAIR: readonly string[] = ["{standby}:left", "{standby}:right"];
+/** Like {@link STANDBY_PAIR}, but spread over the slots. */
+export const STANDBY_COUNTERS: readonly string[] = ["{a}", "{b}", "{c}"].map(
+  (tag) => `${tag}standby:counter`,
+);
+/** Keys that are always set together. Unlike increments, `MSET` logs values across shards. */
+export const STANDBY_VALUES: readonly string[] = ["{d}standby:value", "{f}standby:value"];
 const COMMANDS_MAX = 6;
 
 export class StandbyWorkload implements Workload {
@@ -26,6 +32,13 @@ export class StandbyWorkload implements Workload {
     );
     const increments = STANDBY_PAIR.map((key) => ["INCR", key]);
     await client.send(...(random.chance(0.5) ? values : [["MULTI"], ...increments, ["EXEC"]]));
+    if (random.chance(0.5)) return values.length;
+    const value = `${random.uint32()}`;
+    await client.send(
+      ...(random.chance(0.5)
+        ? [["MSET", ...STANDBY_VALUES.flatMap((key) => [key, value])]]
+        : [["MULTI"], ...STANDBY_COUNTERS.map((key) => ["INCR", key]), ["EXEC"]]),
+    );
     return values.length;
   }
 

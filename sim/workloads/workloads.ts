@@ -193,7 +193,7 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     short: 0.04,
     // Its values cannot be evicted, and would fill the memory before the final writes.
     evicts: false,
-    limits: ["changeValueBytesMax", "standbyBatchBytes"],
+    limits: ["changeValueBytesMax", "standbyBatchBytes", "standbyWaitingBytesMax"],
     create: () => new StandbyWorkload(),
   },
   {

@@ -160,6 +160,8 @@ export const injectedBugs = {
   feedSkipsRemovedShard: false,
   /** A change feed's initial snapshot omits the deletions of keys that it has not reached. */
   feedSnapshotOmitsDeletes: false,
+  /** A standby does not wait for the other parts of a cross-shard transaction. */
+  standbyAppliesPartsSingly: false,
   /** A participant with a full disk rejects the request that finalizes a committed transaction. */
   fullDiskRejectsFinalize: false,
   /** The target shard of a slot migration keeps no record for the source shard. */

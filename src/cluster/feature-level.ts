@@ -71,13 +71,14 @@ export const LEVEL_LEADER_QUERIES = 14;
 const LEVEL_UNIFORM_CHECKS = 13;
 
 /** From this level on, cross-shard transactions log commands instead of values. */
-const LEVEL_COMMAND_TXNS = 14;
+export const LEVEL_COMMAND_TXNS = 14;
 
 /**
  * Returns the command semantics version for entries written at `level`. The work limits of entries
  * are set separately.
  */
 export function semanticsAt(level: number): number {
+  if (level >= LEVEL_COMMAND_TXNS) return Semantics.txnMarkers;
   if (level >= LEVEL_UNIFORM_CHECKS) return Semantics.uniformChecks;
   if (level >= LEVEL_RECOVERY_AND_JSON_8) return Semantics.redis8;
   if (level >= LEVEL_QUEUES_AND_JSON) return Semantics.queuesAndLocks;

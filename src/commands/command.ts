@@ -1,5 +1,6 @@
 // The types that define a command: its description, the function that applies it to the data, and
 // the context in which that function runs.
+import type { TxnId } from "./internal/txn-format.ts";
 import type { DbError } from "../base/errors.ts";
 import type { Keyspace, KeySpan } from "../storage/keyspace.ts";
 import type { ScratchKeyspace } from "../storage/slots/scratch-keyspace.ts";
@@ -209,6 +210,14 @@ export interface WriteRecorder extends Pick<CommandObserver, "run"> {
    *   swapped databases, so that they are reported once.
    */
   applyTxnChanges(context: CommandContext, changes: Uint8Array, isCoordinator: boolean): void;
+  /**
+   * Called when a cross-shard transaction commits, before any of its changes are applied.
+   *
+   * @param outcomes The participants' changes, encoded by `packOutcomes`.
+   */
+  onCommit(context: CommandContext, txn: TxnId, outcomes: Uint8Array): void;
+  /** Calls `apply`, which applies one participant's changes, as values or as commands. */
+  runPart<Result>(context: CommandContext, txn: TxnId, apply: () => Result): Result;
 }
 
 /** The IDs of some stream entries, with the name of their consumer group. */

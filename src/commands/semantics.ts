@@ -25,10 +25,12 @@ export const Semantics = {
   redis8: 7,
   /** A command has the same checks and outcome in every wrapper: feature level 13. */
   uniformChecks: 8,
+  /** The change feed marks the steps of cross-shard transactions: feature level 14. */
+  txnMarkers: 9,
 } as const;
 
 /** The latest command semantics version that this release supports. */
-export const LATEST_SEMANTICS: number = Semantics.uniformChecks;
+export const LATEST_SEMANTICS: number = Semantics.txnMarkers;
 
 /** The error for a command or option that members with an older release could not apply. */
 export const UPGRADE_REQUIRED =

@@ -4,6 +4,7 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link standbyLimits}. */
 export type StandbyLimit =
   | "standbyBatchBytes"
+  | "standbyWaitingBytesMax"
   | "standbyHeartbeatMs"
   | "standbyRetryMs"
   | "standbyResyncPauseMsMax"
@@ -28,6 +29,15 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "Changes that a standby cluster applies in one batch. Bounds how long its readers wait.",
     whenExceeded: "The next transaction starts a new batch.",
     simulatedRange: [KIB, 16 * KIB],
+  },
+  standbyWaitingBytesMax: {
+    value: 32 * MIB,
+    unit: "bytes",
+    description:
+      "Changes that a standby cluster buffers while it waits for the rest of a cross-shard " +
+      "transaction.",
+    whenExceeded: "The standby skips the later changes, and reads them again afterward.",
+    simulatedRange: [4 * KIB, 256 * KIB],
   },
   standbyHeartbeatMs: {
     value: 500,

@@ -38,6 +38,8 @@ export interface CutOptions {
    * that does not commit an entry in time. The system shard is never left out.
    */
   readonly without?: readonly number[] | undefined;
+  /** Makes the cut contain all parts of the transactions that committed before the call. */
+  readonly awaitsParts?: boolean;
 }
 
 /** The time of a cut, and for each shard an entry with a later timestamp. */
@@ -109,15 +111,14 @@ export async function makeCut(
 /** Chooses the time of a cut as for {@link makeCut}, and commits a later entry in each shard. */
 export async function cutShards(
   node: CutOwner,
-  { onChosen, without }: CutOptions = {},
+  { onChosen, without, awaitsParts }: CutOptions = {},
 ): Promise<ShardCut> {
   const { hlc } = node.replicas;
-  const plan = await planAfter(node, await commitNoOp(node, SYSTEM_SHARD));
+  const reach = awaitsParts === true ? outlastLocks : commitNoOp;
+  const plan = await planAfter(node, await reach(node, SYSTEM_SHARD));
   const others = plan.shards.slice(1).map(({ id }) => id);
-  const all = (ids: readonly number[]): Promise<EntryPosition[]> =>
-    Promise.all(ids.map((id) => commitNoOp(node, id)));
   // The replies advance this node's hybrid logical clock to the timestamps of all shards.
-  if (without === undefined) await all(others);
+  if (without === undefined) await Promise.all(others.map((id) => reach(node, id)));
   const reached = without === undefined ? others : await respondingShards(node, others, without);
   const included = [SYSTEM_SHARD, ...reached];
   const timeMs = hlc.next();
@@ -126,7 +127,7 @@ export async function cutShards(
   // Without this pause, back-to-back cuts could advance the timestamps faster than the wall clock.
   if (others.length > 0) await sleep(node.environment.scheduler, 1);
   hlc.observe(timeMs + 1);
-  const positions = await all(included);
+  const positions = await Promise.all(included.map((id) => commitNoOp(node, id)));
   const after = await planAfter(node, positions[0]!);
   // Shard IDs are never reused, so the last ID and the count together identify the set of shards.
   const isSame = after.lastId === plan.lastId && after.shards.length === plan.shards.length;
@@ -162,6 +163,21 @@ export async function commitNoOp(node: CutOwner, shard: number): Promise<EntryPo
   if (end.outcome !== "done")
     throw tryAgainError(`shard ${shard} does not accept writes: ${end.error}`);
   return readEntryPosition(bulkOf(end.reply)!);
+}
+
+/** Commits no-ops until the transactions that were open in a shard at the first one have ended. */
+async function outlastLocks(node: CutOwner, shard: number): Promise<EntryPosition> {
+  const { clock, scheduler } = node.environment;
+  let position = await commitNoOp(node, shard);
+  const [startMs, newest] = [clock.monotonicMs(), position.lockRange[1] ?? -1];
+  while ((position.lockRange[0] ?? Infinity) <= newest) {
+    const waitedMs = clock.monotonicMs() - startMs;
+    if (waitedMs > limits.feedStallMsMax)
+      throw tryAgainError(`a cross-shard transaction has not ended in shard ${shard}`);
+    await sleep(scheduler, 1 + Math.floor(waitedMs / 8));
+    position = await commitNoOp(node, shard);
+  }
+  return position;
 }
 
 /**

@@ -166,14 +166,15 @@ export class ChangeFeed {
       const currentPosition =
         node.retainedChanges.histories.get(SYSTEM_SHARD)?.currentPosition ?? null;
       const isSingleShard = this.plan.shards.length === 1;
-      return currentPosition !== null && isSingleShard
+      const { hasLocks } = node.system.replica.applier.keyspace.ownership;
+      return currentPosition !== null && isSingleShard && !hasLocks
         ? amongShards(currentPosition, SYSTEM_SHARD)
         : null;
     };
     if (own() !== null && node.system.replica.readable()) return own()!;
     if (own() === null && this.plan.shards.length === 1) hlc.advance();
     await catchUpWithSystemShard(node);
-    return own() ?? startOf((await cutShards(node)).timeMs + 1);
+    return own() ?? startOf((await cutShards(node, { awaitsParts: true })).timeMs + 1);
   }
 
   /**

@@ -8,6 +8,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { yieldToLoop, sleep } from "../../platform/clock.ts";
 import {
+  isMarker,
   nextChangeAt,
   type RecordedChange,
   readChange,
@@ -220,7 +221,12 @@ export class ChangeReader {
   async #fetchKeys(cursor: number): Promise<NextKeys | null> {
     const { changeFeed: feed, environment, router } = this.#node;
     const { position } = this.#merged!;
-    if (cursor === CURSOR_END) return { at: position, data: new Uint8Array(0), cursor };
+    if (cursor === CURSOR_END) {
+      // The reader has no commit marker for a transaction that was open at the snapshot's start, so
+      // the snapshot must not end before that transaction's parts.
+      const at = this.#filter.wantsMarkers === true ? await feed.currentPosition() : position;
+      return { at, data: new Uint8Array(0), cursor };
+    }
     const startMs = environment.clock.monotonicMs();
     await yieldToLoop(environment.scheduler);
     for (let pauseMs = 1; !this.#isClosed; pauseMs = Math.min(2 * pauseMs, RETRY_MS)) {
@@ -252,14 +258,15 @@ export class ChangeReader {
       return;
     this.#keys = null;
     this.#emitKeys(keys);
-    this.#cursor = keys.cursor === CURSOR_END ? null : keys.cursor;
+    const reached = this.#filter.wantsMarkers === true ? this.#cursor : keys.cursor;
+    this.#cursor = reached === CURSOR_END ? null : keys.cursor;
     if (this.#cursor === null) this.#emitControl("copied");
   }
 
   /** Returns false if the change restarts the initial snapshot. */
   #onChange({ bytes, view, at, more }: SelectedChange): boolean {
     const change = readChange(bytes, view, at);
-    const isWanted = this.#wants(change);
+    const isWanted = isMarker(view, at) ? this.#filter.wantsMarkers === true : this.#wants(change);
     if (
       isWanted &&
       change.event === "swapdb" &&

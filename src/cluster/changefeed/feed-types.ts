@@ -8,6 +8,16 @@ export interface ChangeFilter {
   readonly prefix: Uint8Array;
   /** An additional filter on keys. The reader's node evaluates it for each change. */
   readonly accepts?: (key: Uint8Array) => boolean;
+  /**
+   * Whether the reader gets the markers of cross-shard transactions. Shards send them only if the
+   * filter selects all keys.
+   */
+  readonly wantsMarkers?: boolean;
+}
+
+/** Whether a shard sends all its changes for a filter. */
+export function selectsAll({ database, prefix }: ChangeFilter): boolean {
+  return database === null && prefix.length === 0;
 }
 
 /** Where a reader starts. */

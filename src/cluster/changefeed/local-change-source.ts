@@ -3,6 +3,7 @@
 import { equalBytes, viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
+import { openTxns } from "../../commands/internal/txn-records.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
@@ -132,6 +133,9 @@ export class LocalChangeSource {
     const replica = shards.get(shard)?.replica;
     if (until === null || replica === undefined || compareInShard(until, after) < 0) return null;
     const context = replica.localContext(0);
+    // A part runs at a time as early as its lock, and may still find keys that have expired since.
+    for (const { sinceMs } of openTxns(context.keyspace))
+      context.keyspace.nowMs = Math.min(context.keyspace.nowMs, sinceMs);
     const endMs = environment.clock.monotonicMs() + STEP_MS;
     const out = this.#out;
     out.buffer.recycle();

@@ -6,9 +6,10 @@ import {
   nextChangeAt,
   changeDatabase,
   changeKeyAt,
+  isMarker,
   isOfSameOperation,
 } from "../../replica/changefeed/change-format.ts";
-import type { ChangeFilter } from "./feed-types.ts";
+import { type ChangeFilter, selectsAll } from "./feed-types.ts";
 import { BLOCK_HEADER_BYTES } from "./change-file.ts";
 import { compareInShard, type FeedPosition, type ShardPosition } from "./position.ts";
 
@@ -106,13 +107,14 @@ export function selectChanges(
 }
 
 function matcherOf(
-  { database, prefix }: ChangeFilter,
+  filter: ChangeFilter,
   bytes: Uint8Array,
   view: DataView,
 ): (at: number) => boolean {
+  const { database, prefix } = filter;
   return (at) => {
     const keyAt = changeKeyAt(view, at);
-    if (keyAt === 0) return true;
+    if (keyAt === 0) return selectsAll(filter) || !isMarker(view, at);
     if (database !== null && changeDatabase(view, at) !== database) return false;
     if (view.getUint32(keyAt - 4, true) < prefix.length) return false;
     return equalBytes(bytes, keyAt, prefix, 0, prefix.length);

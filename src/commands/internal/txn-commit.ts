@@ -396,6 +396,7 @@ function run(
     if (scratch.hasDatabaseChanges && !commit.flags.allSlots) return TxnStatus.needsAllSlots;
     const packed = packChanges(context, commit, (names) => scratch.changesOf(names));
     if (packed.length > 2 * limits.txnPrepareBytesMax) return TxnStatus.tooLarge;
+    context.recorder?.onCommit(context, commit.txnId ?? commit.requestId, packed);
     applyTxnChanges(context, scratch.changesOf(own), true);
     const isKept = packed.length > 0 && !injectedBugs.participantChangesNotStored;
     if (isKept) storeOutcomes(keyspace, commit.txnId ?? commit.requestId, timeMs, packed);

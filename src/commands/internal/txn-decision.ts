@@ -106,5 +106,6 @@ function decide(context: CommandContext, args: Args): Uint8Array {
   for (const { requestId, reply } of requests)
     state.sessions.store(requestId.owner, requestId.number, Buffer.from(reply));
   if (args.length(2) > 0) storeOutcomes(keyspace, txn, context.nowMs, args.bytesAt(2));
+  context.recorder?.onCommit(context, txn, args.bytesAt(2));
   return Uint8Array.of(TxnStatus.done);
 }

@@ -181,7 +181,21 @@ export function runWrites(context: CommandContext, args: Args): boolean {
   return checksum === header.checksum;
 }
 
-function decodeWrite({ bytes, view }: Args, at: number, into: Args): DataCommand {
+/** Visits the writes of a part in a transaction record. */
+export function visitPartWrites(
+  part: Uint8Array,
+  visit: (command: DataCommand, args: Args, database: number) => void,
+): void {
+  const own = new Args(8);
+  for (const bytes of unpackNames(part.subarray(LOCK_NUMBER_BYTES)).slice(1))
+    visit(decodeWrite({ bytes, view: viewOf(bytes) }, 0, own), own, operationDatabase(bytes, 0));
+}
+
+function decodeWrite(
+  { bytes, view }: Pick<Args, "bytes" | "view">,
+  at: number,
+  into: Args,
+): DataCommand {
   decodeOperation(bytes, view, at, into);
   const command = partCommands.byId(operationCommandId(view, at));
   if (command === undefined || !matchesArity(command.arity, into.count))
@@ -198,6 +212,7 @@ function applyPart(context: CommandContext, args: Args, reply: ReplyWriter): voi
   stateOf(context).advanceClock(args.view.getFloat64(afterTxnHeader(args), true));
   release(context, prepared, NOTHING);
   // A step filter reports the writes that it skips.
-  const isExpected = runWrites(context, args) || !!context.stepFilter;
+  const run = (): boolean => runWrites(context, args) || !!context.stepFilter;
+  const isExpected = context.recorder?.runPart(context, prepared, run) ?? run();
   reply.integer(isExpected ? PartResult.done : PartResult.diverged);
 }

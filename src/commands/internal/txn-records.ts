@@ -4,6 +4,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { slotOf } from "../../base/slot.ts";
 import { type Keyspace, NO_EXPIRY, type Ref, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
+import { isTxnLock } from "../../storage/ownership.ts";
 import {
   isCoordinatorDriven,
   TXN_ID_BYTES,
@@ -119,6 +120,12 @@ export function preparedTxn(keyspace: Keyspace, txn: TxnId): PreparedTxn | null 
 /** Returns all transactions that this shard has prepared and not yet finalized. */
 export function preparedTxns(keyspace: Keyspace): PreparedTxn[] {
   return prepared.all(keyspace, readPreparedRecord);
+}
+
+/** Like {@link preparedTxns}, but without slot migrations. */
+export function openTxns(keyspace: Keyspace): PreparedTxn[] {
+  if (!keyspace.ownership.hasLocks) return [];
+  return preparedTxns(keyspace).filter(({ lock }) => isTxnLock(lock));
 }
 
 /**

@@ -445,8 +445,9 @@ export function release(context: CommandContext, prepared: PreparedTxn, changes:
     "after a transaction, its slots are owned and unlocked unless they have migrated",
   );
   deletePrepared(keyspace, prepared);
-  if (isTxnLock(lock.move) && !injectedBugs.participantDropsChanges)
-    applyTxnChanges(context, changes, false);
+  if (!isTxnLock(lock.move) || changes.length === 0 || injectedBugs.participantDropsChanges) return;
+  if (!context.recorder) txnKeys.applyChanges(changes);
+  else context.recorder.runPart(context, prepared, () => applyTxnChanges(context, changes, false));
 }
 
 /** Applies to this shard's keys the changes that were made to them in the scratch keyspace. */

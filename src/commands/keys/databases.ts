@@ -144,9 +144,12 @@ function flushall(context: CommandContext, args: Args, reply: ReplyWriter): void
 }
 
 /** Accepts ASYNC and SYNC, which have the same effect because a flush takes constant time. */
+export function hasValidFlushMode(args: Args): boolean {
+  return args.count === 1 || (args.count === 2 && (args.is(1, "ASYNC") || args.is(1, "SYNC")));
+}
+
 function rejectInvalidFlushMode(args: Args, reply: ReplyWriter): boolean {
-  const known = args.count === 2 && (args.is(1, "ASYNC") || args.is(1, "SYNC"));
-  if (args.count === 1 || known) return false;
+  if (hasValidFlushMode(args)) return false;
   reply.error(SYNTAX_ERROR);
   return true;
 }

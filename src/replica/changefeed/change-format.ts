@@ -100,6 +100,8 @@ export const EVENTS = [
   "json.arrpop",
   "json.arrtrim",
   "xidmpforget",
+  "commit",
+  "part",
 ] as const;
 
 export type EventName = (typeof EVENTS)[number];
@@ -261,6 +263,30 @@ export class ChangeWriter {
     this.overflowed = true;
     this.buffer.length = this.#at;
   }
+
+  /** Replaces the database of each change from offset `from` on. Null removes the change. */
+  mapDatabases(from: number, map: (database: number) => number | null): void {
+    const { bytes, view, length } = this.buffer;
+    let end = from;
+    for (let at = from, next = 0; at < length; at = next) {
+      next = nextChangeAt(view, at);
+      const database = map(changeDatabase(view, at));
+      if (database === null) {
+        this.count--;
+        continue;
+      }
+      view.setUint8(at + DATABASE_AT, database);
+      bytes.copyWithin(end, at, next);
+      end += next - at;
+    }
+    this.buffer.length = end;
+  }
+}
+
+/** Whether the record at `at` marks a step of a cross-shard transaction, and changes nothing. */
+export function isMarker(view: DataView, at: number): boolean {
+  const event = view.getUint8(at + EVENT_AT);
+  return event === EVENT.commit || event === EVENT.part;
 }
 
 /** Returns the offset of the change that follows the one at `at`. */

@@ -372,7 +372,8 @@ describe("stored format", () => {
       xgroup-setid xgroup-destroy xgroup-createconsumer xgroup-delconsumer xclaim xack
       xcfgset xidmprecord sexpire spersist sexpired zexpire zpersist zexpired xnack xdelay
       json.set json.mset json.merge json.del json.numincrby json.nummultby json.strappend
-      json.toggle json.clear json.arrappend json.arrinsert json.arrpop json.arrtrim xidmpforget`;
+      json.toggle json.clear json.arrappend json.arrinsert json.arrpop json.arrtrim xidmpforget
+      commit part`;
     expect(EVENTS).toEqual(known.split(/\s+/u));
   });
 });

@@ -7,14 +7,19 @@ import type {
   GroupDelivery,
   WriteRecorder,
 } from "../../commands/command.ts";
+import type { TxnId } from "../../commands/internal/txn-format.ts";
+import { isPart, visitPartWrites } from "../../commands/internal/txn-part.ts";
+import { unpackOutcomes } from "../../commands/internal/txn-records.ts";
+import { Semantics } from "../../commands/semantics.ts";
 import type { ConsumerGroup } from "../../commands/streams/consumer-group.ts";
 import type { IdList } from "../../commands/streams/stream-id.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
-import { readChanges, type DatabaseChange } from "../../storage/slots/txn-changes.ts";
+import { readChanges } from "../../storage/slots/txn-changes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { type ChangeWriter, EVENT } from "./change-format.ts";
+import { type ChangeWriter, EVENT, NO_KEY } from "./change-format.ts";
 import { type ChangeRule, ruleOf } from "./change-rules.ts";
+import { databaseAfter, databaseChangesOf, recordDatabases } from "./database-changes.ts";
 import { recordDeleted, recordNacks, recordGroupDelivery } from "./stream-rules.ts";
 import { WriteChanges } from "./write-changes.ts";
 
@@ -25,6 +30,8 @@ export class ChangeRecorder implements WriteRecorder {
    * A cache of rules by command ID. Null if the command records nothing, undefined if not cached.
    */
   readonly #rules: (ChangeRule | null | undefined)[] = Array.from({ length: 1024 });
+  /** The offset of the first change of the running part, or -1 outside of a part. */
+  #partAt = -1;
 
   constructor(out: ChangeWriter) {
     this.#changes = new WriteChanges(out);
@@ -54,7 +61,8 @@ export class ChangeRecorder implements WriteRecorder {
     }
     const hasRemoved = changes.afterCommand();
     if (keyspace.writes === writes && !hasRemoved && !rule.affectsDatabases) return;
-    rule.record(changes, args, rule.event, before);
+    if (rule.affectsDatabases && this.#partAt >= 0) this.#moveAfter(command, context, args);
+    else rule.record(changes, args, rule.event, before);
     if (hasRemoved) changes.recordRemoved(EVENT.del);
   }
 
@@ -77,6 +85,45 @@ export class ChangeRecorder implements WriteRecorder {
 
   onEntriesDeleted(args: Args, ids: IdList, acknowledged: Iterable<GroupIds>): void {
     recordDeleted(this.#changes, args, ids, acknowledged);
+  }
+
+  onCommit(context: CommandContext, txn: TxnId, packed: Uint8Array): void {
+    const outcomes = unpackOutcomes(packed);
+    if (outcomes.length === 0) return;
+    this.#changes.context = context;
+    this.#mark(EVENT.commit, txn, outcomes.length);
+    // All parts have the same flushes and swaps.
+    const part = outcomes[0]!.changes;
+    if (!isPart(part)) return;
+    visitPartWrites(part, (command, args, database) =>
+      recordDatabases(this.#changes, databaseChangesOf(command, args, database)),
+    );
+  }
+
+  runPart<Result>(context: CommandContext, txn: TxnId, applyPart: () => Result): Result {
+    this.#changes.context = context;
+    this.#mark(EVENT.part, txn);
+    this.#partAt = this.#changes.out.buffer.length;
+    try {
+      return applyPart();
+    } finally {
+      this.#partAt = -1;
+    }
+  }
+
+  #mark(event: number, { owner, number }: TxnId, partCount?: number): void {
+    // A marker has a position, on which replicas of earlier releases would disagree.
+    if (this.#changes.context.semantics < Semantics.txnMarkers) return;
+    const out = this.#changes.open(event, NO_KEY, 0);
+    out.text(`${Math.abs(owner)}.${number}`);
+    if (partCount !== undefined) out.text(`${partCount}`);
+    out.end();
+  }
+
+  /** Adjusts the part's changes so far to follow a flush or swap, which the commit has recorded. */
+  #moveAfter(command: DataCommand, { database }: CommandContext, args: Args): void {
+    const databaseChanges = databaseChangesOf(command, args, database);
+    this.#changes.out.mapDatabases(this.#partAt, (each) => databaseAfter(databaseChanges, each));
   }
 
   applyTxnChanges(context: CommandContext, txnChanges: Uint8Array, isCoordinator: boolean): void {
@@ -105,20 +152,4 @@ function apply(
   const { observer } = context;
   if (observer) observer.run(command, context, args, reply);
   else command.apply(context, args, reply);
-}
-
-/**
- * Records flushed and swapped databases. A cross-shard transaction reports `FLUSHALL` as a flush of
- * each database in turn, so such a series is recorded as one `FLUSHALL`.
- */
-function recordDatabases(changes: WriteChanges, databaseChanges: readonly DatabaseChange[]): void {
-  for (let at = 0; at < databaseChanges.length;) {
-    const run = databaseChanges.slice(at, at + DATABASE_COUNT);
-    const isAll =
-      run.length === DATABASE_COUNT &&
-      run.every(({ first, second }, place) => first === place && second === null);
-    if (isAll) changes.recordFlushAll();
-    else changes.recordDatabases(run[0]!.first, run[0]!.second);
-    at += isAll ? DATABASE_COUNT : 1;
-  }
 }

@@ -119,8 +119,11 @@ export class SlotGate {
       if (!comesFromOtherShard(id)) return;
       decodeOperation(bytes, view, at, this.#args);
       checkBeforePropose(id, this.#args, leader);
-      const endsWhole = isFinalizeStep(id) && !!this.#ownership.lockOf(ALL_SLOTS_TXN_LOCK);
-      followsOthers ||= id === CommandId.importSlots || endsWhole;
+      // A coordinator without slots has no lock that would show whether its commit flushes.
+      const mayFlush =
+        (isFinalizeStep(id) || id === CommandId.commitParts) &&
+        (!!this.#ownership.lockOf(ALL_SLOTS_TXN_LOCK) || this.#ownership.count === 0);
+      followsOthers ||= id === CommandId.importSlots || mayFlush;
     });
     // The arriving keys have changes in another shard's change feed. Their later changes must get a
     // later timestamp, so that the feeds merge in the right order.

@@ -36,8 +36,8 @@ export function takeChanges(out: ChangeWriter): RecordedChange[] {
 }
 
 /**
- * Passes each entry's changes to `onEntry`, and checks that leader and follower record the same
- * bytes.
+ * Passes each entry's changes to `onEntry`, without markers, and checks that leader and follower
+ * record the same bytes.
  */
 export function record(shard: ShardTester, onEntry: (changes: RecordedChange[]) => void): void {
   const outs = [new ChangeWriter(), new ChangeWriter()] as const;
@@ -54,7 +54,7 @@ export function record(shard: ShardTester, onEntry: (changes: RecordedChange[]) 
     );
     same(first, second, "changes of leader and follower");
     takeChanges(outs[1]);
-    onEntry(takeChanges(outs[0]));
+    onEntry(takeChanges(outs[0]).filter(({ event }) => event !== "commit" && event !== "part"));
     return replies;
   };
 }

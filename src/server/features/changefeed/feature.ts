@@ -1,6 +1,6 @@
 // The change feed feature: the setting `changefeed-retention`, KV.CHANGES, and XREAD on
 // `__changes@` streams. See docs/guides/change-data-capture.md.
-import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
+import { type FeedEvent, selectsAll } from "../../../cluster/changefeed/feed-types.ts";
 import { integerArgument } from "../../../commands/arguments.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
@@ -17,6 +17,7 @@ import { StartGate } from "./start-gate.ts";
 interface KvChangesOptions {
   from: string | null;
   copy: boolean;
+  wantsMarkers: boolean;
   prefix: Buffer;
   database: number | null;
   countMax: number;
@@ -25,11 +26,18 @@ interface KvChangesOptions {
 
 /** Parses the options of KV.CHANGES. Returns an error reply if they are invalid. */
 function optionsOf(args: Args, database: number): KvChangesOptions | string {
-  const defaults = { from: null, copy: false, countMax: DEFAULT_COUNT, waitMs: 0 };
+  const defaults = {
+    from: null,
+    copy: false,
+    wantsMarkers: false,
+    countMax: DEFAULT_COUNT,
+    waitMs: 0,
+  };
   const options: KvChangesOptions = { ...defaults, prefix: Buffer.alloc(0), database };
   for (let at = 1; at < args.count; at++) {
     if (args.is(at, "COPY")) options.copy = true;
     else if (args.is(at, "ALLDBS")) options.database = null;
+    else if (args.is(at, "MARKERS")) options.wantsMarkers = true;
     else if (at + 1 === args.count) return SYNTAX_ERROR;
     else if (args.is(at, "FROM")) options.from = args.text(++at);
     else if (args.is(at, "PREFIX")) options.prefix = Buffer.from(args.bytesAt(++at));
@@ -42,7 +50,8 @@ function optionsOf(args: Args, database: number): KvChangesOptions | string {
       options.waitMs = ms === 0 ? Infinity : ms;
     } else return SYNTAX_ERROR;
   }
-  return options;
+  const isValid = !options.wantsMarkers || selectsAll(options);
+  return isValid ? options : "ERR MARKERS requires ALLDBS, and cannot be combined with PREFIX";
 }
 
 function write(events: readonly FeedEvent[], reply: ReplyWriter): void {
@@ -65,11 +74,11 @@ function write(events: readonly FeedEvent[], reply: ReplyWriter): void {
 function changes(session: Session, args: Args, reply: ReplyWriter): void {
   const options = optionsOf(args, session.state.database);
   if (typeof options === "string") return reply.error(options);
-  const { database, prefix, copy } = options;
+  const { database, prefix, copy, wantsMarkers } = options;
   session.server.get(FeedReaders).read(session, args, {
     ...options,
-    filter: { database, prefix },
-    name: `${database} ${copy} ${prefix.toString("latin1")}`,
+    filter: { database, prefix, wantsMarkers },
+    name: `${database} ${copy} ${wantsMarkers} ${prefix.toString("latin1")}`,
     hidesStart: false,
     idOf: ({ id }) => id,
     write,
@@ -85,7 +94,7 @@ const commands = family("generic", [
       "Reads the next changes from the change feed, in order and without duplicates. With " +
       "COPY, starts with an initial snapshot of all keys.",
     syntax:
-      "[FROM id] [COPY] [PREFIX prefix] [ALLDBS] " +
+      "[FROM id] [COPY] [PREFIX prefix] [ALLDBS] [MARKERS] " +
       "[COUNT count:integer] [BLOCK milliseconds:integer]",
     complexity: "O(N) where N is the number of changes scanned",
     since: "0.3.0",

@@ -6,6 +6,7 @@ import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { BatchWriter } from "./batch.ts";
 import { INITIAL_POSITION, type KeyAhead, type StandbyPosition, timeOf } from "./standby-state.ts";
 import { type FetchedParts, type PrimaryLink, byteArgsOf } from "./primary-link.ts";
+import { TxnJoiner } from "./txn-joiner.ts";
 
 /** Stores a batch and applies it. */
 type StoreBatch = (batch: BatchWriter, position: StandbyPosition) => Promise<void>;
@@ -19,6 +20,9 @@ export class BatchBuilder {
   readonly #link: Pick<PrimaryLink, "readKey" | "nowMs">;
   readonly #store: StoreBatch;
   readonly #stage: StageValue;
+  readonly #joiner: TxnJoiner;
+  /** Whether events have been taken since the last batch was stored. */
+  #hasProgress = false;
   #batch = new BatchWriter();
   #id: string | null;
   #copiedKeys: number | null;
@@ -31,6 +35,7 @@ export class BatchBuilder {
     store: StoreBatch,
     stage: StageValue,
   ) {
+    this.#joiner = new TxnJoiner(from);
     this.#stage = stage;
     this.#link = link;
     this.#store = store;
@@ -44,10 +49,15 @@ export class BatchBuilder {
    * Stores the events in batches. An incomplete transaction at the end waits for its remaining
    * events.
    *
-   * @returns False if replication must restart with an initial snapshot.
+   * @param isCaughtUp Whether the primary has no more changes.
+   * @returns False if replication must restart from the stored position.
    */
-  async addEvents(events: readonly FeedEvent[]): Promise<boolean> {
-    for (const event of events) {
+  async addEvents(events: readonly FeedEvent[], isCaughtUp = false): Promise<boolean> {
+    const joiner = this.#joiner;
+    joiner.add(events);
+    // Under load, every read may end inside a transaction.
+    let isOverdue = this.#isInTransaction;
+    for (const event of joiner.take(isCaughtUp)) {
       if (this.#ahead.length > 0) {
         this.#ahead = this.#ahead.filter(({ readMs }) => readMs >= timeOf(event.id));
         // After SWAPDB, a separately fetched value may have come from the other database, so start
@@ -66,20 +76,22 @@ export class BatchBuilder {
         }
       }
       this.#id = event.id;
+      this.#hasProgress = true;
+      if (!event.more) this.#batch.endTransaction();
       // Reads are rejected during an initial snapshot, so transactions need not be kept together.
       this.#isInTransaction = event.more && this.#copiedKeys === null;
       const isFull = this.#batch.buffer.length >= limits.standbyBatchBytes;
       // Store a reset event without delay. If a short snapshot also ended in the same batch, reads
       // would not be rejected while the snapshot is applied.
-      const isDue = isFull || event.event === "reset" || event === events.at(-1);
-      if (isDue && !this.#isInTransaction) await this.#flush();
+      const isDue = isFull || event.event === "reset" || isOverdue;
+      if (!isDue || this.#isInTransaction) continue;
+      await this.#flush();
+      isOverdue = false;
     }
-    return true;
-  }
-
-  /** Records that the primary has no more changes, so no key is ahead of the feed. */
-  noteCaughtUp(): void {
-    this.#ahead = [];
+    if (this.#hasProgress && !this.#isInTransaction) await this.#flush();
+    if (joiner.needsDeadline) joiner.setDeadline(await this.#link.nowMs());
+    if (isCaughtUp) this.#ahead = [];
+    return !joiner.isExhausted;
   }
 
   #add({ event, database, key, command, more }: FeedEvent): void {
@@ -136,15 +148,17 @@ export class BatchBuilder {
 
   #hasSpaceFor(command: readonly Uint8Array[] | null): boolean {
     const { count, buffer } = this.#batch;
-    return count === 0 || buffer.length + sizeOf(command ?? []) <= limits.transactionBytesMax;
+    if (count === 0 || command === null) return true;
+    return buffer.length + sizeOf(command) <= limits.transactionBytesMax;
   }
 
   #flush(): Promise<void> {
     const batch = this.#batch;
     this.#batch = new BatchWriter();
+    this.#hasProgress = false;
     const isWhole = this.#copiedKeys === null && !this.#isInTransaction;
     const position = { id: this.#id, copiedKeys: this.#copiedKeys, isWhole, ahead: this.#ahead };
-    return this.#store(batch, position);
+    return this.#store(batch, { ...position, join: this.#joiner.state });
   }
 }
 

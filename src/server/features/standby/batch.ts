@@ -52,6 +52,7 @@ export class BatchWriter {
   count = 0;
   /** Whether a change flushes or swaps databases. */
   affectsAllKeys = false;
+  #lastHeadAt = 0;
 
   /**
    * @throws DbError {@link CANNOT_FOLLOW} if the command is unsupported or too large for the log.
@@ -88,12 +89,19 @@ export class BatchWriter {
         "Delete or split the key on the primary cluster";
       throw new DbError(CANNOT_FOLLOW, `${describeChange(name, key, database)} ${why}`);
     }
+    this.#lastHeadAt = buffer.length;
     buffer.skip(HEAD_BYTES);
     const head = slot | (more ? MORE : 0) | (key === null ? ALL_KEYS : 0);
-    buffer.view.setUint16(buffer.length - HEAD_BYTES, head, true);
+    buffer.view.setUint16(this.#lastHeadAt, head, true);
     encodeOperation(buffer, command.id, database, 0, args);
     this.count++;
     this.affectsAllKeys ||= key === null;
+  }
+
+  /** Makes the last change the end of its transaction. */
+  endTransaction(): void {
+    const [{ view }, at] = [this.buffer, this.#lastHeadAt];
+    if (this.count > 0) view.setUint16(at, view.getUint16(at, true) & ~MORE, true);
   }
 }
 

@@ -3,7 +3,7 @@
 import { codeOf, DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
-import { LEVEL_VALUE_PARTS } from "../../../cluster/feature-level.ts";
+import { LEVEL_COMMAND_TXNS, LEVEL_VALUE_PARTS } from "../../../cluster/feature-level.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { errorCodeOf } from "../../../resp/error-replies.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../../resp/reply-reader.ts";
@@ -12,8 +12,9 @@ import type { PrimaryConnection } from "../../core/server-options.ts";
 import type { Session } from "../../core/session.ts";
 import { mayReadAllBy } from "../../core/users.ts";
 import { CANNOT_FOLLOW, describeChange } from "./batch.ts";
-import { type PrimaryConfig, timeOf } from "./standby-state.ts";
+import { type PrimaryConfig, type StandbyState, timeOf } from "./standby-state.ts";
 
+const MARKERS = "MARKERS";
 const RULES = "'%R~*' +@read +multi +exec +select";
 /** The commands that a standby sends in addition to `KV.FOLLOW SOURCE`. */
 const REQUIRED_COMMANDS = [
@@ -47,7 +48,8 @@ const ADVICE: Readonly<Record<string, string>> = {
 
 /**
  * Returns the reply of `KV.FOLLOW SOURCE`: the cluster ID, the cluster's own primary if it is a
- * standby, and the first permission that the user lacks for replication. The last two may be empty.
+ * standby, and the first permission that the user lacks for replication. These two may be empty.
+ * They are followed by the options of `KV.CHANGES` that earlier releases lack.
  *
  * @param wasLimited Whether keys may have been hidden from this connection earlier.
  */
@@ -59,7 +61,7 @@ export function primaryInfoFor(session: Session, wasLimited: boolean): string[] 
   const command = REQUIRED_COMMANDS.find(isDenied)?.split(" ")[0];
   const isLimited = command !== "KV.CHANGES" && (wasLimited || !getsAllChanges(session));
   const lacks = isLimited ? "read all keys" : command === undefined ? "" : `run ${command}`;
-  return [server.node.identity.clusterId, server.standby?.report().source ?? "", lacks];
+  return [server.node.identity.clusterId, server.standby?.report().source ?? "", lacks, MARKERS];
 }
 
 /** Whether the change feed shows the user all keys. Only selectors that allow KV.CHANGES count. */
@@ -94,6 +96,7 @@ export class PrimaryLink {
   readonly #connection: PrimaryConnection;
   readonly #name: string;
   readonly #server: RespServer;
+  #offersMarkers = false;
 
   private constructor(connection: PrimaryConnection, name: string, server: RespServer) {
     this.#server = server;
@@ -152,7 +155,8 @@ export class PrimaryLink {
     const info = isUnknown ? [] : itemsOf(this.#valueOf(reply));
     if (info.length < 3)
       throw this.#rejection("the server is not Kvorum, or runs an older release");
-    const [clusterId = "", follows, lacks] = info.map(textOf);
+    const [clusterId = "", follows, lacks, ...options] = info.map(textOf);
+    this.#offersMarkers = options.includes(MARKERS);
     if (clusterId === this.#server.node.identity.clusterId)
       throw this.#rejection("a cluster cannot be its own standby");
     if (lacks !== "") {
@@ -187,8 +191,15 @@ export class PrimaryLink {
    * @param waits Whether to block. If false, an empty result proves that the primary had
    *   acknowledged no further write before the call.
    */
-  async read(from: string | null, sourceId: string, waits: boolean): Promise<FeedEvent[]> {
+  async read(
+    from: string | null,
+    { sourceId, join }: StandbyState,
+    waits: boolean,
+  ): Promise<FeedEvent[]> {
     const options = ["COPY", "ALLDBS", "COUNT", `${EVENTS_MAX}`];
+    // A reader of an earlier release would ignore `join`, and apply parts twice.
+    const mayJoin = join !== undefined || this.#server.level.has(LEVEL_COMMAND_TXNS);
+    if (mayJoin && this.#offersMarkers) options.push(MARKERS);
     if (waits) options.push("BLOCK", `${limits.standbyHeartbeatMs}`);
     // Check on every read, because the feed silently omits keys that the user may no longer read.
     const [reply] = await Promise.all([

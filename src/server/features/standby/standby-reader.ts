@@ -156,11 +156,10 @@ export class StandbyReader {
       const waits: boolean = !isQuiet && token === store.state!.confirmedTurn;
       from = events.at(-1)?.id ?? from;
       // Fetch the next events while the current ones are written.
-      const prefetched = waits && Promise.allSettled([link.read(from, state.sourceId, true)]);
+      const prefetched = waits && Promise.allSettled([link.read(from, state, true)]);
       if (!(await builder.addEvents(events))) return;
       const confirmedMs = Math.floor(server.nowMs());
-      const [next] = await (prefetched ||
-        Promise.allSettled([link.read(from, state.sourceId, false)]));
+      const [next] = await (prefetched || Promise.allSettled([link.read(from, state, false)]));
       if (next.status === "rejected") throw next.reason;
       events = next.value;
       // Only the first event of a new standby is a reset that does not mean a lost position.
@@ -168,7 +167,7 @@ export class StandbyReader {
         this.#admitResync(state.name);
       isQuiet = waits && events.length === 0;
       if (waits || events.length > 0) continue;
-      builder.noteCaughtUp();
+      if (!(await builder.addEvents([], true))) return;
       this.#resyncs.onCaughtUp();
       const confirmed = { confirmedMs, confirmedTurn: token, ahead: [], problem: null };
       await store.put({ ...store.state!, ...confirmed }, { batch: NO_BATCH });

@@ -50,6 +50,14 @@ export interface StagedKey {
   readonly name: string;
 }
 
+/** The primary's cross-shard transactions that a position in its change feed divides. */
+export interface JoinState {
+  /** For each transaction, the number of missing parts. It is negative before the commit marker. */
+  readonly open: readonly (readonly [txn: string, missing: number])[];
+  /** The parts after the position, by the ID of their marker, whose changes are already stored. */
+  readonly early: readonly (readonly [id: string, changeCount: number])[];
+}
+
 /** The replication position that the data has once the stored batch is applied. */
 export interface StandbyPosition {
   /** The feed ID of the last event from the primary. Null if an initial snapshot must start. */
@@ -61,6 +69,8 @@ export interface StandbyPosition {
    */
   readonly isWhole: boolean;
   readonly ahead: readonly KeyAhead[];
+  /** Absent if it is empty, and below feature level 14. */
+  readonly join?: JoinState | undefined;
 }
 
 /** The standby state. It is updated by compare-and-set, so only one of two readers can continue. */
