@@ -54,9 +54,7 @@ export class NotificationWorkload implements Workload {
     const isOneSlot = client.random.chance(0.5);
     const round = ++this.#rounds;
     const prefix = isOneSlot ? `notified:{${round}}:` : `notified:${round}:`;
-    const countMoves = (): number =>
-      client.countOf("slots.locked") + client.countOf("split.proposed");
-    const moves = countMoves();
+    const [moves, splits] = [client.countOf("slots.locked"), client.countOf("split.proposed")];
     const keys = Array.from(
       { length: client.random.between(1, KEYS_MAX) },
       (_, at): KeyHistory => ({ key: `${prefix}${at}`, outcomes: [], received: [] }),
@@ -84,8 +82,10 @@ export class NotificationWorkload implements Workload {
         await client.sleep(POLL_MS);
       await client.sleep(LINGER_MS);
       const isComplete = allSucceeded(await subscriber.send(["PING"])) && isGuaranteed();
-      // The order holds only among the events of one shard's log (see consistency.md).
-      const isOrdered = (isOneSlot || keys.length === 1) && moves === countMoves();
+      // A node that lags can reorder the events of a key that changes shards (see consistency.md).
+      const isOrdered =
+        splits === client.countOf("split.proposed") &&
+        (isGuaranteed() || moves === client.countOf("slots.locked"));
       for (const key of keys) this.#checkKey(key, isComplete, isOrdered, subscriber.server!.host);
     }
     subscriber.disconnect();

@@ -69,6 +69,8 @@ export interface CommandContext {
   readonly scratchKeyspace?: ScratchKeyspace;
   /** The origin of the current write, for the observer. */
   readonly writer?: WriteOrigin;
+  /** While a part of a cross-shard transaction runs, the session that `writer` reports, or 0. */
+  partWriter?: number;
   /** Present while key events have subscribers. It has no effect on the data. */
   readonly observer?: CommandObserver | null;
   /** Present while the change feed retains changes. It runs each write, through the observer. */

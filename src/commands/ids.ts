@@ -136,6 +136,8 @@ export const CommandId = {
   exportValues: 249,
   storeValue: 250,
   receiveMember: 251,
+  /** See `standby-changes.ts`. It is never logged. */
+  lastFollowed: 252,
   takeDeadLetters: 271,
   addDeadLetters: 272,
   lockAbove: 273,

@@ -25,7 +25,7 @@ export const Semantics = {
   redis8: 7,
   /** A command has the same checks and outcome in every wrapper: feature level 13. */
   uniformChecks: 8,
-  /** The change feed marks the steps of cross-shard transactions: feature level 14. */
+  /** The change feed marks transactions, and notifications migrations: feature level 14. */
   txnMarkers: 9,
 } as const;
 

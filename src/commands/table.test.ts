@@ -24,7 +24,7 @@ const PINNED_IDS = `
   scriptPipeline=226 lookUpReply=227 countKeys=228 endSessions=229 endShard=230 transact=231
   queryTxnStatus=232 exportSlots=233 entryPosition=234 follow=235 readSteps=236 atomicExec=237
   readyIn=240 abandonShards=241 splitShard=242 lockTxn=243 commitParts=244 runPart=245
-  evaluate=246 findToken=247 storeToken=248
+  evaluate=246 findToken=247 storeToken=248 lastFollowed=252
   exportValues=249 storeValue=250 receiveMember=251 takeDeadLetters=271 addDeadLetters=272
   lockAbove=273 lpush=301 rpush=302 lpushx=303 rpushx=304 lpop=305
   rpop=306 llen=307 lrange=308 lindex=309 lset=310 linsert=311 lrem=312 ltrim=313 lpos=314

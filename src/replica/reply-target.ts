@@ -97,6 +97,8 @@ export interface ReplyTarget {
    * The client's options. With `noTouch`, its commands do not update the access statistics of keys.
    */
   readonly state?: { readonly noTouch: boolean };
+  /** Whether the client tracks keys with `NOLOOP`, so that its writes must identify it. */
+  readonly noLoop?: boolean;
   /** The RESP version of the replies, 2 or 3. */
   readonly protocol: number;
   /**

@@ -13,6 +13,7 @@ export type ChannelLimit =
   | "subscriptionUpdateBytesMax"
   | "subscriptionWindowBytes"
   | "channelWaitTicksMax"
+  | "migratedEventsWaitMsMax"
   | "expiredFieldsBytesMax";
 
 /** The value and documentation of each Pub/Sub limit. */
@@ -84,6 +85,15 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     unit: "number",
     description: "Ticks of 50 ms that a new subscription waits for an unresponsive node.",
     whenExceeded: "`SUBSCRIBE` returns even if some nodes have not confirmed the subscription.",
+  },
+  migratedEventsWaitMsMax: {
+    value: 2_000,
+    unit: "ms",
+    description:
+      "Time for which a shard's notifications wait for the earlier ones of slots that it has " +
+      "received from another shard.",
+    whenExceeded: "They are sent, and may overtake those notifications.",
+    simulatedRange: [1_000, 2_000],
   },
   expiredFieldsBytesMax: {
     value: 64 * KIB,

@@ -89,6 +89,11 @@ export class KeyRelay {
     this.publisher = new KeyPublisher(node, (shard) => this.#events.get(shard));
   }
 
+  /** Whether keyspace notifications are enabled. */
+  get hasEvents(): boolean {
+    return this.#eventSink !== null;
+  }
+
   /**
    * Sets the local consumers of key changes.
    *
@@ -118,7 +123,7 @@ export class KeyRelay {
   /** The system shard needs no relay, because every node has a replica of it. */
   #eventsOf(shard: number, eventSink: KeyEvents): ShardEvents | undefined {
     if (shard === SYSTEM_SHARD || !this.#node.shardSet.isSharded) return undefined;
-    const known = this.#events.get(shard) ?? new ShardEvents(eventSink);
+    const known = this.#events.get(shard) ?? new ShardEvents(shard, eventSink);
     this.#events.set(shard, known);
     return known;
   }

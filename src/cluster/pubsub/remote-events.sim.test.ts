@@ -17,8 +17,8 @@ const FAILING_NODE = 4;
  * fields.
  */
 function listen(cluster: SimCluster, machine: number): () => string[] {
-  const { router } = cluster.machine(machine).node!.node;
-  const events = new KeyEvents(() => {});
+  const { router, environment } = cluster.machine(machine).node!.node;
+  const events = new KeyEvents(environment.scheduler, () => {});
   events.classes = parseClasses("KEAS")!;
   router.observe(events, null, events);
   return () => events.take().map(({ key, fields }) => Buffer.concat([key, ...fields]).toString());

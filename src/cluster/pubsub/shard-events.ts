@@ -40,6 +40,7 @@ interface BufferedEvent extends EventPosition {
 export class ShardEvents implements CommandObserver, EventStore {
   /** The next observer in the chain, which sees the same commands. */
   other: CommandObserver | null = null;
+  readonly #shard: number;
   readonly #eventSink: KeyEvents;
   /**
    * The position up to which local clients have received events, apart from those of the local
@@ -60,7 +61,8 @@ export class ShardEvents implements CommandObserver, EventStore {
   #count = 0;
 
   /** @param eventSink The sink for the keyspace notifications of this node's clients. */
-  constructor(eventSink: KeyEvents) {
+  constructor(shard: number, eventSink: KeyEvents) {
+    this.#shard = shard;
     this.#eventSink = eventSink;
   }
 
@@ -106,7 +108,7 @@ export class ShardEvents implements CommandObserver, EventStore {
     this.#isLocal = true;
     if (index === 0) return;
     for (const { event } of this.#buffered.slice(this.#find(this.#position)))
-      this.#eventSink.add(event);
+      this.#eventSink.add(event, this.#shard);
   }
 
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -213,7 +215,7 @@ export class ShardEvents implements CommandObserver, EventStore {
   /** Delivers events that the leader has relayed, unless the local replica has taken over. */
   onRelayed(events: readonly KeyEvent[], position: EventPosition): void {
     if (this.#isLocal) return;
-    for (const event of events) this.#eventSink.add(event);
+    for (const event of events) this.#eventSink.add(event, this.#shard);
     this.#position = position;
   }
 }

@@ -51,7 +51,15 @@ export async function runPipeline(
   const { protocol } = operations[0]!.target;
   const args = argsOfParts([new Uint8Array(0), ...operations.map(({ bytes }) => bytes)]);
   const needsQuorum = operations.some(({ isWrite }) => isWrite);
-  const operation = { command: execCommand, args, database: 0, protocol, needsQuorum, budgetCode };
+  const operation = {
+    command: execCommand,
+    args,
+    database: 0,
+    protocol,
+    needsQuorum,
+    budgetCode,
+    writers: writersOf(operations),
+  };
   const attempt = (): Promise<CrossShardOutcome> => {
     const owners = slotOwnersOf(map);
     return migrationPauses.during(operation, owners, gateway.run(operation, owners));
@@ -128,7 +136,16 @@ export async function runCrossShard(
   const database = operationDatabase(bytes, 0);
   const isGone = (): boolean => target.isGone?.(sequence) === true;
   const encoded = operationFlags(bytes, 0) === 0 ? bytes : undefined;
-  const operation = { command, args, database, protocol, isGone, encoded, needsQuorum: isWrite };
+  const operation = {
+    command,
+    args,
+    database,
+    protocol,
+    isGone,
+    encoded,
+    needsQuorum: isWrite,
+    writers: writersOf(operations.slice(0, 1)),
+  };
   const attempt = gateway.run(operation, owners, undeclared);
   const mayUseAll = undeclared?.wantsAll === true || slots === "undeclared";
   const outcome = await (mayUseAll
@@ -155,7 +172,8 @@ async function runScriptsAcrossShards(
   undeclared: UndeclaredKeys | null,
 ): Promise<readonly QueuedOperation[] | null> {
   const encoded = encodeScripts(scripts);
-  const pipeline = { ...decodeCall(encoded, scripts[0]!.target.protocol), encoded };
+  const writers = writersOf(scripts.slice(0, 1));
+  const pipeline = { ...decodeCall(encoded, scripts[0]!.target.protocol), encoded, writers };
   const outcome = await gateway.run(pipeline, owners, undeclared);
   if (outcome.outcome === "again") return scripts;
   if (outcome.outcome !== "done") {
@@ -172,4 +190,10 @@ async function runScriptsAcrossShards(
   for (const [at, { content }] of replies.entries())
     scripts[at]!.target.rawReply(scripts[at]!.sequence, content);
   return scripts.slice(replies.length);
+}
+
+/** Returns the sessions for `TxnRequest.writers`, if any of them uses `NOLOOP`. */
+function writersOf(operations: readonly QueuedOperation[]): number[] | undefined {
+  if (!operations.some(({ target }) => target.noLoop === true)) return undefined;
+  return operations.map(({ target }) => (target.noLoop === true ? target.sessionId : 0));
 }

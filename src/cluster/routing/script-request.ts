@@ -84,6 +84,10 @@ export class ScriptRequest implements ReplyTarget {
     return this.#target.sessionId;
   }
 
+  get noLoop(): boolean {
+    return this.#target.noLoop === true;
+  }
+
   get acknowledged(): number {
     return this.#target.acknowledged;
   }

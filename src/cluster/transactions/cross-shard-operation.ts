@@ -20,6 +20,8 @@ export interface CrossShardOperation {
   readonly encoded?: Uint8Array | undefined;
   /** The limit on the values that a pipeline may fetch. See `TxnFlags.budgetCode`. */
   readonly budgetCode?: number;
+  /** See `TxnRequest.writers`. */
+  readonly writers?: readonly number[] | undefined;
 }
 
 /** The owners of the hash slots according to this node's slot map. */

@@ -38,7 +38,7 @@ export class GroupMember {
     this.answer = answer;
     this.#isScriptPipeline = operationCommandId(viewOf(operation), 0) === CommandId.scriptPipeline;
     const all = this.#isScriptPipeline ? argumentsOf(operation) : [operation];
-    this.operations = all.map((bytes) => ({ bytes, protocol }));
+    this.operations = all.map((bytes) => ({ bytes, protocol, writers: request.writers }));
   }
 
   /** Returns the reply for the gateway, given the results of at least the first operation. */

@@ -48,6 +48,7 @@ const RECOVERY_SCAN_MS = 250;
 /** What cross-shard transactions need of their node. */
 export interface TransactionsOwner {
   readonly level: FeatureSupport<"leaderCoordination" | "commandTxns">;
+  readonly keyRelay: { readonly hasEvents: boolean };
   readonly environment: NodeEnvironment;
   readonly identity: { readonly hashSeed: readonly [number, number] };
   readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
@@ -114,7 +115,14 @@ export class Transactions {
         { shard },
       );
     });
-    this.gateway = new TxnGateway(this.logs, this.#finalizer, own, reads, node.level);
+    this.gateway = new TxnGateway(
+      this.logs,
+      this.#finalizer,
+      own,
+      reads,
+      node.level,
+      node.keyRelay,
+    );
     this.migrationPauses = new MigrationPauses(this.logs, reads.clock);
     this.#recovery = new TxnRecovery(this.#finalizer);
   }

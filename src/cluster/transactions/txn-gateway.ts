@@ -74,6 +74,7 @@ export class TxnGateway implements TxnIdAllocator {
   readonly #port: LogPort;
   readonly #identity: number;
   readonly #level: FeatureSupport<"leaderCoordination" | "commandTxns">;
+  readonly #notifications: { readonly hasEvents: boolean };
   #lastNumber = 0;
   /** The numbers of the requests that a shard may still receive, in ascending order. */
   readonly #open = new Set<number>();
@@ -87,7 +88,9 @@ export class TxnGateway implements TxnIdAllocator {
     identity: number,
     host: CrossShardReaderHost,
     level: FeatureSupport<"leaderCoordination" | "commandTxns">,
+    notifications: { readonly hasEvents: boolean } = { hasEvents: false },
   ) {
+    this.#notifications = notifications;
     this.#level = level;
     this.#port = port;
     this.#identity = identity;
@@ -143,7 +146,10 @@ export class TxnGateway implements TxnIdAllocator {
     if (done !== null) return done;
     const complete = undeclared === null ? encoded : withUndeclared(encoded, undeclared);
     if (!this.logsCommands) return this.#runWithUndeclared(complete);
-    if (readsNoData(operation, named)) {
+    const { writers, budgetCode = 0 } = operation;
+    // Only parts report their writer, and emit a key's events in order with its other events.
+    const needsParts = named.isBlind && (writers !== undefined || this.#notifications.hasEvents);
+    if (!needsParts && readsNoData(operation, named)) {
       // Values with expiring elements are sent even for a blind write.
       const outcome = await this.#runWithUndeclared({
         ...complete,
@@ -152,7 +158,7 @@ export class TxnGateway implements TxnIdAllocator {
       if (outcome.outcome !== "notDone" || outcome.isTooLarge !== true || !named.isBlind)
         return outcome;
     }
-    return this.#runWithUndeclared({ ...complete, logsCommands: true });
+    return this.#runWithUndeclared({ ...complete, logsCommands: true, budgetCode, writers });
   }
 
   /** Whether transactions log commands instead of values. They can then contain several scripts. */
@@ -233,6 +239,7 @@ interface RoutedOperation {
   readonly isScript: boolean;
   readonly keysOnly: boolean;
   readonly logsCommands: boolean;
+  readonly writers?: readonly number[] | undefined;
   readonly budgetCode: number;
   readonly protocol: number;
   readonly named: NamedKeys;
@@ -250,7 +257,7 @@ interface ShardKeyGroup {
  */
 function readsNoData({ command, args }: CrossShardOperation, named: NamedKeys): boolean {
   const { id } = command;
-  if (id === CommandId.follow) return true;
+  if (id === CommandId.follow) return false;
   if (id === CommandId.stampedOnce) return isStatusQuery(args.bytesAt(2));
   if (id === CommandId.exec) return named.isBlind && args.length(1) === 0;
   return !isScripted(id) && (named.isBlind || named.allSlots);
@@ -307,7 +314,8 @@ function transactionOf(
   const hasKeylessParticipant = shards.slice(0, -1).some(({ names }) => names.keys.length === 0);
   if (hasKeylessParticipant && !allSlots) return transactionOf(operation, true);
   const flags = { allSlots, keysOnly, hasAllKeys: named.readsAll, noWait: false, budgetCode };
-  return { flags, isScript, logsCommands, protocol, shards, operation: bytes };
+  const { writers } = operation;
+  return { flags, isScript, logsCommands, writers, protocol, shards, operation: bytes };
 }
 
 /**

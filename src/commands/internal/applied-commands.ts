@@ -6,7 +6,7 @@ import { endSessionsCommand } from "./end-sessions.ts";
 import { shardCommands } from "./end-shard.ts";
 import { evictKeysCommand } from "./evict-keys.ts";
 import { expireKeysCommand } from "./expire-keys.ts";
-import { replicateCommand } from "./standby-changes.ts";
+import { lastNumberCommand, replicateCommand } from "./standby-changes.ts";
 import { txnCommands } from "./txn-commands.ts";
 import { CommandTable, dataCommands } from "../table.ts";
 import { findTokenCommand, onceCommand, stampedOnceCommand, storeTokenCommand } from "./once.ts";
@@ -76,5 +76,6 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   ...shardCommands,
   entryPositionCommand,
   replicateCommand,
+  lastNumberCommand,
   ...leaderRequests,
 ]);

@@ -108,6 +108,11 @@ export interface TxnRequest {
   readonly isScript: boolean;
   /** Whether the transaction logs commands instead of values. Requires feature level 14. */
   readonly logsCommands?: boolean;
+  /**
+   * The session that must get no invalidations for the operation's writes (`NOLOOP`). A pipeline
+   * has a session or 0 for each command. Requires `logsCommands`.
+   */
+  readonly writers?: readonly number[] | undefined;
   /** The RESP version of the reply. */
   readonly protocol: number;
   /** In ascending order of shard number. The last one is the coordinator. */
@@ -139,6 +144,7 @@ export function txnRequestArguments(
     keys.writeUInt32LE(shard);
     parts.push(keys, packNames(names.system));
   }
+  if (transaction.writers !== undefined) parts.push(Buffer.from(transaction.writers.join(" ")));
   return argsOfParts(parts);
 }
 
@@ -155,7 +161,23 @@ export function readTxnRequest(args: Args): TxnRequest {
   }
   const [flags, protocol, kind] = [flagsFrom(bytes[at]!), bytes[at + 1]!, bytes[at + 2]!];
   const [isScript, logsCommands] = [(kind & IS_SCRIPT) !== 0, (kind & LOGS_COMMANDS) !== 0];
-  return { requestId, flags, protocol, isScript, logsCommands, shards, operation: args.bytesAt(2) };
+  const hasWriters = args.count % 2 === 0;
+  const writers = hasWriters
+    ? args
+        .text(args.count - 1)
+        .split(" ")
+        .map(Number)
+    : undefined;
+  return {
+    requestId,
+    flags,
+    protocol,
+    isScript,
+    logsCommands,
+    writers,
+    shards,
+    operation: args.bytesAt(2),
+  };
 }
 
 /** A target shard's request for slots. */

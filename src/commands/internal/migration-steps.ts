@@ -247,6 +247,13 @@ function arrive(context: CommandContext, args: Args, arrivals: readonly SlotArri
   state.sessions.merge(args.bytesAt(5));
 }
 
+/** Returns the source shard and its lock, or null if an import step does not name them. */
+export function sourceLockOf(args: Args): Omit<TargetDrivenMigration, "txn"> | null {
+  if (args.length(1) !== IMPORT_BYTES) return null;
+  const head = viewOf(args.bytesAt(1));
+  return { source: head.getUint32(SOURCE_AT, true), lock: head.getFloat64(SOURCE_AT + 4, true) };
+}
+
 /** Returns the offsets of the time and of the rejection flag in an import step. */
 export function importOffsets(args: Args): StepOffsets {
   const at = args.offset(1);

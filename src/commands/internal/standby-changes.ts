@@ -62,6 +62,26 @@ export function replicateArguments(changes: readonly NumberedChange[]): Args {
   return argsOfParts([heads, ...changes.map(({ operation }) => operation)]);
 }
 
+/** Decodes what {@link replicateArguments} wrote. */
+export function readNumberedChanges(args: Args): NumberedChange[] {
+  const heads = viewOf(args.bytesAt(1));
+  return Array.from({ length: args.count - FIRST_STEP }, (_, position) => ({
+    number: heads.getFloat64(position * HEAD_BYTES, true),
+    slot: heads.getUint16(position * HEAD_BYTES + SLOT_AT, true),
+    operation: args.bytesAt(FIRST_STEP + position),
+  }));
+}
+
+/** The argument is a slot. Only cross-shard transactions evaluate this command. */
+export const lastNumberCommand: DataCommand = internalCommand("server", {
+  name: "kvorum.last-followed",
+  since: "0.5.0",
+  arity: 2,
+  flags: ["readonly"],
+  summary: "Internal: returns the number of a slot's last change from the primary cluster.",
+  apply: ({ keyspace }, args, reply) => reply.integer(lastNumberOf(keyspace, Number(args.text(1)))),
+});
+
 /** Returns the slots whose last change numbers the operation reads. */
 export function replicatedSlots(args: Args): number[] {
   const slots = new Set<number>();

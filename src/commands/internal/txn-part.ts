@@ -41,6 +41,8 @@ export const FIRST_PART_WRITE = 3;
 const PART_MARK = -1;
 const HEAD_BYTES = 37;
 const SEED_BYTES = 4;
+/** If any write has a writer, the seeds are followed by the writers of all. */
+const WRITER_BYTES = 8;
 const NOTHING = new Uint8Array(0);
 
 /** The replies of {@link runPartCommand}. */
@@ -67,6 +69,8 @@ export interface SeededOperation {
   readonly operation: Uint8Array;
   /** Each command has its own seed, so that it has the same result if others are omitted. */
   readonly seed: number;
+  /** The session that gets no invalidation for this write. 0 or absent if there is none. */
+  readonly writer?: number;
 }
 
 /** What a part records besides its writes. */
@@ -95,7 +99,9 @@ export const runPartCommand: DataCommand = internalCommand("server", {
 
 /** Encodes a part as the changes of one shard in a transaction record. */
 export function packPart(header: PartHeader, writes: readonly SeededOperation[]): Uint8Array {
-  const head = Buffer.allocUnsafe(HEAD_BYTES + writes.length * SEED_BYTES);
+  const writersAt = HEAD_BYTES + writes.length * SEED_BYTES;
+  const attributed = writes.some(({ writer = 0 }) => writer !== 0) ? writes : [];
+  const head = Buffer.allocUnsafe(writersAt + attributed.length * WRITER_BYTES);
   head.writeDoubleLE(header.lockNumber, 0);
   head.writeDoubleLE(header.lockIndex, 8);
   head.writeDoubleLE(header.timeMs, 16);
@@ -104,6 +110,8 @@ export function packPart(header: PartHeader, writes: readonly SeededOperation[])
   head.writeUInt8(header.semantics, 36);
   for (const [nth, { seed }] of writes.entries())
     head.writeUInt32LE(seed, HEAD_BYTES + nth * SEED_BYTES);
+  for (const [nth, { writer = 0 }] of attributed.entries())
+    head.writeDoubleLE(writer, writersAt + nth * WRITER_BYTES);
   const part = packNames([head, ...writes.map(({ operation }) => operation)], LOCK_NUMBER_BYTES);
   part.writeDoubleLE(PART_MARK);
   return part;
@@ -122,7 +130,8 @@ export function partArguments(txn: TxnHeader, timeMs: number, part: Uint8Array):
 
 /** Decodes the header of the part in the arguments of {@link runPartCommand}. */
 export function readPartHeader(args: Args): PartHeader {
-  if (args.length(2) !== HEAD_BYTES + (args.count - FIRST_PART_WRITE) * SEED_BYTES)
+  const writeBytes = (args.length(2) - HEAD_BYTES) / (args.count - FIRST_PART_WRITE);
+  if (writeBytes !== SEED_BYTES && writeBytes !== SEED_BYTES + WRITER_BYTES)
     throw corrupt("invalid part");
   const [view, at] = [args.view, args.offset(2)];
   return {
@@ -169,6 +178,7 @@ export function runWrites(context: CommandContext, args: Args): boolean {
       const at = args.offset(index);
       const command = decodeWrite(args, at, own);
       const seedAt = args.offset(2) + HEAD_BYTES + (index - FIRST_PART_WRITE) * SEED_BYTES;
+      context.partWriter = writerOf(args, index - FIRST_PART_WRITE);
       runSeeded(context, args, at, args.view.getUint32(seedAt, true), capture, () => {
         if (stepFilter) stepFilter.run(command, context, own, capture, at);
         else applyObserved(command, context, own, capture);
@@ -179,6 +189,11 @@ export function runWrites(context: CommandContext, args: Args): boolean {
   });
   context.database = database;
   return checksum === header.checksum;
+}
+
+function writerOf(args: Args, nth: number): number {
+  const at = HEAD_BYTES + (args.count - FIRST_PART_WRITE) * SEED_BYTES + nth * WRITER_BYTES;
+  return at < args.length(2) ? args.view.getFloat64(args.offset(2) + at, true) : 0;
 }
 
 /** Visits the writes of a part in a transaction record. */

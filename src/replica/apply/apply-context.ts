@@ -42,6 +42,7 @@ export class ApplyContext implements CommandContext {
   localSequence = 0;
   /** The ID of the submitting session, if the operation was forwarded with one. Otherwise 0. */
   remoteSession = 0;
+  partWriter = 0;
   #scratchKeyspace: ScratchKeyspace | null = null;
   /** The initial seeds are arbitrary. A state of zero would generate only zeros. */
   #state0 = 0x243f6a88;
@@ -59,7 +60,8 @@ export class ApplyContext implements CommandContext {
   }
 
   get writer(): WriteOrigin {
-    const { localSession, localSequence, remoteSession } = this;
+    const { localSession, localSequence, remoteSession, partWriter } = this;
+    if (partWriter !== 0) return { session: partWriter, sequence: null };
     if (localSession === null) return { session: remoteSession, sequence: null };
     return { session: localSession.sessionId, sequence: localSequence };
   }
@@ -97,6 +99,7 @@ export class ApplyContext implements CommandContext {
       this.nowMs = nowMs;
       this.workMax = workMax;
       this.semantics = semantics;
+      this.partWriter = 0;
       keyspace.nowMs = keyspaceMs;
       keyspace.keepsFieldOrder = keepsFieldOrder;
     }

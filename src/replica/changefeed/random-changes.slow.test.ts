@@ -1,5 +1,6 @@
 // Runs random writes, and checks that replaying their changes reproduces the data.
 import { beforeAll, expect, test } from "vitest";
+import { SimWorld } from "../../platform/simulated/sim-world.ts";
 import { OperationMix } from "../../cluster/transactions/testing/operation-mix.ts";
 import { TxnHarness } from "../../cluster/transactions/testing/txn-harness.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
@@ -77,7 +78,7 @@ test("changes reproduce the data, match on all replicas, and have no side effect
   const cold = new ColdKeyspace({ seed0: 1, seed1: 2 });
   cold.offloadsAutomatically = false;
   shard.follower = new Applier(cold, appliedCommands);
-  shard.follower.observe(new KeyEvents(() => {}));
+  shard.follower.observe(new KeyEvents(new SimWorld(1).host("node").start().scheduler, () => {}));
   const mix = new WriteMix(shard, ENTRIES);
   const [events, changing] = [new Set<string>(), new Set<string>()];
   let lastChanges: readonly RecordedChange[] = [];

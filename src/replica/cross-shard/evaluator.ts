@@ -4,6 +4,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { isBlind } from "../../commands/blind-writes.ts";
 import type { CommandObserver, DataCommand, PinnedValues } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import {
   decodeOperation,
@@ -11,6 +12,7 @@ import {
   operationDatabase,
 } from "../../commands/internal/operation.ts";
 import { visitSlots } from "../../commands/internal/operation-keys.ts";
+import { readNumberedChanges } from "../../commands/internal/standby-changes.ts";
 import type { TxnId } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import { runSeeded, type SeededOperation } from "../../commands/internal/txn-part.ts";
@@ -126,15 +128,19 @@ export class Evaluator {
   }
 
   /** Starts to load the values of a command, and returns the status that it would have now. */
-  load({ operation }: SeededOperation): number {
+  load({ operation }: Pick<SeededOperation, "operation">, args: Args = this.#args): number {
     const { keyspace } = this.context;
     const view = viewOf(operation);
-    const args = this.#args;
     decodeOperation(operation, view, 0, args);
     const command = appliedCommands.byId(operationCommandId(view, 0))!;
     if (!visitSlots(command, args, (slot) => keyspace.ownership.has(slot)))
       return EvaluationStatus.wrongShard;
     if (!keyspace.hasColdValues || isBlind(command, args)) return EvaluationStatus.done;
+    if (command.id === CommandId.follow) {
+      const own = new Args(8);
+      const statuses = readNumberedChanges(args).map((change) => this.load(change, own));
+      return statuses.find((status) => status !== EvaluationStatus.done) ?? EvaluationStatus.done;
+    }
     const database = operationDatabase(operation, 0);
     const abort = diskAbortOf(keyspace, database, command, args, this.yieldsForDisk);
     if (abort === null) return EvaluationStatus.done;
@@ -158,7 +164,9 @@ export class Evaluator {
     if (status === EvaluationStatus.done) {
       context.runPinned(this.#pinned, () => {
         runSeeded(context, args, 0, call.seed, capture, () => {
-          status = this.#apply(command, isWrite ? this.#meter : null);
+          // A standby cannot reject what its primary has written.
+          const isMetered = isWrite && command.id !== CommandId.follow;
+          status = this.#apply(command, isMetered ? this.#meter : null);
         });
       });
     }

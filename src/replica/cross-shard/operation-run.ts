@@ -31,6 +31,7 @@ import {
 import { effectsTooLargeError } from "../scripts/effects.ts";
 import type { ScriptMessage } from "../scripts/script-services.ts";
 import type { ShardCall } from "./call-graph.ts";
+import { replicateAcrossShards } from "./replicated-changes.ts";
 import { type ClientCall, decodeCall } from "./sharded-data.ts";
 import type { TxnRun } from "./txn-run.ts";
 import { type OperationEffects, runGuarded, type TxnScript } from "./txn-script.ts";
@@ -45,6 +46,8 @@ const REPLY_BYTES = 64;
 export interface TxnOperation {
   readonly bytes: Uint8Array;
   readonly protocol: number;
+  /** See `TxnRequest.writers`. */
+  readonly writers?: readonly number[] | undefined;
 }
 
 export class OperationRun implements OperationEffects {
@@ -67,6 +70,7 @@ export class OperationRun implements OperationEffects {
   #failure: AtomicFailure | null = null;
   /** In a transaction, the number of commands that have started. */
   #steps = 0;
+  #writers: readonly number[] = [];
 
   constructor(run: TxnRun, scripts: TxnScripts) {
     this.#run = run;
@@ -85,7 +89,9 @@ export class OperationRun implements OperationEffects {
   }
 
   /** Returns the reply. If the operation is aborted, it has no effects and the reply is invalid. */
-  *run({ bytes, protocol }: TxnOperation): Pausable<Uint8Array> {
+  *run({ bytes, protocol, writers = [] }: TxnOperation): Pausable<Uint8Array> {
+    this.#writers = writers;
+    this.#run.writer = writers[0] ?? 0;
     this.#reply.reset(protocol);
     const call = this.#decode(bytes);
     this.hasToken = unscripted(call.command.id) === CommandId.stampedOnce;
@@ -134,6 +140,8 @@ export class OperationRun implements OperationEffects {
     this.#isAtomic = call.command.id === CommandId.atomicExec;
     if (unscripted(call.command.id) === CommandId.exec) yield* this.#runTransaction(call.args);
     else if (call.command.id === CommandId.script) yield* this.#runScript(call);
+    else if (call.command.id === CommandId.follow)
+      reply.raw(replicateAcrossShards(this.#run, call.args));
     else this.#runCommand(call);
     if (this.#failure !== null) {
       this.#dropEffects();
@@ -156,6 +164,7 @@ export class OperationRun implements OperationEffects {
     for (let index = FIRST_STEP; index < args.count; index++) {
       if (this.isAborted || this.#failure !== null) return;
       const call = this.#decode(args.bytesAt(index));
+      this.#run.writer = this.#writers[this.#steps] ?? this.#run.writer;
       this.#steps++;
       if (call.command.id === CommandId.script) yield* this.#runScript(call);
       else this.#runCommand(call);

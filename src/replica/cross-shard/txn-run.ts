@@ -73,6 +73,8 @@ export class TxnRun implements ShardedData {
   blindGuesses = 0;
   /** The number of random numbers that the run has drawn. */
   draws = 0;
+  /** The `writer` of the next calls. */
+  writer = 0;
   /** The reads whose hits and misses are reported after the commit. Null if they are not. */
   reportedReads: ShardCall[] | null = null;
   readonly #local: LocalData;
@@ -261,6 +263,7 @@ export class TxnRun implements ShardedData {
     return {
       operation,
       seed,
+      writer: this.writer,
       // An EXEC without commands checks a watched key.
       isWrite: flags.includes("write") && id !== CommandId.exec,
       slots,

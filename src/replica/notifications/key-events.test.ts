@@ -1,6 +1,7 @@
 // Tests the keyspace notifications of internal commands, and of commands that are newer than the
 // redis-server in test/differential.
 import { describe, expect, onTestFinished, test } from "vitest";
+import { SimWorld } from "../../platform/simulated/sim-world.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
 import {
   evictKeysCommand,
@@ -32,7 +33,7 @@ const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString();
 
 function start(classes = "AKEn"): { tester: CommandTester; takeEvents: () => string } {
   const tester = new CommandTester();
-  const events = new KeyEvents(() => {});
+  const events = new KeyEvents(new SimWorld(1).host("node").start().scheduler, () => {});
   events.classes = parseClasses(classes)!;
   tester.context.observer = events;
   const takeEvents = (): string =>

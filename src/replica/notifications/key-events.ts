@@ -2,10 +2,12 @@
 // them to subscribers. They never affect the data.
 import type { CommandContext, CommandObserver, DataCommand } from "../../commands/command.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
+import type { Scheduler } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { bitOf, type EventClass, FIELD_CHANNELS } from "./event-classes.ts";
 import { eventRules } from "./event-rules.ts";
+import { markerOf, MigrationOrder } from "./migration-order.ts";
 import { NO_FIELDS, ObservedFields } from "./observed-fields.ts";
 import type { ObservedKey } from "./observed-key.ts";
 
@@ -38,6 +40,9 @@ export class KeyEvents implements CommandObserver {
   /** The event store of the shard whose command is running, or null if it has none. */
   store: EventStore | null = null;
   readonly #onFirst: () => void;
+  readonly #order: MigrationOrder;
+  /** The shard whose command is running. */
+  #shard = 0;
   #events: KeyEvent[] = [];
   /** The fields of the running command. Null if notifications with fields are disabled. */
   #fields: ObservedFields | null = null;
@@ -46,7 +51,8 @@ export class KeyEvents implements CommandObserver {
    * @param onFirst Called when the buffer becomes non-empty. It must not take the events
    *   synchronously.
    */
-  constructor(onFirst: () => void) {
+  constructor(scheduler: Scheduler, onFirst: () => void) {
+    this.#order = new MigrationOrder(scheduler, (event) => this.#buffer(event));
     this.#onFirst = onFirst;
   }
 
@@ -59,8 +65,12 @@ export class KeyEvents implements CommandObserver {
 
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
     const rule = eventRules.get(command.id);
+    // The scratch keyspace has no state, and belongs to the shard of the enclosing commit.
+    if (context.state) this.#shard = context.keyspace.ownership.shard;
     if (rule === undefined || context.database >= DATABASE_COUNT) {
       command.apply(context, args, reply);
+      const marker = markerOf(command, context, args);
+      if (marker !== null) this.#addApplied(marker);
       return;
     }
     const { keyspace } = context;
@@ -165,11 +175,20 @@ export class KeyEvents implements CommandObserver {
   ): void {
     if ((this.classes & bitOf(eventClass)) === 0) return;
     const event = { name, database, key: Uint8Array.from(key), fields, isLocal };
-    if (isLocal || this.store?.keep(event) !== false) this.add(event);
+    if (isLocal) this.#buffer(event);
+    else this.#addApplied(event);
+  }
+
+  #addApplied(event: KeyEvent): void {
+    if (this.store?.keep(event) !== false) this.add(event, this.#shard);
   }
 
   /** Buffers an event, from this node or another, for this node's subscribers. */
-  add(event: KeyEvent): void {
+  add(event: KeyEvent, shard: number): void {
+    this.#order.add(event, shard);
+  }
+
+  #buffer(event: KeyEvent): void {
     this.#events.push(event);
     if (this.#events.length === 1) this.#onFirst();
   }

@@ -56,6 +56,8 @@ export class SessionState {
   repliesOff = false;
   noEvict = false;
   noTouch = false;
+  /** `CLIENT TRACKING ON NOLOOP`. */
+  noLoop = false;
   /** `CLIENT ATOMIC ON`: transactions and scripts are rolled back if they fail. */
   isAtomic = false;
   readConsistency: ReadConsistency = DEFAULT_READ_CONSISTENCY;

@@ -78,6 +78,10 @@ export class Session implements ConnectionHandler, ReplyTarget {
     return this.order.open;
   }
 
+  get noLoop(): boolean {
+    return this.state.noLoop;
+  }
+
   get shardScope(): readonly number[] | null {
     return masterScopeOf(this)?.shards.map(({ number }) => number) ?? null;
   }

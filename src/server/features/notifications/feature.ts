@@ -19,7 +19,9 @@ class Notifications implements FeaturePart {
   constructor(server: RespServer) {
     this.#server = server;
     // Events of reads need a scheduled delivery, because no applied entry triggers one.
-    this.#events = new KeyEvents(() => server.scheduler.soon(() => server.deliverNotifications()));
+    this.#events = new KeyEvents(server.scheduler, () =>
+      server.scheduler.soon(() => server.deliverNotifications()),
+    );
   }
 
   /** The enabled classes, as the letters of `notify-keyspace-events`. */

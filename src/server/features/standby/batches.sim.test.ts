@@ -1,12 +1,13 @@
 // Tests how a standby builds batches from feed events, and that each change is applied exactly
 // once.
-import { afterEach, describe, expect, it } from "vitest";
+import { afterEach, describe, expect, it, vi } from "vitest";
 import { viewOf } from "../../../base/bytes.ts";
 import { changeLimits } from "../../../base/limits/limits.ts";
 import { slotOf } from "../../../base/slot.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { reshardedPlan } from "../../../cluster/rebalance/shard-plan.ts";
 import { ShardedCluster, MACHINES } from "../../../cluster/testing/sharded-cluster.ts";
+import { overrideFeatures } from "../../../cluster/testing/features.ts";
 import {
   BatchWriter,
   readBatch,
@@ -31,8 +32,9 @@ function changesOf(first: number, ...lines: string[]): StoredChange[] {
   return readBatch(batch.buffer.share(), first + lines.length - 1);
 }
 
-function writerAt(cluster: ShardedCluster, machine: number) {
-  const { router, replicas } = cluster.nodeOf(machine);
+function writerAt(cluster: ShardedCluster, machine: number, commandTxns = false) {
+  const { router, replicas, level } = cluster.nodeOf(machine);
+  if (commandTxns) overrideFeatures(level, { commandTxns, leaderCoordination: true });
   const id = replicas.identities.allocate("following");
   const writer = new StandbyApplier(router, id, (slot) => router.map.ownerOf(slot));
   return (changes: readonly StoredChange[], passesFailures = false) =>
@@ -63,9 +65,9 @@ describe("a batch", () => {
     ]);
   });
 
-  it("is applied once, even if retried elsewhere, much later or after migration", async () => {
+  it.each([false, true])("is applied once, wherever and whenever (parts: %s)", async (parts) => {
     const cluster = await ShardedCluster.of(1);
-    const [one, other] = [writerAt(cluster, 1), writerAt(cluster, 2)];
+    const [one, other] = [writerAt(cluster, 1, parts), writerAt(cluster, 2, parts)];
     const keys = [1, 2, 3].map((shard) => cluster.keyIn(shard));
     const pushes = keys.map((key) => `RPUSH ${key} x`);
     const first = changesOf(1, "FLUSHALL", ...pushes, `${pushes[0]} +`, pushes[2]!);
@@ -81,6 +83,22 @@ describe("a batch", () => {
     const lengths = [];
     for (const key of keys) lengths.push(await cluster.run(3, "LLEN", key));
     expect(lengths).toEqual([":2\r\n", ":2\r\n", ":2\r\n"]);
+  });
+
+  it("copies no values across shards, and reports the earliest failure", async () => {
+    changeLimits({ txnPrepareBytesMax: 4096 });
+    const cluster = await ShardedCluster.of(2, 2);
+    const apply = writerAt(cluster, 1, true);
+    const [a, b] = [cluster.keyIn(1), cluster.keyIn(2)];
+    await apply(changesOf(1, `SET ${a} ${"x".repeat(5000)}`));
+    const submit = vi.spyOn(cluster.nodeOf(1).router, "submit");
+    await apply(changesOf(2, `APPEND ${a} y +`, `APPEND ${b} y`));
+    expect(submit).toHaveBeenCalledOnce();
+    const lines = [`APPEND ${a} z +`, `RPUSH ${b} 1 +`, `SADD ${a} 1 +`, `APPEND ${b} z`];
+    await expect(apply(changesOf(4, ...lines))).rejects.toThrow(`RPUSH "${b}"`);
+    await apply(changesOf(4, ...lines), true);
+    expect(await cluster.run(1, "GET", b)).toBe("$2\r\nyz\r\n");
+    expect(await cluster.run(1, "STRLEN", a)).toBe(":5002\r\n");
   });
 
   it.each(MACHINES)(

@@ -82,6 +82,7 @@ export class Tracking implements ChangeListener, FeaturePart {
     const { state } = session;
     const client = this.of(session) ?? new TrackedClient(session, options);
     state.observer = (entry, args) => this.#trackReads(client, entry, args);
+    state.noLoop = options.skipsOwn;
     client.options = options;
     client.isRedirectBroken = false;
     for (const prefix of prefixes) this.broadcasts.add(prefix, client);
@@ -96,6 +97,7 @@ export class Tracking implements ChangeListener, FeaturePart {
     const client = this.of(session);
     if (client === null) return;
     state.observer = null;
+    state.noLoop = false;
     state.updateRestrictions(session.protocol);
     this.broadcasts.remove(client);
     this.#withPending.delete(client);

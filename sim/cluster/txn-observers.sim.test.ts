@@ -1,0 +1,140 @@
+// Tests what the change feed, client-side caches and blocked clients see of cross-shard
+// transactions. The keys `b`, `c` and `a` are in three different shards.
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import type { FeedEvent } from "../../src/cluster/changefeed/feed-types.ts";
+import { CommandId } from "../../src/commands/ids.ts";
+import { loadScripts } from "../../src/lua/loaded-engine.ts";
+import { sleep } from "../../src/platform/clock.ts";
+import { DirectKeyspace } from "../../src/replica/changefeed/testing/mirror.ts";
+import type { LocalClient } from "../../src/server/local-client.ts";
+import { dataOf } from "../run/cluster-data.ts";
+import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
+import { plain, type PlainValue } from "./testing/cluster-fixture.ts";
+
+const ALL = { database: null, prefix: new Uint8Array(0) };
+let site: ChangeFeedFixture;
+
+beforeAll(async () => {
+  await loadScripts();
+  site = await ChangeFeedFixture.withRetention(1, 3);
+});
+
+const nodeOf = () => site.fleet.leader!.server!.cluster.node;
+
+function start(lines: string, client: LocalClient = site.client()): Promise<PlainValue[]> {
+  const commands = lines.split("; ").map((line) => line.split(" "));
+  return client.callAll(commands).then((replies) => replies.map(plain));
+}
+
+const send = (lines: string, client?: LocalClient) => site.run(start(lines, client));
+
+/** Keeps the locks of committed transactions for some time. */
+function delayParts(ms: number): void {
+  const { logs } = nodeOf().transactions;
+  const run = logs.run.bind(logs);
+  const spy = vi.spyOn(logs, "run").mockImplementation(async (shard, command, ...rest) => {
+    if (command.id === CommandId.runPart) await sleep(site.process.scheduler, ms);
+    return run(shard, command, ...rest);
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
+/** Starts an initial snapshot. The function catches up, checks the copy, and returns the events. */
+async function openMirror(): Promise<() => Promise<string[]>> {
+  const reader = nodeOf().changeFeed.open(ALL, { from: null, copy: true });
+  const mirror = new DirectKeyspace();
+  onTestFinished(() => reader.close());
+  await site.run(reader.next(1, 0));
+  return async () => {
+    const events: FeedEvent[] = [];
+    for (let count = -1; count < events.length;) {
+      count = events.length;
+      events.push(...(await site.run(reader.next(100, 0))));
+    }
+    const changes = events.filter(({ command }) => command !== null);
+    mirror.replay(0, changes);
+    await site.advance(200);
+    expect(mirror.describe(0).toSorted()).toEqual([...dataOf(site.fleet, 0)!.values()].toSorted());
+    return changes.map(({ event }) => event);
+  };
+}
+
+test.each([
+  ["FLUSHALL", "flushall"],
+  ["FLUSHDB", "flushdb"],
+  ["SWAPDB 0 1", "swapdb"],
+  ["SWAPDB 0 1; RPUSH c 5; FLUSHDB; SWAPDB 1 2", "swapdb flushdb swapdb"],
+  ["SWAPDB 0 99; SWAPDB 1 1; FLUSHALL NOW", ""],
+  ["EVAL redis.call('rpush','b',6);redis.call('flushdb');redis.call('rpush','a',7) 0", "flushdb"],
+])("the feed has %s once, before the other changes of its transaction", async (middle, events) => {
+  await send("FLUSHALL; RPUSH a 1; RPUSH b 1; SELECT 1; RPUSH c 1");
+  const catchUp = await openMirror();
+  await catchUp();
+  delayParts(50);
+  await send(
+    `MULTI; RPUSH a 2; RPUSH b 2; SELECT 1; RPUSH c 2; SELECT 0; ${middle}; RPUSH b 3; EXEC`,
+  );
+  expect((await catchUp()).join(" ")).toMatch(new RegExp(`^${events}( ?rpush)+$`));
+});
+
+test("an initial snapshot has the keys that expire between a lock and its part", async () => {
+  await send("FLUSHALL; RPUSH a 1; HSET b f 1 g 1");
+  const catchUp = await openMirror();
+  delayParts(300);
+  await send("PEXPIRE a 50");
+  await send("HPEXPIRE b 50 FIELDS 1 f");
+  const replies = await send("MULTI; PERSIST a; HPERSIST b FIELDS 1 f; EXEC");
+  expect(replies.at(-1)).toEqual(["1", ["1"]]);
+  await site.advance(100);
+  // These writes advance the clocks of both shards.
+  for (const key of ["d", "f"]) await send(`SET ${key} 1`);
+  await catchUp();
+});
+
+test.each([
+  "MSET a 1 b 1",
+  "SET a 1; SET b 1; SET a 2; SET b 2",
+  "MULTI; INCR a; INCR b; EXEC",
+  "EVAL redis.call('incr','a');redis.call('incr','b') 1 a",
+])("with NOLOOP, %s invalidates only the keys of other clients", async (writes) => {
+  await send("FLUSHALL");
+  const [clients, heard] = [[site.client(), site.client()], [] as string[]];
+  for (const [at, client] of clients.entries()) {
+    onTestFinished(() => client.close());
+    await send("HELLO 3; CLIENT TRACKING ON NOLOOP; MULTI; GET a; GET b; INCR c; EXEC", client);
+    client.onPush = (push) => heard.push([at, plain(push)].flat(2).join(" "));
+  }
+  await send(writes, clients[0]);
+  await site.advance(50);
+  expect(heard.splice(0).toSorted()).toEqual(["1 invalidate a", "1 invalidate b"]);
+  await send(writes, clients[1]);
+  await site.advance(50);
+  expect(heard.toSorted()).toEqual(["0 invalidate a", "0 invalidate b"]);
+});
+
+test("a part wakes blocked clients", async () => {
+  await send("FLUSHALL");
+  const waiting = Promise.all([start("BLPOP a c 0"), start("BLPOP b 0")]);
+  await site.advance(50);
+  delayParts(50);
+  await send("MULTI; RPUSH c 1; RPUSH b 2; EXEC");
+  expect((await site.run(waiting)).flat(2)).toEqual(["c", "1", "b", "2"]);
+});
+
+test("the owner of each key emits the notifications of a blind write", async () => {
+  await send("FLUSHALL; RPUSH b 1; CONFIG SET notify-keyspace-events K$c");
+  const [subscriber, heard] = [site.client(), [] as PlainValue[]];
+  subscriber.onPush = (push) => heard.push((plain(push) as string[]).at(-1)!);
+  void subscriber.callAll([
+    ["HELLO", "3"],
+    ["SUBSCRIBE", "__keyspace@0__:b"],
+  ]);
+  await site.advance(50);
+  heard.length = 0;
+  delayParts(50);
+  await send("MSET a 1 b 1");
+  expect(heard).toEqual([]);
+  await send("INCR b");
+  await site.advance(50);
+  expect(heard).toEqual(["type_changed", "set", "incrby"]);
+});
