@@ -109,7 +109,8 @@ export class Evaluator {
     this.#restore = () => {
       store.writeIndex = writeIndex;
       store.writePosition = writePosition;
-      signals.watchCount = watchCount;
+      // All shards share the signals, and their evaluators close in any order.
+      signals.watchCount += watchCount;
       if (access !== null) access.muted = wasMuted;
     };
   }
