@@ -24,6 +24,11 @@ describe("fields derived from a row", () => {
     expect(derivedFrom({ ...ROW, name, syntax })).toEqual({ arity, keys, complexity: "O(1)" });
   });
 
+  it("rejects a command with several keys and no cross-shard rule", () => {
+    const row = { ...ROW, name: "new", id: 1, syntax: "key to:key", apply: (): void => {} };
+    expect(() => defineCommand("string", row)).toThrow("cross-shard rule");
+  });
+
   it("rejects an internal command without an ID, and a syntax with an unclosed bracket", () => {
     const row = { ...ROW, apply: (): void => {} };
     expect(() => internalCommand("string", { ...row, name: "new", arity: 1 })).toThrow("ids.ts");

@@ -41,6 +41,7 @@ const TABLE = {
   rateLimitModelCommands: { full: 1_000, release: 10_000 },
   memberExpiryModelCommands: { full: 600, release: 10_000 },
   changeFeedEntries: { full: 6_000, release: 9_000 },
+  crossShardRuleRounds: { full: 12, release: 300 },
 
   // Comparisons with Redis and Kvrocks.
   differentialCommands: { full: 20_000, release: 80_000 },

@@ -154,6 +154,16 @@ function rejectInvalidFlushMode(args: Args, reply: ReplyWriter): boolean {
   return true;
 }
 
+function hasValidFlushMode(args: Args): boolean {
+  return args.count === 1 || (args.count === 2 && (args.is(1, "ASYNC") || args.is(1, "SYNC")));
+}
+
+/** Whether `FLUSHDB`, `FLUSHALL` or `SWAPDB` accepts these arguments. */
+export function isValidDatabaseChange({ apply }: DataCommand, args: Args): boolean {
+  if (apply !== swapdb) return hasValidFlushMode(args);
+  return isDatabase(integerArgument(args, 1)) && isDatabase(integerArgument(args, 2));
+}
+
 function isInt32(value: number): boolean {
   return value >= INT32_MIN && value <= INT32_MAX;
 }

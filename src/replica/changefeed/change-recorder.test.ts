@@ -295,11 +295,13 @@ describe("commands without a rule", () => {
 
   // These run other commands, have their keys recorded on arrival, or change no client key.
   test("are only these internal commands, which record nothing themselves", () => {
-    const known = `exec system-set once stamped-once effects script script-pipeline scripted-exec
+    const known = `exec system-set once stamped-once store-token
+      effects script script-pipeline scripted-exec
       scripted-once scripted-commit-txn atomic-exec lock-slots import-slots release-slots
       abort-migration unlock-slots prepare-txn finalize-txn abort-txn clean-up-txns commit-txn
+      lock-txn commit-parts run-part take-dead-letters add-dead-letters
       end-sessions split-shard end-shard abandon-shards entry-position follow transact
-      query-txn-status export-slots`;
+      query-txn-status export-slots evaluate`;
     expect(lacking(appliedCommands.all)).toEqual(known.split(/\s+/u));
   });
 });

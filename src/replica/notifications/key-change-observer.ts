@@ -6,6 +6,7 @@ import type {
   DataCommand,
   WriteOrigin,
 } from "../../commands/command.ts";
+import { isValidDatabaseChange } from "../../commands/keys/databases.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -51,7 +52,8 @@ export class KeyChangeObserver implements CommandObserver {
       if (key.version !== before[place])
         this.#listener.changed(key.name, context.writer ?? NO_WRITER);
     }
-    if (isStored && events === "invalidatesAll") this.#listener.changedAll();
+    if (isStored && events === "invalidatesAll" && isValidDatabaseChange(command, args))
+      this.#listener.changedAll();
   }
 
   onMiss(context: CommandContext, view: DataView, offset: number, length: number): void {

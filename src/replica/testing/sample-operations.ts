@@ -16,7 +16,7 @@ import { replyLookupArguments } from "../../commands/internal/reply-lookup.ts";
 import { splitArguments } from "../../commands/internal/split-shard.ts";
 import { replicateArguments } from "../../commands/internal/standby-changes.ts";
 import { commitArguments } from "../../commands/internal/txn-commit.ts";
-import { NO_FLAGS } from "../../commands/internal/txn-format.ts";
+import { NO_FLAGS, packNames } from "../../commands/internal/txn-format.ts";
 import * as txn from "../../commands/internal/txn-steps.ts";
 import { argsOf, CommandTester, type TestArgument } from "../../commands/testing/command-tester.ts";
 import { SAMPLE_CALLS } from "../../commands/testing/sample-commands.ts";
@@ -72,6 +72,12 @@ export class SampleClient {
     tester.run("xadd", "x", 1, "f", this.database);
     tester.run("xadd", "x", "delay", 500, "*", "f", this.database);
     return tester.run("dump", "x") as string;
+  }
+
+  #record(key: string): Uint8Array {
+    const shard = new ShardTester(1);
+    shard.run(this.database, "rpush", key, this.database);
+    return shard.leader.keyspace.txnKeys.recordOf(this.database, Buffer.from(key)).write();
   }
 
   #internal(name: string, args: Args | TestArgument[]): Uint8Array {
@@ -135,6 +141,12 @@ export class SampleClient {
       "abort-txn": txn.abortTxnArguments(TXN, 2),
       "clean-up-txns": txn.cleanUpArguments([TXN]),
       "entry-position": [],
+      "export-values": [-1, 1e6, "l", "z"],
+      "store-value": ["l", "stores", "l", "sortstore", this.#record("l")],
+      "receive-member": [2e12, "s", "m1"],
+      "take-dead-letters": "x 9 xnack x g fatal ids 2 1 2 tries 1 deadletter x2".split(" "),
+      "add-dead-letters": ["x2", packNames(NAMES.keys)],
+      "lock-above": ["new", "me", 9000, 5],
     }).map(([title, args]) => ({ title, bytes: this.#internal(title, args) }));
   }
 

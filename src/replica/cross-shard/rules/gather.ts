@@ -70,9 +70,9 @@ function isWithinBudget(run: CommandRun, { copied, queried, base }: Sources): bo
 }
 
 /**
- * Creates a substitute for each queried set, with the members that it shares with the base. Commands
- * order their sources by size, which affects the rounding of scores, so the substitutes are padded
- * to keep that order.
+ * Creates a substitute for each queried set, with the members that it shares with the base.
+ * Commands order their sources by size, which affects the rounding of scores, so the substitutes
+ * are padded to keep that order.
  */
 function addQueried(run: CommandRun, scratch: Scratch, { copied, queried, base }: Sources): void {
   const members = contentsOf(

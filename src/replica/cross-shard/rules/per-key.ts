@@ -66,11 +66,26 @@ export function setsAll(run: CommandRun): Uint8Array {
   const refusal = errors[0] ?? replies.find((reply) => Buffer.compare(reply, NOT_SET) === 0);
   if (refusal === undefined) return replies[0]!;
   run.rollBack();
-  if (errors.every((error) => Buffer.compare(error, refusal) === 0)) return refusal;
-  // The shards have different errors, and that of the earliest key takes precedence.
+  if (errors.length < 2 || run.command.group !== "json") return refusal;
   const failed = groups.filter((_, at) => isError(replies[at]!)).flat();
   failed.sort((left, right) => left - right);
-  return failed.map((index) => run.dryRun(() => keys.callWith([index]))).find(isError) ?? refusal;
+  return firstJsonError(run, failed) ?? refusal;
+}
+
+/**
+ * Chooses among the errors of `JSON.MSET`, the only such command whose shards can fail differently.
+ * It validates all values before it writes any, so an error of the validation takes precedence.
+ * Such an error stays the same if an invalid value follows.
+ */
+function firstJsonError(run: CommandRun, indexes: readonly number[]): Uint8Array | undefined {
+  const results = indexes.map((index) => {
+    const triple = argumentsOf(run.args, index, index + 3);
+    const alone = run.dryRun(() => run.tryCall("json.mset", triple));
+    const followed = run.dryRun(() => run.tryCall("json.mset", [...triple, triple[0]!, ".", ""]));
+    return { alone, isInvalid: Buffer.compare(alone, followed) === 0 };
+  });
+  const errors = results.filter(({ alone }) => isError(alone));
+  return (errors.find(({ isInvalid }) => isInvalid) ?? errors[0])?.alone;
 }
 
 /** The rule for a command that pops from the first of its keys that exists. */

@@ -78,7 +78,9 @@ function targetIndexesOf({ args, command }: CommandRun): number[] {
   return indexes;
 }
 
-/** Returns the value of `source` as a record of `target` in a database, or null if it is missing. */
+/**
+ * Returns the value of `source` as a record of `target` in a database, or null if it is missing.
+ */
 function fetchAs(
   run: CommandRun,
   source: Uint8Array,
