@@ -160,7 +160,7 @@ interface SeenRecord {
  */
 export class TxnRecovery {
   readonly #finalizer: TxnFinalizer;
-  /** The records that the last scan found, keyed by shard and transaction ID. */
+  /** The records that the last scan found. A coordinator can have both kinds for a transaction. */
   #seen = new Map<string, SeenRecord>();
 
   constructor(finalizer: TxnFinalizer) {
@@ -177,12 +177,13 @@ export class TxnRecovery {
     const before = this.#seen;
     this.#seen = new Map();
     const resumeIfOverdue = (
+      kind: "lock" | "commit",
       shard: number,
       txn: TxnId,
       afterMs: number,
       run: () => Promise<unknown>,
     ): void => {
-      const name = `${shard}/${txn.owner}/${txn.number}`;
+      const name = `${kind}/${shard}/${txn.owner}/${txn.number}`;
       const seen = before.get(name) ?? { sinceMs: nowMs, isResuming: false };
       this.#seen.set(name, seen);
       if (seen.isResuming || nowMs - seen.sinceMs < afterMs) return;
@@ -195,14 +196,14 @@ export class TxnRecovery {
       for (const prepared of keyspace.ownership.hasLocks ? preparedTxns(keyspace) : []) {
         // Only this leader can end the transactions of its predecessors.
         const isInherited = prepared.coordinatorShard === id && termOf(prepared) < term;
-        resumeIfOverdue(id, prepared, isInherited ? 0 : limits.txnStatusQueryMs, () =>
+        resumeIfOverdue("lock", id, prepared, isInherited ? 0 : limits.txnStatusQueryMs, () =>
           this.#finalizer.resolveParticipant(prepared, prepared.coordinatorShard, id),
         );
       }
       for (const { owner, number, sinceMs: timeMs, outcomes } of committedTxns(keyspace)) {
         const txn = { owner, number, below: 0 };
         const participants = outcomes.map(({ shard }) => shard);
-        resumeIfOverdue(id, txn, limits.txnFinalizeRetryMs, () =>
+        resumeIfOverdue("commit", id, txn, limits.txnFinalizeRetryMs, () =>
           this.#finalizer.finalize(txn, id, participants, { timeMs, outcomes }),
         );
       }
