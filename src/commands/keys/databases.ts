@@ -154,10 +154,6 @@ function rejectInvalidFlushMode(args: Args, reply: ReplyWriter): boolean {
   return true;
 }
 
-function hasValidFlushMode(args: Args): boolean {
-  return args.count === 1 || (args.count === 2 && (args.is(1, "ASYNC") || args.is(1, "SYNC")));
-}
-
 /** Whether `FLUSHDB`, `FLUSHALL` or `SWAPDB` accepts these arguments. */
 export function isValidDatabaseChange({ apply }: DataCommand, args: Args): boolean {
   if (apply !== swapdb) return hasValidFlushMode(args);
