@@ -10,12 +10,6 @@ import type { Call } from "./generators.ts";
 import { comparable, show, withoutToken } from "./normalize.ts";
 import type { Unit } from "./pipelines.ts";
 
-/**
- * The documented limit on the values that a cross-shard operation copies. Runs lower it, and a
- * command such as DBSIZE in a transaction or script copies all keys.
- */
-export const CROSS_SHARD_LIMIT = "ERR the keys of this command span multiple shards and contain";
-
 /** A connection to the reference, which has no faults. */
 export interface ReferenceConnection {
   /** Returns one reply for each command. */
@@ -44,7 +38,6 @@ export function exchangesOf(units: readonly Unit[], replies: readonly ReplyValue
 /** Whether the subject did not apply a command. A plain EXECABORT follows from other errors. */
 export function isRejection(reply: Exchange["reply"]): boolean {
   if (typeof reply === "string" || reply.kind !== "error") return false;
-  if (reply.text.startsWith(CROSS_SHARD_LIMIT)) return true;
   const code = errorCodeOf(reply.text.replace(/^EXECABORT .* because of: /, ""));
   return NOT_APPLIED_CODES.has(code) && code !== "EXECABORT";
 }

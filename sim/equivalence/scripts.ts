@@ -63,12 +63,6 @@ const READING: readonly Words[] = [
 ];
 const ATOMIC: Words = ["EVAL", `#!lua flags=atomic${RUN_COMMANDS}`];
 
-/**
- * The most computed keys in a script. Each can cost an attempt, and a cross-shard operation has a
- * limited number of attempts.
- */
-const COMPUTED_KEYS_MAX = 4;
-
 /** Returns a script or function call that runs a few random commands. */
 export function drawScript(draw: Draw, mayOnlyRead = true): Call {
   const { random } = draw;
@@ -109,8 +103,7 @@ function encode(draw: Draw, calls: readonly Call[]): { keys: string[]; args: str
   const encodeWord = (word: string): string => {
     if (!word.startsWith(draw.keys.prefix) || word.includes("*")) return `v${word}`;
     if (!keys.includes(word) && !computed.has(word)) {
-      if (computed.size < COMPUTED_KEYS_MAX && draw.random.chance(computedChance))
-        computed.add(word);
+      if (draw.random.chance(computedChance)) computed.add(word);
       else keys.push(word);
     }
     return computed.has(word)

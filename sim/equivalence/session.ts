@@ -6,7 +6,6 @@ import { allSucceeded, type WorkloadClient } from "../workloads/client.ts";
 import { hasSmallReplyTable, isReplyTableFull } from "../workloads/error-replies.ts";
 import {
   compare,
-  CROSS_SHARD_LIMIT,
   describeExchange,
   type Exchange,
   exchangesOf,
@@ -192,7 +191,6 @@ export class Session {
 
   /** Whether a failure is due to a limit that a command can reach without any fault. */
   #isAtLimit({ words }: Call, reply: string): boolean {
-    if (reply.includes(CROSS_SHARD_LIMIT)) return true;
     if (isReplyTableFull(reply)) return true;
     // The memory for stored replies is shared with other clients, so it can be full at any time.
     return reply.includes("OOM ") && (this.#host.mayBeFull() || words[0] === "KV.ONCE");

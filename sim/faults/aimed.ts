@@ -9,8 +9,8 @@ import type { ActiveFault, FaultContext, FaultKind } from "./fault-context.ts";
 import { cutLinks } from "./network.ts";
 import { dropReplies } from "./pairs.ts";
 
-/** The participants are prepared, or the coordinator has committed and not yet told them. */
-const COMMIT_STEPS: readonly Failpoint[] = ["txn.prepared", "txn.prepared", "txn.committed"];
+/** The participants are locked, or the coordinator has committed and not yet told them. */
+const COMMIT_STEPS: readonly Failpoint[] = ["txn.locked", "txn.prepared", "txn.committed"];
 /** Above the time for which a script may run on the event loop. */
 export const SCRIPT_STALL_MS = 60;
 /** The clock is read a few times before a script starts, and then once for each of its calls. */

@@ -7,6 +7,7 @@ import type { Machine } from "../cluster/machine.ts";
 import type { InvariantName } from "./names.ts";
 import { type OnViolation, ShardMonitor } from "./shard-monitor.ts";
 
+const SAME_REPLIES: InvariantName = "transaction parts have their evaluated replies";
 const ONE_OWNER: InvariantName = "each slot has one owner";
 
 export class ClusterMonitor {
@@ -31,6 +32,7 @@ export class ClusterMonitor {
         checkCounts.set(rule, checkCounts.get(rule)! + times);
     }
     checkCounts.set(ONE_OWNER, this.#ownerCheckCount);
+    checkCounts.set(SAME_REPLIES, this.#ownerCheckCount);
     return checkCounts;
   }
 
@@ -38,8 +40,12 @@ export class ClusterMonitor {
   check(): void {
     this.#systemShard.check();
     const host = this.#fleet.world.running?.host;
-    for (const machine of this.#fleet.machines)
-      if (host === undefined || machine.host === host) this.#addMonitors(machine);
+    for (const machine of this.#fleet.machines) {
+      if (host !== undefined && machine.host !== host) continue;
+      this.#addMonitors(machine);
+      const diverged = machine.server?.cluster.node.transactions.counts.divergedParts ?? 0;
+      if (diverged > 0) this.#onViolation(SAME_REPLIES, `${diverged} parts had other replies`);
+    }
     for (const monitor of this.#others.values()) monitor.check();
   }
 

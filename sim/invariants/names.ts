@@ -17,6 +17,7 @@ export const INVARIANTS = [
   "the shard clock never decreases",
   "one lease at a time",
   "each slot has one owner",
+  "transaction parts have their evaluated replies",
   "no gap between snapshot and log",
   "persisted state survives a restart",
   "memory is bounded",

@@ -8,17 +8,12 @@ import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 /** The error for a write that was executed, but whose reply was not stored for a retry. */
 export const APPLIED_ERROR: string = Buffer.from(REPLY_NOT_STORED).toString("latin1").slice(1, -2);
 
-/** The error of the documented limit on the data that a cross-shard operation copies. */
-export const CROSS_SHARD_SIZE_ERROR: RegExp =
-  /^ERR the keys of this command span multiple shards and contain more than /;
-
 /** The error of the limit on the replies that a leader queues for one node. */
 export const QUEUED_REPLIES_ERROR: RegExp = /^ERR too many large replies are queued /;
 
 /** The errors of the size limits. A workload with large commands or replies expects them. */
 export const SIZE_LIMIT_ERRORS: readonly RegExp[] = [
   /^ERR the (command|transaction) is too large/,
-  CROSS_SHARD_SIZE_ERROR,
   QUEUED_REPLIES_ERROR,
   /^TOO_LARGE /,
 ];

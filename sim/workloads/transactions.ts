@@ -8,7 +8,6 @@ import type { InvariantName } from "../invariants/names.ts";
 import { pick } from "./change-feed.ts";
 import { allSucceeded, outcomeOf, plainReply } from "./client.ts";
 import type { SendResult, WorkloadClient } from "./client.ts";
-import { CROSS_SHARD_SIZE_ERROR } from "./error-replies.ts";
 import type { Workload } from "./workload.ts";
 
 /** Both counters of a pair are always incremented together. */
@@ -39,8 +38,6 @@ const LISTING = `
 export class TransactionWorkload implements Workload {
   readonly name = "transaction";
   readonly rule: InvariantName = "increments are applied exactly once";
-  /** `KEYS` in a script copies the keys of all workloads, which can exceed a lowered limit. */
-  readonly expectedErrors: readonly RegExp[] = [CROSS_SHARD_SIZE_ERROR];
   readonly #history: CounterOperation[] = [];
   readonly #finals = new Map<string, number>();
   readonly #findings: Finding[] = [];

@@ -102,11 +102,10 @@ export async function startNodeRedis(ports: readonly number[], RESP: 2 | 3): Pro
   );
 }
 
-/** Without the hash tag, a worker on several shards is too slow to clear the backlog of a pause. */
 export function startBullMq(ports: readonly number[]): Application[] {
-  const queue = new Queue("{jobs}", { connection: ioredisOptions(ports) }).on("error", expectError);
+  const queue = new Queue("jobs", { connection: ioredisOptions(ports) }).on("error", expectError);
   const connection = { ...ioredisOptions(ports), socketTimeout: 12_000 };
-  const worker = new Worker("{jobs}", async () => {}, { connection });
+  const worker = new Worker("jobs", async () => {}, { connection });
   const completed: Acknowledgment[] = [];
   worker.on("error", expectError).on("completed", ({ data, timestamp }) => {
     completed.push({ number: data.number, sentMs: timestamp, atMs: Date.now() });
@@ -114,7 +113,7 @@ export function startBullMq(ports: readonly number[]): Application[] {
   const add = (number: number): Promise<unknown> =>
     queue.add("job", { number }, { jobId: `job-${number}` });
   const stored = async (reader: Redis): Promise<number[]> =>
-    (await reader.keys("bull:{jobs}:job-*")).map((key) => Number(key.split("-")[1]));
+    (await reader.keys("bull:jobs:job-*")).map((key) => Number(key.split("-")[1]));
   return [
     startWriter("BullMQ queue", add, () => queue.close(), stored),
     { name: "BullMQ worker", acknowledgments: () => completed, stop: () => worker.close(true) },

@@ -127,6 +127,7 @@ export class GroupTxn {
       reply: storedReplyOf(reply, own),
     }));
     const [{ timeMs }, outcomes] = [run.pinned, run.parts()];
+    failpoints.reached?.("txn.prepared");
     this.state = "committing";
     const args = decisionArguments(locks.txn, timeMs, outcomes, requests);
     const outcome = await this.#host.port.run(this.#coordinator.shard, commitPartsCommand, args);
