@@ -104,7 +104,7 @@ export class Peers {
       protocol: operation.protocol,
       database: 0,
       flags:
-        MAY_BE_RENEWED |
+        (operation.mayBeRenewed ? MAY_BE_RENEWED : 0) |
         (operation.isWrite ? 0 : FORWARD_READ) |
         (operation.handlesUndeclared ? HANDLES_UNDECLARED : 0),
       epoch: operation.epoch,

@@ -40,12 +40,6 @@ const KEEPALIVE_TICKS = 20;
 export interface ReceivedOperation extends ForwardedOperation {
   /** The term in which the sender believes this node to be leader. Legacy releases send 0. */
   readonly term: number;
-  /**
-   * The leader may accept the operation although slots have left the shard since it was routed, by
-   * renewing its epoch (the count of such departures, see stale-routes.ts). The sender preserves
-   * the order even if only some operations with an old epoch run.
-   */
-  readonly mayBeRenewed: boolean;
 }
 
 /** A client session of another node. It exists while it has unanswered operations here. */

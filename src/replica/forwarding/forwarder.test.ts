@@ -12,6 +12,7 @@ import { REPLY_DISCARDED } from "../apply/session-table.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
 import { Forwarder } from "./forwarder.ts";
 import { type ForwardResponse, RequestIds } from "./leader-transport.ts";
+import type { ForwardedOperation } from "./outstanding.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import type { Failure } from "../outcome.ts";
 
@@ -73,6 +74,8 @@ describe("Forwarder", () => {
   let left: string[];
   let forwarder: Forwarder;
   let requests: Map<string, number>;
+  /** Whether the last attempt of each operation allowed the leader to renew its epoch. */
+  let renewable: Record<string, boolean>;
   let returned: Batch[];
   let targets: Map<number, TestTarget>;
 
@@ -84,17 +87,15 @@ describe("Forwarder", () => {
     sent = [];
     left = [];
     requests = new Map();
+    renewable = {};
     returned = [];
     targets = new Map();
-    const send = (
-      to: number,
-      _term: number,
-      operation: { session: number; sequence: number; request: number },
-    ) => {
+    const send = (to: number, _term: number, operation: ForwardedOperation) => {
       if (!isUp) return false;
       const name = `${operation.session}.${operation.sequence}`;
       sent.push(`${to}:${name}`);
       requests.set(name, operation.request);
+      renewable[name] = operation.mayBeRenewed;
       return true;
     };
     const numbers = new RequestIds(FIRST_REQUEST);
@@ -286,6 +287,14 @@ describe("Forwarder", () => {
       expect(forwarder.bytesInFlight).toBe(0);
     });
 
+    test("is routed again with that read", () => {
+      answer(2, "1.0", { kind: "moved" });
+      for (const name of ["1.1", "1.2", "1.3"]) answer(2, name, DONE);
+      expect(returned.map(({ count }) => count)).toEqual([3]);
+      expect(target(1).replies).toEqual(["3+OK"]);
+      expect(forwarder.bytesInFlight).toBe(0);
+    });
+
     test("is discarded in a failover, as are the late parts", () => {
       forwarder.resendAll(3, ++term);
       answer(3, "1.0", START);
@@ -294,7 +303,7 @@ describe("Forwarder", () => {
       expect(target(1).replies).toEqual(["0+new", "1+new", "2+new"]);
     });
 
-    test.each<ForwardResponse>([NOT_LEADER, { kind: "moved" }, { kind: "refused", error: "ERR" }])(
+    test.each<ForwardResponse>([NOT_LEADER, { kind: "refused", error: "ERR" }])(
       "is requested again if that read is $kind",
       (response) => {
         answer(2, "1.0", response);
@@ -314,6 +323,42 @@ describe("Forwarder", () => {
     answer(2, "1.1", DONE);
     expect(target(1).replies).toEqual(["0+OK", "1+OK"]);
     expect(newlySent()).toEqual(["2:1.2"]);
+  });
+
+  test("does not accept a queued long reply after the read before it has run again", () => {
+    forward(2, "1.0", "1.1r", "1.2r");
+    answer(2, "1.0", DONE);
+    const firstAttempt = requests.get("1.2")!;
+    forwarder.resendTo(2);
+    answer(2, "1.1", part(0, 4, "+new"));
+    forwarder.onResponse(2, firstAttempt, part(0, 4, "+old"));
+    answer(2, "1.2", part(0, 4, "+new"));
+    expect(target(1).replies).toEqual(["0+OK", "1+new", "2+new"]);
+    expect(left).toEqual([`2:${firstAttempt}`]);
+    expect(forwarder.count).toBe(0);
+  });
+
+  describe("renewal of a stale epoch", () => {
+    test("is allowed for a whole pipeline", () => {
+      forward(2, "9.0");
+      answer(2, "9.0", DONE);
+      forward(2, "1.0", "1.1", "1.2r");
+      expect(renewable).toEqual({ "9.0": true, "1.0": true, "1.1": true, "1.2": true });
+    });
+
+    test.each(["before", "after"])(
+      "is denied to a write that arrives %s an earlier read is returned",
+      (when) => {
+        forward(2, "1.0r");
+        if (when === "before") forward(2, "1.1");
+        // The leader returns the first attempt, but may have renewed the second one.
+        forwarder.resendTo(2);
+        answer(2, "1.0", { kind: "moved" });
+        if (when === "after") forward(2, "1.1");
+        forwarder.tick(nowMs);
+        expect(renewable).toEqual({ "1.0": true, "1.1": false });
+      },
+    );
   });
 
   test("treats the same node in a later term as a new leader", () => {

@@ -5,7 +5,7 @@ import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { encodeWithOrigin, hasOrigin, OperationBuffer } from "../../commands/internal/operation.ts";
 import { convertLegacyUndeclared } from "../../commands/internal/legacy-undeclared.ts";
-import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
+import { type Batch, LOGGED } from "../operations/batch.ts";
 import {
   type ForwardResponse,
   isLegacyRejection,
@@ -15,6 +15,7 @@ import {
 import { LoggedReadTarget, READ_OVERTAKEN } from "./logged-read-target.ts";
 import { readsToLog } from "./logged-reads.ts";
 import {
+  batchesOf,
   OutstandingOperation,
   type ReplyPart,
   OutstandingQueue,
@@ -213,9 +214,10 @@ export class Forwarder {
     if (response.kind === "moved") {
       failpoints.reached?.("forward.reply.moved");
       this.#discardHeldAfter(operation);
-      this.#remove(operation);
-      this.#reroute(batchOf(operation));
-      if (operation.queue.awaitsReads) this.#sendInOrder(operation.queue);
+      const returned = operation.withDependentReads();
+      for (const each of returned) this.#remove(each);
+      for (const batch of batchesOf(returned)) this.#reroute(batch);
+      if (operation.blocksWrites || operation.queue.awaitsReads) this.#sendInOrder(operation.queue);
       return true;
     }
     if (response.kind === "part") {
@@ -401,6 +403,7 @@ export class Forwarder {
     // the proxy that is used while this node has no replica of the shard.
     if (term < this.#term) return;
     failpoints.reached?.("forward.resent");
+    this.#renumberFollowingReads();
     this.#leader = leader;
     this.#term = term;
     this.#confirmed = false;
@@ -411,6 +414,21 @@ export class Forwarder {
       this.#hasUnsendable ||= isAbandoned;
     }
     this.#sendUnsent();
+  }
+
+  /** Gives new request IDs to reads whose replies would be older than that of a resent read. */
+  #renumberFollowingReads(): void {
+    const operations = [...this.#outstanding.values()];
+    const canceled: number[] = [];
+    this.#outstanding.clear();
+    for (const operation of operations) {
+      if (operation.followsRead) {
+        canceled.push(operation.request);
+        operation.request = this.#requestIds.first + this.#requestIds.next();
+      }
+      this.#outstanding.set(operation.request - this.#requestIds.first, operation);
+    }
+    if (canceled.length > 0) this.#leaders.cancel(this.#leader, canceled);
   }
 
   /** Resumes sending when the connection to a node has buffer space again. */
@@ -424,26 +442,14 @@ export class Forwarder {
   takeUnanswered(): Batch[] {
     failpoints.reached?.("serve.starting");
     this.#leader = 0;
-    const batches: Batch[] = [];
+    const taken: OutstandingOperation[] = [];
     for (const operation of this.#outstanding.values()) {
-      const { isWrite, bytes, target, sequence, wasRejected } = operation;
-      const isOvertaken = wasRejected && operation.laterWrite !== "none";
+      const isOvertaken = operation.wasRejected && operation.laterWrite !== "none";
       this.#remove(operation);
-      if (isOvertaken) {
-        target.failReply(sequence, READ_OVERTAKEN);
-        continue;
-      }
-      const kind = isWrite ? LOGGED : LOCAL;
-      let batch = batches.at(-1);
-      if (batch === undefined || batch.isFull || batch.epoch !== operation.epoch) {
-        batch = new Batch();
-        batch.sinceMs = operation.arrivedMs;
-        batch.epoch = operation.epoch;
-        batches.push(batch);
-      }
-      batch.addEncoded(kind, bytes, viewOf(bytes), 0, bytes.length, target, sequence);
+      if (isOvertaken) operation.target.failReply(operation.sequence, READ_OVERTAKEN);
+      else taken.push(operation);
     }
-    return batches;
+    return batchesOf(taken);
   }
 
   /**
@@ -586,14 +592,4 @@ export class Forwarder {
     this.#pendingBytes -= bytes.length;
     this.#gatheredBytes -= operation.gatheredBytes;
   }
-}
-
-function batchOf(operation: OutstandingOperation): Batch {
-  const { isWrite, bytes, target, sequence, arrivedMs, epoch } = operation;
-  const batch = new Batch();
-  batch.sinceMs = arrivedMs;
-  batch.epoch = epoch;
-  const kind = isWrite ? LOGGED : LOCAL;
-  batch.addEncoded(kind, bytes, viewOf(bytes), 0, bytes.length, target, sequence);
-  return batch;
 }

@@ -3,6 +3,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { operationCommandId } from "../../commands/internal/operation.ts";
 import { isScripted } from "../../commands/internal/script.ts";
+import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { isClientSession } from "./writer-identities.ts";
 import type { Failure } from "../outcome.ts";
@@ -31,6 +32,12 @@ export interface ForwardedOperation {
    * The shard's epoch, which increases when slots leave it, when the operation was routed to it.
    */
   readonly epoch: number;
+  /**
+   * The leader may accept the operation although slots have left the shard since it was routed, by
+   * renewing its epoch (see stale-routes.ts). The sender preserves the order even if only some
+   * operations with an old epoch run.
+   */
+  readonly mayBeRenewed: boolean;
   /** The sender can handle a script that turns out to use undeclared keys in other shards. */
   readonly handlesUndeclared: boolean;
   /**
@@ -51,7 +58,7 @@ export interface ReplyPart {
 
 /** A forwarded operation that has not been answered. */
 export class OutstandingOperation implements ForwardedOperation {
-  readonly request: number;
+  request: number;
   readonly session: number;
   readonly sequence: number;
   readonly acknowledged: number;
@@ -144,6 +151,31 @@ export class OutstandingOperation implements ForwardedOperation {
     return this.target.handlesUndeclared === true;
   }
 
+  /**
+   * The leader renews an operation if it has renewed the previous one. That proves nothing once the
+   * previous one has left this queue, because another attempt of it may have been returned.
+   */
+  get mayBeRenewed(): boolean {
+    const { sequence, acknowledged, before, session } = this;
+    return (
+      sequence === acknowledged || before?.sequence === sequence - 1 || !isClientSession(session)
+    );
+  }
+
+  /**
+   * Returns this operation and those that must be routed again with it. A returned read runs again,
+   * so the replies to the reads after it would be older than its own.
+   */
+  withDependentReads(): OutstandingOperation[] {
+    const operations: OutstandingOperation[] = [this];
+    if (!this.blocksWrites) return operations;
+    for (let next = this.after; next?.blocksWrites === true; next = next.after) {
+      if (next.wasRejected || next.epoch !== this.epoch || next.sequence < this.sequence) break;
+      operations.push(next);
+    }
+    return operations;
+  }
+
   /** Whether it may be reordered with other operations of its session. */
   get isUnordered(): boolean {
     return this.target.isFullyUnordered === true;
@@ -176,6 +208,23 @@ export class OutstandingOperation implements ForwardedOperation {
   get isLarge(): boolean {
     return (this.unloggedBytes ?? this.bytes).length >= LARGE_BYTES_MIN;
   }
+}
+
+/** Copies operations into batches, in order, so that they can be submitted again. */
+export function batchesOf(operations: readonly OutstandingOperation[]): Batch[] {
+  const batches: Batch[] = [];
+  for (const { isWrite, bytes, target, sequence, arrivedMs, epoch } of operations) {
+    let batch = batches.at(-1);
+    if (batch === undefined || batch.isFull || batch.epoch !== epoch) {
+      batch = new Batch();
+      batch.sinceMs = arrivedMs;
+      batch.epoch = epoch;
+      batches.push(batch);
+    }
+    const kind = isWrite ? LOGGED : LOCAL;
+    batch.addEncoded(kind, bytes, viewOf(bytes), 0, bytes.length, target, sequence);
+  }
+  return batches;
 }
 
 /** The unanswered operations of one session, as a doubly linked list. */

@@ -1,6 +1,9 @@
 // Tests how operations are queued, and what happens if their entry is applied, lost or uncertain.
 import { describe, expect, test } from "vitest";
+import { viewOf } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import { encodedOperation } from "../../commands/internal/operation.ts";
+import { argsOf } from "../../resp/args-builder.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
 import type { Batch } from "./batch.ts";
@@ -248,4 +251,15 @@ test("reads do not inherit the stale epoch of other reads after the same entry",
   add(3, false);
   expect(sequencesOf(operations.queueReadsAfter(proposed))).toEqual([2]);
   expect([proposed.readsAfter?.epoch, sequencesOf(proposed.readsAfter)]).toEqual([1, [3]]);
+});
+
+test("a read keeps an epoch that the leader has not applied yet", () => {
+  const { operations, target, add } = setUp();
+  add(1, true);
+  const proposed = operations.onProposed(1, 1);
+  const bytes = encodedOperation(COMMAND.id, 0, argsOf(["x"]));
+  operations.addEncoded(1, false, true, bytes, viewOf(bytes), 0, bytes.length, target, 2);
+  add(3, false);
+  operations.queueReadsAfter(proposed);
+  expect([proposed.readsAfter?.epoch, sequencesOf(proposed.readsAfter)]).toEqual([1, [2]]);
 });

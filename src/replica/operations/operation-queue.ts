@@ -117,7 +117,9 @@ export class OperationQueue {
     target: ReplyTarget,
     sequence: number,
   ): void {
-    const batch = this.#batchFor(epoch, isWrite, canRead, target);
+    // A read with a future epoch waits in the open stage. If it were merged with older reads, it
+    // would be routed again without the later writes of its session.
+    const batch = this.#batchFor(epoch, isWrite, canRead && epoch <= this.epoch, target);
     batch.addEncoded(isWrite ? LOGGED : LOCAL, bytes, view, at, length, target, sequence);
   }
 
