@@ -4,6 +4,7 @@ import { applyObserved, matchesArity } from "../../../../commands/arguments.ts";
 import { appliedCommands } from "../../../../commands/internal/applied-commands.ts";
 import { usesUndeclaredKeys, visitSlots } from "../../../../commands/internal/operation-keys.ts";
 import { LATEST_SEMANTICS } from "../../../../commands/semantics.ts";
+import { SimWorld } from "../../../../platform/simulated/sim-world.ts";
 import { argsOf, argumentsOf } from "../../../../resp/args-builder.ts";
 import { RespWriter } from "../../../../resp/writer.ts";
 import { ChangeWriter } from "../../../changefeed/change-format.ts";
@@ -33,7 +34,7 @@ export function callOf(line: string, protocol = 2, database = 0): ClientCall {
 class Observations {
   readonly out = new ChangeWriter();
   readonly recorder = new ChangeRecorder(this.out);
-  readonly #events = new KeyEvents(() => {});
+  readonly #events = new KeyEvents(new SimWorld(1).host("node").start().scheduler, () => {});
   readonly #invalidated = new Set<string>();
   readonly observer = new KeyChangeObserver({
     changed: (key) => void this.#invalidated.add(textOf(key)),
