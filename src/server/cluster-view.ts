@@ -1,5 +1,6 @@
 // The interface through which server commands such as INFO, CONFIG and SHUTDOWN inspect and control
 // this node and its cluster.
+import type { TxnCounts } from "../cluster/transactions/txn-host.ts";
 import { membersOf } from "../raft/conf-change.ts";
 import { slotOfKey } from "../base/slot.ts";
 import type {
@@ -183,6 +184,11 @@ export class ClusterView {
    */
   clockOffsetMs(): number {
     return this.#cluster.node.heartbeats.clockOffsetMs();
+  }
+
+  /** Returns the counters of the cross-shard transactions that this node has coordinated. */
+  txnCounts(): TxnCounts {
+    return this.#cluster.node.transactions.counts;
   }
 
   /** Ends the rest of an idle node, because a client's command may need ticks or may stall it. */

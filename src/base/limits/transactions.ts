@@ -10,6 +10,7 @@ export type TransactionLimit =
   | "txnAllLockedMsMax"
   | "txnGuessedRunsMax"
   | "txnProbeMsMax"
+  | "txnScriptThreadsMax"
   | "txnEvaluationBytesMax"
   | "txnRememberedBytesMax";
 
@@ -64,6 +65,12 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     description: "Time that a long cross-shard script continues on guessed or unlocked data.",
     whenExceeded: "It runs again with the real replies and further locks.",
   },
+  txnScriptThreadsMax: {
+    value: 4,
+    unit: "number",
+    description: "Long cross-shard scripts that one node runs at the same time.",
+    whenExceeded: "Further ones wait, with their keys locked.",
+  },
   txnEvaluationBytesMax: {
     value: (of) => Math.min(16 * MIB, of("messageBytesMax") / 16),
     unit: "bytes",
@@ -75,7 +82,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     value: 1024 * MIB,
     unit: "bytes",
     description:
-      "Commands and replies that one cross-shard transaction exchanges with other nodes.",
+      "Commands and replies that a node keeps in memory for one cross-shard transaction.",
     whenExceeded: "The operation is aborted and has no effect.",
   },
 };

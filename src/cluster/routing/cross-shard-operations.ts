@@ -10,11 +10,12 @@ import {
   operationFlags,
 } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
+import { isScripted } from "../../commands/internal/script.ts";
 import { execCommand } from "../../commands/internal/transaction.ts";
 import { readUndeclared } from "../../commands/internal/txn-format.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
 import { decodeCall } from "../../replica/cross-shard/sharded-data.ts";
-import type { SlotOwners } from "../transactions/cross-shard-operation.ts";
+import type { CrossShardOperation } from "../transactions/cross-shard-operation.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { CrossShardOutcome, TxnGateway } from "../transactions/txn-gateway.ts";
@@ -124,8 +125,17 @@ export async function runCrossShard(
     target.split();
     return [];
   }
+  const first = operations[0]!;
+  const mayUseAll = undeclared?.wantsAll === true || slots === "undeclared";
+  const attempt = (operation: CrossShardOperation): Promise<CrossShardOutcome> => {
+    // A script may find more keys as it runs, so migrations pause if it has had to start over.
+    const needsPause =
+      mayUseAll || (isScripted(command.id) && migrationPauses.isRetry(first, owners));
+    const running = gateway.run(operation, owners, undeclared);
+    return needsPause ? migrationPauses.during(first, owners, running) : running;
+  };
   if (operations.length > 1 && gateway.logsCommands) {
-    const rest = await runScriptsAcrossShards(gateway, owners, operations, undeclared);
+    const rest = await runScriptsAcrossShards(operations, attempt);
     const answered = operations.length - (rest ?? operations).length;
     if (undeclared !== null) balancing.loadStats.keyUse.addCrossing(undeclared.keys, answered);
     if (rest !== null) return rest;
@@ -146,11 +156,7 @@ export async function runCrossShard(
     needsQuorum: isWrite,
     writers: writersOf(operations.slice(0, 1)),
   };
-  const attempt = gateway.run(operation, owners, undeclared);
-  const mayUseAll = undeclared?.wantsAll === true || slots === "undeclared";
-  const outcome = await (mayUseAll
-    ? migrationPauses.during(operations[0]!, owners, attempt)
-    : attempt);
+  const outcome = await attempt(operation);
   if (outcome.outcome === "again") return operations;
   const moving = reportToBalancer(balancing, operations[0]!, undeclared, outcome);
   if (moving !== null && (await moving)) return operations;
@@ -166,15 +172,13 @@ export async function runCrossShard(
  * others, or null if none has run and the first one must run separately.
  */
 async function runScriptsAcrossShards(
-  gateway: TxnGateway,
-  owners: SlotOwners,
   scripts: readonly QueuedOperation[],
-  undeclared: UndeclaredKeys | null,
+  attempt: (operation: CrossShardOperation) => Promise<CrossShardOutcome>,
 ): Promise<readonly QueuedOperation[] | null> {
   const encoded = encodeScripts(scripts);
   const writers = writersOf(scripts.slice(0, 1));
   const pipeline = { ...decodeCall(encoded, scripts[0]!.target.protocol), encoded, writers };
-  const outcome = await gateway.run(pipeline, owners, undeclared);
+  const outcome = await attempt(pipeline);
   if (outcome.outcome === "again") return scripts;
   if (outcome.outcome !== "done") {
     if (outcome.isTooLarge === true) return null;

@@ -15,7 +15,7 @@ import { waitFailure } from "../../replica/outcome.ts";
 import type { GlobalLockTurns } from "./global-lock-turns.ts";
 import { type GroupMember, storedReplyOf } from "./group-member.ts";
 import { bytesOf } from "./log-port.ts";
-import { TxnAttempt, type TxnPlan, type ValidRun } from "./txn-attempt.ts";
+import { MUST_RUN_ALONE, TxnAttempt, type TxnPlan, type ValidRun } from "./txn-attempt.ts";
 import { resultOfFailedCommit, type TxnCoordinator } from "./txn-coordinator.ts";
 import { type TxnResult, UNCHANGED } from "./txn-finalizer.ts";
 import type { TxnHost } from "./txn-host.ts";
@@ -38,7 +38,7 @@ export class GroupTxn {
 
   constructor(host: TxnHost, coordinator: TxnCoordinator, members: readonly GroupMember[]) {
     const seed = host.scripts.random.uint32();
-    this.scripts = new TxnScripts(host.scripts, host.scheduler, seed);
+    this.scripts = new TxnScripts(host.scripts, host.scheduler, host.pacer, seed);
     this.#host = host;
     this.#coordinator = coordinator;
     this.#members = members;
@@ -49,6 +49,7 @@ export class GroupTxn {
       ),
       replies: new RememberedReplies(),
       seed,
+      isShared: members.length > 1,
       slots: new Set(members.flatMap(({ slots }) => [...slots])),
     };
   }
@@ -58,7 +59,8 @@ export class GroupTxn {
     let status = await this.#attemptOnSlots();
     if (status === TxnStatus.needsAllSlots) status = await this.#attemptOnAll(turns);
     if (this.state !== "committed") this.state = "abandoned";
-    if (status === TxnStatus.done) return this.#members;
+    if (status === MUST_RUN_ALONE) this.#members[0]!.runsAlone = true;
+    if (status === TxnStatus.done || status === MUST_RUN_ALONE) return this.#members;
     for (const { request, answer } of this.#members) answer(this.#coordinator.reject(request));
     return [];
   }

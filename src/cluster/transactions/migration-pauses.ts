@@ -52,15 +52,20 @@ export class MigrationPauses {
     this.#clock = clock;
   }
 
+  /** Records an attempt of an operation, and returns whether there was an earlier one. */
+  isRetry(operation: object, map: SlotOwners): boolean {
+    if (this.#firstAttempts.has(operation)) return true;
+    this.#firstAttempts.set(operation, { atMs: this.#clock.monotonicMs(), version: map.version });
+    return false;
+  }
+
   /**
    * Tracks one attempt of an operation, so that a pause is requested if slots migrate.
    *
    * @param operation Identifies the operation. It must be the same object in all attempts.
    */
   async during<T>(operation: object, map: SlotOwners, attempt: Promise<T>): Promise<T> {
-    if (!this.#firstAttempts.has(operation)) {
-      this.#firstAttempts.set(operation, { atMs: this.#clock.monotonicMs(), version: map.version });
-    }
+    this.isRetry(operation, map);
     this.#running.set(operation, map);
     try {
       return await attempt;

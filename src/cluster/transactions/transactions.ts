@@ -37,6 +37,7 @@ import type { WriterIdentities } from "../../replica/forwarding/writer-identitie
 import type { FeatureSupport } from "../feature-level.ts";
 import { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
 import type { EvaluatingReplica } from "../../replica/cross-shard/evaluator.ts";
+import { TxnPacer } from "../../replica/cross-shard/txn-pacer.ts";
 import { serveEvaluation } from "../../replica/cross-shard/serve-evaluation.ts";
 import { type SlotMap, slotOwnersOf } from "../routing/slot-map.ts";
 import type { GroupTxn } from "./group-txn.ts";
@@ -81,6 +82,7 @@ export class Transactions {
   readonly #coordinators = new WeakMap<Replica, TxnCoordinator>();
   readonly #groups = new WeakMap<TxnCoordinator, TxnGroups>();
   readonly #empty: EmptyShard;
+  readonly #pacer: TxnPacer;
   #scannedMs = 0;
   #isClosed = false;
 
@@ -91,6 +93,8 @@ export class Transactions {
     this.logs = new ShardLogs(shardSet, identities, environment.clock, (args) =>
       node.router.operationLimit.rejectionOfArgs(args),
     );
+    const isOnlyVoter = (): boolean => node.shards.get(SYSTEM_SHARD)!.replica.raft.hasOneVoter;
+    this.#pacer = new TxnPacer(environment.scheduler, isOnlyVoter);
     this.#empty = new EmptyShard(node.identity.hashSeed);
     const reads = {
       empty: this.#empty,
@@ -159,6 +163,7 @@ export class Transactions {
       scheduler: environment.scheduler,
       scripts: replica.proposer.scripts,
       counts: this.counts,
+      pacer: this.#pacer,
       settings: replicas,
       empty: this.#empty,
       onFatal: environment.onFatal,

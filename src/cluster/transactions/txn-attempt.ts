@@ -19,11 +19,16 @@ import { type Obstacle, obstacleOf, TxnLocks } from "./txn-locks.ts";
 /** The most by which the time is pinned ahead of the locks. */
 const LEAD_MS_MAX = 100;
 
+/** Ends an attempt whose first request has a long script, which must not delay the others. */
+export const MUST_RUN_ALONE = -1;
+
 /** What the attempts of a transaction share. */
 export interface TxnPlan {
   readonly group: GroupRun;
   readonly replies: RememberedReplies;
   readonly seed: number;
+  /** Whether the transaction has several requests. */
+  readonly isShared: boolean;
   /** The declared slots, and those that runs have found. */
   readonly slots: Set<number>;
 }
@@ -70,6 +75,7 @@ export class TxnAttempt {
     this.#pin();
     while (this.#mayContinue()) {
       if (++this.#runs % limits.txnGuessedRunsMax === 0) group.onManyRuns();
+      if (group.scripts.usesThread && this.#plan.isShared) return MUST_RUN_ALONE;
       const { killed } = group.scripts;
       const run = new TxnRun(this.#host, locks, replies, this.#pinned, seed);
       const results = await this.#drive(run);
@@ -94,8 +100,11 @@ export class TxnAttempt {
 
   /** Runs the operations. No tentative write stays open while they pause. */
   async #drive(run: TxnRun): Promise<OperationResult[]> {
+    const { pacer, scripts } = this.#host;
     const steps = this.#plan.group.run(run);
     for (let areRight = true; ;) {
+      while (pacer.pause !== null) await pacer.pause;
+      const startMs = scripts.clock.monotonicMs();
       let step;
       try {
         step = steps.next(areRight);
@@ -103,6 +112,7 @@ export class TxnAttempt {
       } finally {
         run.close();
       }
+      pacer.onRan(scripts.clock.monotonicMs() - startMs);
       if (step.done === true) return step.value;
       if (step.value === "verify") areRight = await this.#verify(run);
       else await step.value;

@@ -1,5 +1,6 @@
 // What a coordinator needs from its node to run the commands of cross-shard transactions.
 import type { Scheduler } from "../../platform/clock.ts";
+import type { TxnPacer } from "../../replica/cross-shard/txn-pacer.ts";
 import type { LocalData } from "../../replica/cross-shard/txn-run.ts";
 import type { ScriptRunner } from "../../replica/scripts/script-runner.ts";
 import type { SlotOwners } from "./cross-shard-operation.ts";
@@ -25,6 +26,7 @@ export interface TxnHost extends LocalData {
   /** It also provides the clock and the random numbers. */
   readonly scripts: ScriptRunner;
   readonly counts: TxnCounts;
+  readonly pacer: TxnPacer;
   /** The current work limit and semantics version of entries. */
   readonly settings: { readonly workMax: number; readonly semantics: number };
   slotOwners(): SlotOwners;

@@ -79,16 +79,18 @@ export class CallGraph {
  * Returns calls together with the writes on which they depend, in their original order.
  *
  * @param covered The calls whose effects the replica already has. The new ones are added to it.
+ * @param coveredUpTo It also has those of all calls up to this position.
  */
 export function withDependencies(
   calls: readonly ShardCall[],
   covered: Set<ShardCall>,
+  coveredUpTo = -1,
 ): ShardCall[] {
   const [needed, unvisited] = [[...calls], [...calls]];
   for (const call of calls) if (call.isWrite) covered.add(call);
   for (let call = unvisited.pop(); call !== undefined; call = unvisited.pop()) {
     for (const earlier of call.after) {
-      if (covered.has(earlier)) continue;
+      if (earlier.position <= coveredUpTo || covered.has(earlier)) continue;
       covered.add(earlier);
       unvisited.push(earlier);
       if (earlier.isWrite) needed.push(earlier);

@@ -23,7 +23,7 @@ const FIRST_CALL = 3;
 const IS_WANTED = 1;
 const STARTS_OVER = 2;
 const REPLY_HEAD_BYTES = 8;
-const EVALUATION_HEAD_BYTES = 13;
+const EVALUATION_HEAD_BYTES = 21;
 
 /** One command of a request. */
 export interface RequestedCall extends SeededOperation {
@@ -92,11 +92,12 @@ export function packEvaluations({
   rejection,
   evaluations,
 }: EvaluationReply): Uint8Array {
-  const packed = evaluations.map(({ status, reply, hits, missed, costBytes }) => {
+  const packed = evaluations.map(({ status, reply, hits, missed, costBytes, work }) => {
     const one = packNames([reply, ...missed], EVALUATION_HEAD_BYTES);
     one.writeUInt8(status);
     one.writeUInt32LE(hits, 1);
     one.writeDoubleLE(costBytes, 5);
+    one.writeDoubleLE(work, 13);
     return one;
   });
   const bytes = packNames([Buffer.from(rejection ?? ""), ...packed], REPLY_HEAD_BYTES);
@@ -111,7 +112,14 @@ export function readEvaluations(bytes: Uint8Array): EvaluationReply {
     const view = viewOf(one);
     const [reply, ...missed] = unpackNames(one.subarray(EVALUATION_HEAD_BYTES));
     const [hits, costBytes] = [view.getUint32(1, true), view.getFloat64(5, true)];
-    return { status: view.getUint8(0), reply: reply!, hits, missed, costBytes };
+    return {
+      status: view.getUint8(0),
+      reply: reply!,
+      hits,
+      missed,
+      costBytes,
+      work: view.getFloat64(13, true),
+    };
   });
   return {
     budgetBytes: viewOf(bytes).getFloat64(0, true),

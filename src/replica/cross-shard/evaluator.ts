@@ -49,6 +49,8 @@ export interface Evaluation {
   readonly missed: readonly Uint8Array[];
   /** For a write, what it adds to the memory that its part needs. See `WriteBudget`. */
   readonly costBytes: number;
+  /** The number of elements that count toward `command-work-max`. */
+  readonly work: number;
 }
 
 /** A local replica whose state is intact. It is valid until the event loop continues. */
@@ -176,8 +178,28 @@ export class Evaluator {
       reply: status === EvaluationStatus.done ? capture.take() : NOTHING,
       hits: isWrite ? 0 : context.hits,
       missed: this.#missed,
+      work: context.work,
       costBytes: (this.#meter?.cost.divisibleBytes ?? 0) - costBefore,
     };
+  }
+
+  /** Runs writes that have been evaluated before. Returns false if one could not run to its end. */
+  repeat(writes: readonly SeededOperation[]): boolean {
+    const { context } = this;
+    const args = this.#args;
+    let isDone = true as boolean;
+    const apply = (): void => {
+      const command = appliedCommands.byId(operationCommandId(args.view, 0))!;
+      isDone = this.#apply(command, this.#meter) === EvaluationStatus.done;
+    };
+    if (context.keyspace.access !== null) context.keyspace.access.muted = true;
+    context.runPinned(this.#pinned, () => {
+      for (const write of writes) {
+        isDone &&= this.load(write) === EvaluationStatus.done;
+        if (isDone) runSeeded(context, args, 0, write.seed, capture, apply);
+      }
+    });
+    return isDone;
   }
 
   #apply(command: DataCommand, meter: WriteMeter | null): number {

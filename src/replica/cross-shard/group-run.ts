@@ -93,7 +93,7 @@ function errorOf(failure: RunFailure, hasToken: boolean): string {
   if (failure.kind === "overBudget") return new OverBudget(failure.budgetBytes, hasToken).message;
   if (failure.kind === "corrupt") return CORRUPT_VALUE_ERROR;
   return (
-    "ERR the command was aborted and had no effect: it reads more than " +
-    `${bytesText(limits.txnRememberedBytesMax)} from shards on other nodes`
+    "ERR the transaction is too large, and had no effect: across shards, it may write " +
+    `${bytesText(limits.operationBytesMax)} and process ${bytesText(limits.txnRememberedBytesMax)}`
   );
 }

@@ -15,9 +15,11 @@ import { ScriptFlag, unscripted } from "../../commands/internal/script.ts";
 import { FIRST_STEP } from "../../commands/internal/steps.ts";
 import {
   execCommand,
+  hasScriptStep,
   visitWatched,
   WATCH_HEADER_BYTES,
 } from "../../commands/internal/transaction.ts";
+import { TOO_MUCH_WORK } from "../../commands/reworded-errors.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import { RespWriter } from "../../resp/writer.ts";
@@ -70,6 +72,10 @@ export class OperationRun implements OperationEffects {
   #failure: AtomicFailure | null = null;
   /** In a transaction, the number of commands that have started. */
   #steps = 0;
+  /** In a transaction without scripts, the work so far, and the commands that exceeded its limit. */
+  #sharesWorkLimit = false;
+  #work = 0;
+  readonly #excessive = new Set<DataCommand>();
   #writers: readonly number[] = [];
 
   constructor(run: TxnRun, scripts: TxnScripts) {
@@ -160,6 +166,7 @@ export class OperationRun implements OperationEffects {
       this.#reply.nilArray();
       return;
     }
+    this.#sharesWorkLimit = !hasScriptStep(args);
     this.#reply.array(args.count - FIRST_STEP);
     for (let index = FIRST_STEP; index < args.count; index++) {
       if (this.isAborted || this.#failure !== null) return;
@@ -191,11 +198,25 @@ export class OperationRun implements OperationEffects {
     }
     const from = reply.length;
     run.reportedReads = this.reads;
-    reply.raw(runGuarded(run, call));
+    reply.raw(this.#sharesWorkLimit ? this.#runWithinWorkLimit(call) : runGuarded(run, call));
     run.reportedReads = null;
     const error = this.#isAtomic ? takeError(reply, from) : null;
     if (error !== null)
       this.#failure = { error, culprit: commandCulprit(call.command), position: this.#steps };
+  }
+
+  /** Rejects the commands that exceed the work limit of their transaction, as one shard does. */
+  #runWithinWorkLimit(call: ClientCall): Uint8Array {
+    const run = this.#run;
+    const [savepoint, workBefore] = [run.savepoint(), run.work];
+    if (!this.#excessive.has(call.command)) {
+      const reply = runGuarded(run, call);
+      this.#work += run.work - workBefore;
+      if (run.work === workBefore || this.#work <= run.pinned.workMax) return reply;
+      this.#excessive.add(call.command);
+      run.rollBackTo(savepoint);
+    }
+    return Buffer.from(`-${TOO_MUCH_WORK}\r\n`);
   }
 
   *#runScript(call: ClientCall): Pausable<void> {

@@ -46,7 +46,7 @@ function evaluateAll(
 ): Evaluation[] | Promise<unknown> {
   const evaluations: Evaluation[] = [];
   let evaluator = Evaluator.on(replica, pinned);
-  let bytes = 0;
+  let [bytes, work] = [0, 0];
   try {
     for (const [nth, call] of calls.entries()) {
       if (call.startsOver) {
@@ -67,7 +67,8 @@ function evaluateAll(
       if (!call.isWanted) continue;
       evaluations.push(evaluation);
       bytes += evaluation.reply.length;
-      if (bytes > limits.txnEvaluationBytesMax) break;
+      work += evaluation.work;
+      if (bytes > limits.txnEvaluationBytesMax || work > pinned.workMax) break;
     }
     return evaluations;
   } finally {

@@ -36,8 +36,10 @@ export class ShardRun {
   /** The memory that the writes need. */
   costBytes = 0;
   #evaluator: Evaluator | null = null;
-  /** The calls whose writes the evaluator has. */
+  /** The calls whose writes the evaluator has, besides all those up to a position. */
   readonly #covered = new Set<ShardCall>();
+  #coveredUpTo = -1;
+  #hasEvaluated = false;
   #hasFailed = false;
 
   constructor(terms: ShardTerms, isDistrusted: boolean) {
@@ -57,8 +59,9 @@ export class ShardRun {
   evaluate(call: ShardCall): Evaluation | null {
     const evaluator = (this.#evaluator ??= this.#open());
     if (evaluator === null) return null;
+    this.#hasEvaluated = true;
     let result: Evaluation | null = null;
-    for (const needed of withDependencies([call], this.#covered)) {
+    for (const needed of withDependencies([call], this.#covered, this.#coveredUpTo)) {
       result = evaluator.run(needed);
       if (result.status === EvaluationStatus.done) continue;
       this.#hasFailed = true;
@@ -66,6 +69,15 @@ export class ShardRun {
       return null;
     }
     return result;
+  }
+
+  /** Repeats all writes on the local replica, if that has evaluated calls before. */
+  reopen(): void {
+    if (!this.#hasEvaluated || this.#evaluator !== null) return;
+    this.#evaluator = this.#open();
+    if (this.#evaluator?.repeat(this.graph.writes) === true)
+      this.#coveredUpTo = this.graph.writes.at(-1)?.position ?? -1;
+    else this.close();
   }
 
   #open(): Evaluator | null {
@@ -79,6 +91,7 @@ export class ShardRun {
     this.#evaluator?.close();
     this.#evaluator = null;
     this.#covered.clear();
+    this.#coveredUpTo = -1;
   }
 
   /** Returns the request that evaluates the guessed calls, or the first ones if they are large. */

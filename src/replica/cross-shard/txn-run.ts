@@ -47,7 +47,7 @@ export interface LocalData {
 
 /** Why an operation must end without any effect. */
 export type RunFailure =
-  | { readonly kind: "corrupt" | "tooLargeToGather" | "tooMuchRemembered" }
+  | { readonly kind: "corrupt" | "tooLargeToGather" | "tooMuchData" }
   | { readonly kind: "overBudget"; readonly budgetBytes: number };
 
 /** Combines two numbers into a well-distributed seed. */
@@ -68,6 +68,8 @@ export class TxnRun implements ShardedData {
   failure: RunFailure | null = null;
   /** The size of the writes. */
   writtenBytes = 0;
+  /** The work of all calls. That of a guessed call is added when it is verified. */
+  work = 0;
   /** The number of calls, and how many were guessed without any knowledge of their keys. */
   callCount = 0;
   blindGuesses = 0;
@@ -178,6 +180,11 @@ export class TxnRun implements ShardedData {
     for (const shard of this.#shards.values()) shard.close();
   }
 
+  /** Undoes {@link close} in advance. Otherwise, each call repeats the writes that it needs. */
+  reopen(): void {
+    for (const shard of this.#shards.values()) shard.reopen();
+  }
+
   /** Encodes the parts of the shards that have writes. */
   parts(): TxnOutcome[] {
     return [...new Set(this.#written)].map((shard) => ({
@@ -212,9 +219,12 @@ export class TxnRun implements ShardedData {
       areRight &&= isDone && Buffer.compare(real.reply, call.result!.reply) === 0;
       if (!areRight) continue;
       call.result = real!;
+      this.work += real!.work;
       costs.set(shard, (costs.get(shard) ?? shard.costBytes) + real!.costBytes);
     }
-    const isAffordable = [...costs].every(([shard, bytes]) => bytes <= this.#budgetOf(shard));
+    const isAffordable =
+      this.work <= this.pinned.workMax &&
+      [...costs].every(([shard, bytes]) => bytes <= this.#budgetOf(shard));
     if (injectedBugs.guessedRepliesCommitted) return true;
     return areRight && isAffordable && remembered.rejection === rejection;
   }
@@ -236,6 +246,14 @@ export class TxnRun implements ShardedData {
       this.writtenBytes += call.operation.length;
       shard.costBytes += result.costBytes;
     } else this.reportedReads?.push(call);
+    this.work += result.work;
+    if (call.isWrite || !shard.isLocal || this.reportedReads !== null)
+      this.#rememberedBytes += REMEMBERED_CALL_BYTES + call.operation.length + result.reply.length;
+    if (
+      this.#rememberedBytes > limits.txnRememberedBytesMax ||
+      this.writtenBytes > limits.operationBytesMax
+    )
+      this.failure = { kind: "tooMuchData" };
     const budgetBytes = this.#budgetOf(shard);
     if (result.status === EvaluationStatus.overBudget || shard.costBytes > budgetBytes)
       this.failure = { kind: "overBudget", budgetBytes };
@@ -280,9 +298,6 @@ export class TxnRun implements ShardedData {
   #recall(shard: ShardRun, call: ShardCall, { command }: ClientCall): Evaluation {
     const { operation, remembered } = call;
     const { result } = remembered!;
-    this.#rememberedBytes += REMEMBERED_CALL_BYTES + operation.length + (result?.reply.length ?? 0);
-    if (this.#rememberedBytes > limits.txnRememberedBytesMax)
-      this.failure = { kind: "tooMuchRemembered" };
     if (this.#replies.isValid(remembered!)) return result!;
     shard.guessed.push(call);
     let guess = result?.status === EvaluationStatus.done ? result : shard.evaluate(call);
@@ -292,7 +307,7 @@ export class TxnRun implements ShardedData {
       const similar = isInternal ? undefined : this.#replies.similarTo(operation);
       guess = similar ?? this.#local.empty.evaluate(call, this.pinned);
     }
-    return { ...guess, costBytes: 0 };
+    return { ...guess, costBytes: 0, work: 0 };
   }
 
   #budgetOf({ terms }: ShardRun): number {

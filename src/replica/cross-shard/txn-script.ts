@@ -78,8 +78,10 @@ export class TxnScript extends ScriptCalls {
     return this.#inputs.seed;
   }
 
-  /** The run keeps the writes across slices, and repeats them when they are needed. */
-  replay(): void {}
+  /** If each remote call ends a slice, it is cheaper to repeat writes only when they are needed. */
+  replay(): void {
+    if (!this.awaitsReplies) this.#run.reopen();
+  }
 
   pause(): void {}
 

@@ -3,7 +3,7 @@
 import { limits } from "../../base/limits/limits.ts";
 import { type ScriptCallObserver, ScriptFlag } from "../../commands/internal/script.ts";
 import { loadScripts, scriptEngine } from "../../lua/loaded-engine.ts";
-import { type Scheduler, yieldToLoop } from "../../platform/clock.ts";
+import { type Scheduler, sleep, yieldToLoop } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import { BLOCKING_MS_MAX, SCRIPT_MS_MAX } from "../operations/proposer.ts";
@@ -11,6 +11,7 @@ import { busyError, killedError } from "../scripts/long-script.ts";
 import type { ScriptRunner } from "../scripts/script-runner.ts";
 import { SliceEnded, ThreadEngine } from "../scripts/thread-engine.ts";
 import type { ClientCall } from "./sharded-data.ts";
+import type { TxnPacer } from "./txn-pacer.ts";
 import { mixSeed, type TxnRun } from "./txn-run.ts";
 import { type OperationEffects, SCRIPT_STOPPED, TxnScript } from "./txn-script.ts";
 
@@ -37,6 +38,7 @@ export class TxnScripts {
   killed: string | null = null;
   readonly runner: ScriptRunner;
   readonly #scheduler: Scheduler;
+  readonly #pacer: TxnPacer;
   readonly #seed: number;
   /** For each script of a run, the result of `TIME` at `#timeMs`, and its observer. */
   #times: number[] = [];
@@ -45,7 +47,8 @@ export class TxnScripts {
   #started = 0;
   #isFunction = false;
 
-  constructor(runner: ScriptRunner, scheduler: Scheduler, seed: number) {
+  constructor(runner: ScriptRunner, scheduler: Scheduler, pacer: TxnPacer, seed: number) {
+    this.#pacer = pacer;
     this.runner = runner;
     this.#scheduler = scheduler;
     this.#seed = seed;
@@ -132,6 +135,11 @@ export class TxnScripts {
 
   *#runInThread(run: TxnRun, script: TxnScript, args: Args, reply: RespWriter): Pausable<void> {
     const { spare, threads, clock } = this.runner;
+    while (!this.#pacer.tryTakeThread()) {
+      yield sleep(this.#scheduler, CHECK_MS);
+      script.abortReason = this.#abortErrorOf(run);
+      if (script.abortReason !== null) return;
+    }
     const thread = spare.acquire(threads!);
     const engine = new ThreadEngine(thread, clock);
     let wake: (() => void) | null = null;
@@ -158,13 +166,14 @@ export class TxnScripts {
         script.abortReason ??= this.#abortErrorOf(run);
       }
     } finally {
+      this.#pacer.releaseThread();
       spare.release(thread, clock.monotonicMs());
     }
   }
 
   /** Returns whether the script has ended. */
   #runSlice(engine: ThreadEngine, script: TxnScript, args: Args, reply: RespWriter): boolean {
-    engine.begin(Infinity);
+    engine.begin(this.#pacer.replayMsMax);
     try {
       this.runner.invoke(engine, args, script, reply);
       return true;

@@ -41,7 +41,7 @@ export const BLOCKING_MS_MAX = 300;
  * With other voters, the time limit for replaying a long script's earlier writes at the start of a
  * time slice. It is below `BLOCKING_MS_MAX` because the script then runs for as long again.
  */
-const REPLAY_MS_MAX = 200;
+export const REPLAY_MS_MAX = 200;
 /**
  * A batch is delayed for at most this long after the previous entry, as followers may be far away.
  */

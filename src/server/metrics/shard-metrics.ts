@@ -151,6 +151,33 @@ const shardingMetrics = unlabeledMetrics(
   ],
 );
 
+const transactionMetrics = unlabeledMetrics(
+  ({ node }) => node.txnCounts(),
+  [
+    [
+      "kvorum_cross_shard_commits_total",
+      "Cross-shard transactions that this node has committed, without plain `MSET` and `DEL`. " +
+        "One can contain many operations.",
+      ({ commits }) => commits,
+    ],
+    [
+      "kvorum_cross_shard_conflicts_total",
+      "Attempts of cross-shard transactions that were repeated because of a lock or a migration.",
+      ({ conflicts }) => conflicts,
+    ],
+    [
+      "kvorum_cross_shard_extensions_total",
+      "Times that a cross-shard transaction locked keys that it had not declared.",
+      ({ extensions }) => extensions,
+    ],
+    [
+      "kvorum_cross_shard_global_locks_total",
+      "Times that a script or transaction locked all slots, which pauses the whole cluster.",
+      ({ globalLocks }) => globalLocks,
+    ],
+  ],
+);
+
 export const shardMetrics: readonly Metric<RespServer>[] = [
   ...replicaMetrics,
   {
@@ -188,6 +215,7 @@ export const shardMetrics: readonly Metric<RespServer>[] = [
     read: ({ node }, samples) => samples.add(node.clockOffsetMs() / 1000),
   },
   ...shardingMetrics,
+  ...transactionMetrics,
 ];
 
 /** Counts the shards that own slots and have no leader. */

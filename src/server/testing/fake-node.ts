@@ -1,4 +1,5 @@
 // A fake node for tests of server commands. Tests set its state and inspect the calls it received.
+import { TxnCounts } from "../../cluster/transactions/txn-host.ts";
 import { COMMAND_WORK_MAX } from "../../commands/work.ts";
 import { DbError } from "../../base/errors.ts";
 import { LatencyHistogram } from "../../telemetry/latency-histogram.ts";
@@ -310,6 +311,10 @@ export class FakeNode implements NodeView, ClusterReports {
 
   logWriteLatency(): LatencyHistogram {
     return new LatencyHistogram();
+  }
+
+  txnCounts(): TxnCounts {
+    return new TxnCounts();
   }
 
   clockOffsetMs(): number {
