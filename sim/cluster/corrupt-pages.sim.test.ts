@@ -16,6 +16,7 @@ import { beginSplit } from "./testing/split-steps.ts";
 import {
   addReadReplica,
   after,
+  commitValues,
   corrupterOf,
   leafCorrupterOf,
   machine,
@@ -33,6 +34,8 @@ import {
 
 useSmallPages();
 
+const OF_VALUES = "a commit of values";
+
 describe.each([
   ["page", "a", "LSET a 150 new"],
   ["value", "{a}s", "APPEND {a}s new"],
@@ -46,8 +49,10 @@ describe.each([
     ["a script", 1, `EVAL ${script} 0`],
     ["a cross-shard transaction", 2, `WATCH ${key}; ${transaction}`],
     ["a cross-shard script", 2, `EVAL ${script} 3 ${key} {a}n b`],
-  ])("a replay keeps the other steps of %s", async (_name, shards, lines) => {
+    [OF_VALUES, 2, `EVAL ${script} 3 ${key} {a}n b`],
+  ])("a replay keeps the other steps of %s", async (name, shards, lines) => {
     await start(1, shards);
+    if (name === OF_VALUES) commitValues();
     const corrupt = corrupterOf(key);
     expect(await run(`${lines}; MGET {a}n b`)).toEqual(["1", "1"]);
     await restart(corrupt);
@@ -60,8 +65,10 @@ describe.each([
     ["commands", 1, "", ""],
     ["a transaction", 1, "MULTI; ", "; EXEC"],
     ["a cross-shard transaction", 2, "MULTI; INCR b; ", "; EXEC"],
-  ])("a replay of %s serves no key that depends on it", async (_name, shards, begin, end) => {
+    [OF_VALUES, 2, "MULTI; INCR b; ", "; EXEC"],
+  ])("a replay of %s serves no key that depends on it", async (name, shards, begin, end) => {
     await start(1, shards);
+    if (name === OF_VALUES) commitValues();
     const corrupt = corrupterOf(key);
     const derive = key === "a" ? "SORT a ALPHA STORE {a}c" : "BITOP OR {a}c {a}s {a}i";
     const copies = "COPY {a}c {a}d; COPY {a}c {a}e; SET {a}e 1; INCR {a}e; COPY {a}c {a}f DB 1";
@@ -102,9 +109,11 @@ describe.each([
 test.each([
   ["MSET", "MSET {a}0 2 d 2; MSET {b}0 2 c 2", "c d"],
   ["a cross-shard transaction", "MULTI; INCR {a}0; INCR {b}0; INCRBY c 2; INCRBY d 2; EXEC", "c d"],
-])("a replay of %s keeps the keys outside a corrupt leaf", async (_name, lines, keys) => {
+  [OF_VALUES, "MULTI; INCR {a}0; INCR {b}0; INCRBY c 2; INCRBY d 2; EXEC", "c d"],
+])("a replay of %s keeps the keys outside a corrupt leaf", async (name, lines, keys) => {
   for (const tag of "ab") {
     await startWithLeaves();
+    if (name === OF_VALUES) commitValues();
     const corrupt = leafCorrupterOf(`{${tag}}0`);
     await run(lines);
     await restart(corrupt);
@@ -196,7 +205,6 @@ test("a learner repairs the leaf that the only voter needs to finalize a transac
   const holds = ["{a}0", "{b}0"].map((key) => ({ key, hold: holdFinalize(key) }));
   expect(await run("MSET {a}0 2 {b}0 2")).toBe("OK");
   await site.until(() => holds.some(({ hold }) => hold.isReached));
-  // The leaves of locked slots are cold only after a restart.
   await offload();
   await restart(leafCorrupterOf(holds.find(({ hold }) => hold.isReached)!.key));
   expect(await after(3_000, "MGET {a}0 {a}1 {b}0 {b}1")).toEqual(["2", "1", "2", "1"]);

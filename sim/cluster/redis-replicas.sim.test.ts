@@ -5,6 +5,7 @@ import { changeLimits } from "../../src/base/limits/limits.ts";
 import type { Connection } from "../../src/platform/network.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
+import { holdFinalSteps } from "./testing/held-steps.ts";
 
 afterEach(() => changeLimits({}));
 
@@ -166,3 +167,40 @@ test("a replica whose full resync outlasts the retention gets all later changes"
   const { retainedChanges } = site.fleet.machines[0]!.server!.cluster.node;
   expect(retainedChanges.bytes).toBeLessThanOrEqual(16_384);
 });
+
+test.each(["none", "all"] as const)(
+  "a part that runs after the cut is sent exactly once (on disk: %s)",
+  async (onDisk) => {
+    changeLimits({ pagedValueBytesMin: 4_096, pageBytesMax: 1_024, changeValueBytesMax: 8_192 });
+    const site = await ChangeFeedFixture.withRetention(1, 2, "1mb", 1, { onDisk, cacheBytes: 1 });
+    const old = Array.from({ length: 300 }, (_, at) => `old${at}`.padEnd(60, "x"));
+    await site.send("RPUSH", "b", ...old, "popped");
+    // The next fencing token of this lock does not follow from the clock.
+    await site.send("SET", "{c}count", `${Math.floor(site.world.clock.wallMs()) + 3_600_000}`);
+    await site.send("KV.LOCK", "c", "ben", "1", "COUNTER", "{c}count");
+    await site.send("SET", "{b}other", "intact");
+    await site.advance(3_000);
+    const held = holdFinalSteps((shard) => shard === 1);
+    const lines = [
+      "MULTI",
+      "RPOP b",
+      "RPUSH b pending",
+      "KV.LOCK c ann 9000",
+      "RPUSH a early",
+      "EXEC",
+    ];
+    await site.run(site.client().callAll(lines.map((line) => line.split(" "))));
+    const file = await FakeRedisReplica.requestSync(site, 0, "SYNC");
+    await file.hasFile();
+    const replica = await FakeRedisReplica.requestSync(site, 1);
+    await replica.hasFile();
+    held.release();
+    await replica.goOnline();
+    await replica.receives(/rpush/i);
+    const words = [/old\d+x/g, /intact/g, /pending/g, / ann/g, /early/g, /popped/g];
+    const countsOf = ({ received }: FakeRedisReplica) =>
+      words.map((word) => received.match(word)?.length ?? 0);
+    expect(countsOf(file)).toEqual([300, 1, 1, 1, 1, 0]);
+    expect(countsOf(replica)).toEqual([300, 1, 1, 1, 1, 1]);
+  },
+);

@@ -18,6 +18,7 @@ import {
   isKeyInRanges,
   type RestoredNode,
 } from "./testing/disaster-fixture.ts";
+import { holdFinalSteps } from "./testing/held-steps.ts";
 import { TransactionWorkload } from "./testing/transaction-workload.ts";
 
 const HOUR_MS = 3_600_000;
@@ -262,6 +263,24 @@ describe("with replicas from different times", () => {
     const risk = losses.risks.find(({ shard }) => shard === 3)!;
     expect(risk.fromMs).toBeLessThan(timeMs - 4_000);
     expect(risk.toMs).toBeGreaterThanOrEqual(timeMs - 10);
+  });
+
+  test("an aborted lock is reported if another shard's snapshot may have its writes", async () => {
+    const [site, { machine, losses }] = await withOldShard(async (old) => {
+      holdFinalSteps((shard) => shard === 1);
+      await old.send("MSETNX", ...KEYS.flatMap((key) => [key, "1"]));
+      await old.advance(500);
+      await old.run(old.fleet.machines[1]!.server!.cluster.node.saveSnapshot());
+    });
+    expect(await site.sendTo(machine, "MGET", ...KEYS)).toEqual([null, "1", null]);
+    expect(losses.incompleteTransactions).toMatchObject([
+      {
+        parts: [
+          { shard: 1, state: "lost", slots: [3_300] },
+          { shard: 3, state: "unknown" },
+        ],
+      },
+    ]);
   });
 
   test("slots that had left one shard and not yet reached the other keep their keys", async () => {

@@ -10,6 +10,7 @@ import { Raft } from "../../src/raft/raft-core.ts";
 import {
   addReadReplica,
   after,
+  commitValues,
   corrupterOf,
   leafCorrupterOf,
   machine,
@@ -222,9 +223,10 @@ test.each([
     "WATCH {a}c; MULTI; SET {b}c new; EXEC",
     null,
   ],
-])("a participant that finalizes after a replay serves no key of %s", async (...row) => {
+])("a participant that gets values after a replay serves no key of %s", async (...row) => {
   const [, before, transaction, count] = row;
   await start(1, 2);
+  commitValues();
   const corrupt = corrupterOf("{a}s");
   await run(`SET {b}c old${before === "" ? "" : `; ${before}`}`);
   const hold = vi.spyOn(TxnFinalizer.prototype, "finalize").mockReturnValue(new Promise(() => {}));

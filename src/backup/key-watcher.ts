@@ -16,6 +16,7 @@ import { expireKeysCommand } from "../commands/internal/expire-keys.ts";
 import { onceCommand, stampedOnceCommand } from "../commands/internal/once.ts";
 import { effectsCommand } from "../commands/internal/steps.ts";
 import { execCommand, innerCommandId } from "../commands/internal/transaction.ts";
+import { storedEventOf, storeValueCommand } from "../commands/internal/value-transfer.ts";
 import type { Applier } from "../replica/apply/applier.ts";
 import { eventRules } from "../replica/notifications/event-rules.ts";
 import { ObservedKey } from "../replica/notifications/observed-key.ts";
@@ -30,6 +31,12 @@ const DATABASE_COMMANDS: ReadonlySet<number> = new Set([
   CommandId.flushall,
   CommandId.flushdb,
   CommandId.swapdb,
+]);
+/** The client commands for which the internal writes of a part stand. */
+const ORIGINS: ReadonlyMap<string, string> = new Map([
+  ["kvorum.receive-member", "smove"],
+  ["kvorum.add-dead-letters", "xadd"],
+  ["kvorum.lock-above", "kv.lock"],
 ]);
 
 /** One event in the history of a key. */
@@ -270,7 +277,15 @@ function withinOf(command: DataCommand, args: Args): KeyChange["within"] {
   return (isWrapper ? innerCommandId(args) : command.id) === execCommand.id ? "transaction" : null;
 }
 
-function excerptsOf({ name }: DataCommand, args: Args): Pick<KeyChange, "words" | "moreWords"> {
+function excerptsOf(command: DataCommand, args: Args): Pick<KeyChange, "words" | "moreWords"> {
+  const { name, keys } = command;
+  // The name of a stored value's event is that of its command, or like `rename_to`.
+  const origin =
+    command === storeValueCommand ? storedEventOf(args).name.split("_")[0] : ORIGINS.get(name);
+  if (origin !== undefined) {
+    const key = excerptOf(args.bytes, args.offset(keys.first), args.length(keys.first));
+    return { words: [{ text: origin.toUpperCase(), isCut: false }, key], moreWords: 0 };
+  }
   const words = [{ text: name.split("|")[0]!.toUpperCase(), isCut: false }];
   for (let index = 1; index < Math.min(args.count, ARGS_MAX); index++) {
     words.push(excerptOf(args.bytes, args.offset(index), args.length(index)));

@@ -4,6 +4,7 @@ import { viewOf } from "../../../src/base/bytes.ts";
 import { changeLimits } from "../../../src/base/limits/limits.ts";
 import { slotOfKey } from "../../../src/base/slot.ts";
 import { ClusterNode } from "../../../src/cluster/cluster-node.ts";
+import { overrideFeatures } from "../../../src/cluster/testing/features.ts";
 import { loadScripts } from "../../../src/lua/loaded-engine.ts";
 import { LeafCursor } from "../../../src/storage/collections/leaf-cursor.ts";
 import { valueFileNameOf } from "../../../src/storage/disk/value-files.ts";
@@ -48,6 +49,11 @@ export async function start(nodes: number, shards = 1): Promise<void> {
   await run(`RPUSH a ${NAMES.join(" ")}; SET {a}s ${"s".repeat(5_000)}`);
   await run(`HSET {a}h ${NAMES.join(" 1 ")} 1`);
   await offload();
+}
+
+/** Makes the first node commit values until it restarts, as it does below feature level 14. */
+export function commitValues(): void {
+  overrideFeatures(node().level, { commandTxns: false });
 }
 
 export async function offload(): Promise<void> {

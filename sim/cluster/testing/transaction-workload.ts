@@ -98,8 +98,10 @@ export class TransactionWorkload {
       );
       const transaction = { keys, startedMs: clock.wallMs(), acknowledgedMs: Infinity };
       this.#transactions.push(transaction);
-      const reply = await client.call("MSET", ...keys.flatMap((key) => [key, "x".repeat(100)]));
-      if (plain(reply) !== "OK") return;
+      // `MSET` commits values, and `MSETNX` commits parts.
+      const [command, success] = number % 2 === 0 ? ["MSET", "OK"] : ["MSETNX", "1"];
+      const reply = await client.call(command, ...keys.flatMap((key) => [key, "x".repeat(100)]));
+      if (plain(reply) !== success) return;
       transaction.acknowledgedMs = clock.wallMs();
     }
   }

@@ -55,7 +55,7 @@ export interface PrepareStep {
   /** The hybrid logical timestamp of the step, or null if the step is in the snapshot. */
   readonly hlcMs: number | null;
   readonly names: KeyNames;
-  /** The indexes of the lock steps in the log that have acquired, extended or confirmed the lock. */
+  /** The indexes of the logged steps that have acquired, extended or confirmed the lock. */
   readonly lockIndexes?: readonly number[];
 }
 

@@ -115,14 +115,16 @@ function stateOf(
   const participant = surveys.get(shard);
   if (participant === undefined) return isMissing(shard) ? "lost" : null;
   const { steps, openTxns, snapshot } = participant;
-  if (isConsistent || steps.finalized.has(name)) return "applied";
+  if (steps.finalized.has(name)) return "applied";
   const prepared = steps.prepared.get(name);
   const isSameLock =
     prepared !== undefined && prepared.prepareRecord.lockNumber === (lockNumber ?? 0);
-  // The restore completes the transaction if the lock is still held. Otherwise the log shows an
-  // abort.
-  if (isSameLock)
-    return openTxns.has(name) && hasLastLock(participant, name, part) ? "applied" : "lost";
+  // The restore completes the transaction if the lock is still held.
+  if (isSameLock && openTxns.has(name))
+    return hasLastLock(participant, name, part) ? "applied" : "lost";
+  if (isConsistent) return "applied";
+  // The log shows an abort.
+  if (isSameLock) return "lost";
   if (lockNumber === null) return decided.hlcMs < snapshot.hlcMs ? "applied" : "unknown";
   if (Math.floor(lockNumber / POSITIONS) > snapshot.index) return "lost";
   // The lock began and ended inside the snapshot, with the outcome that the old cluster committed.
@@ -160,11 +162,12 @@ function findUndecided({
         add(name, prepareRecord.coordinatorShard, hlcMs ?? 0, { shard, state: "lost", ...names });
     }
   }
+  const hiddenUntil = hiddenHistoryOf(surveys);
   return [...byName.values()].flatMap(({ coordinatorShard, timeMs, parts }) => {
     const coordinator = surveys.get(coordinatorShard);
     let state: PartState | null = isMissing(coordinatorShard) ? "lost" : null;
     if (coordinator !== undefined && !isConsistent)
-      state = coordinatorState(coordinator, timeMs, parts);
+      state = coordinatorState(coordinator, timeMs, parts, hiddenUntil(coordinatorShard));
     if (state === null) return [];
     return parts.some(({ shard }) => shard === coordinatorShard)
       ? [{ timeMs, parts }]
@@ -180,18 +183,21 @@ function coordinatorState(
   { snapshot, committed }: ShardSurvey,
   timeMs: number,
   parts: readonly TransactionPart[],
+  hiddenUntilMs: number,
 ): PartState | null {
   // The coordinator keeps its record until every participant has finalized.
   const mayHaveCleanedUp = snapshot.index > 0 && timeMs <= snapshot.hlcMs;
   const isApplied = ({ state }: TransactionPart): boolean => state === "applied";
-  if (!mayHaveCleanedUp) return parts.some(isApplied) ? "lost" : null;
+  if (!mayHaveCleanedUp && parts.some(isApplied)) return "lost";
+  // It may have committed after the end of this log, and have left writes in hidden history.
+  if (!mayHaveCleanedUp)
+    return hiddenUntilMs >= Math.max(timeMs, committed.hlcMs) ? "unknown" : null;
   return parts.every(isApplied) && timeMs < committed.hlcMs ? null : "unknown";
 }
 
 /**
  * Finds the shards that may have lost their part of transactions without a trace: their log ends
- * within a period for which another shard's history is hidden. History is hidden inside a snapshot,
- * or if it came with slots from a shard whose log does not reach the migration.
+ * within a period for which another shard's history is hidden.
  */
 export function findRisks(
   { surveys, isConsistent }: RestoredShards,
@@ -199,16 +205,25 @@ export function findRisks(
 ): RiskPeriod[] {
   if (isConsistent) return [];
   const writers = sources.shards.map((shard, slot) => sources.reclaimed.get(slot)?.to ?? shard);
+  const hiddenUntil = hiddenHistoryOf(surveys);
+  return [...surveys.values()].flatMap(({ shard, committed, end }) => {
+    const untilMs = hiddenUntil(shard);
+    const slots = rangesOf(writers, shard);
+    if (untilMs < committed.hlcMs || slots.length === 0) return [];
+    return [{ shard, slots, fromMs: committed.hlcMs, toMs: Math.max(untilMs, end.hlcMs) }];
+  });
+}
+
+/**
+ * Returns, for a shard, the time until which the history of any other shard is hidden, or -1. It is
+ * hidden inside a snapshot, or if it came with slots from a shard whose log lacks the migration.
+ */
+function hiddenHistoryOf(surveys: Surveys): (shard: number) => number {
   const hidden = [...surveys.values()].map(({ shard, snapshot, steps }) => {
     const unseen = steps.arrivals.filter((arrival) => !isSeenAtSource(arrival, surveys));
     const snapshotMs = snapshot.index > 0 ? snapshot.hlcMs : -1;
     return { shard, untilMs: Math.max(snapshotMs, unseen.at(-1)?.hlcMs ?? -1) };
   });
-  return [...surveys.values()].flatMap(({ shard, committed, end }) => {
-    const others = hidden.filter((other) => other.shard !== shard);
-    const untilMs = Math.max(-1, ...others.map((other) => other.untilMs));
-    const slots = rangesOf(writers, shard);
-    if (untilMs < committed.hlcMs || slots.length === 0) return [];
-    return [{ shard, slots, fromMs: committed.hlcMs, toMs: Math.max(untilMs, end.hlcMs) }];
-  });
+  return (shard) =>
+    Math.max(-1, ...hidden.map((other) => (other.shard === shard ? -1 : other.untilMs)));
 }

@@ -1,10 +1,11 @@
 // Runs the parts of committed transactions that a shard had not run at a consistent cut, on a copy
 // of their keys. See docs/internals/redis-replicas.md.
+import { slotOfKey } from "../../base/slot.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { namedKeys, usesUndeclaredKeys } from "../../commands/internal/operation-keys.ts";
 import { isPart, runPartCommand, runWrites } from "../../commands/internal/txn-part.ts";
 import { type PendingTxn, stepOfPart } from "../../commands/internal/txn-pending.ts";
-import { systemNamesFor } from "../../commands/locks/fences.ts";
+import { fenceKeyOf, systemNamesFor } from "../../commands/locks/fences.ts";
 import { Applier } from "../../replica/apply/applier.ts";
 import type { Args } from "../../resp/args.ts";
 import { DATABASE_COUNT, type Ref } from "../../storage/keyspace.ts";
@@ -18,7 +19,8 @@ export class PendingParts {
   private constructor(steps: readonly Args[]) {
     this.#steps = steps;
     const keys = steps.flatMap((args) => namedKeys(runPartCommand, args).keys);
-    this.#names = new Set([...keys, ...keys.flatMap(systemNamesFor)].map(nameOf));
+    const fences = [...new Set(keys.map(slotOfKey))].map(fenceKeyOf).flatMap(systemNamesFor);
+    this.#names = new Set([...keys, ...fences].map(nameOf));
   }
 
   /**
