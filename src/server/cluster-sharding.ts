@@ -54,6 +54,7 @@ import type {
 import { slotCount } from "./report/shard-sums.ts";
 
 const HEAT_MAP_BUCKETS = 64;
+const PREFIX_SHARE_MIN = 0.01;
 /**
  * After this much uptime, a node has received a message from every shard leader that it can reach.
  */
@@ -247,7 +248,8 @@ export class ClusterSharding {
   /** Returns the most frequent prefixes first. The caller must check the user's permissions. */
   crossShardPrefixes(): CrossShardPrefix[] {
     const { prefixes, crossShardOperations } = this.#cluster.node.loadStats.clusterKeyUse();
-    return prefixes.map(({ prefix, rate }) => {
+    const frequent = prefixes.filter(({ rate }) => rate >= crossShardOperations * PREFIX_SHARE_MIN);
+    return frequent.map(({ prefix, rate }) => {
       return { prefix, permille: Math.round((rate / Math.max(rate, crossShardOperations)) * 1000) };
     });
   }
