@@ -43,7 +43,7 @@ export class ClusterMonitor {
     for (const machine of this.#fleet.machines) {
       if (host !== undefined && machine.host !== host) continue;
       this.#addMonitors(machine);
-      const diverged = machine.server?.cluster.node.transactions.counts.divergedParts ?? 0;
+      const diverged = machine.server?.cluster.node.transactions.commands.counts.divergedParts ?? 0;
       if (diverged > 0) this.#onViolation(SAME_REPLIES, `${diverged} parts had other replies`);
     }
     for (const monitor of this.#others.values()) monitor.check();

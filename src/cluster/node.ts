@@ -431,7 +431,7 @@ export class KvorumNode {
   /** Flushes the WAL and releases the directory. No operation may be submitted afterward. */
   async close(): Promise<void> {
     this.replicas.stop();
-    this.transactions.close();
+    this.transactions.commands.close();
     this.changeFeed.close();
     await this.shardSet.close();
     await this.retainedChanges.close();

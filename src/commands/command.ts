@@ -93,7 +93,9 @@ export interface ScriptRecorder {
   onRejected(): void;
 }
 
-/** The inputs with which the commands of a cross-shard transaction are both evaluated and applied. */
+/**
+ * The inputs with which the commands of a cross-shard transaction are both evaluated and applied.
+ */
 export interface PinnedValues {
   readonly timeMs: number;
   readonly workMax: number;

@@ -188,7 +188,7 @@ export class ClusterView {
 
   /** Returns the counters of the cross-shard transactions that this node has coordinated. */
   txnCounts(): TxnCounts {
-    return this.#cluster.node.transactions.counts;
+    return this.#cluster.node.transactions.commands.counts;
   }
 
   /** Ends the rest of an idle node, because a client's command may need ticks or may stall it. */

@@ -119,8 +119,8 @@ export const requestLimits: Record<RequestLimit, Limit> = {
   txnPrepareBytesMax: {
     value: (of) => Math.min(16 * MIB, of("messageBytesMax") / 16),
     unit: "bytes",
-    description: "Data that a participant shard sends for one cross-shard transaction.",
-    whenExceeded: "The command is rejected. Use a hash tag to keep its keys in one shard.",
+    description: "Values that a command such as `RENAME` fetches from one other shard.",
+    whenExceeded: "Its slots move to one shard. If they cannot, the command is rejected.",
   },
   pipelineValueBytesMax: {
     value: 32 * KIB,
@@ -128,13 +128,13 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description:
       "Approximate size of the values that a pipeline copies between shards, in addition to " +
       "four times the size of its commands.",
-    whenExceeded: "Its commands run one by one, and copy no values.",
+    whenExceeded: "Its commands are sent to the data instead.",
     simulatedRange: [128, 8 * KIB],
   },
   pipelineBackoffMs: {
     value: 1_000,
     unit: "ms",
-    description: "Time for which a connection's pipelines copy no values after one was too large.",
+    description: "Time for which a connection's pipelines run one by one after one was too large.",
     whenExceeded: "Its next pipeline may run as a cross-shard transaction again.",
     simulatedRange: [10, 1_000],
   },

@@ -9,7 +9,7 @@ import type { MembershipLeader } from "./membership-leader.ts";
 import { memberOf } from "./member-list.ts";
 import type { Membership } from "./membership.ts";
 import type { Replica } from "../../replica/replica.ts";
-import type { GroupTxn } from "../transactions/group-txn.ts";
+import type { CommandTxns } from "../transactions/command-txns.ts";
 import type { LongScript } from "../../replica/scripts/long-script.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -44,7 +44,7 @@ export interface AdminOperationsOwner {
   readonly identity: Identity;
   readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
   readonly system: { readonly replica: Replica };
-  readonly transactions: { longScriptsOf(replica: Replica): readonly GroupTxn[] };
+  readonly transactions: { readonly commands: CommandTxns };
 }
 
 /**
@@ -180,7 +180,7 @@ export class AdminOperations {
     const kills: Promise<AdminReply>[] = [];
     let rejection: string | null = null;
     for (const { replica } of led) {
-      for (const txn of this.#node.transactions.longScriptsOf(replica)) {
+      for (const txn of this.#node.transactions.commands.longScriptsOf(replica)) {
         const error = txn.scripts.kill(isFunction);
         if (error !== null) rejection ??= error;
         else

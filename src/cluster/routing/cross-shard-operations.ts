@@ -1,14 +1,8 @@
 // Runs queued operations that span shards through the transaction gateway, and answers their
 // sessions. It also runs scripts, which may turn out to use undeclared keys in other shards.
-import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
-import {
-  decodeOperation,
-  hasOrigin,
-  operationDatabase,
-  operationFlags,
-} from "../../commands/internal/operation.ts";
+import { hasOrigin, operationFlags } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import { execCommand } from "../../commands/internal/transaction.ts";
@@ -16,7 +10,6 @@ import { readUndeclared } from "../../commands/internal/txn-format.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
 import { decodeCall } from "../../replica/cross-shard/sharded-data.ts";
 import type { CrossShardOperation } from "../transactions/cross-shard-operation.ts";
-import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { CrossShardOutcome, TxnGateway } from "../transactions/txn-gateway.ts";
 import type { MigrationPauses } from "../transactions/migration-pauses.ts";
@@ -140,17 +133,10 @@ export async function runCrossShard(
     if (undeclared !== null) balancing.loadStats.keyUse.addCrossing(undeclared.keys, answered);
     if (rest !== null) return rest;
   }
-  const args = new Args(8);
-  decodeOperation(bytes, viewOf(bytes), 0, args);
-  const { protocol } = target;
-  const database = operationDatabase(bytes, 0);
   const isGone = (): boolean => target.isGone?.(sequence) === true;
   const encoded = operationFlags(bytes, 0) === 0 ? bytes : undefined;
   const operation = {
-    command,
-    args,
-    database,
-    protocol,
+    ...decodeCall(bytes, target.protocol),
     isGone,
     encoded,
     needsQuorum: isWrite,
@@ -162,7 +148,7 @@ export async function runCrossShard(
   if (moving !== null && (await moving)) return operations;
   if (outcome.outcome === "done") {
     target.rawReply(sequence, outcome.reply, !isWrite);
-    if (outcome.usec !== undefined) target.onTimed?.(command, outcome.usec, args, 0);
+    if (outcome.usec !== undefined) target.onTimed?.(command, outcome.usec, operation.args, 0);
   } else target.failReply(sequence, failureFor(outcome, bytes));
   return operations.slice(1);
 }

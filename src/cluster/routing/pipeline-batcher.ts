@@ -139,7 +139,7 @@ export class PipelineBatcher {
     return (await this.#runTransaction(operations, 1)) === "answered" ? [] : operations;
   }
 
-  /** A transaction copies whole values through the Raft log, which pays off only for small ones. */
+  /** Fetching values pays off only for small ones, so a pipeline has a budget for them. */
   async #runTransaction(
     operations: readonly QueuedOperation[],
     pipelineCount: number,

@@ -1,5 +1,6 @@
 // Runs a read with keys in several shards by sending its commands to the shards, without locks and
-// without fetching values. The results count only if all shards confirm that the keys are unchanged.
+// without fetching values. The results count only if all shards confirm that the keys are
+// unchanged.
 import { invariant } from "../../base/invariant.ts";
 import { NO_SLOT } from "../../base/slot.ts";
 import type { PinnedValues } from "../../commands/command.ts";

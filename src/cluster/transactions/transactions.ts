@@ -35,14 +35,7 @@ import { termOf } from "../../commands/internal/txn-format.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import type { FeatureSupport } from "../feature-level.ts";
-import { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
-import type { EvaluatingReplica } from "../../replica/cross-shard/evaluator.ts";
-import { TxnPacer } from "../../replica/cross-shard/txn-pacer.ts";
-import { serveEvaluation } from "../../replica/cross-shard/serve-evaluation.ts";
-import { type SlotMap, slotOwnersOf } from "../routing/slot-map.ts";
-import type { GroupTxn } from "./group-txn.ts";
-import { TxnGroups } from "./txn-groups.ts";
-import { TxnCounts, type TxnHost } from "./txn-host.ts";
+import { CommandTxns, type CommandTxnsOwner } from "./command-txns.ts";
 
 const RECOVERY_SCAN_MS = 250;
 
@@ -51,7 +44,6 @@ export interface TransactionsOwner {
   readonly level: FeatureSupport<"leaderCoordination" | "commandTxns">;
   readonly keyRelay: { readonly hasEvents: boolean };
   readonly environment: NodeEnvironment;
-  readonly identity: { readonly hashSeed: readonly [number, number] };
   readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
   readonly shardSet: ShardDirectory & { readonly isSharded: boolean };
   readonly replicas: {
@@ -61,7 +53,6 @@ export interface TransactionsOwner {
     isTicked(replica: Replica): boolean;
   };
   readonly router: {
-    readonly map: SlotMap;
     /** Rejects an operation that is too large for the Raft log. */
     readonly operationLimit: { rejectionOfArgs(args: Args): string | null };
   };
@@ -75,29 +66,23 @@ export class Transactions {
   readonly gateway: TxnGateway;
   readonly migrationPauses: MigrationPauses;
   readonly logs: ShardLogs;
-  readonly counts: TxnCounts = new TxnCounts();
+  readonly commands: CommandTxns;
   readonly #node: TransactionsOwner;
   readonly #finalizer: TxnFinalizer;
   readonly #recovery: TxnRecovery;
   readonly #coordinators = new WeakMap<Replica, TxnCoordinator>();
-  readonly #groups = new WeakMap<TxnCoordinator, TxnGroups>();
-  readonly #empty: EmptyShard;
-  readonly #pacer: TxnPacer;
   #scannedMs = 0;
-  #isClosed = false;
 
-  constructor(node: TransactionsOwner) {
+  constructor(node: TransactionsOwner & CommandTxnsOwner) {
     const { shardSet, environment, replicas } = node;
     const { identities } = replicas;
     this.#node = node;
     this.logs = new ShardLogs(shardSet, identities, environment.clock, (args) =>
       node.router.operationLimit.rejectionOfArgs(args),
     );
-    const isOnlyVoter = (): boolean => node.shards.get(SYSTEM_SHARD)!.replica.raft.hasOneVoter;
-    this.#pacer = new TxnPacer(environment.scheduler, isOnlyVoter);
-    this.#empty = new EmptyShard(node.identity.hashSeed);
+    this.commands = new CommandTxns(node, this.logs);
     const reads = {
-      empty: this.#empty,
+      empty: this.commands.empty,
       random: environment.random,
       clock: environment.clock,
       get workMax() {
@@ -112,7 +97,7 @@ export class Transactions {
     };
     const own = identities.allocate("coordinator");
     this.#finalizer = new TxnFinalizer(this.logs, (shard) => {
-      this.counts.divergedParts++;
+      this.commands.counts.divergedParts++;
       environment.report(
         "error",
         "a cross-shard transaction had other results than its client received",
@@ -154,53 +139,6 @@ export class Transactions {
     return coordinator;
   }
 
-  #groupsOf(replica: Replica, coordinator: TxnCoordinator): TxnGroups {
-    const known = this.#groups.get(coordinator);
-    if (known !== undefined) return known;
-    const { environment, replicas, router, shards } = this.#node;
-    const host: TxnHost = {
-      port: this.logs,
-      scheduler: environment.scheduler,
-      scripts: replica.proposer.scripts,
-      counts: this.counts,
-      pacer: this.#pacer,
-      settings: replicas,
-      empty: this.#empty,
-      onFatal: environment.onFatal,
-      localReplica: (shard) => this.#localReplica(shard),
-      slotOwners: () => slotOwnersOf(router.map),
-      isLeading: () =>
-        !this.#isClosed &&
-        replica.isLeader &&
-        replica.raft.term === coordinator.term &&
-        shards.get(coordinator.shard)?.replica === replica,
-    };
-    const groups = new TxnGroups(host, coordinator);
-    this.#groups.set(coordinator, groups);
-    return groups;
-  }
-
-  #localReplica(shard: number): EvaluatingReplica | null {
-    const replica = this.#node.shards.get(shard)?.replica;
-    if (replica === undefined || replica.raft.isStateLost || this.#isClosed) return null;
-    const { applier, isLeader, proposer } = replica;
-    return { applier, isLeader, budgetBytes: proposer.budget.bytesMax() };
-  }
-
-  /** Returns the transactions of a coordinator shard whose scripts are running in a thread. */
-  longScriptsOf(replica: Replica): GroupTxn[] {
-    const coordinator = this.#coordinators.get(replica);
-    const running = coordinator && this.#groups.get(coordinator)?.running;
-    return [...(running ?? [])].filter(
-      ({ state, scripts }) => state === "running" && scripts.usesThread,
-    );
-  }
-
-  /** Stops all evaluations and scripts, because the node is shutting down. */
-  close(): void {
-    this.#isClosed = true;
-  }
-
   /** Accepts a request that a shard's leader handles without logging it. */
   onLeaderRequest(
     replica: Replica,
@@ -233,12 +171,7 @@ export class Transactions {
     if (id === CommandId.queryTxnStatus) {
       sendReply(target, sequence, await this.#answerStatusQuery(replica, coordinator, args));
     } else if (id === CommandId.evaluate) {
-      const rejection = replica.proposer.scripts.services.writeRejection(true);
-      sendReply(
-        target,
-        sequence,
-        await serveEvaluation(args, () => this.#localReplica(coordinator.shard), rejection),
-      );
+      sendReply(target, sequence, await this.commands.evaluate(replica, args));
     } else if (id === CommandId.exportSlots) {
       const wanted = readSlotRequest(args);
       const allowed = this.migrationPauses.filterRequest(wanted);
@@ -250,7 +183,7 @@ export class Transactions {
       invariant(id === CommandId.transact, "any other request to a leader is a transaction");
       const request = readTxnRequest(args);
       const runner =
-        request.logsCommands === true ? this.#groupsOf(replica, coordinator) : coordinator;
+        request.logsCommands === true ? this.commands.groupsOf(replica, coordinator) : coordinator;
       const result = await runner.runRequest(request);
       if (result.outcome === "done") {
         sendReply(target, sequence, result.reply);

@@ -80,7 +80,9 @@ export class TxnGroups {
     });
   }
 
-  /** Starts the requests whose slots are free. Overdue ones start anyway, and wait for the locks. */
+  /**
+   * Starts the requests whose slots are free. Overdue ones start anyway, and wait for the locks.
+   */
   #dispatch(): void {
     this.#isDispatchDue = false;
     const overdueMs = this.#host.scripts.clock.monotonicMs() - limits.txnGroupWaitMsMax;

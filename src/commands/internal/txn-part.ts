@@ -1,5 +1,6 @@
 // A part: the write commands that a committed cross-shard transaction has for one shard, and the
-// step that unlocks the shard's slots and runs them. See docs/internals/cross-shard-transactions.md.
+// step that unlocks the shard's slots and runs them. See
+// docs/internals/cross-shard-transactions.md.
 import { viewOf } from "../../base/bytes.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
@@ -166,7 +167,9 @@ export function runSeeded(
   context.withSeeds(seed, Math.imul(seed ^ (seed >>> 15), 0x2c1b3c6d), run);
 }
 
-/** Runs the writes of a part, whose slots must be writable. Returns whether the checksum matches. */
+/**
+ * Runs the writes of a part, whose slots must be writable. Returns whether the checksum matches.
+ */
 export function runWrites(context: CommandContext, args: Args): boolean {
   const header = readPartHeader(args);
   const pinned = injectedBugs.partRunsAtEntryTime ? { ...header, timeMs: context.nowMs } : header;

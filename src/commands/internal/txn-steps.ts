@@ -252,8 +252,8 @@ export function isDuplicatePrepare(keyspace: Keyspace, commandId: number, args: 
 }
 
 /**
- * Marks a `noWait` prepare or lock step so that it is rejected when it is applied. Returns false if the
- * step may wait.
+ * Marks a `noWait` prepare or lock step so that it is rejected when it is applied. Returns false if
+ * the step may wait.
  *
  * @param args They are modified in place, so they must point into the batch that becomes the entry.
  */

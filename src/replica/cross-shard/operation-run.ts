@@ -72,7 +72,9 @@ export class OperationRun implements OperationEffects {
   #failure: AtomicFailure | null = null;
   /** In a transaction, the number of commands that have started. */
   #steps = 0;
-  /** In a transaction without scripts, the work so far, and the commands that exceeded its limit. */
+  /**
+   * In a transaction without scripts, the work so far, and the commands that exceeded its limit.
+   */
   #sharesWorkLimit = false;
   #work = 0;
   readonly #excessive = new Set<DataCommand>();

@@ -29,7 +29,9 @@ const ALL_LOCKED_TOO_LONG =
 export type Pausable<Result> = Generator<Promise<unknown> | "verify", Result, boolean>;
 
 export class TxnScripts {
-  /** Whether scripts run in a thread, and whether they wait there for the replies of other nodes. */
+  /**
+   * Whether scripts run in a thread, and whether they wait there for the replies of other nodes.
+   */
   usesThread = false;
   awaitsReplies = false;
   /** The monotonic time since which all slots have been locked, or `Infinity`. */

@@ -7,15 +7,7 @@ import { injectedBugs } from "../../base/injected-bugs.ts";
 import { needsValues } from "../../commands/blind-writes.ts";
 import type { CommandContext, DataCommand, ScriptRecorder } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
-import {
-  ScratchContext,
-  commitTxnCommand,
-  readCommit,
-  commitRejectionOf,
-} from "../../commands/internal/txn-commit.ts";
-import { addKey, TxnStatus } from "../../commands/internal/txn-format.ts";
 import { stampedOnceCommand, rolledBackStamp } from "../../commands/internal/once.ts";
-import { visitSlotsOfEncoded } from "../../commands/internal/operation-keys.ts";
 import {
   decodeOperation,
   encodeOperation,
@@ -24,8 +16,6 @@ import {
 } from "../../commands/internal/operation.ts";
 import { ScriptFlag, unscripted } from "../../commands/internal/script.ts";
 import { hasScriptStep, runTransaction } from "../../commands/internal/transaction.ts";
-import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
-import type { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
@@ -83,10 +73,6 @@ export interface AbortedScript {
  */
 const PIPELINE_MS_MAX = 20;
 
-function partsBeforeInner(args: Args): Uint8Array[] {
-  return Array.from({ length: args.count - 2 }, (_, place) => args.bytesAt(place + 1));
-}
-
 export class EffectsRecorder implements ScriptRecorder {
   /** A script was aborted because it exceeded its time limit. */
   isTimedOut = false;
@@ -99,13 +85,13 @@ export class EffectsRecorder implements ScriptRecorder {
   readonly #runner: ScriptRunner;
   readonly #settings: ScriptSettings;
   readonly #effects: Effects;
-  readonly #reply: RespWriter;
-  #contexts: ScriptContexts;
-  /** The operation to be logged is written to the end of this buffer, starting at `#from`. */
-  readonly #logged: OperationBuffer;
-  readonly #from: number;
+  protected readonly reply: RespWriter;
+  protected contexts: ScriptContexts;
+  /** The operation to be logged is written to the end of this buffer, starting at `from`. */
+  protected readonly logged: OperationBuffer;
+  protected readonly from: number;
   /** Why the operation was aborted, or null if it was not. */
-  #abortReason: ScriptAbortReason | null;
+  protected abortReason: ScriptAbortReason | null;
   /** The reason for the abort, if an earlier pass over the batch has already found it. */
   readonly #knownReason: ScriptAbortReason | null;
   /**
@@ -141,12 +127,12 @@ export class EffectsRecorder implements ScriptRecorder {
     this.#runner = runner;
     this.#settings = settings;
     this.#effects = runner.effects;
-    this.#reply = runner.reply;
-    this.#reply.reset(2);
-    this.#contexts = contexts;
-    this.#logged = logged;
-    this.#from = logged.length;
-    this.#abortReason = this.#knownReason =
+    this.reply = runner.reply;
+    this.reply.reset(2);
+    this.contexts = contexts;
+    this.logged = logged;
+    this.from = logged.length;
+    this.abortReason = this.#knownReason =
       known === undefined || known.before > 0 ? null : known.reason;
     this.#pipelineMax = known?.before || Infinity;
     this.#effects.begin(settings.random.uint32(), settings.random.uint32());
@@ -154,7 +140,7 @@ export class EffectsRecorder implements ScriptRecorder {
 
   /** The abort that this pass has found. Null if there was none, or if it was already known. */
   get aborted(): AbortedScript | null {
-    const reason = this.#abortReason;
+    const reason = this.abortReason;
     return reason === null || this.#knownReason !== null ? null : { reason, before: this.#before };
   }
 
@@ -168,7 +154,7 @@ export class EffectsRecorder implements ScriptRecorder {
    * scripts, but must still be in the entry to get its stored reply.
    */
   complete(): void {
-    if (this.#logged.length === this.#from) this.#effects.encode(this.#logged, this.#reply);
+    if (this.logged.length === this.from) this.#effects.encode(this.logged, this.reply);
   }
 
   run(commandId: number, context: CommandContext, args: Args, reply: ReplyWriter): boolean {
@@ -177,16 +163,18 @@ export class EffectsRecorder implements ScriptRecorder {
       this.#isAtomic = true;
       this.#isDryRun = !hasScriptStep(args);
     }
-    if (id === CommandId.commitTxn) this.#runCommit(context, args, reply);
-    else if (id === CommandId.stampedOnce) this.#runOnce(context, args, reply);
-    else if (context === this.#contexts.writing) this.#record(id, args, reply);
-    else this.#recordInScratch(id, context, args, reply);
+    this.dispatch(id, context, args, reply);
     return this.#takesEffect;
   }
 
+  protected dispatch(id: number, context: CommandContext, args: Args, reply: ReplyWriter): void {
+    if (id === CommandId.stampedOnce) this.#runOnce(context, args, reply);
+    else this.record(id, args, reply);
+  }
+
   step(command: DataCommand, args: Args, reply: ReplyWriter): void {
-    if (this.#abortReason !== null || this.#failure !== null) return;
-    const { writing, meter } = this.#contexts;
+    if (this.abortReason !== null || this.#failure !== null) return;
+    const { writing, meter } = this.contexts;
     const { database } = writing;
     this.#steps++;
     if (command.id === CommandId.script) {
@@ -194,9 +182,9 @@ export class EffectsRecorder implements ScriptRecorder {
       return;
     }
     if (this.#abortsForDisk(command, args)) return;
-    const from = this.#reply.length;
+    const from = this.reply.length;
     const run = (): void => {
-      if (!this.#isDryRun) this.#effects.run(this.#contexts, command, database, args, reply);
+      if (!this.#isDryRun) this.#effects.run(this.contexts, command, database, args, reply);
       else if (meter === null) command.apply(writing, args, reply);
       else meter.run(command, writing, args, reply);
     };
@@ -204,13 +192,13 @@ export class EffectsRecorder implements ScriptRecorder {
     if (pages === null && meter === null) run();
     else if (this.#aborts(runWithPages(pages, this.#settings.yieldsForDisk === true, reply, run)))
       return;
-    const error = this.#isAtomic ? takeError(this.#reply, from) : null;
+    const error = this.#isAtomic ? takeError(this.reply, from) : null;
     if (error === null) return;
     this.#failure = { error, culprit: commandCulprit(command), position: this.#steps };
   }
 
   #abortsForDisk(command: DataCommand, args: Args): boolean {
-    const { writing } = this.#contexts;
+    const { writing } = this.contexts;
     const { keyspace, database } = writing;
     if (!keyspace.hasColdValues || !needsValues(writing, command, args)) return false;
     const yields = this.#settings.yieldsForDisk === true;
@@ -219,7 +207,7 @@ export class EffectsRecorder implements ScriptRecorder {
 
   #aborts(found: DiskAbort | null): boolean {
     if (found === null) return false;
-    this.#abortReason = found.end;
+    this.abortReason = found.end;
     this.diskRead = found.arrival;
     return true;
   }
@@ -235,99 +223,48 @@ export class EffectsRecorder implements ScriptRecorder {
     this.#isUndone = true;
     if (!injectedBugs.rolledBackWritesLogged) this.hasUndoneWrites = this.#effects.rollBackTo(to);
     this.hasUndoneWrites ||= this.#isDryRun;
-    this.#reply.take();
-    this.#reply.error(rollbackError(failure));
+    this.reply.take();
+    this.reply.error(rollbackError(failure));
   }
 
   onRejected(): void {
     this.#effects.dropMessages();
   }
 
-  #runCommit(context: CommandContext, args: Args, reply: ReplyWriter): void {
-    // Log the rejection, so that it stands even if migrating slots arrive before the entry is
-    // applied.
-    this.#abortReason ??= commitRejectionOf(context, readCommit(args));
-    const { length } = this.#logged;
-    commitTxnCommand.apply(context, args, reply);
-    if (this.#logged.length === length) {
-      this.#abortReason ??= TxnStatus.finished;
-      replyAbort(this.#reply, this.#abortReason);
-    }
-    this.#wrap(commitTxnCommand, 0, partsBeforeInner(args));
-  }
-
   #runOnce(context: CommandContext, args: Args, reply: ReplyWriter): void {
     const { database } = context;
     this.#hasToken = true;
-    if (this.#contexts.meter) this.#contexts.meter.hasToken = true;
+    if (this.contexts.meter) this.contexts.meter.hasToken = true;
     stampedOnceCommand.apply(context, args, reply);
     if (!this.#takesEffect) return;
     const stamp = this.#isUndone ? rolledBackStamp(args.bytesAt(2)) : args.bytesAt(2);
     // The tentative writes have the idempotency token with its original stamp, but the logged stamp
     // says that the operation was rolled back.
     this.hasUndoneWrites ||= this.#isUndone;
-    this.#wrap(stampedOnceCommand, database, [args.bytesAt(1), stamp]);
+    this.wrap(stampedOnceCommand, database, [args.bytesAt(1), stamp]);
   }
 
   /** Wraps the operation that has been logged so far in another one, as its last argument. */
-  #wrap({ id }: DataCommand, database: number, parts: readonly Uint8Array[]): void {
+  protected wrap({ id }: DataCommand, database: number, parts: readonly Uint8Array[]): void {
     this.complete();
-    const logged = this.#logged;
-    const wrapped = argsOfParts([...parts, logged.bytes.subarray(this.#from, logged.length)]);
-    logged.length = this.#from;
+    const logged = this.logged;
+    const wrapped = argsOfParts([...parts, logged.bytes.subarray(this.from, logged.length)]);
+    logged.length = this.from;
     encodeOperation(logged, id, database, 0, wrapped);
   }
 
-  /**
-   * Like {@link #record}, for a cross-shard transaction. It runs in the scratch keyspace, which has
-   * copies of the keys that the transaction fetched from its shards.
-   */
-  #recordInScratch(id: number, writing: CommandContext, args: Args, reply: ReplyWriter): void {
-    const outer = this.#contexts;
-    const scratch = outer.writing.scratchKeyspace!;
-    const reading = new ScratchContext(outer.reading, writing.keyspace, writing.nowMs);
-    this.#contexts = { writing, reading, scratch, meter: outer.meter };
-    let isClean = false;
-    try {
-      this.#record(id, args, reply);
-      this.#abortReason ??= this.#undeclaredOn(scratch);
-      isClean = this.aborted === null && !this.hasUndoneWrites;
-    } finally {
-      this.#contexts = outer;
-      // An aborted, undone or unfinished script may have written keys that the transaction did not
-      // fetch.
-      if (!isClean) scratch.clear(true);
-    }
-  }
-
-  /**
-   * Returns the keys that scripts used but the transaction did not fetch. The scratch keyspace
-   * detects only those that were read, so the logged writes are checked too.
-   */
-  #undeclaredOn(scratch: ScratchKeyspace): UndeclaredKeys | null {
-    const { keys, wantsAll } = scratch.undeclared;
-    const found = new Map<string, Uint8Array>();
-    for (const key of keys) addKey(found, key);
-    const { bytes, view } = this.#logged;
-    visitSlotsOfEncoded(bytes, view, this.#from, (_slot, at, length) => {
-      if (!scratch.has(view, at, length)) addKey(found, bytes.subarray(at, at + length));
-      return true;
-    });
-    return wantsAll || found.size > 0 ? { keys: [...found.values()], wantsAll } : null;
-  }
-
   /** Runs a script, a pipeline or a transaction, and logs its effects. */
-  #record(id: number, args: Args, outerReply: ReplyWriter): void {
-    const reply = this.#reply;
+  protected record(id: number, args: Args, outerReply: ReplyWriter): void {
+    const reply = this.reply;
     const effects = this.#effects;
-    const { writing } = this.#contexts;
+    const { writing } = this.contexts;
     reply.protocol = outerReply.protocol;
     let replies: Uint8Array[] = [];
     // If the operation is known to abort, nothing runs, not even the other commands of its
     // transaction.
-    if (this.#abortReason === null && this.#isDryRun)
+    if (this.abortReason === null && this.#isDryRun)
       this.#takesEffect = runTransaction(writing, args, reply);
-    else if (this.#abortReason === null) {
+    else if (this.abortReason === null) {
       writing.withSeeds(effects.seed1, effects.seed2, () => {
         if (id === CommandId.exec) this.#takesEffect = runTransaction(writing, args, reply);
         else if (id === CommandId.scriptPipeline) replies = this.#runPipeline(args);
@@ -338,11 +275,11 @@ export class EffectsRecorder implements ScriptRecorder {
     const isTooLarge =
       reply.overflowed || reply.length + effects.bytes > limits.scriptEffectsBytesMax;
     if (isTooLarge)
-      this.#abortReason ??= effectsTooLargeError(this.#isDryRun ? "transaction" : "script");
-    if (this.#abortReason !== null) {
+      this.abortReason ??= effectsTooLargeError(this.#isDryRun ? "transaction" : "script");
+    if (this.abortReason !== null) {
       this.#takesEffect = false;
       reply.take();
-      replyAbort(reply, this.#abortReason);
+      replyAbort(reply, this.abortReason);
       effects.dropMessages();
       if (id === CommandId.scriptPipeline) replies = [reply.take()];
     }
@@ -352,8 +289,8 @@ export class EffectsRecorder implements ScriptRecorder {
       outerReply.raw(reply.bytes.subarray(0, reply.length));
     if (this.#isDryRun && this.#takesEffect && !this.#isUndone) {
       reply.drop(reply.length);
-      encodeOperation(this.#logged, CommandId.exec, writing.database, 0, args);
-    } else effects.encode(this.#logged, reply);
+      encodeOperation(this.logged, CommandId.exec, writing.database, 0, args);
+    } else effects.encode(this.logged, reply);
   }
 
   /**
@@ -378,9 +315,9 @@ export class EffectsRecorder implements ScriptRecorder {
       const { position } = this.#effects;
       this.#runScript(step, operationDatabase(args.bytes, at));
       this.#undoFailure(position);
-      if (this.#reply.overflowed) this.#abortReason ??= effectsTooLargeError();
-      if (this.#abortReason !== null) break;
-      const reply = this.#reply.take();
+      if (this.reply.overflowed) this.abortReason ??= effectsTooLargeError();
+      if (this.abortReason !== null) break;
+      const reply = this.reply.take();
       bytes += reply.length;
       replies.push(reply);
       // Later scripts would see the changes that were undone.
@@ -391,7 +328,7 @@ export class EffectsRecorder implements ScriptRecorder {
 
   /** Runs one script. See `scriptCommand` for the arguments. */
   #runScript(args: Args, database: number): void {
-    if (this.#abortReason !== null) return;
+    if (this.abortReason !== null) return;
     const { engine, limitMs, callsMsMax, killed, yieldsForDisk = false } = this.#settings;
     const [flags = ""] = args.text(2).split(":");
     const user = args.text(1);
@@ -409,12 +346,12 @@ export class EffectsRecorder implements ScriptRecorder {
       yieldsForDisk,
       onCall: this.#runner.services.observeScript(args),
     };
-    const run = new ScriptRun(this.#runner, this.#contexts, this.#effects, options, database);
-    const from = this.#reply.length;
-    this.#runner.invoke(engine, args, run, this.#reply, this.sharedSource);
-    this.#abortReason = run.abortReason;
+    const run = new ScriptRun(this.#runner, this.contexts, this.#effects, options, database);
+    const from = this.reply.length;
+    this.#runner.invoke(engine, args, run, this.reply, this.sharedSource);
+    this.abortReason = run.abortReason;
     this.diskRead = run.diskRead;
-    const error = run.abortReason === null ? takeError(this.#reply, from) : null;
+    const error = run.abortReason === null ? takeError(this.reply, from) : null;
     if (error !== null)
       this.#fail(run, error, this.#isAtomic || flags.includes(ScriptFlag.isAtomic));
     // A script that will run again writes to the server log only then, to avoid duplicate lines.
@@ -429,6 +366,6 @@ export class EffectsRecorder implements ScriptRecorder {
       this.#takesEffect = false;
     if (isAtomic) {
       this.#failure = { error, culprit: scriptCulprit(run.lastCommand), position: this.#steps };
-    } else this.#reply.raw(Buffer.from(`-${run.errorForClient(error)}\r\n`, "latin1"));
+    } else this.reply.raw(Buffer.from(`-${run.errorForClient(error)}\r\n`, "latin1"));
   }
 }

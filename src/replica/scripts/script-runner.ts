@@ -16,8 +16,12 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Threads } from "../../platform/threads.ts";
 import type { Entry } from "../../raft/types.ts";
-import type { FunctionEngine, ScriptHost, ScriptLibrary } from "../../lua/script-engine.ts";
-import type { Args } from "../../resp/args.ts";
+import type {
+  FunctionEngine,
+  ScriptArgs,
+  ScriptHost,
+  ScriptLibrary,
+} from "../../lua/script-engine.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import { BySource } from "../../lua/by-source.ts";
@@ -30,6 +34,7 @@ import { Effects } from "./effects.ts";
 import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
 import { SpareThread } from "./script-thread.ts";
 import { type AbortedScript, EffectsRecorder, type ScriptSettings } from "./effects-recorder.ts";
+import { LegacyScratchRecorder } from "./legacy-scratch-recorder.ts";
 import { SpeculativeState, adoptTimeOfSteps } from "./speculative-state.ts";
 
 /** The approximate time limit for all scripts of one entry. The first script always runs. */
@@ -143,7 +148,7 @@ export class ScriptRunner {
    */
   invoke(
     engine: FunctionEngine,
-    args: Args,
+    args: ScriptArgs["words"],
     host: ScriptHost,
     reply: RespWriter,
     sharedSource?: Uint8Array,
@@ -281,7 +286,8 @@ export class ScriptRunner {
     const { length } = entry;
     this.#logged.recycle();
     const meter = pass.budgetBytes === Infinity ? null : new WriteMeter(pass.budgetBytes);
-    const recording = new EffectsRecorder(
+    const isCommit = isTxnCommit(operationCommandId(view, at));
+    const recording = new (isCommit ? LegacyScratchRecorder : EffectsRecorder)(
       this,
       settings,
       { writing, reading, meter },
@@ -308,7 +314,6 @@ export class ScriptRunner {
       // and can then run alone, for longer.
       if (end.before > 0) return "void";
       if (recording.isTimedOut && this.threads !== null) return "long";
-      const isCommit = isTxnCommit(operationCommandId(view, at));
       if (isCommit || recording.hasWritten) return "void";
     }
     pass.hasUndoneWrites = recording.hasUndoneWrites;

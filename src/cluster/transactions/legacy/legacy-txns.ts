@@ -1,19 +1,19 @@
 // Runs cross-shard transactions until the cluster reaches feature level 8. In that protocol, the
 // client's node (the gateway) drives all steps, and the shards deduplicate them with their table of
 // replies. See docs/internals/cross-shard-transactions.md.
-import { Fifo } from "../../base/fifo.ts";
+import { Fifo } from "../../../base/fifo.ts";
 import {
   commitArguments,
   commitTxnCommand,
   readCommitReply,
-} from "../../commands/internal/txn-commit.ts";
-import type { TxnRequest } from "../../commands/internal/leader-requests.ts";
-import { type TxnHeader, TxnStatus } from "../../commands/internal/txn-format.ts";
-import { bytesOf, SHARD_REMOVED, type LogPort } from "./log-port.ts";
-import { type TxnResult, type TxnFinalizer, UNCHANGED } from "./txn-finalizer.ts";
-import type { Outcome } from "../../replica/outcome.ts";
-import { scriptedIf } from "../../commands/internal/applied-commands.ts";
-import { prepareAll } from "./txn-coordinator.ts";
+} from "../../../commands/internal/txn-commit.ts";
+import type { TxnRequest } from "../../../commands/internal/leader-requests.ts";
+import { type TxnHeader, TxnStatus } from "../../../commands/internal/txn-format.ts";
+import { bytesOf, SHARD_REMOVED, type LogPort } from "../log-port.ts";
+import { type TxnResult, type TxnFinalizer, UNCHANGED } from "../txn-finalizer.ts";
+import type { Outcome } from "../../../replica/outcome.ts";
+import { scriptedIf } from "../../../commands/internal/applied-commands.ts";
+import { prepareAll } from "../txn-coordinator.ts";
 
 /** Allocates the IDs of a gateway's transactions. */
 export interface TxnIdAllocator {
