@@ -46,6 +46,8 @@ export class TxnAttempt {
   readonly #plan: TxnPlan;
   #pinned: PinnedValues;
   #extensions = 0;
+  /** How far the time was last pinned ahead of the locks. */
+  #leadMs = 0;
   /** The runs since the time was last pinned. */
   #runs = 0;
   /** The monotonic time at which the clocks reach the pinned time. */
