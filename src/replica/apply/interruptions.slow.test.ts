@@ -20,7 +20,11 @@ import { ChangeRecorder } from "../changefeed/change-recorder.ts";
 import { Batch, LOGGED } from "../operations/batch.ts";
 import { ScriptRunner } from "../scripts/script-runner.ts";
 import { SpeculativeState } from "../scripts/speculative-state.ts";
-import { SampleClient, type SampleOperation } from "../testing/sample-operations.ts";
+import {
+  FIRST_SAMPLE_INDEX,
+  SampleClient,
+  type SampleOperation,
+} from "../testing/sample-operations.ts";
 import { TesterTarget } from "../testing/shard-tester.ts";
 import { Applier } from "./applier.ts";
 import { emptyHeader } from "./entry-header.ts";
@@ -65,6 +69,7 @@ class Shard {
     for (const line of sampleData("alice", 44)) assert.notMatch(this.apply(ALICE.call(line)), /^-/);
     for (const line of sampleData("bob", 40)) this.apply(BOB.call(line));
     keyspace.offloadAll();
+    this.applier.restore(FIRST_SAMPLE_INDEX - 1, 1, HEADER.timeMs, 0);
     for (const bytes of after) this.apply(bytes);
     const { nodes } = keyspace.store;
     const cachePage = nodes.cachePage.bind(nodes);
@@ -189,6 +194,7 @@ test("the samples are valid, and the collections have pages", () => {
   const failed = OF_BOB.flatMap(({ title }, at) => (/^-|-ERR/.test(expected[at]!) ? [title] : []));
   // These two need the current fencing token and an LFU policy.
   expect(failed).toEqual(["kv.fence lock 1", "object freq h"]);
+  expect(expected[OF_BOB.findIndex(({ title }) => title === "run-part")]).toMatch(/^:1\r/);
   const isPaged = (key: string) => shard.keyspace.pages!.isPaged(1, viewOf(Buffer.from(key)), 0, 1);
   expect("l h s z g x j".split(" ").filter((key) => !isPaged(key))).toEqual([]);
 });

@@ -32,6 +32,10 @@ import {
   scriptPipelineCommand,
 } from "../../commands/internal/script.ts";
 import { execCommand } from "../../commands/internal/transaction.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { decisionArguments } from "../../commands/internal/txn-decision.ts";
+import { lockArguments } from "../../commands/internal/txn-lock.ts";
+import { packPart, partArguments } from "../../commands/internal/txn-part.ts";
 import { LATEST_SEMANTICS } from "../../commands/semantics.ts";
 import {
   argsOf,
@@ -116,7 +120,8 @@ class OperationGenerator {
   }
 
   any(): Uint8Array {
-    const kind = this.below(13);
+    const kind = this.below(15);
+    if (kind > 12) return this.#stepWithCommands();
     if (kind < 6) return this.#withOrigin(this.#ofClient(OWN));
     if (kind < 9) return this.#borrow();
     if (kind === 9) {
@@ -142,6 +147,26 @@ class OperationGenerator {
       0,
       endSessionsArguments([[session, session]], []),
     );
+  }
+
+  /** Returns a step of a transaction that logs commands. Those on slots have no effect. */
+  #stepWithCommands(): Uint8Array {
+    const txn = { ...coordinatorTxnId(2, 1, this.#recent()), below: 0 };
+    const timeMs = this.#lent.timeMs + 45 * this.round + this.below(60);
+    const pinned = { timeMs, workMax: Infinity, semantics: LATEST_SEMANTICS };
+    const writes = [{ operation: stepOf("incr a"), seed: 1 }];
+    const changes = packPart({ ...pinned, lockNumber: 1, lockIndex: 1, checksum: 0 }, writes);
+    const requests = [{ requestId: this.#loan(), reply: Buffer.from(":1\r\n") }];
+    const token = [`token${this.#recent()}`, Buffer.alloc(STAMP_BYTES, 1).fill(2, STAMP_BYTES - 1)];
+    const steps = [
+      [CommandId.lockTxn, lockArguments(txn, [slot(FETCHED)], NO_FLAGS)],
+      [CommandId.commitParts, decisionArguments(txn, timeMs, [{ shard: 1, changes }], requests)],
+      [CommandId.runPart, partArguments(txn, timeMs, changes)],
+      [CommandId.findToken, argsOf(token)],
+      [CommandId.storeToken, argsOf([...token, "+OK\r\n"])],
+    ] as const;
+    const [id, args] = steps[this.below(steps.length)]!;
+    return encodedOperation(id, 0, args);
   }
 
   #ofClient(keys: readonly string[]): Uint8Array {

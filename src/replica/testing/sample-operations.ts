@@ -1,5 +1,6 @@
 // At least one encoded sample of every operation that a replica can apply, for the sample data.
 import { viewOf } from "../../base/bytes.ts";
+import { crc32 } from "../../base/checksum.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { endSessionsArguments } from "../../commands/internal/end-sessions.ts";
 import * as migration from "../../commands/internal/migration-steps.ts";
@@ -16,8 +17,12 @@ import { replyLookupArguments } from "../../commands/internal/reply-lookup.ts";
 import { splitArguments } from "../../commands/internal/split-shard.ts";
 import { replicateArguments } from "../../commands/internal/standby-changes.ts";
 import { commitArguments } from "../../commands/internal/txn-commit.ts";
-import { NO_FLAGS, packNames } from "../../commands/internal/txn-format.ts";
+import { decisionArguments } from "../../commands/internal/txn-decision.ts";
+import { coordinatorTxnId, NO_FLAGS, packNames } from "../../commands/internal/txn-format.ts";
+import { lockArguments } from "../../commands/internal/txn-lock.ts";
+import { packPart, partArguments } from "../../commands/internal/txn-part.ts";
 import * as txn from "../../commands/internal/txn-steps.ts";
+import { LATEST_SEMANTICS } from "../../commands/semantics.ts";
 import { argsOf, CommandTester, type TestArgument } from "../../commands/testing/command-tester.ts";
 import { SAMPLE_CALLS } from "../../commands/testing/sample-commands.ts";
 import { Args } from "../../resp/args.ts";
@@ -33,6 +38,9 @@ export interface SampleOperation {
 }
 
 const TXN = { owner: 9, number: 1, below: 0 };
+const LOCKING_TXN = { ...coordinatorTxnId(2, 1, 1), below: 0 };
+/** The log index at which the first operation of {@link SampleOperation.after} must be applied. */
+export const FIRST_SAMPLE_INDEX = 500;
 const NAMES = { keys: ["l", "h", "s", "n"].map((key) => Buffer.from(key)), system: [] };
 const SCRIPT = "return {redis.call('incr', 'n'), redis.pcall(unpack(ARGV))}";
 
@@ -80,6 +88,17 @@ export class SampleClient {
     return shard.leader.keyspace.txnKeys.recordOf(this.database, Buffer.from(key)).write();
   }
 
+  #part(): Uint8Array {
+    const pinned = { timeMs: 1.7e12, workMax: 2 ** 20, semantics: LATEST_SEMANTICS };
+    const held = { lockIndex: FIRST_SAMPLE_INDEX, lockNumber: FIRST_SAMPLE_INDEX * 2 ** 16 };
+    const writes = ["lset l 0 new", "ltrim l 0 9"].map((line) => ({
+      operation: this.call(line),
+      seed: 1,
+    }));
+    const replies = Buffer.from("+OK\r\n+OK\r\n");
+    return packPart({ ...pinned, ...held, checksum: crc32(replies, 0, replies.length) }, writes);
+  }
+
   #internal(name: string, args: Args | TestArgument[]): Uint8Array {
     const { id } = appliedCommands.byName(name === "exec" ? name : `kvorum.${name}`)!;
     return encodedOperation(id, this.database, args instanceof Args ? args : argsOf(args));
@@ -122,6 +141,7 @@ export class SampleClient {
   #others(): SampleOperation[] {
     const { protocol } = this;
     const blocked = argsOf("group g c block 0 streams x >".split(" "));
+    const stamp = Buffer.alloc(STAMP_BYTES, protocol);
     return Object.entries({
       "raw-reply": ["+OK\r\n"],
       "watch-versions": ["l", "h"],
@@ -141,6 +161,14 @@ export class SampleClient {
       "abort-txn": txn.abortTxnArguments(TXN, 2),
       "clean-up-txns": txn.cleanUpArguments([TXN]),
       "entry-position": [],
+      "commit-parts": decisionArguments(
+        LOCKING_TXN,
+        0,
+        [{ shard: 1, changes: this.#part() }],
+        [{ requestId: TXN, reply: Buffer.from("+OK\r\n") }],
+      ),
+      "find-token": ["token", stamp],
+      "store-token": ["token", stamp, "+OK\r\n"],
       "export-values": [-1, 1e6, "l", "z"],
       "store-value": ["l", "stores", "l", "sortstore", this.#record("l")],
       "receive-member": [2e12, "s", "m1"],
@@ -168,7 +196,10 @@ export class SampleClient {
     const locks = step("lock-slots", migration.lockArguments(1, 2, slots));
     const leaves = step("release-slots", migration.migrationArguments(1), locks);
     const prepares = step("prepare-txn", txn.prepareArguments(TXN, 2, NAMES));
+    const locksTxn = step("lock-txn", lockArguments(LOCKING_TXN, slots, NO_FLAGS));
     return [
+      locksTxn,
+      step("run-part", partArguments(LOCKING_TXN, 0, this.#part()), locksTxn),
       locks,
       leaves,
       step("unlock-slots", migration.migrationArguments(1), locks),
