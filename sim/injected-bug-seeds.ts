@@ -1,6 +1,11 @@
 // For each injected bug: the run settings and seed that find it, and the rule that it must break.
 // `npm run sim -- --bug NAME` searches for a new seed and prints the entry for this table.
-import type { WAL_BUGS, ScriptedBug, SHARD_BUGS } from "../src/base/testing/injected-bug-groups.ts";
+import type {
+  COMMAND_TXN_BUGS,
+  WAL_BUGS,
+  ScriptedBug,
+  SHARD_BUGS,
+} from "../src/base/testing/injected-bug-groups.ts";
 import type { InjectedBug } from "../src/base/injected-bugs.ts";
 import type { ExpectedFinding } from "./run/expected.ts";
 import type { RunSpec, PlanTuning } from "./run/run-seed.ts";
@@ -61,7 +66,7 @@ function byScenario(
  */
 type SimulatedBug = Exclude<
   InjectedBug,
-  (typeof SHARD_BUGS | typeof WAL_BUGS)[number] | ScriptedBug
+  (typeof SHARD_BUGS | typeof COMMAND_TXN_BUGS | typeof WAL_BUGS)[number] | ScriptedBug
 >;
 
 /** The run that finds each bug. */

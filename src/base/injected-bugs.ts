@@ -150,6 +150,14 @@ export const injectedBugs = {
   txnTokenNotStored: false,
   /** A transaction that logs commands runs although a watched key has changed. */
   txnIgnoresWatch: false,
+  /** A replica keeps the writes that it has evaluated in locked slots. */
+  evaluatedWritesKept: false,
+  /** The writes of a part have other random numbers than when they were evaluated. */
+  partIgnoresSeeds: false,
+  /** A transaction runs at the time of its earliest lock, instead of its latest. */
+  txnTimeBeforeLock: false,
+  /** A locked shard without writes does not advance its clock to the time of the transaction. */
+  lockedShardKeepsClock: false,
   /** A shard adopts another shard's clock, however far ahead it is. */
   clockSkewUnbounded: false,
   /** Replies between nodes do not carry the hybrid logical timestamp. */

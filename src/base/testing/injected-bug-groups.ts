@@ -1,5 +1,24 @@
 // The injected bugs that cluster simulations rarely find, grouped by the kind of test that does.
 
+/** Bugs in the transactions that log commands, which random runs of `GroupHarness` detect. */
+export const COMMAND_TXN_BUGS = [
+  "partMatchesLaterLock",
+  "partRunsAtEntryTime",
+  "extensionLocksNothing",
+  "groupCommitsKnownRequest",
+  "evaluatedOnLaggingReplica",
+  "repliesKeptAfterExtension",
+  "guessedRepliesCommitted",
+  "probeCommitted",
+  "evaluationOpenAcrossAwait",
+  "txnTokenNotStored",
+  "txnIgnoresWatch",
+  "evaluatedWritesKept",
+  "partIgnoresSeeds",
+  "txnTimeBeforeLock",
+  "lockedShardKeepsClock",
+] as const;
+
 /** Bugs in cross-shard transactions, which random schedules of the protocol steps find. */
 export const SHARD_BUGS = [
   "endedTxnPrepared",
@@ -11,18 +30,6 @@ export const SHARD_BUGS = [
   "participantDropsChanges",
   "deposedLeaderReportsStatus",
   "finalizeMatchesLaterLock",
-  "partMatchesLaterLock",
-  "partRunsAtEntryTime",
-  "extensionLocksNothing",
-  "groupCommitsKnownRequest",
-  "evaluatedOnLaggingReplica",
-  "repliesKeptAfterExtension",
-  "guessedRepliesCommitted",
-  "probeCommitted",
-  "extensionWaits",
-  "evaluationOpenAcrossAwait",
-  "txnTokenNotStored",
-  "txnIgnoresWatch",
   "migratedVersionsReused",
 ] as const;
 
@@ -32,6 +39,7 @@ export type ScriptedBug =
   | "repairFromLaggingReplica"
   | "rejectedTxnPreparedLater"
   | "tokensNotMigrated"
+  | "extensionWaits"
   | "rejectionCoversAllAttempts"
   | "resentAfterReplyExpiry"
   | "migrationUnderStalePlan"

@@ -157,15 +157,16 @@ export class TxnAttempt {
     const { replies, group } = this.#plan;
     const lockTimes = [...this.locks.byShard.values()].map(({ timeMs }) => timeMs);
     const neededMs = Math.min(
-      Math.max(...lockTimes),
+      injectedBugs.txnTimeBeforeLock ? Math.min(...lockTimes) : Math.max(...lockTimes),
       this.#coordinator.replica.clock.acceptedMsMax,
     );
     replies.invalidate();
     group.scripts.awaitsReplies = false;
     this.#runs = 0;
     if (this.#pinned.timeMs >= neededMs) return;
-    const leadMs =
-      this.#extensions < 2 ? 0 : Math.min(2 * (neededMs - this.#pinned.timeMs), LEAD_MS_MAX);
+    // A lead that was too short must grow, even if it has missed by very little.
+    const wantedMs = 4 * this.#leadMs + 2 * (neededMs - this.#pinned.timeMs);
+    const leadMs = (this.#leadMs = this.#extensions < 2 ? 0 : Math.min(wantedMs, LEAD_MS_MAX));
     this.#pinned = { ...this.#pinned, timeMs: neededMs + leadMs };
     this.#reachedAtMs = this.#host.scripts.clock.monotonicMs() + leadMs;
   }

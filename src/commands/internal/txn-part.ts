@@ -182,7 +182,10 @@ export function runWrites(context: CommandContext, args: Args): boolean {
       const command = decodeWrite(args, at, own);
       const seedAt = args.offset(2) + HEAD_BYTES + (index - FIRST_PART_WRITE) * SEED_BYTES;
       context.partWriter = writerOf(args, index - FIRST_PART_WRITE);
-      runSeeded(context, args, at, args.view.getUint32(seedAt, true), capture, () => {
+      const seed = injectedBugs.partIgnoresSeeds
+        ? context.index
+        : args.view.getUint32(seedAt, true);
+      runSeeded(context, args, at, seed, capture, () => {
         if (stepFilter) stepFilter.run(command, context, own, capture, at);
         else applyObserved(command, context, own, capture);
       });

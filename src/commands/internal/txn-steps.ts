@@ -405,7 +405,8 @@ function applyFinalize(context: CommandContext, args: Args, reply: ReplyWriter):
   const prepared = !isFinished && keyspace.ownership.hasLocks ? preparedTxn(keyspace, txn) : null;
   const changes = prepared && changesFor(prepared, args.bytesAt(2));
   if (prepared !== null && changes !== null) {
-    stateOf(context).advanceClock(args.view.getFloat64(afterTxnHeader(args), true));
+    if (changes.length > 0 || !injectedBugs.lockedShardKeepsClock)
+      stateOf(context).advanceClock(args.view.getFloat64(afterTxnHeader(args), true));
     release(context, prepared, changes);
   }
   // Record the end, so that a late or duplicate prepare step is rejected.

@@ -126,7 +126,9 @@ export class Evaluator {
 
   /** Rolls back all writes. */
   close(): void {
-    this.context.keyspace.rollback();
+    const { keyspace } = this.context;
+    if (injectedBugs.evaluatedWritesKept && keyspace.ownership.hasLocks) keyspace.commit();
+    else keyspace.rollback();
     this.#restore();
   }
 

@@ -187,6 +187,7 @@ export class TxnRun implements ShardedData {
 
   /** Encodes the parts of the shards that have writes. */
   parts(): TxnOutcome[] {
+    invariant(this.unlocked.size === 0, "a committed run has used only locked slots");
     return [...new Set(this.#written)].map((shard) => ({
       shard: shard.terms.shard,
       changes: shard.part(),

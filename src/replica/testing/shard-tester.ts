@@ -46,6 +46,9 @@ export class ShardTester {
   timeMs = 1_700_000_000_000;
   /** The random seed of the next entry. */
   seed = 1;
+  /** If true, the follower applies entries only in {@link catchUp}. */
+  isFollowerLagging = false;
+  readonly #backlog: (() => void)[] = [];
   #pinned: { readonly stream: ReplicaSnapshotStream; readonly digest: string } | null = null;
 
   constructor(shard: number, index = 0) {
@@ -101,8 +104,15 @@ export class ShardTester {
     const entry = batch.scripts > 0 ? this.#runScripts(batch, header) : batch.seal(header);
     this.index++;
     this.leader.apply(this.index, 1, entry, batch);
-    this.follower.apply(this.index, 1, entry, null);
+    const [index, copy] = [this.index, Buffer.from(entry)];
+    this.#backlog.push(() => this.follower.apply(index, 1, copy, null));
+    if (!this.isFollowerLagging) this.catchUp();
     return target.writer.take().toString("latin1");
+  }
+
+  /** Has the follower apply up to `count` of the entries that it is missing. */
+  catchUp(count: number = Infinity): void {
+    for (const apply of this.#backlog.splice(0, count)) apply();
   }
 
   /** Builds the entry for a batch with scripts, as a leader does. Call `loadScripts` first. */
@@ -128,6 +138,7 @@ export class ShardTester {
    * roles.
    */
   restart(): void {
+    this.catchUp();
     const made = this.#load(this.#stream());
     this.follower = this.leader;
     this.leader = made;
@@ -167,6 +178,7 @@ export class ShardTester {
 
   /** Throws if the leader and the follower differ, or if either is internally inconsistent. */
   check(): void {
+    this.catchUp();
     const states = [this.leader, this.follower].map(({ keyspace, sessions, timeMs }) => {
       checkStore(keyspace.store);
       const replies = Buffer.from(sessions.encode()[0]!).toString("hex");

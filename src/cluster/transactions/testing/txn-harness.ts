@@ -1,299 +1,41 @@
-// A test harness that runs cross-shard transactions on shards without Raft, and compares them with
-// a single reference shard. It loses replies, duplicates and delays steps, changes leaders, crashes
-// gateways and migrates slots.
-import { invariant } from "../../../base/invariant.ts";
+// A test harness for the cross-shard transactions that log values. It compares them with a single
+// reference shard.
 import { viewOf } from "../../../base/bytes.ts";
-import { SLOT_COUNT, slotOf } from "../../../base/slot.ts";
-import type { DataCommand } from "../../../commands/command.ts";
+import { slotOf } from "../../../base/slot.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
-import {
-  commitTxnCommand,
-  readCommit,
-  readCommitReply,
-} from "../../../commands/internal/txn-commit.ts";
-import { preparedTxns, committedTxns } from "../../../commands/internal/txn-records.ts";
-import {
-  flagsFrom,
-  isCoordinatorDriven,
-  isStatus,
-  readTxnHeader,
-} from "../../../commands/internal/txn-format.ts";
-import { prepareTxnCommand, readStatusQuery } from "../../../commands/internal/txn-steps.ts";
-import { type NamedKeys, namedKeys } from "../../../commands/internal/operation-keys.ts";
+import { readCommit, readCommitReply } from "../../../commands/internal/txn-commit.ts";
+import { isStatus } from "../../../commands/internal/txn-format.ts";
+import { namedKeys } from "../../../commands/internal/operation-keys.ts";
 import { decodeOperation, operationCommandId } from "../../../commands/internal/operation.ts";
 import {
   argsOf,
   encodeWatchList,
   type WatchedKey,
-  type TestArgument,
 } from "../../../commands/testing/command-tester.ts";
 import type { Keyspace } from "../../../storage/keyspace.ts";
-import { unscripted } from "../../../commands/internal/script.ts";
 import { same } from "../../../storage/testing/same.ts";
 import { ShardTester } from "../../../replica/testing/shard-tester.ts";
 import { migrateSlots } from "../../../replica/testing/migration-scenario.ts";
 import { Args } from "../../../resp/args.ts";
-import { bulkOf, type LogPort } from "../log-port.ts";
-import { type CrossShardOutcome, TxnGateway } from "../txn-gateway.ts";
-import type { SlotOwners } from "../cross-shard-operation.ts";
-import {
-  checkBeforePropose,
-  comesFromOtherShard,
-} from "../../../commands/internal/proposal-checks.ts";
-import {
-  queryStatusCommand,
-  readTxnRequest,
-  requestTxnCommand,
-} from "../../../commands/internal/leader-requests.ts";
-import { type Outcome, uncertainFailure } from "../../../replica/outcome.ts";
-import { LATEST_SEMANTICS } from "../../../commands/semantics.ts";
-import { EmptyShard } from "../../../replica/cross-shard/empty-shard.ts";
-import { TxnCoordinator } from "../txn-coordinator.ts";
-import { TxnRecovery, TxnFinalizer } from "../txn-finalizer.ts";
+import { bulkOf } from "../log-port.ts";
+import { type InFlightStep, isClientCommand, isCommit, ShardNetwork } from "./shard-network.ts";
 
-const RECOVERY_ROUNDS_MAX = 100;
-const MOVED = Buffer.from("-MOVED\r\n");
-
-/** A step that is in flight to a shard. */
-interface InFlightStep {
-  readonly shard: number;
-  readonly command: DataCommand;
-  readonly args: Args;
-  readonly database: number;
-  /** Null if no caller waits for the reply, as for a duplicate. */
-  onReply: ((outcome: Outcome) => void) | null;
-}
-
-export class TxnHarness implements LogPort {
-  readonly shards: readonly ShardTester[];
+export class TxnHarness extends ShardNetwork {
   readonly reference: ShardTester = new ShardTester(1);
-  /** The percentage of steps that are delivered again later. */
-  duplicatePercent = 0;
   /** The exclusive upper bound on the milliseconds between two steps. */
   stepMsMax = 50;
   /** The number of committed cross-shard operations, by command name. */
   readonly committed: Map<string, number> = new Map();
   /** Maps each list of watched keys to the equivalent list for the reference shard. */
   readonly #referenceWatched = new Map<string, Uint8Array>();
-  #random: number;
-  #sent: InFlightStep[] = [];
-  readonly #isLegacy: boolean;
-  /** All leaders that each shard has had, with the current one last. */
-  readonly #coordinators = new Map<number, TxnCoordinator[]>();
-  #finalizer = new TxnFinalizer(this);
 
   /** @param isLegacy Use the legacy protocol from below feature level 8. */
   constructor(seed: number, isLegacy = false, count = 3) {
-    this.#isLegacy = isLegacy;
-    this.#random = seed;
-    this.shards = Array.from({ length: count }, (_, at) => new ShardTester(at + 1, at * 300));
-    // All slots start in the system shard, and are distributed in blocks of 64.
-    for (let shard = 1; shard < count; shard++) {
-      const slots = Array.from({ length: SLOT_COUNT }, (_, slot) => slot).filter(
-        (slot) => (slot >> 6) % count === shard,
-      );
-      migrateSlots(this.shards[0]!, this.shards[shard]!, slots);
-    }
-    for (const { shard } of this.shards) this.elect(shard);
+    super(seed, isLegacy ? "legacy" : "values", count);
   }
 
-  /**
-   * Gives a shard a new leader. The previous leader continues the transactions that it has started.
-   */
-  elect(shard: number): void {
-    const coordinators = this.#coordinators.get(shard) ?? [];
+  protected apply({ shard, command, args, database }: InFlightStep): Uint8Array {
     const one = this.shards[shard - 1]!;
-    const replica = {
-      get applier() {
-        return one.leader;
-      },
-      clock: { acceptedMsMax: Infinity },
-    };
-    this.#coordinators.set(shard, [
-      ...coordinators,
-      new TxnCoordinator(shard, coordinators.length + 1, replica, this, this.#finalizer),
-    ]);
-    // The previous leader does not learn the outcome of some commits that it has proposed.
-    for (const sent of this.#isLegacy ? [] : this.#sent) {
-      if (sent.shard !== shard || !isCommit(sent.command) || this.below(2) === 0) continue;
-      sent.onReply?.(uncertainFailure("leadership was lost"));
-      sent.onReply = null;
-    }
-  }
-
-  below(limit: number): number {
-    this.#random = (Math.imul(this.#random, 1_664_525) + 1_013_904_223) >>> 0;
-    return Math.floor((this.#random / 2 ** 32) * limit);
-  }
-
-  /** A slot map that is always up to date. */
-  readonly map: SlotOwners = {
-    shardOf: (slot: number): number => {
-      const owner = this.shards.find(({ leader }) => leader.keyspace.ownership.has(slot));
-      return owner?.shard ?? 1;
-    },
-    shards: [1, 2, 3],
-    version: 0,
-  };
-
-  gateway(identity: number): TxnGateway {
-    const random = { uint32: () => this.below(2 ** 32), fill: () => {} };
-    const reading = { hits: 0, misses: 0, observer: null };
-    const clock = { monotonicMs: () => 0, wallMs: () => 0 };
-    const reads = {
-      empty: new EmptyShard([1, 2]),
-      semantics: LATEST_SEMANTICS,
-      random,
-      clock,
-      workMax: Infinity,
-      reading,
-    };
-    const level = { supports: (feature: string) => !this.#isLegacy && feature !== "commandTxns" };
-    return new TxnGateway(this, this.#finalizer, identity, reads, level);
-  }
-
-  async read(
-    shard: number,
-    command: DataCommand,
-    args: Args,
-    database: number,
-  ): Promise<Uint8Array> {
-    const answer = await this.run(shard, command, args, database);
-    invariant(answer.outcome === "done", "a read always gets a reply");
-    return answer.reply;
-  }
-
-  run(shard: number, command: DataCommand, args: Args, database = 0): Promise<Outcome> {
-    return new Promise((onReply) => {
-      this.#sent.push({ shard, command, args: args.copy(), database, onReply });
-    });
-  }
-
-  /** Runs a client's operation through a gateway. */
-  client(
-    gateway: TxnGateway,
-    name: string,
-    words: readonly TestArgument[],
-    database = 0,
-  ): Promise<CrossShardOutcome> {
-    const command = appliedCommands.byName(name);
-    invariant(command !== undefined, `the command ${name} exists`);
-    const args = argsOf(words);
-    return gateway.run({ command, args, database, protocol: 2 }, this.map);
-  }
-
-  /** Delivers a random step that is not blocked by a lock. Returns false if there is none. */
-  async step(): Promise<boolean> {
-    const ready = this.#sent.filter((sent) => !this.#isBlocked(sent));
-    const next = ready[this.below(ready.length)];
-    if (next === undefined) return false;
-    const { onReply } = next;
-    const isRepeated = this.below(100) < this.duplicatePercent;
-    // The duplicate may arrive before the reply is received, or long after.
-    if (isRepeated) this.#sent.push({ ...next, onReply: null });
-    this.#sent.splice(this.#sent.indexOf(next), 1);
-    void this.#serve(next).then((outcome) => onReply?.(outcome));
-    await new Promise(setImmediate);
-    return true;
-  }
-
-  /** Delivers steps until all remaining ones are blocked. */
-  async drain(): Promise<void> {
-    while (await this.step());
-  }
-
-  /**
-   * Simulates a crash of all nodes. Each step in flight is lost, or arrives but its reply is lost.
-   */
-  crashAll(): void {
-    this.#sent = this.#sent.filter(() => this.below(2) === 0);
-    for (const sent of this.#sent) sent.onReply = null;
-    this.#finalizer = new TxnFinalizer(this);
-    for (const { shard } of this.shards) this.elect(shard);
-  }
-
-  /** Runs the recovery timer as if all transaction records were overdue. */
-  runRecovery(): void {
-    const recovery = new TxnRecovery(this.#finalizer);
-    const led = this.shards.map(({ shard, leader }) => ({
-      id: shard,
-      keyspace: leader.keyspace,
-      term: this.#coordinators.get(shard)!.length,
-    }));
-    for (const nowMs of [0, 10_000]) recovery.scan(led, nowMs);
-  }
-
-  /** Runs steps and recovery until no transaction is open. */
-  async settle(): Promise<void> {
-    // An operation that was just started has not sent its first step yet.
-    await new Promise(setImmediate);
-    await this.drain();
-    let rounds = 0;
-    while (this.#sent.length > 0 || this.#hasOpenTxns) {
-      const count = this.#sent.length;
-      invariant(rounds++ < RECOVERY_ROUNDS_MAX, "every transaction ends");
-      this.runRecovery();
-      invariant(this.#sent.length > count, "no step waits forever");
-      await this.drain();
-      void this.#finalizer.cleanUp();
-      await this.drain();
-    }
-  }
-
-  get #hasOpenTxns(): boolean {
-    return this.shards.some(({ leader: { keyspace } }) => {
-      return preparedTxns(keyspace).length + committedTxns(keyspace).length > 0;
-    });
-  }
-
-  #isBlocked({ shard, command, args }: InFlightStep): boolean {
-    if (command !== prepareTxnCommand && !isCommit(command) && !isClientCommand(command)) {
-      return false;
-    }
-    const { keyspace, sessions } = this.shards[shard - 1]!.leader;
-    const { ownership } = keyspace;
-    if (!isClientCommand(command)) {
-      const txn = isCommit(command) ? readCommit(args).requestId : readTxnHeader(args, 5);
-      const { owner: gateway, number } = txn;
-      if (!isCoordinatorDriven(txn) && !sessions.isNew(gateway, number)) return false;
-      const isOut = preparedTxns(keyspace).some(
-        (given) => given.owner === gateway && given.number === number,
-      );
-      if (isOut) return false;
-      const { allSlots, noWait } = flagsFrom(args.bytesAt(1)[isCommit(command) ? 24 : 28]!);
-      if (noWait && !isCommit(command)) return false;
-      if (allSlots && ownership.hasLocks) return true;
-    }
-    return namedKeys(command, args).keys.some((key) =>
-      ownership.isLocked(slotOf(viewOf(key), 0, key.length)),
-    );
-  }
-
-  #serve(sent: InFlightStep): Promise<Outcome> {
-    const { shard, command, args } = sent;
-    const coordinators = this.#coordinators.get(shard)!;
-    // Sometimes the step reaches a deposed leader that is unaware of its successor.
-    const leaderState =
-      (this.below(8) === 0 ? coordinators.at(-2) : undefined) ?? coordinators.at(-1)!;
-    if (command === requestTxnCommand) {
-      const deciding = leaderState.runRequest(readTxnRequest(args));
-      return deciding.then((end) => (end.outcome === "done" ? asBulk(end.reply) : end));
-    }
-    if (command === queryStatusCommand) {
-      const { txn, participant } = readStatusQuery(args);
-      return Promise.resolve(asBulk(leaderState.answerStatusQuery(txn, participant)));
-    }
-    const leader = { term: coordinators.length, latestMs: Infinity };
-    if (comesFromOtherShard(command.id)) checkBeforePropose(command.id, args, leader);
-    return Promise.resolve({ outcome: "done", reply: this.#apply(sent) });
-  }
-
-  #apply({ shard, command, args, database }: InFlightStep): Uint8Array {
-    const one = this.shards[shard - 1]!;
-    const { ownership } = one.leader.keyspace;
-    const isHere = ({ keys }: NamedKeys): boolean =>
-      keys.every((key) => ownership.has(slotOf(viewOf(key), 0, key.length)));
-    if (isClientCommand(command) && !isHere(namedKeys(command, args))) return MOVED;
     this.reference.timeMs += this.below(this.stepMsMax);
     one.timeMs = this.reference.timeMs;
     one.seed = this.reference.seed;
@@ -330,7 +72,7 @@ export class TxnHarness implements LogPort {
     const keys = names.map((name) => Buffer.from(name));
     const open = keys.filter((key) => {
       const slot = slotOf(viewOf(key), 0, key.length);
-      return !this.#ownerOf(slot).leader.keyspace.ownership.isLocked(slot);
+      return !this.ownerOf(slot).leader.keyspace.ownership.isLocked(slot);
     });
     const listOf = (shardOf: (slot: number) => ShardTester): Uint8Array => {
       const watched = open.map((key) => {
@@ -339,7 +81,7 @@ export class TxnHarness implements LogPort {
       });
       return encodeWatchList(watched);
     };
-    const list = listOf((slot) => this.#ownerOf(slot));
+    const list = listOf((slot) => this.ownerOf(slot));
     const text = Buffer.from(list).toString("latin1");
     if (open.length > 0)
       this.#referenceWatched.set(
@@ -347,10 +89,6 @@ export class TxnHarness implements LogPort {
         listOf(() => this.reference),
       );
     return list;
-  }
-
-  #ownerOf(slot: number): ShardTester {
-    return this.shards[this.map.shardOf(slot) - 1]!;
   }
 
   /** Migrates a few unlocked slots between two random shards. */
@@ -385,26 +123,11 @@ export class TxnHarness implements LogPort {
   }
 }
 
-function asBulk(bytes: Uint8Array | null): Outcome {
-  const parts = bytes === null ? ["$-1"] : [`$${bytes.length}\r\n`, bytes];
-  return {
-    outcome: "done",
-    reply: Buffer.concat([...parts, "\r\n"].map((part) => Buffer.from(part))),
-  };
-}
-
-function watchedIn(keyspace: Keyspace, key: Uint8Array): WatchedKey {
+/** Returns the version that `WATCH` would record for a key of database 0. */
+export function watchedIn(keyspace: Keyspace, key: Uint8Array): WatchedKey {
   const ref = keyspace.peek(0, viewOf(key), 0, key.length);
   const present = ref !== 0;
   const index = present ? keyspace.versionIndexOf(ref) : keyspace.writeVersion;
   const position = present ? keyspace.versionPositionOf(ref) : 0;
   return { database: 0, key, present, index, position };
-}
-
-function isCommit(command: DataCommand): boolean {
-  return unscripted(command.id) === commitTxnCommand.id;
-}
-
-function isClientCommand({ name }: DataCommand): boolean {
-  return !name.startsWith("kvorum.");
 }

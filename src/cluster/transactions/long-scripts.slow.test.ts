@@ -1,0 +1,131 @@
+// Tests cross-shard scripts that run in real threads.
+import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
+import { scriptThreads } from "../../bootstrap/script-threads.ts";
+import { loadScripts } from "../../lua/loaded-engine.ts";
+import { nodeClock } from "../../platform/system/node-clock.ts";
+import { nodeScheduler } from "../../platform/system/node-scheduler.ts";
+import type { TxnScripts } from "../../replica/cross-shard/txn-scripts.ts";
+import { noServices } from "../../replica/scripts/script-services.ts";
+import { GroupHarness } from "./testing/group-harness.ts";
+import { script } from "./testing/group-mix.ts";
+
+const KEYS = ["far", "own"];
+const WRITE = "redis.call('incr', 'far') redis.call('incr', 'own')";
+/** Loops while `isHeld` is true. On the reference shard, it ends immediately. */
+const LOOP = "while redis.acl_check_cmd('get', 'gate') == false do end";
+
+let harness: GroupHarness;
+let isHeld = false;
+let polls = 0;
+
+beforeAll(async () => {
+  // Only a test that skips time may reach this limit, however slowly a thread starts.
+  changeLimits({ txnAllLockedMsMax: 600_000 });
+  await loadScripts();
+  harness = new GroupHarness(1, {
+    clock: nodeClock,
+    scheduler: nodeScheduler,
+    threads: scriptThreads!,
+  });
+  harness.migrate("far", 1);
+  harness.migrate("own", 3);
+  harness.scripts.services = {
+    ...noServices,
+    mayRun() {
+      polls++;
+      return isHeld ? "denied" : "allowed";
+    },
+  };
+});
+beforeEach(() => {
+  isHeld = true;
+  harness.expectsAborts = false;
+  harness.evaluations = 0;
+});
+afterAll(() => {
+  harness.scripts.spare.stopIfIdle(Infinity);
+  changeLimits({});
+});
+
+async function stepUntil(isReached: () => boolean): Promise<void> {
+  while (!isReached()) expect(await harness.step()).toBe(true);
+}
+
+async function untilInThread(): Promise<TxnScripts> {
+  const find = (): TxnScripts | undefined =>
+    [...harness.groups.values()]
+      .flatMap(({ running }) => Array.from(running))
+      .find(({ scripts }) => scripts.usesThread)?.scripts;
+  await stepUntil(() => find() !== undefined);
+  return find()!;
+}
+
+async function untilLoopingInThread(): Promise<TxnScripts> {
+  const scripts = await untilInThread();
+  polls = 0;
+  await stepUntil(() => polls > 0);
+  return scripts;
+}
+
+test("a long script keeps its writes while other slots change", async () => {
+  const reply = harness.send(
+    script(`${WRITE} ${LOOP} ${WRITE} return redis.call('incr', 'own')`, KEYS),
+  );
+  await untilLoopingInThread();
+  harness.migrate("other", 3);
+  expect(harness.runLocally(["incr", "other"])).toBe(":1\r\n");
+  isHeld = false;
+  await harness.settle();
+  expect(await reply).toBe(":3\r\n");
+  harness.check();
+});
+
+test("a chain of 200 remote reads waits for each reply instead of running again", async () => {
+  for (let link = 0; link < 200; link++) harness.runLocally(["set", `{far}${link}`, link + 1]);
+  const chain = `local at = 0
+    for i = 1, 200 do at = redis.call('get', '{far}' .. at) redis.call('rpush', '{own}path', at) end
+    return at`;
+  const reply = harness.send(script(chain, KEYS));
+  const scripts = await untilInThread();
+  await harness.settle();
+  expect(await reply).toBe("$3\r\n200\r\n");
+  expect(scripts.awaitsReplies).toBe(true);
+  expect(harness.evaluations).toBeLessThanOrEqual(200);
+  harness.check();
+});
+
+test("a killed script has no effect", async () => {
+  harness.expectsAborts = true;
+  const reply = harness.send(script(`${WRITE} ${LOOP}`, KEYS));
+  const scripts = await untilLoopingInThread();
+  expect(scripts.kill(true)).toMatch(/^BUSY/u);
+  expect(scripts.kill(false)).toBeNull();
+  await harness.settle();
+  expect(await reply).toMatch(/^-ERR.*killed/u);
+  harness.check();
+});
+
+test("a script that locks all slots for too long is aborted, and the next one waits", async () => {
+  harness.expectsAborts = true;
+  const reply = harness.send(script(`redis.call('dbsize') ${WRITE} ${LOOP}`, KEYS));
+  const { allLockedSinceMs } = await untilLoopingInThread();
+  const { time, counts } = harness;
+  expect(harness.isLocked("other")).toBe(true);
+  time.skippedMs += limits.txnAllLockedMsMax;
+  await stepUntil(() => harness.unansweredCount === 0);
+  expect(await reply).toMatch(/^-ERR.*locked all shards for longer/u);
+
+  harness.expectsAborts = false;
+  const next = harness.send(script("return #redis.call('keys', 'none')", KEYS));
+  const { globalLocks } = counts;
+  await stepUntil(() => {
+    time.skippedMs += limits.txnAllLockedMsMax / 50;
+    return counts.globalLocks > globalLocks;
+  });
+  expect(time.monotonicMs() - allLockedSinceMs).toBeGreaterThan(2 * limits.txnAllLockedMsMax);
+  expect(harness.isLocked("other")).toBe(false);
+  await harness.settle();
+  expect(await next).toBe(":0\r\n");
+  harness.check();
+});
