@@ -283,8 +283,12 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
     seed: 1,
-    short: true,
+    commands: 400,
     workload: "standby",
+    fault: "snapshot",
+    splits: true,
+    tuning: { ...SLOW_LINKS, clients: 3, thinkMs: 50 },
+    limits: { standbyBatchBytes: 1024 },
     rule: "a standby has the primary's data",
   },
   clockUpperBoundIgnored: byScenario("clock behind", 8, "expiring strings are linearizable"),

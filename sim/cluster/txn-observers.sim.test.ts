@@ -2,7 +2,7 @@
 // transactions. The keys `b`, `c` and `a` are in three different shards.
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import type { FeedEvent } from "../../src/cluster/changefeed/feed-types.ts";
-import { CommandId } from "../../src/commands/ids.ts";
+import { isFinalizeStep } from "../../src/commands/internal/proposal-checks.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { sleep } from "../../src/platform/clock.ts";
 import { DirectKeyspace } from "../../src/replica/changefeed/testing/mirror.ts";
@@ -33,7 +33,7 @@ function delayParts(ms: number): void {
   const { logs } = nodeOf().transactions;
   const run = logs.run.bind(logs);
   const spy = vi.spyOn(logs, "run").mockImplementation(async (shard, command, ...rest) => {
-    if (command.id === CommandId.runPart) await sleep(site.process.scheduler, ms);
+    if (isFinalizeStep(command.id)) await sleep(site.process.scheduler, ms);
     return run(shard, command, ...rest);
   });
   onTestFinished(() => spy.mockRestore());
@@ -110,6 +110,22 @@ test.each([
   await send(writes, clients[1]);
   await site.advance(50);
   expect(heard.toSorted()).toEqual(["0 invalidate a", "0 invalidate b"]);
+});
+
+test.each([
+  ["MSET a new b new", ["b"]],
+  ["FLUSHALL", null],
+])("a stale read between the commit of %s and its part is invalidated", async (write, keys) => {
+  await send("SET b old");
+  const [client, heard] = [site.client(), [] as PlainValue[]];
+  onTestFinished(() => client.close());
+  delayParts(50);
+  await send(write);
+  await send("HELLO 3; CLIENT TRACKING ON; KV.CONSISTENCY stale", client);
+  client.onPush = (push) => heard.push(plain(push));
+  expect(await send("GET b", client)).toEqual(["old"]);
+  await site.advance(100);
+  expect(heard).toEqual([["invalidate", keys]]);
 });
 
 test("a part wakes blocked clients", async () => {

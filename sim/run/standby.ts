@@ -26,7 +26,7 @@ const FAULT_NAMES = ["power cut", "stop", "pause", "isolate", FAILPOINT_FAULT, D
 const FAULT_EVERY_MS = [300, 2_500] as const;
 /** The latest start of replication. By then, the initial snapshot has data of all workloads. */
 const FOLLOW_AFTER_MS_MAX = 2_000;
-const READ_EVERY_MS_MAX = 100;
+const READ_EVERY_MS_MAX = 40;
 /** The time after the faults within which the standby must have the primary's data. */
 const CAUGHT_UP_MS = 60_000;
 const COMPARE_EVERY_MS = 500;

@@ -7,6 +7,11 @@ import type {
   WriteOrigin,
 } from "../../commands/command.ts";
 import { isValidDatabaseChange } from "../../commands/keys/databases.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { readTxnHeader } from "../../commands/internal/txn-format.ts";
+import { preparedTxn } from "../../commands/internal/txn-records.ts";
+import { changesFor } from "../../commands/internal/txn-steps.ts";
+import { isTxnLock } from "../../storage/ownership.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -25,6 +30,8 @@ export interface ChangeListener {
   changed(key: Uint8Array, writer: WriteOrigin): void;
   /** Reports that any key may have changed. */
   changedAll(): void;
+  /** Whether clients may have cached the result of a stale read. */
+  readonly hasStaleReads?: boolean;
 }
 
 const NO_WRITER: WriteOrigin = { session: 0, sequence: null };
@@ -42,6 +49,8 @@ export class KeyChangeObserver implements CommandObserver {
 
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
     const { id, events } = command;
+    if (id === CommandId.finalizeTxn && this.#listener.hasStaleReads === true)
+      this.#reportAgain(context, args);
     const isStored = context.database < DATABASE_COUNT;
     const find = events === "invalidatesKey" ? firstKey : eventRules.get(id)?.keys;
     const keys = isStored && find !== undefined ? find(context, args) : [];
@@ -54,6 +63,20 @@ export class KeyChangeObserver implements CommandObserver {
     }
     if (isStored && events === "invalidatesAll" && isValidDatabaseChange(command, args))
       this.#listener.changedAll();
+  }
+
+  /**
+   * A commit with values reports the keys of all shards. Until a participant has stored its own, a
+   * stale read can still return their old values.
+   */
+  #reportAgain({ keyspace }: CommandContext, args: Args): void {
+    const prepared = preparedTxn(keyspace, readTxnHeader(args, 8));
+    if (prepared === null || !isTxnLock(prepared.lock)) return;
+    const changes = changesFor(prepared, args.bytesAt(2));
+    const keys = changes === null ? [] : keyspace.txnKeys.keysIn(changes);
+    if (keys === null) return this.#listener.changedAll();
+    for (const { database, key } of keys)
+      if (database < DATABASE_COUNT) this.#listener.changed(key, NO_WRITER);
   }
 
   onMiss(context: CommandContext, view: DataView, offset: number, length: number): void {

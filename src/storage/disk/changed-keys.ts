@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import { DATABASE_COUNT, type Ref } from "../keyspace.ts";
 import { isTxnLock } from "../ownership.ts";
-import { readChanges, type RemovedKey } from "../slots/txn-changes.ts";
+import { readChanges, type RemovedKey, type TxnChanges } from "../slots/txn-changes.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
 import type { KeyspaceStore } from "../store.ts";
 import type { StoredDatabase } from "../tables/database.ts";
@@ -22,6 +22,13 @@ class KeyCollector extends RecordLoader {
   }
 }
 
+/** Returns the keys that a transaction writes or removes individually. */
+export function keysChangedBy(store: KeyspaceStore, changes: TxnChanges): RemovedKey[] {
+  const collector = new KeyCollector(store);
+  if (changes.content.length > 0) collector.loadWhole(changes.content);
+  return [...changes.removed, ...collector.keys, ...changes.lost];
+}
+
 /**
  * @param onRecord Called with each existing record that will be replaced or removed.
  * @throws DbError `VALUE_CORRUPT` if a leaf is corrupt.
@@ -31,16 +38,14 @@ export function loadChangedKeys(
   changes: Uint8Array,
   onRecord: ((database: number, ref: Ref) => void) | null,
 ): void {
-  const { databaseChanges, removed, content, lost } = readChanges(changes);
-  const collector = new KeyCollector(store);
-  if (content.length > 0) collector.loadWhole(content);
+  const decoded = readChanges(changes);
   // The keys are changed after these flushes and swaps.
   const databases: (StoredDatabase | null)[] = [...store.databases];
-  for (const { first, second } of databaseChanges) {
+  for (const { first, second } of decoded.databaseChanges) {
     if (second === null) databases[first] = null;
     else [databases[first], databases[second]] = [databases[second]!, databases[first]!];
   }
-  for (const { database, key } of [...removed, ...collector.keys, ...lost]) {
+  for (const { database, key } of keysChangedBy(store, decoded)) {
     const db = databases[database];
     const ref = db ? store.locate(db, key, viewOf(key), 0, key.length) : 0;
     if (ref !== 0) onRecord?.(store.databases.indexOf(db!), ref);

@@ -1,6 +1,7 @@
 // A shard's side of a cross-shard transaction: locks slots, reads the records of keys for the
 // coordinator shard, and applies the resulting changes.
 import { setUint53, viewOf } from "../../base/bytes.ts";
+import { keysChangedBy } from "../disk/changed-keys.ts";
 import { invariant } from "../../base/invariant.ts";
 import {
   DATABASE_COUNT,
@@ -191,6 +192,12 @@ export class TxnKeys {
     if (policy?.isOnlyReplica() !== true) return;
     for (const { database, key } of lost) markValueLost(store, database, key);
     if (!store.isTentative) policy.onValueLost();
+  }
+
+  /** Returns the keys that {@link applyChanges} changes, or null if it changes whole databases. */
+  keysIn(changes: Uint8Array): RemovedKey[] | null {
+    const decoded = readChanges(changes);
+    return decoded.databaseChanges.length > 0 ? null : keysChangedBy(this.#store, decoded);
   }
 
   #remove({ database, key }: RemovedKey): void {

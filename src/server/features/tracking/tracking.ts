@@ -37,6 +37,7 @@ export class Tracking implements ChangeListener, FeaturePart {
   readonly broadcasts: Broadcasts = new Broadcasts();
   /** The tracking clients by client ID. */
   readonly clients: Map<number, TrackedClient> = new Map();
+  hasStaleReads = false;
   readonly #server: RespServer;
   /** The clients that have pending invalidations. */
   readonly #withPending = new Set<TrackedClient>();
@@ -104,6 +105,7 @@ export class Tracking implements ChangeListener, FeaturePart {
     this.clients.delete(session.id);
     if (this.clients.size > 0) return;
     this.keys.clear();
+    this.hasStaleReads = false;
     this.#setEnabled(false);
   }
 
@@ -122,6 +124,7 @@ export class Tracking implements ChangeListener, FeaturePart {
     const isTracked = client.shouldTrack(operation);
     const isTransaction = isExec && transaction !== null;
     if (!isTransaction && !reads(entry)) return;
+    this.hasStaleReads ||= session.state.readConsistency.consistency === "stale";
     // A blocking read must not delay invalidations while it waits.
     const waits = entry.data?.waits;
     if (waits === undefined || !(waits.timeoutMs(args) >= 0)) client.newestRead = operation;
