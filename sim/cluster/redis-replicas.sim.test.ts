@@ -1,7 +1,8 @@
 // Tests a simulated node with Redis replicas that are unresponsive, disconnect, or resync
 // repeatedly.
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { changeLimits } from "../../src/base/limits/limits.ts";
+import { PinnedCut } from "../../src/cluster/backup/pinned-cut.ts";
 import type { Connection } from "../../src/platform/network.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
@@ -189,11 +190,16 @@ test.each(["none", "all"] as const)(
       "RPUSH a early",
       "EXEC",
     ];
-    await site.run(site.client().callAll(lines.map((line) => line.split(" "))));
-    const file = await FakeRedisReplica.requestSync(site, 0, "SYNC");
-    await file.hasFile();
+    // A full resync first waits for earlier parts, so commit just before its cut.
+    const create = vi.spyOn(PinnedCut, "create").mockImplementation(async (...parameters) => {
+      create.mockRestore();
+      await site.client().callAll(lines.map((line) => line.split(" ")));
+      return PinnedCut.create(...parameters);
+    });
     const replica = await FakeRedisReplica.requestSync(site, 1);
     await replica.hasFile();
+    const file = await FakeRedisReplica.requestSync(site, 0, "SYNC");
+    await file.hasFile();
     held.release();
     await replica.goOnline();
     await replica.receives(/rpush/i);
