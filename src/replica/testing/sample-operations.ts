@@ -167,6 +167,7 @@ export class SampleClient {
         [{ shard: 1, changes: this.#part() }],
         [{ requestId: TXN, reply: Buffer.from("+OK\r\n") }],
       ),
+      "last-followed": [0],
       "find-token": ["token", stamp],
       "store-token": ["token", stamp, "+OK\r\n"],
       "export-values": [-1, 1e6, "l", "z"],

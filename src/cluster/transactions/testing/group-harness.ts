@@ -33,6 +33,7 @@ import { EmptyShard } from "../../../replica/cross-shard/empty-shard.ts";
 import type { EvaluatingReplica } from "../../../replica/cross-shard/evaluator.ts";
 import { serveEvaluation } from "../../../replica/cross-shard/serve-evaluation.ts";
 import { decodeCall } from "../../../replica/cross-shard/sharded-data.ts";
+import { TxnPacer } from "../../../replica/cross-shard/txn-pacer.ts";
 import { type Outcome, uncertainFailure } from "../../../replica/outcome.ts";
 import { ScriptRunner } from "../../../replica/scripts/script-runner.ts";
 import { migrateSlots, slot } from "../../../replica/testing/migration-scenario.ts";
@@ -278,6 +279,7 @@ export class GroupHarness extends ShardNetwork {
       scheduler: this.time,
       scripts: this.scripts,
       counts: this.counts,
+      pacer: new TxnPacer(this.time, () => true),
       settings: { workMax: Infinity, semantics: LATEST_SEMANTICS },
       empty: this.#empty,
       onFatal: this.onFatal,
