@@ -81,7 +81,11 @@ test.each([10, 200_000])("a costly split is undone around a value of %i bytes", 
   const site = await grownCluster();
   await site.command(`SET c ${"v".repeat(bytes)}`);
   const home = bytes > SMALL_LIMITS.slotBytesMax ? shardOf(site, "c") : 1;
-  await site.waitFor(() => site.isSettled && ownerCount(site) === 1, scatteredReads(site));
+  await site.waitFor(() => nodeOf(site).shardSet.plan.undone !== undefined, scatteredReads(site));
+  const { leader } = site;
+  leader.kill();
+  leader.start();
+  await site.waitFor(() => site.isSettled && ownerCount(site) === 1);
   await site.advance(3_000);
   expect(nodeOf(site).router.map.owners).toEqual([home]);
   expect(viewOf(site).advice().reason).toContain("the next one waits 24 h");
