@@ -20,6 +20,7 @@ import {
   encodeCall,
   type ShardedData,
 } from "../../replica/cross-shard/sharded-data.ts";
+import { RUN_STOPPED } from "../../replica/cross-shard/txn-run.ts";
 import type { SlotOwners } from "./cross-shard-operation.ts";
 import { bytesOf, type LogPort } from "./log-port.ts";
 
@@ -36,6 +37,7 @@ interface ShardReads {
 export class CommandRead implements ShardedData {
   readonly pinned: PinnedValues;
   readonly hashSeed: readonly [number, number];
+  work = 0;
   readonly #empty: EmptyShard;
   readonly #map: SlotOwners;
   readonly #reads = new Map<string, ShardReads>();
@@ -55,7 +57,7 @@ export class CommandRead implements ShardedData {
     const all = [...this.#reads.values()];
     await Promise.all(
       all.map(async (reads) => {
-        const args = readStepsArguments(reads.steps, reads.protocol);
+        const args = readStepsArguments(reads.steps, reads.protocol, all.length);
         const bytes = bytesOf(await port.run(reads.shard, readStepsCommand, args));
         reads.replies = bytes && new StepReplies(bytes, reads.steps.length);
       }),
@@ -92,6 +94,7 @@ export class CommandRead implements ShardedData {
   call(call: ClientCall): Uint8Array {
     const [operation, slot] = [encodeCall(call), firstSlotOf(call.command, call.args)];
     const known = slot === NO_SLOT ? null : this.#fetched(this.shardOf(slot), call, operation);
+    if (!this.#isPossible) return RUN_STOPPED;
     return known ?? this.#empty.evaluate({ operation, seed: 0 }, this.pinned).reply;
   }
 
@@ -132,6 +135,9 @@ export class CommandRead implements ShardedData {
   }
 
   rollBackTo(): void {}
+
+  /** No values are gathered here, and the shards announce their own work. */
+  announceLongWork(): void {}
 
   abortAsTooLarge(): void {
     this.#isPossible = false;

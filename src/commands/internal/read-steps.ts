@@ -51,9 +51,19 @@ export const readStepsCommand: DataCommand = internalCommand("transactions", {
   },
 });
 
-/** Encodes the arguments that run the steps. */
-export function readStepsArguments(steps: readonly Uint8Array[], protocol: number): Args {
-  return argsOfParts([Uint8Array.of(protocol), ...steps]);
+/**
+ * Encodes the arguments that run the steps.
+ *
+ * @param shares For a transaction, the number of requests among which its work limit is divided. If
+ *   the steps exceed their share, none gets a reply. Requires feature level 14.
+ */
+export function readStepsArguments(
+  steps: readonly Uint8Array[],
+  protocol: number,
+  shares = 0,
+): Args {
+  const head = shares === 0 ? [protocol] : [protocol, shares & 0xff, shares >>> 8];
+  return argsOfParts([Uint8Array.from(head), ...steps]);
 }
 
 /** Gives access to the replies of the steps that a shard has run. */
@@ -92,13 +102,16 @@ function read(context: CommandContext, args: Args, reply: ReplyWriter): void {
   head.writeDoubleLE(keyspace.writeVersion, 0);
   head.writeUInt16LE(keyspace.writePosition, 8);
   replies.reset(args.bytes[args.offset(1)]!);
-  for (let index = FIRST_STEP; index < args.count && !areTooLong(); index++) {
+  const shares = args.length(1) > 1 ? args.view.getUint16(args.offset(1) + 1, true) : 0;
+  const isOverLimit = (): boolean => areTooLong() || context.work * shares > context.workMax;
+  context.work = 0;
+  for (let index = FIRST_STEP; index < args.count && !isOverLimit(); index++) {
     const command = enterStep(context, args, index);
-    context.work = 0;
+    if (shares === 0) context.work = 0;
     if (readableKeys(context, command) !== null) command.apply(context, stepArgs, replies);
     head.writeUInt32LE(replies.length, POINT_BYTES + (index - FIRST_STEP) * END_BYTES);
   }
-  const isRejected = areTooLong();
+  const isRejected = isOverLimit();
   const bytes = replies.take();
   replyBytes(reply, isRejected ? head.fill(0, POINT_BYTES) : Buffer.concat([head, bytes]));
 }

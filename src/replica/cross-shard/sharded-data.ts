@@ -44,6 +44,10 @@ export interface ShardedData {
   readonly pinned: PinnedValues;
   /** The cluster's hash seed, so that a scratch keyspace orders elements as the shards do. */
   readonly hashSeed: readonly [number, number];
+  /** The work so far. A rule adds what it does outside of calls. */
+  work: number;
+  /** Tells the other nodes that a rule is about to block this one, so that they wait for it. */
+  announceLongWork(): void;
   shardOf(slot: number): number;
   /**
    * Runs a command whose keys are in one shard, and returns its RESP reply. A write becomes a step

@@ -6,7 +6,7 @@ import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { visitSlots } from "../../commands/internal/operation-keys.ts";
-import type { TxnId, TxnOutcome } from "../../commands/internal/txn-format.ts";
+import { coordinatorOf, type TxnId, type TxnOutcome } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import type { ShardCall } from "./call-graph.ts";
 import type { EmptyShard } from "./empty-shard.ts";
@@ -169,6 +169,10 @@ export class TxnRun implements ShardedData {
 
   random32(): number {
     return mixSeed(~this.#seed, ++this.draws);
+  }
+
+  announceLongWork(): void {
+    this.#local.localReplica(coordinatorOf(this.#locks.txn))?.applier.context.onLongWork?.();
   }
 
   abortAsTooLarge(): void {

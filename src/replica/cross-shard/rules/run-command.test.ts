@@ -112,6 +112,15 @@ test("the work limit applies", () => {
     expect(tester.run(line)).toMatch(/^-ERR/u);
 });
 
+test("the work on gathered values is counted, and announced if it is long", () => {
+  changeLimits({ longWorkElements: 5 });
+  const tester = newTester();
+  tester.run("sadd s 1 2 3\nsunion s {a}s");
+  expect([tester.work, tester.hasAnnounced]).toEqual([3, false]);
+  tester.run("sadd {a}s 4 5\nsunion s {a}s\nsort s by w*");
+  expect([tester.work, tester.hasAnnounced]).toEqual([8, true]);
+});
+
 test("SCAN returns the pages of one shard", () => {
   const tester = new RuleTester(3);
   tester.run(`mset ${many(60, (n) => `{${n % 20}}${"k".repeat(n % 7 ? 1 : 1500)}${n} v`)}`);

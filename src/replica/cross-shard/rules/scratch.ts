@@ -50,16 +50,19 @@ let spare: Scratch | null = null;
 
 /** Calls `use` with an empty keyspace, which is discarded if `use` throws. */
 export function withScratch<Result>(
-  { hashSeed, pinned }: ShardedData,
+  data: ShardedData,
   { database, protocol }: ClientCall,
   use: (scratch: Scratch) => Result,
 ): Result {
+  const { hashSeed, pinned } = data;
   const isReusable = spare?.hashSeed.every((seed, at) => seed === hashSeed[at]) === true;
   const scratch = isReusable ? spare! : new Scratch(hashSeed);
   spare = null;
   const { context } = scratch;
   const { keyspace } = context;
   context.database = database;
+  context.work = 0;
+  context.onLongWork = () => data.announceLongWork();
   // Random numbers only key temporary hash tables here, so they must be secret but need not vary.
   context.seed(...hashSeed);
   scratch.reply.reset(protocol);
@@ -67,6 +70,9 @@ export function withScratch<Result>(
   keyspace.begin();
   context.runPinned(pinned, () => (result = use(scratch)));
   keyspace.rollback();
+  data.work += context.work;
+  // The spare keyspace must not keep the run in memory.
+  context.onLongWork = null;
   if (keyspace.store.arena.segments.touchedBytes <= KEPT_BYTES_MAX) spare = scratch;
   return result;
 }

@@ -70,6 +70,9 @@ export class RuleTester implements ShardedData {
   writes: { readonly shard: number; readonly call: ClientCall; readonly reply: string }[] = [];
   transferredBytes = 0;
   isAborted = false;
+  /** What the rules have reported about their own work. */
+  work = 0;
+  hasAnnounced = false;
   /** The commands that have succeeded by their rules. */
   readonly divided: Set<string> = new Set();
   onChange: (command: readonly Uint8Array[] | null) => void = () => {};
@@ -131,6 +134,10 @@ export class RuleTester implements ShardedData {
 
   random32(): number {
     return Math.imul(++this.#draws, 0x9e3779b1) >>> 0;
+  }
+
+  announceLongWork(): void {
+    this.hasAnnounced = true;
   }
 
   abortAsTooLarge(): void {
