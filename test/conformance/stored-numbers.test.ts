@@ -53,7 +53,7 @@ const TABLES: readonly (readonly [name: string, table: object, pins: string])[] 
     Semantics,
     `
     first=1 limitedWork=2 hashInsertionOrder=3 redis8Payloads=4 exactlyOnceRetries=5
-    queuesAndLocks=6 redis8=7 uniformChecks=8`,
+    queuesAndLocks=6 redis8=7 uniformChecks=8 txnMarkers=9`,
   ],
   ["ClaimQueue", ClaimQueue, "released=0 delivered=1"],
   ["GroupSection", GroupSection, "number=0 consumers=1 consumerNames=2 end=3"],

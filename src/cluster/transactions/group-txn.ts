@@ -1,7 +1,6 @@
 // Drives the transaction of a group of requests through its attempts and its commit, and answers
 // the requests. See docs/internals/cross-shard-transactions.md.
 import { viewOf } from "../../base/bytes.ts";
-import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { recordMiss } from "../../commands/arguments.ts";
 import { operationDatabase } from "../../commands/internal/operation.ts";
@@ -129,10 +128,9 @@ export class GroupTxn {
       reply: storedReplyOf(reply, own),
     }));
     const [{ timeMs }, outcomes] = [run.pinned, run.parts()];
-    failpoints.reached?.("txn.prepared");
     this.state = "committing";
     const args = decisionArguments(locks.txn, timeMs, outcomes, requests);
-    const outcome = await this.#host.port.run(this.#coordinator.shard, commitPartsCommand, args);
+    const outcome = await this.#coordinator.decide(commitPartsCommand, args);
     const reply = bytesOf(outcome);
     if (reply !== null && reply[0] !== TxnStatus.done) {
       this.#end(locks, { timeMs, outcomes: unpackOutcomes(reply.subarray(1)) });
@@ -144,7 +142,6 @@ export class GroupTxn {
       for (const { member } of decided) member.answer(outcome);
       return TxnStatus.done;
     }
-    failpoints.reached?.("txn.committed");
     this.state = "committed";
     this.#host.counts.commits++;
     this.#end(locks, { timeMs, outcomes });

@@ -32,6 +32,8 @@ import {
   prepareTxnCommand,
   readPrepareReply,
 } from "../../commands/internal/txn-steps.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import type { Args } from "../../resp/args.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import { type Outcome, type Failure, waitFailure, notExecuted } from "../../replica/outcome.ts";
 import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
@@ -164,10 +166,7 @@ export class TxnCoordinator {
     const txn = txnHeaderOf(id, this.replica.clock.acceptedMsMax);
     const flags = noWait ? { ...transaction.flags, noWait } : transaction.flags;
     const { parts, participants } = await prepareAll(this.#port, txn, this.shard, toPrepare, flags);
-    if (Array.isArray(parts)) {
-      failpoints.reached?.("txn.prepared");
-      return this.#commit(transaction, id, parts);
-    }
+    if (Array.isArray(parts)) return this.#commit(transaction, id, parts);
     void this.end(id, participants, UNCHANGED);
     if (typeof parts !== "number") return parts;
     if (parts === TxnStatus.tooLarge) return this.#rejectAsTooLarge(transaction);
@@ -197,6 +196,14 @@ export class TxnCoordinator {
     return { ...outcome, reply: Uint8Array.of(TxnStatus.tooLarge) };
   }
 
+  /** Logs the commit step of a transaction, or the rejection of a request. */
+  async decide(command: DataCommand, args: Args, isRejection = false): Promise<Outcome> {
+    if (!isRejection) failpoints.reached?.("txn.prepared");
+    const outcome = await this.#port.run(this.shard, command, args);
+    if (outcome.outcome === "done") failpoints.reached?.("txn.committed");
+    return outcome;
+  }
+
   async #commit(transaction: TxnRequest, id: TxnId, parts: TxnPart[]): Promise<Outcome> {
     const { requestId, flags, protocol, isScript, shards, operation } = transaction;
     invariant(
@@ -205,13 +212,16 @@ export class TxnCoordinator {
     );
     const commit = { requestId, txnId: id, flags, protocol, own: shards.at(-1)!.names, parts };
     const command = scriptedIf(isScript, commitTxnCommand);
-    const outcome = await this.#port.run(this.shard, command, commitArguments(commit, operation));
+    const outcome = await this.decide(
+      command,
+      commitArguments(commit, operation),
+      flags.isRejected,
+    );
     const participants = parts.map(({ shard }) => shard);
     if (outcome.outcome !== "done") {
       void this.end(id, participants, resultOfFailedCommit(outcome));
       return outcome;
     }
-    failpoints.reached?.("txn.committed");
     const bytes = bytesOf(outcome);
     invariant(bytes !== null, "a commit step that has run replies with a bulk string");
     const result = readCommitReply(bytes);
