@@ -6,6 +6,7 @@ import { isFinalizeStep } from "../../src/commands/internal/proposal-checks.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { sleep } from "../../src/platform/clock.ts";
 import { DirectKeyspace } from "../../src/replica/changefeed/testing/mirror.ts";
+import { MigrationOrder } from "../../src/replica/notifications/migration-order.ts";
 import type { LocalClient } from "../../src/server/local-client.ts";
 import { dataOf } from "../run/cluster-data.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
@@ -153,4 +154,19 @@ test("the owner of each key emits the notifications of a blind write", async () 
   await send("INCR b");
   await site.advance(50);
   expect(heard).toEqual(["type_changed", "set", "incrby"]);
+});
+
+test("both shards of a migration mark their notifications with the same lock", async () => {
+  const { map } = nodeOf().router;
+  const [source, target] = [map.ownerOf(0), map.ownerOf(16_383)];
+  await send("CONFIG SET notify-keyspace-events K$");
+  const add = vi.spyOn(MigrationOrder.prototype, "add");
+  onTestFinished(() => add.mockRestore());
+  await send(`KV.SHARD MOVE ${target} 0-0`);
+  await site.until(() => map.ownerOf(0) === target);
+  const { key } = add.mock.calls[0]![0];
+  expect(add.mock.calls).toMatchObject([
+    [{ name: "slots-leaving" }, source],
+    [{ name: "slots-arriving", key }, target],
+  ]);
 });
