@@ -49,6 +49,8 @@ afterAll(() => {
 });
 
 async function stepUntil(isReached: () => boolean): Promise<void> {
+  // A request that was just delivered has not sent its first step yet.
+  await new Promise(setImmediate);
   while (!isReached()) expect(await harness.step()).toBe(true);
 }
 
@@ -78,6 +80,17 @@ test("a long script keeps its writes while other slots change", async () => {
   isHeld = false;
   await harness.settle();
   expect(await reply).toBe(":3\r\n");
+  harness.check();
+});
+
+test("a long script leaves its group, and all requests run once", async () => {
+  const count = "return redis.call('incr', '{far}count')";
+  const replies = harness.sendTogether([script(`${LOOP} ${count}`, KEYS), script(count, KEYS)]);
+  await untilLoopingInThread();
+  isHeld = false;
+  await harness.settle();
+  expect((await replies).toSorted()).toEqual([":1\r\n", ":2\r\n"]);
+  expect(harness.committed.at(-1)).toHaveLength(1);
   harness.check();
 });
 
