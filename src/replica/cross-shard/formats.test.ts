@@ -113,11 +113,12 @@ test.each([
     hits: 7,
     missed: [Buffer.of(0xbb)],
     costBytes: 2,
+    work: 6,
   };
   const reply = { budgetBytes: 5, rejection, evaluations: [one] };
   const bytes = packEvaluations(reply);
   expect(hex(bytes)).toBe(
-    golden(`${F5} ${text} 17000000 03 07000000 ${F2} 01000000 aa 01000000 bb`),
+    golden(`${F5} ${text} 1f000000 03 07000000 ${F2} ${F6} 01000000 aa 01000000 bb`),
   );
   expect(readEvaluations(bytes)).toEqual(reply);
   expect(EvaluationStatus).toEqual({ done: 0, wrongShard: 1, corrupt: 2, overBudget: 3, cold: 4 });

@@ -122,7 +122,7 @@ export class GroupHarness extends ShardNetwork {
     return this.#unanswered.size;
   }
 
-  /** Sends an operation through a gateway. Resolves to its reply, or else to its kind of outcome. */
+  /** Sends an operation through a gateway. Resolves to its reply, or to its kind of outcome. */
   async send([name, ...words]: Words, database = 0): Promise<string> {
     const sent = this.client(this.#gateway, name, words, database);
     this.#unanswered.add(sent);

@@ -48,7 +48,8 @@ export class SerialReference {
       const replies = wordsOf(call)
         .slice(0, count)
         .map((script) => this.run(decodeCall(script, 2)));
-      return `*${replies.length}\r\n${replies.map((one) => `$${one.length}\r\n${one}\r\n`).join("")}`;
+      const strings = replies.map((one) => `$${one.length}\r\n${one}\r\n`);
+      return `*${replies.length}\r\n${strings.join("")}`;
     }
     const reply = this.#apply(this.#withOwnVersions(call));
     for (const [read, replies] of this.openReads) replies.add(this.#apply(read));
