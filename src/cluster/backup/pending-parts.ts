@@ -18,9 +18,12 @@ export class PendingParts {
 
   private constructor(steps: readonly Args[]) {
     this.#steps = steps;
-    const keys = steps.flatMap((args) => namedKeys(runPartCommand, args).keys);
+    const named = steps.map((args) => namedKeys(runPartCommand, args));
+    const keys = named.flatMap((each) => each.keys);
+    // On a standby, these are the numbers by which a part skips the changes that were applied.
+    const tokens = named.flatMap((each) => each.tokens).map(({ name }) => name);
     const fences = [...new Set(keys.map(slotOfKey))].map(fenceKeyOf).flatMap(systemNamesFor);
-    this.#names = new Set([...keys, ...fences].map(nameOf));
+    this.#names = new Set([...keys, ...fences, ...tokens].map(nameOf));
   }
 
   /**

@@ -282,7 +282,7 @@ export function namedKeys(command: DataCommand, args: Args): NamedKeys {
     if (unscripted(id) === CommandId.stampedOnce) {
       tokens = [{ name: Uint8Array.from(own.bytesAt(1)), slot: slotOfStamp(own.bytesAt(2)) }];
     } else if (id === CommandId.follow) {
-      tokens = replicatedSlots(own).map((slot) => ({ name: lastNumberName(slot), slot }));
+      for (const slot of replicatedSlots(own)) tokens.push({ name: lastNumberName(slot), slot });
     } else if (id === CommandId.lock) {
       addKey(keys, fenceKeyOf(slotOf(own.view, own.offset(1), own.length(1))));
     }
