@@ -14,6 +14,7 @@ import {
 } from "../shard-plan.ts";
 import { planOperatorSplit } from "../split/split-request.ts";
 import { crossShardRatioOf, KeyUseStats, prefixOf, relatedPairsOf } from "./key-use-stats.ts";
+import { SetKeeper } from "./set-keeper.ts";
 import { withSlotsTogether } from "./slot-moves.ts";
 import { partsWithWholeSets, withPairs } from "./slot-sets.ts";
 
@@ -128,4 +129,31 @@ test("slots move to the largest one, if they can migrate and fit there", () => {
   const placed = { ...THREE, shards: THREE.shards.with(1, { ...THREE.shards[1]!, nodes: [2] }) };
   const full = new Map([[3, { bytes: bytes * 10, heldBytes: bytes * 9, leftMs: 0, cores: 2 }]]);
   expect(withSlotsTogether(placed, slots, full)).toContain("node 3 lacks the capacity");
+});
+
+test("sets that move together share the capacity of a node", async () => {
+  const shards = THREE.shards.with(0, { ...THREE.shards[0]!, nodes: [1] });
+  let plan: ShardPlan = { ...THREE, shards, isOwn: true };
+  const sized = [16_000, 16_001, 0, 1].map((slot) => ({ slot, shard: slot > 1 ? 3 : 1, bytes: 6 }));
+  const capacities = new Map([[3, { bytes: 100, heldBytes: 80, leftMs: 0, cores: 2 }]]);
+  const keeper = new SetKeeper({
+    mode: "auto",
+    waitFactor: 0,
+    meter: { measure: () => Promise.resolve(sized) },
+    sizeView: () => ({ capacities }),
+    apply: (_before, change) => {
+      ({ plan } = change);
+      return Promise.resolve();
+    },
+  });
+  await keeper.check(
+    plan,
+    [
+      [0, 16_000],
+      [1, 16_001],
+    ],
+    0,
+  );
+  expect(new Set(ownersOf(plan, [0, 1]))).toEqual(new Set([1, 3]));
+  expect(keeper.obstacle).toContain("node 3 lacks the capacity");
 });

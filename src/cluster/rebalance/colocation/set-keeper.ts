@@ -5,6 +5,7 @@ import type { SlotPair } from "./key-use-stats.ts";
 import type { ColocatingBalancer } from "./large-gathers.ts";
 import { withSlotsTogether } from "./slot-moves.ts";
 import { withPairs } from "./slot-sets.ts";
+import type { SizedSlot } from "./slot-sizes.ts";
 
 /** How long related slots must be apart before they move. Each attempt doubles the wait. */
 const STABLE_MS = 30_000;
@@ -61,10 +62,12 @@ export class SetKeeper {
     const { capacities } = this.#balancer.sizeView(before);
     let plan: ShardPlan = { ...before, sets };
     let count = 0;
+    const planned: SizedSlot[] = [];
     this.obstacle = null;
     for (const set of divided) {
       const slots = sized.filter(({ slot }) => set.includes(slot));
-      const next = withSlotsTogether(plan, slots, capacities);
+      const next = withSlotsTogether(plan, slots, capacities, Infinity, planned);
+      planned.push(...slots);
       if (typeof next === "string") this.obstacle = next;
       else [plan, count] = [next, count + set.length];
     }

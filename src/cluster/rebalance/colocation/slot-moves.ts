@@ -14,26 +14,32 @@ const USAGE_MAX = 0.9;
  *
  * @param slots In descending order of size.
  * @param bytesMax The limit for the total size of the slots that move.
+ * @param planned Other slots that `plan` may already move, which `capacities` does not reflect.
  */
 export function withSlotsTogether(
   plan: ShardPlan,
   slots: readonly SizedSlot[],
   capacities: ReadonlyMap<number, NodeCapacity | undefined>,
   bytesMax: number = Infinity,
+  planned: readonly SizedSlot[] = [],
 ): ShardPlan | string {
   const shards = new Map(plan.shards.map((shard) => [shard.id, shard]));
+  const owners = plannedOwners(plan);
   const present = shards.get(slots[0]!.shard);
   const isStaying = present !== undefined && present.slots.length > 0;
-  const target = isStaying ? present : shards.get(plannedOwners(plan)[slots[0]!.slot]!)!;
+  const target = isStaying ? present : shards.get(owners[slots[0]!.slot]!)!;
   const moving = slots.filter(({ shard }) => shard !== target.id);
   if (bytesOf(moving) > bytesMax || moving.some(({ bytes }) => bytes > limits.slotBytesMax))
     return `the slots to migrate contain more than ${limitText(limits.slotBytesMax)}`;
   for (const [node, capacity] of capacities) {
     if (capacity === undefined || !isPlannedAt(target, node)) continue;
-    const added = bytesOf(
-      moving.filter(({ shard }) => shards.get(shard)?.nodes?.includes(node) === false),
+    const isAbsent = ({ shard }: SizedSlot): boolean =>
+      shards.get(shard)?.nodes?.includes(node) === false;
+    const added = bytesOf(moving.filter(isAbsent));
+    const arriving = planned.filter(
+      (each) => isAbsent(each) && isPlannedAt(shards.get(owners[each.slot]!)!, node),
     );
-    if (added > 0 && capacity.heldBytes + added > capacity.bytes * USAGE_MAX)
+    if (added > 0 && capacity.heldBytes + bytesOf(arriving) + added > capacity.bytes * USAGE_MAX)
       return `node ${node} lacks the capacity for the slots`;
   }
   return withSlotsAt(
