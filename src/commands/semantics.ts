@@ -25,7 +25,10 @@ export const Semantics = {
   redis8: 7,
   /** A command has the same checks and outcome in every wrapper: feature level 13. */
   uniformChecks: 8,
-  /** The change feed marks transactions, and notifications migrations: feature level 14. */
+  /**
+   * The change feed marks transactions, notifications mark migrations, and a retry does not run
+   * after a later write of its session: feature level 14.
+   */
   txnMarkers: 9,
 } as const;
 

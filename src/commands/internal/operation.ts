@@ -10,6 +10,8 @@ import type { Args } from "../../resp/args.ts";
 export const OPERATION_ORIGIN = 1;
 /** The flag for an operation whose client uses RESP3. */
 export const OPERATION_RESP3 = 2;
+/** The flag for a retry that must not run after a later write of its session. */
+const OPERATION_ORDERED_RETRY = 4;
 /**
  * The size of the header before the origin or the arguments: length, command ID, database and
  * flags.
@@ -257,6 +259,16 @@ export function operationFlags(bytes: Uint8Array, at: number): number {
  */
 export function hasOrigin(bytes: Uint8Array, at: number): boolean {
   return (bytes[at + FLAGS_AT]! & OPERATION_ORIGIN) !== 0;
+}
+
+/** Whether the operation at `at` must not run after a later write of its session. */
+export function isOrderedRetry(bytes: Uint8Array, at: number): boolean {
+  return (bytes[at + FLAGS_AT]! & OPERATION_ORDERED_RETRY) !== 0;
+}
+
+/** Sets the flag for {@link isOrderedRetry}, which has no effect below feature level 14. */
+export function markOrderedRetry(bytes: Uint8Array, at: number): void {
+  bytes[at + FLAGS_AT]! |= OPERATION_ORDERED_RETRY;
 }
 
 /** Returns the size in bytes of the operation at `at`. The next operation follows directly. */

@@ -18,6 +18,7 @@ import {
 import {
   decodeOperation,
   hasOrigin,
+  isOrderedRetry,
   operationCommandId,
   operationDatabase,
   operationKind,
@@ -29,7 +30,7 @@ import { Args } from "../../resp/args.ts";
 import type { NullReplyWriter, ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { ApplyContext } from "./apply-context.ts";
-import type { SessionTable } from "./session-table.ts";
+import { OVERTAKEN_ERROR, type SessionTable } from "./session-table.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import type { EntryHeader } from "./entry-header.ts";
@@ -62,6 +63,8 @@ export class OperationRunner implements NonKeyspaceState {
    * stored reply has been discarded.
    */
   isReplyDiscarded = false;
+  /** The last write with an origin was refused, because a later one of its session had run. */
+  isOvertaken = false;
   /** The applier sets this. No split is ever run tentatively, because its leader waits for it. */
   split: (split: ShardSplit) => void = () => invariant(false, "only an applier splits a shard");
   readonly #commands: CommandTable<DataCommand>;
@@ -219,6 +222,11 @@ export class OperationRunner implements NonKeyspaceState {
     readOrigin(data, view, at, origin);
     const { session, sequence, acknowledged } = origin;
     const lookup = this.sessions.checkIn(session, sequence, acknowledged, context.nowMs);
+    this.isOvertaken =
+      isOrderedRetry(data, at) &&
+      lookup.kind === "new" &&
+      context.semantics >= Semantics.txnMarkers &&
+      this.sessions.hasLaterReply(session, sequence);
     if (lookup.kind === "forgotten") {
       this.isReplyDiscarded = true;
       return;
@@ -230,6 +238,8 @@ export class OperationRunner implements NonKeyspaceState {
     capture.reset(origin.protocol);
     if (isForOtherShard(context.keyspace.ownership, command, args)) {
       capture.error(WRONG_SHARD_ERROR);
+    } else if (this.isOvertaken) {
+      capture.error(OVERTAKEN_ERROR);
     } else {
       context.remoteSession = session;
       try {

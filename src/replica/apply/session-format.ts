@@ -37,6 +37,8 @@ export interface SessionRecord {
   /** The client has received every reply below this sequence number. */
   acknowledged: number;
   lastUseMs: number;
+  /** An upper bound for the sequence numbers in `replies`. It is not encoded. */
+  sequenceMax: number;
   readonly replies: Map<number, StoredReply>;
 }
 
@@ -219,6 +221,7 @@ export class SessionReader {
       this.#record = {
         acknowledged: view.getFloat64(at + 8, true),
         lastUseMs: view.getFloat64(at + 16, true),
+        sequenceMax: -1,
         replies: new Map(),
       };
       this.sessions.set(view.getFloat64(at, true), this.#record);

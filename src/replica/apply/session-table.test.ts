@@ -94,6 +94,8 @@ describe("SessionTable", () => {
     const copy = new SessionTable();
     for (const part of table.encode()) copy.load(readSessions(part));
     expect(copy.encode()).toEqual(table.encode());
+    for (const each of [table, copy, new SessionTable(copy)])
+      expect([each.hasLaterReply(9, 4), each.hasLaterReply(9, 99)]).toEqual([true, false]);
     expect(copy.checkIn(9, 5, 3, 80)).toEqual({ kind: "duplicate", reply: Uint8Array.of(5) });
   });
 

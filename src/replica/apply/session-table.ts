@@ -26,6 +26,9 @@ import { type Failure, uncertainFailure } from "../outcome.ts";
 export const REPLY_DISCARDED: Failure = uncertainFailure(
   "the reply of this retried write is no longer known",
 );
+/** The reply to a retry for which {@link SessionTable.hasLaterReply} is true. */
+export const OVERTAKEN_ERROR =
+  "TRYAGAIN a later command of this connection ran first, so this command was not executed";
 /**
  * Replies up to this size are always stored. A longer one is replaced with `REPLY_NOT_STORED` if
  * the stored replies would exceed `limits.longRepliesBytesMax`.
@@ -126,6 +129,15 @@ export class SessionTable {
     return reply === undefined ? NEW : { kind: "duplicate", reply: reply.bytes };
   }
 
+  /** Whether a later operation of the session has run, and its reply is still stored. */
+  hasLaterReply(session: number, sequence: number): boolean {
+    const record = this.#find(session);
+    if (record === undefined || record.sequenceMax <= sequence) return false;
+    // The bound can differ between replicas, so only the replies may decide.
+    for (const stored of record.replies.keys()) if (stored > sequence) return true;
+    return false;
+  }
+
   #find(session: number): SessionRecord | undefined {
     const own = this.#sessions.get(session);
     if (own !== undefined || this.#base === null || this.#ended.has(session)) return own;
@@ -221,6 +233,7 @@ export class SessionTable {
       this.#replyBytes + reply.length <= limits.longRepliesBytesMax;
     const kept = { bytes: isKept ? reply : REPLY_NOT_STORED, slot };
     record.replies.set(sequence, kept);
+    record.sequenceMax = Math.max(record.sequenceMax, sequence);
     this.#count(kept, 1);
     if (record.replies.size > limits.repliesPerSessionMax) this.#discardOldest(record);
   }
@@ -293,7 +306,9 @@ export class SessionTable {
     for (const [session, record] of part.sessions) {
       const known = this.#sessions.get(session);
       if (known === undefined) this.#sessions.set(session, record);
+      const loaded = known ?? record;
       for (const [sequence, reply] of record.replies) {
+        loaded.sequenceMax = Math.max(loaded.sequenceMax, sequence);
         known?.replies.set(sequence, reply);
         this.#count(reply, 1);
       }
@@ -323,7 +338,12 @@ export class SessionTable {
       known.lastUseMs = nowMs;
       return known;
     }
-    const created: SessionRecord = { acknowledged: 0, lastUseMs: nowMs, replies: new Map() };
+    const created: SessionRecord = {
+      acknowledged: 0,
+      lastUseMs: nowMs,
+      sequenceMax: -1,
+      replies: new Map(),
+    };
     this.#sessions.set(session, created);
     return created;
   }

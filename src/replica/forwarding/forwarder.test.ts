@@ -5,6 +5,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { injectBug } from "../../base/testing/inject-bug.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
+import { isOrderedRetry } from "../../commands/internal/operation.ts";
 import { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
@@ -168,6 +169,29 @@ describe("Forwarder", () => {
     expect(newlySent()).toEqual(["3:1.1"]);
     answer(3, "1.1", DONE);
     expect(newlySent()).toEqual(["3:1.2", "3:1.3"]);
+  });
+
+  test.each([false, true])("a returned write is an ordered retry if resent: %s", (isResent) => {
+    forward(2, "1.0", "1.1", "2.0");
+    answer(2, "1.0", DONE);
+    if (isResent) forwarder.resendTo(2);
+    answer(2, "2.0", DONE);
+    forward(2, "1.2");
+    answer(2, "1.1", { kind: "moved" });
+    const flags: boolean[] = [];
+    returned[0]!.forEach((_kind, { bytes }, at) => flags.push(isOrderedRetry(bytes, at)));
+    expect(flags).toEqual([isResent]);
+  });
+
+  test("repeats a read whose reply overtakes that of a resent write", () => {
+    forward(2, "1.0", "1.1", "1.2r");
+    answer(2, "1.0", DONE);
+    forwarder.resendTo(2);
+    newlySent();
+    answer(2, "1.2", DONE);
+    answer(2, "1.1", DONE);
+    expect(target(1).replies).toEqual(["0+OK", "1+OK"]);
+    expect(newlySent()).toEqual(["2:1.2"]);
   });
 
   describe("a read before a write", () => {

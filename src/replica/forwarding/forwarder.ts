@@ -214,6 +214,7 @@ export class Forwarder {
     if (response.kind === "moved") {
       failpoints.reached?.("forward.reply.moved");
       this.#discardHeldAfter(operation);
+      if (operation.wasResent) operation.keepOrderOnRetry();
       const returned = operation.withDependentReads();
       for (const each of returned) this.#remove(each);
       for (const batch of batchesOf(returned)) this.#reroute(batch);
@@ -266,13 +267,12 @@ export class Forwarder {
     return true;
   }
 
-  /** Discards the reply to a read if an earlier read was resent, and so may see newer data. */
+  /** Discards the reply to a read if an earlier operation was resent, and so may run after it. */
   #discardIfOutdated(from: number, operation: OutstandingOperation): boolean {
     if (!operation.blocksWrites) return false;
     const { before, needsSending, attempts } = operation;
     if (from !== this.#leader) return needsSending || attempts > 1;
-    if (before?.blocksWrites !== true || (!before.needsSending && before.attempts < 2))
-      return false;
+    if (before?.mayRunAgain !== true) return false;
     this.#discardHeldAfter(operation);
     this.#markUnsent(operation);
     return true;
@@ -444,6 +444,7 @@ export class Forwarder {
     this.#leader = 0;
     const taken: OutstandingOperation[] = [];
     for (const operation of this.#outstanding.values()) {
+      operation.keepOrderOnRetry();
       const isOvertaken = operation.wasRejected && operation.laterWrite !== "none";
       this.#remove(operation);
       if (isOvertaken) operation.target.failReply(operation.sequence, READ_OVERTAKEN);
@@ -553,12 +554,9 @@ export class Forwarder {
         this.#logReads(operation);
     }
     if (this.#leader === 0) return false;
+    operation.keepOrderOnRetry();
     if (!this.#leaders.forward(this.#leader, this.#term, operation)) return false;
-    operation.attempts++;
-    operation.needsSending = false;
-    operation.wasSent = true;
-    queue.unsent--;
-    if (operation.blocksWrites) queue.readsInFlight++;
+    operation.noteSent();
     return true;
   }
 

@@ -1,7 +1,7 @@
 // The forwarder's bookkeeping: unanswered operations in per-session queues, and the sessions for
 // which a shard stores replies in its session table.
 import { viewOf } from "../../base/bytes.ts";
-import { operationCommandId } from "../../commands/internal/operation.ts";
+import { markOrderedRetry, operationCommandId } from "../../commands/internal/operation.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
 import type { ReplyTarget } from "../reply-target.ts";
@@ -72,6 +72,8 @@ export class OutstandingOperation implements ForwardedOperation {
   /** The session has found in a local replica that this is not a long read. */
   isKnownShort = false;
   wasSent = false;
+  /** It was sent again while the outcome of an earlier attempt was unknown. */
+  wasResent = false;
   readonly epoch: number;
   target: ReplyTarget;
   readonly sinceMs: number;
@@ -124,6 +126,35 @@ export class OutstandingOperation implements ForwardedOperation {
   get isBehindScript(): boolean {
     const { needsSending, bytes } = this.queue.oldest!;
     return !needsSending && isScripted(operationCommandId(viewOf(bytes), 0));
+  }
+
+  /** Records an attempt that the transport has accepted. */
+  noteSent(): void {
+    const { queue } = this;
+    this.wasResent ||= this.wasSent && this.attempts > 0;
+    this.attempts++;
+    this.needsSending = false;
+    this.wasSent = true;
+    queue.unsent--;
+    if (this.blocksWrites) queue.readsInFlight++;
+    if (this.isWrite) queue.lastSentWrite = Math.max(queue.lastSentWrite, this.sequence);
+  }
+
+  /**
+   * Called before another attempt. A leader may have rejected an unanswered attempt and then run a
+   * later write of the client, in which case the shard must refuse this one.
+   */
+  keepOrderOnRetry(): void {
+    if (!this.wasSent || this.attempts === 0 || this.queue.lastSentWrite <= this.sequence) return;
+    if (!this.isWrite || !isClientSession(this.session)) return;
+    // The transport may still hold the bytes of the earlier attempt.
+    this.bytes = Buffer.from(this.bytes);
+    markOrderedRetry(this.bytes, 0);
+  }
+
+  /** Whether it may run after a later read whose reply arrives now. */
+  get mayRunAgain(): boolean {
+    return this.needsSending || (this.isWrite ? this.wasResent : this.attempts > 1);
   }
 
   /** Reports to the client that the operation has failed. */
@@ -241,6 +272,8 @@ export class OutstandingQueue {
   awaitsReads = false;
   /** The highest sequence number of a write that has left the queue and may have run. */
   lastWritten = -1;
+  /** The highest sequence number of a write that has been sent. */
+  lastSentWrite = -1;
   /** No operation with a higher sequence number has a `heldReply`. */
   lastHeld = -1;
   /** The number of large operations, which use a different connection. */

@@ -8,6 +8,7 @@ import { MicrosecondClock } from "../../base/microsecond-clock.ts";
 import {
   encodeWithOrigin,
   hasOrigin,
+  markOrderedRetry,
   OperationBuffer,
   operationCommandId,
 } from "../../commands/internal/operation.ts";
@@ -322,6 +323,8 @@ export class ScriptRunner {
     recording.complete();
     if (logged !== entry) {
       encodeWithOrigin(entry, logged.bytes, logged.view, 0, logged.length, speculative.origin);
+      // The script has not run, so the replicas must refuse it too.
+      if (speculative.isOvertaken) markOrderedRetry(entry.bytes, length);
     }
     if (this.effects.messages.length > 0) messages.push(...this.effects.messages);
     return null;
