@@ -36,3 +36,11 @@ export function rejectExcessiveWork(
 export function expectWork(context: CommandContext, elements: number): void {
   if (elements >= limits.longWorkElements) context.onLongWork?.();
 }
+
+/** Evaluating one command of a cross-shard transaction takes as long as this many elements. */
+const COMMAND_ELEMENTS = 8;
+
+/** Like {@link expectWork}, for the commands of a cross-shard transaction. */
+export function expectCommands(context: CommandContext, commands: number): void {
+  expectWork(context, commands * COMMAND_ELEMENTS);
+}

@@ -84,6 +84,11 @@ export function scanPageOf(reply: Uint8Array): { cursor: string; keys: ReplyStri
   return { cursor: Buffer.from(content).toString(), keys };
 }
 
+/** Returns only the cursor of a reply of `SCAN`. */
+export function scanCursorOf(reply: Uint8Array): string {
+  return Buffer.from(stringAt(reply, PAIR_HEAD_BYTES).content).toString();
+}
+
 /** Builds a reply of `SCAN`. */
 export function scanReply(cursor: string, keys: readonly ReplyString[]): Buffer {
   return arrayOf([Buffer.from(`$${cursor.length}\r\n${cursor}\r\n`), arrayOfStrings(keys)]);

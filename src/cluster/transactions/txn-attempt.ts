@@ -6,6 +6,7 @@ import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
 import { evaluateCommand } from "../../commands/internal/leader-requests.ts";
 import { TxnStatus } from "../../commands/internal/txn-format.ts";
+import { expectCommands } from "../../commands/work.ts";
 import { sleep, yieldToLoop } from "../../platform/clock.ts";
 import { evaluateArguments, readEvaluations } from "../../replica/cross-shard/evaluation-format.ts";
 import type { GroupRun, OperationResult } from "../../replica/cross-shard/group-run.ts";
@@ -95,6 +96,11 @@ export class TxnAttempt {
     return this.#obstacle!;
   }
 
+  /** Prevents elections while a run with many calls is repeated, sent or verified. */
+  #expectWork({ callCount }: TxnRun): void {
+    expectCommands(this.#coordinator.replica.applier.context, callCount);
+  }
+
   #mayContinue(): boolean {
     if (!this.#host.isLeading()) this.#obstacle ??= TxnStatus.finished;
     return this.#obstacle === null;
@@ -107,6 +113,7 @@ export class TxnAttempt {
     for (let areRight = true; ;) {
       while (pacer.pause !== null) await pacer.pause;
       const startMs = scripts.clock.monotonicMs();
+      this.#expectWork(run);
       let step;
       try {
         step = steps.next(areRight);
@@ -125,6 +132,7 @@ export class TxnAttempt {
   /** Has the leaders evaluate the guessed calls. Returns whether all guesses were right. */
   async #verify(run: TxnRun): Promise<boolean> {
     if (!this.#mayContinue()) return false;
+    this.#expectWork(run);
     const requests = run.guessedShards.map(async (shard) => {
       const args = evaluateArguments(shard.request());
       const outcome = await this.#host.port.run(shard.terms.shard, evaluateCommand, args);
@@ -134,6 +142,7 @@ export class TxnAttempt {
     });
     const replies = (await Promise.all(requests)).flat();
     failpoints.reached?.("txn.evaluated");
+    this.#expectWork(run);
     return this.#mayContinue() && run.verify(replies);
   }
 

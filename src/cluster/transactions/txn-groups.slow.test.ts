@@ -128,6 +128,21 @@ describe("the cost of a transaction", () => {
     harness.check();
   });
 
+  test("a loop that scans and deletes remote keys takes few round trips", async () => {
+    const harness = newHarness();
+    harness.runLocally(["mset", ...numbers(3_000).flatMap((number) => [`{far}${number}`, 1])]);
+    const source = `local cursor, n = '0', 0
+      repeat
+        local page = redis.call('scan', cursor, 'match', '*7')
+        for _, key in ipairs(page[2]) do n = n + redis.call('del', key) end
+        cursor = page[1]
+      until cursor == '0'
+      return n`;
+    expect(await harness.complete(script(source, ["own"]))).toBe(":300\r\n");
+    expect(harness.evaluations).toBeLessThan(30);
+    harness.check();
+  });
+
   test("a key that is named after TIME is found without locking all slots", async () => {
     const harness = newHarness();
     harness.stepMsMin = 2;

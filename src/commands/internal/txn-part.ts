@@ -13,6 +13,7 @@ import { applyObserved, matchesArity } from "../arguments.ts";
 import type { CommandContext, DataCommand, PinnedValues } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { CommandTable, dataCommands } from "../table.ts";
+import { expectCommands } from "../work.ts";
 import { commandHalves } from "./command-halves.ts";
 import { storeTokenCommand } from "./once.ts";
 import {
@@ -175,6 +176,7 @@ export function runWrites(context: CommandContext, args: Args): boolean {
   const pinned = injectedBugs.partRunsAtEntryTime ? { ...header, timeMs: context.nowMs } : header;
   const { database, stepFilter } = context;
   const own = new Args(8);
+  expectCommands(context, args.count - FIRST_PART_WRITE);
   let checksum = 0;
   stateOf(context).runPinned(pinned, () => {
     for (let index = FIRST_PART_WRITE; index < args.count; index++) {

@@ -22,6 +22,7 @@ const CALL_BYTES = 5;
 const FIRST_CALL = 3;
 const IS_WANTED = 1;
 const STARTS_OVER = 2;
+const AHEAD_SHIFT = 2;
 const REPLY_HEAD_BYTES = 8;
 const EVALUATION_HEAD_BYTES = 21;
 
@@ -31,6 +32,8 @@ export interface RequestedCall extends SeededOperation {
   readonly isWanted: boolean;
   /** The earlier writes of the request are rolled back before this command. */
   readonly startsOver: boolean;
+  /** If N > 0, this last command is a `SCAN` that continues for 2^N pages. */
+  readonly aheadBits?: number | undefined;
 }
 
 /** Commands that one shard evaluates in order. */
@@ -60,9 +63,10 @@ export function evaluateArguments({ txn, lock, pinned, calls }: EvaluationReques
   head.setFloat64(TXN_HEADER_BYTES + 16, pinned.workMax, true);
   head.setUint8(TXN_HEADER_BYTES + 24, pinned.semantics);
   const heads = Buffer.allocUnsafe(calls.length * CALL_BYTES);
-  for (const [nth, { seed, isWanted, startsOver }] of calls.entries()) {
+  for (const [nth, { seed, isWanted, startsOver, aheadBits = 0 }] of calls.entries()) {
     heads.writeUInt32LE(seed, nth * CALL_BYTES);
-    heads[nth * CALL_BYTES + 4] = (isWanted ? IS_WANTED : 0) | (startsOver ? STARTS_OVER : 0);
+    heads[nth * CALL_BYTES + 4] =
+      (isWanted ? IS_WANTED : 0) | (startsOver ? STARTS_OVER : 0) | (aheadBits << AHEAD_SHIFT);
   }
   return argsOfParts([head, heads, ...calls.map(({ operation }) => operation)]);
 }
@@ -79,6 +83,7 @@ export function readEvaluationRequest(args: Args): EvaluationRequest {
       seed: view.getUint32(headAt, true),
       isWanted: (flags & IS_WANTED) !== 0,
       startsOver: (flags & STARTS_OVER) !== 0,
+      aheadBits: flags >> AHEAD_SHIFT || undefined,
     };
   });
   const lock = txn.below === 0 ? null : { lockNumber: txn.below, index: view.getFloat64(at, true) };

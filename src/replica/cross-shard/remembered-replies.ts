@@ -6,6 +6,7 @@ import { injectedBugs } from "../../base/injected-bugs.ts";
 import { operationArgumentCount, operationKind } from "../../commands/internal/operation.ts";
 import type { ShardCall } from "./call-graph.ts";
 import { type Evaluation, EvaluationStatus } from "./evaluator.ts";
+import { nextScan } from "./scan-ahead.ts";
 
 /** A command with its seed and its earlier writes, which determine its result under a lock. */
 export interface RememberedCall {
@@ -28,6 +29,8 @@ export class RememberedReplies {
   #previous = new Map<string, RememberedCall>();
   /** The last real result of each command and number of arguments. */
   readonly #similar = new Map<number, Evaluation>();
+  /** The pages that leaders have read ahead, by shard and command. */
+  readonly #pages = new Map<string, Evaluation>();
   #generation = 1;
   #lastId = 0;
 
@@ -71,6 +74,20 @@ export class RememberedReplies {
     entry.generation = this.#generation;
   }
 
+  /** Stores consecutive pages of a scan, of which `first` has returned the first. */
+  storePages(shard: number, first: Uint8Array, pages: readonly Evaluation[]): void {
+    let operation: Uint8Array | null = first;
+    for (const page of pages) {
+      this.#pages.set(pageNameOf(shard, operation!), page);
+      operation = nextScan(operation!, page);
+    }
+  }
+
+  /** Returns the page that was read ahead for a `SCAN`, as a guess. */
+  pageOf(shard: number, operation: Uint8Array): Evaluation | undefined {
+    return this.#pages.get(pageNameOf(shard, operation));
+  }
+
   /** Offers a real result as the guess for similar calls. */
   offer(operation: Uint8Array, result: Evaluation): void {
     if (result.status === EvaluationStatus.done) this.#similar.set(shapeOf(operation), result);
@@ -80,6 +97,10 @@ export class RememberedReplies {
   similarTo(operation: Uint8Array): Evaluation | undefined {
     return this.#similar.get(shapeOf(operation));
   }
+}
+
+function pageNameOf(shard: number, operation: Uint8Array): string {
+  return `${shard} ${crc32(operation, 0, operation.length)}`;
 }
 
 function shapeOf(operation: Uint8Array): number {

@@ -1,11 +1,13 @@
 // A leader's side of a request to evaluate commands. It keeps no state, so duplicates and leader
 // changes are harmless.
 import { limits } from "../../base/limits/limits.ts";
+import { expectCommands } from "../../commands/work.ts";
 import type { Args } from "../../resp/args.ts";
 import {
   type EvaluationRequest,
   packEvaluations,
   readEvaluationRequest,
+  type RequestedCall,
 } from "./evaluation-format.ts";
 import {
   type EvaluatingReplica,
@@ -14,6 +16,7 @@ import {
   Evaluator,
   holdsLock,
 } from "./evaluator.ts";
+import { nextScan } from "./scan-ahead.ts";
 
 /**
  * Returns the reply to `evaluateCommand`, or null if the replica does not have the lock.
@@ -47,6 +50,7 @@ function evaluateAll(
   const evaluations: Evaluation[] = [];
   let evaluator = Evaluator.on(replica, pinned);
   let [bytes, work] = [0, 0];
+  expectCommands(evaluator.context, calls.length);
   try {
     for (const [nth, call] of calls.entries()) {
       if (call.startsOver) {
@@ -54,6 +58,7 @@ function evaluateAll(
         evaluator = Evaluator.on(replica, pinned);
       }
       evaluator.yieldsForDisk = yieldsForDisk;
+      if (call.aheadBits !== undefined) return [...evaluations, ...scanAhead(evaluator, call)];
       const evaluation = evaluator.run(call);
       if (evaluation.status === EvaluationStatus.cold) {
         const { arrivals } = evaluator;
@@ -74,4 +79,17 @@ function evaluateAll(
   } finally {
     evaluator.close();
   }
+}
+
+function scanAhead(evaluator: Evaluator, call: RequestedCall): Evaluation[] {
+  const pages: Evaluation[] = [];
+  let operation: Uint8Array | null = call.operation;
+  for (let bytes = 0; operation !== null && pages.length < 2 ** call.aheadBits!;) {
+    const page = evaluator.run({ operation, seed: 0 });
+    bytes += page.reply.length;
+    if (page.status !== EvaluationStatus.done || bytes > limits.txnEvaluationBytesMax) break;
+    pages.push(page);
+    operation = nextScan(operation, page);
+  }
+  return pages;
 }

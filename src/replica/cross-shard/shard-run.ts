@@ -33,6 +33,8 @@ export class ShardRun {
   readonly isLocal: boolean;
   /** The calls whose results were guessed, in order. */
   guessed: ShardCall[] = [];
+  /** The first guessed `SCAN` after which the leader reads ahead, or null. */
+  scanAhead: RequestedCall | null = null;
   /** The memory that the writes need. */
   costBytes = 0;
   #evaluator: Evaluator | null = null;
@@ -105,7 +107,7 @@ export class ShardRun {
     const wanted = new Set(this.guessed);
     const calls: RequestedCall[] = [];
     for (const [branch, guessed] of branches) {
-      if (bytes > limits.txnEvaluationBytesMax) break;
+      if (bytes > limits.txnEvaluationBytesMax) return { ...this.terms, calls };
       for (const [nth, call] of withDependencies(guessed, new Set()).entries()) {
         const { operation, seed } = call;
         const isWanted = call.branch === branch && wanted.has(call);
@@ -113,6 +115,7 @@ export class ShardRun {
         bytes += operation.length;
       }
     }
+    if (this.scanAhead !== null) calls.push(this.scanAhead);
     return { ...this.terms, calls };
   }
 

@@ -13,6 +13,7 @@ import type { EmptyShard } from "./empty-shard.ts";
 import type { EvaluationReply } from "./evaluation-format.ts";
 import { type EvaluatingReplica, type Evaluation, EvaluationStatus } from "./evaluator.ts";
 import type { RememberedReplies } from "./remembered-replies.ts";
+import { aheadBitsOf } from "./scan-ahead.ts";
 import { ShardRun } from "./shard-run.ts";
 import { type ClientCall, encodeCall, type ShardedData } from "./sharded-data.ts";
 
@@ -73,6 +74,10 @@ export class TxnRun implements ShardedData {
   /** The number of calls, and how many were guessed without any knowledge of their keys. */
   callCount = 0;
   blindGuesses = 0;
+  /** The position of the first call that will be repeated, so that its guess does not matter. */
+  undoneFrom: number = Infinity;
+  /** The number of times that the current script has called `SCAN`. */
+  scannedPages = 0;
   /** The number of random numbers that the run has drawn. */
   draws = 0;
   /** The `writer` of the next calls. */
@@ -210,28 +215,37 @@ export class TxnRun implements ShardedData {
       const reply = replies[at]!;
       remembered.budgets.set(shard.terms.shard, reply.budgetBytes);
       remembered.rejection ??= reply.rejection;
+      if (shard.scanAhead !== null) {
+        const pages = reply.evaluations.slice(shard.guessed.length);
+        remembered.storePages(shard.terms.shard, shard.scanAhead.operation, pages);
+        shard.scanAhead = null;
+      }
       return shard.guessed
         .splice(0)
         .map((call, nth) => ({ shard, call, real: reply.evaluations[nth] }));
     });
     results.sort((left, right) => left.call.position - right.call.position);
-    const costs = new Map<ShardRun, number>();
-    let areRight = true;
+    const { undoneFrom } = this;
+    let [areAllRight, isValid] = [true, remembered.rejection === rejection];
+    this.undoneFrom = Infinity;
     for (const { shard, call, real } of results) {
       const isDone = real?.status === EvaluationStatus.done;
       // A failure may be the consequence of an earlier wrong guess.
-      if (real !== undefined && (isDone || areRight)) remembered.store(call.remembered!, real);
-      areRight &&= isDone && Buffer.compare(real.reply, call.result!.reply) === 0;
-      if (!areRight) continue;
-      call.result = real!;
-      this.work += real!.work;
-      costs.set(shard, (costs.get(shard) ?? shard.costBytes) + real!.costBytes);
+      if (real !== undefined && (isDone || areAllRight)) remembered.store(call.remembered!, real);
+      areAllRight &&= isDone && Buffer.compare(real.reply, call.result!.reply) === 0;
+      if (call.position >= undoneFrom) continue;
+      isValid &&= areAllRight && this.#adopt(shard, call, real!);
     }
-    const isAffordable =
-      this.work <= this.pinned.workMax &&
-      [...costs].every(([shard, bytes]) => bytes <= this.#budgetOf(shard));
-    if (injectedBugs.guessedRepliesCommitted) return true;
-    return areRight && isAffordable && remembered.rejection === rejection;
+    return isValid || injectedBugs.guessedRepliesCommitted;
+  }
+
+  /** Replaces a right guess with the real result. Returns false if its cost may exceed a limit. */
+  #adopt(shard: ShardRun, call: ShardCall, real: Evaluation): boolean {
+    call.result = real;
+    this.work += real.work;
+    shard.costBytes += real.costBytes;
+    const isWithinWork = real.work === 0 || this.work <= this.pinned.workMax;
+    return isWithinWork && shard.costBytes <= this.#budgetOf(shard);
   }
 
   #call(id: number, slots: readonly number[] | null, client: ClientCall): Uint8Array {
@@ -306,6 +320,7 @@ export class TxnRun implements ShardedData {
     if (this.#replies.isValid(remembered!)) return result!;
     shard.guessed.push(call);
     let guess = result?.status === EvaluationStatus.done ? result : shard.evaluate(call);
+    if (guess === null && command.id === CommandId.scan) guess = this.#pageOf(shard, call);
     if (guess === null) {
       this.blindGuesses++;
       const isInternal = command.name.startsWith("kvorum.");
@@ -313,6 +328,17 @@ export class TxnRun implements ShardedData {
       guess = similar ?? this.#local.empty.evaluate(call, this.pinned);
     }
     return { ...guess, costBytes: 0, work: 0 };
+  }
+
+  /** Returns a page that was read ahead. If there is none, the next request reads ahead. */
+  #pageOf(shard: ShardRun, { operation }: ShardCall): Evaluation | null {
+    const page = this.#replies.pageOf(shard.terms.shard, operation) ?? null;
+    const isFirst =
+      page === null && this.guessedShards.every(({ scanAhead }) => scanAhead === null);
+    const aheadBits = isFirst ? aheadBitsOf(operation, this.scannedPages) : 0;
+    if (aheadBits > 0)
+      shard.scanAhead = { operation, seed: 0, isWanted: true, startsOver: false, aheadBits };
+    return page;
   }
 
   #budgetOf({ terms }: ShardRun): number {

@@ -1,5 +1,6 @@
 // The host of a script in a cross-shard transaction.
 import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import {
@@ -48,6 +49,8 @@ export function runGuarded(run: TxnRun, call: ClientCall): Uint8Array {
 }
 
 export class TxnScript extends ScriptCalls {
+  /** In a thread, a script can pause until its guesses are verified, instead of stopping. */
+  isInThread = false;
   /** If true, a call is undone and repeated instead of being guessed. That needs a thread. */
   awaitsReplies = false;
   readonly #run: TxnRun;
@@ -65,6 +68,7 @@ export class TxnScript extends ScriptCalls {
     database: number,
   ) {
     super(dependencies, options, database);
+    run.scannedPages = 0;
     this.#run = run;
     this.#inputs = options;
     this.#effects = effects;
@@ -131,20 +135,28 @@ export class TxnScript extends ScriptCalls {
 
   protected runData(command: DataCommand, args: Args, reply: ReplyWriter): void {
     const run = this.#run;
-    const [savepoint, { draws, blindGuesses }] = [run.savepoint(), run];
+    const [savepoint, { draws, blindGuesses, callCount }] = [run.savepoint(), run];
     const call = { command, args, database: this.database, protocol: reply.protocol };
     const result = runGuarded(run, call);
-    if (this.awaitsReplies && !run.isStopped && run.guessedShards.length > 0) {
+    const isScan = command.id === CommandId.scan;
+    const isBlind = run.blindGuesses > blindGuesses;
+    this.#excessGuesses += isBlind ? 1 : -1;
+    const isFutile =
+      this.#excessGuesses > EXCESS_GUESSES_MAX || (isBlind && isScan && run.scannedPages > 0);
+    const pauses = this.awaitsReplies ? run.guessedShards.length > 0 : isFutile && this.isInThread;
+    if (pauses && !run.isStopped) {
       run.rollBackTo(savepoint);
       run.draws = draws;
+      run.undoneFrom = callCount;
+      this.#excessGuesses = -callCount;
       this.mustRepeatCall = true;
       return;
     }
+    if (isScan) run.scannedPages++;
     this.#hasEffects ||= command.flags.includes("write");
     if (this.options.onCall && this.#observed.length < OBSERVED_CALLS_MAX)
       this.#observed.push({ ...call, args: args.copy() });
-    this.#excessGuesses += run.blindGuesses > blindGuesses ? 1 : -1;
-    run.isIncomplete ||= this.#excessGuesses > EXCESS_GUESSES_MAX;
+    run.isIncomplete ||= isFutile;
     if (run.isStopped) reply.error((this.abortReason = SCRIPT_STOPPED));
     else reply.raw(result);
   }

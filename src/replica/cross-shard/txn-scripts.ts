@@ -81,8 +81,6 @@ export class TxnScripts {
     const [flags = "", name = ""] = args.text(2).split(":");
     const [user, nth] = [args.text(1), this.#started++];
     this.#isFunction = name !== "";
-    if (this.awaitsReplies && run.guessedShards.length > 0 && !(yield "verify"))
-      run.isIncomplete = true;
     const error = user === "" ? null : yield* this.#awaitUsers();
     while (scriptEngine() === null) yield loadScripts();
     if (nth === this.#observers.length) this.#observers.push(services.observeScript(args));
@@ -157,11 +155,13 @@ export class TxnScripts {
         wake = resolve;
         this.#scheduler.after(CHECK_MS, resolve);
       });
+    script.isInThread = true;
     script.awaitsReplies = this.awaitsReplies;
     try {
       while (!this.#runSlice(engine, script, args, reply)) {
-        if (script.mustRepeatCall) yield "verify";
-        else yield engine.hasWork ? yieldToLoop(this.#scheduler) : nextCall();
+        if (!script.mustRepeatCall)
+          yield engine.hasWork ? yieldToLoop(this.#scheduler) : nextCall();
+        else if (!(yield "verify")) run.isIncomplete = true;
         // A script that has seen impossible data may never end.
         if (!run.isDoubtful) certainAtMs = clock.monotonicMs();
         else if (clock.monotonicMs() - certainAtMs > limits.txnProbeMsMax) run.isIncomplete = true;

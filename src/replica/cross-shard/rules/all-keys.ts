@@ -1,10 +1,11 @@
 // The rules for commands that scan, count, flush or swap the keys of all shards.
-import { slotOfKey } from "../../../base/slot.ts";
+import { SLOT_COUNT, slotOfKey } from "../../../base/slot.ts";
 import { scanBudgetOf } from "../../../commands/keys/scan.ts";
 import { argumentsOf } from "../../../resp/args-builder.ts";
 import {
   numberAt,
   type ReplyString,
+  scanCursorOf,
   scanPageOf,
   scanReply,
   stringsAt,
@@ -39,8 +40,8 @@ export function picksKey(run: CommandRun): Uint8Array {
 }
 
 /**
- * The rule for `SCAN`, which returns the same page and cursor as on one shard. An unfiltered scan
- * of all shards shows how the budget is divided among them. Each then scans with its share.
+ * The rule for `SCAN`, which returns the same page and cursor as on one shard. If the page spans
+ * shards, an unfiltered scan of all shows how the budget is divided. Each then scans with its share.
  */
 export function scansKeys(run: CommandRun): Uint8Array {
   const { args, data } = run;
@@ -48,6 +49,8 @@ export function scansKeys(run: CommandRun): Uint8Array {
   if (typeof scan === "string") return run.fail(scan);
   let { budget } = scan;
   const shards = data.allShards();
+  const whole = pageInOneShard(run);
+  if (whole !== null) return whole;
   const ahead = callAll(run, run.callOf("scan", [args.bytesAt(1), "COUNT", `${budget}`]));
   const shares = new Map<number, number>();
   let lastShard = 0;
@@ -66,6 +69,18 @@ export function scansKeys(run: CommandRun): Uint8Array {
     return page.keys;
   });
   return scanReply(cursor, bySlot(lists));
+}
+
+/** Returns the page of the shard that owns the cursor's slot, unless it spans other shards. */
+function pageInOneShard(run: CommandRun): Uint8Array | null {
+  const { command, args, data } = run;
+  const first = Math.min(command.spanOf!(args)!.slot, SLOT_COUNT - 1);
+  const shard = data.shardOf(first);
+  const reply = checked(data.callShard(shard, run));
+  const cursor = Number(scanCursorOf(reply));
+  const last = cursor === 0 ? SLOT_COUNT - 1 : Math.floor(cursor / 2 ** 32);
+  for (let slot = first + 1; slot <= last; slot++) if (data.shardOf(slot) !== shard) return null;
+  return reply;
 }
 
 function callAll(run: CommandRun, call: ClientCall = run): Uint8Array[] {
