@@ -72,7 +72,7 @@ describe("the generators of the equivalence workload", () => {
   test.each(kindsOf("kvorum"))(
     "mostly read or change something in keys of the kind %s",
     async (kind) => {
-      const calls = 200;
+      const calls = 1_000;
       let [errors, useful] = [0, 0];
       for (let done = 0; done < calls; done += 50) {
         const draw = await filled(kind);

@@ -127,7 +127,8 @@ test("changes reproduce the data, match on all replicas, and have no side effect
   }
   expect(targets.frozenClock.keyspace.digest()).toBe(keyspace.digest());
   expect(idle()).toEqual([]);
-  expect(EVENTS.filter((event) => !events.has(event))).toEqual(["copy"]);
+  // Only initial snapshots and cross-shard transactions have the remaining events.
+  expect(EVENTS.filter((event) => !events.has(event))).toEqual(["copy", "commit", "part"]);
 });
 
 test.each([false, true])(
