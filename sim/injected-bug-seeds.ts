@@ -84,7 +84,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "acknowledged users and scripts hold on every node",
   },
   lockWaitsForLaterReservation: {
-    seed: 41,
+    seed: 6,
     short: true,
     workload: "hot keys",
     rule: "the slot gate has no deadlock",
@@ -273,7 +273,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: SHARDS_AVAILABLE,
   },
   tokenReplyOfOtherClient: {
-    seed: 6,
+    seed: 21,
     short: true,
     workload: "equivalence",
     rule: EQUAL_STATES,
@@ -292,17 +292,23 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "a standby has the primary's data",
   },
   clockUpperBoundIgnored: byScenario("clock behind", 8, "expiring strings are linearizable"),
-  runningTxnReportedEnded: byScenario("slow commit", 8, SERIALIZABLE),
-  txnCommittedByOtherLeader: byScenario("late commit", 13, SERIALIZABLE),
-  abortOnUnknownCommit: byScenario("unknown commit", 9, SERIALIZABLE),
-  earlierStepAttemptsIgnored: byScenario("unknown commit", 8, EXACTLY_ONCE),
-  uncertainPipelineRetried: byScenario("unknown commit", 8, EXACTLY_ONCE),
+  // With these two, all shards drop their parts, so an acknowledged transaction is lost as a whole.
+  runningTxnReportedEnded: byScenario("slow commit", 9, EXACTLY_ONCE),
+  txnCommittedByOtherLeader: byScenario("late commit", 1, EXACTLY_ONCE),
+  abortOnUnknownCommit: byScenario("unknown commit", 1, SERIALIZABLE),
+  earlierStepAttemptsIgnored: {
+    ...byScenario("unknown commit", 1, EXACTLY_ONCE),
+    equivalents: [
+      { rule: SERIALIZABLE, reason: "The coordinator aborts its committed transaction." },
+    ],
+  },
+  uncertainPipelineRetried: byScenario("unknown commit", 3, EXACTLY_ONCE),
   txnRetriedWithoutRecord: {
-    ...byScenario("lost commit replies", 8, EXACTLY_ONCE),
+    ...byScenario("lost commit replies", 3, EXACTLY_ONCE),
     limits: { repliesPerSessionMax: 4 },
   },
   pipelineReadsNotValidated: byScenario("ordered reads", 8, SESSION_ORDER),
-  readIgnoresSlotLocks: byScenario("ordered reads", 13, SESSION_ORDER),
+  readIgnoresSlotLocks: byScenario("ordered reads", 3, SESSION_ORDER),
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
   clockSkewUnbounded: byScenario("wrong clock", 8, "clock skew affects only the node's shards"),

@@ -14,6 +14,7 @@ const TRANSACTIONS: CounterWriterOptions = {
   pipelineMax: 12,
   thinkMs: 20,
 };
+const OVERWRITES: CounterWriterOptions = { ...TRANSACTIONS, styles: ["overwrite"] };
 const PIPELINES: CounterWriterOptions = { ...TRANSACTIONS, styles: ["pipeline"] };
 /** The number of writers per machine. */
 const WRITERS_PER_MACHINE = 8;
@@ -58,7 +59,7 @@ async function untilPrepared(
  */
 export async function slowDecision(context: ScenarioContext): Promise<void> {
   const { random, run } = context;
-  const writers = new CounterWriters(context, TRANSACTIONS);
+  const writers = new CounterWriters(context, context.pick([TRANSACTIONS, OVERWRITES]));
   await untilPrepared(context, writers);
   const slowMs = limits.txnStatusQueryMs + random.between(500, 1_000);
   run.log(`disks take ${slowMs} ms`);
@@ -74,7 +75,7 @@ export async function slowDecision(context: ScenarioContext): Promise<void> {
  */
 export async function lateDecision(context: ScenarioContext): Promise<void> {
   const { fleet, random, run } = context;
-  const writers = new CounterWriters(context, TRANSACTIONS);
+  const writers = new CounterWriters(context, context.pick([TRANSACTIONS, OVERWRITES]));
   const coordinator = await untilPrepared(context, writers);
   if (coordinator !== null) {
     const forMs = limits.txnStatusQueryMs + FAILOVER_MS + random.between(-1_000, 1_000);
@@ -93,7 +94,7 @@ export async function lateDecision(context: ScenarioContext): Promise<void> {
  */
 export async function unknownDecision(context: ScenarioContext): Promise<void> {
   const { fleet, random, run } = context;
-  const writers = new CounterWriters(context, context.pick([TRANSACTIONS, PIPELINES]));
+  const writers = new CounterWriters(context, context.pick([TRANSACTIONS, OVERWRITES, PIPELINES]));
   const coordinator = await untilPrepared(context, writers);
   if (coordinator !== null) {
     const forMs = limits.txnStepMsMax + limits.noQuorumMsMax + random.between(500, 1_500);

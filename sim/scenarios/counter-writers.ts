@@ -16,9 +16,9 @@ const REJECTED_PAUSE_MS = 200;
 
 /**
  * How a writer increments its counters: all in one transaction, a single one, or several in a
- * pipeline.
+ * pipeline. "overwrite" sets all with `MSET`, whose transaction logs values instead of commands.
  */
-type WriteStyle = "transaction" | "single" | "pipeline";
+type WriteStyle = "transaction" | "overwrite" | "single" | "pipeline";
 
 const WRITE_STYLES: readonly WriteStyle[] = ["transaction", "single", "transaction", "pipeline"];
 
@@ -96,7 +96,7 @@ export class CounterWriters {
       const keys = counters.map(({ key }) => key);
       const reply = (await reader.sendUntilOk(["MGET", ...keys])).replies![0]!;
       const values = reply.kind === "array" ? reply.items.map((n) => Number(plainReply(n))) : [];
-      if (style === "transaction" && new Set(values).size > 1) {
+      if ((style === "transaction" || style === "overwrite") && new Set(values).size > 1) {
         const text = `${keys.join(", ")} were incremented together, and hold ${values.join(", ")}`;
         run.reportFinding("transactions are strictly serializable", text);
         continue;
@@ -115,6 +115,9 @@ export class CounterWriters {
     while (this.#isWanted) {
       if (!(await client.ensureConnected()) || !this.#isWanted) continue;
       const isDone = await this.#write(writer);
+      // An `MSET` with an unknown outcome could overwrite a later one.
+      const { least, most } = writer.counters[0]!;
+      if (writer.style === "overwrite" && least < most) return;
       const { thinkMs } = this.#options;
       await client.sleep(isDone ? client.random.fraction() * thinkMs : REJECTED_PAUSE_MS);
     }
@@ -122,7 +125,7 @@ export class CounterWriters {
 
   async #write({ client, style, counters }: CounterWriter): Promise<boolean> {
     const { random } = client;
-    const isTransaction = style === "transaction";
+    const isTransaction = style === "transaction" || style === "overwrite";
     const length = style === "pipeline" ? random.between(2, this.#options.pipelineMax) : 1;
     // Half of the pipelines use only one shard.
     const among = random.chance(0.5) ? counters : [this.#context.pick(counters)];
@@ -133,7 +136,8 @@ export class CounterWriters {
     const increments = incremented.map(({ key }) => ["INCR", key]);
     const more = isTransaction && random.chance(0.5) ? [ECHO] : [];
     const commands = isTransaction ? [["MULTI"], ...increments, ...more, ["EXEC"]] : increments;
-    const { replies } = await client.send(...commands);
+    const overwrite = ["MSET", ...counters.flatMap(({ key, most }) => [key, `${most}`])];
+    const { replies } = await client.send(...(style === "overwrite" ? [overwrite] : commands));
     for (const [at, counter] of incremented.entries()) {
       const outcome = outcomeOf(replies?.at(isTransaction ? -1 : at));
       if (tookEffect(outcome)) counter.least++;
