@@ -179,6 +179,8 @@ function steppingClock(clock: Clock, stepMs: number): Clock {
 
 /** A simulated world with numbered machines, each of which can run one node. */
 export class SimCluster {
+  /** Further features that nodes support from their start. */
+  features: Parameters<typeof overrideFeatures>[1] = {};
   readonly world: SimWorld;
   /** The duration of one event loop iteration of a node. Input is handled between iterations. */
   iterationMs = 0;
@@ -235,7 +237,11 @@ export class SimCluster {
         machine.node = node;
         // These nodes have no server to raise the feature level, and all of them run the current
         // release.
-        overrideFeatures(node.node.level, { leaderCoordination: true, loggedReads: true });
+        overrideFeatures(node.node.level, {
+          leaderCoordination: true,
+          loggedReads: true,
+          ...this.features,
+        });
         node.start();
         return node;
       },

@@ -24,6 +24,7 @@ afterEach(() => {
 /** Returns three nodes with `count` shards that have equal numbers of slots. */
 async function shardedCluster(seed: number, count: number): Promise<SimCluster> {
   const cluster = new SimCluster(seed);
+  cluster.features = { commandTxns: true };
   await cluster.form(3, 3);
   for (const number of VOTERS) cluster.machine(number).node!.node.sharding.mayMigrate = true;
   const { sharding } = cluster.machine(cluster.leader()).node!.node;
@@ -62,7 +63,7 @@ test("blind writes do not transfer the old values, however large they are", asyn
   const cluster = await shardedCluster(3, 3);
   const keys = TEN.map((key) => `key${key}`);
   const pairs = keys.flatMap((key) => [key, "new"]);
-  for (const key of keys) await cluster.run(1, "rpush", key, "x".repeat(5000));
+  for (const key of keys) await cluster.run(1, "sadd", key, "x".repeat(5000));
   await cluster.run(1, "expire", "key1", "1000");
   changeLimits({ txnPrepareBytesMax: 4096 });
   cluster.machine(2).node!.node.balancer.mode = "off";
@@ -196,6 +197,22 @@ test("FLUSHALL is not starved by concurrent transactions", async () => {
   expect(await cluster.run(2, "flushall")).toBe("+OK\r\n");
   counts.isFlushed = true;
   expect(before).toBeGreaterThan(0);
+});
+
+test("blind writes share their locks once they queue for them", async () => {
+  const cluster = await shardedCluster(7, 3);
+  for (const number of VOTERS)
+    cluster.world.host(`n${number}`).storage.latencyMs = { min: 10, max: 10 };
+  const steps = vi.spyOn(ShardLogs.prototype, "run");
+  const write = async (client: SimClient): Promise<void> => {
+    for (const value of TEN)
+      expect(await client.run("mset", ...TEN.flatMap((key) => [key, value]))).toBe("+OK\r\n");
+  };
+  await cluster.world.settle(
+    Promise.all(Array.from({ length: 30 }, () => write(cluster.client(1)))),
+  );
+  const commits = steps.mock.calls.filter(([, { name }]) => name.startsWith("kvorum.commit-"));
+  expect(commits.length).toBeLessThan(200);
 });
 
 test("cross-shard commands update the access time of their keys", async () => {

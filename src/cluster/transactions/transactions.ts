@@ -23,7 +23,7 @@ import {
   operationCommandId,
 } from "../../commands/internal/operation.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
-import { notExecuted, REJECTED_ON_RETRY } from "../../replica/outcome.ts";
+import { notExecuted, type Outcome, REJECTED_ON_RETRY } from "../../replica/outcome.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import { Args } from "../../resp/args.ts";
@@ -182,9 +182,13 @@ export class Transactions {
     } else {
       invariant(id === CommandId.transact, "any other request to a leader is a transaction");
       const request = readTxnRequest(args);
-      const runner =
-        request.logsCommands === true ? this.commands.groupsOf(replica, coordinator) : coordinator;
-      const result = await runner.runRequest(request);
+      const mayBeGrouped = request.flags.keysOnly && this.#node.level.supports("commandTxns");
+      let result: Outcome;
+      if (request.logsCommands === true)
+        result = await this.commands.groupsOf(replica, coordinator).runRequest(request);
+      else if (mayBeGrouped)
+        result = await this.commands.groupsOf(replica, coordinator).runBlindWrite(request);
+      else result = await coordinator.runRequest(request);
       if (result.outcome === "done") {
         sendReply(target, sequence, result.reply);
         target.onTimed?.(requestTxnCommand, result.usec ?? 0, args, 0);

@@ -10,6 +10,9 @@ import { GroupTxn } from "./group-txn.ts";
 import type { TxnCoordinator } from "./txn-coordinator.ts";
 import type { TxnHost } from "./txn-host.ts";
 
+/** After a backlog, blind writes join groups for this multiple of `txnGroupWaitMsMax`. */
+const BACKLOG_FACTOR = 10;
+
 /** Requests that will run together, with their numbers of operations and slots. */
 interface Group {
   readonly members: GroupMember[];
@@ -28,6 +31,9 @@ export class TxnGroups {
   #waiting: GroupMember[] = [];
   /** For each declared slot, the number of requests whose transactions may have locked it. */
   readonly #busy = new Map<number, number>();
+  /** The unanswered blind writes, with the oldest first. */
+  readonly #blindWrites = new Set<{ readonly sinceMs: number }>();
+  #backlogAtMs: number = -Infinity;
   #isDispatchDue = false;
   #hasTimer = false;
 
@@ -54,6 +60,23 @@ export class TxnGroups {
     this.#open.set(name, answered);
     const outcome = await answered;
     this.#open.delete(name);
+    return outcome;
+  }
+
+  /**
+   * Runs a write that reads no values. Alone, it needs fewer steps. But if such writes queue for
+   * locks, each would take its own turn, so they join groups for a while.
+   */
+  async runBlindWrite(request: TxnRequest): Promise<Outcome> {
+    const write = { sinceMs: this.#host.scripts.clock.monotonicMs() };
+    const [oldest = write] = this.#blindWrites;
+    if (write.sinceMs - oldest.sinceMs > limits.txnGroupWaitMsMax)
+      this.#backlogAtMs = write.sinceMs;
+    const hasBacklog =
+      write.sinceMs - this.#backlogAtMs < BACKLOG_FACTOR * limits.txnGroupWaitMsMax;
+    this.#blindWrites.add(write);
+    const outcome = await (hasBacklog ? this : this.#coordinator).runRequest(request);
+    this.#blindWrites.delete(write);
     return outcome;
   }
 
