@@ -312,12 +312,4 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
   clockSkewUnbounded: byScenario("wrong clock", 8, "clock skew affects only the node's shards"),
-  replyWithoutHlc: {
-    seed: 23,
-    commands: 150,
-    workload: "backup",
-    fault: "skew",
-    scenario: "migration target crash",
-    rule: "restored recovery points are consistent",
-  },
 };

@@ -40,6 +40,7 @@ export type ScriptedBug =
   | "rejectedTxnPreparedLater"
   | "tokensNotMigrated"
   | "extensionWaits"
+  | "replyWithoutHlc"
   | "rejectionCoversAllAttempts"
   | "resentAfterReplyExpiry"
   | "migrationUnderStalePlan"

@@ -1,6 +1,7 @@
 // Tests nodes that lack replicas of some shards. Their clients can use all keys, even while
 // replicas are created and deleted.
 import { expect, test, vi } from "vitest";
+import { injectBug } from "../../base/testing/inject-bug.ts";
 import { encodePlan, PLAN_NAME, type ShardPlan, reshardedPlan } from "../rebalance/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 import { shardStatusOf } from "./shard-status.ts";
@@ -60,6 +61,24 @@ async function place(
     }),
   );
 }
+
+test.each([false, true])(
+  "a node's next entry follows a remote write (replyWithoutHlc: %s)",
+  async (isInjected) => {
+    const cluster = await shardedCluster(21);
+    await place(cluster, { 2: [1, 2, 3], 3: [2, 3, 4] });
+    const nodes = MACHINES.map((machine) => cluster.machine(machine).node!.node);
+    const leader = nodes.find(({ shards }) => shards.get(3)?.replica.serving === true)!;
+    const at = nodes.findIndex(({ shards }) => !shards.has(3));
+    const keys = Array.from({ length: 40 }, (_, number) => `key${number}`);
+    const key = keys.find((name) => leader.router.map.ownerOf(slotOfKey(name)) === 3)!;
+    const aheadMs = leader.replicas.hlc.next() + 60_000;
+    leader.replicas.hlc.observe(aheadMs);
+    if (isInjected) injectBug("replyWithoutHlc");
+    expect(await cluster.run(MACHINES[at]!, "set", key, "1")).toBe("+OK\r\n");
+    expect(nodes[at]!.replicas.hlc.next() >= aheadMs).toBe(!isInjected);
+  },
+);
 
 test("every node serves every key, whichever replicas it has", async () => {
   const cluster = await shardedCluster(21);
