@@ -308,7 +308,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     limits: { repliesPerSessionMax: 4 },
   },
   pipelineReadsNotValidated: byScenario("ordered reads", 8, SESSION_ORDER),
-  readIgnoresSlotLocks: byScenario("ordered reads", 3, SESSION_ORDER),
+  readIgnoresSlotLocks: byScenario("ordered reads", 9, SESSION_ORDER),
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
   clockSkewUnbounded: byScenario("wrong clock", 8, "clock skew affects only the node's shards"),

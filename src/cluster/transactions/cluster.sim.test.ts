@@ -71,7 +71,7 @@ test("blind writes do not transfer the old values, however large they are", asyn
     /^-ERR .* contain more than 4.* KiB/,
   );
   expect(await cluster.run(2, "msetnx", ...pairs)).toBe(":0\r\n");
-  expect(await cluster.run(3, "llen", "key0")).toBe(":1\r\n");
+  expect(await cluster.run(3, "scard", "key0")).toBe(":1\r\n");
   expect(await cluster.run(2, "mset", ...pairs)).toBe("+OK\r\n");
   expect(await cluster.run(3, "mget", ...keys)).toBe(`*10\r\n${"$3\r\nnew\r\n".repeat(10)}`);
   expect(await cluster.run(3, "ttl", "key1")).toBe(":-1\r\n");
