@@ -80,11 +80,11 @@ test.each([
 });
 
 test.each([
-  "MULTI; HSET {a}hash 1 new; INCR {b}count; EXEC",
-  "MULTI; HSET {b}hash 1 new; INCR {a}count; EXEC",
-  "MULTI; HLEN {a}hash; HLEN {b}hash; EXEC",
-  "EVAL redis.call('INCR',KEYS[1]) 2 {a}count {b}hash",
-  "EVAL redis.call('INCR',KEYS[1]) 2 {b}count {a}hash",
+  "MULTI; HSET {a}hash 7 new; INCR {b}count; EXEC",
+  "MULTI; HSET {b}hash 7 new; INCR {a}count; EXEC",
+  "MULTI; HGET {a}hash 7; HLEN {b}hash; EXEC",
+  "EVAL redis.call('INCR',KEYS[1]);redis.pcall('HGET',KEYS[2],7) 2 {a}count {b}hash",
+  "EVAL redis.call('INCR',KEYS[1]);redis.pcall('HGET',KEYS[2],7) 2 {b}count {a}hash",
   "MULTI; HGETALL {a}hash; EXEC",
   "MULTI; SORT_RO {a}names BY nosort GET {a}*; EXEC",
   "SORT {a}names BY nosort GET {a}* STORE {a}count",
@@ -94,6 +94,12 @@ test.each([
   expect(await run(lines)).toMatch(/^-(ERR|EXECABORT|UNCERTAIN) /);
   expect(await run(lines)).toMatch(/corrupt|previous errors/);
   expect(await run("DEL {a}count {b}count")).toBe(":0");
+});
+
+test("a cross-shard transaction needs only the pages that it uses", async () => {
+  await run("MULTI; HSET {a}hash 1 new; HLEN {b}hash; INCR {b}count; EXEC");
+  expect(await run("HSTRLEN {a}hash 1")).toBe(":3");
+  expect(await run("DEL {b}count")).toBe(":1");
 });
 
 test("listing the keys of a corrupt leaf fails", async () => {
