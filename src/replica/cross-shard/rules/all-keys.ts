@@ -41,7 +41,7 @@ export function picksKey(run: CommandRun): Uint8Array {
 
 /**
  * The rule for `SCAN`, which returns the same page and cursor as on one shard. If the page spans
- * shards, an unfiltered scan of all shows how the budget is divided. Each then scans with its share.
+ * shards, an unfiltered scan of all shows how the budget is divided. Each then uses its share.
  */
 export function scansKeys(run: CommandRun): Uint8Array {
   const { args, data } = run;
