@@ -1,16 +1,42 @@
 // Tests the order of a pipeline that is resent because the leader's responses were lost.
 import { expect, test } from "vitest";
+import { viewOf } from "../base/bytes.ts";
+import { slotOf } from "../base/slot.ts";
 import { loadScripts } from "../lua/loaded-engine.ts";
 import { semanticsAt } from "./feature-level.ts";
+import { withoutShard, withSlotsAt } from "./rebalance/shard-plan.ts";
+import type { Shard } from "./shard.ts";
+import { MACHINES, ShardedCluster } from "./testing/sharded-cluster.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const SET = ["SET", "key", "new"];
 const DEL = ["DEL", "key"];
 
-/**
- * Sends a pipeline through a follower, and loses the responses. The leader rejects the first
- * attempts of the first `rejections` commands. Returns the replies, and then the value of the key.
- */
+/** The leader rejects the first attempts of the first `rejections` commands. */
+async function loseResponses(
+  cluster: SimCluster,
+  { receiver }: Shard,
+  client: ReturnType<SimCluster["client"]>,
+  pipeline: string[][],
+  rejections: number,
+) {
+  const onOperation = receiver.onOperation.bind(receiver);
+  const respond = receiver.respond.bind(receiver);
+  let [received, lost] = [0, 0];
+  receiver.onOperation = (replica, from, operation, rejection) => {
+    const isRejected = operation.session === client.sessionId && received++ < rejections;
+    onOperation(replica, from, operation, isRejected ? "OOM no memory" : rejection);
+  };
+  receiver.respond = (session, request, response) => {
+    if (session.sessionId !== client.sessionId || lost++ >= pipeline.length)
+      respond(session, request, response);
+  };
+  const pending = Promise.all(pipeline.map((command) => client.run(...command)));
+  await cluster.until("the responses are lost", () => lost === pipeline.length);
+  return { pending };
+}
+
+/** Resends a pipeline through a follower. Returns the replies, and then the value of the key. */
 async function runResent(
   pipeline: string[][],
   rejections: number,
@@ -26,20 +52,13 @@ async function runResent(
   const follower = (leader % 3) + 1;
   const client = cluster.client(follower);
   await world.settle(client.run("SET", "key", "old"));
-  const { receiver } = cluster.machine(leader).node!.node.system;
-  const onOperation = receiver.onOperation.bind(receiver);
-  const respond = receiver.respond.bind(receiver);
-  let [received, lost] = [0, 0];
-  receiver.onOperation = (replica, from, operation, rejection) => {
-    const isRejected = operation.session === client.sessionId && received++ < rejections;
-    onOperation(replica, from, operation, isRejected ? "OOM no memory" : rejection);
-  };
-  receiver.respond = (session, request, response) => {
-    if (session.sessionId !== client.sessionId || lost++ >= pipeline.length)
-      respond(session, request, response);
-  };
-  const pending = Promise.all(pipeline.map((command) => client.run(...command)));
-  await cluster.until("the responses are lost", () => lost === pipeline.length);
+  const { pending } = await loseResponses(
+    cluster,
+    cluster.machine(leader).node!.node.system,
+    client,
+    pipeline,
+    rejections,
+  );
   if (recovery === "reconnection") world.fabric.resetConnections(`n${leader}`, `n${follower}`);
   else {
     const next = recovery === "promotion" ? follower : (follower % 3) + 1;
@@ -73,4 +92,54 @@ test.each([0, 2])("both writes succeed in order after %i rejections", async (rej
 
 test("below level 14, a retry is applied as older releases apply it", async () => {
   expect((await runResent([SET, DEL], 1, "reconnection", 13))[0]).toBe("+OK\r\n");
+});
+
+/**
+ * Pipelines a write of a key and the release of its lock. Before they are resent, the key migrates
+ * or its whole shard is merged. Returns the replies, and then the value of the key.
+ */
+async function runMigrated(write: "SET" | "MSET", rejections: number, recovery: string) {
+  const cluster = await ShardedCluster.of(1);
+  const { world } = cluster;
+  for (const number of MACHINES) cluster.nodeOf(number).replicas.semantics = semanticsAt(14);
+  const [key, lock] = [cluster.keyIn(2), cluster.keyIn(2, 100)];
+  const leader = cluster.leaderOf(2);
+  const follower = (leader % 3) + 1;
+  const client = cluster.client(follower);
+  await world.settle(client.run("MSET", key, "old", lock, "held"));
+  const first = write === "SET" ? [write, key, "new"] : [write, key, "new", lock, "held"];
+  const shard = cluster.nodeOf(leader).shards.get(2)!;
+  const { pending } = await loseResponses(
+    cluster,
+    shard,
+    client,
+    [first, ["DEL", lock]],
+    rejections,
+  );
+  const slot = slotOf(viewOf(Buffer.from(key)), 0, key.length);
+  await cluster.changePlan((plan) => withSlotsAt(plan, 3, [[slot, slot]])!);
+  const { map } = cluster.nodeOf(follower).router;
+  await cluster.until("the key has migrated", () => map.ownerOf(slot) === 3);
+  if (recovery === "reconnection") world.fabric.resetConnections(`n${leader}`, `n${follower}`);
+  else if (recovery === "promotion") await cluster.transferLeadership(2, follower);
+  else await cluster.changePlan((plan) => withoutShard(plan, 2)!);
+  return [...(await world.settle(pending)), await cluster.run(follower, "GET", key)];
+}
+
+test.each([
+  ["SET", "reconnection", "TRYAGAIN"],
+  ["MSET", "reconnection", "TRYAGAIN"],
+  ["SET", "promotion", "TRYAGAIN"],
+  ["MSET", "merge", "UNCERTAIN"],
+] as const)(
+  "a rejected %s whose key has migrated does not run after its successor, following a %s",
+  async (write, recovery, code) => {
+    const error = expect.stringMatching(`^-${code} `);
+    expect(await runMigrated(write, 1, recovery)).toEqual([error, ":1\r\n", "$3\r\nold\r\n"]);
+  },
+);
+
+test.each([0, 2])("both writes succeed after %i rejections and a migration", async (rejections) => {
+  const replies = await runMigrated("MSET", rejections, "reconnection");
+  expect(replies).toEqual(["+OK\r\n", ":1\r\n", "$3\r\nnew\r\n"]);
 });

@@ -107,7 +107,7 @@ export interface ReplicaHost {
    * Hands operations back to be routed again, because slots have left the shard since they were
    * routed to it.
    */
-  reroute(batch: Batch): void;
+  reroute(replica: Replica, batch: Batch): void;
   /**
    * Handles an operation that is a request to the leader and is not logged. The host keeps `bytes`.
    */

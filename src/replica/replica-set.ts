@@ -12,6 +12,7 @@ import type { Message, SnapshotMetadata, SnapshotRequest } from "../raft/types.t
 import type { WalListener } from "../wal/wal-types.ts";
 import type { Wal } from "../wal/wal.ts";
 import type { Applier } from "./apply/applier.ts";
+import { refuseOvertaken } from "./forwarding/ordered-retries.ts";
 import type { Batch } from "./operations/batch.ts";
 import { DiskPace } from "../platform/disk-pace.ts";
 import type { HybridClock } from "./hybrid-clock.ts";
@@ -452,8 +453,8 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     this.#environment.onApplied(replica);
   }
 
-  reroute(batch: Batch): void {
-    this.#environment.reroute(batch);
+  reroute({ applier }: Replica, batch: Batch): void {
+    this.#environment.reroute(refuseOvertaken(batch, applier));
   }
 
   handleLeaderRequest(

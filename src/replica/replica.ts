@@ -581,7 +581,7 @@ export class Replica {
   // ---- callbacks for `SlotGate` and for reads
 
   reroute(batch: Batch): void {
-    this.#host.reroute(batch);
+    this.#host.reroute(this, batch);
   }
 
   handleLeaderRequest(bytes: Uint8Array, target: ReplyTarget, sequence: number): void {

@@ -4,6 +4,7 @@
 import { SYSTEM_SHARD, type MigratedSlots } from "../../storage/ownership.ts";
 import { Forwarder } from "../../replica/forwarding/forwarder.ts";
 import { type ForwardResponse, RequestIds } from "../../replica/forwarding/leader-transport.ts";
+import { failOrderedRetries } from "../../replica/forwarding/ordered-retries.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ShardUpdate } from "../../transport/peer-message.ts";
 import type { FeatureSupport } from "../feature-level.ts";
@@ -223,7 +224,8 @@ export class RemoteShards {
     const forwarder = this.forwarderOf(id);
     this.#remove(id);
     this.#forwarders.delete(id);
-    for (const batch of forwarder.takeUnanswered()) this.#node.router.reroute(batch);
+    for (const batch of forwarder.takeUnanswered())
+      this.#node.router.reroute(failOrderedRetries(batch));
   }
 
   /**
@@ -254,7 +256,7 @@ export class RemoteShards {
       if (remote === undefined || needsProxy(replica, remote.status, nowMs)) continue;
       this.#remove(id);
       if (replica.serving)
-        for (const batch of this.forwarderOf(id).takeUnanswered()) this.#node.router.reroute(batch);
+        for (const batch of this.forwarderOf(id).takeUnanswered()) replica.reroute(batch);
       this.#node.onShardStatus();
     }
   }
