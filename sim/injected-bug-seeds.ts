@@ -312,4 +312,12 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
   clockSkewUnbounded: byScenario("wrong clock", 8, "clock skew affects only the node's shards"),
+  restoreDropsPendingTxn: {
+    seed: 1,
+    commands: 60,
+    workload: "backup",
+    fault: "skew",
+    scenario: "migration target crash",
+    rule: "restored recovery points are consistent",
+  },
 };

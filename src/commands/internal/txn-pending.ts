@@ -1,5 +1,6 @@
 // Inspects and completes committed cross-shard transactions outside the Raft log, for restores and
 // other copies of the data. See docs/internals/cross-shard-transactions.md.
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { Args } from "../../resp/args.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
 import { isTxnLock } from "../../storage/ownership.ts";
@@ -52,7 +53,8 @@ export function pendingTxns(
 
 /** Unlocks the slots of a transaction and applies its changes, as part of the current write. */
 export function completeTxn(context: CommandContext, { prepared, changes }: PendingTxn): void {
-  if (isPart(changes))
+  if (injectedBugs.restoreDropsPendingTxn) release(context, prepared, new Uint8Array(0));
+  else if (isPart(changes))
     runPartCommand.apply(context, stepOfPart(prepared, changes), new NullReplyWriter());
   else release(context, prepared, changesFor(prepared, changes)!);
 }
