@@ -1,8 +1,8 @@
 // Runs seeds in parallel child processes. Each process gets the next seed when it has finished one.
 import { fork, type ChildProcess } from "node:child_process";
-import { fileURLToPath } from "node:url";
 import type { RunSpec, SeedReport } from "./run-seed.ts";
 import { LONG_RUN_FLAGS } from "./v8-flags.ts";
+import { prepareWorker } from "./worker-bundle.ts";
 
 /** A run that is sent to a child process. */
 export interface SeedTask extends RunSpec {
@@ -17,7 +17,8 @@ export type SeedResult =
   | { readonly kind: "report"; readonly report: SeedReport }
   | { readonly kind: "error"; readonly seed: number; readonly text: string };
 
-const WORKER = fileURLToPath(new URL("worker.ts", import.meta.url));
+/** All pools of a process run the same code, even if the sources change in the meantime. */
+let workerPath: Promise<string> | undefined;
 
 /** A pool of child processes that run seeds. */
 export class SeedPool {
@@ -50,16 +51,19 @@ async function runInChildren(
   next: () => SeedTask | null,
   onResult: (result: SeedResult) => void,
 ): Promise<void> {
-  for (let task = next(); task !== null; task = next()) await runInChild(task, next, onResult);
+  const path = await (workerPath ??= prepareWorker());
+  for (let task = next(); task !== null; task = next())
+    await runInChild(path, task, next, onResult);
 }
 
 function runInChild(
+  path: string,
   first: SeedTask,
   next: () => SeedTask | null,
   onResult: (result: SeedResult) => void,
 ): Promise<void> {
   const execArgv = [...process.execArgv, ...LONG_RUN_FLAGS];
-  const child = fork(WORKER, [], { execArgv, serialization: "advanced" });
+  const child = fork(path, [], { execArgv, serialization: "advanced" });
   return new Promise((resolve, reject) => {
     let current: SeedTask | null = first;
     const assign = (task: SeedTask | null): void => {
