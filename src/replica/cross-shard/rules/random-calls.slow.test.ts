@@ -22,7 +22,8 @@ sort|sort~ro $l|$t|$z |by_s*|by_h*->a|by_no |get_#_get_s*|get_h*->b |limit_$n_2 
 sort $l|$t|$z |by_s*|by_no |get_s* |desc |alpha store $l, rpush $l $n $n $n, set $s $n
 xread |count_2 |maxcount_3 |maxsize_60 streams $x $x $x 0|$|+ 0 0|+, xadd $x * $f $n
 xreadgroup group group $f |count_2 |maxcount_2|maxsize_60 |block_5 streams x0 x1 >|0 >|0
-xreadgroup group group $f |maxcount_2 claim 0 |tries_2_deadletter_$x streams x1 x0 > >
+xreadgroup group group $f |maxcount_2 claim 0 |tries_2_deadletter_$x streams x1 x0|x1 >|>|0 >
+xnack $x group fatal ids 1 1 |force tries 1 deadletter $x
 xgroup create $x group 0 mkstream, kv.lock lock$n ann|ben 50 counter $s|counter$n
 keys *|s*, dbsize, scan 0|35000000000000 |count_3|count_99 |match_*1 |type_list
 smove $t $t $n|$f, rename|renamenx|copy $k $k, geoadd g0 13 52 a, swapdb 1 2`

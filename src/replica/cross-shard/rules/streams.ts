@@ -8,12 +8,12 @@ import {
   ReadOptions,
 } from "../../../commands/streams/read-options.ts";
 import { argumentsOf } from "../../../resp/args-builder.ts";
-import { numberAt } from "../../../resp/reply-parts.ts";
+import { arrayOf, numberAt } from "../../../resp/reply-parts.ts";
 import { checked, type CommandRun } from "./command-run.ts";
-import { contentsOf, elementsOf, isError, joined, NOTHING } from "./replies.ts";
+import { contentOf, contentsOf, elementsOf, isError, joined, NOTHING, textOf } from "./replies.ts";
 import type { Argument } from "./scratch.ts";
 
-const ENTRY_HEAD_BYTES = "*2\r\n".length;
+const PAIR_HEAD = Buffer.from("*2\r\n");
 
 /** Runs the client's command on one stream. A dry run leaves no writes and no dead letters. */
 type StreamCall = (key: Uint8Array, args: readonly Argument[], isDryRun?: boolean) => Uint8Array;
@@ -50,7 +50,8 @@ function readEach(run: CommandRun, call: StreamCall): Uint8Array {
   const { args, protocol } = run;
   const options = optionsOf(run);
   const { budget, keysIndex, streamCount } = options;
-  const served: Uint8Array[][] = [];
+  const served: { readonly index: number; readonly stream: Uint8Array[] }[] = [];
+  const lastIndexes = new Map<string, number>();
   let error: Uint8Array | undefined;
   for (let index = keysIndex; index < keysIndex + streamCount; index++) {
     const [key, id] = [args.bytesAt(index), args.bytesAt(index + streamCount)];
@@ -58,14 +59,34 @@ function readEach(run: CommandRun, call: StreamCall): Uint8Array {
     // After the budget is spent, the remaining streams are only checked for errors.
     const reply = budget.isSpent ? run.dryRun(() => call(key, own, true)) : call(key, own);
     if (isError(reply)) error ??= reply;
-    const stream = elementsOf(reply);
+    lastIndexes.set(textOf(key), index);
+    const stream = elementsOf(protocol === 2 ? elementsOf(reply)[0] : reply);
     if (budget.isSpent || stream.length === 0) continue;
-    served.push(stream);
-    if (budget.isLimited) charge(budget, (protocol === 2 ? elementsOf(stream[0]) : stream)[1]);
+    served.push({ index, stream });
+    if (budget.isLimited) charge(budget, stream[1]);
   }
   if (error !== undefined) return error;
-  return joined(protocol, served.flat(), (reply) =>
+  const elements = served.flatMap(({ index, stream: [name = NOTHING, entries = NOTHING] }) => {
+    const key = args.bytesAt(index);
+    const mayHaveLost = options.deadIndex !== 0 && lastIndexes.get(textOf(key)) !== index;
+    const pair = [name, mayHaveLost ? withoutDeletedFields(run, key, entries) : entries];
+    return protocol === 2 ? [PAIR_HEAD, ...pair] : pair;
+  });
+  return joined(protocol, elements, (reply) =>
     served.length === 0 ? reply.nilArray() : beginStreams(served.length, reply),
+  );
+}
+
+/** An entry has null fields if a later read of its stream has moved it to the dead letters. */
+function withoutDeletedFields(run: CommandRun, key: Uint8Array, entries: Uint8Array): Uint8Array {
+  const nil = joined(run.protocol, [], (reply) => reply.nilArray());
+  return arrayOf(
+    elementsOf(entries).map((entry) => {
+      const [id = NOTHING, , ...claim] = elementsOf(entry);
+      const bound = contentOf(id) ?? NOTHING;
+      const isKept = elementsOf(run.call("xrange", [key, bound, bound])).length > 0;
+      return isKept ? entry : arrayOf([id, nil, ...claim]);
+    }),
   );
 }
 
@@ -96,7 +117,7 @@ function charge(budget: ReadBudget, entries: Uint8Array | undefined): void {
   for (const entry of elementsOf(entries)) {
     const [id = NOTHING, fields = NOTHING] = elementsOf(entry);
     const isDeleted = numberAt(fields) <= 0;
-    budget.charge(isDeleted ? null : { replyBytes: ENTRY_HEAD_BYTES + id.length + fields.length });
+    budget.charge(isDeleted ? null : { replyBytes: PAIR_HEAD.length + id.length + fields.length });
   }
 }
 
