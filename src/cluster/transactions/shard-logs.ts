@@ -333,7 +333,7 @@ class StepSession implements ReplyTarget {
     // Steps that write never reply with errors, so an error comes from the table of stored replies
     // or from a leader of an earlier release.
     const isLost = isError(reply) && step.command.flags.includes("write");
-    this.#done = { outcome: "done", reply, usec: 0 };
+    this.#done = { outcome: "done", reply };
     step.onEnd(isLost ? NO_REPLY : this.#done);
   }
 

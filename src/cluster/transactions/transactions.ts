@@ -9,7 +9,6 @@ import {
   readSlotRequest,
   readTxnRequest,
   type SlotRequest,
-  requestTxnCommand,
 } from "../../commands/internal/leader-requests.ts";
 import { committedTxns } from "../../commands/internal/txn-records.ts";
 import {
@@ -23,6 +22,7 @@ import {
   operationCommandId,
 } from "../../commands/internal/operation.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
+import { decodeCall } from "../../replica/cross-shard/sharded-data.ts";
 import { notExecuted, type Outcome, REJECTED_ON_RETRY } from "../../replica/outcome.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
@@ -31,7 +31,7 @@ import { TxnGateway } from "./txn-gateway.ts";
 import { TxnCoordinator } from "./txn-coordinator.ts";
 import { TxnFinalizer, TxnRecovery } from "./txn-finalizer.ts";
 import { ShardLogs, type ShardDirectory } from "./shard-logs.ts";
-import { termOf } from "../../commands/internal/txn-format.ts";
+import { isStatus, termOf } from "../../commands/internal/txn-format.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import type { FeatureSupport } from "../feature-level.ts";
@@ -191,7 +191,9 @@ export class Transactions {
       else result = await coordinator.runRequest(request);
       if (result.outcome === "done") {
         sendReply(target, sequence, result.reply);
-        target.onTimed?.(requestTxnCommand, result.usec ?? 0, args, 0);
+        const client = decodeCall(request.operation, request.protocol);
+        const usec = isStatus(result.reply) ? undefined : result.usec;
+        if (usec !== undefined) target.onTimed?.(client.command, usec, client.args, 0);
       } else if (result.outcome === "unknown") target.failReply(sequence, result);
       else {
         // Report a final failure, because another leader would fail too. Only the client's node can
