@@ -21,6 +21,7 @@ export interface CommandTxnsOwner {
   readonly identity: { readonly hashSeed: readonly [number, number] };
   readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
   readonly replicas: TxnHost["settings"];
+  readonly transactions: { readonly gateway: TxnHost["requestIds"] };
   readonly router: { readonly map: SlotMap };
 }
 
@@ -55,6 +56,7 @@ export class CommandTxns {
     const { environment, replicas, router, shards } = this.#node;
     const host: TxnHost = {
       port: this.#port,
+      requestIds: this.#node.transactions.gateway,
       scheduler: environment.scheduler,
       scripts: replica.proposer.scripts,
       counts: this.counts,

@@ -5,7 +5,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { recordMiss } from "../../commands/arguments.ts";
 import { operationDatabase } from "../../commands/internal/operation.ts";
 import { commitPartsCommand, decisionArguments } from "../../commands/internal/txn-decision.ts";
-import { TxnStatus } from "../../commands/internal/txn-format.ts";
+import { type TxnHeader, TxnStatus } from "../../commands/internal/txn-format.ts";
 import { unpackOutcomes } from "../../commands/internal/txn-records.ts";
 import { GroupRun, type OperationResult } from "../../replica/cross-shard/group-run.ts";
 import { RememberedReplies } from "../../replica/cross-shard/remembered-replies.ts";
@@ -22,6 +22,8 @@ import type { ShardFailure, TxnLocks } from "./txn-locks.ts";
 
 /** After this many attempts, a transaction with undeclared keys locks all slots. */
 const PARTIAL_ATTEMPTS_MAX = 3;
+/** The stored reply that proves a commit to its coordinator. */
+const RECEIPT = Buffer.from("+OK\r\n");
 
 export class GroupTxn {
   readonly scripts: TxnScripts;
@@ -117,7 +119,29 @@ export class GroupTxn {
     });
   }
 
-  async #commit(locks: TxnLocks, { run, results }: ValidRun): Promise<number> {
+  /**
+   * A resent commit step is rejected whether an earlier copy or another leader's transaction has run
+   * the requests. Only the first case may publish, so a commit with messages also stores a receipt.
+   */
+  async #commit(locks: TxnLocks, valid: ValidRun): Promise<number> {
+    if (valid.results.every(({ details }) => details.messages.length === 0))
+      return this.#decide(locks, valid, null);
+    const requestId = this.#host.requestIds.open();
+    const status = await this.#decide(locks, valid, requestId);
+    if (status === TxnStatus.finished) {
+      const stored = await this.#coordinator.reject({ requestId, protocol: 2 });
+      if (stored.outcome === "done" && RECEIPT.equals(stored.reply))
+        this.#onCommitted(valid.results);
+    }
+    this.#host.requestIds.close(requestId);
+    return status;
+  }
+
+  async #decide(
+    locks: TxnLocks,
+    { run, results }: ValidRun,
+    receiptId: TxnHeader | null,
+  ): Promise<number> {
     const unassigned = [...results];
     const decided = this.#members.flatMap((member) => {
       const own = unassigned.splice(0, member.operations.length);
@@ -127,6 +151,7 @@ export class GroupTxn {
       requestId: member.request.requestId,
       reply: storedReplyOf(reply, own),
     }));
+    if (receiptId !== null) requests.push({ requestId: receiptId, reply: RECEIPT });
     const [{ timeMs }, outcomes] = [run.pinned, run.parts()];
     this.state = "committing";
     const args = decisionArguments(locks.txn, timeMs, outcomes, requests);
@@ -142,13 +167,17 @@ export class GroupTxn {
       for (const { member } of decided) member.answer(outcome);
       return TxnStatus.done;
     }
-    this.state = "committed";
-    this.#host.counts.commits++;
     this.#end(locks, { timeMs, outcomes });
-    for (const result of results) this.#report(result);
+    this.#onCommitted(results);
     for (const { member, own, reply: bytes } of decided)
       member.answer({ outcome: "done", reply: bytes, usec: own[0]!.usec });
     return TxnStatus.done;
+  }
+
+  #onCommitted(results: readonly OperationResult[]): void {
+    this.state = "committed";
+    this.#host.counts.commits++;
+    for (const result of results) this.#report(result);
   }
 
   /** Makes the effects outside of the data visible. Only the committed run has them. */

@@ -179,7 +179,7 @@ export class TxnCoordinator {
    * of the request can commit later. The entry guarantees that, or returns the stored reply if a
    * duplicate has already committed.
    */
-  reject({ requestId, protocol }: TxnRequest): Promise<Outcome> {
+  reject({ requestId, protocol }: Pick<TxnRequest, "requestId" | "protocol">): Promise<Outcome> {
     const shards = [{ shard: this.shard, names: NO_NAMES }];
     const flags = { ...NO_FLAGS, isRejected: true };
     const empty = { requestId, protocol, flags, isScript: false, shards, operation: NOTHING };

@@ -55,6 +55,7 @@ import {
 } from "./shard-network.ts";
 
 const RUNS_ONCE = "a request takes effect at most once";
+const RECEIPT_OWNER = 2 ** 30;
 
 /** A command's name and arguments. */
 export type Words = readonly [string, ...TestArgument[]];
@@ -102,6 +103,7 @@ export class GroupHarness extends ShardNetwork {
   readonly #requests = new Map<string, KnownRequest>();
   readonly #unanswered = new Set<Promise<unknown>>();
   #gateway = this.gateway(1);
+  readonly #receiptIds = this.gateway(RECEIPT_OWNER);
   #crashes = 0;
   #failure: Error | null = null;
 
@@ -276,6 +278,7 @@ export class GroupHarness extends ShardNetwork {
     const ownPlacement = (): Placement => (term === this.termOf(own) ? "leader" : "follower");
     const host: TxnHost = {
       port: this,
+      requestIds: this.#receiptIds,
       scheduler: this.time,
       scripts: this.scripts,
       counts: this.counts,
@@ -334,7 +337,8 @@ export class GroupHarness extends ShardNetwork {
       return prepared === null ? [] : keyspace.ownership.lockOf(prepared.lock)!.slots;
     });
     this.reference.setTime(args.view.getFloat64(afterTxnHeader(args), true), slots);
-    this.committed.push(decidedRequestsOf(args).map((decided) => this.#runOnReference(decided)));
+    const requests = decidedRequestsOf(args).filter((it) => it.requestId.owner !== RECEIPT_OWNER);
+    this.committed.push(requests.map((decided) => this.#runOnReference(decided)));
   }
 
   #runOnReference({ requestId, reply: stored }: DecidedRequest): string {
