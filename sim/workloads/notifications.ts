@@ -54,7 +54,7 @@ export class NotificationWorkload implements Workload {
     const isOneSlot = client.random.chance(0.5);
     const round = ++this.#rounds;
     const prefix = isOneSlot ? `notified:{${round}}:` : `notified:${round}:`;
-    const [moves, splits] = [client.countOf("slots.locked"), client.countOf("split.proposed")];
+    const moves = client.countOf("slots.locked");
     const keys = Array.from(
       { length: client.random.between(1, KEYS_MAX) },
       (_, at): KeyHistory => ({ key: `${prefix}${at}`, outcomes: [], received: [] }),
@@ -82,10 +82,8 @@ export class NotificationWorkload implements Workload {
         await client.sleep(POLL_MS);
       await client.sleep(LINGER_MS);
       const isComplete = allSucceeded(await subscriber.send(["PING"])) && isGuaranteed();
-      // A node that lags can reorder the events of a key that changes shards (see consistency.md).
-      const isOrdered =
-        splits === client.countOf("split.proposed") &&
-        (isGuaranteed() || moves === client.countOf("slots.locked"));
+      // A node that lags can reorder the events of a key whose slot migrates (see consistency.md).
+      const isOrdered = isGuaranteed() || moves === client.countOf("slots.locked");
       for (const key of keys) this.#checkKey(key, isComplete, isOrdered, subscriber.server!.host);
     }
     subscriber.disconnect();

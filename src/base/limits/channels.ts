@@ -14,6 +14,8 @@ export type ChannelLimit =
   | "subscriptionWindowBytes"
   | "channelWaitTicksMax"
   | "migratedEventsWaitMsMax"
+  | "splitEventsWaitMsMax"
+  | "splitEventsMax"
   | "expiredFieldsBytesMax";
 
 /** The value and documentation of each Pub/Sub limit. */
@@ -94,6 +96,20 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
       "received from another shard.",
     whenExceeded: "They are sent, and may overtake those notifications.",
     simulatedRange: [1_000, 2_000],
+  },
+  splitEventsWaitMsMax: {
+    value: 60_000,
+    unit: "ms",
+    description:
+      "Time for which a new shard's notifications wait for the earlier ones of the shard that it " +
+      "was split off.",
+    whenExceeded: "They are sent, and may overtake those notifications.",
+  },
+  splitEventsMax: {
+    value: 262_144,
+    unit: "number",
+    description: "Notifications of a new shard that wait for those from before its split.",
+    whenExceeded: "They are sent, and may overtake those notifications.",
   },
   expiredFieldsBytesMax: {
     value: 64 * KIB,

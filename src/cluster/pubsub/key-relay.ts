@@ -2,18 +2,24 @@
 // client-side caching and keyspace notifications. `KeyRelay` subscribes at the shard's leader,
 // where `KeyPublisher` sends the updates (`KeyUpdate` in the peer schema).
 import type { CommandObserver, WriteOrigin } from "../../commands/command.ts";
+import { maySplitOff } from "../../commands/internal/split-shard.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import {
   type ChangeListener,
   KeyChangeObserver,
 } from "../../replica/notifications/key-change-observer.ts";
-import type { KeyEvents } from "../../replica/notifications/key-events.ts";
+import { bitOf } from "../../replica/notifications/event-classes.ts";
+import type { KeyEvent, KeyEvents } from "../../replica/notifications/key-events.ts";
+import { splitMarker } from "../../replica/notifications/migration-order.ts";
 import type { KeyUpdate, ShardWatch } from "../../transport/peer-message.ts";
 import { ShardEvents, type EventPosition } from "./shard-events.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { KeySignals } from "../../storage/key-signals.ts";
 import type { MemberMessage } from "../../transport/peer-handler.ts";
 import type { Identity } from "../data-dir/identity.ts";
+import type { ShardOrigin } from "../data-dir/shard-list.ts";
+import type { FeatureSupport } from "../feature-level.ts";
+import type { PlannedShard } from "../rebalance/shard-plan.ts";
 import type { RemoteShard } from "../routing/remote-shard.ts";
 
 /**
@@ -64,8 +70,15 @@ export interface KeyRelayOwner {
   };
   readonly identity: Identity;
   readonly router: { readonly map: { ownerOf(slot: number): number }; observeAll(): void };
-  readonly shards: ReadonlyMap<number, { readonly id: number; readonly replica: Replica }>;
-  readonly shardSet: { readonly isSharded: boolean };
+  readonly shards: ReadonlyMap<
+    number,
+    { readonly id: number; readonly origin: ShardOrigin; readonly replica: Replica }
+  >;
+  readonly level: FeatureSupport<"commandTxns">;
+  readonly shardSet: {
+    readonly isSharded: boolean;
+    readonly planned: ReadonlyMap<number, PlannedShard>;
+  };
   readonly signals: KeySignals;
   readonly system: { readonly replica: Replica };
   send(to: number, message: MemberMessage): boolean;
@@ -80,6 +93,8 @@ export class KeyRelay {
   readonly #node: KeyRelayOwner;
   readonly #events = new Map<number, ShardEvents>();
   readonly #subscriptions = new Map<number, ShardSubscription>();
+  /** The shards that existed when notifications were enabled, or that have been followed since. */
+  #knownShards = new Set<number>();
   #streams = 0;
   /** A fingerprint of everything that the subscriptions depend on, as of their last update. */
   #fingerprint = "";
@@ -94,6 +109,11 @@ export class KeyRelay {
     return this.#eventSink !== null;
   }
 
+  /** Whether `keymiss` notifications are enabled. */
+  get hasMissEvents(): boolean {
+    return ((this.#eventSink?.classes ?? 0) & bitOf("m")) !== 0;
+  }
+
   /**
    * Sets the local consumers of key changes.
    *
@@ -106,6 +126,10 @@ export class KeyRelay {
     if (eventSink === this.#eventSink) return;
     this.#eventSink = eventSink;
     this.#events.clear();
+    const existing = [...this.#node.shardSet.planned.values()].filter(
+      (it) => it.isPending !== true,
+    );
+    this.#knownShards = new Set(existing.map(({ id }) => id));
   }
 
   /**
@@ -125,7 +149,28 @@ export class KeyRelay {
     if (shard === SYSTEM_SHARD || !this.#node.shardSet.isSharded) return undefined;
     const known = this.#events.get(shard) ?? new ShardEvents(shard, eventSink);
     this.#events.set(shard, known);
+    if (this.#knownShards.has(shard)) return known;
+    this.#knownShards.add(shard);
+    const { shards, shardSet, level } = this.#node;
+    const source = (shardSet.planned.get(shard) ?? shards.get(shard)?.origin)?.splitFrom;
+    if (source === undefined || !level.supports("commandTxns")) return known;
+    eventSink.order.awaitSplit(shard, source);
+    // The shard has served writes before this node has found its leader.
+    if (!shards.has(shard)) known.relayFromStart();
     return known;
+  }
+
+  /** Ends the waits for markers that a local replica has skipped, or whose shard is gone. */
+  #markSkippedSplits({ order }: KeyEvents): void {
+    const { shards, shardSet } = this.#node;
+    for (const [target, source] of order.awaitedSplits) {
+      const keyspace = shards.get(source)?.replica.applier.keyspace;
+      const hasPassed =
+        keyspace === undefined
+          ? !shardSet.planned.has(source)
+          : this.#events.get(source)?.needsRelay !== true && !maySplitOff(keyspace, target);
+      if (hasPassed) order.add(splitMarker(target), source);
+    }
   }
 
   // ---- Subscribing to shard leaders
@@ -289,6 +334,7 @@ export class KeyRelay {
       if (replica !== undefined) events.takeOver(replica.isLeader);
       else if (!remoteShards.byId.has(id)) this.#events.delete(id);
     }
+    if (this.#eventSink !== null) this.#markSkippedSplits(this.#eventSink);
     for (const subscription of this.#subscriptions.values()) {
       if (++subscription.silentTicks > SILENT_TICKS_MAX) this.#invalidate(subscription);
     }
@@ -314,6 +360,9 @@ interface ShardSubscriber {
   isAll: boolean;
   position: EventPosition;
   quietTicks: number;
+  /** The shards whose split has been marked, and the markers to send after all buffered events. */
+  readonly markedSplits: Set<number>;
+  markers: KeyEvent[];
 }
 
 /** The subscribers of one shard that this node leads. */
@@ -394,6 +443,8 @@ export class KeyPublisher {
       isAll: false,
       position: this.#startPositionOf(request),
       quietTicks: QUIET_TICKS_MAX,
+      markedSplits: new Set(),
+      markers: [],
     };
   }
 
@@ -443,7 +494,8 @@ export class KeyPublisher {
   ): boolean {
     const { stream, number, signalled, writes, isAll, needsEvents, quietTicks } = watcher;
     const update = needsEvents ? kept?.eventsAfter(watcher.position, EVENT_BYTES_MAX) : undefined;
-    const { events = [], position = watcher.position } = update ?? {};
+    const { events: buffered = [], position = watcher.position } = update ?? {};
+    const events = buffered.length > 0 ? buffered : watcher.markers;
     const isNothing = signalled.size + writes.length + events.length === 0 && !isAll;
     if (isNothing && quietTicks < QUIET_TICKS_MAX) return false;
     const payload = events.map(({ name, database, key, fields }) => ({
@@ -455,6 +507,7 @@ export class KeyPublisher {
     const slots = [...signalled];
     const message = { shard, slots, isAll, writes, stream, number, events: payload, ...position };
     if (!this.#node.send(node, { kind: "keyUpdate", ...message })) return false;
+    if (buffered.length === 0) watcher.markers = [];
     signalled.clear();
     watcher.number++;
     watcher.writes = [];
@@ -476,7 +529,23 @@ export class KeyPublisher {
         if (!isLed || watcher.quietTicks++ > UNREACHABLE_TICKS_MAX)
           this.#removeSubscriber(watched, node);
       }
+      this.#markSplits(shard, watched);
       this.#updateWatched(shard, watched);
+    }
+  }
+
+  /** Repeats the marker of each split once, because a subscription can start after the original. */
+  #markSplits(source: number, { watchers }: WatchedShard): void {
+    const { shards, shardSet, level } = this.#node;
+    const listening = [...watchers.values()].filter(({ needsEvents }) => needsEvents);
+    if (listening.length === 0 || !level.supports("commandTxns")) return;
+    const { keyspace } = shards.get(source)!.replica.applier;
+    for (const { id, splitFrom } of shardSet.planned.values()) {
+      if (splitFrom !== source || maySplitOff(keyspace, id)) continue;
+      for (const { markedSplits, markers } of listening) {
+        if (!markedSplits.has(id)) markers.push(splitMarker(id));
+        markedSplits.add(id);
+      }
     }
   }
 

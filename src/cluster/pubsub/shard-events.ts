@@ -80,6 +80,11 @@ export class ShardEvents implements CommandObserver, EventStore {
     return { index: this.#index + 1, count: 0 };
   }
 
+  /** Asks the leader for all events that it has buffered, instead of only for future ones. */
+  relayFromStart(): void {
+    this.#position = { index: 1, count: 0 };
+  }
+
   // ---- The local replica
 
   /**

@@ -7,7 +7,7 @@ import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { bitOf, type EventClass, FIELD_CHANNELS } from "./event-classes.ts";
 import { eventRules } from "./event-rules.ts";
-import { markerOf, MigrationOrder } from "./migration-order.ts";
+import { markersOf, MigrationOrder } from "./migration-order.ts";
 import { NO_FIELDS, ObservedFields } from "./observed-fields.ts";
 import type { ObservedKey } from "./observed-key.ts";
 
@@ -40,7 +40,7 @@ export class KeyEvents implements CommandObserver {
   /** The event store of the shard whose command is running, or null if it has none. */
   store: EventStore | null = null;
   readonly #onFirst: () => void;
-  readonly #order: MigrationOrder;
+  readonly order: MigrationOrder;
   /** The shard whose command is running. */
   #shard = 0;
   #events: KeyEvent[] = [];
@@ -52,7 +52,7 @@ export class KeyEvents implements CommandObserver {
    *   synchronously.
    */
   constructor(scheduler: Scheduler, onFirst: () => void) {
-    this.#order = new MigrationOrder(scheduler, (event) => this.#buffer(event));
+    this.order = new MigrationOrder(scheduler, (event) => this.#buffer(event));
     this.#onFirst = onFirst;
   }
 
@@ -69,8 +69,7 @@ export class KeyEvents implements CommandObserver {
     if (context.state) this.#shard = context.keyspace.ownership.shard;
     if (rule === undefined || context.database >= DATABASE_COUNT) {
       command.apply(context, args, reply);
-      const marker = markerOf(command, context, args);
-      if (marker !== null) this.#addApplied(marker);
+      for (const marker of markersOf(command, context, args)) this.#addApplied(marker);
       return;
     }
     const { keyspace } = context;
@@ -185,7 +184,7 @@ export class KeyEvents implements CommandObserver {
 
   /** Buffers an event, from this node or another, for this node's subscribers. */
   add(event: KeyEvent, shard: number): void {
-    this.#order.add(event, shard);
+    this.order.add(event, shard);
   }
 
   #buffer(event: KeyEvent): void {

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { limits } from "../../base/limits/limits.ts";
 import { SimWorld } from "../../platform/simulated/sim-world.ts";
-import { MigrationOrder } from "./migration-order.ts";
+import { MigrationOrder, splitMarker } from "./migration-order.ts";
 
 function orderOf() {
   const [world, delivered] = [new SimWorld(1), [] as string[]];
@@ -17,7 +17,7 @@ function orderOf() {
       order.add({ name, database: 0, key, fields: [], isLocal: false }, shard);
     }
   };
-  return { world, delivered, add };
+  return { world, delivered, add, order };
 }
 
 test("events follow their slot through several shards, and delay no other shard", () => {
@@ -36,4 +36,31 @@ test("events wait only for a limited time for a marker that the node has skipped
   expect(delivered).toEqual([]);
   await world.advance(20);
   expect(delivered).toEqual(["first", "second"]);
+});
+
+test("events follow their slot through several splits", () => {
+  const { delivered, add, order } = orderOf();
+  order.awaitSplit(2, 1);
+  order.awaitSplit(3, 2);
+  add(3, "third");
+  add(2, "second");
+  order.add(splitMarker(3), 2);
+  add(1, "first");
+  order.add(splitMarker(2), 1);
+  order.awaitSplit(3, 2);
+  add(3, "fourth");
+  expect(delivered).toEqual(["first", "second", "third", "fourth"]);
+});
+
+test("the time and the number of events that wait for a split are limited", async () => {
+  const { world, delivered, add, order } = orderOf();
+  for (const target of [2, 3]) order.awaitSplit(target, 1);
+  const event = { ...splitMarker(0), name: "set" };
+  for (let count = 0; count < limits.splitEventsMax; count++) order.add(event, 2);
+  add(3, "late");
+  expect(delivered).toEqual([]);
+  order.add(event, 2);
+  expect(delivered.splice(0).length).toBe(limits.splitEventsMax + 1);
+  await world.advance(limits.splitEventsWaitMsMax + 10);
+  expect(delivered).toEqual(["late"]);
 });

@@ -1,10 +1,12 @@
-// Keeps the keyspace events of a key in order when its slot migrates. A node receives each shard's
-// events separately, so those of the target shard wait until the source's have reached the lock.
+// Keeps the keyspace events of a key in order when its slot changes shards. A node receives each
+// shard's events separately, so the target's wait until the source's have reached the lock of the
+// migration, or the split.
 import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { CommandContext, DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { sourceLockOf } from "../../commands/internal/migration-steps.ts";
+import { maySplitOff, readSplit } from "../../commands/internal/split-shard.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
@@ -17,37 +19,62 @@ import type { KeyEvent } from "./key-events.ts";
 const LEAVING = "slots-leaving";
 const ARRIVING = "slots-arriving";
 const LOCK_AT = 4;
+/** This marker's key has the target shard (u32). It can be repeated. */
+const SPLIT_OFF = "shard-split-off";
+const NO_MARKERS: readonly KeyEvent[] = [];
 
-/** Returns the marker for a command that has just run, or null if it is no step of a migration. */
-export function markerOf(
+/** Returns the marker that follows all events of a source from before the split of `target`. */
+export function splitMarker(target: number): KeyEvent {
+  const key = Buffer.alloc(4);
+  key.writeUInt32LE(target);
+  return { name: SPLIT_OFF, database: 0, key, fields: [], isLocal: false };
+}
+
+/** Returns the markers for a command that has just run. */
+export function markersOf(
   { id }: DataCommand,
-  { keyspace: { ownership }, semantics }: CommandContext,
+  { keyspace, semantics }: CommandContext,
   args: Args,
-): KeyEvent | null {
-  if (id !== CommandId.lockSlots && id !== CommandId.importSlots) return null;
+): readonly KeyEvent[] {
+  // An earlier release would publish a marker.
+  if (semantics < Semantics.txnMarkers) return NO_MARKERS;
+  if (id === CommandId.splitShard) {
+    const created = readSplit(args).targets.filter(({ shard }) => !maySplitOff(keyspace, shard));
+    return created.map(({ shard }) => splitMarker(shard));
+  }
+  if (id !== CommandId.lockSlots && id !== CommandId.importSlots) return NO_MARKERS;
+  const { ownership } = keyspace;
   const isLeaving = id === CommandId.lockSlots;
   const migration = isLeaving
     ? { source: ownership.shard, lock: ownership.lastMigration }
     : sourceLockOf(args);
-  // An earlier release would publish a marker.
-  if (migration === null || semantics < Semantics.txnMarkers) return null;
+  if (migration === null) return NO_MARKERS;
   const key = Buffer.alloc(LOCK_AT + 8);
   key.writeUInt32LE(migration.source);
   key.writeDoubleLE(migration.lock, LOCK_AT);
-  return { name: isLeaving ? LEAVING : ARRIVING, database: 0, key, fields: [], isLocal: false };
+  return [{ name: isLeaving ? LEAVING : ARRIVING, database: 0, key, fields: [], isLocal: false }];
 }
 
 export class MigrationOrder {
+  /** The source of each shard whose events wait for the marker of its split. */
+  readonly awaitedSplits: Map<number, number> = new Map();
+  /** The shards whose marker has passed. */
+  readonly #splitOff = new Set<number>();
   readonly #scheduler: Scheduler;
   readonly #deliver: (event: KeyEvent) => void;
   /** For each source shard, the number of the last lock that its events have reached. */
   readonly #reached = new Map<number, number>();
-  /** The waiting events of each target shard. The first one is a marker. */
+  /** The waiting events of each target shard. */
   readonly #waiting = new Map<number, KeyEvent[]>();
 
   constructor(scheduler: Scheduler, deliver: (event: KeyEvent) => void) {
     this.#scheduler = scheduler;
     this.#deliver = deliver;
+  }
+
+  /** Holds the events of a new shard until those of its source have reached the split. */
+  awaitSplit(target: number, source: number): void {
+    if (!this.#splitOff.has(target)) this.awaitedSplits.set(target, source);
   }
 
   /** Takes the next event or marker of a shard. */
@@ -59,14 +86,35 @@ export class MigrationOrder {
         this.#release();
       });
     }
+    if (this.awaitedSplits.has(shard)) this.#limitWait(shard);
     this.#pass(event, shard);
-    if (event.name === LEAVING) this.#release();
+    if (event.name === LEAVING || event.name === SPLIT_OFF) this.#release();
+  }
+
+  #limitWait(target: number): void {
+    const count = this.#waiting.get(target)?.length ?? 0;
+    const giveUp = (): void => {
+      this.#reachSplit(target);
+      this.#release();
+    };
+    if (count === 0) this.#scheduler.after(limits.splitEventsWaitMsMax, giveUp);
+    else if (count >= limits.splitEventsMax) giveUp();
+  }
+
+  #reachSplit(target: number): void {
+    this.#splitOff.add(target);
+    this.awaitedSplits.delete(target);
+  }
+
+  #isHeld(event: KeyEvent, shard: number): boolean {
+    return this.awaitedSplits.has(shard) || this.#mustWait(event);
   }
 
   #pass(event: KeyEvent, shard: number): void {
     const waiting = this.#waiting.get(shard);
     if (waiting !== undefined) waiting.push(event);
-    else if (this.#mustWait(event)) this.#waiting.set(shard, [event]);
+    else if (this.#isHeld(event, shard)) this.#waiting.set(shard, [event]);
+    else if (event.name === SPLIT_OFF) this.#reachSplit(viewOf(event.key).getUint32(0, true));
     else if (event.name === LEAVING) this.#reach(event);
     else if (event.name !== ARRIVING) this.#deliver(event);
   }
@@ -85,7 +133,7 @@ export class MigrationOrder {
   /** Released events can include a marker for which another shard waits. */
   #release(): void {
     for (;;) {
-      const ready = [...this.#waiting].find(([, [first]]) => !this.#mustWait(first!));
+      const ready = [...this.#waiting].find(([shard, [first]]) => !this.#isHeld(first!, shard));
       if (ready === undefined) return;
       const [shard, events] = ready;
       this.#waiting.delete(shard);
