@@ -12,13 +12,13 @@ let site: ChangeFeedFixture;
 
 beforeAll(async () => {
   await loadScripts();
-  site = await ChangeFeedFixture.withRetention(3, 3, "no");
+  site = await ChangeFeedFixture.withRetention(3, 3);
 });
 afterEach(() => void vi.restoreAllMocks());
 
 const nodeOf = ({ server }: Machine) => server!.cluster.node;
 const coordinator = () =>
-  site.fleet.serving.find((machine) => nodeOf(machine).shards.get(3)!.replica.isLeader)!;
+  site.fleet.serving.find((machine) => nodeOf(machine).shards.get(3)?.replica.isLeader === true)!;
 const gateway = () => site.fleet.serving.find((machine) => machine !== coordinator())!;
 
 async function send(lines: string, machine = gateway(), at = site): Promise<PlainValue> {
@@ -28,16 +28,20 @@ async function send(lines: string, machine = gateway(), at = site): Promise<Plai
   return plain(replies.at(-1)!);
 }
 
-/** Returns the channel and the data of each message that arrives while commands run. */
-async function messagesOf(lines: string, machine = gateway(), at = site): Promise<string[][]> {
+/** Collects the channel and the data of each message. */
+async function subscribe(machine: Machine, at = site): Promise<string[][]> {
   const [client, heard] = [at.clientAt(machine), [] as string[][]];
   await at.run(client.call("HELLO", "3"));
   void client.call("PSUBSCRIBE", "*");
   await at.advance(50);
   client.onPush = (push) => heard.push((plain(push) as string[]).slice(2));
+  return heard;
+}
+
+async function messagesOf(lines: string, machine = gateway(), at = site): Promise<string[][]> {
+  const heard = await subscribe(machine, at);
   await send(lines, machine, at);
   await at.advance(200);
-  client.onPush = () => {};
   return heard;
 }
 
@@ -91,5 +95,70 @@ test.each([
     expect(entries.filter((entry) => entry[3]![0] === name).map((entry) => entry[5])).toEqual(
       machine === coordinator() ? [`node-${nodeOf(gateway()).identity.nodeId}`] : [],
     );
+  }
+});
+
+test("a node whose replica lags at a split keeps the order of a key's events", async () => {
+  const [lagging, writer] = [gateway(), coordinator()];
+  const { raft } = nodeOf(lagging).shards.get(3)!.replica;
+  await send("CONFIG SET notify-keyspace-events K$");
+  const heard = await subscribe(lagging);
+  const lag = vi.spyOn(raft, "step").mockImplementation(() => {});
+  await send("SET a 1; KV.SHARD SPLIT 3 SLOTS 15000-16000", writer);
+  await site.until(() => (nodeOf(lagging).shards.get(4)?.replica.appliedIndex ?? 0) > 0);
+  await send("INCR a", writer);
+  await site.advance(2_500);
+  lag.mockRestore();
+  await site.until(() => heard.length === 2);
+  expect(heard.map(([, event]) => event)).toEqual(["set", "incrby"]);
+});
+
+test("a node without a replica gets all events of a key in order at a split", async () => {
+  const { sharding } = nodeOf(site.fleet.leader!);
+  expect(await site.run(sharding.change((plan) => ({ ...plan, copies: 1 })))).toBeNull();
+  const others = () => site.fleet.serving.filter((machine) => !nodeOf(machine).shards.has(4));
+  await site.until(() => others().length === 2);
+  const writer = site.fleet.serving.find((machine) => nodeOf(machine).shards.has(4))!;
+  const { keyRelay } = nodeOf(others()[0]!);
+  const onUpdate = keyRelay.onUpdate.bind(keyRelay);
+  await site.advance(500);
+  const heard = await subscribe(others()[0]!);
+  const lag = vi.spyOn(keyRelay, "onUpdate").mockImplementation((from, update) => {
+    if (update.shard !== 4) onUpdate(from, update);
+  });
+  await send("SET a 1; KV.SHARD SPLIT 4 SLOTS 15400-15500", writer);
+  await site.until(() => nodeOf(writer).router.map.ownerOf(15_495) === 5);
+  await send("INCR a", writer);
+  await site.advance(1_000);
+  await send("APPEND a 1", writer);
+  await site.advance(100);
+  lag.mockRestore();
+  await site.advance(1_500);
+  expect(heard.map(([, event]) => event)).toEqual(["set", "incrby", "append"]);
+});
+
+// Each shard has one replica by now, so coordinators have to guess replies.
+test("each key has the keymiss events of one shard, in order with its other events", async () => {
+  await site.until(() => site.fleet.serving.filter((it) => nodeOf(it).shards.has(2)).length === 1);
+  const single = await ChangeFeedFixture.withRetention(1, 1, "no");
+  const eventsOf = async (lines: string, at: ChangeFeedFixture, machine: Machine) => {
+    await send("FLUSHALL; SADD c 1; CONFIG SET notify-keyspace-events KAm", machine, at);
+    const heard = await messagesOf(lines, machine, at);
+    return [lines, heard.toSorted(([left], [right]) => left!.localeCompare(right!)).join(" ")];
+  };
+  for (const lines of [
+    "MULTI; GET a; SET a 1; DEL a; MGET a b a; SET b 1; GETDEL a; EXEC",
+    "MULTI; GET a; SORT_RO c BY w*; GET b; EXEC",
+    "MULTI; GET a; GET b; EXEC",
+    "GET a; GET b; GET a",
+    "MULTI; SISMEMBER c 2; SISMEMBER b 2; SISMEMBER c 3; SET a 1; EXEC",
+    "LMPOP 2 a b LEFT",
+    "ZUNIONSTORE a 3 a b c",
+    "XREAD STREAMS a c b 0 0 0",
+    "EVAL redis.call('get','b');redis.call('copy','a','b') 2 a b",
+    "MULTI; GET a; EVAL redis.call('incr','b') 1 b; EXEC",
+  ]) {
+    const expected = await eventsOf(lines, single, single.fleet.leader!);
+    expect.soft(await eventsOf(lines, site, gateway())).toEqual(expected);
   }
 });

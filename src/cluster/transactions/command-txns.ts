@@ -65,6 +65,7 @@ export class CommandTxns {
       empty: this.empty,
       onFatal: environment.onFatal,
       localReplica: (shard) => this.#localReplica(shard),
+      hasMissEvents: () => this.#port.hasMissEvents?.() === true,
       slotOwners: () => slotOwnersOf(router.map),
       isLeading: () =>
         !this.#isClosed &&

@@ -1,6 +1,8 @@
 // Runs multi-key reads across shards with optimistic validation, without writing to any Raft log.
 // The client's node fetches the records, has every shard confirm that they are unchanged, and runs
 // the command on them in a scratch keyspace.
+import { viewOf } from "../../base/bytes.ts";
+import { missObserver } from "../../replica/cross-shard/evaluator.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -89,7 +91,7 @@ export class CrossShardReader {
       const failure = await confirmLeaders(this.#port, shards, read.command.id === CommandId.exec);
       if (failure !== null) return failure === SHARD_REMOVED ? null : failure;
     }
-    if (map !== null) {
+    if (map !== null && this.#port.hasMissEvents?.() !== true) {
       const { empty, clock, workMax, semantics } = this.#host;
       const pinned = { timeMs: clock.wallMs(), workMax, semantics };
       const reply = await new CommandRead(empty, map, pinned).run(this.#port, read);
@@ -164,13 +166,19 @@ export class CrossShardReader {
       const context = new ApplyContext(scratch.keyspace);
       context.seed(random.uint32(), random.uint32());
       context.beginRead(database, nowMs, workMax);
-      context.observer = reading.observer;
+      const missed: [key: Uint8Array, database: number][] = [];
+      context.observer =
+        reading.observer && missObserver((key) => missed.push([key, context.database]));
       this.#writer.reset(protocol);
       command.apply(context, args, this.#writer);
       reply = this.#writer.take();
+      if (scratch.usesUndeclared) return null;
       reading.hits += context.hits;
       reading.misses += context.misses;
-      if (scratch.usesUndeclared) return null;
+      for (const [key, ownDatabase] of missed) {
+        context.database = ownDatabase;
+        reading.observer!.onMiss(context, viewOf(key), 0, key.length);
+      }
     } finally {
       scratch.clear();
     }

@@ -1,9 +1,6 @@
 // Drives the transaction of a group of requests through its attempts and its commit, and answers
 // the requests. See docs/internals/cross-shard-transactions.md.
-import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { recordMiss } from "../../commands/arguments.ts";
-import { operationDatabase } from "../../commands/internal/operation.ts";
 import { commitPartsCommand, decisionArguments } from "../../commands/internal/txn-decision.ts";
 import { type TxnHeader, TxnStatus } from "../../commands/internal/txn-format.ts";
 import { unpackOutcomes } from "../../commands/internal/txn-records.ts";
@@ -120,7 +117,7 @@ export class GroupTxn {
   }
 
   /**
-   * A resent commit step is rejected whether an earlier copy or another leader's transaction has run
+   * A resent commit step is rejected whether its earlier copy or another leader has committed
    * the requests. Only the first case may publish, so a commit with messages also stores a receipt.
    */
   async #commit(locks: TxnLocks, valid: ValidRun): Promise<number> {
@@ -185,10 +182,10 @@ export class GroupTxn {
     const { reading } = this.#coordinator.replica.applier;
     for (const script of details.scripts) script.onCommitted();
     for (const message of details.messages) this.#host.scripts.services.publish(message);
-    for (const { operation, result } of details.reads) {
+    for (const { result } of details.reads) {
       reading.hits += result!.hits;
-      reading.database = operationDatabase(operation, 0);
-      for (const key of result!.missed) recordMiss(reading, viewOf(key), 0, key.length);
+      // A logged miss counts when its part runs.
+      if (this.#host.hasMissEvents?.() !== true) reading.misses += result!.missed.length;
     }
   }
 }

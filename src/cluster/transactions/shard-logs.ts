@@ -89,6 +89,7 @@ function sessionKindOf({ id, flags }: DataCommand): StepSessionKind {
 }
 
 export class ShardLogs implements LogPort {
+  readonly hasMissEvents: () => boolean;
   readonly #directory: ShardDirectory;
   readonly #identities: WriterIdentities;
   readonly #clock: Clock;
@@ -111,7 +112,9 @@ export class ShardLogs implements LogPort {
     identities: WriterIdentities,
     clock: Clock,
     rejectionOf: (args: Args) => string | null,
+    hasMissEvents: () => boolean = () => false,
   ) {
+    this.hasMissEvents = hasMissEvents;
     this.#rejectionOf = rejectionOf;
     this.#directory = directory;
     this.#identities = identities;

@@ -42,7 +42,7 @@ const RECOVERY_SCAN_MS = 250;
 /** What cross-shard transactions need of their node. */
 export interface TransactionsOwner {
   readonly level: FeatureSupport<"leaderCoordination" | "commandTxns">;
-  readonly keyRelay: { readonly hasEvents: boolean };
+  readonly keyRelay: { readonly hasEvents: boolean; readonly hasMissEvents: boolean };
   readonly environment: NodeEnvironment;
   readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
   readonly shardSet: ShardDirectory & { readonly isSharded: boolean };
@@ -77,8 +77,12 @@ export class Transactions {
     const { shardSet, environment, replicas } = node;
     const { identities } = replicas;
     this.#node = node;
-    this.logs = new ShardLogs(shardSet, identities, environment.clock, (args) =>
-      node.router.operationLimit.rejectionOfArgs(args),
+    this.logs = new ShardLogs(
+      shardSet,
+      identities,
+      environment.clock,
+      (args) => node.router.operationLimit.rejectionOfArgs(args),
+      () => node.keyRelay.hasMissEvents,
     );
     this.commands = new CommandTxns(node, this.logs);
     const reads = {

@@ -44,7 +44,7 @@ export const EvaluationStatus = {
 export interface Evaluation {
   readonly status: number;
   readonly reply: Uint8Array;
-  /** For a read, the number of keys that it has found, and the keys that were missing. */
+  /** The number of keys that a read has found, and the missing keys that the command has read. */
   readonly hits: number;
   readonly missed: readonly Uint8Array[];
   /** For a write, what it adds to the memory that its part needs. See `WriteBudget`. */
@@ -59,6 +59,17 @@ export interface EvaluatingReplica {
   readonly isLeader: boolean;
   /** The memory that one entry of the shard may need. */
   readonly budgetBytes: number;
+}
+
+/** Returns an observer that only passes on a copy of each missing key that is read. */
+export function missObserver(onKey: (key: Uint8Array) => unknown): CommandObserver {
+  return {
+    run: (command, context, args, reply) => command.apply(context, args, reply),
+    onMiss(_context, view, offset, length) {
+      onKey(Buffer.from(new Uint8Array(view.buffer, view.byteOffset + offset, length)));
+    },
+    onReplaced() {},
+  };
 }
 
 /** Whether a replica has a transaction's slots in the state in which they were locked. */
@@ -86,13 +97,7 @@ export class Evaluator {
   readonly #args = new Args(8);
   readonly #restore: () => void;
   #missed: Uint8Array[] = [];
-  readonly #missObserver: CommandObserver = {
-    run: (command, context, args, reply) => command.apply(context, args, reply),
-    onMiss: (_context, view, offset, length) => {
-      this.#missed.push(Buffer.from(new Uint8Array(view.buffer, view.byteOffset + offset, length)));
-    },
-    onReplaced() {},
-  };
+  readonly #missObserver = missObserver((key) => this.#missed.push(key));
 
   constructor(keyspace: MemoryKeyspace, pinned: PinnedValues, budgetBytes: number) {
     const { store, signals, access } = keyspace;
@@ -163,7 +168,7 @@ export class Evaluator {
     const costBefore = this.#meter?.cost.divisibleBytes ?? 0;
     // The accesses of a write count when its part runs.
     if (context.keyspace.access !== null) context.keyspace.access.muted = isWrite;
-    context.observer = isWrite ? null : this.#missObserver;
+    context.observer = this.#missObserver;
     context.hits = 0;
     this.#missed = [];
     if (status === EvaluationStatus.done) {

@@ -11,7 +11,7 @@ import {
   slotOfStamp,
   storeTokenCommand,
 } from "../../commands/internal/once.ts";
-import { ScriptFlag, unscripted } from "../../commands/internal/script.ts";
+import { isScripted, ScriptFlag, unscripted } from "../../commands/internal/script.ts";
 import { FIRST_STEP } from "../../commands/internal/steps.ts";
 import {
   execCommand,
@@ -69,6 +69,7 @@ export class OperationRun implements OperationEffects {
   /** False if the operation may be sent again with the same idempotency token. */
   #usesUpToken = true;
   #isAtomic = false;
+  #isScripted = false;
   #failure: AtomicFailure | null = null;
   /** In a transaction, the number of commands that have started. */
   #steps = 0;
@@ -102,6 +103,7 @@ export class OperationRun implements OperationEffects {
     this.#run.writer = writers[0] ?? 0;
     this.#reply.reset(protocol);
     const call = this.#decode(bytes);
+    this.#isScripted = isScripted(call.command.id);
     this.hasToken = unscripted(call.command.id) === CommandId.stampedOnce;
     const reply = yield* this.hasToken ? this.#runOnce(call.args) : this.#runWhole(call);
     if (this.isAborted) this.#dropEffects();
@@ -200,7 +202,11 @@ export class OperationRun implements OperationEffects {
     }
     const from = reply.length;
     run.reportedReads = this.reads;
-    reply.raw(this.#sharesWorkLimit ? this.#runWithinWorkLimit(call) : runGuarded(run, call));
+    reply.raw(
+      this.#sharesWorkLimit
+        ? this.#runWithinWorkLimit(call)
+        : runGuarded(run, call, this.#isScripted),
+    );
     run.reportedReads = null;
     const error = this.#isAtomic ? takeError(reply, from) : null;
     if (error !== null)
@@ -212,7 +218,7 @@ export class OperationRun implements OperationEffects {
     const run = this.#run;
     const [savepoint, workBefore] = [run.savepoint(), run.work];
     if (!this.#excessive.has(call.command)) {
-      const reply = runGuarded(run, call);
+      const reply = runGuarded(run, call, this.#isScripted);
       this.#work += run.work - workBefore;
       if (run.work === workBefore || this.#work <= run.pinned.workMax) return reply;
       this.#excessive.add(call.command);

@@ -19,6 +19,8 @@ export interface ClientCall {
   readonly args: Args;
   readonly database: number;
   readonly protocol: number;
+  /** Makes a read a step of its shard's part, like a write. */
+  readonly isLogged?: boolean;
 }
 
 /** Encodes a call as an operation whose flags have its RESP version. */
@@ -46,6 +48,8 @@ export interface ShardedData {
   readonly hashSeed: readonly [number, number];
   /** The work so far. A rule adds what it does outside of calls. */
   work: number;
+  /** The missing keys that the last call has read. */
+  readonly lastMissed?: readonly Uint8Array[];
   /** Tells the other nodes that a rule is about to block this one, so that they wait for it. */
   announceLongWork(): void;
   shardOf(slot: number): number;

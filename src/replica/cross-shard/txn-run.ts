@@ -6,7 +6,12 @@ import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { visitSlots } from "../../commands/internal/operation-keys.ts";
-import { coordinatorOf, type TxnId, type TxnOutcome } from "../../commands/internal/txn-format.ts";
+import {
+  coordinatorOf,
+  packNames,
+  type TxnId,
+  type TxnOutcome,
+} from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import type { ShardCall } from "./call-graph.ts";
 import type { EmptyShard } from "./empty-shard.ts";
@@ -44,6 +49,8 @@ export interface LockedSlots {
 export interface LocalData {
   readonly empty: EmptyShard;
   localReplica(shard: number): EvaluatingReplica | null;
+  /** Whether `keymiss` notifications are enabled. */
+  hasMissEvents?(): boolean;
 }
 
 /** Why an operation must end without any effect. */
@@ -84,6 +91,8 @@ export class TxnRun implements ShardedData {
   writer = 0;
   /** The reads whose hits and misses are reported after the commit. Null if they are not. */
   reportedReads: ShardCall[] | null = null;
+  readonly logsMisses: boolean;
+  lastMissed: readonly Uint8Array[] = [];
   readonly #local: LocalData;
   readonly #locks: LockedSlots;
   readonly #replies: RememberedReplies;
@@ -101,6 +110,7 @@ export class TxnRun implements ShardedData {
     seed: number,
   ) {
     this.#local = local;
+    this.logsMisses = local.hasMissEvents?.() === true;
     this.#locks = locks;
     this.#replies = replies;
     this.pinned = pinned;
@@ -137,6 +147,7 @@ export class TxnRun implements ShardedData {
 
   call(call: ClientCall): Uint8Array {
     const slots: number[] = [];
+    this.lastMissed = [];
     visitSlots(call.command, call.args, (slot) => slots.push(slot) > 0);
     if (slots.length > 0) return this.callSlots(slots, call);
     return this.#local.empty.evaluate({ operation: encodeCall(call), seed: 0 }, this.pinned).reply;
@@ -232,11 +243,16 @@ export class TxnRun implements ShardedData {
       const isDone = real?.status === EvaluationStatus.done;
       // A failure may be the consequence of an earlier wrong guess.
       if (real !== undefined && (isDone || areAllRight)) remembered.store(call.remembered!, real);
-      areAllRight &&= isDone && Buffer.compare(real.reply, call.result!.reply) === 0;
+      areAllRight &&= isDone && this.#isSame(real, call.result!);
       if (call.position >= undoneFrom) continue;
       isValid &&= areAllRight && this.#adopt(shard, call, real!);
     }
     return isValid || injectedBugs.guessedRepliesCommitted;
+  }
+
+  #isSame(real: Evaluation, guess: Evaluation): boolean {
+    if (Buffer.compare(real.reply, guess.reply) !== 0) return false;
+    return !this.logsMisses || packNames(real.missed).equals(packNames(guess.missed));
   }
 
   /** Replaces a right guess with the real result. Returns false if its cost may exceed a limit. */
@@ -258,6 +274,7 @@ export class TxnRun implements ShardedData {
       return RUN_STOPPED;
     }
     call.result = result;
+    this.lastMissed = result.missed;
     if (shard.guessed.at(-1) !== call) this.#replies.offer(call.operation, result);
     shard.graph.add(call);
     if (call.isWrite) {
@@ -302,7 +319,7 @@ export class TxnRun implements ShardedData {
       seed,
       writer: this.writer,
       // An EXEC without commands checks a watched key.
-      isWrite: flags.includes("write") && id !== CommandId.exec,
+      isWrite: client.isLogged ?? (flags.includes("write") && id !== CommandId.exec),
       slots,
       after,
       depth,

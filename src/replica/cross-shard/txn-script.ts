@@ -9,7 +9,7 @@ import {
   type ScriptRunOptions,
 } from "../scripts/script-calls.ts";
 import type { ScriptMessage } from "../scripts/script-services.ts";
-import { runCommand } from "./rules/run-command.ts";
+import { runCommand, runLoggingMisses } from "./rules/run-command.ts";
 import type { ClientCall } from "./sharded-data.ts";
 import { RUN_STOPPED, type TxnRun } from "./txn-run.ts";
 
@@ -37,10 +37,15 @@ export interface OperationEffects {
   readonly writtenBefore: number;
 }
 
-/** Runs a client's command. An exception is an ordinary consequence of wrong guesses. */
-export function runGuarded(run: TxnRun, call: ClientCall): Uint8Array {
+/**
+ * Runs a client's command. An exception is an ordinary consequence of wrong guesses.
+ *
+ * @param isScripted As on one shard, only the writes of a scripted operation report their misses.
+ */
+export function runGuarded(run: TxnRun, call: ClientCall, isScripted: boolean): Uint8Array {
+  const logsMisses = run.logsMisses && (!isScripted || call.command.flags.includes("write"));
   try {
-    return runCommand(run, call);
+    return logsMisses ? runLoggingMisses(run, call) : runCommand(run, call);
   } catch (error) {
     if (!run.isDoubtful) throw error;
     run.isIncomplete ||= run.failure === null;
@@ -137,7 +142,7 @@ export class TxnScript extends ScriptCalls {
     const run = this.#run;
     const [savepoint, { draws, blindGuesses, callCount }] = [run.savepoint(), run];
     const call = { command, args, database: this.database, protocol: reply.protocol };
-    const result = runGuarded(run, call);
+    const result = runGuarded(run, call, true);
     const isScan = command.id === CommandId.scan;
     const isBlind = run.blindGuesses > blindGuesses;
     this.#excessGuesses += isBlind ? 1 : -1;

@@ -11,6 +11,14 @@ import type { ClientCall, ShardedData } from "../sharded-data.ts";
 import { errorReply, isError } from "./replies.ts";
 import { type Argument, withScratch } from "./scratch.ts";
 
+/** The calls that read keys on behalf of `XREADGROUP` or `SORT`. */
+const READS_FOR_CLIENT: ReadonlySet<string> = new Set([
+  "kvorum.take-dead-letters",
+  "sort_ro",
+  "get",
+  "hget",
+]);
+
 /** Ends a rule with an error reply. The command's writes are rolled back. */
 export class CommandFailure extends Error {
   readonly reply: Uint8Array;
@@ -33,9 +41,16 @@ export class CommandRun implements ClientCall {
   readonly args: Args;
   readonly database: number;
   readonly protocol: number;
+  /** Receives the missing keys that the command would read on one shard. Null if not wanted. */
+  missed: Uint8Array[] | null;
   readonly #start: number;
 
-  constructor(data: ShardedData, { command, args, database, protocol }: ClientCall) {
+  constructor(
+    data: ShardedData,
+    { command, args, database, protocol }: ClientCall,
+    missed: Uint8Array[] | null = null,
+  ) {
+    this.missed = missed;
     this.data = data;
     this.command = command;
     this.args = args;
@@ -75,7 +90,14 @@ export class CommandRun implements ClientCall {
 
   /** Runs a command in the shard of its keys. The reply may be an error. */
   tryCall(name: string, args: readonly Argument[], database?: number): Uint8Array {
-    return this.data.call(this.callOf(name, args, database));
+    const reply = this.data.call(this.callOf(name, args, database));
+    if (name === this.command.name || READS_FOR_CLIENT.has(name)) this.keepLastMisses();
+    return reply;
+  }
+
+  /** Counts the misses of the last call as those of the client's command. */
+  keepLastMisses(): void {
+    for (const key of this.data.lastMissed ?? []) this.missed?.push(key);
   }
 
   /** Like {@link tryCall}, but an error fails the client's command. */
@@ -89,7 +111,8 @@ export class CommandRun implements ClientCall {
 
   /** Fails if the arguments are invalid. Otherwise returns the command's reply on no data. */
   validate(): Uint8Array {
-    return checked(withScratch(this.data, this, (scratch) => scratch.apply(this)));
+    const { command, args } = this;
+    return checked(withScratch(this.data, this, (scratch) => scratch.apply({ command, args })));
   }
 
   /** Drops all writes of this command. */

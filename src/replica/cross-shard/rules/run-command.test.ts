@@ -147,7 +147,7 @@ test.each([2, 3])("a second read of a stream can remove an entry of the first (R
     tester.run(`${many(3, (n) => `xadd {a}x ${n} f v`, "\n")}
       xgroup create {a}x g 0
       xreadgroup group g c count 1 streams {a}x >`);
-    const line = `xreadgroup group g c claim 0 tries 2 deadletter dead streams {a}x {a}x ${first} >`;
+    const line = `xreadgroup group g c claim 0 tries 2 deadletter d streams {a}x {a}x ${first} >`;
     expect(tester.compare(callOf(line, resp))).toMatch(/1-0\r\n(\*-1|_)\r\n/u);
     tester.compareData();
   }

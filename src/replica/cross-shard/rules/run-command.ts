@@ -39,9 +39,37 @@ const RULES: Readonly<Record<NamedCrossShardRule, (run: CommandRun) => Uint8Arra
 
 /** Returns the RESP reply of a command whose arity and permissions have been checked. */
 export function runCommand(data: ShardedData, call: ClientCall): Uint8Array {
-  const rule = call.command.crossShard;
-  if (rule === undefined || isInOneShard(data, call)) return data.call(call);
-  const run = new CommandRun(data, call);
+  return needsRule(data, call) ? runRule(new CommandRun(data, call)) : data.call(call);
+}
+
+/**
+ * Like {@link runCommand}, but logs an `EXISTS` of the missing keys that the command reads. Their
+ * shards then emit each `keymiss` event once, and in order with the other events of its key.
+ */
+export function runLoggingMisses(data: ShardedData, call: ClientCall): Uint8Array {
+  const [savepoint, { work }, missed] = [data.savepoint(), data, [] as Uint8Array[]];
+  const run = new CommandRun(data, call, missed);
+  const isDivided = needsRule(data, call);
+  const reply = isDivided ? runRule(run) : data.call(call);
+  // An undivided write reports its own misses when its part runs.
+  if (!isDivided && !run.isWrite) run.keepLastMisses();
+  if (missed.length === 0) return reply;
+  // The keys are only certain to be missing before the command's writes.
+  const hasWritten = data.savepoint() > savepoint;
+  run.rollBack();
+  for (const keys of run.byShard(missed, (key) => key))
+    data.call({ ...run.callOf("exists", keys), isLogged: true });
+  if (!hasWritten) return reply;
+  data.work = work;
+  return runCommand(data, call);
+}
+
+function needsRule(data: ShardedData, call: ClientCall): boolean {
+  return call.command.crossShard !== undefined && !isInOneShard(data, call);
+}
+
+function runRule(run: CommandRun): Uint8Array {
+  const rule = run.command.crossShard!;
   try {
     return typeof rule === "string" ? RULES[rule](run) : gathers(run, rule);
   } catch (error) {

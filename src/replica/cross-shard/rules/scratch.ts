@@ -7,10 +7,16 @@ import { RespWriter } from "../../../resp/writer.ts";
 import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
 import { KEPT_BYTES_MAX } from "../../../storage/slots/scratch-keyspace.ts";
 import { ApplyContext } from "../../apply/apply-context.ts";
+import { missObserver } from "../evaluator.ts";
 import type { ClientCall, ShardedData } from "../sharded-data.ts";
 
 /** An argument of a call. A string is encoded as Latin-1. */
 export type Argument = string | Uint8Array;
+
+interface ScratchCall extends Pick<ClientCall, "command" | "args"> {
+  /** Receives the missing keys that the command reads. */
+  readonly missed?: Uint8Array[] | null;
+}
 
 export class Scratch {
   readonly context: ApplyContext;
@@ -23,9 +29,11 @@ export class Scratch {
   }
 
   /** Runs a command, and returns its reply. */
-  apply({ command, args }: Pick<ClientCall, "command" | "args">): Uint8Array {
+  apply({ command, args, missed = null }: ScratchCall): Uint8Array {
     this.context.work = 0;
+    this.context.observer = missed && missObserver((key) => missed.push(key));
     command.apply(this.context, args, this.reply);
+    this.context.observer = null;
     return this.reply.take();
   }
 

@@ -41,6 +41,7 @@ export function copies(run: CommandRun): Uint8Array {
     else replaces = true;
   }
   const target = args.bytesAt(2);
+  if (run.missed !== null && !run.exists(args.bytesAt(1))) run.keepLastMisses();
   if (!replaces && run.exists(target, database)) return notCopied;
   const record = fetchAs(run, args.bytesAt(1), target, database);
   if (record === null) return notCopied;

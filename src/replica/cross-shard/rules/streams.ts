@@ -58,7 +58,11 @@ function readEach(run: CommandRun, call: StreamCall): Uint8Array {
     const own = [...groupOptions(run, options), ...limitOptions(options), "STREAMS", key, id];
     // After the budget is spent, the remaining streams are only checked for errors.
     const reply = budget.isSpent ? run.dryRun(() => call(key, own, true)) : call(key, own);
-    if (isError(reply)) error ??= reply;
+    if (isError(reply)) {
+      error ??= reply;
+      // One shard reads no further streams.
+      run.missed = null;
+    }
     lastIndexes.set(textOf(key), index);
     const stream = elementsOf(protocol === 2 ? elementsOf(reply)[0] : reply);
     if (budget.isSpent || stream.length === 0) continue;

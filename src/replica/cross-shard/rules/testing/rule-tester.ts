@@ -14,9 +14,10 @@ import { parseClasses } from "../../../notifications/event-classes.ts";
 import { KeyChangeObserver } from "../../../notifications/key-change-observer.ts";
 import { KeyEvents } from "../../../notifications/key-events.ts";
 import { ShardTester } from "../../../testing/shard-tester.ts";
+import { missObserver } from "../../evaluator.ts";
 import type { ClientCall, ShardedData } from "../../sharded-data.ts";
 import { errorReply, isError, textOf } from "../replies.ts";
-import { runCommand } from "../run-command.ts";
+import { runCommand, runLoggingMisses } from "../run-command.ts";
 
 const writer = new RespWriter(4096);
 const sizeOf = ({ args }: ClientCall): number => Buffer.concat(argumentsOf(args, 1)).length;
@@ -42,14 +43,15 @@ class Observations {
   });
 
   constructor() {
-    this.#events.classes = parseClasses("AnocKE")!;
+    this.#events.classes = parseClasses("AmnocKE")!;
     this.observer.next = this.#events;
   }
 
   /** Only the events of one key have a defined order. */
-  take(): { events: string[]; invalidated: string[] } {
+  take(hasMisses: boolean): { events: string[]; invalidated: string[] } {
     const events = this.#events
       .take()
+      .filter(({ name }) => hasMisses || name !== "keymiss")
       .toSorted((left, right) => Buffer.compare(left.key, right.key));
     const invalidated = [...this.#invalidated].toSorted();
     this.#invalidated.clear();
@@ -70,6 +72,8 @@ export class RuleTester implements ShardedData {
   writes: { readonly shard: number; readonly call: ClientCall; readonly reply: string }[] = [];
   transferredBytes = 0;
   isAborted = false;
+  logsMisses = false;
+  lastMissed: Uint8Array[] = [];
   /** What the rules have reported about their own work. */
   work = 0;
   hasAnnounced = false;
@@ -100,7 +104,7 @@ export class RuleTester implements ShardedData {
     const shards = new Set<number>();
     visitSlots(call.command, call.args, (slot) => shards.add(this.shardOf(slot)).size > 0);
     assert(shards.size <= 1 && !usesUndeclaredKeys(call.command, call.args), "one shard per call");
-    this.#direct = call;
+    if (call.isLogged !== true) this.#direct = call;
     return this.callShard([...shards][0] ?? 0, call);
   }
 
@@ -119,7 +123,7 @@ export class RuleTester implements ShardedData {
         ? (this.#similar.get(shape) ?? this.#evaluate(this.#empty, [call]))
         : this.#evaluate(this.#shards[shard]!, [...earlier, call]);
     if (!command.name.startsWith("kvorum.")) this.#similar.set(shape, reply);
-    if (isWrite(call)) this.writes.push({ shard, call, reply: textOf(reply) });
+    if (call.isLogged ?? isWrite(call)) this.writes.push({ shard, call, reply: textOf(reply) });
     this.transferredBytes += sizeOf(call) + reply.length;
     return reply;
   }
@@ -148,7 +152,7 @@ export class RuleTester implements ShardedData {
   probe(call: ClientCall, guesses: (() => boolean) | null = null): Uint8Array {
     [this.writes, this.transferredBytes, this.isAborted, this.#guesses] = [[], 0, false, guesses];
     this.#direct = null;
-    return runCommand(this, call);
+    return (this.logsMisses ? runLoggingMisses : runCommand)(this, call);
   }
 
   /** Runs commands, one per line, and returns the last reply. */
@@ -167,13 +171,13 @@ export class RuleTester implements ShardedData {
     const expected = {
       title,
       reply: textOf(this.#apply(this.#single, call, seen)),
-      ...seen.take(),
+      ...seen.take(this.logsMisses),
     };
     const expectedChanges = takeChanges(seen.out);
     const reply = this.probe(call);
     for (const write of this.writes)
       assert.equal(textOf(this.#apply(this.#shards[write.shard]!, write.call, seen)), write.reply);
-    assert.deepEqual({ title, reply: textOf(reply), ...seen.take() }, expected);
+    assert.deepEqual({ title, reply: textOf(reply), ...seen.take(this.logsMisses) }, expected);
     const changes = takeChanges(seen.out);
     // Recording a flush or swap only once is the job of the step that runs a part.
     const fed = command.crossShard === "changesDatabases" ? expectedChanges : changes;
@@ -182,7 +186,7 @@ export class RuleTester implements ShardedData {
     this.#mirror.replay(1, fed);
     for (const change of fed) this.onChange(change.command);
     if (this.#direct === call) return expected.reply;
-    if (isError(reply)) assert.equal(this.writes.length, 0, title);
+    if (isError(reply)) assert(!this.writes.some((write) => isWrite(write.call)), title);
     else this.divided.add(command.name);
     for (const write of this.writes) this.#compareKeys(write.shard, write.call, title);
     return expected.reply;
@@ -218,7 +222,8 @@ export class RuleTester implements ShardedData {
   }
 
   #apply({ context }: DirectKeyspace, call: ClientCall, seen?: Observations): Uint8Array {
-    context.observer = seen?.observer ?? null;
+    this.lastMissed = [];
+    context.observer = seen?.observer ?? missObserver((key) => this.lastMissed.push(key));
     context.recorder = seen?.recorder ?? null;
     context.index = seen === undefined ? 2 ** 48 - 1 : ++this.reference.index;
     context.beginWrite(call.database);
