@@ -116,13 +116,16 @@ export class GroupTxn {
     });
   }
 
+  #commit(locks: TxnLocks, valid: ValidRun): Promise<number> {
+    const hasMessages = valid.results.some(({ details }) => details.messages.length > 0);
+    return hasMessages ? this.#decideWithReceipt(locks, valid) : this.#decide(locks, valid, null);
+  }
+
   /**
    * A resent commit step is rejected whether its earlier copy or another leader has committed
    * the requests. Only the first case may publish, so a commit with messages also stores a receipt.
    */
-  async #commit(locks: TxnLocks, valid: ValidRun): Promise<number> {
-    if (valid.results.every(({ details }) => details.messages.length === 0))
-      return this.#decide(locks, valid, null);
+  async #decideWithReceipt(locks: TxnLocks, valid: ValidRun): Promise<number> {
     const requestId = this.#host.requestIds.open();
     const status = await this.#decide(locks, valid, requestId);
     if (status === TxnStatus.finished) {

@@ -55,7 +55,6 @@ import {
 } from "./shard-network.ts";
 
 const RUNS_ONCE = "a request takes effect at most once";
-const RECEIPT_OWNER = 2 ** 30;
 
 /** A command's name and arguments. */
 export type Words = readonly [string, ...TestArgument[]];
@@ -103,7 +102,6 @@ export class GroupHarness extends ShardNetwork {
   readonly #requests = new Map<string, KnownRequest>();
   readonly #unanswered = new Set<Promise<unknown>>();
   #gateway = this.gateway(1);
-  readonly #receiptIds = this.gateway(RECEIPT_OWNER);
   #crashes = 0;
   #failure: Error | null = null;
 
@@ -278,7 +276,7 @@ export class GroupHarness extends ShardNetwork {
     const ownPlacement = (): Placement => (term === this.termOf(own) ? "leader" : "follower");
     const host: TxnHost = {
       port: this,
-      requestIds: this.#receiptIds,
+      requestIds: this.#gateway,
       scheduler: this.time,
       scripts: this.scripts,
       counts: this.counts,
@@ -337,7 +335,10 @@ export class GroupHarness extends ShardNetwork {
       return prepared === null ? [] : keyspace.ownership.lockOf(prepared.lock)!.slots;
     });
     this.reference.setTime(args.view.getFloat64(afterTxnHeader(args), true), slots);
-    const requests = decidedRequestsOf(args).filter((it) => it.requestId.owner !== RECEIPT_OWNER);
+    // A receipt belongs to no request.
+    const requests = decidedRequestsOf(args).filter((it) =>
+      this.#requests.has(nameOf(it.requestId)),
+    );
     this.committed.push(requests.map((decided) => this.#runOnReference(decided)));
   }
 
