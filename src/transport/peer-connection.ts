@@ -136,7 +136,10 @@ export class PeerConnection implements ConnectionHandler, FrameSink {
     this.#handshake = new Handshake({
       role: purpose.role,
       kind: purpose.link,
-      identity: env.identity(),
+      // A starting node can get its cluster ID between accepting a connection and its hello.
+      get identity() {
+        return env.identity();
+      },
       expectedNodeId: purpose.expectedNodeId,
       authenticator: env.authenticator,
       nonce,

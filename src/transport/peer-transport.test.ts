@@ -217,6 +217,18 @@ describe.each<{ network: string; make: () => Harness }>([
     await Promise.all([left.transport.close(), right.transport.close()]);
   });
 
+  test("a node that becomes a member admits a peer that had already connected", async () => {
+    const harness = make();
+    const node = await startNode(harness, 1, { clusterId: "", nodeId: 0 });
+    const raw = await settle(harness, RawPeer.connect(harness.hostOf(3), node.address));
+    await harness.advance(20);
+    node.transport.becomeMember("c1", 1);
+    raw.authenticate(identity(9), "control");
+    await harness.until(() => raw.isTrusted || raw.closed);
+    expect([raw.isTrusted, node.events]).toEqual([true, []]);
+    await node.transport.close();
+  });
+
   test("disconnects a peer that is removed from the list, and keeps the others", async () => {
     const harness = make();
     const [left, right] = await startPair(harness);
