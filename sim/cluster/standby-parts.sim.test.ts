@@ -199,6 +199,57 @@ test("a flush in the same transaction does not remove the temporary key", async 
   expect(await listsOf(standby)).toEqual(["a,marker", LONG_LIST, []]);
 });
 
+/** Returns two clusters before the standby fetches a list that is 50 transactions ahead. */
+async function withListAhead() {
+  const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb");
+  const standby = await primary.addCluster(1);
+  standby.fleet.machines[0]!.host.storage.latencyMs = { min: 1, max: 2 };
+  await follow(standby, primary);
+  await run(primary, [`RPUSH a ${NAMES.slice(0, 50).join(" ")}`]);
+  await catchUp(standby, primary);
+  const pushes = NAMES.slice(0, 50).map((name) => [`RPUSH b ${name}`, `RPUSH c ${name.repeat(3)}`]);
+  const transactions = [["RENAME a b", "RPUSH c first"], ...pushes];
+  await run(
+    primary,
+    transactions.flatMap((lines) => ["MULTI"].concat(lines, "EXEC")),
+  );
+  return { primary, standby };
+}
+
+test.each([
+  [{}, ["100,51"]],
+  [{ transactionBytesMax: 2_000 }, ["LOADING", "100,51"]],
+])("reads never see a value that is newer than the rest, with %o", async (lower, expected) => {
+  changeLimits({ ...LIMITS, valueBytesMax: 65_536, ...lower });
+  const { standby } = await withListAhead();
+  const script = "return redis.call('LLEN', KEYS[1]) .. ',' .. redis.call('LLEN', KEYS[2])";
+  const seen = new Set<string>();
+  while (!seen.has("100,51")) {
+    seen.add(((await standby.send("EVAL_RO", script, "2", "b", "c")) as string).split(" ")[0]!);
+    await standby.advance(seen.has("LOADING") ? 100 : 2);
+  }
+  expect([...seen]).toEqual(["0,0", ...expected]);
+});
+
+test("only a forced promotion exposes a value that is newer than the rest", async () => {
+  changeLimits({ ...LIMITS, transactionBytesMax: 2_000 });
+  const { primary, standby } = await withListAhead();
+  const machine = standby.fleet.machines[0]!;
+  let isStaged = false;
+  failpoints.reached = (name) => {
+    isStaged ||= name === "standby.value.staged";
+    if (isStaged && name === "standby.batch.stored") machine.kill();
+  };
+  await primary.poll("the standby crashes", async () => machine.down);
+  failpoints.reached = null;
+  primary.fleet.machines[0]!.kill();
+  machine.start();
+  await standby.advance(3_000);
+  expect(await standby.send("LLEN", "b")).toMatch(/^LOADING/);
+  expect(await standby.send("KV.FOLLOW", "PROMOTE")).toMatch(/^ERR .* --force/);
+  expect(await standby.send("KV.FOLLOW", "PROMOTE", "FORCE")).toMatch(/"timeMs":null.*Keys":1/);
+});
+
 test("a user who may not read parts gets the whole value", async () => {
   changeLimits({ changeValueBytesMax: 1_024 });
   const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb");

@@ -233,7 +233,7 @@ export interface Promotion {
    * True if the standby has every write that the primary acknowledged before the promote command.
    */
   readonly isCaughtUp: boolean;
-  /** The number of large values that are newer than `timeMs`. */
+  /** The number of large values that are newer than the other keys. */
   readonly newerKeys: number;
 }
 

@@ -11,6 +11,7 @@ import { LocalClient, OWNER } from "../../local-client.ts";
 import type { Promotion } from "../../report/types.ts";
 import {
   INITIAL_POSITION,
+  isNewer,
   type StandbyState,
   StandbyStateStore,
   type PrimaryConfig,
@@ -21,6 +22,7 @@ import {
 import { hostName, isPrimaryBusy, PrimaryLink } from "./primary-link.ts";
 
 const POLL_MS = 20;
+const USE_FORCE = "use --force to promote it with the data that it has";
 
 function rejection(why: string): DbError {
   return new DbError("REFUSED", `ERR ${why}`);
@@ -136,6 +138,11 @@ export async function promote(server: RespServer, isForced: boolean): Promise<Pr
   const isCaughtUp = await catchUp(server);
   await updateState(server, async (store) => {
     const state = requirePromotable(store.state, isForced);
+    if (!state.isWhole && !isForced)
+      throw rejection(
+        `this standby has only a part of a large change from ${state.name}. Wait until it is ` +
+          `complete, or ${USE_FORCE}`,
+      );
     const isWhole = state.isWhole && state.stage !== "stopped";
     await store.put({ ...state, stage: "promoting", isForced, isWhole });
   });
@@ -148,7 +155,7 @@ export async function promote(server: RespServer, isForced: boolean): Promise<Pr
       `UNCERTAIN the promotion is still pending and will complete as soon as possible: ${why}`,
     );
   }
-  const [timeMs, newerKeys] = [recoveryPointOf(state), state.ahead.length];
+  const [timeMs, newerKeys] = [recoveryPointOf(state), state.ahead.filter(isNewer).length];
   return { source: state.name, timeMs, isCaughtUp, newerKeys };
 }
 
@@ -156,18 +163,17 @@ function requirePromotable(state: StandbyState | null, isForced: boolean): Stand
   if (state === null || state.stage === "promoted") {
     throw rejection("this cluster is not a standby");
   }
-  const force = "use --force to promote it with the data that it has";
   if (isForced) return state;
   if (state.stage === "stopped") {
     throw rejection(
-      `replication has stopped, possibly in the middle of a transaction (${force}): ` +
+      `replication has stopped, possibly in the middle of a transaction (${USE_FORCE}): ` +
         `${state.problem}`,
     );
   }
-  if (!state.isWhole)
+  if (state.copiedKeys !== null)
     throw rejection(
       `this standby has only an incomplete snapshot of ${state.name}. Wait until it is ` +
-        `complete, or ${force}`,
+        `complete, or ${USE_FORCE}`,
     );
   return state;
 }
@@ -189,8 +195,8 @@ async function requestConfirmation({ random, systemData }: RespServer): Promise<
  */
 async function catchUp(server: RespServer): Promise<boolean> {
   const token = await requestConfirmation(server);
-  const isOver = ({ confirmedTurn, stage, isWhole }: StandbyState): boolean =>
-    confirmedTurn === token || stage === "stopped" || !isWhole;
+  const isOver = ({ confirmedTurn, stage, copiedKeys }: StandbyState): boolean =>
+    confirmedTurn === token || stage === "stopped" || copiedKeys !== null;
   return (await waitFor(server, limits.catchUpMsMax, isOver)).confirmedTurn === token;
 }
 

@@ -1,20 +1,28 @@
 // Groups the events of the primary's change feed into batches, each with the replication position
 // that it reaches. A value that is too large for the feed is fetched separately. Its key is then
-// *ahead*, because it may reflect later changes.
+// *ahead*, because it may reflect later changes, and those form one transaction with it.
 import { limits } from "../../../base/limits/limits.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { BatchWriter } from "./batch.ts";
-import { INITIAL_POSITION, type KeyAhead, type StandbyPosition, timeOf } from "./standby-state.ts";
+import {
+  INITIAL_POSITION,
+  type KeyAhead,
+  isNewer,
+  type StandbyPosition,
+  timeOf,
+} from "./standby-state.ts";
 import { type FetchedParts, type PrimaryLink, byteArgsOf } from "./primary-link.ts";
 import { TxnJoiner } from "./txn-joiner.ts";
 
 /** Stores a batch and applies it. */
 type StoreBatch = (batch: BatchWriter, position: StandbyPosition) => Promise<void>;
-/**
- * Assembles a collection under a temporary key in the slot of `key`, and returns its name. The next
- * batch must rename it.
- */
-type StageValue = (database: number, key: Uint8Array, value: FetchedParts) => Promise<string>;
+/** A temporary key, which the next batch must rename. */
+export interface StagedValue {
+  readonly name: string;
+  readonly bytes: number;
+}
+/** Assembles a collection under a temporary key in the slot of `key`. */
+type StageValue = (database: number, key: Uint8Array, value: FetchedParts) => Promise<StagedValue>;
 
 export class BatchBuilder {
   readonly #link: Pick<PrimaryLink, "readKey" | "nowMs">;
@@ -28,6 +36,10 @@ export class BatchBuilder {
   #copiedKeys: number | null;
   #ahead: readonly KeyAhead[];
   #isInTransaction: boolean;
+  /** Whether the last stored position is consistent. If it is not, reads are rejected. */
+  #wasWhole: boolean;
+  /** The size of the temporary keys that the batch renames. */
+  #stagedBytes = 0;
 
   constructor(
     from: StandbyPosition,
@@ -43,6 +55,30 @@ export class BatchBuilder {
     this.#copiedKeys = from.copiedKeys;
     this.#ahead = from.ahead;
     this.#isInTransaction = !from.isWhole && from.copiedKeys === null;
+    this.#wasWhole = from.isWhole;
+  }
+
+  /** Whether the events so far lead to a state that the primary had. */
+  get #isWhole(): boolean {
+    return this.#copiedKeys === null && !this.#isInTransaction && !this.#ahead.some(isNewer);
+  }
+
+  /** Whether the changes must become visible together with a value that is newer than they are. */
+  get #isJoining(): boolean {
+    return this.#wasWhole && this.#ahead.some(isNewer);
+  }
+
+  /** Whether the batch waits for more events, so that the stored data stays consistent. */
+  get #waits(): boolean {
+    if (this.#isInTransaction) return true;
+    // A reader that has dropped events starts again, and would never get past an unstored batch.
+    const canGrow = !this.#joiner.isTruncated && this.#batch.count < limits.transactionCommandsMax;
+    return canGrow && this.#isJoining;
+  }
+
+  /** Whether any key may reflect changes that the feed has yet to deliver. */
+  get hasKeysAhead(): boolean {
+    return this.#ahead.length > 0;
   }
 
   /**
@@ -56,7 +92,8 @@ export class BatchBuilder {
     const joiner = this.#joiner;
     joiner.add(events);
     // Under load, every read may end inside a transaction.
-    let isOverdue = this.#isInTransaction;
+    let isOverdue = this.#waits;
+    let hasFetched = false;
     for (const event of joiner.take(isCaughtUp)) {
       if (this.#ahead.length > 0) {
         this.#ahead = this.#ahead.filter(({ readMs }) => readMs >= timeOf(event.id));
@@ -69,6 +106,7 @@ export class BatchBuilder {
       }
       const isLong = event.key !== null && event.command === null;
       if (this.#ahead.length === 0 || !this.#isAlreadyApplied(event)) {
+        hasFetched ||= isLong;
         if (isLong) await this.#fetchLargeValue(event, event.key);
         else {
           if (!this.#hasSpaceFor(event.command)) await this.#flush();
@@ -77,36 +115,46 @@ export class BatchBuilder {
       }
       this.#id = event.id;
       this.#hasProgress = true;
-      if (!event.more) this.#batch.endTransaction();
+      if (!event.more && !this.#isJoining) this.#batch.endTransaction();
       // Reads are rejected during an initial snapshot, so transactions need not be kept together.
       this.#isInTransaction = event.more && this.#copiedKeys === null;
       const isFull = this.#batch.buffer.length >= limits.standbyBatchBytes;
       // Store a reset event without delay. If a short snapshot also ended in the same batch, reads
       // would not be rejected while the snapshot is applied.
       const isDue = isFull || event.event === "reset" || isOverdue;
-      if (!isDue || this.#isInTransaction) continue;
+      if (!isDue || this.#waits) continue;
       await this.#flush();
       isOverdue = false;
     }
-    if (this.#hasProgress && !this.#isInTransaction) await this.#flush();
+    if (isCaughtUp && !hasFetched && !joiner.isTruncated) this.#onCaughtUp();
+    if (this.#hasProgress && !this.#waits) await this.#flush();
     if (joiner.needsDeadline) joiner.setDeadline(await this.#link.nowMs());
-    if (isCaughtUp) this.#ahead = [];
     return !joiner.isExhausted;
   }
 
-  #add({ event, database, key, command, more }: FeedEvent): void {
+  #onCaughtUp(): void {
+    this.#ahead = [];
+    // A new reader assumes that an inconsistent position is inside a transaction.
+    if (!this.#hasProgress) this.#isInTransaction = false;
+    this.#hasProgress ||= this.#isWhole && !this.#wasWhole;
+  }
+
+  /** Adds a change, and leaves its transaction open. */
+  #add({ event, database, key, command }: FeedEvent): void {
+    if (this.#ahead.length > 0) this.#overtake(event, database, key);
     if (event === "reset") {
       [this.#copiedKeys, this.#ahead] = [0, []];
       this.#batch.add(0, null, byteArgsOf("FLUSHALL"), false);
     } else if (event === "copied") this.#copiedKeys = null;
     else if (command !== null) {
       if (event === "copy" && this.#copiedKeys !== null) this.#copiedKeys++;
-      this.#batch.add(database, key, command, more && this.#copiedKeys === null);
+      this.#batch.add(database, key, command, this.#copiedKeys === null);
     }
   }
 
   async #fetchLargeValue(event: FeedEvent, key: Uint8Array): Promise<void> {
     const { database } = event;
+    if (this.#batch.count > 0 && this.#isWhole) await this.#flush();
     const fetched = await this.#link.readKey(database, key);
     const { version } = fetched;
     const readMs = await this.#link.nowMs();
@@ -115,14 +163,19 @@ export class BatchBuilder {
       if (!this.#hasSpaceFor(fetched.command)) await this.#flush();
       this.#add({ ...event, command: fetched.command });
     }
-    this.#ahead = [...this.#ahead, { database, key: base64Of(key), version, readMs }];
+    const isReached = version === event.version;
+    this.#ahead = [...this.#ahead, { database, key: base64Of(key), version, readMs, isReached }];
   }
 
   async #addInParts(event: FeedEvent, key: Uint8Array, value: FetchedParts): Promise<void> {
+    // The values that the temporary keys replace are freed only when the batch is applied.
+    const hasSpace = this.#isInTransaction || this.#stagedBytes <= limits.valueBytesMax;
     // The start of a transaction waits for the value, unless it would remove the temporary key.
-    const waits = this.#isInTransaction && !this.#batch.affectsAllKeys;
+    const waits = this.#waits && hasSpace && !this.#batch.affectsAllKeys;
     if (this.#batch.count > 0 && !waits) await this.#flush();
-    let command = byteArgsOf("RENAME", await this.#stage(event.database, key, value), key);
+    const { name, bytes } = await this.#stage(event.database, key, value);
+    this.#stagedBytes += bytes;
+    let command = byteArgsOf("RENAME", name, key);
     if (value.expireAtMs > 0) {
       this.#batch.add(event.database, key, command, true);
       command = byteArgsOf("PEXPIREAT", key, `${value.expireAtMs}`);
@@ -131,19 +184,27 @@ export class BatchBuilder {
   }
 
   /**
-   * Whether a key that is ahead of the feed already reflects this change. At the first change that
-   * it does not reflect, the key is no longer ahead.
+   * Whether a key that is ahead of the feed already reflects this change.
    */
-  #isAlreadyApplied({ event, database, key, command, version }: FeedEvent): boolean {
-    if (event === "flushall") this.#ahead = [];
-    if (event === "flushdb") this.#ahead = this.#ahead.filter((each) => each.database !== database);
-    const name = key && base64Of(key);
-    const ahead = this.#ahead.find((each) => each.database === database && each.key === name);
+  #isAlreadyApplied({ database, key, command, version }: FeedEvent): boolean {
+    const ahead = this.#aheadOf(database, key);
     if (ahead === undefined) return false;
-    if (ahead.version === null ? dependsOnOldValue(command) : !isLater(version, ahead.version))
-      return true;
-    this.#ahead = this.#ahead.filter((each) => each !== ahead);
-    return false;
+    if (version === ahead.version)
+      this.#ahead = this.#ahead.with(this.#ahead.indexOf(ahead), { ...ahead, isReached: true });
+    return ahead.version === null ? dependsOnOldValue(command) : !isLater(version, ahead.version);
+  }
+
+  #aheadOf(database: number, key: Uint8Array | null): KeyAhead | undefined {
+    const name = key && base64Of(key);
+    return this.#ahead.find((each) => each.database === database && each.key === name);
+  }
+
+  /** A key is no longer ahead once the batch has a change that its value did not reflect. */
+  #overtake(event: string, database: number, key: Uint8Array | null): void {
+    const ahead = this.#aheadOf(database, key);
+    const isFlushed = (each: KeyAhead): boolean =>
+      event === "flushall" || (event === "flushdb" && each.database === database);
+    this.#ahead = this.#ahead.filter((each) => each !== ahead && !isFlushed(each));
   }
 
   #hasSpaceFor(command: readonly Uint8Array[] | null): boolean {
@@ -156,7 +217,8 @@ export class BatchBuilder {
     const batch = this.#batch;
     this.#batch = new BatchWriter();
     this.#hasProgress = false;
-    const isWhole = this.#copiedKeys === null && !this.#isInTransaction;
+    this.#stagedBytes = 0;
+    const isWhole = (this.#wasWhole = this.#isWhole);
     const position = { id: this.#id, copiedKeys: this.#copiedKeys, isWhole, ahead: this.#ahead };
     return this.#store(batch, { ...position, join: this.#joiner.state });
   }

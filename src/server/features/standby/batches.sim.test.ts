@@ -37,8 +37,11 @@ function writerAt(cluster: ShardedCluster, machine: number, commandTxns = false)
   if (commandTxns) overrideFeatures(level, { commandTxns, leaderCoordination: true });
   const id = replicas.identities.allocate("following");
   const writer = new StandbyApplier(router, id, (slot) => router.map.ownerOf(slot));
-  return (changes: readonly StoredChange[], passesFailures = false) =>
-    cluster.world.settle(writer.apply(changes, passesFailures), 60_000);
+  return (changes: readonly StoredChange[], skipsFailures = false) =>
+    cluster.world.settle(
+      writer.apply(changes, { skipsFailures, beforeDividing: async () => {} }),
+      60_000,
+    );
 }
 
 describe("a batch", () => {
@@ -148,7 +151,7 @@ function builderOf(read: FetchedKey = { command: [], version: null }, from = WHO
     );
     stored.push({ names, position });
   });
-  return { stored, take: (...lines: string[]) => intake.addEvents(lines.map(eventOf)) };
+  return { stored, intake, take: (...lines: string[]) => intake.addEvents(lines.map(eventOf)) };
 }
 
 describe("feed events", () => {
@@ -177,11 +180,42 @@ describe("feed events", () => {
 
   it("of a fetched key are skipped up to its version, also by a later reader", async () => {
     const first = builderOf({ command: byteArgsOf("SET", "a", "long"), version: "10.0" });
+    changeLimits({ transactionCommandsMax: 1 });
     await first.take("2 restore a", "9 append a APPEND a x");
-    expect(first.stored[0]!.names).toEqual(["SET"]);
+    expect(first.stored).toMatchObject([{ names: ["SET"], position: { isWhole: false } }]);
     const { stored, take } = builderOf(undefined, first.stored[0]!.position);
     await take("10 del a DEL a", "11 incr a INCR a");
-    expect(stored).toMatchObject([{ names: ["INCR"], position: { ahead: [] } }]);
+    expect(stored).toMatchObject([
+      { names: [], position: { isWhole: true } },
+      { names: ["INCR"], position: { ahead: [] } },
+    ]);
+  });
+
+  it.each(["10 append a APPEND a x", "21 position", "9 flushall - FLUSHALL"])(
+    "wait for a fetched key until %s",
+    async (line) => {
+      const { stored, take } = builderOf({ command: byteArgsOf("SET", "a", "x"), version: "10.0" });
+      await take("2 restore a", "3 del b DEL b");
+      expect(stored).toEqual([]);
+      await take(line);
+      expect(stored).toMatchObject([{ position: { isWhole: true } }]);
+    },
+  );
+
+  it("do not wait for a fetched key that has not changed since", async () => {
+    const { stored, take } = builderOf({ command: byteArgsOf("SET", "a", "x"), version: "2.0" });
+    await take("2 restore a");
+    expect(stored).toMatchObject([{ names: ["SET"], position: { isWhole: true } }]);
+  });
+
+  it("of a snapshot are incomplete while a key is ahead, until a reader catches up", async () => {
+    const first = builderOf({ command: byteArgsOf("DEL", "a"), version: null });
+    await first.take("2 reset", "2 copy a", "2 copied");
+    const { position } = first.stored.at(-1)!;
+    expect(position).toMatchObject({ copiedKeys: null, isWhole: false });
+    const { stored, intake } = builderOf(undefined, position);
+    await intake.addEvents([], true);
+    expect(stored).toMatchObject([{ position: { isWhole: true, ahead: [] } }]);
   });
 
   it("of a key that was fetched as missing are skipped until its deletion", async () => {

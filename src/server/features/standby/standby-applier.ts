@@ -16,6 +16,13 @@ import {
   describeStoredChange,
 } from "./batch.ts";
 
+interface ApplyOptions {
+  /** Whether to skip a change that fails. */
+  readonly skipsFailures: boolean;
+  /** Awaited before a transaction that is too large for one write is applied in several. */
+  readonly beforeDividing: () => Promise<void>;
+}
+
 export class StandbyApplier extends RawReplyTarget {
   readonly isUnordered = true;
   readonly #backend: Backend;
@@ -32,22 +39,23 @@ export class StandbyApplier extends RawReplyTarget {
   /**
    * Applies changes to their shards.
    *
-   * @param skipsFailures Whether to skip a change that fails.
    * @throws DbError {@link CANNOT_FOLLOW} if a change fails, or the error with which the cluster
    *   rejects the write.
    */
-  async apply(changes: readonly StoredChange[], skipsFailures: boolean): Promise<void> {
+  async apply(changes: readonly StoredChange[], options: ApplyOptions): Promise<void> {
     for (const groups of roundsOf(changes, this.#shardOf)) {
-      const all = await Promise.allSettled(groups.map((group) => this.#run(group, skipsFailures)));
+      const all = await Promise.allSettled(groups.map((group) => this.#run(group, options)));
       for (const each of all) if (each.status === "rejected") throw each.reason;
     }
   }
 
-  async #run(group: readonly StoredChange[], skipsFailures: boolean): Promise<void> {
+  async #run(group: readonly StoredChange[], options: ApplyOptions): Promise<void> {
     const outcome = await this.#submit(group);
     if (outcome.outcome !== "done") {
       if (group.length === 1 || outcome.isTooLarge !== true) throw errorOf(outcome);
-      for (const half of halvesOf(group)) await this.apply(half, skipsFailures);
+      const halves = halvesOf(group);
+      if (halves[0].at(-1)!.more) await options.beforeDividing();
+      for (const half of halves) await this.apply(half, options);
       return;
     }
     const reader = new ReplyReader();
@@ -58,7 +66,7 @@ export class StandbyApplier extends RawReplyTarget {
     if (reply.kind !== "array") return;
     const [number, error] = itemsOf(reply).map(textOf);
     const index = group.findIndex((change) => change.number === Number(number));
-    if (skipsFailures) return this.apply(group.slice(index + 1), true);
+    if (options.skipsFailures) return this.apply(group.slice(index + 1), options);
     throw new DbError(
       CANNOT_FOLLOW,
       `${describeStoredChange(group[index]!)} failed on the standby cluster: ${error}`,

@@ -79,7 +79,7 @@ export class StandbyNode implements FeaturePart, StandbyService {
     const advice = "Write to the primary cluster, or run kvorum cluster promote";
     this.writeRejection = `READONLY ${follows}. ${advice}`;
     this.readRejection = standbyState.isLoading
-      ? `LOADING ${follows} and has not finished loading its snapshot`
+      ? `LOADING ${follows} and has not finished loading its snapshot or a large change`
       : null;
     if (server.standby !== null) {
       // A blocked pop would otherwise consume an element that was replicated from the primary.

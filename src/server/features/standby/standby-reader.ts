@@ -18,7 +18,7 @@ import {
   SUPERSEDED,
   CONFIRMATION_KEY,
 } from "./standby-state.ts";
-import { BatchBuilder } from "./batch-builder.ts";
+import { BatchBuilder, type StagedValue } from "./batch-builder.ts";
 import { ResyncBackoff } from "./resync-backoff.ts";
 import type { StandbyApplier } from "./standby-applier.ts";
 import { byteArgsOf, type FetchedParts, PrimaryLink } from "./primary-link.ts";
@@ -168,6 +168,7 @@ export class StandbyReader {
       isQuiet = waits && events.length === 0;
       if (waits || events.length > 0) continue;
       if (!(await builder.addEvents([], true))) return;
+      if (builder.hasKeysAhead) continue;
       this.#resyncs.onCaughtUp();
       const confirmed = { confirmedMs, confirmedTurn: token, ahead: [], problem: null };
       await store.put({ ...store.state!, ...confirmed }, { batch: NO_BATCH });
@@ -191,12 +192,11 @@ export class StandbyReader {
     if (rejection !== null) throw rejection;
     if (next.isWhole) this.#resyncs.onWhole(server.clock.monotonicMs());
     const { problem } = this.#resyncs;
-    if (!next.isWhole && (before.isWhole || before.id === null)) {
-      await store.put({ ...before, isLoading: true, problem });
-      await sleep(server.scheduler, limits.standbyResyncNoticeMs);
-    }
+    if (!next.isWhole && (before.isWhole || before.id === null)) await this.#beginLoading(store);
     const isLoading = !next.isWhole || before.isLoading;
-    await this.#commit(store, batch, { ...next, isLoading, staged: [], problem });
+    // Starting over drops the batch that would have renamed the temporary keys.
+    const staged = next.id === null ? (before.staged ?? []) : [];
+    await this.#commit(store, batch, { ...next, isLoading, staged, problem });
     await this.#endLoading(store);
   }
 
@@ -213,7 +213,7 @@ export class StandbyReader {
     database: number,
     key: Uint8Array,
     { parts }: FetchedParts,
-  ): Promise<string> {
+  ): Promise<StagedValue> {
     const { followerId, changes, staged: earlier = [] } = store.state!;
     const name = `kvorum-standby:${tagOf(slotOfKey(key))}${followerId}:${changes}`;
     const [nameBytes, staged] = [Buffer.from(name), [...earlier, { database, name }]];
@@ -229,7 +229,7 @@ export class StandbyReader {
       failpoints.reached?.("standby.part.applied");
     }
     failpoints.reached?.("standby.value.staged");
-    return name;
+    return { name, bytes };
   }
 
   /** Waits, because a retry would delete the temporary key and fill the memory again. */
@@ -273,10 +273,21 @@ export class StandbyReader {
   /** Applies the stored batch. A large one is then cleared, because it cannot be offloaded. */
   async #apply(store: StandbyStateStore, batch: Uint8Array): Promise<void> {
     const state = store.state!;
-    await this.#applier.apply(readBatch(batch, state.changes), state.isForced);
+    let loading: Promise<void> | undefined;
+    await this.#applier.apply(readBatch(batch, state.changes), {
+      skipsFailures: state.isForced,
+      beforeDividing: () => (loading ??= this.#beginLoading(store)),
+    });
     // The next batch of a collection follows immediately, and replaces this one.
     if ((state.staged ?? []).length > 0) return;
-    if (batch.length > 2 * limits.standbyBatchBytes) await store.put(state, { batch: NO_BATCH });
+    if (batch.length > 2 * limits.standbyBatchBytes)
+      await store.put(store.state!, { batch: NO_BATCH });
+  }
+
+  /** Rejects reads, and waits for the other nodes to do the same. */
+  async #beginLoading(store: StandbyStateStore): Promise<void> {
+    await store.put({ ...store.state!, isLoading: true, problem: this.#resyncs.problem });
+    await sleep(this.#server.scheduler, limits.standbyResyncNoticeMs);
   }
 
   /**

@@ -31,8 +31,8 @@ export interface PrimaryConfig {
 }
 
 /**
- * A key whose value was fetched separately and is newer than the feed position. It already reflects
- * some changes that the feed has yet to deliver.
+ * A key whose value was fetched separately and may be newer than the feed position. It then
+ * reflects some changes that the feed has yet to deliver.
  */
 export interface KeyAhead {
   readonly database: number;
@@ -42,6 +42,13 @@ export interface KeyAhead {
   readonly version: string | null;
   /** When the key was fetched, on the clock of the primary's feed IDs. */
   readonly readMs: number;
+  /** Whether the feed has reached the write that created this version. Absent before 0.5.0. */
+  readonly isReached?: boolean;
+}
+
+/** Whether the key may reflect a later transaction than the other keys do. */
+export function isNewer({ isReached }: KeyAhead): boolean {
+  return isReached !== true;
 }
 
 /** A temporary key in which a large collection is assembled. */
@@ -65,7 +72,8 @@ export interface StandbyPosition {
   /** The number of keys received so far during an initial snapshot. Otherwise null. */
   readonly copiedKeys: number | null;
   /**
-   * Whether the data is consistent: neither an initial snapshot nor a transaction is incomplete.
+   * Whether the data is consistent: neither an initial snapshot nor a transaction is incomplete,
+   * and no key is newer than the others.
    */
   readonly isWhole: boolean;
   readonly ahead: readonly KeyAhead[];

@@ -59,6 +59,10 @@ export class TxnJoiner {
     return { open: [...this.#open], early: [...this.#early] };
   }
 
+  get isTruncated(): boolean {
+    return this.#isTruncated;
+  }
+
   /** Whether events were dropped, so that the feed must be read again from the stored position. */
   get isExhausted(): boolean {
     return this.#isTruncated && this.#queue.length === 0;
