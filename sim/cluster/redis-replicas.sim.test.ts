@@ -210,3 +210,20 @@ test.each(["none", "all"] as const)(
     expect(countsOf(replica)).toEqual([300, 1, 1, 1, 1, 1]);
   },
 );
+
+test.each([
+  ["HEXPIRE b 1000 FIELDS 1 f", "0012"],
+  ["HGETEX b EX 1000 FIELDS 1 f", "0012"],
+  ["HSETEX a EX 1000 FIELDS 1 f v;RENAME a b", "0012"],
+  ["HSET b g v", "0011"],
+])("SYNC chooses its format for a pending part with %s", async (lines, version) => {
+  const site = await ChangeFeedFixture.withRetention(1, 2, "1mb");
+  await site.send("HSET", "b", "f", "v");
+  const held = holdFinalSteps((shard) => shard === 1);
+  const commands = `MULTI;${lines};INCR {a}count;EXEC`.split(";").map((line) => line.split(" "));
+  await site.world.settle(site.client().callAll(commands));
+  const file = await FakeRedisReplica.requestSync(site, 0, "SYNC");
+  await site.advance(500);
+  held.release();
+  expect(file.received).toMatch(new RegExp(`EOF:(\\w{40})\r\nREDIS${version}.*\\1`, "s"));
+});

@@ -1,8 +1,13 @@
 // Runs the parts of committed transactions that a shard had not run at a consistent cut, on a copy
 // of their keys. See docs/internals/redis-replicas.md.
 import { slotOfKey } from "../../base/slot.ts";
+import type { DataCommand } from "../../commands/command.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
-import { namedKeys, usesUndeclaredKeys } from "../../commands/internal/operation-keys.ts";
+import {
+  commandsIn,
+  namedKeys,
+  usesUndeclaredKeys,
+} from "../../commands/internal/operation-keys.ts";
 import { isPart, runPartCommand, runWrites } from "../../commands/internal/txn-part.ts";
 import { type PendingTxn, stepOfPart } from "../../commands/internal/txn-pending.ts";
 import { fenceKeyOf, systemNamesFor } from "../../commands/locks/fences.ts";
@@ -45,6 +50,27 @@ export class PendingParts {
     return this.#names.has(nameOf(key));
   }
 
+  /** Which kinds of elements the parts' commands may give a TTL. */
+  get expiringElements(): { hasTimedFields: boolean; hasTimedMembers: boolean } {
+    const commands = this.#steps
+      .flatMap((args) => commandsIn(runPartCommand, args))
+      .filter(mayExpireElements);
+    return {
+      hasTimedFields: commands.some(({ group }) => group === "hash"),
+      hasTimedMembers: commands.some(({ group }) => group !== "hash"),
+    };
+  }
+
+  /**
+   * Runs the parts without their keys, which shows the whole values that they store. Their replies
+   * are expected to differ.
+   */
+  preview(empty: MemoryKeyspace): MemoryKeyspace {
+    const { context } = new Applier(empty, appliedCommands);
+    for (const args of this.#steps) runWrites(context, args);
+    return empty;
+  }
+
   /**
    * Runs the parts on a keyspace that has only their keys, and returns all of its records.
    *
@@ -61,6 +87,11 @@ export class PendingParts {
     }
     return records;
   }
+}
+
+function mayExpireElements({ replay }: DataCommand): boolean {
+  if (typeof replay !== "object") return false;
+  return replay.kind === "expiresElements" || "elementArgs" in replay;
 }
 
 function nameOf(key: Uint8Array): string {

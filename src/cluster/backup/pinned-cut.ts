@@ -78,9 +78,9 @@ export interface PinnedCutShard {
 export class PinnedCut {
   /** The hybrid logical timestamp of the cut. */
   timeMs = 0;
-  /** Whether any hash has expiring fields. */
+  /** Whether any hash may have expiring fields. */
   hasTimedFields = false;
-  /** Whether any set or sorted set has expiring members. */
+  /** Whether any set or sorted set may have expiring members. */
   hasTimedMembers = false;
   readonly #node: PinnedCutOwner;
   readonly #states = new Map<number, PinnedShardState>();
@@ -263,6 +263,11 @@ export class PinnedCut {
       });
     }
     const all = [expiringElementsIn(pending), ...states];
+    for (const parts of this.#pendingParts.values())
+      all.push(
+        parts.expiringElements,
+        expiringElementsIn(parts.preview(emptyKeyspace(this.#node))),
+      );
     this.hasTimedFields = all.some((each) => each.hasTimedFields);
     this.hasTimedMembers = all.some((each) => each.hasTimedMembers);
   }

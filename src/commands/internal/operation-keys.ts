@@ -221,6 +221,13 @@ export function encodedUsesUndeclaredKeys(bytes: Uint8Array, view: DataView, at:
   return !walkEncoded(bytes, view, at, declaresAllKeys, null);
 }
 
+/** Returns the commands of an operation and of its nested operations. */
+export function commandsIn(command: DataCommand, args: Args): DataCommand[] {
+  const commands: DataCommand[] = [];
+  walk(command, args, (each) => commands.push(each) > 0, null);
+  return commands;
+}
+
 function declaresAllKeys({ id }: DataCommand, args: Args): boolean {
   if (id === CommandId.sort || id === CommandId.sortRo) return !hasPattern(args);
   return !READ_ALL_KEYS.has(id) && !needsAllSlots(id, args);
