@@ -118,6 +118,8 @@ export interface ShardPlan {
    * several shards, or also where particular slots are.
    */
   readonly chosen?: "shards" | "slots" | undefined;
+  /** True if the data left its single shard at a level at which `chosen` is recorded. */
+  readonly isOriginKnown?: boolean;
   /** How often the balancer has undone its splits, and the Unix time until which it makes none. */
   readonly undone?: { readonly count: number; readonly untilMs: number };
 }
@@ -149,6 +151,7 @@ export function encodePlan(plan: ShardPlan): string {
     recovery: recovery.length === 0 ? undefined : recovery,
     sets: sets.length === 0 ? undefined : sets,
     chosen,
+    isOriginKnown: plan.isOriginKnown || undefined,
     undone,
     shards: shards.map(({ id, voters, slots, leaves, nodes, splitFrom, isPending, density }) => {
       return {

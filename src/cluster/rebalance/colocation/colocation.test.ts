@@ -133,7 +133,7 @@ test("slots move to the largest one, if they can migrate and fit there", () => {
 
 test("sets that move together share the capacity of a node", async () => {
   const shards = THREE.shards.with(0, { ...THREE.shards[0]!, nodes: [1] });
-  let plan: ShardPlan = { ...THREE, shards, isOwn: true };
+  let plan: ShardPlan = { ...THREE, shards, isOwn: true, isOriginKnown: true };
   const sized = [16_000, 16_001, 0, 1].map((slot) => ({ slot, shard: slot > 1 ? 3 : 1, bytes: 6 }));
   const capacities = new Map([[3, { bytes: 100, heldBytes: 80, leftMs: 0, cores: 2 }]]);
   const keeper = new SetKeeper({

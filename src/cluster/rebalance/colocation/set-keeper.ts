@@ -1,5 +1,6 @@
 // Migrates the slots of each set that spans shards to its largest slot, and stores the sets in the
 // placement plan. It runs on the system shard's leader, next to the balancer's recommendations.
+import { hasUnknownOrigin } from "../planner/load-recommendations.ts";
 import { plannedOwners, type ShardPlan, type SlotSet } from "../shard-plan.ts";
 import type { SlotPair } from "./key-use-stats.ts";
 import type { ColocatingBalancer } from "./large-gathers.ts";
@@ -13,8 +14,8 @@ const STABLE_MS = 30_000;
 const STABLE_MS_MAX = 3_600_000;
 
 /** Whether the balancer may move slots for speed, because no operator has placed them. */
-export function mayColocate({ isOwn, chosen }: ShardPlan): boolean {
-  return isOwn === true && chosen !== "slots";
+export function mayColocate(plan: ShardPlan): boolean {
+  return plan.isOwn === true && plan.chosen !== "slots" && !hasUnknownOrigin(plan);
 }
 
 /** Returns the sets with a pair that is in use and spans shards. */

@@ -55,7 +55,9 @@ interface PlacementInputs {
 export interface ShardingOwner
   extends ShardRecoveriesOwner, Omit<SplitProposalsOwner, "environment"> {
   readonly balancer: { readonly joining: { readonly defersMoves: boolean } };
-  readonly level: FeatureSupport<"leaderCoordination" | "replicaPlacement" | "replicationFactor">;
+  readonly level: FeatureSupport<
+    "colocation" | "leaderCoordination" | "replicaPlacement" | "replicationFactor"
+  >;
   readonly remoteShards: { readonly byId: ReadonlyMap<number, RemoteShard> };
   readonly heartbeats: { silentMs(id: number): number };
   readonly router: {
@@ -293,7 +295,7 @@ export class Sharding {
       const plan = update(this.withReplicationFactor(present));
       if (typeof plan === "string") return plan;
       const { version = 0 } = present;
-      const placed = this.#place(plan, present);
+      const placed = this.#place(this.#withOrigin(plan, present), present);
       if (encodePlan({ ...placed, version }) === encodePlan({ ...present, version })) return null;
       checkPlanChange(present, placed);
       const text = encodePlan({ ...placed, version: version + 1 });
@@ -308,6 +310,12 @@ export class Sharding {
       const { keyspace } = this.#node.system.replica.applier;
       if (index > 0 || readSystemValue(keyspace, PLAN_NAME) === text) return null;
     }
+  }
+
+  #withOrigin(plan: ShardPlan, present: ShardPlan): ShardPlan {
+    const isFirstSplit = !hasSeveralOwners(present) && hasSeveralOwners(plan);
+    const isOriginKnown = isFirstSplit && this.#node.level.supports("colocation");
+    return isOriginKnown ? { ...plan, isOriginKnown } : plan;
   }
 
   #place(plan: ShardPlan, { lastId }: ShardPlan): ShardPlan {
@@ -500,3 +508,7 @@ const END_RETRY_MS = 1_000;
  * replies from it, which would otherwise become `UNCERTAIN`.
  */
 const END_AFTER_MS = 2_000;
+
+function hasSeveralOwners({ shards }: ShardPlan): boolean {
+  return shards.filter(({ slots }) => slots.length > 0).length > 1;
+}

@@ -12,7 +12,13 @@ import { dividedSetsOf, mayColocate, SetKeeper } from "../colocation/set-keeper.
 import { withPairs } from "../colocation/slot-sets.ts";
 import type { ShardPlan } from "../shard-plan.ts";
 import { slotOwnersIn } from "./choose-splits.ts";
-import type { NodeLoadStats, PlanRecommendation, SlotDemand } from "./load-recommendations.ts";
+import {
+  hasUnknownOrigin,
+  type NodeLoadStats,
+  type PlanRecommendation,
+  type SlotDemand,
+  UNKNOWN_ORIGIN,
+} from "./load-recommendations.ts";
 import type { SizeView } from "./size-recommendations.ts";
 import { isShardingCostly, recommendUndo, undonePlan } from "./undo-splits.ts";
 
@@ -99,7 +105,8 @@ export class CrossShardPolicy {
       return ["To let the balancer keep them in one shard, run CONFIG SET balance on"];
     const sentences: string[] = [];
     if (dividedSetsOf(plan, this.#pairs()).length > 0) {
-      const obstacle = mayColocate(plan) ? this.#sets.obstacle : "an operator chose the layout";
+      const choice = hasUnknownOrigin(plan) ? UNKNOWN_ORIGIN : "an operator chose the layout";
+      const obstacle = mayColocate(plan) ? this.#sets.obstacle : choice;
       if (obstacle === null) return ["The balancer will move related slots to one shard"];
       sentences.push(`Related slots stay apart, because ${obstacle}`);
     }

@@ -275,6 +275,15 @@ export function isDistributed(plan: ShardPlan): boolean {
   return isSystemShardEmpty(plan) || plan.shards.some(({ nodes }) => nodes !== undefined);
 }
 
+/** The obstacle, as a clause, for a layout that {@link hasUnknownOrigin}. */
+export const UNKNOWN_ORIGIN = "an operator may have chosen the layout under an earlier release";
+
+/** Earlier releases recorded an operator's choice only until the data was distributed. */
+export function hasUnknownOrigin(plan: ShardPlan): boolean {
+  const { isOwn, isOriginKnown, chosen } = plan;
+  return isOwn === true && isOriginKnown !== true && chosen === undefined && isDistributed(plan);
+}
+
 function busiestOf(nodes: readonly NodeLoadStats[]): NodeLoadStats {
   invariant(nodes.length > 0, "load is evaluated only if at least one node is up");
   return nodes.reduce((most, node) => (node.busyPermille > most.busyPermille ? node : most));

@@ -1,6 +1,7 @@
 // Tests when the balancer undoes its splits, into which shard, and for how long.
 import { expect, test } from "vitest";
 import { limits } from "../../../base/limits/limits.ts";
+import { mayColocate } from "../colocation/set-keeper.ts";
 import {
   checkPlanChange,
   reshardedPlan,
@@ -11,7 +12,7 @@ import { slotOwnersIn } from "./choose-splits.ts";
 import { backoffReason, isShardingCostly, recommendUndo, undonePlan } from "./undo-splits.ts";
 
 const MEMBERS = [1, 2, 3];
-const PLAN = { ...reshardedPlan(SINGLE_SHARD_PLAN, 3, MEMBERS), isOwn: true };
+const PLAN = { ...reshardedPlan(SINGLE_SHARD_PLAN, 3, MEMBERS), isOwn: true, isOriginKnown: true };
 const DAY_MS = 86_400_000;
 const useOf = (crossShardOperations: number, operations: number) => {
   return { operations, crossShardOperations, pairs: [], prefixes: [], gatherFailure: "" };
@@ -24,8 +25,17 @@ test("sharding is costly only if many operations cross shards, and often", () =>
 
 test.each([
   { result: "10% of the operations cross shards" },
-  { plan: { isOwn: false }, result: "an operator chose them" },
+  { plan: { isOwn: false }, movesSets: false, result: "an operator chose them" },
   { plan: { chosen: "shards" as const }, result: "an operator chose them" },
+  { plan: { isOriginKnown: false }, result: "10% of the operations cross shards" },
+  {
+    plan: {
+      isOriginKnown: false,
+      shards: PLAN.shards.with(1, { ...PLAN.shards[1]!, nodes: MEMBERS }),
+    },
+    movesSets: false,
+    result: "an operator may have chosen the layout under an earlier release",
+  },
   { host: "same", result: "the worker processes need them" },
   { up: 2, result: "a node is down" },
   { bytes: 700, result: "the data is too large for one shard" },
@@ -43,6 +53,7 @@ test.each([
   const nodes = Array.from({ length: up }, () => ({ busyPermille: rest.busyPermille ?? 300 }));
   const result = recommendUndo(view, useOf(1_000, 10_000), nodes);
   expect(typeof result === "string" ? result : result.reason).toBe(rest.result);
+  expect(mayColocate(view.plan)).toBe(rest.movesSets ?? true);
 });
 
 test("merges around a large slot, and not if two cannot migrate", () => {

@@ -8,7 +8,12 @@ import { crossShardRatioOf } from "../colocation/key-use-stats.ts";
 import type { SizedSlot } from "../colocation/slot-sizes.ts";
 import { countHosts } from "../placement/failure-domains.ts";
 import { type ShardPlan, withSlotsAt } from "../shard-plan.ts";
-import type { NodeLoadStats, PlanRecommendation } from "./load-recommendations.ts";
+import {
+  hasUnknownOrigin,
+  UNKNOWN_ORIGIN,
+  type NodeLoadStats,
+  type PlanRecommendation,
+} from "./load-recommendations.ts";
 import { fitsInOneShard, type SizeView, totalBytesOf } from "./size-recommendations.ts";
 
 /** Sharding hurts if cross-shard operations exceed this fraction, and this rate per minute. */
@@ -35,6 +40,7 @@ export function recommendUndo(
 ): PlanRecommendation | string {
   const { plan, capacities, failureDomainOf, members } = view;
   if (plan.isOwn !== true || plan.chosen !== undefined) return "an operator chose them";
+  if (hasUnknownOrigin(plan)) return UNKNOWN_ORIGIN;
   if (countHosts(members, failureDomainOf) < members.length)
     return "the worker processes need them";
   if (nodes.length < members.length || plan.recovery !== undefined) return "a node is down";
