@@ -1,6 +1,7 @@
 // Tests that the Sentinels of a simulated cluster converge on a live master after each fault.
 import { assert, describe, expect, test } from "vitest";
 import { limits } from "../../src/base/limits/limits.ts";
+import { LocalClient } from "../../src/server/local-client.ts";
 import { SentinelServer } from "../../src/server/sentinel/sentinel-server.ts";
 import { type FakeConnection, FakeNetwork } from "../../src/server/testing/fake-network.ts";
 import { type Reply, ReplyReader } from "../../test/support/reply.ts";
@@ -194,4 +195,26 @@ test("a node that was removed from its cluster names no master", async () => {
   await site.advance(5_000);
   expect(sentinels.ask(removed, "GET-MASTER-ADDR-BY-NAME")?.kind).toBe("null");
   expect(sentinels.ask(site.leader, "SENTINELS")?.items).toHaveLength(1);
+});
+
+// A Celery worker exits if its BRPOP gets an error reply.
+test("a master that resumes after a long pause learns the outcome of its writes", async () => {
+  const site = await MonitoredFixture.of(3);
+  await site.command("RPUSH jobs one two");
+  const { leader } = site;
+  const client = new LocalClient(leader.server!.resp, { remote: "test", user: "default" });
+  const others = site.fleet.names.filter((name) => name !== leader.name);
+  // The node steps down before it hears from its successor.
+  for (const name of others) site.world.fabric.cutOneWay(name, leader.name);
+  const reply = client.call("BRPOP", "jobs", "1");
+  await site.advance(20);
+  leader.host.process!.pause();
+  await site.advance(limits.commitMsMax + 5_000);
+  for (const { name } of site.fleet.machines) site.world.fabric.resetConnections(name, leader.name);
+  leader.host.process!.resume();
+  await site.waitFor(() => !leader.server!.cluster.node.system.replica.isLeader);
+  await site.advance(200);
+  for (const name of others) site.world.fabric.healOneWay(name, leader.name);
+  expect(plain(await site.run(reply))).toEqual(["jobs", "two"]);
+  expect(await site.sendTo(leader, "LLEN", "jobs")).toBe("1");
 });

@@ -1,6 +1,7 @@
 // Drives all replicas of one node. They share the write-ahead log (WAL), the peer connections and
 // the event loop. In each iteration, the active replicas append to one WAL frame, and then send
 // messages and apply entries.
+import { limits } from "../base/limits/limits.ts";
 import type { DbError } from "../base/errors.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { invariant } from "../base/invariant.ts";
@@ -123,6 +124,9 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   #repliesWaiting = false;
   #tickTimer: Timer | null = null;
   #ticks = 0;
+  #tickedMs = Infinity;
+  /** The time of the last tick that followed a long pause of the process. */
+  #resumedMs = -Infinity;
   #idleTicks = 0;
   /** For each replica that was idle when it was last checked, the tick since which it has been. */
   readonly #idleSince = new Map<Replica, number>();
@@ -235,8 +239,11 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     if (this.#closed) return;
     this.#ticks++;
     this.#log!.tick();
+    const nowMs = this.clock.monotonicMs();
+    if (nowMs - this.#tickedMs > limits.resumeGraceMs) this.#resumedMs = nowMs;
+    this.#tickedMs = nowMs;
     for (const replica of this.#ticked) {
-      replica.tick();
+      replica.tick(nowMs - this.#resumedMs < limits.resumeGraceMs);
       if (replica.hasWork) this.#activate(replica);
     }
     this.#environment.onTick();

@@ -320,23 +320,25 @@ export class Replica {
     this.operations.proposed.noteDurable(this.raft.persistedIndex, nowMs);
   }
 
-  /** Called on every tick of the node. */
-  tick(): void {
+  /** Called on every tick of the node. `isResuming` is true shortly after a long pause. */
+  tick(isResuming = false): void {
     // Check timeouts before the Raft core requests votes again, while the responses to its previous
     // requests are complete.
     const nowMs = this.#host.clock.monotonicMs();
-    if (this.#failTimedOut(nowMs)) this.#host.onApplied(this);
+    if (this.#failTimedOut(nowMs, isResuming)) this.#host.onApplied(this);
     this.raft.tick();
     this.proposer.scripts.spare.stopIfIdle(nowMs);
     if (this.#awaitsEntry || this.clock.needsClockEntry) this.#host.scheduleIteration(this);
   }
 
   /** Fails operations that have timed out. Returns true if replies were written. */
-  #failTimedOut(nowMs: number): boolean {
+  #failTimedOut(nowMs: number, isResuming: boolean): boolean {
     const { raft, operations } = this;
     const aloneMs = raft.isIsolated ? waitTimeoutMs("alone") : undefined;
     let failed = this.#forwarder.tick(nowMs, raft.leader !== 0, aloneMs);
     failed = this.slotGate.failTimedOut(nowMs) || failed;
+    // The pause has used up the timeouts, but the new leader is about to report the outcomes.
+    if (isResuming) return failed;
     const { waitReason } = this;
     if (waitReason !== null)
       failed = operations.failOpen(nowMs - waitTimeoutMs(waitReason)) || failed;

@@ -10,6 +10,7 @@ export type WaitLimit =
   | "accessRefreshMsMax"
   | "leaderQueryMsMax"
   | "commitMsMax"
+  | "resumeGraceMs"
   | "lockedMsMax"
   | "earlierCommandWaitMsMax"
   | "txnStepMsMax"
@@ -72,6 +73,13 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     description: "Time that a write in the Raft log waits to be committed by a quorum.",
     whenExceeded: "The write fails with `UNCERTAIN`.",
     simulatedRange: [3_000, 6_000],
+  },
+  resumeGraceMs: {
+    value: 4_000,
+    unit: "ms",
+    description:
+      "Time that a node gets to find the new leader after it was paused for at least as long.",
+    whenExceeded: "Commands whose timeouts passed during the pause fail.",
   },
   lockedMsMax: {
     value: 5_000,
