@@ -41,19 +41,26 @@ export function failOrderedRetries(batch: Batch): Batch {
   return others;
 }
 
+/** Whether a batch has a retry that must not run after a later write of its session. */
+export function hasOrderedRetry(batch: Batch): boolean {
+  let count = 0;
+  batch.forEachStored((_kind, { bytes }, at) => {
+    if (isOrderedRetry(bytes, at)) count++;
+  });
+  return count > 0;
+}
+
 /** Separates the chosen ordered retries. It copies nothing if there are none, which is usual. */
 function divide(
   batch: Batch,
   isChosen: (buffer: OperationBuffer, at: number) => boolean,
 ): [chosen: Batch | null, others: Batch] {
-  const matches = (buffer: OperationBuffer, at: number): boolean =>
-    isOrderedRetry(buffer.bytes, at) && hasOrigin(buffer.bytes, at) && isChosen(buffer, at);
-  let count = 0;
-  batch.forEachStored((_kind, buffer, at) => {
-    if (matches(buffer, at)) count++;
-  });
-  if (count === 0) return [null, batch];
+  if (!hasOrderedRetry(batch)) return [null, batch];
   const parts: [Batch, Batch] = [new Batch(), new Batch()];
-  batch.partition(...parts, (_target, _sequence, buffer, at) => matches(buffer, at));
+  batch.partition(
+    ...parts,
+    (_target, _sequence, buffer, at) =>
+      isOrderedRetry(buffer.bytes, at) && hasOrigin(buffer.bytes, at) && isChosen(buffer, at),
+  );
   return parts;
 }

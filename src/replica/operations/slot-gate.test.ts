@@ -1,9 +1,11 @@
 // Tests that a connection's operations keep their order when some of them wait for a locked slot.
 import { expect, test } from "vitest";
+import { viewOf } from "../../base/bytes.ts";
 import { slotOf } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { lockArguments, lockSlotsCommand } from "../../commands/internal/migration-steps.ts";
+import { encodedOperation, markOrderedRetry } from "../../commands/internal/operation.ts";
 import { scriptCommand } from "../../commands/internal/script.ts";
 import { SYSTEM_SHARD, Ownership, type SlotLock } from "../../storage/ownership.ts";
 import { argsOf } from "../../resp/args-builder.ts";
@@ -36,14 +38,14 @@ class Leader {
   #sent = 0;
   #index = 0;
 
-  constructor() {
+  constructor(reroute: (batch: Batch) => void = unexpected) {
     const key = argsOf(["locked"]);
     this.#lock = { move: 1, to: 2, slots: [slotOf(key.view, key.offset(0), key.length(0))] };
     this.#ownership.lock(this.#lock);
     this.gate = new SlotGate({
       operations: this.operations,
       applier: { keyspace: { ownership: this.#ownership }, appliedIndex: 0 } as unknown as Applier,
-      reroute: unexpected,
+      reroute,
       handleLeaderRequest: unexpected,
       hlc: { advance: unexpected },
       raft: { term: 1 },
@@ -72,6 +74,28 @@ class Leader {
   sendScript(): void {
     const args = argsOf(["", "", "", "return 1", "0"]);
     this.operations.add(scriptCommand, true, true, 0, args, this.#target, this.#sent++);
+  }
+
+  /** Applies the end of the migration, which raises the epoch. */
+  migrate(): void {
+    this.#ownership.epoch++;
+    this.unlock();
+  }
+
+  sendStaleRetry(): void {
+    const bytes = encodedOperation(CommandId.set, 0, argsOf(["set", "locked", "v"]));
+    markOrderedRetry(bytes, 0);
+    this.operations.addEncoded(
+      0,
+      true,
+      true,
+      bytes,
+      viewOf(bytes),
+      0,
+      bytes.length,
+      this.#target,
+      0,
+    );
   }
 
   unlock(): void {
@@ -224,4 +248,15 @@ test("a lock request stops waiting when the admitted one before it is rejected",
   leader.gate.onRejected();
   leader.work();
   expect(leader.ran).toEqual([1]);
+});
+
+test("a stale retry is returned only after the writes of its epoch have been applied", () => {
+  const ranBeforeReturn: number[] = [];
+  const leader = new Leader(() => ranBeforeReturn.push(leader.ran.length));
+  leader.send("set", "free");
+  leader.propose();
+  leader.migrate();
+  leader.sendStaleRetry();
+  leader.work();
+  expect(ranBeforeReturn).toEqual([1]);
 });

@@ -31,6 +31,7 @@ import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import { isTxnLock, type SlotOwnership, ALL_SLOTS_TXN_LOCK } from "../../storage/ownership.ts";
 import { Args } from "../../resp/args.ts";
 import type { Applier } from "../apply/applier.ts";
+import { hasOrderedRetry } from "../forwarding/ordered-retries.ts";
 import { type Batch, LOGGED } from "./batch.ts";
 import type { OperationQueue } from "./operation-queue.ts";
 import type { ReplyTarget } from "../reply-target.ts";
@@ -144,6 +145,7 @@ export class SlotGate {
       // Scripts may write undeclared keys, so all proposed locks must be applied before they run.
       if (open.scripts > 0 && this.#proposed.length > 0) return false;
       if (this.isOpenFor(open)) return true;
+      if (this.#awaitsStaleWrites(open)) return false;
       // Earlier reads go first. Otherwise, they could end up waiting here behind later writes.
       if (operations.hasEarlierReads) return false;
       const free = this.#filter(operations.takeOpen());
@@ -152,6 +154,13 @@ export class SlotGate {
       return true;
     }
     return false;
+  }
+
+  /** Whether a stale retry must wait, because a proposed write may have overtaken it. */
+  #awaitsStaleWrites(open: Batch): boolean {
+    const { epoch } = this.#ownership;
+    const { first } = this.#replica.operations.proposed;
+    return open.epoch < epoch && first !== null && first.epoch < epoch && hasOrderedRetry(open);
   }
 
   /**
