@@ -360,3 +360,23 @@ test("reads fail while a transaction is applied in several writes", async () => 
   seen.delete("2");
   expect([...seen]).toEqual(["LOADING", "0"]);
 });
+
+test("a node that lags in the system shard serves no partial data during a resync", async () => {
+  changeLimits({ standbyBatchBytes: 200 });
+  const { primary, standby } = await Regions.of([1, 1], [3, 3]);
+  const late = standby.fleet.machines.find((machine) => machine !== standby.fleet.leader)!;
+  const { raft } = late.server!.cluster.node.system.replica;
+  const untilMs = standby.world.nowMs + 3_000;
+  raft.pauseApplying();
+  await primary.send("CONFIG", "SET", "log-keep", "no");
+  await primary.send("SET", KEYS[0]!, "new");
+  await primary.send("CONFIG", "SET", "log-keep", "10mb");
+  const seen = new Set<PlainValue>();
+  while (!seen.has("new") && standby.world.nowMs < untilMs + 5_000) {
+    if (standby.world.nowMs > untilMs) raft.resumeApplying();
+    seen.add(await standby.sendTo(late, "GET", KEYS[0]!));
+    await standby.advance(2);
+  }
+  expect(seen).toContain("new");
+  expect(seen).not.toContain(null);
+});

@@ -66,9 +66,8 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     value: 500,
     unit: "ms",
     description:
-      "Time for all nodes of a standby cluster to learn that a full resync is about to start.",
-    whenExceeded:
-      "The resync starts. A node that missed the notice may serve reads from incomplete data.",
+      "Time for reads in progress on a standby cluster to end before a full resync starts.",
+    whenExceeded: "The resync starts. A read that is still in progress may see incomplete data.",
   },
   valuePartArgumentsMax: {
     value: 1_024,

@@ -287,6 +287,8 @@ export class StandbyReader {
   /** Rejects reads, and waits for the other nodes to do the same. */
   async #beginLoading(store: StandbyStateStore): Promise<void> {
     await store.put({ ...store.state!, isLoading: true, problem: this.#resyncs.problem });
+    // Like a revoked permission, the flag must hold on a node that lags in the system shard.
+    await this.#server.access?.announce("users");
     await sleep(this.#server.scheduler, limits.standbyResyncNoticeMs);
   }
 
