@@ -215,6 +215,28 @@ test("blind writes share their locks once they queue for them", async () => {
   expect(commits.length).toBeLessThan(200);
 });
 
+test("the wait for hot keys stops growing, even if requests arrive faster than commits", async () => {
+  const cluster = await shardedCluster(7, 2);
+  changeLimits({ txnGroupWaitMsMax: 20 });
+  const { world } = cluster;
+  for (const number of VOTERS) world.host(`n${number}`).storage.latencyMs = { min: 10, max: 10 };
+  const replies: Promise<string>[] = [];
+  const backlogs: number[] = [];
+  let open = 0;
+  for (let nth = 0; nth < 100; nth++) {
+    backlogs.push(open++);
+    replies.push(
+      cluster
+        .client(1)
+        .run("mset", "a", "1", "b", "2")
+        .finally(() => open--),
+    );
+    await world.advance(10);
+  }
+  expect(new Set(await world.settle(Promise.all(replies)))).toEqual(new Set(["+OK\r\n"]));
+  expect(Math.max(...backlogs)).toBeLessThan(25);
+});
+
 test("cross-shard commands update the access time of their keys", async () => {
   const cluster = await shardedCluster(31, 3);
   for (const machine of [1, 2, 3]) {

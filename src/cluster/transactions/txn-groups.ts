@@ -29,7 +29,7 @@ export class TxnGroups {
   /** The outcomes of the unanswered requests, by their ID. */
   readonly #open = new Map<string, Promise<Outcome>>();
   #waiting: GroupMember[] = [];
-  /** For each declared slot, the number of requests whose transactions may have locked it. */
+  /** For each declared slot, the number of transactions that may have locked it. */
   readonly #busy = new Map<number, number>();
   /** The unanswered blind writes, with the oldest first. */
   readonly #blindWrites = new Set<{ readonly sinceMs: number }>();
@@ -85,6 +85,13 @@ export class TxnGroups {
     return false;
   }
 
+  /** Returns the largest number of transactions that hold or await one of a request's slots. */
+  #queueLengthOf({ slots }: GroupMember): number {
+    let length = 0;
+    for (const slot of slots) length = Math.max(length, this.#busy.get(slot) ?? 0);
+    return length;
+  }
+
   /** Dispatches after the requests that have arrived together. */
   #dispatchSoon(): void {
     if (this.#isDispatchDue) return;
@@ -105,18 +112,22 @@ export class TxnGroups {
 
   /**
    * Starts the requests whose slots are free. Overdue ones start anyway, and wait for the locks.
+   * Behind a longer queue, a group starts later and so becomes larger. At a fixed interval, groups
+   * could start faster than they commit, and the queue would grow without end.
    */
   #dispatch(): void {
     this.#isDispatchDue = false;
-    const overdueMs = this.#host.scripts.clock.monotonicMs() - limits.txnGroupWaitMsMax;
+    const nowMs = this.#host.scripts.clock.monotonicMs();
     const groups = new Set<Group>();
     const bySlot = new Map<number, Group>();
     this.#waiting = this.#waiting.filter((member) => {
-      const isOverdue = member.sinceMs <= overdueMs;
+      const intervals = (nowMs - member.sinceMs) / limits.txnGroupWaitMsMax;
+      const isOverdue = intervals >= 1;
       if (!isOverdue && this.#isBlocked(member)) return true;
       const overlapping = new Set([...member.slots].flatMap((slot) => bySlot.get(slot) ?? []));
       const joined = [...overlapping].find((group) => fits(group, member));
       if (!isOverdue && overlapping.size > (joined === undefined ? 0 : 1)) return true;
+      if (isOverdue && joined === undefined && intervals < this.#queueLengthOf(member)) return true;
       const group = joined ?? { members: [], operations: 0, slots: 0 };
       groups.add(group);
       group.members.push(member);
@@ -134,24 +145,23 @@ export class TxnGroups {
   async #run(members: readonly GroupMember[]): Promise<void> {
     if (members.length > 1) failpoints.reached?.("txn.grouped");
     const txn = new GroupTxn(this.#host, this.#coordinator, members);
-    this.#countBusy(members, 1);
+    const slots = new Set(members.flatMap((member) => [...member.slots]));
+    this.#countBusy(slots, 1);
     this.running.add(txn);
     const remaining = await txn.run(this.#turns);
     this.running.delete(txn);
     this.#waiting.unshift(...remaining);
     this.#setTimer();
     await txn.released;
-    this.#countBusy(members, -1);
+    this.#countBusy(slots, -1);
     this.#dispatchSoon();
   }
 
-  #countBusy(members: readonly GroupMember[], change: 1 | -1): void {
-    for (const { slots } of members) {
-      for (const slot of slots) {
-        const count = (this.#busy.get(slot) ?? 0) + change;
-        if (count === 0) this.#busy.delete(slot);
-        else this.#busy.set(slot, count);
-      }
+  #countBusy(slots: ReadonlySet<number>, change: 1 | -1): void {
+    for (const slot of slots) {
+      const count = (this.#busy.get(slot) ?? 0) + change;
+      if (count === 0) this.#busy.delete(slot);
+      else this.#busy.set(slot, count);
     }
   }
 }
