@@ -141,4 +141,5 @@ export const CommandId = {
   takeDeadLetters: 271,
   addDeadLetters: 272,
   lockAbove: 273,
+  lookUp: 274,
 } as const;

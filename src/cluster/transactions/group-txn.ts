@@ -2,7 +2,7 @@
 // the requests. See docs/internals/cross-shard-transactions.md.
 import { limits } from "../../base/limits/limits.ts";
 import { commitPartsCommand, decisionArguments } from "../../commands/internal/txn-decision.ts";
-import { type TxnHeader, TxnStatus } from "../../commands/internal/txn-format.ts";
+import { type TxnHeader, TxnStatus, unpackNames } from "../../commands/internal/txn-format.ts";
 import { unpackOutcomes } from "../../commands/internal/txn-records.ts";
 import { GroupRun, type OperationResult } from "../../replica/cross-shard/group-run.ts";
 import { RememberedReplies } from "../../replica/cross-shard/remembered-replies.ts";
@@ -188,7 +188,8 @@ export class GroupTxn {
     for (const { result } of details.reads) {
       reading.hits += result!.hits;
       // A logged miss counts when its part runs.
-      if (this.#host.hasMissEvents?.() !== true) reading.misses += result!.missed.length;
+      if (this.#host.hasMissEvents?.() !== true)
+        reading.misses += unpackNames(result!.missed).length;
     }
   }
 }

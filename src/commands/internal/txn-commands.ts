@@ -11,7 +11,7 @@ import {
   finalizeTxnCommand,
   prepareTxnCommand,
 } from "./txn-steps.ts";
-import { exportValuesCommand, storeValueCommand } from "./value-transfer.ts";
+import { exportValuesCommand, lookUpCommand, storeValueCommand } from "./value-transfer.ts";
 
 export const txnCommands: readonly DataCommand[] = [
   prepareTxnCommand,
@@ -23,6 +23,7 @@ export const txnCommands: readonly DataCommand[] = [
   commitPartsCommand,
   runPartCommand,
   exportValuesCommand,
+  lookUpCommand,
   storeValueCommand,
   ...commandHalves,
 ];

@@ -1,5 +1,5 @@
 // The internal commands that copy whole values between shards, as the records of a snapshot chunk.
-// See docs/internals/cross-shard-commands.md.
+// Another one fetches the values of `SORT` patterns. See docs/internals/cross-shard-commands.md.
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RecordType } from "../../storage/keyspace.ts";
@@ -12,6 +12,9 @@ import { replyBytes } from "./txn-steps.ts";
 
 const FIRST_EXPORTED = 3;
 const RECORD_AT = 5;
+const FIRST_LOOKED_UP = 2;
+/** A value up to this size is cheaper to repeat than to refer to. */
+const REPEATED_BYTES_MAX = 64;
 
 /** The keyspace notification of a stored value. */
 export interface StoredEvent {
@@ -60,6 +63,22 @@ export const storeValueCommand: DataCommand = internalCommand("transactions", {
   },
 });
 
+/**
+ * The arguments are a hash field, which is empty for strings, and the keys. For each key, the reply
+ * has its value, null, or the index of an earlier element with the same value.
+ */
+export const lookUpCommand: DataCommand = internalCommand("transactions", {
+  name: "kvorum.look-up",
+  since: "0.5.0",
+  arity: -3,
+  flags: ["readonly"],
+  keys: { first: FIRST_LOOKED_UP, last: -1, step: 1 },
+  summary: "Internal: returns the strings or hash fields that a pattern of SORT refers to.",
+  complexity: "O(N) for N keys",
+  costsByValue: true,
+  apply: lookUp,
+});
+
 /** Decodes the event in the arguments of {@link storeValueCommand}. */
 export function storedEventOf(args: Args): StoredEvent {
   return { kind: args.text(2), class: args.text(3), name: args.text(4) } as StoredEvent;
@@ -84,6 +103,37 @@ function exportValues(context: CommandContext, args: Args, reply: ReplyWriter): 
     else {
       budget -= record.bytes;
       replyBytes(reply, record.write());
+    }
+  }
+}
+
+function lookUp(context: CommandContext, args: Args, reply: ReplyWriter): void {
+  const { keyspace } = context;
+  const type = args.length(1) === 0 ? RecordType.string : RecordType.hash;
+  const sent = new Map<string, number>();
+  let index = FIRST_LOOKED_UP;
+  const send = (bytes: Uint8Array, view: DataView, offset: number, length: number): void => {
+    if (length > REPEATED_BYTES_MAX) sent.set(args.text(index), index - FIRST_LOOKED_UP);
+    reply.bulk(bytes, view, offset, length);
+  };
+  reply.array(args.count - FIRST_LOOKED_UP);
+  for (; index < args.count; index++) {
+    const ref = readKey(context, args, index);
+    const earlier = sent.size > 0 ? sent.get(args.text(index)) : undefined;
+    if (earlier !== undefined) reply.integer(earlier);
+    else if (ref === 0 || keyspace.typeOf(ref) !== type) reply.nil();
+    else if (type === RecordType.string)
+      send(
+        keyspace.bytesOf(ref),
+        keyspace.viewOf(ref),
+        keyspace.valueOffsetOf(ref),
+        keyspace.valueLengthOf(ref),
+      );
+    else {
+      const hash = openValue(keyspace.hashes, context, args, index, ref);
+      if (hash.find(args.bytes, args.view, args.offset(1), args.length(1)))
+        send(hash.bytes, hash.view, hash.valueOffset, hash.valueLength);
+      else reply.nil();
     }
   }
 }

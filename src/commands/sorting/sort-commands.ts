@@ -181,6 +181,7 @@ function resultsOf(
 ): RangeList | string {
   if (wanted.length * gets.length > COUNT_MAX) return TOO_MANY;
   const results = new RangeList(elements.isLegacyEntry);
+  for (const get of gets) get.prefetch?.(elements, wanted);
   for (let at = 0; at < wanted.length; at++) {
     const place = wanted[at]!;
     if (gets.length === 0) {

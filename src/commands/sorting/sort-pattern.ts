@@ -62,6 +62,9 @@ export class SortPattern extends ByteRange {
     this.#fieldLength = end - this.#fieldAt;
   }
 
+  /** Announces the next calls of {@link findFor}: for these indexes, or else for all in order. */
+  prefetch?(elements: RangeList, indexes?: Uint32Array): void;
+
   /** Looks up the value for one element of `elements`. Returns false if there is no value. */
   findFor(elements: RangeList, index: number): boolean {
     return this.find(
@@ -80,7 +83,7 @@ export class SortPattern extends ByteRange {
     }
     if (!this.hasStar) return false;
     const nameLength = this.#substitute(bytes, view, offset, length);
-    return this.lookUp(this.#name, nameLength);
+    return this.lookUp(this.#name, this.#nameView, nameLength);
   }
 
   /** The hash field that the pattern names. It is empty if the pattern refers to strings. */
@@ -89,7 +92,7 @@ export class SortPattern extends ByteRange {
   }
 
   /** Finds the value for the key at the start of the given buffer. */
-  protected lookUp(_name: Uint8Array, nameLength: number): boolean {
+  protected lookUp(_name: Uint8Array, _view: DataView, nameLength: number): boolean {
     const ref = this.#recordOf(nameLength);
     if (ref === 0) return false;
     const { keyspace } = this.#context;

@@ -98,7 +98,8 @@ export function packEvaluations({
   evaluations,
 }: EvaluationReply): Uint8Array {
   const packed = evaluations.map(({ status, reply, hits, missed, costBytes, work }) => {
-    const one = packNames([reply, ...missed], EVALUATION_HEAD_BYTES);
+    const start = packNames([reply], EVALUATION_HEAD_BYTES);
+    const one = missed.length === 0 ? start : Buffer.concat([start, missed]);
     one.writeUInt8(status);
     one.writeUInt32LE(hits, 1);
     one.writeDoubleLE(costBytes, 5);
@@ -115,13 +116,14 @@ export function readEvaluations(bytes: Uint8Array): EvaluationReply {
   const [rejection, ...packed] = unpackNames(bytes.subarray(REPLY_HEAD_BYTES));
   const evaluations = packed.map((one) => {
     const view = viewOf(one);
-    const [reply, ...missed] = unpackNames(one.subarray(EVALUATION_HEAD_BYTES));
+    const replyAt = EVALUATION_HEAD_BYTES + 4;
+    const missedAt = replyAt + view.getUint32(EVALUATION_HEAD_BYTES, true);
     const [hits, costBytes] = [view.getUint32(1, true), view.getFloat64(5, true)];
     return {
       status: view.getUint8(0),
-      reply: reply!,
+      reply: one.subarray(replyAt, missedAt),
       hits,
-      missed,
+      missed: one.subarray(missedAt),
       costBytes,
       work: view.getFloat64(13, true),
     };

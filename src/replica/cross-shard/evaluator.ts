@@ -13,7 +13,7 @@ import {
 } from "../../commands/internal/operation.ts";
 import { visitSlots } from "../../commands/internal/operation-keys.ts";
 import { readNumberedChanges } from "../../commands/internal/standby-changes.ts";
-import type { TxnId } from "../../commands/internal/txn-format.ts";
+import { packNames, type TxnId } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import { runSeeded, type SeededOperation } from "../../commands/internal/txn-part.ts";
 import { preparedTxn } from "../../commands/internal/txn-records.ts";
@@ -46,7 +46,8 @@ export interface Evaluation {
   readonly reply: Uint8Array;
   /** The number of keys that a read has found, and the missing keys that the command has read. */
   readonly hits: number;
-  readonly missed: readonly Uint8Array[];
+  /** The names are packed, because `SORT` can miss millions of keys. */
+  readonly missed: Uint8Array;
   /** For a write, what it adds to the memory that its part needs. See `WriteBudget`. */
   readonly costBytes: number;
   /** The number of elements that count toward `command-work-max`. */
@@ -184,7 +185,7 @@ export class Evaluator {
       status,
       reply: status === EvaluationStatus.done ? capture.take() : NOTHING,
       hits: isWrite ? 0 : context.hits,
-      missed: this.#missed,
+      missed: this.#missed.length === 0 ? NOTHING : packNames(this.#missed),
       work: context.work,
       costBytes: (this.#meter?.cost.divisibleBytes ?? 0) - costBefore,
     };

@@ -111,7 +111,7 @@ test.each([
     status: 3,
     reply: Buffer.of(0xaa),
     hits: 7,
-    missed: [Buffer.of(0xbb)],
+    missed: Buffer.of(1, 0, 0, 0, 0xbb),
     costBytes: 2,
     work: 6,
   };

@@ -8,9 +8,9 @@ import { CommandId } from "../../commands/ids.ts";
 import { visitSlots } from "../../commands/internal/operation-keys.ts";
 import {
   coordinatorOf,
-  packNames,
   type TxnId,
   type TxnOutcome,
+  unpackNames,
 } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import type { ShardCall } from "./call-graph.ts";
@@ -252,7 +252,7 @@ export class TxnRun implements ShardedData {
 
   #isSame(real: Evaluation, guess: Evaluation): boolean {
     if (Buffer.compare(real.reply, guess.reply) !== 0) return false;
-    return !this.logsMisses || packNames(real.missed).equals(packNames(guess.missed));
+    return !this.logsMisses || Buffer.compare(real.missed, guess.missed) === 0;
   }
 
   /** Replaces a right guess with the real result. Returns false if its cost may exceed a limit. */
@@ -274,7 +274,7 @@ export class TxnRun implements ShardedData {
       return RUN_STOPPED;
     }
     call.result = result;
-    this.lastMissed = result.missed;
+    if (this.logsMisses) this.lastMissed = unpackNames(result.missed);
     if (shard.guessed.at(-1) !== call) this.#replies.offer(call.operation, result);
     shard.graph.add(call);
     if (call.isWrite) {

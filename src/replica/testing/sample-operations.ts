@@ -171,6 +171,7 @@ export class SampleClient {
       "find-token": ["token", stamp],
       "store-token": ["token", stamp, "+OK\r\n"],
       "export-values": [-1, 1e6, "l", "z"],
+      "look-up": ["", "l", "z"],
       "store-value": ["l", "stores", "l", "sortstore", this.#record("l")],
       "receive-member": [2e12, "s", "m1"],
       "take-dead-letters": "x 9 xnack x g fatal ids 2 1 2 tries 1 deadletter x2".split(" "),

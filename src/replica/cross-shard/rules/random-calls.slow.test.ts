@@ -95,8 +95,7 @@ test("each rule has the results of one shard, even after a run with wrong guesse
           database: mix.below(12) === 0 ? 1 : 0,
           protocol: 2 + mix.below(2),
         };
-        // SORT reads a repeated key of its patterns only once.
-        tester.logsMisses = step % 4 !== 0 && call.command.crossShard !== "sorts";
+        tester.logsMisses = step % 4 !== 0;
         if (call.command.crossShard) tester.probe(call, () => mix.below(2) === 0);
         tester.compare(call);
       }

@@ -1,9 +1,11 @@
 // Reads and builds the RESP replies of rules. A guessed reply can have an unexpected type or RESP
 // version, so the readers accept any well-formed reply.
+import { viewOf } from "../../../base/bytes.ts";
+import type { RangeList } from "../../../commands/sorting/range-list.ts";
 import { itemsOf, numberAt, stringAt } from "../../../resp/reply-parts.ts";
 import { RespWriter } from "../../../resp/writer.ts";
 
-const [MINUS, DOLLAR, COMMA, PLUS] = Buffer.from("-$,+");
+const [MINUS, DOLLAR, COMMA, PLUS, STAR, COLON, LF] = Buffer.from("-$,+*:\n");
 const AGGREGATES = Buffer.from("*~%");
 const writer = new RespWriter(4096);
 
@@ -28,6 +30,24 @@ export function contentOf(reply: Uint8Array = NOTHING): Uint8Array | null {
 /** Returns the contents of an array of strings. */
 export function contentsOf(reply?: Uint8Array): Uint8Array[] {
   return elementsOf(reply).map((element) => contentOf(element) ?? NOTHING);
+}
+
+/** Adds the strings and nulls of an array. An integer repeats the element with that index. */
+export function addRanges(ranges: RangeList, reply: Uint8Array): void {
+  if (reply[0] !== STAR) return;
+  const [view, first] = [viewOf(reply), ranges.count];
+  for (let at = reply.indexOf(LF!) + 1; at < reply.length;) {
+    const type = reply[at];
+    const number = numberAt(reply, at);
+    do at++;
+    while (at < reply.length && reply[at - 1] !== LF);
+    if (type === DOLLAR && number >= 0) {
+      ranges.add(reply, view, at, number);
+      at += number + 2;
+    } else if (type === COLON && number >= 0 && first + number < ranges.count)
+      ranges.add(reply, view, ranges.offsetAt(first + number), ranges.lengthAt(first + number));
+    else ranges.addMissing();
+  }
 }
 
 /** Decodes bytes as Latin-1, for comparisons and as the key of a map. */

@@ -58,6 +58,15 @@ renamenx {a}l big, sunionstore big {a}no few, sdiffstore big {a}s {a}s`.split(/,
     expect([tester.isAborted, tester.writes]).toEqual([true, []]);
   });
 
+  test("SORT with a pattern stores a result above the limit, and fetches a value once", () => {
+    changeLimits({ txnPrepareBytesMax: 4_000 });
+    tester.run("rpush ids 2 1 1 2 1");
+    tester.run("sort ids by nosort get {a}h*->g");
+    expect(tester.transferredBytes).toBeLessThan(2 * long.length);
+    expect(tester.run("sort ids get {a}h*->g store sorted")).toBe(":5\r\n");
+    tester.compareData();
+  });
+
   test("other errors take precedence over the limit", () => {
     changeLimits({ txnPrepareBytesMax: 4_000 });
     expect(tester.run("sunion {a}s {b}l")).toMatch(/^-WRONGTYPE/u);

@@ -1,20 +1,18 @@
 // The rule for `SORT` and `SORT_RO`. The source's shard sorts and applies `LIMIT`, unless the order
 // depends on other keys. Patterns fetch single strings and hash fields.
-import { viewOf } from "../../../base/bytes.ts";
-import { limits } from "../../../base/limits/limits.ts";
-import type { CommandContext } from "../../../commands/command.ts";
+import { usesUndeclaredKeys } from "../../../commands/internal/operation-keys.ts";
 import { RangeList } from "../../../commands/sorting/range-list.ts";
 import {
   parseSortOptions,
   sortElements,
   type SortOptions,
 } from "../../../commands/sorting/sort-commands.ts";
-import { SortPattern } from "../../../commands/sorting/sort-pattern.ts";
-import { errorCodeIn } from "../../../resp/error-replies.ts";
+import type { SortPattern } from "../../../commands/sorting/sort-pattern.ts";
 import { RecordType } from "../../../storage/keyspace.ts";
-import { checked, type CommandRun } from "./command-run.ts";
-import { contentOf, contentsOf, errorReply, isError, textOf } from "./replies.ts";
+import type { CommandRun } from "./command-run.ts";
+import { addRanges, errorReply, isError, textOf } from "./replies.ts";
 import { withScratch } from "./scratch.ts";
+import { CrossShardPattern } from "./sort-lookups.ts";
 import { storeResult } from "./values.ts";
 
 const UNSORTED = ["BY", "nosort"];
@@ -25,30 +23,12 @@ const ALREADY_SORTED = {
   limitCount: -1,
 } as const;
 
-/** Returns a string, or a field of a hash if `field` is not empty. Null if there is none. */
-type Fetch = (key: Uint8Array, field: Uint8Array) => Uint8Array | null;
-
-class CrossShardPattern extends SortPattern {
-  readonly #fetch: Fetch;
-
-  constructor(context: CommandContext, { args }: CommandRun, index: number, fetch: Fetch) {
-    super(context, args, index, null);
-    this.#fetch = fetch;
-  }
-
-  protected override lookUp(name: Uint8Array, nameLength: number): boolean {
-    const value = this.#fetch(name.subarray(0, nameLength), this.field);
-    if (value !== null) this.set(value, viewOf(value), 0, value.length);
-    return value !== null;
-  }
-}
-
 export function sorts(run: CommandRun): Uint8Array {
   const { args } = run;
-  const fetch = cachedFetch(run);
+  const fetched = { bytes: 0 };
   return withScratch(run.data, run, (scratch) => {
     const { context } = scratch;
-    const patternAt = (at: number): SortPattern => new CrossShardPattern(context, run, at, fetch);
+    const patternAt = (at: number): SortPattern => new CrossShardPattern(context, run, at, fetched);
     const options = parseSortOptions(args, run.isWrite, patternAt);
     if (typeof options === "string") return errorReply(options);
     const hasWeights = options.by !== null && !options.staysUnsorted;
@@ -56,15 +36,15 @@ export function sorts(run: CommandRun): Uint8Array {
     const source = run.tryCall("sort_ro", [args.bytesAt(1), ...order]);
     if (isError(source)) return source;
     const elements = new RangeList(false);
-    const view = viewOf(source);
-    for (const { byteOffset, length } of contentsOf(source))
-      elements.add(source, view, length === 0 ? 0 : byteOffset - source.byteOffset, length);
+    addRanges(elements, source);
     const remaining = hasWeights ? options : { ...options, ...ALREADY_SORTED };
     sortElements(context, args, elements, RecordType.list, remaining, scratch.reply);
     const reply = scratch.reply.take();
     if (options.storeAt > 0 && !isError(reply)) {
       const target = args.bytesAt(options.storeAt);
-      storeResult(run, target, scratch.recordOf(target));
+      // No migration can bring the keys of a pattern together, so a result of any size is logged.
+      const bytesMax = usesUndeclaredKeys(run.command, args) ? Infinity : undefined;
+      storeResult(run, target, scratch.recordOf(target), bytesMax);
     }
     return reply;
   });
@@ -81,21 +61,4 @@ function orderAtSource(run: CommandRun, options: SortOptions): string[] {
   // The members of a set are always sorted before they are stored.
   const storesSet = storeAt > 0 && textOf(run.call("type", [run.args.bytesAt(1)])) === "+set\r\n";
   return [...order, ...(storesSet ? ["ALPHA"] : UNSORTED)];
-}
-
-/** Fetches each value once, up to the total size that the results of `SORT` can have. */
-function cachedFetch(run: CommandRun): Fetch {
-  const values = new Map<string, Uint8Array | null>();
-  let bytes = 0;
-  return (key, field) => {
-    const name = `${key.length} ${textOf(key)}${textOf(field)}`;
-    let value = values.get(name);
-    if (value !== undefined) return value;
-    const reply = field.length > 0 ? run.tryCall("hget", [key, field]) : run.tryCall("get", [key]);
-    value = errorCodeIn(reply) === "WRONGTYPE" ? null : contentOf(checked(reply));
-    bytes += value?.length ?? 0;
-    if (bytes > limits.stringBytesMax) run.abortAsTooLarge();
-    values.set(name, value);
-    return value;
-  };
 }

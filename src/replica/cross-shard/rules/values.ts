@@ -61,9 +61,14 @@ export function storeValue(
 }
 
 /** Stores the result of a command with the event of its row. An empty result deletes the key. */
-export function storeResult(run: CommandRun, key: Uint8Array, record: Uint8Array | null): void {
+export function storeResult(
+  run: CommandRun,
+  key: Uint8Array,
+  record: Uint8Array | null,
+  bytesMax: number = resultBytesMax(),
+): void {
   if (record === null) run.call("del", [key]);
-  else if (record.length > resultBytesMax()) run.abortAsTooLarge();
+  else if (record.length > bytesMax) run.abortAsTooLarge();
   else storeValue(run, key, record, run.command.events as StoredEvent);
 }
 

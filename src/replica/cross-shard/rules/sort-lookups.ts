@@ -1,0 +1,115 @@
+// Looks up the keys of a `SORT` pattern in batches. There can be millions, so nothing is allocated
+// for a single key.
+import { copyBytes, viewOf } from "../../../base/bytes.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { slotOf } from "../../../base/slot.ts";
+import type { CommandContext } from "../../../commands/command.ts";
+import { lookUpCommand } from "../../../commands/internal/value-transfer.ts";
+import { RangeList } from "../../../commands/sorting/range-list.ts";
+import { SortPattern } from "../../../commands/sorting/sort-pattern.ts";
+import { argsOf } from "../../../resp/args-builder.ts";
+import type { Args } from "../../../resp/args.ts";
+import { checked, type CommandRun } from "./command-run.ts";
+import { addRanges } from "./replies.ts";
+
+/** A batch is sent when its keys have this size. Each also counts as one byte. */
+const BATCH_BYTES: number = 32 * 1024;
+
+/** The lookups of one pattern in one shard. */
+class ShardLookups {
+  readonly values: RangeList = new RangeList(false);
+  /** The index of the next value to use. */
+  next = 0;
+  readonly #run: CommandRun;
+  readonly #args: Args;
+  #end: number;
+
+  constructor(run: CommandRun, field: Uint8Array) {
+    this.#run = run;
+    this.#args = argsOf(["", field]);
+    this.#end = field.length;
+  }
+
+  get isFull(): boolean {
+    return this.#end + this.#args.count >= BATCH_BYTES + this.#args.length(1);
+  }
+
+  add(name: Uint8Array, view: DataView, length: number): void {
+    const args = this.#args;
+    const at = this.#end;
+    this.#end += length;
+    if (this.#end > args.bytes.length) {
+      const larger = Buffer.concat([args.bytes], 2 * this.#end);
+      args.setMemory(larger, viewOf(larger));
+    }
+    copyBytes(name, view, 0, args.bytes, args.view, at, length);
+    args.reserve(args.count + 1);
+    args.offsets[args.count] = at;
+    args.lengths[args.count++] = length;
+  }
+
+  /** Fetches the values of the added keys, and returns the size of the reply. */
+  flush(): number {
+    const [{ data, database }, args] = [this.#run, this.#args];
+    if (args.count === 2) return 0;
+    const reply = checked(data.call({ command: lookUpCommand, args, database, protocol: 2 }));
+    this.#run.keepLastMisses();
+    addRanges(this.values, reply);
+    args.count = 2;
+    this.#end = args.length(1);
+    return reply.length;
+  }
+}
+
+/** A pattern with keys in any shards. It finds only the elements that were prefetched. */
+export class CrossShardPattern extends SortPattern {
+  readonly #run: CommandRun;
+  readonly #fetched: { bytes: number };
+  readonly #byShard = new Map<number, ShardLookups>();
+  /** The shard of each lookup, in order. */
+  readonly #order: ShardLookups[] = [];
+  #next = 0;
+
+  /** @param fetched The size of the replies for all patterns of the command. */
+  constructor(context: CommandContext, run: CommandRun, index: number, fetched: { bytes: number }) {
+    super(context, run.args, index, null);
+    this.#run = run;
+    this.#fetched = fetched;
+  }
+
+  override prefetch(elements: RangeList, indexes?: Uint32Array): void {
+    if (!this.hasStar) return;
+    const count = indexes?.length ?? elements.count;
+    for (let at = 0; at < count; at++) super.findFor(elements, indexes?.[at] ?? at);
+    for (const lookups of this.#byShard.values()) this.#flush(lookups);
+  }
+
+  override findFor(elements: RangeList, index: number): boolean {
+    if (!this.hasStar) return super.findFor(elements, index);
+    const lookups = this.#order[this.#next++]!;
+    const { values } = lookups;
+    const at = lookups.next++;
+    if (at >= values.count || values.isMissing(at)) return false;
+    this.set(values.bytesAt(at), values.viewAt(at), values.offsetAt(at), values.lengthAt(at));
+    return true;
+  }
+
+  /** Only adds the key to the batch of its shard. */
+  protected override lookUp(name: Uint8Array, view: DataView, length: number): boolean {
+    const shard = this.#run.data.shardOf(slotOf(view, 0, length));
+    let lookups = this.#byShard.get(shard);
+    if (lookups === undefined) {
+      lookups = new ShardLookups(this.#run, this.field);
+      this.#byShard.set(shard, lookups);
+    }
+    lookups.add(name, view, length);
+    this.#order.push(lookups);
+    if (lookups.isFull) this.#flush(lookups);
+    return false;
+  }
+
+  #flush(lookups: ShardLookups): void {
+    this.#fetched.bytes += lookups.flush();
+    if (this.#fetched.bytes > limits.txnRememberedBytesMax) this.#run.abortAsTooLarge();
+  }
+}
