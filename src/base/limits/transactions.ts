@@ -8,6 +8,7 @@ export type TransactionLimit =
   | "txnExtensionsMax"
   | "txnLockedSlotsMax"
   | "txnAllLockedMsMax"
+  | "txnAllLockedTotalMsMax"
   | "txnGuessedRunsMax"
   | "txnProbeMsMax"
   | "txnScriptThreadsMax"
@@ -26,7 +27,8 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
   txnGroupWaitMsMax: {
     value: 500,
     unit: "ms",
-    description: "Time that a cross-shard operation waits to join a group.",
+    description:
+      "Time that a cross-shard operation waits to join a group, per transaction ahead of it.",
     whenExceeded: "It requests its locks, and waits for them like any other command.",
     simulatedRange: [4, 100],
   },
@@ -48,7 +50,15 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     value: 5_000,
     unit: "ms",
     description:
-      "Time that a script keeps all slots of a sharded cluster locked, unless " +
+      "Work of a script that has locked all shards, as its estimated time on one shard, unless " +
+      "`busy-reply-threshold` is higher.",
+    whenExceeded: "The script is aborted and has no effect.",
+  },
+  txnAllLockedTotalMsMax: {
+    value: (of) => 12 * of("txnAllLockedMsMax"),
+    unit: "ms",
+    description:
+      "Time that a script keeps all shards locked, including all cross-shard overhead, unless " +
       "`busy-reply-threshold` is higher.",
     whenExceeded: "The script is aborted and has no effect.",
   },
@@ -62,8 +72,10 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
   txnProbeMsMax: {
     value: 2_000,
     unit: "ms",
-    description: "Time that a long cross-shard script continues on guessed or unlocked data.",
-    whenExceeded: "It runs again with the real replies and further locks.",
+    description:
+      "Time that a long cross-shard script continues on guessed or unlocked data, unless it " +
+      "had already run for longer.",
+    whenExceeded: "It runs again if a guess was wrong, or if it needs further locks.",
   },
   txnScriptThreadsMax: {
     value: 4,

@@ -31,3 +31,8 @@ test("a script waits out one turn of the maximum length, but not two", async () 
   const ms = limits.txnAllLockedMsMax;
   expect(await startsOf([ms, ms, 1, 1])).toEqual([0, 2 * ms, null, null]);
 });
+
+test("a script waits out a turn that cross-shard overhead has made longer", async () => {
+  const ms = limits.txnAllLockedTotalMsMax;
+  expect(await startsOf([ms, ms, 1])).toEqual([0, 2 * ms, null]);
+});

@@ -8,6 +8,8 @@ export class GlobalLockTurns {
   readonly #scheduler: Scheduler;
   /** Resolves when the last turn and its pause have ended. */
   #last: Promise<unknown> = Promise.resolve();
+  /** The length of the last turn that locked the slots. */
+  #heldMs = 0;
 
   constructor(clock: Clock, scheduler: Scheduler) {
     this.#clock = clock;
@@ -27,10 +29,12 @@ export class GlobalLockTurns {
     await previous;
     const end = (lockedSinceMs: number): void => {
       const heldMs = this.#clock.monotonicMs() - lockedSinceMs;
+      if (heldMs > 0) this.#heldMs = heldMs;
       pass(heldMs > 0 ? sleep(this.#scheduler, heldMs) : undefined);
     };
-    // A script can wait out one turn of the maximum length, with its pause.
-    if (this.#clock.monotonicMs() - sinceMs <= 3 * limits.txnAllLockedMsMax) return end;
+    // A script can wait out one turn of any length, with its pause.
+    const waitMsMax = 3 * Math.max(limits.txnAllLockedMsMax, this.#heldMs);
+    if (this.#clock.monotonicMs() - sinceMs <= waitMsMax) return end;
     end(Infinity);
     return null;
   }

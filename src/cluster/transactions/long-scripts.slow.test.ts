@@ -125,8 +125,11 @@ test("a script that locks all slots for too long is aborted, and the next one wa
   const { allLockedSinceMs } = await untilLoopingInThread();
   const { time, counts } = harness;
   expect(harness.isLocked("other")).toBe(true);
-  time.skippedMs += limits.txnAllLockedMsMax;
-  await stepUntil(() => harness.unansweredCount === 0);
+  await stepUntil(() => {
+    time.skippedMs += limits.txnAllLockedMsMax / 20;
+    return harness.unansweredCount === 0;
+  });
+  expect(time.monotonicMs() - allLockedSinceMs).toBeLessThan(2 * limits.txnAllLockedMsMax);
   expect(await reply).toMatch(/^-ERR.*locked all shards for longer/u);
 
   harness.expectsAborts = false;
@@ -140,5 +143,25 @@ test("a script that locks all slots for too long is aborted, and the next one wa
   expect(harness.isLocked("other")).toBe(false);
   await harness.settle();
   expect(await next).toBe(":0\r\n");
+  harness.check();
+});
+
+test.each([
+  ["completes although round trips take long", "at == '40'", /^\$2\r\n40/u],
+  ["ends if its round trips never do", "false", /^-ERR.*locked all shards for longer/u],
+])("a script that locks all slots %s", async (_, condition, expected) => {
+  for (let link = 0; link < 200; link++) harness.runLocally(["set", `{far}${link}`, link + 1]);
+  harness.expectsAborts = condition === "false";
+  harness.stepMsMin = limits.txnAllLockedMsMax / 8;
+  const chain = `redis.call('dbsize') local at = 0
+    repeat at = redis.call('get', '{far}' .. at) or 0 until ${condition}
+    return at`;
+  const reply = harness.send(script(chain, KEYS));
+  await stepUntil(() => harness.unansweredCount === 0);
+  expect(await reply).toMatch(expected);
+  // This skips the pause after the script's turn.
+  harness.time.skippedMs += 2 * limits.txnAllLockedTotalMsMax;
+  harness.stepMsMin = 0;
+  await harness.settle();
   harness.check();
 });

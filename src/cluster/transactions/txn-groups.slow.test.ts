@@ -155,6 +155,33 @@ describe("the cost of a transaction", () => {
     harness.check();
   });
 
+  test("SORT needs little memory for each key of a pattern", async () => {
+    const harness = newHarness();
+    const ids = numbers(5_000);
+    harness.runLocally(["rpush", "own", ...ids]);
+    harness.runLocally(["mset", ...ids.flatMap((id) => [`{far}${id}`, -id])]);
+    changeLimits({ txnRememberedBytesMax: 200 * ids.length });
+    onTestFinished(() => changeLimits({}));
+    const reply = await harness.complete(["sort", "own", "by", "{far}*", "get", "{far}*"]);
+    expect(reply.split("\r\n", 3)).toEqual(["*5000", "$5", "-5000"]);
+  });
+
+  test("a scan sees the script's writes ahead of its cursor", async () => {
+    const harness = newHarness();
+    for (const id of numbers(200)) harness.runLocally(["set", `k${id}`, id]);
+    const source = `local cursor, seen = '0', {}
+      repeat
+        local page = redis.call('scan', cursor)
+        cursor = page[1]
+        for _, key in ipairs(page[2]) do seen[#seen + 1] = key redis.call('del', key) end
+        redis.call('del', 'k' .. #seen)
+        redis.call('set', 'new' .. #seen, 1)
+      until cursor == '0'
+      return seen`;
+    expect(await harness.complete(script(source, ["own"]))).toContain("new");
+    harness.check();
+  });
+
   test("the logged bytes do not depend on the size of the values", async () => {
     const harness = newHarness();
     const operations: Words[] = [

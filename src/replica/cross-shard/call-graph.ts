@@ -1,8 +1,12 @@
 // The calls that one run of a transaction makes in one shard, and the earlier writes on which each
 // depends. To evaluate a call, a replica has to repeat only those writes.
+import { SLOT_COUNT } from "../../base/slot.ts";
 import type { SeededOperation } from "../../commands/internal/txn-part.ts";
 import type { Evaluation } from "./evaluator.ts";
 import type { RememberedCall } from "./remembered-replies.ts";
+
+/** A scan depends on all writes if more than this many written slots are ahead of its cursor. */
+const SLOTS_AHEAD_MAX = 32;
 
 /** A command whose keys are in one shard. */
 export interface ShardCall extends SeededOperation {
@@ -34,10 +38,35 @@ export class CallGraph {
   #frontier: ShardCall[] = [];
   /** For each write, the function that removes it from the graph. */
   readonly #undo: (() => void)[] = [];
+  /** From the first scan on, it has a 1 for each slot that may have been written. */
+  #isWritten: Buffer | null = null;
+
+  /**
+   * Returns the slots whose writes a scan can see, or null if there are many. A loop that changes
+   * the keys of each page then does not have to repeat those changes for the next page.
+   */
+  slotsAheadOf(cursorSlot: number): number[] | null {
+    if (this.#isWritten === null) {
+      this.#isWritten = Buffer.alloc(SLOT_COUNT);
+      for (const write of this.writes) this.#markWritten(write);
+    }
+    const slots = [cursorSlot];
+    for (let slot = cursorSlot; slots.length <= SLOTS_AHEAD_MAX;) {
+      slot = this.#isWritten.indexOf(1, slot + 1);
+      if (slot === -1) return slots;
+      if (this.#lastBySlot.has(slot)) slots.push(slot);
+    }
+    return null;
+  }
+
+  #markWritten({ slots }: ShardCall): void {
+    if (this.#isWritten !== null) for (const slot of slots ?? []) this.#isWritten[slot] = 1;
+  }
 
   /** Returns the calls on which a new call would depend directly. */
   predecessorsOf(slots: readonly number[] | null): ShardCall[] {
     if (slots === null) return [...this.#frontier];
+    if (this.writes.length === 0) return [];
     return slots
       .map((slot) => this.#lastBySlot.get(slot) ?? this.#lastFlush)
       .filter((call) => call !== undefined);
@@ -54,6 +83,7 @@ export class CallGraph {
     const [lastBySlot, lastFlush, frontier] = [this.#lastBySlot, this.#lastFlush, this.#frontier];
     const replaced = (slots ?? []).map((slot) => [slot, lastBySlot.get(slot)] as const);
     this.writes.push(call);
+    this.#markWritten(call);
     frontier.push(call);
     if (slots === null) [this.#lastBySlot, this.#lastFlush] = [new Map<number, ShardCall>(), call];
     else for (const slot of slots) lastBySlot.set(slot, call);

@@ -26,6 +26,7 @@ export class GroupRun {
   readonly scripts: TxnScripts;
   /** The operations that the next run may start. */
   #operations: readonly TxnOperation[];
+  #hasScanned = false;
 
   constructor(operations: readonly TxnOperation[], scripts: TxnScripts) {
     this.#operations = operations;
@@ -35,8 +36,11 @@ export class GroupRun {
   /** Makes later runs shorter. A single operation then waits for replies instead of guessing. */
   onManyRuns(): void {
     if (this.#operations.length > 1) this.#keep(1);
-    else if (this.scripts.runner.threads !== null)
-      this.scripts.usesThread = this.scripts.awaitsReplies = true;
+    else if (this.scripts.runner.threads !== null) {
+      // In a thread, a scan waits for its pages anyway, and can still guess its other calls.
+      this.scripts.awaitsReplies = this.scripts.usesThread || !this.#hasScanned;
+      this.scripts.usesThread = true;
+    }
   }
 
   /** Returns the results of the first operations: at least one, unless the run is incomplete. */
@@ -53,6 +57,7 @@ export class GroupRun {
       const details = new OperationRun(run, this.scripts);
       const own = yield* details.run(operation);
       const { isAborted, hasEffects } = details;
+      this.#hasScanned ||= run.scannedPages > 1;
       if (results.length === 0 && threads !== null && details.scripts.at(-1)?.isTimedOut === true) {
         this.#keep(1);
         this.scripts.usesThread = run.isIncomplete = true;

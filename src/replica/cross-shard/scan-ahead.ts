@@ -18,6 +18,12 @@ export function aheadBitsOf(operation: Uint8Array, pagesSoFar: number): number {
   return Math.max(0, Math.floor(Math.log2(pages)));
 }
 
+/** Returns the slot of the cursor of a valid `SCAN`. */
+export function cursorSlotOf(operation: Uint8Array): number {
+  const { command, args } = decodeCall(operation, 2);
+  return command.spanOf!(args)!.slot;
+}
+
 /** Returns the `SCAN` that continues after a page, or null if there is none. */
 export function nextScan(operation: Uint8Array, { status, reply }: Evaluation): Uint8Array | null {
   const cursor = status === EvaluationStatus.done ? scanCursorOf(reply) : "0";

@@ -1,6 +1,7 @@
 // A leader's side of a request to evaluate commands. It keeps no state, so duplicates and leader
 // changes are harmless.
 import { limits } from "../../base/limits/limits.ts";
+import { SLOT_COUNT } from "../../base/slot.ts";
 import { expectCommands } from "../../commands/work.ts";
 import type { Args } from "../../resp/args.ts";
 import {
@@ -16,7 +17,7 @@ import {
   Evaluator,
   holdsLock,
 } from "./evaluator.ts";
-import { nextScan } from "./scan-ahead.ts";
+import { cursorSlotOf, nextScan } from "./scan-ahead.ts";
 
 /**
  * Returns the reply to `evaluateCommand`, or null if the replica does not have the lock.
@@ -81,10 +82,14 @@ function evaluateAll(
   }
 }
 
+/** Stops at the first slot of another shard, after which the script will have other cursors. */
 function scanAhead(evaluator: Evaluator, call: RequestedCall): Evaluation[] {
   const pages: Evaluation[] = [];
   let operation: Uint8Array | null = call.operation;
+  let endSlot = cursorSlotOf(operation);
+  while (endSlot < SLOT_COUNT && evaluator.context.keyspace.ownership.has(endSlot)) endSlot++;
   for (let bytes = 0; operation !== null && pages.length < 2 ** call.aheadBits!;) {
+    if (cursorSlotOf(operation) >= endSlot) break;
     const page = evaluator.run({ operation, seed: 0 });
     bytes += page.reply.length;
     if (page.status !== EvaluationStatus.done || bytes > limits.txnEvaluationBytesMax) break;

@@ -16,6 +16,9 @@ import {
   holdsLock,
 } from "./evaluator.ts";
 
+/** Calls repeat only the writes that they need, until those outnumber the calls by this many. */
+const EXCESS_REPEATS_MAX = 1024;
+
 /** What stays the same for a shard during a run. */
 export interface ShardTerms {
   readonly shard: number;
@@ -41,7 +44,8 @@ export class ShardRun {
   /** The calls whose writes the evaluator has, besides all those up to a position. */
   readonly #covered = new Set<ShardCall>();
   #coveredUpTo = -1;
-  #hasEvaluated = false;
+  /** The number of writes that calls have repeated, minus the number of calls. */
+  #excessRepeats = 0;
   #hasFailed = false;
 
   constructor(terms: ShardTerms, isDistrusted: boolean) {
@@ -61,9 +65,10 @@ export class ShardRun {
   evaluate(call: ShardCall): Evaluation | null {
     const evaluator = (this.#evaluator ??= this.#open());
     if (evaluator === null) return null;
-    this.#hasEvaluated = true;
+    const calls = withDependencies([call], this.#covered, this.#coveredUpTo);
+    if (this.#excessRepeats <= EXCESS_REPEATS_MAX) this.#excessRepeats += calls.length - 2;
     let result: Evaluation | null = null;
-    for (const needed of withDependencies([call], this.#covered, this.#coveredUpTo)) {
+    for (const needed of calls) {
       result = evaluator.run(needed);
       if (result.status === EvaluationStatus.done) continue;
       this.#hasFailed = true;
@@ -73,9 +78,9 @@ export class ShardRun {
     return result;
   }
 
-  /** Repeats all writes on the local replica, if that has evaluated calls before. */
+  /** Repeats all writes on the local replica, if calls have needed many of them before. */
   reopen(): void {
-    if (!this.#hasEvaluated || this.#evaluator !== null) return;
+    if (this.#excessRepeats <= EXCESS_REPEATS_MAX || this.#evaluator !== null) return;
     this.#evaluator = this.#open();
     if (this.#evaluator?.repeat(this.graph.writes) === true)
       this.#coveredUpTo = this.graph.writes.at(-1)?.position ?? -1;

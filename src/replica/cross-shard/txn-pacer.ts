@@ -5,6 +5,8 @@ import { REPLAY_MS_MAX } from "../operations/proposer.ts";
 
 /** After this much work, the event loop continues, so that heartbeats are sent. */
 const TURN_MS_MAX = 20;
+/** Each write has its own seed and checks, so a replay may take longer than on one shard. */
+const REPLAY_FACTOR = 3;
 
 export class TxnPacer {
   readonly #scheduler: Scheduler;
@@ -25,7 +27,7 @@ export class TxnPacer {
 
   /** The time limit for repeating a long script's earlier writes at the start of a slice. */
   get replayMsMax(): number {
-    return this.#isOnlyVoter() ? Infinity : REPLAY_MS_MAX;
+    return this.#isOnlyVoter() ? Infinity : REPLAY_FACTOR * REPLAY_MS_MAX;
   }
 
   /** Reports how long a transaction has run without yielding. */

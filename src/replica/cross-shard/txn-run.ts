@@ -18,6 +18,7 @@ import type { EmptyShard } from "./empty-shard.ts";
 import type { EvaluationReply } from "./evaluation-format.ts";
 import { type EvaluatingReplica, type Evaluation, EvaluationStatus } from "./evaluator.ts";
 import type { RememberedReplies } from "./remembered-replies.ts";
+import { integerReply } from "./rules/replies.ts";
 import { aheadBitsOf } from "./scan-ahead.ts";
 import { ShardRun } from "./shard-run.ts";
 import { type ClientCall, encodeCall, type ShardedData } from "./sharded-data.ts";
@@ -157,6 +158,7 @@ export class TxnRun implements ShardedData {
   callSlots(slots: readonly number[], call: ClientCall): Uint8Array {
     if (this.isStopped) return RUN_STOPPED;
     for (const slot of slots) if (!this.#locks.has(slot)) this.unlocked.add(slot);
+    if (this.unlocked.size > limits.txnLockedSlotsMax) this.needsAll = this.isIncomplete = true;
     return this.#call(this.shardOf(slots[0]!), slots, call);
   }
 
@@ -167,7 +169,9 @@ export class TxnRun implements ShardedData {
 
   callShard(shard: number, call: ClientCall): Uint8Array {
     this.allShards();
-    return this.isStopped ? RUN_STOPPED : this.#call(shard, null, call);
+    if (this.isStopped) return RUN_STOPPED;
+    const span = call.command.id === CommandId.scan ? call.command.spanOf!(call.args) : null;
+    return this.#call(shard, span && this.#shardRun(shard).graph.slotsAheadOf(span.slot), call);
   }
 
   savepoint(): number {
@@ -331,7 +335,7 @@ export class TxnRun implements ShardedData {
   }
 
   /** Returns the remembered result of a call, or else the best guess. */
-  #recall(shard: ShardRun, call: ShardCall, { command }: ClientCall): Evaluation {
+  #recall(shard: ShardRun, call: ShardCall, { command, args }: ClientCall): Evaluation {
     const { operation, remembered } = call;
     const { result } = remembered!;
     if (this.#replies.isValid(remembered!)) return result!;
@@ -343,6 +347,9 @@ export class TxnRun implements ShardedData {
       const isInternal = command.name.startsWith("kvorum.");
       const similar = isInternal ? undefined : this.#replies.similarTo(operation);
       guess = similar ?? this.#local.empty.evaluate(call, this.pinned);
+      // The keys that a scan has returned exist.
+      if (this.scannedPages > 0 && command.crossShard === "sumsCounts")
+        guess = { ...guess, reply: integerReply(args.count - 1) };
     }
     return { ...guess, costBytes: 0, work: 0 };
   }

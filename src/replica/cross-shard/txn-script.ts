@@ -14,10 +14,11 @@ import type { ClientCall } from "./sharded-data.ts";
 import { RUN_STOPPED, type TxnRun } from "./txn-run.ts";
 
 /**
- * A script stops when its blind guesses exceed its other calls by this number. Guesses can keep a
- * loop going forever, and with this rule a real loop gets twice as far in each run.
+ * A script stops after this many blind guesses, plus `GUESSES_PER_CALL` for each other call.
+ * Guesses can keep a loop going forever, and a real loop still gets eight times as far in each run.
  */
 const EXCESS_GUESSES_MAX = 64;
+const GUESSES_PER_CALL = 7;
 /** The number of a sampled script's calls that the statistics of keys receive. */
 const OBSERVED_CALLS_MAX = 1024;
 /** Only the script sees this error. */
@@ -145,7 +146,7 @@ export class TxnScript extends ScriptCalls {
     const result = runGuarded(run, call, true);
     const isScan = command.id === CommandId.scan;
     const isBlind = run.blindGuesses > blindGuesses;
-    this.#excessGuesses += isBlind ? 1 : -1;
+    this.#excessGuesses += isBlind ? 1 : -GUESSES_PER_CALL;
     const isFutile =
       this.#excessGuesses > EXCESS_GUESSES_MAX || (isBlind && isScan && run.scannedPages > 0);
     const pauses = this.awaitsReplies ? run.guessedShards.length > 0 : isFutile && this.isInThread;
@@ -153,7 +154,7 @@ export class TxnScript extends ScriptCalls {
       run.rollBackTo(savepoint);
       run.draws = draws;
       run.undoneFrom = callCount;
-      this.#excessGuesses = -callCount;
+      this.#excessGuesses = -GUESSES_PER_CALL * callCount;
       this.mustRepeatCall = true;
       return;
     }

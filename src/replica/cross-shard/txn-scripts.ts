@@ -17,6 +17,8 @@ import { type OperationEffects, SCRIPT_STOPPED, TxnScript } from "./txn-script.t
 
 /** The interval at which the limits of a script that only computes are checked. */
 const CHECK_MS = 20;
+/** The time that a simple call of a script takes on one shard. */
+const ONE_SHARD_CALL_MS = 0.002;
 const ALL_LOCKED_TOO_LONG =
   "ERR the script was aborted and had no effect: it has locked all shards for longer than " +
   "busy-reply-threshold. Process fewer keys in each call, or raise that setting";
@@ -47,6 +49,8 @@ export class TxnScripts {
   #timeMs = 0;
   readonly #observers: (ScriptCallObserver | null)[] = [];
   #started = 0;
+  /** An estimate of the time that the long scripts of this run would have taken on one shard. */
+  #workMs = 0;
   #isFunction = false;
 
   constructor(runner: ScriptRunner, scheduler: Scheduler, pacer: TxnPacer, seed: number) {
@@ -60,6 +64,7 @@ export class TxnScripts {
     if (pinned.timeMs !== this.#timeMs) this.#times = [];
     this.#timeMs = pinned.timeMs;
     this.#started = 0;
+    this.#workMs = 0;
   }
 
   /** Aborts the script in the thread. Returns an error if the wrong command was used for that. */
@@ -126,11 +131,12 @@ export class TxnScripts {
   #abortErrorOf(run: TxnRun): string | null {
     const { services, clock } = this.runner;
     if (run.isStopped) return SCRIPT_STOPPED;
-    const limitMs = Math.max(services.limitMs, limits.txnAllLockedMsMax);
-    return (
-      this.killed ??
-      (clock.monotonicMs() - this.allLockedSinceMs > limitMs ? ALL_LOCKED_TOO_LONG : null)
-    );
+    const lockedMs = clock.monotonicMs() - this.allLockedSinceMs;
+    const isTooLong =
+      lockedMs > services.limitMs &&
+      (this.#workMs > Math.max(services.limitMs, limits.txnAllLockedMsMax) ||
+        lockedMs > limits.txnAllLockedTotalMsMax);
+    return this.killed ?? (isTooLong ? ALL_LOCKED_TOO_LONG : null);
   }
 
   *#runInThread(run: TxnRun, script: TxnScript, args: Args, reply: RespWriter): Pausable<void> {
@@ -143,7 +149,8 @@ export class TxnScripts {
     const thread = spare.acquire(threads!);
     const engine = new ThreadEngine(thread, clock);
     let wake: (() => void) | null = null;
-    let certainAtMs = clock.monotonicMs();
+    const startMs = clock.monotonicMs();
+    let [certainAtMs, countedAtMs, countedCalls] = [startMs, startMs, run.callCount];
     thread.listener = {
       onKnock: () => wake?.(),
       onFailed: ({ message }) => {
@@ -159,12 +166,18 @@ export class TxnScripts {
     script.awaitsReplies = this.awaitsReplies;
     try {
       while (!this.#runSlice(engine, script, args, reply)) {
-        if (!script.mustRepeatCall)
+        // A script that has seen impossible data may never end. The interval between checks grows,
+        // because each can repeat all earlier work.
+        const probeMsMax = Math.max(limits.txnProbeMsMax, certainAtMs - startMs);
+        const isOverdue = run.isDoubtful && clock.monotonicMs() - certainAtMs > probeMsMax;
+        if (isOverdue && run.unlocked.size > 0) run.isIncomplete = true;
+        else if (!isOverdue && !script.mustRepeatCall)
           yield engine.hasWork ? yieldToLoop(this.#scheduler) : nextCall();
         else if (!(yield "verify")) run.isIncomplete = true;
-        // A script that has seen impossible data may never end.
-        if (!run.isDoubtful) certainAtMs = clock.monotonicMs();
-        else if (clock.monotonicMs() - certainAtMs > limits.txnProbeMsMax) run.isIncomplete = true;
+        const [nowMs, calls] = [clock.monotonicMs(), run.callCount - countedCalls];
+        if (!run.isDoubtful) certainAtMs = nowMs;
+        this.#workMs += calls > 0 ? calls * ONE_SHARD_CALL_MS : nowMs - countedAtMs;
+        [countedAtMs, countedCalls] = [nowMs, run.callCount];
         script.abortReason ??= this.#abortErrorOf(run);
       }
     } finally {
