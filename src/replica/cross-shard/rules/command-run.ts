@@ -12,12 +12,7 @@ import { errorReply, isError } from "./replies.ts";
 import { type Argument, withScratch } from "./scratch.ts";
 
 /** The calls that read keys on behalf of `XREADGROUP` or `SORT`. */
-const READS_FOR_CLIENT: ReadonlySet<string> = new Set([
-  "kvorum.take-dead-letters",
-  "sort_ro",
-  "get",
-  "hget",
-]);
+const READS_FOR_CLIENT: ReadonlySet<string> = new Set(["kvorum.take-dead-letters", "sort_ro"]);
 
 /** Ends a rule with an error reply. The command's writes are rolled back. */
 export class CommandFailure extends Error {
