@@ -1,6 +1,6 @@
 // Limits for Pub/Sub and keyspace notifications, including the exchange of subscriptions between
 // nodes.
-import { KIB, type Limit } from "./limit.ts";
+import { KIB, type Limit, MIB } from "./limit.ts";
 
 /** The names of the limits in {@link channelLimits}. */
 export type ChannelLimit =
@@ -15,7 +15,7 @@ export type ChannelLimit =
   | "channelWaitTicksMax"
   | "migratedEventsWaitMsMax"
   | "splitEventsWaitMsMax"
-  | "splitEventsMax"
+  | "splitEventsBytesMax"
   | "expiredFieldsBytesMax";
 
 /** The value and documentation of each Pub/Sub limit. */
@@ -105,9 +105,9 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
       "was split off.",
     whenExceeded: "They are sent, and may overtake those notifications.",
   },
-  splitEventsMax: {
-    value: 262_144,
-    unit: "number",
+  splitEventsBytesMax: {
+    value: 64 * MIB,
+    unit: "bytes",
     description: "Notifications of a new shard that wait for those from before its split.",
     whenExceeded: "They are sent, and may overtake those notifications.",
   },

@@ -52,15 +52,16 @@ test("events follow their slot through several splits", () => {
   expect(delivered).toEqual(["first", "second", "third", "fourth"]);
 });
 
-test("the time and the number of events that wait for a split are limited", async () => {
+test("the time and the size of the events that wait for a split are limited", async () => {
   const { world, delivered, add, order } = orderOf();
   for (const target of [2, 3]) order.awaitSplit(target, 1);
-  const event = { ...splitMarker(0), name: "set" };
-  for (let count = 0; count < limits.splitEventsMax; count++) order.add(event, 2);
+  const key = Buffer.alloc(1024 * 1024);
+  const event = { ...splitMarker(0), name: "hset", key, fields: [key] };
+  for (let count = 0; count < 31; count++) order.add(event, 2);
   add(3, "late");
   expect(delivered).toEqual([]);
   order.add(event, 2);
-  expect(delivered.splice(0).length).toBe(limits.splitEventsMax + 1);
+  expect(delivered.splice(0).length).toBe(32);
   await world.advance(limits.splitEventsWaitMsMax + 10);
   expect(delivered).toEqual(["late"]);
 });

@@ -21,6 +21,8 @@ const ARRIVING = "slots-arriving";
 const LOCK_AT = 4;
 /** This marker's key has the target shard (u32). It can be repeated. */
 const SPLIT_OFF = "shard-split-off";
+/** The assumed memory of a waiting event, and of each of its fields, in addition to their names. */
+const OVERHEAD_BYTES = 256;
 const NO_MARKERS: readonly KeyEvent[] = [];
 
 /** Returns the marker that follows all events of a source from before the split of `target`. */
@@ -58,6 +60,8 @@ export function markersOf(
 export class MigrationOrder {
   /** The source of each shard whose events wait for the marker of its split. */
   readonly awaitedSplits: Map<number, number> = new Map();
+  /** The size of the events that wait for each split. */
+  readonly #splitBytes = new Map<number, number>();
   /** The shards whose marker has passed. */
   readonly #splitOff = new Set<number>();
   readonly #scheduler: Scheduler;
@@ -86,23 +90,29 @@ export class MigrationOrder {
         this.#release();
       });
     }
-    if (this.awaitedSplits.has(shard)) this.#limitWait(shard);
+    if (this.awaitedSplits.has(shard)) this.#limitWait(event, shard);
     this.#pass(event, shard);
     if (event.name === LEAVING || event.name === SPLIT_OFF) this.#release();
   }
 
-  #limitWait(target: number): void {
-    const count = this.#waiting.get(target)?.length ?? 0;
+  #limitWait({ key, fields }: KeyEvent, target: number): void {
+    const before = this.#splitBytes.get(target) ?? 0;
+    const bytes = [key, ...fields].reduce(
+      (sum, { length }) => sum + length + OVERHEAD_BYTES,
+      before,
+    );
+    this.#splitBytes.set(target, bytes);
     const giveUp = (): void => {
       this.#reachSplit(target);
       this.#release();
     };
-    if (count === 0) this.#scheduler.after(limits.splitEventsWaitMsMax, giveUp);
-    else if (count >= limits.splitEventsMax) giveUp();
+    if (before === 0) this.#scheduler.after(limits.splitEventsWaitMsMax, giveUp);
+    if (bytes > limits.splitEventsBytesMax) giveUp();
   }
 
   #reachSplit(target: number): void {
     this.#splitOff.add(target);
+    this.#splitBytes.delete(target);
     this.awaitedSplits.delete(target);
   }
 
