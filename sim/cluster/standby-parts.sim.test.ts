@@ -363,3 +363,52 @@ test("a transfer completes after a wait for space that outlasts the pin", async 
   await catchUp(standby, primary);
   expect(await listsOf(standby)).toEqual(["b,marker", [], LONG_LIST]);
 });
+
+/** Starts a standby of a primary whose keys `a` and `b` are replaced by `replace`. */
+async function withBusyKeys(fill: string) {
+  const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb");
+  const standby = await primary.addCluster(1);
+  standby.fleet.machines[0]!.host.storage.latencyMs = { min: 20, max: 30 };
+  await run(primary, [fill, "COPY source a", "COPY source b"]);
+  await follow(standby, primary);
+  const replace = async (): Promise<void> => {
+    await run(primary, [
+      "MULTI",
+      "INCR turn",
+      "COPY source a REPLACE",
+      "COPY source b REPLACE",
+      "EXEC",
+    ]);
+    await primary.advance(10);
+  };
+  return { primary, standby, replace };
+}
+
+const BUSY_LIST = `RPUSH source ${NAMES.slice(0, 50).join(" ")}`;
+
+test.each([
+  ["lists", BUSY_LIST],
+  ["strings", `SET source ${"x".repeat(2_000)}`],
+])("a standby becomes readable and advances while busy %s are replaced", async (_, fill) => {
+  const { primary, standby, replace } = await withBusyKeys(fill);
+  const seen: PlainValue[] = [];
+  for (let turn = 0; turn < 250 && seen.length < 5; turn++) {
+    await replace();
+    const reply = ((await standby.send("GET", "turn")) as string).split(" ")[0]!;
+    if (reply !== seen.at(-1)) seen.push(reply);
+  }
+  expect(seen.join(" ")).toMatch(/^LOADING( \d+){4}$/);
+  await catchUp(standby, primary);
+  expect(await standby.send("DUMP", "b")).toEqual(await standby.send("DUMP", "source"));
+  expect(hasPins(primary)).toBe(false);
+});
+
+test("a standby reports too many busy keys until it is consistent", async () => {
+  changeLimits({ ...LIMITS, standbyPinnedKeysMax: 1 });
+  const { primary, standby, replace } = await withBusyKeys(BUSY_LIST);
+  const problem = () => standby.fleet.machines[0]!.server!.resp.standby!.report().problem;
+  for (let turn = 0; turn < 250 && problem() === null; turn++) await replace();
+  expect(problem()).toMatch(/faster than they are transferred/);
+  await catchUp(standby, primary);
+  expect(problem()).toBeNull();
+});

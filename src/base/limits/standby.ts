@@ -4,6 +4,7 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link standbyLimits}. */
 export type StandbyLimit =
   | "standbyBatchBytes"
+  | "standbyPinnedKeysMax"
   | "standbyWaitingBytesMax"
   | "standbyHeartbeatMs"
   | "standbyRetryMs"
@@ -29,6 +30,12 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "Changes that a standby cluster applies in one batch. Bounds how long its readers wait.",
     whenExceeded: "The next transaction starts a new batch.",
     simulatedRange: [KIB, 16 * KIB],
+  },
+  standbyPinnedKeysMax: {
+    value: 8,
+    unit: "number",
+    description: "Large, frequently replaced values that a standby fetches at the same moment.",
+    whenExceeded: "The standby may not reach a consistent state, and then reports that problem.",
   },
   standbyWaitingBytesMax: {
     value: 32 * MIB,

@@ -7,12 +7,14 @@ import { BatchWriter } from "./batch.ts";
 import {
   INITIAL_POSITION,
   type KeyAhead,
+  isLater,
   isNewer,
   type StandbyPosition,
   timeOf,
 } from "./standby-state.ts";
-import { type FetchedParts, type PrimaryLink, byteArgsOf } from "./primary-link.ts";
+import { type FetchedParts, byteArgsOf } from "./primary-link.ts";
 import { TxnJoiner } from "./txn-joiner.ts";
+import { ValueFetcher, type ValueSource } from "./value-fetcher.ts";
 
 /** Stores a batch and applies it. */
 type StoreBatch = (batch: BatchWriter, position: StandbyPosition) => Promise<void>;
@@ -25,7 +27,8 @@ export interface StagedValue {
 type StageValue = (database: number, key: Uint8Array, value: FetchedParts) => Promise<StagedValue>;
 
 export class BatchBuilder {
-  readonly #link: Pick<PrimaryLink, "readKey" | "nowMs">;
+  readonly #link: ValueSource;
+  readonly #values: ValueFetcher;
   readonly #store: StoreBatch;
   readonly #stage: StageValue;
   readonly #joiner: TxnJoiner;
@@ -41,15 +44,11 @@ export class BatchBuilder {
   /** The size of the temporary keys that the batch renames. */
   #stagedBytes = 0;
 
-  constructor(
-    from: StandbyPosition,
-    link: Pick<PrimaryLink, "readKey" | "nowMs">,
-    store: StoreBatch,
-    stage: StageValue,
-  ) {
+  constructor(from: StandbyPosition, link: ValueSource, store: StoreBatch, stage: StageValue) {
     this.#joiner = new TxnJoiner(from);
     this.#stage = stage;
     this.#link = link;
+    this.#values = new ValueFetcher(link);
     this.#store = store;
     this.#id = from.id;
     this.#copiedKeys = from.copiedKeys;
@@ -74,6 +73,11 @@ export class BatchBuilder {
     // A reader that has dropped events starts again, and would never get past an unstored batch.
     const canGrow = !this.#joiner.isTruncated && this.#batch.count < limits.transactionCommandsMax;
     return canGrow && this.#isJoining;
+  }
+
+  /** Why the data does not become consistent, or null if it is expected to. */
+  get problem(): string | null {
+    return this.#values.problem;
   }
 
   /** Whether any key may reflect changes that the feed has yet to deliver. */
@@ -142,6 +146,7 @@ export class BatchBuilder {
   /** Adds a change, and leaves its transaction open. */
   #add({ event, database, key, command }: FeedEvent): void {
     if (this.#ahead.length > 0) this.#overtake(event, database, key);
+    if (event === "reset" || event === "swapdb") this.#values.release();
     if (event === "reset") {
       [this.#copiedKeys, this.#ahead] = [0, []];
       this.#batch.add(0, null, byteArgsOf("FLUSHALL"), false);
@@ -154,8 +159,11 @@ export class BatchBuilder {
 
   async #fetchLargeValue(event: FeedEvent, key: Uint8Array): Promise<void> {
     const { database } = event;
-    if (this.#batch.count > 0 && this.#isWhole) await this.#flush();
-    const fetched = await this.#link.readKey(database, key);
+    if (this.#isWhole && (this.#batch.count > 0 || !this.#wasWhole)) await this.#flush();
+    // No state is consistent before a snapshot ends, so pinning other keys would not help.
+    const fetched = await (this.#copiedKeys === null
+      ? this.#values.fetch(event, key)
+      : this.#link.readKey(database, key));
     const { version } = fetched;
     const readMs = await this.#link.nowMs();
     if ("parts" in fetched) await this.#addInParts(event, key, fetched);
@@ -219,6 +227,7 @@ export class BatchBuilder {
     this.#hasProgress = false;
     this.#stagedBytes = 0;
     const isWhole = (this.#wasWhole = this.#isWhole);
+    if (isWhole) this.#values.release();
     const position = { id: this.#id, copiedKeys: this.#copiedKeys, isWhole, ahead: this.#ahead };
     return this.#store(batch, { ...position, join: this.#joiner.state });
   }
@@ -230,14 +239,6 @@ function sizeOf(command: readonly Uint8Array[]): number {
 
 function base64Of(key: Uint8Array): string {
   return Buffer.from(key).toString("base64");
-}
-
-/** Whether `version` is later than `other`. Key versions have the form `index.position`. */
-function isLater(version: string, other: string): boolean {
-  const [[index, position], [otherIndex, otherPosition]] = [version, other].map((text) =>
-    text.split(".").map(Number),
-  ) as [[number, number], [number, number]];
-  return index === otherIndex ? position > otherPosition : index > otherIndex;
 }
 
 /** Whether a command's result depends on the key's previous value. */

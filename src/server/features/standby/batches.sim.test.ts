@@ -144,7 +144,7 @@ const WHOLE: StandbyPosition = { id: "1-0", copiedKeys: null, isWhole: true, ahe
 
 function builderOf(read: FetchedKey = { command: [], version: null }, from = WHOLE) {
   const stored: { names: string[]; position: StandbyPosition }[] = [];
-  const link = { readKey: async () => read, nowMs: async () => 20 };
+  const link = { readKey: async () => read, nowMs: async () => 20, closeSiblings: () => {} };
   const intake = new BatchBuilder(from, link, async ({ buffer }, position) => {
     const names = readBatch(buffer.share(), 0).map(
       (each) => describeStoredChange(each).split(" ")[0]!,

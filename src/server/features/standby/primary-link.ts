@@ -97,8 +97,18 @@ export class PrimaryLink {
   readonly #name: string;
   readonly #server: RespServer;
   #offersMarkers = false;
+  readonly #reopen: () => Promise<PrimaryLink>;
+  readonly #siblings: PrimaryLink[] = [];
+  /** For a sibling, the link that reads the feed. */
+  #feedLink: PrimaryLink | null = null;
 
-  private constructor(connection: PrimaryConnection, name: string, server: RespServer) {
+  private constructor(
+    connection: PrimaryConnection,
+    name: string,
+    server: RespServer,
+    reopen: () => Promise<PrimaryLink>,
+  ) {
+    this.#reopen = reopen;
     this.#server = server;
     this.#connection = connection;
     this.#name = name;
@@ -128,7 +138,8 @@ export class PrimaryLink {
       let link: PrimaryLink | null = null;
       try {
         const connection = await connect({ host, port, tls: tls && tlsOf(tls) });
-        link = new PrimaryLink(connection, hostName(host, port), server);
+        const reopen = () => PrimaryLink.open(server, source, sourceId, index);
+        link = new PrimaryLink(connection, hostName(host, port), server, reopen);
         if (password !== "" || user !== "") await link.#logIn(user || "default", password);
         await link.check(sourceId);
         await link.nowMs();
@@ -251,7 +262,20 @@ export class PrimaryLink {
     throw this.#rejection("the primary cluster did not return the value of an existing key");
   }
 
+  /** Opens another connection for fetching a key. Closing this link also closes it. */
+  async openSibling(): Promise<Pick<PrimaryLink, "readKey">> {
+    const sibling = await this.#reopen();
+    sibling.#feedLink = this;
+    this.#siblings.push(sibling);
+    return sibling;
+  }
+
+  closeSiblings(): void {
+    for (const sibling of this.#siblings.splice(0)) sibling.close();
+  }
+
   close(): void {
+    this.closeSiblings();
     this.#connection.close();
   }
 
@@ -260,8 +284,12 @@ export class PrimaryLink {
     // A reader of an earlier release would not delete the temporary key after an interruption.
     if (!this.#server.level.has(LEVEL_VALUE_PARTS)) return null;
     let number = 0;
-    const request = (): Promise<ReplyValue> =>
-      this.#send(["KV.FOLLOW", "PART", `${database}`, key, `${++number}`]);
+    const request = (): Promise<ReplyValue> => {
+      const reply = this.#send(["KV.FOLLOW", "PART", `${database}`, key, `${++number}`]);
+      if (this.#feedLink === null) return reply;
+      // The primary holds changes only while the connection that reads them is active.
+      return Promise.all([reply, this.#feedLink.check(null)]).then(([part]) => part);
+    };
     const first = await request();
     // The rules of a user from an earlier release may list only the commands of that release.
     if (first.kind === "error" && ["ERR", "NOPERM"].includes(errorCodeOf(first.text))) return null;

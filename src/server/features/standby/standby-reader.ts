@@ -53,6 +53,7 @@ export class StandbyReader {
   readonly #applier: StandbyApplier;
   readonly #resyncs = new ResyncBackoff();
   #link: PrimaryLink | null = null;
+  #builder: BatchBuilder | null = null;
   #isEnded = false;
   /** The index in the primary's host list at which the next connection attempt starts. */
   #hostIndex = 0;
@@ -62,6 +63,11 @@ export class StandbyReader {
     this.#server = server;
     this.#applier = applier;
     this.#confirmationToken = server.systemData.get(CONFIRMATION_KEY);
+  }
+
+  /** The problem that remains although batches are stored. */
+  get #problem(): string | null {
+    return this.#builder?.problem ?? this.#resyncs.problem;
   }
 
   /** Replicates until `end` is called. Operations that are still in flight then are harmless. */
@@ -77,6 +83,7 @@ export class StandbyReader {
         if (!this.#isEnded && error.code !== SUPERSEDED) await this.#recordProblem(store, error);
       }
       this.#link?.close();
+      this.#builder = null;
       await this.#pause(Math.max(limits.standbyRetryMs, this.#resyncs.takePauseMs()));
     }
   }
@@ -146,6 +153,7 @@ export class StandbyReader {
       (batch, next) => this.#store(store, batch, next),
       (database, key, value) => this.#stage(store, database, key, value),
     );
+    this.#builder = builder;
     let from = state.id;
     let events: FeedEvent[] = [];
     let isQuiet = true;
@@ -191,7 +199,7 @@ export class StandbyReader {
     const rejection = batch.count > 0 && !isStaged ? this.#writeRejection() : null;
     if (rejection !== null) throw rejection;
     if (next.isWhole) this.#resyncs.onWhole(server.clock.monotonicMs());
-    const { problem } = this.#resyncs;
+    const problem = this.#problem;
     if (!next.isWhole && (before.isWhole || before.id === null)) await this.#beginLoading(store);
     const isLoading = !next.isWhole || before.isLoading;
     // Starting over drops the batch that would have renamed the temporary keys.
@@ -225,7 +233,7 @@ export class StandbyReader {
       // RENAME on the primary, it exists twice until its transfer ends.
       if (bytes > limits.valueBytesMax) await this.#untilWritable(store);
       bytes += batch.buffer.length;
-      await this.#commit(store, batch, { staged, problem: this.#resyncs.problem });
+      await this.#commit(store, batch, { staged, problem: this.#problem });
       failpoints.reached?.("standby.part.applied");
     }
     failpoints.reached?.("standby.value.staged");

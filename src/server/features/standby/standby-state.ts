@@ -51,6 +51,14 @@ export function isNewer({ isReached }: KeyAhead): boolean {
   return isReached !== true;
 }
 
+/** Whether `version` is later than `other`. Key versions have the form `index.position`. */
+export function isLater(version: string, other: string): boolean {
+  const [[index, position], [otherIndex, otherPosition]] = [version, other].map((text) =>
+    text.split(".").map(Number),
+  ) as [[number, number], [number, number]];
+  return index === otherIndex ? position > otherPosition : index > otherIndex;
+}
+
 /** A temporary key in which a large collection is assembled. */
 export interface StagedKey {
   readonly database: number;

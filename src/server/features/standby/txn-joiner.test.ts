@@ -28,7 +28,11 @@ function feedOf(...operations: string[]): FeedEvent[] {
 async function replicate(feed: FeedEvent[], restarts = false, isCaughtUp = false) {
   let position: StandbyPosition = { id: "1-0", copiedKeys: null, isWhole: true, ahead: [] };
   const [steps, crash] = [[""], new Error("crash")];
-  const link = { readKey: () => expect.unreachable(), nowMs: async () => 5_000 };
+  const link = {
+    readKey: () => expect.unreachable(),
+    nowMs: async () => 5_000,
+    closeSiblings: () => {},
+  };
   const read = async (): Promise<boolean> => {
     const builder = new BatchBuilder(
       position,
