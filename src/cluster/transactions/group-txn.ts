@@ -2,9 +2,10 @@
 // the requests. See docs/internals/cross-shard-transactions.md.
 import { limits } from "../../base/limits/limits.ts";
 import { commitPartsCommand, decisionArguments } from "../../commands/internal/txn-decision.ts";
-import { type TxnHeader, TxnStatus, unpackNames } from "../../commands/internal/txn-format.ts";
+import { type TxnHeader, TxnStatus } from "../../commands/internal/txn-format.ts";
 import { unpackOutcomes } from "../../commands/internal/txn-records.ts";
 import { GroupRun, type OperationResult } from "../../replica/cross-shard/group-run.ts";
+import { countMissed } from "../../replica/cross-shard/missed-keys.ts";
 import { RememberedReplies } from "../../replica/cross-shard/remembered-replies.ts";
 import { TxnScripts } from "../../replica/cross-shard/txn-scripts.ts";
 import { waitFailure } from "../../replica/outcome.ts";
@@ -188,8 +189,7 @@ export class GroupTxn {
     for (const { result } of details.reads) {
       reading.hits += result!.hits;
       // A logged miss counts when its part runs.
-      if (this.#host.hasMissEvents?.() !== true)
-        reading.misses += unpackNames(result!.missed).length;
+      if (this.#host.hasMissEvents?.() !== true) reading.misses += countMissed(result!.missed);
     }
   }
 }

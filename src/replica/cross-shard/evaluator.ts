@@ -13,7 +13,7 @@ import {
 } from "../../commands/internal/operation.ts";
 import { visitSlots } from "../../commands/internal/operation-keys.ts";
 import { readNumberedChanges } from "../../commands/internal/standby-changes.ts";
-import { packNames, type TxnId } from "../../commands/internal/txn-format.ts";
+import type { TxnId } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import { runSeeded, type SeededOperation } from "../../commands/internal/txn-part.ts";
 import { preparedTxn } from "../../commands/internal/txn-records.ts";
@@ -25,6 +25,7 @@ import type { Applier } from "../apply/applier.ts";
 import { ApplyContext } from "../apply/apply-context.ts";
 import { diskAbortOf } from "../scripts/script-run.ts";
 import { OverBudget, WriteMeter } from "../write-memory/write-meter.ts";
+import { MissedKeys } from "./missed-keys.ts";
 
 /** The version of evaluated writes. No applied write has it, so `WATCH` sees them as changes. */
 const TENTATIVE_VERSION: number = 2 ** 48 - 1;
@@ -97,8 +98,7 @@ export class Evaluator {
   readonly #meter: WriteMeter | null;
   readonly #args = new Args(8);
   readonly #restore: () => void;
-  #missed: Uint8Array[] = [];
-  readonly #missObserver = missObserver((key) => this.#missed.push(key));
+  readonly #missed = new MissedKeys();
 
   constructor(keyspace: MemoryKeyspace, pinned: PinnedValues, budgetBytes: number) {
     const { store, signals, access } = keyspace;
@@ -169,9 +169,9 @@ export class Evaluator {
     const costBefore = this.#meter?.cost.divisibleBytes ?? 0;
     // The accesses of a write count when its part runs.
     if (context.keyspace.access !== null) context.keyspace.access.muted = isWrite;
-    context.observer = this.#missObserver;
+    context.observer = this.#missed.observer;
     context.hits = 0;
-    this.#missed = [];
+    this.#missed.clear();
     if (status === EvaluationStatus.done) {
       context.runPinned(this.#pinned, () => {
         runSeeded(context, args, 0, call.seed, capture, () => {
@@ -185,7 +185,7 @@ export class Evaluator {
       status,
       reply: status === EvaluationStatus.done ? capture.take() : NOTHING,
       hits: isWrite ? 0 : context.hits,
-      missed: this.#missed.length === 0 ? NOTHING : packNames(this.#missed),
+      missed: this.#missed.packed,
       work: context.work,
       costBytes: (this.#meter?.cost.divisibleBytes ?? 0) - costBefore,
     };
