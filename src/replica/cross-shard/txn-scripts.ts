@@ -176,7 +176,8 @@ export class TxnScripts {
         else if (!(yield "verify")) run.isIncomplete = true;
         const [nowMs, calls] = [clock.monotonicMs(), run.callCount - countedCalls];
         if (!run.isDoubtful) certainAtMs = nowMs;
-        this.#workMs += calls > 0 ? calls * ONE_SHARD_CALL_MS : nowMs - countedAtMs;
+        if (engine.hasStarted)
+          this.#workMs += calls > 0 ? calls * ONE_SHARD_CALL_MS : nowMs - countedAtMs;
         [countedAtMs, countedCalls] = [nowMs, run.callCount];
         script.abortReason ??= this.#abortErrorOf(run);
       }

@@ -85,6 +85,11 @@ export class ThreadEngine implements FunctionEngine {
     return !this.#exchange.sleep();
   }
 
+  /** Whether the thread has become ready, and has received the first script. */
+  get hasStarted(): boolean {
+    return this.#runs[0]?.isStarted === true;
+  }
+
   /**
    * Call it before each slice.
    *
