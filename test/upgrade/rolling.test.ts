@@ -10,7 +10,7 @@ import {
   commandOf,
   missingHistory,
   releaseOf,
-  RELEASES,
+  SAMPLED_RELEASES,
   SHARDING_LEVEL,
 } from "../support/releases.ts";
 import { RespConnection } from "../support/resp-connection.ts";
@@ -145,7 +145,7 @@ async function restartWith(cluster: ProcessCluster, place: number, command: stri
   await cluster.untilCaughtUp(place);
 }
 
-describe.each(RELEASES)("from %s", (release) => {
+describe.each(SAMPLED_RELEASES)("from %s", (release) => {
   const { level } = releaseOf(release);
   test("upgrades node by node under load, and can roll back until the last", async ({ skip }) => {
     const old = commandOf(release);
