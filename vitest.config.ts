@@ -3,6 +3,7 @@ import { availableParallelism } from "node:os";
 import { fileURLToPath } from "node:url";
 import { defineConfig, type ViteUserConfig } from "vitest/config";
 import { LONG_RUN_FLAGS, V8_FLAGS } from "./sim/run/v8-flags.ts";
+import { LongFirstSequencer } from "./tools/test/sequencer.ts";
 
 /** The directories whose tests run inside the test process. All others start real processes. */
 const IN_PROCESS = "{bench,proto,sim,src,tools,test/conformance,test/raft,test/redis-suite}";
@@ -11,6 +12,20 @@ const SCALED = "**/*.scaled.test.ts";
 const TIMED = "test/**/*.timed.test.ts";
 const RELEASE = "test/**/*.release.test.ts";
 const SMOKE = "test/smoke/**/*.test.ts";
+/**
+ * Tests of real processes that mostly compute, such as those that convert and compare much data.
+ * CI runs them on a faster version of Node.js.
+ */
+const BULK = [
+  "test/backup/{export,restore-keys}.test.ts",
+  "test/cluster/engines.test.ts",
+  "test/{corruption,upgrade}/data-directory.test.ts",
+  "test/differential/pipelines.test.ts",
+  "test/import/{files,follow}.test.ts",
+  "test/paths/{edits,paths}.test.ts",
+  "test/sim/command.test.ts",
+  "test/upgrade/features.test.ts",
+];
 
 /** `freePort` has this many port ranges. */
 const PROCESS_FILES_AT_ONCE = 3;
@@ -60,11 +75,12 @@ const PROJECTS = [
     execArgv: [...LONG_RUN_FLAGS, ...STRIP_TYPES],
   },
   { ...WITH_PROCESSES, name: "smoke", include: [SMOKE], sequence: { groupOrder: 1 } },
+  { ...WITH_PROCESSES, name: "bulk", include: BULK, sequence: { groupOrder: 2 } },
   {
     ...WITH_PROCESSES,
     name: "process",
     include: ["test/**/*.test.ts"],
-    exclude: [`${IN_PROCESS}/**`, SMOKE, TIMED, RELEASE],
+    exclude: [`${IN_PROCESS}/**`, SMOKE, TIMED, RELEASE, ...BULK],
     sequence: { groupOrder: 2 },
   },
   {
@@ -84,6 +100,9 @@ const PROJECTS = [
 ];
 
 const config: ViteUserConfig = defineConfig({
-  test: { projects: PROJECTS.map((test) => ({ test })) },
+  test: {
+    projects: PROJECTS.map((test) => ({ test })),
+    sequence: { sequencer: LongFirstSequencer },
+  },
 });
 export default config;

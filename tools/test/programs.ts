@@ -5,12 +5,16 @@ import { constants } from "node:os";
 import { dirname } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
+import { IDLE_PREFIX, lowerSessionPriority } from "./idle-priority.ts";
 
 /** The root directory of the repository. */
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
 
 /** Environment variables that are added to those of the runner. */
 export type Variables = Readonly<Record<string, string>>;
+
+/** An idle program gets only the CPU time that no other program wants. */
+export type Priority = "normal" | "idle";
 
 /** How a program ended. */
 export interface ProgramResult {
@@ -34,9 +38,11 @@ export function stopProgramsOnExit(): void {
 
 /** Runs a program in the root directory and prints its output. */
 export async function runProgram(
-  [command, ...args]: readonly string[],
+  words: readonly string[],
   variables: Variables = {},
+  priority: Priority = "normal",
 ): Promise<ProgramResult> {
+  const [command, ...args] = priority === "idle" ? [...IDLE_PREFIX, ...words] : words;
   const env = { ...process.env, ...variables };
   const child = spawn(command!, args, {
     cwd: root,
@@ -56,6 +62,11 @@ export async function runProgram(
   };
   for (const input of [child.stdout, child.stderr]) createInterface({ input }).on("line", print);
   child.on("error", (error) => print(error.message));
+  if (priority === "idle" && pid !== undefined) {
+    lowerSessionPriority(pid).catch((error: unknown) =>
+      print(`cannot lower the priority: ${String(error)}`),
+    );
+  }
   const code = await new Promise((resolve) => child.on("close", resolve));
   return { succeeded: code === 0, lines };
 }

@@ -1,7 +1,7 @@
 // The kinds of step that test tiers consist of: a program that must succeed, and a run of vitest.
 import { existsSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { root, runProgram, type Variables } from "./programs.ts";
+import { type Priority, root, runProgram, type Variables } from "./programs.ts";
 import { type FileResult, REPORT_VARIABLE, type VitestReport } from "./reporter.ts";
 import type { Tally } from "./tally.ts";
 
@@ -10,7 +10,7 @@ const REPORTER = join(root, "tools", "test", "reporter.ts");
 const REPORTS = join(root, ".build", "reports");
 const OUTPUT_LINES_SHOWN = 30;
 /** Projects that depend on real time. The others are deterministic, so a rerun proves nothing. */
-const REAL_TIME_PROJECTS = new Set(["smoke", "process", "timed"]);
+const REAL_TIME_PROJECTS = new Set(["smoke", "bulk", "process", "timed"]);
 
 /** Which tests a run of vitest includes, and how they run. */
 export interface Selection {
@@ -49,9 +49,9 @@ export class Steps {
   }
 
   /** Runs a program that must exit with 0, and returns whether it did. */
-  async check(name: string, command: readonly string[]): Promise<boolean> {
+  async check(name: string, command: readonly string[], priority?: Priority): Promise<boolean> {
     return this.#timed(name, async () => {
-      const { succeeded, lines } = await runProgram(command, this.#variables);
+      const { succeeded, lines } = await runProgram(command, this.#variables, priority);
       if (succeeded) this.tally.pass();
       else this.tally.fail(name, lines.slice(-OUTPUT_LINES_SHOWN).join("\n"));
       return succeeded;

@@ -1,6 +1,7 @@
 // The steps of the quick and the full test tier. vitest.config.ts assigns test files to projects.
 import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
 import { installNode, NEWER_NODES, SIMULATION_NODE } from "./newer-nodes.ts";
+import type { Priority } from "./programs.ts";
 import type { Steps } from "./steps.ts";
 
 /** The command that runs a TypeScript program of this repository from its source. */
@@ -30,7 +31,7 @@ export async function checkUnused(steps: Steps): Promise<void> {
   await steps.check("knip", script("knip"));
 }
 
-/** The Node.js executable for long tests that only compute: a faster one if `NEWER_NODES=1`. */
+/** The Node.js executable for tests that mostly compute: a faster one if `NEWER_NODES=1`. */
 export function simulationNode(steps: Steps): string {
   if (steps.environment["NEWER_NODES"] !== "1") return process.execPath;
   const node = installNode(SIMULATION_NODE);
@@ -38,20 +39,29 @@ export function simulationNode(steps: Steps): string {
   return node ?? process.execPath;
 }
 
+type SeedKind = "short" | "replayed" | "long";
+
 /** Runs the simulator with the numbers of seeds that the test scale specifies. */
-export async function simulate(steps: Steps, node: string, jobs: number): Promise<void> {
+export async function simulate(
+  steps: Steps,
+  node: string,
+  jobs: number,
+  kinds: readonly SeedKind[] = ["short", "replayed", "long"],
+  priority?: Priority,
+): Promise<void> {
   const { simulatorSeeds, shortSimulatorSeeds, replayedSeeds } = countsOf(steps.environment);
   const first = 1 + seedOffsetOf(steps.environment);
-  const runs = [
-    ["short", shortSimulatorSeeds, first, ["--short"]],
-    ["replayed", replayedSeeds, first + shortSimulatorSeeds, ["--short", "--replay"]],
-    ["long", simulatorSeeds, first, []],
-  ] as const;
-  for (const [kind, seeds, from, flags] of runs) {
+  const runs = {
+    short: [shortSimulatorSeeds, first, ["--short"]],
+    replayed: [replayedSeeds, first + shortSimulatorSeeds, ["--short", "--replay"]],
+    long: [simulatorSeeds, first, []],
+  } as const;
+  for (const kind of kinds) {
+    const [seeds, from, flags] = runs[kind];
     if (seeds === 0) continue;
     const options = [...flags, "--from", `${from}`, "--seeds", `${seeds}`, "--jobs", `${jobs}`];
     const command = fromSource("sim/main.ts", ...options, "--no-minimize").with(0, node);
-    await steps.check(`simulator, ${seeds} ${kind} seeds from ${from}`, command);
+    await steps.check(`simulator, ${seeds} ${kind} seeds from ${from}`, command, priority);
   }
 }
 
@@ -59,7 +69,7 @@ export async function simulate(steps: Steps, node: string, jobs: number): Promis
  * Runs the tests of real processes. Those with timing assertions run with nothing else in parallel.
  */
 export async function testProcesses(steps: Steps, args: readonly string[] = []): Promise<void> {
-  await steps.test("process tests", { projects: ["process"], args });
+  await steps.test("process tests", { projects: ["bulk", "process"], args });
   await steps.test("timed tests", { projects: ["timed"], args });
 }
 
@@ -96,10 +106,20 @@ export async function quickTier(steps: Steps): Promise<void> {
 /** The steps of `npm run test:full`. */
 export async function fullTier(steps: Steps): Promise<void> {
   const node = simulationNode(steps);
+  // Real processes often wait. Seeds use that time, because their results do not depend on speed.
+  const seeds = [
+    simulate(steps, node, 1, ["short"], "idle"),
+    simulate(steps, node, 1, ["long", "replayed"], "idle"),
+  ];
+  await steps.test("process tests", { projects: ["process"] });
+  await steps.test("bulk tests", { projects: ["bulk"], node });
+  await testNewerNodes(steps, ["test/smoke/"]);
+  // Each simulating process needs gigabytes of memory, so only one joins those of the slow tests.
+  await Promise.race(seeds);
   await Promise.all([
     steps.test("slow tests", { projects: ["scaled", "slow"], node }),
-    checkUnused(steps).then(() => simulate(steps, node, 1)),
+    checkUnused(steps),
+    ...seeds,
   ]);
-  await testProcesses(steps);
-  await testNewerNodes(steps, ["test/smoke/"]);
+  await steps.test("timed tests", { projects: ["timed"] });
 }
