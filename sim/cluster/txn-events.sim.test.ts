@@ -4,6 +4,7 @@ import { afterEach, beforeAll, expect, test, vi } from "vitest";
 import { CommandId } from "../../src/commands/ids.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { sleep } from "../../src/platform/clock.ts";
+import { TxnRun } from "../../src/replica/cross-shard/txn-run.ts";
 import type { Machine } from "./machine.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
 import { plain, type PlainValue } from "./testing/cluster-fixture.ts";
@@ -161,4 +162,15 @@ test("each key has the keymiss events of one shard, in order with its other even
     const expected = await eventsOf(lines, single, single.fleet.leader!);
     expect.soft(await eventsOf(lines, site, gateway())).toEqual(expected);
   }
+});
+
+test("the runs of a transaction do not grow with its keymiss events", async () => {
+  const keys = ["a", "b", "c"].flatMap((tag) =>
+    Array.from({ length: 40 }, (_, at) => `{${tag}}${at}`),
+  );
+  const existing = keys.filter((_, at) => at % 2 === 0);
+  await send(`CONFIG SET notify-keyspace-events Km; MSET ${existing.join(" 1 ")} 1`);
+  const verify = vi.spyOn(TxnRun.prototype, "verify");
+  expect(await messagesOf(`MULTI; GET ${keys.join("; GET ")}; SET a 1; EXEC`)).toHaveLength(60);
+  expect(verify.mock.calls.length).toBeLessThan(4);
 });

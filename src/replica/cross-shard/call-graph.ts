@@ -37,7 +37,7 @@ export class CallGraph {
   /** Calls that together depend on all writes. */
   #frontier: ShardCall[] = [];
   /** For each write, the function that removes it from the graph. */
-  readonly #undo: (() => void)[] = [];
+  readonly #undo: ((() => void) | null)[] = [];
   /** From the first scan on, it has a 1 for each slot that may have been written. */
   #isWritten: Buffer | null = null;
 
@@ -78,6 +78,12 @@ export class CallGraph {
     if (slots === null && this.#frontier.length > 1) this.#frontier = [call];
   }
 
+  /** Adds a read that its shard's part repeats. No later call depends on it. */
+  addLoggedRead(call: ShardCall): void {
+    this.writes.push(call);
+    this.#undo.push(null);
+  }
+
   #addWrite(call: ShardCall): void {
     const { slots } = call;
     const [lastBySlot, lastFlush, frontier] = [this.#lastBySlot, this.#lastFlush, this.#frontier];
@@ -100,7 +106,7 @@ export class CallGraph {
   /** Removes the last write, and returns it. */
   undoWrite(): ShardCall {
     this.rollbacks++;
-    this.#undo.pop()!();
+    this.#undo.pop()?.();
     return this.writes.pop()!;
   }
 }

@@ -280,7 +280,8 @@ export class TxnRun implements ShardedData {
     call.result = result;
     if (this.logsMisses) this.lastMissed = unpackNames(result.missed);
     if (shard.guessed.at(-1) !== call) this.#replies.offer(call.operation, result);
-    shard.graph.add(call);
+    if (client.isLogged === true) shard.graph.addLoggedRead(call);
+    else shard.graph.add(call);
     if (call.isWrite) {
       this.#written.push(shard);
       this.writtenBytes += call.operation.length;
