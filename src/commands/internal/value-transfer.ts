@@ -1,5 +1,6 @@
 // The internal commands that copy whole values between shards, as the records of a snapshot chunk.
 // Another one fetches the values of `SORT` patterns. See docs/internals/cross-shard-commands.md.
+import { limits } from "../../base/limits/limits.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RecordType } from "../../storage/keyspace.ts";
@@ -65,7 +66,8 @@ export const storeValueCommand: DataCommand = internalCommand("transactions", {
 
 /**
  * The arguments are a hash field, which is empty for strings, and the keys. For each key, the reply
- * has its value, null, or the index of an earlier element with the same value.
+ * has its value, null, or the index of an earlier element with the same value. If the reply is
+ * full, the remaining keys get a status, and must be requested again.
  */
 export const lookUpCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.look-up",
@@ -111,13 +113,14 @@ function lookUp(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const { keyspace } = context;
   const type = args.length(1) === 0 ? RecordType.string : RecordType.hash;
   const sent = new Map<string, number>();
-  let index = FIRST_LOOKED_UP;
+  let [index, sentBytes] = [FIRST_LOOKED_UP, 0];
   const send = (bytes: Uint8Array, view: DataView, offset: number, length: number): void => {
     if (length > REPEATED_BYTES_MAX) sent.set(args.text(index), index - FIRST_LOOKED_UP);
+    sentBytes += length;
     reply.bulk(bytes, view, offset, length);
   };
   reply.array(args.count - FIRST_LOOKED_UP);
-  for (; index < args.count; index++) {
+  for (; index < args.count && sentBytes <= limits.txnEvaluationBytesMax; index++) {
     const ref = readKey(context, args, index);
     const earlier = sent.size > 0 ? sent.get(args.text(index)) : undefined;
     if (earlier !== undefined) reply.integer(earlier);
@@ -136,4 +139,5 @@ function lookUp(context: CommandContext, args: Args, reply: ReplyWriter): void {
       else reply.nil();
     }
   }
+  for (; index < args.count; index++) reply.simple("MORE");
 }

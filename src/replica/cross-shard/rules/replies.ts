@@ -32,11 +32,14 @@ export function contentsOf(reply?: Uint8Array): Uint8Array[] {
   return elementsOf(reply).map((element) => contentOf(element) ?? NOTHING);
 }
 
-/** Adds the strings and nulls of an array. An integer repeats the element with that index. */
+/**
+ * Adds the strings and nulls of an array, up to its first status. An integer repeats the element
+ * with that index.
+ */
 export function addRanges(ranges: RangeList, reply: Uint8Array): void {
   if (reply[0] !== STAR) return;
   const [view, first] = [viewOf(reply), ranges.count];
-  for (let at = reply.indexOf(LF!) + 1; at < reply.length;) {
+  for (let at = reply.indexOf(LF!) + 1; at < reply.length && reply[at] !== PLUS;) {
     const type = reply[at];
     const number = numberAt(reply, at);
     do at++;

@@ -1,5 +1,5 @@
 // Tests what the rules cost, and the cases that random calls rarely reach.
-import { afterEach, beforeAll, describe, expect, test } from "vitest";
+import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
 import { changeLimits, limits } from "../../../base/limits/limits.ts";
 import { slotOfKey } from "../../../base/slot.ts";
 import { textOf } from "./replies.ts";
@@ -160,4 +160,16 @@ test.each([2, 3])("a second read of a stream can remove an entry of the first (R
     expect(tester.compare(callOf(line, resp))).toMatch(/1-0\r\n(\*-1|_)\r\n/u);
     tester.compareData();
   }
+});
+
+test("SORT stores pattern values that do not fit one reply", () => {
+  const tester = newTester();
+  tester.run(`rpush ids ${many(6, String)} 1 9 6`);
+  tester.run(`mset ${many(6, (n) => `{a}${n} ${`${n}`.repeat(1_000)}`)}`);
+  changeLimits({ txnEvaluationBytesMax: 1_500 });
+  const call = vi.spyOn(tester, "call");
+  expect(tester.run("sort ids by nosort get {a}* store sorted")).toBe(":9\r\n");
+  const sizes = call.mock.results.map(({ value }) => (value as Uint8Array).length);
+  expect(Math.floor(Math.max(...sizes) / 1_000)).toBe(2);
+  tester.compareData();
 });

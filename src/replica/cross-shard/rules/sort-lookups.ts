@@ -48,15 +48,22 @@ class ShardLookups {
     args.lengths[args.count++] = length;
   }
 
-  /** Fetches the values of the added keys, and returns the size of the reply. */
-  flush(): number {
-    const [{ data, database }, args] = [this.#run, this.#args];
-    if (args.count === 2) return 0;
+  get hasKeys(): boolean {
+    return this.#args.count > 2;
+  }
+
+  /** Fetches the values of the first keys, usually all of them. Returns the size of the reply. */
+  fetch(): number {
+    const [{ data, database }, args, before] = [this.#run, this.#args, this.values.count];
     const reply = checked(data.call({ command: lookUpCommand, args, database, protocol: 2 }));
     this.#run.keepLastMisses();
     addRanges(this.values, reply);
-    args.count = 2;
-    this.#end = args.length(1);
+    // Only a guessed reply can have no values, or too many.
+    const count = Math.min(this.values.count - before || Infinity, args.count - 2);
+    args.offsets.copyWithin(2, 2 + count, args.count);
+    args.lengths.copyWithin(2, 2 + count, args.count);
+    args.count -= count;
+    if (!this.hasKeys) this.#end = args.length(1);
     return reply.length;
   }
 }
@@ -109,7 +116,9 @@ export class CrossShardPattern extends SortPattern {
   }
 
   #flush(lookups: ShardLookups): void {
-    this.#fetched.bytes += lookups.flush();
-    if (this.#fetched.bytes > limits.txnRememberedBytesMax) this.#run.abortAsTooLarge();
+    while (lookups.hasKeys) {
+      this.#fetched.bytes += lookups.fetch();
+      if (this.#fetched.bytes > limits.txnRememberedBytesMax) this.#run.abortAsTooLarge();
+    }
   }
 }
