@@ -215,7 +215,7 @@ test("blind writes share their locks once they queue for them", async () => {
   expect(commits.length).toBeLessThan(200);
 });
 
-test("the wait for hot keys stops growing, even if requests arrive faster than commits", async () => {
+test("the wait for hot keys stops growing if requests arrive faster than commits", async () => {
   const cluster = await shardedCluster(7, 2);
   changeLimits({ txnGroupWaitMsMax: 20 });
   const { world } = cluster;
