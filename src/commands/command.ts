@@ -399,6 +399,8 @@ export interface BlockingSpec {
    * Whether the command would consume something or fail if it ran now. If so, it must not block.
    */
   readonly isReady: (context: CommandContext, args: Args) => boolean;
+  /** Whether a command that is not ready would still change its keys if it ran at `nowMs`. */
+  readonly writesBeforeBlocking?: (context: CommandContext, args: Args, nowMs: number) => boolean;
   /**
    * For a command that the passage of time can unblock: the latest shard time, in Unix ms, at which
    * it becomes ready if its keys are not written. The client retries at that time, which may be in

@@ -47,6 +47,7 @@ export const xreadgroupCommand: DataCommand = defineCommand("stream", {
     timeoutMs: (args) => options.waitMs(args, true),
     keys: (args) => options.keysOf(args, true),
     isReady,
+    writesBeforeBlocking: touchesConsumer,
     readyAt,
     isTimed: (args) => options.parse(args, true, 0, noReply) && options.claimMs >= 0,
     replyEmpty: (reply) => reply.nilArray(),
@@ -193,7 +194,10 @@ function deliverFromStream(context: CommandContext, args: Args, position: number
  * the seen time: on a node without a replica of the shard, that write would wake the same reader in
  * an endless loop.
  */
-function wasSeenRecently({ semantics, nowMs }: CommandContext, args: Args): boolean {
+function wasSeenRecently(
+  { semantics, nowMs }: Pick<CommandContext, "semantics" | "nowMs">,
+  args: Args,
+): boolean {
   if (options.blockMs === -1 || semantics < Semantics.queuesAndLocks) return false;
   if (!group.findConsumer(args, options.groupIndex + 1)) return false;
   return nowMs - group.consumer.seenMs < SEEN_PRECISION_MS;
@@ -339,6 +343,17 @@ function isReady(context: CommandContext, args: Args): boolean {
     if (!openGroup(context, args, position, ref, noReply)) return true;
     if (!id.isMax || hasNew()) return true;
     if (options.claimMs >= 0 && claimable.atMs <= context.nowMs) return true;
+  }
+  return false;
+}
+
+/** Whether the command would create its consumer in a stream, or update its seen time. */
+function touchesConsumer(context: CommandContext, args: Args, nowMs: number): boolean {
+  if (!options.parse(args, true, context.nowMs, noReply)) return false;
+  for (let position = 0; position < options.streamCount; position++) {
+    const ref = findKey(context, args, options.keysIndex + position);
+    if (!openGroup(context, args, position, ref, noReply)) return false;
+    if (!wasSeenRecently({ semantics: context.semantics, nowMs }, args)) return true;
   }
   return false;
 }

@@ -139,18 +139,17 @@ export class BlockedClients implements FeaturePart {
     this.#watch(waiter);
     this.#startTimer(waiter, spec.timeoutMs(resolvedArgs));
     // If the current state is not known locally, only an attempt can find it out.
-    if (hasUnresolvedArgs(waiter) || this.#mayFind(waiter, currentContext()))
+    if (hasUnresolvedArgs(waiter) || this.#mustAttempt(waiter, currentContext()))
       this.#attempt(waiter, true);
     else waiter.hasChecked = true;
     return Dispatch.done;
   }
 
-  /**
-   * Whether a newly blocked command may find data immediately. Returns true if that is uncertain.
-   */
-  #mayFind({ spec, args, isTimed }: BlockedClient, context: CommandContext | null): boolean {
+  /** Whether a newly blocked command may find data immediately, or may have another effect. */
+  #mustAttempt({ spec, args, isTimed }: BlockedClient, context: CommandContext | null): boolean {
     if (context === null || spec.isReady(context, args)) return true;
     // Do not rely on the read time, which does not advance while nothing is written.
+    if (spec.writesBeforeBlocking?.(context, args, this.#server.nowMs()) === true) return true;
     return isTimed && spec.readyAt!(context, args) !== Infinity;
   }
 
