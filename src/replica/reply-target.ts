@@ -81,9 +81,9 @@ export interface ReplyTarget {
   /**
    * Whether the client has disconnected or half-closed its connection, which cannot be
    * distinguished. If so, an operation that had to wait for a leader is not run, because the client
-   * may have retried it elsewhere.
+   * may have retried it elsewhere. A session accepts a short wait, such as that of a shard split.
    */
-  isAbandoned?(sequence: number): boolean;
+  isAbandoned?(sequence: number, waitedMs: number): boolean;
   /** The number of unanswered operations, including the one being submitted. */
   readonly openOperations?: number;
   /**

@@ -23,6 +23,7 @@ export type RequestLimit =
   | "transactionCommandsMax"
   | "watchedBytesMax"
   | "halfClosedReadMsMax"
+  | "halfClosedWaitMsMax"
   | "tracedRequestsMax"
   | "longReadsMax"
   | "longReadKeys"
@@ -189,6 +190,13 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description:
       "Time that a long read continues after its client has closed its side of the connection.",
     whenExceeded: "The read is aborted, because the client has probably disconnected.",
+  },
+  halfClosedWaitMsMax: {
+    value: 250,
+    unit: "ms",
+    description:
+      "Time that a command waits for a leader if its client has closed its side of the connection.",
+    whenExceeded: "The command is discarded, because the client may have retried it elsewhere.",
   },
   tracedRequestsMax: {
     value: 1024,

@@ -92,8 +92,8 @@ export class ScriptRequest implements ReplyTarget {
     return this.#target.acknowledged;
   }
 
-  isAbandoned(sequence: number): boolean {
-    return this.#target.isAbandoned?.(sequence) === true;
+  isAbandoned(sequence: number, waitedMs: number): boolean {
+    return this.#target.isAbandoned?.(sequence, waitedMs) === true;
   }
 
   onTimed(command: DataCommand, usec: number, args: Args, sampledRuns: number): void {

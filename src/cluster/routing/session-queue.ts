@@ -222,7 +222,8 @@ export function nextDestination(
   if (route !== "several" && route.waitReason !== null)
     return { kind: "waits", wait: route.waitReason };
   // The client left while there was no leader, and may have sent the command to another node.
-  if (sinceMs <= queue.leaderlessMs && target.isAbandoned?.(sequence) === true) return CLIENT_LEFT;
+  if (sinceMs <= queue.leaderlessMs && target.isAbandoned?.(sequence, nowMs - sinceMs) === true)
+    return CLIENT_LEFT;
   if (only !== null)
     return queue.maySendTo(only, target) ? { kind: "shard", shard: only } : WAIT_FOR_PREDECESSORS;
   const isNothingInFlight = target.acknowledged > Math.max(queue.lastInFlight, queue.returnedUpTo);

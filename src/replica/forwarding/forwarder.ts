@@ -409,7 +409,8 @@ export class Forwarder {
     this.#confirmed = false;
     for (const operation of this.#outstanding.values()) {
       this.#markUnsent(operation);
-      const isAbandoned = operation.target.isAbandoned?.(operation.sequence) === true;
+      const { target, sequence, arrivedMs } = operation;
+      const isAbandoned = target.isAbandoned?.(sequence, this.#now() - arrivedMs) === true;
       operation.notBeforeMs = isAbandoned ? NEVER : 0;
       this.#hasUnsendable ||= isAbandoned;
     }

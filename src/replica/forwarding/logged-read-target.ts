@@ -45,8 +45,8 @@ export class LoggedReadTarget implements ReplyTarget {
     return this.#client.isGone?.(sequence) === true;
   }
 
-  isAbandoned(sequence: number): boolean {
-    return this.#client.isAbandoned?.(sequence) === true;
+  isAbandoned(sequence: number, waitedMs: number): boolean {
+    return this.#client.isAbandoned?.(sequence, waitedMs) === true;
   }
 
   longReplyError(bytes: number, earlierBytes?: number): string | null {

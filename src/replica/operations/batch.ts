@@ -195,10 +195,10 @@ export class Batch {
   }
 
   /** Whether the client of any operation has disconnected or half-closed. O(operations). */
-  hasAbandoned(): boolean {
+  hasAbandoned(waitedMs: number): boolean {
     let isAbandoned = false;
     this.replyTargets.forEach((_kind, target, sequence) => {
-      isAbandoned ||= target.isAbandoned?.(sequence) === true;
+      isAbandoned ||= target.isAbandoned?.(sequence, waitedMs) === true;
     });
     return isAbandoned;
   }

@@ -396,18 +396,19 @@ export class OperationQueue {
     if (!hasLeader) this.#leaderlessMs = this.#clock.monotonicMs();
     const { count, sinceMs } = this.open;
     if (!hasLeader || count === 0 || sinceMs > this.#leaderlessMs) return false;
-    if (!this.open.hasAbandoned()) return false;
-    this.#failAbandoned();
+    const waitedMs = this.#clock.monotonicMs() - sinceMs;
+    if (!this.open.hasAbandoned(waitedMs)) return false;
+    this.#failAbandoned(waitedMs);
     // If nothing is left of that batch, the next one is about to be sent, so check it too.
     this.dropAbandoned(true);
     return true;
   }
 
-  #failAbandoned(): void {
+  #failAbandoned(waitedMs: number): void {
     failpoints.reached?.("batch.abandoned");
     const batch = this.takeOpen();
     const isAbandoned = (target: ReplyTarget, sequence: number): boolean =>
-      target.isAbandoned?.(sequence) === true;
+      target.isAbandoned?.(sequence, waitedMs) === true;
     const [abandoned, kept] = this.partition(batch, isAbandoned);
     if (kept.count > 0) this.putFirst([kept]);
     abandoned.failWaiting("client");

@@ -168,7 +168,8 @@ export class AccessGate {
       const isOpen = !this.#isOutdated(usesScripts) || session.closed;
       if (!needsQuorum) {
         if (!isOpen && !this.#hasGivenUp) continue;
-      } else if (session.isAbandoned() && waitedMs > STEP_MS) this.#fail(session, "client");
+      } else if (session.isAbandoned(0, waitedMs) && waitedMs > STEP_MS)
+        this.#fail(session, "client");
       else if (!isOpen) {
         if (waitedMs < waitTimeoutMs(reason)) continue;
         this.#fail(session, reason);

@@ -121,8 +121,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
     else for (const part of this.server.parts) part.onInputEnded?.(this);
   }
 
-  isAbandoned(): boolean {
-    return this.#closed || this.#inputEnded;
+  isAbandoned(_sequence: number, waitedMs: number): boolean {
+    return this.#closed || (this.#inputEnded && waitedMs > limits.halfClosedWaitMsMax);
   }
 
   isGone(): boolean {

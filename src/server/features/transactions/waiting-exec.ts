@@ -44,8 +44,8 @@ export class WaitingExec extends SessionRequest {
     super.failReply(sequence, failure);
   }
 
-  isAbandoned(): boolean {
-    return this.session.isAbandoned();
+  isAbandoned(sequence: number, waitedMs: number): boolean {
+    return this.session.isAbandoned(sequence, waitedMs);
   }
 
   onTimed(command: DataCommand, usec: number, args: Args, sampledRuns: number): void {
