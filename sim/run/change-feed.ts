@@ -1,6 +1,7 @@
 // Runs change feed readers concurrently with the workloads and faults. Once the cluster is idle,
 // the readers consume the remaining changes, and the state that they rebuild is compared with the
 // cluster's data.
+import { changeLimits, limits } from "../../src/base/limits/limits.ts";
 import { comparePositions, parseChangeId } from "../../src/cluster/changefeed/position.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { DirectKeyspace } from "../../src/replica/changefeed/testing/mirror.ts";
@@ -207,6 +208,22 @@ export class ChangeFeedRun {
   }
 }
 
+/** Returns why an event cannot be applied, or null if all have been. */
+function replay(copy: DirectKeyspace, events: FeedReader["events"]): string | null {
+  // The copy has the data of all shards, so a lowered limit for one shard must not apply to it.
+  const { memoryBlocksMax, ...otherLimits } = limits;
+  changeLimits(otherLimits);
+  let at = 0;
+  try {
+    for (; at < events.length; at++) copy.replay(0, [events[at]!]);
+    return null;
+  } catch (error) {
+    return `${events[at]!.id} cannot be applied: ${String(error)}`;
+  } finally {
+    changeLimits({ ...otherLimits, memoryBlocksMax });
+  }
+}
+
 /**
  * Replays a reader's events on an empty keyspace, in which only events can expire keys, and
  * compares the result with the cluster's data.
@@ -230,14 +247,13 @@ function differenceOf(
   const long = events.filter(({ key, command }) => key !== null && command === null);
   const unknown = new Set(long.map(({ key }) => latin1(key!)));
   const copy = new DirectKeyspace();
-  for (const event of events) {
-    if (event.command === null || (event.key !== null && unknown.has(latin1(event.key)))) continue;
-    try {
-      copy.replay(0, [event]);
-    } catch (error) {
-      return `${event.id} cannot be applied: ${String(error)}`;
-    }
-  }
+  const failure = replay(
+    copy,
+    events.filter(
+      ({ key, command }) => command !== null && (key === null || !unknown.has(latin1(key))),
+    ),
+  );
+  if (failure !== null) return failure;
   const left = copy.keys(0).find((key) => !stored.has(nameOf(key)));
   if (left !== undefined) return `the deletion of ${nameOf(left)} was not delivered`;
   const own = new Map(linesOf(copy, nowMs));
