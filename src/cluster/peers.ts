@@ -358,8 +358,9 @@ export class Peers {
 
   /** Called on each tick of the node. */
   tick(): void {
-    const { shards, heartbeats } = this.#node;
-    for (const { receiver } of shards.values()) receiver.tick(this.#isUp);
+    const { shards, heartbeats, environment } = this.#node;
+    const nowMs = environment.clock.monotonicMs();
+    for (const { receiver } of shards.values()) receiver.tick(this.#isUp, nowMs);
     heartbeats.forEachBusy((id) => {
       for (const { replica } of shards.values()) replica.raft.reportBusy(id);
     });

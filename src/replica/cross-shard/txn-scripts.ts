@@ -7,7 +7,7 @@ import { type Scheduler, sleep, yieldToLoop } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import { BLOCKING_MS_MAX, SCRIPT_MS_MAX } from "../operations/proposer.ts";
-import { busyError, killedError } from "../scripts/long-script.ts";
+import { busyError, killedError, LONG_SLICE_MS } from "../scripts/long-script.ts";
 import type { ScriptRunner } from "../scripts/script-runner.ts";
 import { SliceEnded, ThreadEngine } from "../scripts/thread-engine.ts";
 import type { ClientCall } from "./sharded-data.ts";
@@ -51,6 +51,7 @@ export class TxnScripts {
   #started = 0;
   /** An estimate of the time that the long scripts of this run would have taken on one shard. */
   #workMs = 0;
+  #lastSliceMs = 0;
   #isFunction = false;
 
   constructor(runner: ScriptRunner, scheduler: Scheduler, pacer: TxnPacer, seed: number) {
@@ -180,6 +181,7 @@ export class TxnScripts {
           this.#workMs += calls > 0 ? calls * ONE_SHARD_CALL_MS : nowMs - countedAtMs;
         [countedAtMs, countedCalls] = [nowMs, run.callCount];
         script.abortReason ??= this.#abortErrorOf(run);
+        if (this.#lastSliceMs >= LONG_SLICE_MS) run.announceLongWork();
       }
     } finally {
       this.#pacer.releaseThread();
@@ -189,6 +191,7 @@ export class TxnScripts {
 
   /** Returns whether the script has ended. */
   #runSlice(engine: ThreadEngine, script: TxnScript, args: Args, reply: RespWriter): boolean {
+    const startMs = this.runner.clock.monotonicMs();
     engine.begin(this.#pacer.replayMsMax);
     try {
       this.runner.invoke(engine, args, script, reply);
@@ -196,6 +199,8 @@ export class TxnScripts {
     } catch (error) {
       if (error instanceof SliceEnded) return false;
       throw error;
+    } finally {
+      this.#lastSliceMs = this.runner.clock.monotonicMs() - startMs;
     }
   }
 }

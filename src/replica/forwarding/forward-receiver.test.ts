@@ -122,9 +122,9 @@ describe("a response", () => {
     nodes.receiver.sendQueued(7);
     expect(nodes.sent.slice(2)).toEqual(["7:2 done"]);
     nodes.capacity = 9;
-    nodes.receiver.tick(isUp);
+    nodes.receiver.tick(isUp, 0);
     expect(nodes.sent.slice(3)).toEqual(["7:3 done", "7:4 done"]);
-    nodes.receiver.tick(isUp);
+    nodes.receiver.tick(isUp, 0);
     nodes.forward(7, 6);
     expect(nodes.sent.slice(5)).toEqual(["7:6 done"]);
   });
@@ -133,19 +133,19 @@ describe("a response", () => {
     const nodes = new ReceiverFixture();
     nodes.forward(7, 1, {}, false);
     nodes.capacity = 1;
-    nodes.receiver.tick(isUp);
+    nodes.receiver.tick(isUp, 0);
     expect(nodes.sent).toEqual(["7:1 notLeader"]);
   });
 
   test("is kept for one second if its node is disconnected", () => {
     const nodes = new ReceiverFixture();
     nodes.forward(7, 1);
-    for (let tick = 0; tick < 20; tick++) nodes.receiver.tick(isDown);
+    for (let tick = 0; tick < 20; tick++) nodes.receiver.tick(isDown, 0);
     nodes.capacity = 1;
     nodes.receiver.sendQueued(7);
     expect(nodes.sent).toEqual(["7:1 done"]);
     nodes.forward(7, 2);
-    for (let tick = 0; tick < 21; tick++) nodes.receiver.tick(isDown);
+    for (let tick = 0; tick < 21; tick++) nodes.receiver.tick(isDown, 0);
     nodes.capacity = 1;
     nodes.receiver.sendQueued(7);
     expect(nodes.sent).toEqual(["7:1 done"]);
@@ -232,7 +232,7 @@ describe("a long reply", () => {
     nodes.answer(0, "abcdefgh");
     nodes.forward(7, 1, { isWrite: false });
     nodes.capacity = 9;
-    nodes.receiver.tick(isUp);
+    nodes.receiver.tick(isUp, 0);
     const parts = ["part 0/8 abcd", "part 0/8 abcd", "part 4/8 efgh"];
     expect(nodes.sent).toEqual(parts.map((part) => `7:1 ${part}`));
     nodes.forward(7, 1, { isWrite: false });
@@ -250,7 +250,7 @@ describe("a long reply", () => {
     expect(target.isGone!(2)).toBe(true);
     nodes.answer(1, "12345678");
     nodes.capacity = 9;
-    nodes.receiver.tick(isUp);
+    nodes.receiver.tick(isUp, 0);
     expect(nodes.sent).toEqual([]);
   });
 
@@ -273,17 +273,17 @@ describe("a long reply", () => {
     nodes.answer(0, "abcdefgh");
     nodes.answer(1, "abcdefgh");
     nodes.capacity = 9;
-    nodes.receiver.tick(isUp);
+    nodes.receiver.tick(isUp, 0);
     expect(nodes.sent[0]).toMatch(/^7:2 done -ERR too many large replies are queued/);
     expect(nodes.sent.slice(1)).toEqual(["7:1 part 0/8 abcd", "7:1 part 4/8 efgh"]);
   });
 
-  test("causes a keepalive if it takes long", () => {
+  test("causes a keepalive if it takes long, even if ticks are rare", () => {
     const nodes = new LongReadFixture();
     nodes.forward(7, 1, { isWrite: false, session: 5 });
-    for (let tick = 0; tick < 39; tick++) nodes.receiver.tick(isUp);
+    for (const nowMs of [0, 999]) nodes.receiver.tick(isUp, nowMs);
     expect(nodes.sent).toEqual([]);
-    nodes.receiver.tick(isUp);
+    nodes.receiver.tick(isUp, 1_000);
     expect(nodes.sent).toEqual(["7: has 5"]);
   });
 });

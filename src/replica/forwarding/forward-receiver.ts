@@ -34,7 +34,7 @@ const TOO_MANY_QUEUED = Buffer.from(
 );
 
 /** The interval between keepalives. A session is reported after one to two intervals of waiting. */
-const KEEPALIVE_TICKS = 20;
+const KEEPALIVE_MS = 1_000;
 
 /** A forwarded operation as the leader receives it. Its bytes are valid only during the call. */
 export interface ReceivedOperation extends ForwardedOperation {
@@ -139,7 +139,7 @@ export class ForwardReceiver {
    * clients while too many of its operations are unanswered.
    */
   readonly #waiting = new Map<number, ResponseQueue>();
-  #ticks = 0;
+  #keepaliveMs = -Infinity;
   /** Scratch space for the arguments of the write that is being checked. */
   readonly #args = new Args();
 
@@ -287,14 +287,16 @@ export class ForwardReceiver {
    * Called on every tick. It also retries sending, because free buffer space is not always
    * reported.
    */
-  tick(isUp: (node: number) => boolean): void {
+  tick(isUp: (node: number) => boolean, nowMs: number): void {
     for (const [to, waiting] of this.#waiting) {
       waiting.disconnectedTicks = isUp(to) ? 0 : waiting.disconnectedTicks + 1;
       if (waiting.disconnectedTicks > DISCONNECTED_TICKS_MAX) this.#waiting.delete(to);
       else this.sendQueued(to);
     }
-    this.#ticks++;
-    if (this.#ticks % KEEPALIVE_TICKS === 0 && this.#sessions.size > 0) this.#sendKeepalives();
+    // Ticks are rare while a script takes long time slices, so they cannot be counted.
+    if (nowMs - this.#keepaliveMs < KEEPALIVE_MS) return;
+    this.#keepaliveMs = nowMs;
+    this.#sendKeepalives();
   }
 
   /** Reports the sessions with long-running operations, so that their senders do not time out. */

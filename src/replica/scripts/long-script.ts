@@ -15,7 +15,7 @@ const BUSY = "BUSY Redis is busy running a script. You can only call";
  * Slices grow with the script's writes. After a slice this long, `onLongWork` is called before the
  * next one, to announce that the event loop will be blocked.
  */
-const LONG_SLICE_MS = 50;
+export const LONG_SLICE_MS = 50;
 
 /** Returns the error of a script or function that a user has killed. */
 export function killedError(isFunction: boolean): string {
