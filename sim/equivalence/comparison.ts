@@ -5,6 +5,7 @@ import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts
 import type { Finding } from "../checkers/history.ts";
 import { outcomeOf } from "../workloads/client.ts";
 import { repliedCommands } from "../workloads/connection.ts";
+import { isReplyQueueFull } from "../workloads/error-replies.ts";
 import type { Dialect, Words } from "./draw.ts";
 import type { Call } from "./generators.ts";
 import { comparable, show, withoutToken } from "./normalize.ts";
@@ -38,6 +39,7 @@ export function exchangesOf(units: readonly Unit[], replies: readonly ReplyValue
 /** Whether the subject did not apply a command. A plain EXECABORT follows from other errors. */
 export function isRejection(reply: Exchange["reply"]): boolean {
   if (typeof reply === "string" || reply.kind !== "error") return false;
+  if (isReplyQueueFull(reply.text)) return true;
   const code = errorCodeOf(reply.text.replace(/^EXECABORT .* because of: /, ""));
   return NOT_APPLIED_CODES.has(code) && code !== "EXECABORT";
 }

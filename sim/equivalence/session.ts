@@ -3,7 +3,11 @@
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
 import type { Finding } from "../checkers/history.ts";
 import { allSucceeded, type WorkloadClient } from "../workloads/client.ts";
-import { hasSmallReplyTable, isReplyTableFull } from "../workloads/error-replies.ts";
+import {
+  hasSmallReplyTable,
+  isReplyQueueFull,
+  isReplyTableFull,
+} from "../workloads/error-replies.ts";
 import {
   compare,
   describeExchange,
@@ -184,6 +188,7 @@ export class Session {
     if (typeof reply === "string") return;
     if (!call.isWrite && reply.kind === "error" && reply.text.startsWith("UNCERTAIN"))
       this.#report("a read has an unknown outcome", describeExchange(exchange));
+    if (!call.isWrite && reply.kind === "error" && isReplyQueueFull(reply.text)) return;
     const isFailure = isRejection(reply) || hasInnerRejection(reply);
     if (isQuiet && isFailure && !this.#isAtLimit(call, show(reply)))
       this.#report("a command fails without a fault", describeExchange(exchange));

@@ -49,3 +49,10 @@ export function hasSmallReplyTable(): boolean {
 export function isReplyTableFull(error: string): boolean {
   return hasSmallReplyTable() && REPLY_TABLE_FULL.test(error);
 }
+
+/** Whether a read was rejected because the run has lowered the limit on queued large replies. */
+export function isReplyQueueFull(error: string): boolean {
+  const isLowered =
+    limits.pendingReplyBytesMax <= limitDefinitions.pendingReplyBytesMax.simulatedRange![1];
+  return isLowered && QUEUED_REPLIES_ERROR.test(error);
+}
