@@ -94,6 +94,14 @@ test("below level 14, a retry is applied as older releases apply it", async () =
   expect((await runResent([SET, DEL], 1, "reconnection", 13))[0]).toBe("+OK\r\n");
 });
 
+/** Migrates a key to shard 3, and waits until the follower knows that. */
+async function migrate(cluster: ShardedCluster, key: string, follower: number): Promise<void> {
+  const slot = slotOf(viewOf(Buffer.from(key)), 0, key.length);
+  await cluster.changePlan((plan) => withSlotsAt(plan, 3, [[slot, slot]])!);
+  const { map } = cluster.nodeOf(follower).router;
+  await cluster.until("the key has migrated", () => map.ownerOf(slot) === 3);
+}
+
 /**
  * Pipelines a write of a key and the release of its lock. Before they are resent, the key migrates
  * or its whole shard is merged. Returns the replies, and then the value of the key.
@@ -116,10 +124,7 @@ async function runMigrated(write: "SET" | "MSET", rejections: number, recovery: 
     [first, ["DEL", lock]],
     rejections,
   );
-  const slot = slotOf(viewOf(Buffer.from(key)), 0, key.length);
-  await cluster.changePlan((plan) => withSlotsAt(plan, 3, [[slot, slot]])!);
-  const { map } = cluster.nodeOf(follower).router;
-  await cluster.until("the key has migrated", () => map.ownerOf(slot) === 3);
+  await migrate(cluster, key, follower);
   if (recovery === "reconnection") world.fabric.resetConnections(`n${leader}`, `n${follower}`);
   else if (recovery === "promotion") await cluster.transferLeadership(2, follower);
   else await cluster.changePlan((plan) => withoutShard(plan, 2)!);
@@ -143,3 +148,33 @@ test.each([0, 2])("both writes succeed after %i rejections and a migration", asy
   const replies = await runMigrated("MSET", rejections, "reconnection");
   expect(replies).toEqual(["+OK\r\n", ":1\r\n", "$3\r\nnew\r\n"]);
 });
+
+test.each([13, 14])(
+  "a resent script runs once if a key that it only declares migrates (level %i)",
+  async (level) => {
+    await loadScripts();
+    const cluster = await ShardedCluster.of(1);
+    for (const number of MACHINES) cluster.nodeOf(number).replicas.semantics = semanticsAt(level);
+    const [declared, counter] = [cluster.keyIn(2), cluster.keyIn(2, 100)];
+    const leader = cluster.leaderOf(2);
+    const follower = (leader % 3) + 1;
+    const client = cluster.client(follower);
+    const script = [
+      "kvorum.script",
+      "",
+      ":",
+      "return redis.call('INCR', KEYS[2])",
+      "2",
+      declared,
+      counter,
+    ];
+    const shard = cluster.nodeOf(leader).shards.get(2)!;
+    const { pending } = await loseResponses(cluster, shard, client, [script], 0);
+    await migrate(cluster, declared, follower);
+    const { sessions } = cluster.replicaAt(follower, 3).applier;
+    expect.soft(sessions.hasLaterReply(client.sessionId, -1)).toBe(level === 14);
+    cluster.world.fabric.resetConnections(`n${leader}`, `n${follower}`);
+    expect(await cluster.world.settle(pending)).toEqual([":1\r\n"]);
+    expect(await cluster.run(follower, "GET", counter)).toBe("$1\r\n1\r\n");
+  },
+);

@@ -13,7 +13,7 @@ import type { Message, SnapshotMetadata, SnapshotRequest } from "../raft/types.t
 import type { WalListener } from "../wal/wal-types.ts";
 import type { Wal } from "../wal/wal.ts";
 import type { Applier } from "./apply/applier.ts";
-import { refuseOvertaken } from "./forwarding/ordered-retries.ts";
+import { answerRetries } from "./forwarding/ordered-retries.ts";
 import type { Batch } from "./operations/batch.ts";
 import { DiskPace } from "../platform/disk-pace.ts";
 import type { HybridClock } from "./hybrid-clock.ts";
@@ -461,7 +461,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   }
 
   reroute({ applier }: Replica, batch: Batch): void {
-    this.#environment.reroute(refuseOvertaken(batch, applier));
+    this.#environment.reroute(answerRetries(batch, applier));
   }
 
   handleLeaderRequest(

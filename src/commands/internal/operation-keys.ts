@@ -13,7 +13,7 @@ import { isSlotStep } from "./proposal-checks.ts";
 import { replicatedSlots, lastNumberName } from "./standby-changes.ts";
 import { isStatusQuery, slotOfStamp } from "./once.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
-import { isScripted, SCRIPT_KEYS, unscripted } from "./script.ts";
+import { isScripted, SCRIPT_KEYS, SEEDS_BYTES, unscripted } from "./script.ts";
 import { visitWatched } from "./transaction.ts";
 import { FIRST_PART_WRITE } from "./txn-part.ts";
 import { addKey } from "./txn-format.ts";
@@ -156,10 +156,10 @@ export function firstSlotOf(command: DataCommand, args: Args): number {
   return firstSlot;
 }
 
-/** Like {@link firstSlotOf}, for an encoded operation at the start of `bytes`. */
-export function firstSlotOfEncoded(bytes: Uint8Array, view: DataView): number {
+/** Like {@link firstSlotOf}, for an encoded operation. */
+export function firstSlotOfEncoded(bytes: Uint8Array, view: DataView, at = 0): number {
   firstSlot = NO_SLOT;
-  walkEncoded(bytes, view, 0, hasNoKey, null);
+  walkEncoded(bytes, view, at, hasNoKey, null);
   return firstSlot;
 }
 
@@ -167,6 +167,10 @@ export function firstSlotOfEncoded(bytes: Uint8Array, view: DataView): number {
 let firstSlot: number = NO_SLOT;
 
 function hasNoKey(command: DataCommand, args: Args): boolean {
+  if (command.id === CommandId.effects && args.length(2) > SEEDS_BYTES) {
+    firstSlot = args.view.getUint16(args.offset(2) + SEEDS_BYTES, true);
+    return false;
+  }
   const key = firstKeyOf(keysOf(command), args);
   firstSlot = key === 0 ? NO_SLOT : slotOf(args.view, args.offset(key), args.length(key));
   return key === 0;

@@ -35,6 +35,8 @@ export const scriptCommand: DataCommand = internalCommand("scripting", {
 
 /** The index of the source in the arguments of {@link scriptCommand}. */
 export const SOURCE_INDEX = 3;
+/** The size of the seeds in argument 2 of the logged effects. The slot of the reply may follow. */
+export const SEEDS_BYTES = 8;
 
 /**
  * The keys that a script declares. {@link scriptCommand} specifies none, because a script may use

@@ -35,9 +35,9 @@ const effectArgs = new Args();
 const discardedReplies = new NullReplyWriter();
 
 /**
- * Applies what a script did on the leader. The arguments are the script's reply, two 32-bit seeds,
- * and its writes as operations. The replies of those writes are discarded, because the script has
- * already consumed them.
+ * Applies what a script did on the leader. The arguments are the script's reply, two 32-bit seeds
+ * with an optional slot, and its writes as operations. The replies of those writes are discarded,
+ * because the script has already consumed them.
  */
 export const effectsCommand: DataCommand = internalCommand("scripting", {
   name: "kvorum.effects",
@@ -48,7 +48,7 @@ export const effectsCommand: DataCommand = internalCommand("scripting", {
   complexity: "The total of its commands",
   costsByValue: true,
   apply(context, args, reply) {
-    if (args.length(2) !== 8) throw corrupt("effects without seeds");
+    if (args.length(2) !== 8 && args.length(2) !== 10) throw corrupt("effects without seeds");
     checkSteps(context, args, FIRST_EFFECT, effectArgs);
     const seedsAt = args.offset(2);
     const [seed1, seed2] = [args.view.getUint32(seedsAt), args.view.getUint32(seedsAt + 4)];

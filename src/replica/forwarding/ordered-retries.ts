@@ -1,15 +1,16 @@
-// Stops a retried write from leaving its shard if a later write of its session has run there,
-// because its next shard would not know that. See docs/internals/retried-writes.md.
+// Answers a retried write before it leaves its shard, if only that shard knows that the write has
+// run or has been overtaken. See docs/internals/retried-writes.md.
 import {
   hasOrigin,
   isOrderedRetry,
   type OperationBuffer,
+  operationLength,
   type OperationOrigin,
   readOrigin,
 } from "../../commands/internal/operation.ts";
 import { Semantics } from "../../commands/semantics.ts";
 import type { Applier } from "../apply/applier.ts";
-import { OVERTAKEN_ERROR } from "../apply/session-table.ts";
+import { OVERTAKEN_ERROR, REPLY_DISCARDED } from "../apply/session-table.ts";
 import { Batch } from "../operations/batch.ts";
 import { uncertainFailure } from "../outcome.ts";
 import { failureFor } from "../read-failure.ts";
@@ -17,19 +18,30 @@ import { failureFor } from "../read-failure.ts";
 const OVERTAKEN_REPLY = Buffer.from(`-${OVERTAKEN_ERROR}\r\n`);
 const SHARD_REMOVED = uncertainFailure("the reply was lost, and its shard has since been removed");
 
-/** Refuses the overtaken retries in a batch that a shard returns. Returns the other operations. */
-export function refuseOvertaken(batch: Batch, { sessions, context }: Applier): Batch {
-  if (context.semantics < Semantics.txnMarkers) return batch;
-  const origin: OperationOrigin = { session: 0, sequence: 0, acknowledged: 0, protocol: 2 };
-  const [overtaken, others] = divide(batch, ({ bytes, view }, at) => {
-    readOrigin(bytes, view, at, origin);
-    const { session, sequence } = origin;
-    return sessions.isNew(session, sequence) && sessions.hasLaterReply(session, sequence);
-  });
-  overtaken?.replyTargets.forEach((_kind, target, sequence) => {
-    target.rawReply(sequence, OVERTAKEN_REPLY);
+/** Answers the decided retries in a batch that a shard returns. Returns the other operations. */
+export function answerRetries(batch: Batch, applier: Applier): Batch {
+  const [decided, others] = divide(batch, (buffer, at) => replyTo(buffer, at, applier) !== null);
+  decided?.forEachStored((_kind, buffer, at, _length, target, sequence) => {
+    target.rawReply(sequence, replyTo(buffer, at, applier)!);
   });
   return others;
+}
+
+/** Returns null if the retry may continue in another shard. */
+function replyTo(
+  { bytes, view }: OperationBuffer,
+  at: number,
+  { sessions, context }: Applier,
+): Uint8Array | null {
+  const origin: OperationOrigin = { session: 0, sequence: 0, acknowledged: 0, protocol: 2 };
+  readOrigin(bytes, view, at, origin);
+  const stored = sessions.peekReply(origin.session, origin.sequence);
+  if (stored?.length === 0) {
+    const operation = bytes.subarray(at, at + operationLength(view, at));
+    return Buffer.from(`-${failureFor(REPLY_DISCARDED, operation).error}\r\n`);
+  }
+  if (stored !== null || context.semantics < Semantics.txnMarkers) return stored;
+  return sessions.hasLaterReply(origin.session, origin.sequence) ? OVERTAKEN_REPLY : null;
 }
 
 /** Fails the retries that a removed shard can no longer check. Returns the other operations. */

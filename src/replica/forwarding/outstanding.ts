@@ -142,11 +142,14 @@ export class OutstandingOperation implements ForwardedOperation {
 
   /**
    * Called before another attempt. A leader may have rejected an unanswered attempt and then run a
-   * later write of the client, in which case the shard must refuse this one.
+   * later write of the client, in which case the shard must refuse this one. A script is always
+   * marked, because only this shard may have its reply.
    */
   keepOrderOnRetry(): void {
-    if (!this.wasSent || this.attempts === 0 || this.queue.lastSentWrite <= this.sequence) return;
+    if (!this.wasSent || this.attempts === 0) return;
     if (!this.isWrite || !isClientSession(this.session)) return;
+    const isLast = this.queue.lastSentWrite <= this.sequence;
+    if (isLast && !isScripted(operationCommandId(viewOf(this.bytes), 0))) return;
     // The transport may still hold the bytes of the earlier attempt.
     this.bytes = Buffer.from(this.bytes);
     markOrderedRetry(this.bytes, 0);

@@ -4,12 +4,16 @@ import type { WriteMeter } from "../write-memory/write-meter.ts";
 import { MIB } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { copyBytes } from "../../base/bytes.ts";
+import { NO_SLOT } from "../../base/slot.ts";
+import { SEEDS_BYTES } from "../../commands/internal/script.ts";
 import { CommandId } from "../../commands/ids.ts";
 import {
   beginOperation,
   encodeOperation,
   OperationBuffer,
 } from "../../commands/internal/operation.ts";
+import { firstSlotOfEncoded } from "../../commands/internal/operation-keys.ts";
+import { Semantics } from "../../commands/semantics.ts";
 import type { Args } from "../../resp/args.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import type { ScriptMessage } from "./script-services.ts";
@@ -30,8 +34,6 @@ export function effectsTooLargeError(subject: "script" | "transaction" = "script
   const what = `its writes, messages and reply exceed ${most}`;
   return `ERR the ${subject} was aborted and had no effect: ${what}`;
 }
-
-const SEEDS_BYTES = 8;
 
 /**
  * The contexts in which the commands of scripts run. Their writes are tentative: they are rolled
@@ -81,6 +83,8 @@ export class ScriptProgress {
 export class Effects {
   seed1 = 0;
   seed2 = 0;
+  /** The slot with which the stored reply migrates. By default, it is that of the first write. */
+  #replySlot: number = NO_SLOT;
   messages: ScriptMessage[] = [];
   #messageBytes = 0;
   /** The encoded writes, each preceded by its length, like the arguments of an operation. */
@@ -91,9 +95,15 @@ export class Effects {
   begin(seed1: number, seed2: number): void {
     this.seed1 = seed1;
     this.seed2 = seed2;
+    this.#replySlot = NO_SLOT;
     this.#count = 0;
     this.#operations.recycle();
     this.dropMessages();
+  }
+
+  /** A retry of the operation looks for its reply at its first key, which it may not write. */
+  setReplySlot({ bytes, view }: OperationBuffer, at: number, { semantics }: CommandContext): void {
+    if (semantics >= Semantics.txnMarkers) this.#replySlot = firstSlotOfEncoded(bytes, view, at);
   }
 
   /** The size of the writes and messages. */
@@ -195,16 +205,18 @@ export class Effects {
   encode(into: OperationBuffer, reply: RespWriter): void {
     const { length } = reply;
     const operations = this.#operations;
-    const size = 4 + length + 4 + SEEDS_BYTES + operations.length;
+    const headBytes = SEEDS_BYTES + (this.#replySlot === NO_SLOT ? 0 : 2);
+    const size = 4 + length + 4 + headBytes + operations.length;
     let at = beginOperation(into, CommandId.effects, 0, 0, this.#count + 2, size);
     const { bytes, view } = into;
     view.setUint32(at, length, true);
     copyBytes(reply.bytes, reply.view, 0, bytes, view, at + 4, length);
     at += 4 + length;
-    view.setUint32(at, SEEDS_BYTES, true);
+    view.setUint32(at, headBytes, true);
     view.setUint32(at + 4, this.seed1);
     view.setUint32(at + 8, this.seed2);
-    at += 4 + SEEDS_BYTES;
+    if (headBytes > SEEDS_BYTES) view.setUint16(at + 4 + SEEDS_BYTES, this.#replySlot, true);
+    at += 4 + headBytes;
     copyBytes(operations.bytes, operations.view, 0, bytes, view, at, operations.length);
     into.length = at + operations.length;
     reply.drop(length);

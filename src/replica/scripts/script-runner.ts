@@ -295,6 +295,7 @@ export class ScriptRunner {
       logged,
       aborted.get(position),
     );
+    if (logged !== entry) this.effects.setReplySlot(buffer, at, writing);
     recording.sharedSource = pass.batch.sourceAt(buffer, at);
     writing.scripts = recording;
     if (aborted.has(position)) speculative.run(bytes, view, at, speculative.discardedReply);
