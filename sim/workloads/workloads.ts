@@ -194,6 +194,8 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     // Its values cannot be evicted, and would fill the memory before the final writes.
     evicts: false,
     limits: ["changeValueBytesMax", "standbyBatchBytes", "standbyWaitingBytesMax"],
+    // Lowering it would let the primary accept strings above the maximum size of a value.
+    keptLimits: ["messageBytesMax"],
     create: () => new StandbyWorkload(),
   },
   {

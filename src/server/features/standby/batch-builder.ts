@@ -218,9 +218,7 @@ export class BatchBuilder {
   #hasSpaceFor(command: readonly Uint8Array[] | null): boolean {
     const { count, buffer } = this.#batch;
     if (count === 0 || command === null) return true;
-    // A batch is stored as one value. Half of that limit leaves space for the encoding.
-    const bytesMax = Math.min(limits.transactionBytesMax, limits.valueBytesMax / 2);
-    return buffer.length + sizeOf(command) <= bytesMax;
+    return buffer.length + sizeOf(command) <= limits.transactionBytesMax;
   }
 
   #flush(): Promise<void> {
