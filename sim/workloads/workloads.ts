@@ -194,8 +194,9 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     // Its values cannot be evicted, and would fill the memory before the final writes.
     evicts: false,
     limits: ["changeValueBytesMax", "standbyBatchBytes", "standbyWaitingBytesMax"],
-    // Lowering it would let the primary accept strings above the maximum size of a value.
-    keptLimits: ["messageBytesMax"],
+    // A smaller message size lets the primary accept strings above the maximum size of a value. If
+    // positions are refreshed faster than a read takes, no empty read can confirm a promotion.
+    keptLimits: ["messageBytesMax", "feedIdleRefreshMs"],
     create: () => new StandbyWorkload(),
   },
   {
