@@ -58,8 +58,10 @@ export class ProgressCheck {
    * for each round trip, a follower outside the quorum falls behind without bound.
    */
   get #isBounded(): boolean {
-    const { bytesPerMs, hasCatchUpPhase, knobs } = this.#plan;
-    const isStopAndWait = knobs.entryBytesPerMessageMax === 1 && knobs.inflightMessagesMax === 1;
+    const { bytesPerMs, hasCatchUpPhase, knobs, workloads } = this.#plan;
+    const sendsSingleEntries =
+      knobs.entryBytesPerMessageMax === 1 || workloads.includes("long write");
+    const isStopAndWait = sendsSingleEntries && knobs.inflightMessagesMax === 1;
     return bytesPerMs === null && !hasCatchUpPhase && !isStopAndWait;
   }
 
