@@ -1,7 +1,6 @@
 // Tentative writes: a series of changes that `commit` makes final, or that `rollback` reverts with
 // an undo log. Scripts and atomic transactions run on them.
 import { RecordType, type Ref } from "./keyspace.ts";
-import { lastRootOf, setRoot } from "./collections/tree-roots.ts";
 import { invariant } from "../base/invariant.ts";
 import { linkExpiry, unlinkExpiry } from "./expiry/expiry-links.ts";
 import type { KeyspaceStore } from "./store.ts";
@@ -120,12 +119,7 @@ export function rollbackTentative(store: KeyspaceStore): void {
   store.isTentative = false;
   store.nodes.rollbackTentative();
   store.table.changes++;
-  const { arena, undo } = store;
-  // The undo passes through these records, and must not read their nodes, which have been freed.
-  for (const ref of undo.created) {
-    if (arena.isTree(ref) && arena.hasExpiringElements(ref))
-      setRoot(arena, ref, lastRootOf(arena.kindOf(ref)), 0);
-  }
+  const { undo } = store;
   for (let at = undo.length - 1; at >= 0; at--) undoChange(store, at);
   undo.clear();
   store.ignoresLocks = false;

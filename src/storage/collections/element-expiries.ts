@@ -9,7 +9,7 @@ import { SearchKey } from "./search-key.ts";
 import { TreeEditor } from "./tree-editor.ts";
 
 /** The time of a value that has no expiring elements left. It stays in the expiration index. */
-const NEVER: number = Number.MAX_SAFE_INTEGER;
+export const NEVER: number = Number.MAX_SAFE_INTEGER;
 
 /** The entry format of hash fields, both packed and in the primary tree. */
 export const HASH_FORMAT: EntryFormat = { hasKeys: true, hasValues: true };

@@ -1,6 +1,7 @@
 // Keeps the expiration index, the timetables of delayed stream entries and the per-database
 // counters up to date as records enter and leave their tables.
 import { NO_EXPIRY, RecordType, type Ref, SYSTEM_DATABASE } from "../keyspace.ts";
+import { NEVER } from "../collections/element-expiries.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { TWO_32, WORD_EXPIRY_HIGH, WORD_EXPIRY_LOW } from "../records/record.ts";
 import { UNIT_BYTES } from "../records/segments.ts";
@@ -13,10 +14,15 @@ const ENTRY_BYTES = 16;
  * Returns the time at which the index must process a record: the earliest expiration time of its
  * key and its elements.
  */
-export function dueAt({ arena, elementExpiries }: KeyspaceStore, ref: Ref): number {
+export function dueAt(
+  { arena, elementExpiries, isTentative, undo }: KeyspaceStore,
+  ref: Ref,
+): number {
   const expireAt = arena.expireAt(ref);
   if (!arena.hasExpiringElements(ref)) return expireAt;
-  const first = elementExpiries.earliest(ref);
+  // A rollback passes through the records that it discards. Their values may be half written, and
+  // their nodes have been freed.
+  const first = !isTentative && undo.created.has(ref) ? NEVER : elementExpiries.earliest(ref);
   return expireAt === NO_EXPIRY ? first : Math.min(expireAt, first);
 }
 
