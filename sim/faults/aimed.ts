@@ -70,11 +70,13 @@ function disruptCoordinator(context: FaultContext, random: SimRandom): ActiveFau
 }
 
 /** Stalls leaders in the middle of scripts, which then start again in a thread. */
-function slowScripts({ meter }: FaultContext, random: SimRandom): ActiveFault {
+function slowScripts({ meter, fleet }: FaultContext, random: SimRandom): ActiveFault {
   const arm = (left: number): (() => void) => meter.arm({ name: "scripts.run", left, strike });
   let disarm = arm(1);
   function strike(process: SimProcess): void {
-    process.stallAtClockRead(random.between(...SCRIPT_CLOCK_READS), SCRIPT_STALL_MS);
+    // The reference of the equivalence workload reaches the failpoint too.
+    if (fleet.machines.some(({ host }) => host === process.host))
+      process.stallAtClockRead(random.between(...SCRIPT_CLOCK_READS), SCRIPT_STALL_MS);
     // The meter also counts the current hit for a trigger that is armed during it.
     disarm = arm(1 + random.between(...SCRIPT_RUNS_BETWEEN_STALLS));
   }

@@ -18,6 +18,10 @@ export class ScriptBudget {
   interruption: () => string | null = () => null;
   #left = STEPS_PER_CHECK;
 
+  reset(): void {
+    this.#left = STEPS_PER_CHECK;
+  }
+
   /**
    * Checks for an interruption immediately.
    *

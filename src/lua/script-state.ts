@@ -113,7 +113,8 @@ export class ScriptState {
     this.calls.protocol = 2;
     this.replies.protocol = 2;
     this.#longestBytes = 0;
-    if (this.#steps === HOOK_STEPS) return;
+    // Restart the counts, so that the checks of a script do not depend on earlier scripts.
+    this.lua.budget.reset();
     this.#setSteps(this.lua.state, HOOK_STEPS);
   }
 
