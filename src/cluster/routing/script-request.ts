@@ -1,6 +1,8 @@
 // Runs scripts in the one shard that owns their declared keys. If the first script uses undeclared
 // keys of other shards, it has no effect and reports them, so that the caller can run it as a
 // cross-shard transaction.
+import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
+import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
 import { encodeOperation, OperationBuffer } from "../../commands/internal/operation.ts";
 import { scriptPipelineCommand } from "../../commands/internal/script.ts";
 import { readUndeclared } from "../../commands/internal/txn-format.ts";
@@ -109,7 +111,12 @@ export class ScriptRequest implements ReplyTarget {
     this.rawReply(sequence, this.#writer.take(), isRead);
   }
 
-  rawReply(_sequence: number, bytes: Uint8Array, isRead?: boolean): void {
+  rawReply(first: number, bytes: Uint8Array, isRead?: boolean): void {
+    // Without the stored reply, it is unknown how many of the scripts have run.
+    if (this.isPipeline && Buffer.compare(bytes, REPLY_NOT_STORED) === 0) {
+      this.failReply(first, REPLY_DISCARDED);
+      return;
+    }
     const replies = this.#repliesIn(bytes);
     const undeclared = readUndeclared(replies[0]!);
     const answered = undeclared === null ? replies.length : 0;

@@ -92,6 +92,7 @@ export class OperationRunner implements NonKeyspaceState {
     context.localSession = null;
     context.keyspace.keepsFieldOrder = header.semantics >= Semantics.hashInsertionOrder;
     this.sessions.isStrict = header.semantics >= Semantics.exactlyOnceRetries;
+    this.sessions.keepsRejections = header.semantics >= Semantics.txnMarkers;
     if (header.hlcMs > this.hlcMs) this.hlcMs = header.hlcMs;
     this.advanceClock(header.timeMs);
   }

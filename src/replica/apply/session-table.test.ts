@@ -1,7 +1,7 @@
 // Tests that the session table applies retried writes exactly once.
 import { describe, expect, test } from "vitest";
 import { SessionTable } from "./session-table.ts";
-import { limits } from "../../base/limits/limits.ts";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { readSessions } from "./session-format.ts";
 
 const REPLY = Uint8Array.from(Buffer.from(":1\r\n"));
@@ -159,4 +159,17 @@ describe("SessionTable", () => {
     table.sweep(overMs + 100_000);
     expect(table.bytes).toBe(0);
   });
+});
+
+test.each([
+  ["an error", `-OOM ${"x".repeat(300)}\r\n`, `-OOM ${"x".repeat(249)}\r\n`],
+  ["undeclared keys", `\x06\x00${"x".repeat(300)}`, "\x06\x01"],
+])("a retry is not reported as executed if there was no space for %s", (_, reply, stored) => {
+  changeLimits({ longRepliesBytesMax: 100 });
+  const table = new SessionTable();
+  table.keepsRejections = true;
+  table.checkIn(1, 0, 0, 0);
+  table.store(1, 0, Buffer.from(reply));
+  changeLimits({});
+  expect(Buffer.from(table.peekReply(1, 0)!).toString()).toBe(stored);
 });

@@ -5,6 +5,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { NO_SLOT, SLOT_COUNT } from "../../base/slot.ts";
 import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
+import { packUndeclared, TxnStatus } from "../../commands/internal/txn-format.ts";
 import { EndedSessions } from "./ended-sessions.ts";
 import {
   splitSessions,
@@ -43,6 +44,7 @@ export type SessionLookup =
   | { readonly kind: "duplicate"; readonly reply: Uint8Array }
   | { readonly kind: "forgotten" };
 
+const MINUS = 0x2d;
 const EMPTY_REPLY = new Uint8Array(0);
 const NO_SLOTS = new Float64Array(0);
 const NEW: SessionLookup = { kind: "new" };
@@ -66,6 +68,8 @@ export class SessionTable {
    * oldest reply does not let a retry run again. Older entries must replay as they first did.
    */
   isStrict = false;
+  /** True for entries with `Semantics.txnMarkers` or later. See `#substituteFor`. */
+  keepsRejections = false;
   readonly #base: SessionTable | null;
 
   /**
@@ -231,11 +235,19 @@ export class SessionTable {
     const isKept =
       reply.length <= SHORT_REPLY_BYTES_MAX ||
       this.#replyBytes + reply.length <= limits.longRepliesBytesMax;
-    const kept = { bytes: isKept ? reply : REPLY_NOT_STORED, slot };
+    const kept = { bytes: isKept ? reply : this.#substituteFor(reply), slot };
     record.replies.set(sequence, kept);
     record.sequenceMax = Math.max(record.sequenceMax, sequence);
     this.#count(kept, 1);
     if (record.replies.size > limits.repliesPerSessionMax) this.#discardOldest(record);
+  }
+
+  /** Shortens a reply. `REPLY_NOT_STORED` would be false for an operation that had no effect. */
+  #substituteFor(reply: Uint8Array): Uint8Array {
+    if (!this.keepsRejections) return REPLY_NOT_STORED;
+    if (reply[0] === TxnStatus.undeclared) return packUndeclared({ keys: [], wantsAll: true });
+    if (reply[0] !== MINUS) return REPLY_NOT_STORED;
+    return Uint8Array.of(...reply.subarray(0, SHORT_REPLY_BYTES_MAX - 2), ...reply.subarray(-2));
   }
 
   #discardOldest(record: SessionRecord): void {
