@@ -72,7 +72,7 @@ type SimulatedBug = Exclude<
 /** The run that finds each bug. */
 export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> = {
   staleReadUsesFirstShard: {
-    seed: 44,
+    seed: 4,
     short: true,
     workload: "read modes",
     rule: "reads honor their mode",
@@ -279,7 +279,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EQUAL_STATES,
     equivalents: [{ rule: SINGLE_NODE, reason: "A client can receive the wrong reply first." }],
   },
-  resentReadSeesLaterWrite: { seed: 33, short: true, workload: "equivalence", rule: SINGLE_NODE },
+  resentReadSeesLaterWrite: { seed: 17, short: true, workload: "equivalence", rule: SINGLE_NODE },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
     seed: 1,
@@ -294,7 +294,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   clockUpperBoundIgnored: byScenario("clock behind", 8, "expiring strings are linearizable"),
   // With these two, all shards drop their parts, so an acknowledged transaction is lost as a whole.
   runningTxnReportedEnded: byScenario("slow commit", 9, EXACTLY_ONCE),
-  txnCommittedByOtherLeader: byScenario("late commit", 1, EXACTLY_ONCE),
+  txnCommittedByOtherLeader: byScenario("late commit", 7, EXACTLY_ONCE),
   abortOnUnknownCommit: byScenario("unknown commit", 1, SERIALIZABLE),
   earlierStepAttemptsIgnored: {
     ...byScenario("unknown commit", 1, EXACTLY_ONCE),
@@ -313,7 +313,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
   clockSkewUnbounded: byScenario("wrong clock", 8, "clock skew affects only the node's shards"),
   restoreDropsPendingTxn: {
-    seed: 1,
+    seed: 3,
     commands: 60,
     workload: "backup",
     fault: "skew",
