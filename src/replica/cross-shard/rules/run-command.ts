@@ -51,7 +51,7 @@ export function runLoggingMisses(data: ShardedData, call: ClientCall): Uint8Arra
   const run = new CommandRun(data, call, missed);
   const isDivided = needsRule(data, call);
   const reply = isDivided ? runRule(run) : data.call(call);
-  // An undivided write reports its own misses when its part runs.
+  // A write whose keys are in one shard emits its keymiss events when that shard applies it.
   if (!isDivided && !run.isWrite) run.keepLastMisses();
   if (missed.length === 0) return reply;
   // The keys are only certain to be missing before the command's writes.
