@@ -364,22 +364,17 @@ test("a transfer completes after a wait for space that outlasts the pin", async 
   expect(await listsOf(standby)).toEqual(["b,marker", [], LONG_LIST]);
 });
 
-/** Starts a standby of a primary whose keys `a` and `b` are replaced by `replace`. */
-async function withBusyKeys(fill: string) {
+/** Starts a standby of a primary whose `keys` are replaced by `replace`. */
+async function withBusyKeys(fill: string, keys = ["a", "b"]) {
   const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb");
   const standby = await primary.addCluster(1);
   standby.fleet.machines[0]!.host.storage.latencyMs = { min: 20, max: 30 };
-  await run(primary, [fill, "COPY source a", "COPY source b"]);
+  const copies = keys.map((key) => `COPY source ${key} REPLACE`);
+  await run(primary, [fill, ...copies]);
   await follow(standby, primary);
-  const replace = async (): Promise<void> => {
-    await run(primary, [
-      "MULTI",
-      "INCR turn",
-      "COPY source a REPLACE",
-      "COPY source b REPLACE",
-      "EXEC",
-    ]);
-    await primary.advance(10);
+  const replace = async (pauseMs = 10, ...more: string[]): Promise<void> => {
+    await run(primary, ["MULTI", "INCR turn", ...more, ...copies, "EXEC"]);
+    await primary.advance(pauseMs);
   };
   return { primary, standby, replace };
 }
@@ -403,8 +398,33 @@ test.each([
   expect(hasPins(primary)).toBe(false);
 });
 
+test.each([
+  ["lists", BUSY_LIST],
+  ["strings", `SET source ${"x".repeat(4_000)}`],
+])("a standby becomes and stays readable with 20 busy %s", async (type, fill) => {
+  // The values outgrow a batch, and their transfer outlasts an idle pin.
+  const lower = { transactionBytesMax: 16_384, valueTransferIdleMsMax: 100 };
+  changeLimits({ ...LIMITS, ...lower, valueBytesMax: 1 << 20, standbyBatchBytes: 2_048 });
+  const keys = Array.from({ length: 20 }, (__, at) => `busy${at}`);
+  const { primary, standby, replace } = await withBusyKeys(fill, keys);
+  const script = `for _, key in ipairs(KEYS) do
+    if redis.call('DUMP', key) ~= redis.call('DUMP', 'source') then return key end
+  end return redis.call('GET', 'turn')`;
+  const seen: string[] = [];
+  for (let turn = 0; turn < 120 && seen.length < 4; turn++) {
+    const change = `${type === "lists" ? "LSET" : "SETRANGE"} source 0 ${turn}`;
+    await replace(30, change, "COPY source new", "RENAME new busy0");
+    const reply = ((await standby.send("EVAL_RO", script, "20", ...keys)) as string).split(" ")[0]!;
+    if (reply !== seen.at(-1)) seen.push(reply);
+  }
+  expect(seen.join(" ")).toMatch(/^LOADING( \d+){3}$/);
+  await catchUp(standby, primary);
+  expect(await standby.send("DUMP", "busy19")).toEqual(await standby.send("DUMP", "source"));
+  expect([await standby.send("DBSIZE"), hasPins(primary)]).toEqual(["23", false]);
+});
+
 test("a standby reports too many busy keys until it is consistent", async () => {
-  changeLimits({ ...LIMITS, standbyPinnedKeysMax: 1 });
+  changeLimits({ ...LIMITS, standbyPinnedKeysMax: 1, standbyRefetchesMax: 2 });
   const { primary, standby, replace } = await withBusyKeys(BUSY_LIST);
   const problem = () => standby.fleet.machines[0]!.server!.resp.standby!.report().problem;
   for (let turn = 0; turn < 250 && problem() === null; turn++) await replace();

@@ -5,6 +5,8 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 export type StandbyLimit =
   | "standbyBatchBytes"
   | "standbyPinnedKeysMax"
+  | "standbyPinnedBytesMax"
+  | "standbyRefetchesMax"
   | "standbyWaitingBytesMax"
   | "standbyHeartbeatMs"
   | "standbyRetryMs"
@@ -32,10 +34,23 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     simulatedRange: [KIB, 16 * KIB],
   },
   standbyPinnedKeysMax: {
-    value: 8,
+    value: 1_024,
     unit: "number",
     description: "Large, frequently replaced values that a standby fetches at the same moment.",
     whenExceeded: "The standby may not reach a consistent state, and then reports that problem.",
+  },
+  standbyPinnedBytesMax: {
+    value: 1_024 * MIB,
+    unit: "bytes",
+    description:
+      "Memory for the strings and JSON documents that a standby fetches at the same moment.",
+    whenExceeded: "The standby may not reach a consistent state, and then reports that problem.",
+  },
+  standbyRefetchesMax: {
+    value: 16,
+    unit: "number",
+    description: "Attempts of a standby to fetch frequently replaced values in a consistent state.",
+    whenExceeded: "The standby reports the problem, and keeps trying.",
   },
   standbyWaitingBytesMax: {
     value: 32 * MIB,
@@ -86,9 +101,10 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     simulatedRange: [1, 200],
   },
   valueTransfersMax: {
-    value: 16,
+    value: 4_096,
     unit: "number",
-    description: "Large collections that a node sends to standby clusters at the same time.",
+    description:
+      "Large collections that a node keeps pinned for standby clusters at the same time.",
     whenExceeded: "The request fails with `TRYAGAIN`, and the standby retries.",
     simulatedRange: [2, 4],
   },

@@ -21,9 +21,12 @@ export interface PartQuery {
   readonly index: number;
   /** Identifies the transfer among those of the requesting node. */
   readonly transfer: number;
-  /** Starts at 1, and increases by one. 0 ends the transfer. */
+  /** Starts at 1, and increases by one. 0 ends the transfer. See also {@link RENEW_PART}. */
   readonly part: number;
 }
+
+/** The part number that only restarts the idle time of a transfer. */
+export const RENEW_PART: number = 2 ** 32 - 1;
 
 interface OpenTransfer {
   readonly applier: Applier;
@@ -56,6 +59,10 @@ export class ValueParts {
     const transfer = this.#open.get(name);
     if (transfer === undefined) {
       return query.part === 1 ? unlessCorrupt(() => this.#begin(name, query)) : null;
+    }
+    if (query.part === RENEW_PART) {
+      this.#renew(name, transfer);
+      return NO_PARTS;
     }
     if (this.#applierOf(query) === transfer.applier) await transfer.value.readAhead();
     if (this.#applierOf(query) !== transfer.applier) this.#end(name);
@@ -101,13 +108,17 @@ export class ValueParts {
 
   #next(name: string, transfer: OpenTransfer): Uint8Array | null {
     const part = unlessCorrupt(() => encodePart(transfer));
-    const { scheduler } = this.#node.environment;
     failpoints.reached?.("standby.part.read");
     transfer.nextPart++;
-    transfer.timer?.cancel();
     if (part === null || part.isLast) this.#end(name);
-    else transfer.timer = scheduler.after(limits.valueTransferIdleMsMax, () => this.#end(name));
+    else this.#renew(name, transfer);
     return part?.bytes ?? null;
+  }
+
+  #renew(name: string, transfer: OpenTransfer): void {
+    const { scheduler } = this.#node.environment;
+    transfer.timer?.cancel();
+    transfer.timer = scheduler.after(limits.valueTransferIdleMsMax, () => this.#end(name));
   }
 
   #end(name: string): void {

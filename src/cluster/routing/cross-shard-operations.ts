@@ -35,9 +35,26 @@ const PIPELINE_ATTEMPTS_MAX = 6;
 /** The outcome of a pipeline. Unless it is `answered`, none of the operations was executed. */
 export type PipelineOutcome = "answered" | "notDone" | "tooLarge";
 
+/** Runs an operation as a transaction, and repeats it a few times if its slots are migrating. */
+export async function runAsTransaction(
+  { gateway, migrationPauses }: CrossShardServices,
+  map: SlotMap,
+  operation: CrossShardOperation,
+): Promise<CrossShardOutcome> {
+  const attempt = (): Promise<CrossShardOutcome> => {
+    const owners = slotOwnersOf(map);
+    return migrationPauses.during(operation, owners, gateway.run(operation, owners));
+  };
+  let outcome = await attempt();
+  for (let tries = 1; outcome.outcome === "again" && tries < PIPELINE_ATTEMPTS_MAX; tries++) {
+    outcome = await attempt();
+  }
+  return outcome;
+}
+
 /** Runs operations as one cross-shard transaction, and answers each of them. */
 export async function runPipeline(
-  { gateway, migrationPauses }: CrossShardServices,
+  services: CrossShardServices,
   map: SlotMap,
   operations: readonly QueuedOperation[],
   budgetCode: number,
@@ -54,14 +71,7 @@ export async function runPipeline(
     budgetCode,
     writers: writersOf(operations),
   };
-  const attempt = (): Promise<CrossShardOutcome> => {
-    const owners = slotOwnersOf(map);
-    return migrationPauses.during(operation, owners, gateway.run(operation, owners));
-  };
-  let outcome = await attempt();
-  for (let tries = 1; outcome.outcome === "again" && tries < PIPELINE_ATTEMPTS_MAX; tries++) {
-    outcome = await attempt();
-  }
+  const outcome = await runAsTransaction(services, map, operation);
   if (outcome.outcome === "again") return "notDone";
   if (outcome.outcome === "notDone") return outcome.isTooLarge === true ? "tooLarge" : "notDone";
   if (outcome.outcome !== "done") {

@@ -19,11 +19,15 @@ import type { TxnRun } from "./txn-run.ts";
 const OK = Buffer.from("+OK\r\n");
 const NO_OPERATION = encodedOperation(rawReplyCommand.id, 0, argsOf(["", ""]));
 
-/**
- * Returns the reply of `kvorum.follow`. If a change fails, other shards still apply their later
- * changes, up to the next flush or swap.
- */
+/** Returns the reply of `kvorum.follow`. If a change fails, all changes are rolled back. */
 export function replicateAcrossShards(run: TxnRun, args: Args): Uint8Array {
+  const savepoint = run.savepoint();
+  const failure = applyUntilFailure(run, args);
+  if (failure !== undefined) run.rollBackTo(savepoint);
+  return failure ?? OK;
+}
+
+function applyUntilFailure(run: TxnRun, args: Args): Uint8Array | undefined {
   const waiting: NumberedChange[] = [];
   for (const change of readNumberedChanges(args)) {
     const call = decodeCall(change.operation, 2);
@@ -39,7 +43,7 @@ export function replicateAcrossShards(run: TxnRun, args: Args): Uint8Array {
     for (const shard of run.allShards()) run.callShard(shard, call);
     waiting.push({ ...change, operation: NO_OPERATION });
   }
-  return applyByShard(run, waiting) ?? OK;
+  return applyByShard(run, waiting);
 }
 
 /** Returns the reply that reports the earliest failure, if there is one. */

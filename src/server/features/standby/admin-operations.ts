@@ -17,6 +17,7 @@ import {
   type PrimaryConfig,
   SUPERSEDED,
   recoveryPointOf,
+  rejectsReads,
   CONFIRMATION_KEY,
 } from "./standby-state.ts";
 import { hostName, isPrimaryBusy, PrimaryLink } from "./primary-link.ts";
@@ -78,7 +79,8 @@ export async function startStandby(server: RespServer, source: PrimaryConfig): P
     } else if (state.stage === "promoting")
       throw rejection("this standby cluster is being promoted");
     else if (state.sourceId === sourceId) {
-      await store.put({ ...state, ...resumed, followerId }, { source });
+      const reads = { isLoading: rejectsReads(state), isStopChecked: false };
+      await store.put({ ...state, ...resumed, ...reads, followerId }, { source });
     } else {
       const how = "Promote this cluster and delete its data first";
       throw rejection(
@@ -144,7 +146,13 @@ export async function promote(server: RespServer, isForced: boolean): Promise<Pr
           `complete, or ${USE_FORCE}`,
       );
     const isWhole = state.isWhole && state.stage !== "stopped";
-    await store.put({ ...state, stage: "promoting", isForced, isWhole });
+    await store.put({
+      ...state,
+      stage: "promoting",
+      isForced,
+      isWhole,
+      isLoading: rejectsReads(state),
+    });
   });
   const state = await waitFor(server, limits.promoteMsMax, ({ stage }) => stage !== "promoting");
   if (state.stage === "stopped") requirePromotable(state, false);

@@ -12,9 +12,9 @@ import {
   type StandbyPosition,
   timeOf,
 } from "./standby-state.ts";
-import { type FetchedParts, byteArgsOf } from "./primary-link.ts";
+import { type ValuePart, byteArgsOf } from "./primary-link.ts";
 import { TxnJoiner } from "./txn-joiner.ts";
-import { ValueFetcher, type ValueSource } from "./value-fetcher.ts";
+import { sizeOf, ValueFetcher, type ValueSource } from "./value-fetcher.ts";
 
 /** Stores a batch and applies it. */
 type StoreBatch = (batch: BatchWriter, position: StandbyPosition) => Promise<void>;
@@ -23,8 +23,13 @@ export interface StagedValue {
   readonly name: string;
   readonly bytes: number;
 }
-/** Assembles a collection under a temporary key in the slot of `key`. */
-type StageValue = (database: number, key: Uint8Array, value: FetchedParts) => Promise<StagedValue>;
+/** The commands that build a value, and the expiration time that it gets afterward, or 0. */
+export interface ValueToStage {
+  readonly expireAtMs: number;
+  readonly parts: AsyncIterable<ValuePart> | Iterable<ValuePart>;
+}
+/** Assembles a value under a temporary key in the slot of `key`. */
+type StageValue = (database: number, key: Uint8Array, value: ValueToStage) => Promise<StagedValue>;
 
 export class BatchBuilder {
   readonly #link: ValueSource;
@@ -136,6 +141,11 @@ export class BatchBuilder {
     return !joiner.isExhausted;
   }
 
+  /** See {@link ValueFetcher.renew}. */
+  renewPins(nowMs: number): Promise<void> {
+    return this.#values.renew(nowMs);
+  }
+
   #onCaughtUp(): void {
     this.#ahead = [];
     // A new reader assumes that an inconsistent position is inside a transaction.
@@ -167,6 +177,14 @@ export class BatchBuilder {
     const { version } = fetched;
     const readMs = await this.#link.nowMs();
     if ("parts" in fetched) await this.#addInParts(event, key, fetched);
+    // Several large values would outgrow the batch, and reads would then be rejected.
+    else if (
+      this.#isJoining &&
+      version !== null &&
+      this.#link.allowsStaging &&
+      !this.#batch.affectsAllKeys
+    )
+      await this.#addInParts(event, key, asOnePart(fetched.command));
     else {
       if (!this.#hasSpaceFor(fetched.command)) await this.#flush();
       this.#add({ ...event, command: fetched.command });
@@ -175,7 +193,7 @@ export class BatchBuilder {
     this.#ahead = [...this.#ahead, { database, key: base64Of(key), version, readMs, isReached }];
   }
 
-  async #addInParts(event: FeedEvent, key: Uint8Array, value: FetchedParts): Promise<void> {
+  async #addInParts(event: FeedEvent, key: Uint8Array, value: ValueToStage): Promise<void> {
     // The values that the temporary keys replace are freed only when the batch is applied.
     const hasSpace = this.#isInTransaction || this.#stagedBytes <= limits.valueBytesMax;
     // The start of a transaction waits for the value, unless it would remove the temporary key.
@@ -233,8 +251,9 @@ export class BatchBuilder {
   }
 }
 
-function sizeOf(command: readonly Uint8Array[]): number {
-  return command.reduce((sum, { length }) => sum + length, 0);
+/** Turns a `SET` or `RESTORE`, which includes the expiration time, into a single part. */
+function asOnePart(command: readonly Uint8Array[]): ValueToStage {
+  return { expireAtMs: 0, parts: [[command.map((word, at) => (at === 1 ? null : word))]] };
 }
 
 function base64Of(key: Uint8Array): string {

@@ -6,6 +6,7 @@ import { limits } from "../../../base/limits/limits.ts";
 import { bytesText } from "../../../base/sizes.ts";
 import { slotOfKey } from "../../../base/slot.ts";
 import { matchesArity } from "../../../commands/arguments.ts";
+import { CommandId } from "../../../commands/ids.ts";
 import type { NumberedChange } from "../../../commands/internal/standby-changes.ts";
 import { usesUndeclaredKeys, visitSlots } from "../../../commands/internal/operation-keys.ts";
 import {
@@ -163,6 +164,15 @@ export function roundsOf(changes: ChangeGroup, shardOf: (slot: number) => number
     } else waiting.push(transaction);
   }
   return [...rounds, groupsOf(waiting, shardOf)];
+}
+
+/** Whether a change that depends on the data follows another change of its transaction. */
+export function canFailMidTransaction(changes: ChangeGroup): boolean {
+  return changes.some(({ operation }, index) => {
+    if (changes[index - 1]?.more !== true) return false;
+    const id = operationCommandId(viewOf(operation), 0);
+    return id !== CommandId.set && id !== CommandId.del;
+  });
 }
 
 function transactionsOf(changes: ChangeGroup): ChangeGroup[] {

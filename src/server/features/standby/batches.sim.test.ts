@@ -33,13 +33,17 @@ function changesOf(first: number, ...lines: string[]): StoredChange[] {
 }
 
 function writerAt(cluster: ShardedCluster, machine: number, commandTxns = false) {
-  const { router, replicas, level } = cluster.nodeOf(machine);
+  const { replicas, level } = cluster.nodeOf(machine);
   if (commandTxns) overrideFeatures(level, { commandTxns, leaderCoordination: true });
   const id = replicas.identities.allocate("following");
-  const writer = new StandbyApplier(router, id, (slot) => router.map.ownerOf(slot));
+  const writer = new StandbyApplier(cluster.nodeOf(machine), id);
   return (changes: readonly StoredChange[], skipsFailures = false) =>
     cluster.world.settle(
-      writer.apply(changes, { skipsFailures, beforeDividing: async () => {} }),
+      writer.apply(changes, {
+        isReadable: true,
+        beforeSkipping: skipsFailures ? async () => {} : null,
+        rejectReads: async () => {},
+      }),
       60_000,
     );
 }
@@ -94,7 +98,7 @@ describe("a batch", () => {
     const apply = writerAt(cluster, 1, true);
     const [a, b] = [cluster.keyIn(1), cluster.keyIn(2)];
     await apply(changesOf(1, `SET ${a} ${"x".repeat(5000)}`));
-    const submit = vi.spyOn(cluster.nodeOf(1).router, "submit");
+    const submit = vi.spyOn(cluster.nodeOf(1).transactions.gateway, "run");
     await apply(changesOf(2, `APPEND ${a} y +`, `APPEND ${b} y`));
     expect(submit).toHaveBeenCalledOnce();
     const lines = [`APPEND ${a} z +`, `RPUSH ${b} 1 +`, `SADD ${a} 1 +`, `APPEND ${b} z`];

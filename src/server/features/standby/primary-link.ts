@@ -3,6 +3,7 @@
 import { codeOf, DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
+import { RENEW_PART } from "../../../cluster/changefeed/value-parts.ts";
 import { LEVEL_COMMAND_TXNS, LEVEL_VALUE_PARTS } from "../../../cluster/feature-level.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { errorCodeOf } from "../../../resp/error-replies.ts";
@@ -86,6 +87,8 @@ export interface FetchedParts {
   /** Unix ms, or 0 for no expiration. */
   readonly expireAtMs: number;
   readonly parts: AsyncIterable<ValuePart>;
+  /** Restarts the idle time of the primary's pin. Returns false if the parts are lost. */
+  readonly renew: () => Promise<boolean>;
 }
 
 /**
@@ -270,6 +273,11 @@ export class PrimaryLink {
     return sibling;
   }
 
+  /** A reader of an earlier release would not delete a temporary key after an interruption. */
+  get allowsStaging(): boolean {
+    return this.#server.level.has(LEVEL_VALUE_PARTS);
+  }
+
   closeSiblings(): void {
     for (const sibling of this.#siblings.splice(0)) sibling.close();
   }
@@ -281,11 +289,11 @@ export class PrimaryLink {
 
   /** Returns null if the key has no parts, or if either cluster does not support them yet. */
   async #readInParts(database: number, key: Uint8Array): Promise<FetchedParts | null> {
-    // A reader of an earlier release would not delete the temporary key after an interruption.
-    if (!this.#server.level.has(LEVEL_VALUE_PARTS)) return null;
+    if (!this.allowsStaging) return null;
     let number = 0;
+    const send = (part: number) => this.#send(["KV.FOLLOW", "PART", `${database}`, key, `${part}`]);
     const request = (): Promise<ReplyValue> => {
-      const reply = this.#send(["KV.FOLLOW", "PART", `${database}`, key, `${++number}`]);
+      const reply = send(++number);
       if (this.#feedLink === null) return reply;
       // The primary holds changes only while the connection that reads them is active.
       return Promise.all([reply, this.#feedLink.check(null)]).then(([part]) => part);
@@ -293,9 +301,11 @@ export class PrimaryLink {
     const first = await request();
     // The rules of a user from an earlier release may list only the commands of that release.
     if (first.kind === "error" && ["ERR", "NOPERM"].includes(errorCodeOf(first.text))) return null;
-    const [version, expiry] = itemsOf(this.#valueOf(first)).map(textOf);
+    const [version, expiry, more] = itemsOf(this.#valueOf(first)).map(textOf);
     if (version === undefined) return null;
-    return { version, expireAtMs: Number(expiry), parts: this.#partsFrom(first, request) };
+    const renew = async (): Promise<boolean> =>
+      more === "0" || (await send(RENEW_PART)).kind === "array";
+    return { version, expireAtMs: Number(expiry), parts: this.#partsFrom(first, request), renew };
   }
 
   async *#partsFrom(

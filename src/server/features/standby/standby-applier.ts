@@ -1,39 +1,48 @@
 // Applies the changes of a stored batch to the standby's shards. This is idempotent, so any node
 // may do it at any time.
 import { DbError } from "../../../base/errors.ts";
+import type { KvorumNode } from "../../../cluster/node.ts";
+import { runAsTransaction } from "../../../cluster/routing/cross-shard-operations.ts";
 import {
   replicateArguments,
   replicateCommand,
 } from "../../../commands/internal/standby-changes.ts";
+import { encodedOperation } from "../../../commands/internal/operation.ts";
+import { Evaluator } from "../../../replica/cross-shard/evaluator.ts";
 import { errorOf, type Failure, type Outcome } from "../../../replica/outcome.ts";
 import { itemsOf, ReplyReader, textOf } from "../../../resp/reply-reader.ts";
-import { type Backend, RawReplyTarget } from "../../core/backend.ts";
+import { RawReplyTarget } from "../../core/backend.ts";
 import {
   CANNOT_FOLLOW,
+  canFailMidTransaction,
   halvesOf,
   roundsOf,
   type StoredChange,
   describeStoredChange,
 } from "./batch.ts";
 
+const OK = Buffer.from("+OK\r\n");
+
 interface ApplyOptions {
-  /** Whether to skip a change that fails. */
-  readonly skipsFailures: boolean;
-  /** Awaited before a transaction that is too large for one write is applied in several. */
-  readonly beforeDividing: () => Promise<void>;
+  /** Whether clients can read. If they cannot, the shards need not advance together. */
+  readonly isReadable: boolean;
+  /** Awaited before a change that has failed is skipped. If null, such a change throws. */
+  readonly beforeSkipping: (() => Promise<void>) | null;
+  /** Awaited before a transaction is divided, and after a failure that was not rolled back. */
+  readonly rejectReads: () => Promise<void>;
 }
+
+type ApplierNode = Pick<KvorumNode, "replicas" | "router" | "transactions">;
 
 export class StandbyApplier extends RawReplyTarget {
   readonly isUnordered = true;
-  readonly #backend: Backend;
-  readonly #shardOf: (slot: number) => number;
+  readonly #node: ApplierNode;
   readonly #open = new Map<number, (outcome: Outcome) => void>();
   #nextSequence = 0;
 
-  constructor(backend: Backend, sessionId: number, shardOf: (slot: number) => number) {
+  constructor(node: ApplierNode, sessionId: number) {
     super(2, sessionId);
-    this.#backend = backend;
-    this.#shardOf = shardOf;
+    this.#node = node;
   }
 
   /**
@@ -43,18 +52,30 @@ export class StandbyApplier extends RawReplyTarget {
    *   rejects the write.
    */
   async apply(changes: readonly StoredChange[], options: ApplyOptions): Promise<void> {
-    for (const groups of roundsOf(changes, this.#shardOf)) {
-      const all = await Promise.allSettled(groups.map((group) => this.#run(group, options)));
+    if (changes.length === 0) return;
+    const { router, transactions } = this.#node;
+    // Below feature level 14, a cross-shard transaction would copy the values of all changed keys.
+    const isAtomic = options.isReadable && transactions.gateway.logsCommands;
+    const rounds = isAtomic ? [[changes]] : roundsOf(changes, (slot) => router.map.ownerOf(slot));
+    for (const groups of rounds) {
+      const all = await Promise.allSettled(
+        groups.map((group) => this.#run(group, options, isAtomic)),
+      );
       for (const each of all) if (each.status === "rejected") throw each.reason;
     }
   }
 
-  async #run(group: readonly StoredChange[], options: ApplyOptions): Promise<void> {
-    const outcome = await this.#submit(group);
+  async #run(
+    group: readonly StoredChange[],
+    options: ApplyOptions,
+    isAtomic: boolean,
+  ): Promise<void> {
+    const rollsBack = isAtomic && canFailMidTransaction(group) && !this.#passesDryRun(group);
+    const outcome = await (rollsBack ? this.#transact(group) : this.#submit(group));
     if (outcome.outcome !== "done") {
       if (group.length === 1 || outcome.isTooLarge !== true) throw errorOf(outcome);
       const halves = halvesOf(group);
-      if (halves[0].at(-1)!.more) await options.beforeDividing();
+      if (halves[0].at(-1)!.more) await options.rejectReads();
       for (const half of halves) await this.apply(half, options);
       return;
     }
@@ -66,18 +87,63 @@ export class StandbyApplier extends RawReplyTarget {
     if (reply.kind !== "array") return;
     const [number, error] = itemsOf(reply).map(textOf);
     const index = group.findIndex((change) => change.number === Number(number));
-    if (options.skipsFailures) return this.apply(group.slice(index + 1), options);
+    if (options.beforeSkipping !== null) {
+      await options.beforeSkipping();
+      // The earlier changes may have been rolled back.
+      await this.apply(group.slice(0, index), options);
+      return this.apply(group.slice(index + 1), options);
+    }
+    const isWhole = rollsBack || (isAtomic && group[index - 1]?.more !== true);
+    if (!isWhole) await options.rejectReads();
     throw new DbError(
       CANNOT_FOLLOW,
       `${describeStoredChange(group[index]!)} failed on the standby cluster: ${error}`,
     );
   }
 
+  /** Saves a single-shard standby the transaction. No other writer can change the result. */
+  #passesDryRun(group: readonly StoredChange[]): boolean {
+    const { router, replicas } = this.#node;
+    const replica = router.map.only?.replica;
+    if (replica?.serving !== true || replica.raft.isStateLost) return false;
+    const { applier } = replica;
+    if (applier.keyspace.ownership.hasLocks) return false;
+    const operation = encodedOperation(replicateCommand.id, 0, replicateArguments(group));
+    const pinned = { timeMs: 0, workMax: replicas.workMax, semantics: replicas.semantics };
+    const evaluator = Evaluator.on({ applier, isLeader: true, budgetBytes: Infinity }, pinned);
+    try {
+      return OK.equals(evaluator.run({ operation, seed: 0 }).reply);
+    } finally {
+      evaluator.close();
+    }
+  }
+
+  /** Uses the transaction protocol even for one shard, because a log entry cannot roll back. */
+  async #transact(group: readonly StoredChange[]): Promise<Outcome> {
+    const { router, transactions } = this.#node;
+    const call = {
+      command: replicateCommand,
+      args: replicateArguments(group),
+      database: 0,
+      protocol: 2,
+    };
+    const outcome = await runAsTransaction(transactions, router.map, call);
+    if (outcome.outcome !== "again") return outcome;
+    throw new DbError("REFUSED", "hash slots of the standby cluster are migrating or locked");
+  }
+
   #submit(group: readonly StoredChange[]): Promise<Outcome> {
     return new Promise((resolve) => {
       const sequence = this.#nextSequence++;
       this.#open.set(sequence, resolve);
-      this.#backend.submit(replicateCommand, true, 0, replicateArguments(group), this, sequence);
+      this.#node.router.submit(
+        replicateCommand,
+        true,
+        0,
+        replicateArguments(group),
+        this,
+        sequence,
+      );
     });
   }
 

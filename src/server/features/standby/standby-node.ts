@@ -12,6 +12,7 @@ import {
   type StandbyState,
   StandbyStateStore,
   recoveryPointOf,
+  rejectsReads,
 } from "./standby-state.ts";
 import { StandbyReader } from "./standby-reader.ts";
 import { StandbyApplier } from "./standby-applier.ts";
@@ -19,6 +20,10 @@ import { getsAllChanges } from "./primary-link.ts";
 
 /** The commands that return data although they are not data commands. */
 const READS: ReadonlySet<string> = new Set(["kv.changes", "kv.follow|part", "sync", "psync"]);
+const COPYING = "has not finished loading its snapshot or a large change";
+const STOPPED =
+  "has stopped with incomplete data. Fix the problem that kvorum status shows and run " +
+  "kvorum cluster follow, or run kvorum cluster promote --force";
 
 export class StandbyNode implements FeaturePart, StandbyService {
   writeRejection = "";
@@ -41,9 +46,7 @@ export class StandbyNode implements FeaturePart, StandbyService {
   attach({ node }: ClusterNode): void {
     const server = this.#server;
     const sessionId = server.environment.identities.allocate("following");
-    this.#applier = new StandbyApplier(server.backend, sessionId, (slot) =>
-      node.router.map.ownerOf(slot),
-    );
+    this.#applier = new StandbyApplier(node, sessionId);
   }
 
   rejectionOf({ state }: Session, entry: CommandEntry): string | null {
@@ -78,9 +81,8 @@ export class StandbyNode implements FeaturePart, StandbyService {
     const follows = `this cluster is a standby of ${standbyState.name}`;
     const advice = "Write to the primary cluster, or run kvorum cluster promote";
     this.writeRejection = `READONLY ${follows}. ${advice}`;
-    this.readRejection = standbyState.isLoading
-      ? `LOADING ${follows} and has not finished loading its snapshot or a large change`
-      : null;
+    const why = standbyState.stage === "stopped" ? STOPPED : COPYING;
+    this.readRejection = rejectsReads(standbyState) ? `LOADING ${follows} and ${why}` : null;
     if (server.standby !== null) {
       // A blocked pop would otherwise consume an element that was replicated from the primary.
       if (!wasStandby) server.blockedClients?.unblockAll?.(this.writeRejection);

@@ -18,10 +18,10 @@ import {
   SUPERSEDED,
   CONFIRMATION_KEY,
 } from "./standby-state.ts";
-import { BatchBuilder, type StagedValue } from "./batch-builder.ts";
+import { BatchBuilder, type StagedValue, type ValueToStage } from "./batch-builder.ts";
 import { ResyncBackoff } from "./resync-backoff.ts";
 import type { StandbyApplier } from "./standby-applier.ts";
-import { byteArgsOf, type FetchedParts, PrimaryLink } from "./primary-link.ts";
+import { byteArgsOf, PrimaryLink } from "./primary-link.ts";
 
 const NO_BATCH = new Uint8Array(0);
 /** Parts with few but long elements are quick to apply, so this many share the syncs of a batch. */
@@ -29,7 +29,7 @@ const JOINED_PARTS_MAX = 4;
 
 /** Encodes the parts of a collection as writes to `key`. */
 async function* batchesOf(
-  parts: FetchedParts["parts"],
+  parts: ValueToStage["parts"],
   database: number,
   key: Uint8Array,
 ): AsyncGenerator<BatchWriter, void> {
@@ -110,7 +110,12 @@ export class StandbyReader {
     const stage = code === CANNOT_FOLLOW ? "stopped" : state.stage;
     if (problem === state.problem && stage === state.stage) return;
     try {
-      await store.put({ ...state, stage, problem });
+      await store.put({
+        ...state,
+        stage,
+        problem,
+        ...(stage === "stopped" && { isStopChecked: true }),
+      });
     } catch (error) {
       if (!(error instanceof DbError)) throw error;
       if (error.code !== SUPERSEDED) this.#server.reportFailure("KV.FOLLOW", error);
@@ -215,12 +220,12 @@ export class StandbyReader {
     return new DbError("REFUSED", `the standby cluster is rejecting writes: ${rejection}`);
   }
 
-  /** Writes a collection to a temporary key, in batches that do not advance the position. */
+  /** Writes a value to a temporary key, in batches that do not advance the position. */
   async #stage(
     store: StandbyStateStore,
     database: number,
     key: Uint8Array,
-    { parts }: FetchedParts,
+    { parts }: ValueToStage,
   ): Promise<StagedValue> {
     const { followerId, changes, staged: earlier = [] } = store.state!;
     const name = `kvorum-standby:${tagOf(slotOfKey(key))}${followerId}:${changes}`;
@@ -276,15 +281,21 @@ export class StandbyReader {
     await store.put({ ...before, ...update, changes }, { batch: bytes });
     failpoints.reached?.("standby.batch.stored");
     await this.#apply(store, bytes);
+    await this.#builder?.renewPins(server.clock.monotonicMs());
   }
 
   /** Applies the stored batch. A large one is then cleared, because it cannot be offloaded. */
   async #apply(store: StandbyStateStore, batch: Uint8Array): Promise<void> {
     const state = store.state!;
     let loading: Promise<void> | undefined;
+    let skipping: Promise<void> | undefined;
+    const rejectReads = (): Promise<void> => (loading ??= this.#beginLoading(store));
+    const beforeSkipping = (): Promise<void> =>
+      (skipping ??= rejectReads().then(() => store.put({ ...store.state!, isWhole: false })));
     await this.#applier.apply(readBatch(batch, state.changes), {
-      skipsFailures: state.isForced,
-      beforeDividing: () => (loading ??= this.#beginLoading(store)),
+      isReadable: !state.isLoading,
+      beforeSkipping: state.isForced ? beforeSkipping : null,
+      rejectReads,
     });
     // The next batch of a collection follows immediately, and replaces this one.
     if ((state.staged ?? []).length > 0) return;

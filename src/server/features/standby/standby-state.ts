@@ -119,12 +119,19 @@ export interface StandbyState extends StandbyPosition {
   readonly confirmedTurn: string | null;
   /** Whether reads are rejected. */
   readonly isLoading: boolean;
+  /** Whether `isLoading` is reliable although replication has stopped. Absent before 0.5.0. */
+  readonly isStopChecked?: boolean;
   /** Why replication is not making progress, or null if it is. */
   readonly problem: string | null;
   /** Whether the promotion proceeds even if changes fail. */
   readonly isForced: boolean;
   /** The temporary keys that exist once the stored batch is applied. Absent before 0.5.0. */
   readonly staged?: readonly StagedKey[];
+}
+
+/** Whether the data may contain a part of a snapshot or of a transaction. */
+export function rejectsReads({ isLoading, stage, isStopChecked }: StandbyState): boolean {
+  return isLoading || (stage === "stopped" && isStopChecked !== true);
 }
 
 export const INITIAL_POSITION: StandbyPosition = {
