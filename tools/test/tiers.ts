@@ -107,19 +107,16 @@ export async function quickTier(steps: Steps): Promise<void> {
 export async function fullTier(steps: Steps): Promise<void> {
   const node = simulationNode(steps);
   // Real processes often wait. Seeds use that time, because their results do not depend on speed.
-  const seeds = [
-    simulate(steps, node, 1, ["short"], "idle"),
-    simulate(steps, node, 1, ["long", "replayed"], "idle"),
-  ];
+  // The short ones come last, so that both workers finish together.
+  const seeds = simulate(steps, node, 2, ["long", "replayed", "short"], "idle");
   await steps.test("process tests", { projects: ["process"] });
   await steps.test("bulk tests", { projects: ["bulk"], node });
   await testNewerNodes(steps, ["test/smoke/"]);
-  // Each simulating process needs gigabytes of memory, so only one joins those of the slow tests.
-  await Promise.race(seeds);
+  // The slow tests leave no idle time, and each simulating process needs gigabytes of memory.
+  await seeds;
   await Promise.all([
     steps.test("slow tests", { projects: ["scaled", "slow"], node }),
     checkUnused(steps),
-    ...seeds,
   ]);
   await steps.test("timed tests", { projects: ["timed"] });
 }
