@@ -1,7 +1,7 @@
 // A program for descriptors.test.ts with an embedded database that accepts connections. When a
 // client sets the key "go", it writes more data than the preallocated WAL files can hold.
 import { setTimeout as pause } from "node:timers/promises";
-import { open } from "../../src/index.ts";
+import { open } from "kvorum";
 
 const WRITTEN_MIB = 160;
 const value = Buffer.alloc(1024 * 1024, "v");

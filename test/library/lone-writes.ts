@@ -1,7 +1,7 @@
 // A program for process-exit.test.ts that writes occasionally, as a script would, and finishes
 // without closing the database.
 import { setTimeout } from "node:timers/promises";
-import { open } from "../../src/index.ts";
+import { open } from "kvorum";
 
 /** Close to the delay after which an idle WAL writes its seal record. */
 const PAUSE_MS = 18;

@@ -1,6 +1,6 @@
 // A queue worker that starts jobs and never finishes them, so that a test can kill it while it
 // holds them.
-import { connect } from "../../src/index.ts";
+import { connect } from "kvorum";
 
 const [url, name, claimMs, concurrency] = process.argv.slice(2);
 const db = await connect(url!);

@@ -1,6 +1,6 @@
 // A program that writes to the database in the given directory until it is killed, and prints how
 // many writes were acknowledged.
-import { open } from "../../src/index.ts";
+import { open } from "kvorum";
 
 const CALLERS = 16;
 
