@@ -7,6 +7,7 @@ import { counterViolations, ownershipViolations } from "../checkers/abandoned-sh
 import type { Machine } from "./machine.ts";
 import { MonitoredFixture } from "./testing/monitored-fixture.ts";
 import { plain } from "./testing/cluster-fixture.ts";
+import { repeats } from "../../test/support/scale.ts";
 
 const KEYS = Array.from({ length: 48 }, (_, at) => `counter:${at}`);
 const nodeOf = (machine: Machine) => machine.server!.cluster.node;
@@ -83,11 +84,13 @@ const STEPS: Failpoint[] = [
 ];
 
 describe.each([
-  { engine: "memory", keeps: false },
-  { engine: "memory", keeps: true },
-  { engine: "disk", keeps: true },
-] as const)("with engine $engine and KEEP $keeps", ({ engine, keeps }) => {
-  test.each(STEPS)("the shards recover from a power cut at %s", async (step) => {
+  { engine: "memory", keeps: false, sample: "recovery.orphans.found" },
+  { engine: "memory", keeps: true, sample: "recovery.slots.complete" },
+  { engine: "disk", keeps: true, sample: "recovery.slots.adopted" },
+] as const)("with engine $engine and KEEP $keeps", ({ engine, keeps, sample }) => {
+  const steps = [sample, ...repeats(...STEPS.filter((step) => step !== sample))];
+
+  test.each(steps)("the shards recover from a power cut at %s", async (step) => {
     const random = new SimRandom(STEPS.indexOf(step) + (keeps ? 10 : 20));
     const site = await start(5, 3, engine);
     const [first, second] = site.shardingReport.shards[1]!.voterIds.map((id) =>
@@ -150,7 +153,7 @@ describe.each([
   });
 });
 
-test.each(["memory", "disk"] as const)(
+test.each([...repeats("memory"), "disk"] as const)(
   "a lock whose release was lost is not revived from a stale replica (%s engine)",
   async (engine) => {
     const site = await start(5, 3, engine);

@@ -2,6 +2,7 @@
 import { assert, expect, test } from "vitest";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { ClusterFixture } from "./testing/cluster-fixture.ts";
+import { repeats } from "../../test/support/scale.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
@@ -80,11 +81,16 @@ class SmallDisks extends ClusterFixture {
   }
 }
 
-const CLUSTERS = (["memory", "disk"] as const).flatMap((engine) => [
-  { engine, nodes: 1, shards: 1 },
-  { engine, nodes: 1, shards: 3 },
-  { engine, nodes: 3, shards: 3 },
-]);
+const CLUSTERS = [
+  { engine: "memory", nodes: 1, shards: 3 },
+  { engine: "disk", nodes: 1, shards: 1 },
+  { engine: "disk", nodes: 3, shards: 3 },
+  ...repeats(
+    { engine: "memory", nodes: 1, shards: 1 },
+    { engine: "memory", nodes: 3, shards: 3 },
+    { engine: "disk", nodes: 1, shards: 3 },
+  ),
+] as const;
 
 for (const { engine, nodes, shards } of CLUSTERS) {
   const title = `${engine} engine, ${nodes} nodes, ${shards} shards: FLUSHALL frees a full disk`;

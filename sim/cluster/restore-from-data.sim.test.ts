@@ -62,7 +62,7 @@ async function writeOldKeys(site: DisasterFixture): Promise<void> {
 }
 
 describe("after a lost quorum", () => {
-  test.each(seedsFrom(1, 4))(
+  test.each(seedsFrom(1, 4, 3))(
     "no half-applied transaction goes unreported, seed %i",
     async (seed) => {
       const random = new SimRandom(seed);
@@ -167,7 +167,7 @@ describe("after a lost quorum", () => {
 });
 
 describe("with replicas from different times", () => {
-  test.each(seedsFrom(3, 4))(
+  test.each(seedsFrom(3, 4, 2))(
     "every gap is reported, wherever the logs end, seed %i",
     async (seed) => {
       const random = new SimRandom(seed);

@@ -4,11 +4,14 @@ import { SimRun } from "./run.ts";
 import { NoTranscript } from "./transcript.ts";
 import { planOf, runSeed } from "./run-seed.ts";
 import { injectBug } from "./inject-bug.ts";
+import { repeats } from "../../test/support/scale.ts";
 
 const COMMANDS = 150;
 
+const SEEDS = [3, 4, ...repeats(1, 2, 5)];
+
 describe("a run", () => {
-  test.each([1, 2, 3, 4, 5])("with seed %i gives the same digest twice", async (seed) => {
+  test.each(SEEDS)("with seed %i gives the same digest twice", async (seed) => {
     const first = await runSeed({ seed, commands: COMMANDS });
     const second = await runSeed({ seed, commands: COMMANDS });
     expect(second.digest).toBe(first.digest);

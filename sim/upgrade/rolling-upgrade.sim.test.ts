@@ -4,8 +4,15 @@ import { missingHistory } from "../../test/support/releases.ts";
 import { NoTranscript } from "../run/transcript.ts";
 import { LEGACY_RELEASES, loadLegacyCode } from "./legacy-code.ts";
 import { RollingUpgrade } from "./rolling-upgrade.ts";
+import { repeats } from "../../test/support/scale.ts";
 
-test.for(LEGACY_RELEASES)(
+const SOURCE_RELEASES = [
+  LEGACY_RELEASES[0]!,
+  ...repeats(...LEGACY_RELEASES.slice(1, -1)),
+  LEGACY_RELEASES.at(-1)!,
+];
+
+test.for(SOURCE_RELEASES)(
   "upgrades from %s under transactions, migrations and faults",
   async (from, { skip }) => {
     const earlier = await loadLegacyCode(from);

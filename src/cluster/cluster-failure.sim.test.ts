@@ -17,7 +17,7 @@ function others(number: number): number[] {
 }
 
 describe("leader failure", () => {
-  test.each(seedsFrom(1, 3))(
+  test.each(seedsFrom(1, 3, 1))(
     "fails over without data loss, and the old leader rejoins, seed %i",
     async (seed) => {
       const cluster = new SimCluster(seed);
@@ -75,14 +75,17 @@ describe("quorum loss", () => {
     return { cluster, alone };
   }
 
-  test.each(seedsFrom(11, 6))("clients get an error within two seconds, seed %i", async (seed) => {
-    const { cluster, alone } = await survivor(seed);
-    const askedMs = cluster.world.nowMs;
-    expect(await cluster.run(alone, "INCR", "n")).toMatch(/^-CLUSTERDOWN .* not executed/);
-    expect(cluster.world.nowMs - askedMs).toBeLessThan(1_700);
-  });
+  test.each(seedsFrom(11, 6, 3))(
+    "clients get an error within two seconds, seed %i",
+    async (seed) => {
+      const { cluster, alone } = await survivor(seed);
+      const askedMs = cluster.world.nowMs;
+      expect(await cluster.run(alone, "INCR", "n")).toMatch(/^-CLUSTERDOWN .* not executed/);
+      expect(cluster.world.nowMs - askedMs).toBeLessThan(1_700);
+    },
+  );
 
-  test.each(seedsFrom(11, 6))(
+  test.each(seedsFrom(11, 6, 3))(
     "the write of a client that has left is not executed later, seed %i",
     async (seed) => {
       const { cluster, alone } = await survivor(seed);
@@ -99,7 +102,7 @@ describe("quorum loss", () => {
 });
 
 describe("forwarded writes are applied exactly once", () => {
-  test.each(seedsFrom(31, 4))("INCR during failovers, seed %i", async (seed) => {
+  test.each(seedsFrom(31, 4, 1))("INCR during failovers, seed %i", async (seed) => {
     const cluster = new SimCluster(seed);
     await cluster.form(3, 3);
     const { random } = cluster.world;

@@ -114,7 +114,7 @@ describe("a flood of writes through followers", () => {
   test.each(["none", "kill", "pause", "cut"] as const)(
     "is applied in order and exactly once (fault: %s)",
     async (fault) => {
-      for (const seed of seedsFrom(1, fault === "none" ? 1 : 3)) {
+      for (const seed of seedsFrom(1, fault === "none" ? 1 : 3, 1)) {
         const { wrong, most } = await flood(seed, fault);
         expect(wrong).toEqual([]);
         expect(most).toBeLessThanOrEqual(NODE_MAX + CLIENTS * SESSION_MIN);

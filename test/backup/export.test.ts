@@ -15,9 +15,11 @@ import { isInstalled, RedisServer } from "../support/redis-server.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
 import { save } from "../support/save.ts";
 import { allTypes, backUp, contentsOf, launch, run, runCommands, runOk } from "./helpers.ts";
+import { repeats } from "../support/scale.ts";
 
 const LIBRARY = "#!lua name=greetings\nredis.register_function('hello', function() return 7 end)";
 const DATABASES = [0, 15];
+const ENGINES = [...repeats("memory"), "disk"] as const;
 
 const lab = new Lab();
 afterAll(() => lab.close());
@@ -43,7 +45,7 @@ async function addLarge(client: RespConnection): Promise<void> {
   await client.pipeline(words.map((word) => ["XADD", "large:stream", "*", "word", word]));
 }
 
-describe.skipIf(!isInstalled("redis-server")).each(["memory", "disk"] as const)("%s", (engine) => {
+describe.skipIf(!isInstalled("redis-server")).each(ENGINES)("%s", (engine) => {
   const work = lab.freshDirectory("work");
   let server: KvorumServer;
   let client: RespConnection;
@@ -83,11 +85,10 @@ describe.skipIf(!isInstalled("redis-server")).each(["memory", "disk"] as const)(
     await pause(5);
     await runCommands(client, "XREADGROUP GROUP readers ann STREAMS stream >");
     const [of72, of74, ofValkey, of70] = [freshFile(), freshFile(), freshFile(), freshFile()];
-    if (engine === "memory") await exporting(of72);
+    await exporting(of72);
     await runCommands(client, "HPEXPIREAT hash 4000000000000 FIELDS 1 age");
     await exporting(of74);
     expect(headOf(of74)).toBe("REDIS0012");
-    if (engine === "disk") return;
     await exporting(ofValkey, "--for", "valkey9");
     expect(await exporting(of70, "--for", "redis7")).toContain(
       "field expiration times in 1 hash are omitted",
@@ -110,8 +111,6 @@ describe.skipIf(!isInstalled("redis-server")).each(["memory", "disk"] as const)(
       expect(items.map(({ text }) => text)).toEqual(["4000000000000", "-1"]);
     }
   });
-
-  if (engine === "disk") return;
 
   it("exports a past recovery point of an encrypted backup to a pipe", async () => {
     const [directory, key] = [lab.freshDirectory("backup"), join(lab.freshDirectory("key"), "key")];
@@ -169,7 +168,9 @@ it("exports each key once during slot migration, from a cluster with a password"
   }
 });
 
-it.each(["memory", "disk"] as const)("reports what it omits or changes: %s", async (engine) => {
+const REPORT_ENGINES = ["memory", ...repeats("disk")] as const;
+
+it.each(REPORT_ENGINES)("reports what it omits or changes: %s", async (engine) => {
   const server = await KvorumServer.start(lab, { fsync: "no", engine });
   const client = await server.connect();
   const exporting = (...flags: string[]): Promise<string> =>

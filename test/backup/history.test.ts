@@ -9,6 +9,7 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { save } from "../support/save.ts";
 import { allTypes, backUp, run, runCommands, runOk } from "./helpers.ts";
+import { repeats } from "../support/scale.ts";
 
 const NOTHING = "(value at this time)  ->  no key";
 
@@ -122,7 +123,7 @@ it("tracks keys through slot migrations and cross-shard commands", async () => {
   expect(moves).toBe(2);
 });
 
-it.each(["memory", "disk"] as const)(
+it.each([...repeats("memory"), "disk"] as const)(
   "spans base snapshots and reports gaps, with the %s engine",
   async (engine) => {
     const server = await KvorumServer.start(lab, { fsync: "no", shards: 1, engine });

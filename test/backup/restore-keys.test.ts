@@ -19,11 +19,14 @@ import {
   runCommands,
   runOk,
 } from "./helpers.ts";
+import { repeats } from "../support/scale.ts";
+
+const ENGINES = [...repeats("memory"), "disk"] as const;
 
 const lab = new Lab();
 afterAll(() => lab.close());
 
-describe.each(["memory", "disk"] as const)("keys in three shards, with the %s engine", (engine) => {
+describe.each(ENGINES)("keys in three shards, with the %s engine", (engine) => {
   const [directory, work] = [lab.freshDirectory("backup"), lab.freshDirectory("work")];
   const key = join(lab.freshDirectory("key"), "key");
   let server: KvorumServer;
@@ -93,8 +96,6 @@ describe.each(["memory", "disk"] as const)("keys in three shards, with the %s en
     });
   });
 
-  if (engine === "disk") return;
-
   it("--slots and --keep refill lost slots without changing other keys", async () => {
     const slotOf = async (name: string) => (await client.call("CLUSTER", "KEYSLOT", name)).text;
     const slots = `${await slotOf("u[1]:hash")},${await slotOf("u[1]:list")}`;
@@ -158,7 +159,7 @@ describe.each(["memory", "disk"] as const)("keys in three shards, with the %s en
   });
 });
 
-it.each(["memory", "disk"] as const)(
+it.each(["memory", ...repeats("disk")] as const)(
   "never restores a lock, with the %s engine",
   async (engine) => {
     const server = await KvorumServer.start(lab, { fsync: "no", engine });
@@ -220,7 +221,7 @@ it("never restores part of a cross-shard transaction, at any recovery point", as
   const spanMs = Date.now() - fromMs;
   const directory = lab.freshDirectory("backup");
   await backUp(lab, server, directory);
-  for (const part of [0.3, 0.5, 0.7]) {
+  for (const part of [...repeats(0.3), 0.5, ...repeats(0.7)]) {
     const at = fromMs + Math.round(part * spanMs);
     await runOk(lab, "restore", directory, "--at", at, "--prefix", "k:", "-p", server.port, "-y");
     const values = new Set((await client.call("MGET", ...keys)).items.map(({ text }) => text));

@@ -14,6 +14,7 @@ import { BUCKET, rcloneEnvironment, s3Environment, startS3Server } from "../supp
 import { save } from "../support/save.ts";
 import { allTypes, contentsOf, runCommands, runOk } from "./helpers.ts";
 import { errorReply, type Fault, S3Proxy, type SeenRequest } from "./s3-proxy.ts";
+import { repeats } from "../support/scale.ts";
 
 type Argument = string | number;
 
@@ -102,7 +103,7 @@ describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 
 
   test.for([
     { kind: "weed", engine: "disk", shards: 3, flags: ["--key-file", keyFile] },
-    { kind: "rclone", engine: "memory", shards: 1, flags: [] },
+    ...repeats({ kind: "rclone", engine: "memory", shards: 1, flags: [] }),
   ] as const)("$kind, $engine engine: a kill and a lost spool lose nothing", async (setup) => {
     const { kind, engine, shards, flags } = setup;
     using proxy = await S3Proxy.start(endpoints[kind]);

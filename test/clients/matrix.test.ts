@@ -18,15 +18,15 @@ import { type KvorumOptions, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { outputOf } from "../support/output-of.ts";
 import { pythonWithRedis } from "../support/redis-server.ts";
+import { repeats } from "../support/scale.ts";
 
 /** Multiple I/O threads require a newer Node.js than the oldest supported version. */
 const THREADS = Number.parseInt(process.versions.node, 10) > 22 ? "2" : "1";
-const DEPLOYMENTS: Readonly<Record<string, KvorumOptions>> = {
-  "one node": {},
-  "I/O threads": { flags: ["--io-threads", THREADS] },
-  "two workers": { workers: 2, nodes: 1 },
-  "three nodes, three shards": { nodes: 3, shards: 3 },
-};
+const DEPLOYMENTS: readonly (readonly [string, KvorumOptions])[] = [
+  ...repeats(["one node", {}], ["two workers", { workers: 2, nodes: 1 }]),
+  ["I/O threads", { flags: ["--io-threads", THREADS] }],
+  ["three nodes, three shards", { nodes: 3, shards: 3 }],
+];
 const hasRedisPy = spawnSync(pythonWithRedis, ["-c", "import redis"]).status === 0;
 /** Client-side caching requires redis-py 5.1 or later. */
 const hasClientCache = spawnSync(pythonWithRedis, ["-c", "import redis.cache"]).status === 0;
@@ -61,7 +61,7 @@ while reader.get("py:price") == b"1" and time.monotonic() < end:
     time.sleep(0.01)
 print(int(reader.get("py:price")))`;
 
-describe.each(Object.entries(DEPLOYMENTS))("%s", (_, options) => {
+describe.each(DEPLOYMENTS)("%s", (_, options) => {
   let lab: Lab;
   let port: number;
   let url: string;

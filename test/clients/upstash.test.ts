@@ -5,6 +5,7 @@ import { createClient } from "@vercel/kv";
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { repeats } from "../support/scale.ts";
 
 const HTTP_PORT_DISTANCE = 2_000;
 const SOON = { timeout: 10_000 };
@@ -13,7 +14,7 @@ const WINDOW = "10000 d";
 const TEXT = "Grüße, 世界 🌍\u0000\r\n";
 
 describe.each([
-  ["one node", { nodes: 1, shards: 1 }],
+  ...repeats(["one node", { nodes: 1, shards: 1 }]),
   ["three shards on three nodes", { nodes: 3, shards: 3 }],
 ])("%s", (_name, layout) => {
   const lab = new Lab();

@@ -5,6 +5,7 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
+import { repeats } from "../support/scale.ts";
 
 const LIMIT_BYTES = 4 * 1024 * 1024;
 const VALUE = "x".repeat(500);
@@ -66,7 +67,7 @@ async function load(
 
 // Random eviction would leave about 1 in 100 of the keys in use, because the key space turns over
 // several times.
-test.each(["allkeys-lru", "volatile-lfu"])(
+test.each([...repeats("allkeys-lru"), "volatile-lfu"])(
   "%s: a node under load keeps the keys that are in use",
   async (policy) => {
     const server = await KvorumServer.start(lab, { flags: flags(policy) });

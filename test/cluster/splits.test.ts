@@ -6,6 +6,7 @@ import { Lab } from "../support/lab.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { runShardCli, type ShardList, SteadyLoad } from "../support/shards.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
+import { repeats } from "../support/scale.ts";
 
 const KEYS = Array.from({ length: 500 }, (_, at) => `key:${at}`);
 const VALUES = KEYS.map((key) => key.padEnd(500));
@@ -32,7 +33,9 @@ async function split(port: number, line: string): Promise<number[]> {
   return shards.map(({ slotCount }) => slotCount);
 }
 
-test.each(["memory", "disk"])("three nodes split under load: %s engine", async (engine) => {
+const ENGINES = [...repeats("memory"), "disk"];
+
+test.each(ENGINES)("three nodes split under load: %s engine", async (engine) => {
   const cluster = await ProcessCluster.start(lab, { flags: ["--engine", engine] });
   const ports = cluster.nodes.map(({ port }) => port);
   await prepare(ports[0]!);

@@ -17,6 +17,7 @@ import { ColdNode } from "../../src/cluster/testing/cold-node.ts";
 import { Lab } from "../support/lab.ts";
 import { KilledNode, erase, fingerprint, flip, LAST_KEY } from "./killed-node.ts";
 import type { MappedFrame } from "./log-map.ts";
+import { repeats } from "../support/scale.ts";
 
 let lab: Lab;
 let node: KilledNode;
@@ -140,16 +141,17 @@ describe("corruption in a frame that is followed by intact frames", () => {
     { name: "checksum", at: 0 },
     { name: "magic", at: 4 },
     { name: "version", at: 8 },
-    { name: "flags", at: 9 },
-    { name: "salt", at: 12 },
-    { name: "sequence", at: 16 },
-    { name: "durable sequence", at: 24 },
-    { name: "oldest segment", at: 32 },
-    { name: "segment", at: 40 },
-    { name: "length", at: 48 },
+    ...repeats(
+      { name: "flags", at: 9 },
+      { name: "salt", at: 12 },
+      { name: "sequence", at: 16 },
+      { name: "durable sequence", at: 24 },
+      { name: "oldest segment", at: 32 },
+      { name: "segment", at: 40 },
+      { name: "length", at: 48 },
+    ),
     { name: "high byte of the length", at: 51 },
-    { name: "record count", at: 52 },
-    { name: "kind of a record", at: 64 },
+    ...repeats({ name: "record count", at: 52 }, { name: "kind of a record", at: 64 }),
     { name: "term of a record", at: 80 },
   ];
 
@@ -311,13 +313,15 @@ describe("a corrupt snapshot", () => {
   test.each([
     { name: "magic", at: () => 0 },
     { name: "version", at: () => 7 },
-    { name: "kind of the first section", at: () => 8 },
+    ...repeats({ name: "kind of the first section", at: () => 8 }),
     { name: "length of the first section", at: () => 12 },
-    { name: "checksum of the first section", at: () => 16 },
-    { name: "text of the first section", at: () => 30 },
+    ...repeats(
+      { name: "checksum of the first section", at: () => 16 },
+      { name: "text of the first section", at: () => 30 },
+    ),
     { name: "the middle", at: () => Math.floor(sizeOf() / 2) },
     { name: "the end section", at: () => sizeOf() - 1 },
-    { name: "checksum of the end section", at: () => sizeOf() - 10 },
+    ...repeats({ name: "checksum of the end section", at: () => sizeOf() - 10 }),
   ])("$name: startup fails with file and offset", async ({ at }) => {
     const data = node.copy();
     flip(join(data, node.snapshot), at());
@@ -325,9 +329,9 @@ describe("a corrupt snapshot", () => {
   });
 
   test.each([
-    { name: "its last byte", length: () => sizeOf() - 1 },
+    ...repeats({ name: "its last byte", length: () => sizeOf() - 1 }),
     { name: "its end section", length: () => sizeOf() - 20 },
-    { name: "its second half", length: () => Math.floor(sizeOf() / 2) },
+    ...repeats({ name: "its second half", length: () => Math.floor(sizeOf() / 2) }),
     { name: "any content", length: () => 0 },
   ])("without $name: startup fails with the file name", async ({ length }) => {
     const data = node.copy();
@@ -370,8 +374,10 @@ describe("the identity file and the member list", () => {
 
   test.each([
     { name: "a changed letter", damage: (file: string) => flip(file, 70) },
-    { name: "a changed checksum", damage: (file: string) => flip(file, 35) },
-    { name: "a changed brace", damage: (file: string) => flip(file, 0) },
+    ...repeats(
+      { name: "a changed checksum", damage: (file: string) => flip(file, 35) },
+      { name: "a changed brace", damage: (file: string) => flip(file, 0) },
+    ),
     { name: "a missing second half", damage: (file: string) => truncateSync(file, 100) },
     { name: "an empty file", damage: (file: string) => truncateSync(file, 0) },
     { name: "hand-written contents", damage: (file: string) => writeFileSync(file, "{}\n") },

@@ -5,8 +5,9 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { show } from "../support/reply.ts";
 import { encode, type RespConnection } from "../support/resp-connection.ts";
+import { counts } from "../support/scale.ts";
 
-const ROUNDS = 60;
+const ROUNDS = counts.pipelineRounds;
 const RUNS = 12;
 const RUN_COMMANDS_MAX = 90;
 const CUTS_MAX = 6;

@@ -6,6 +6,7 @@ import { backUp, run, runOk } from "../backup/helpers.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { save } from "../support/save.ts";
+import { repeats } from "../support/scale.ts";
 
 const KEYS = 4_000;
 const SINGLE_NODE = { fsync: "no", shards: 1, nodes: 1, engine: "memory" } as const;
@@ -37,10 +38,7 @@ async function expectOrders(data: string): Promise<void> {
   await server.stop();
 }
 
-test.each([
-  ["lz4", 0.65],
-  ["zstd", 0.5],
-])(
+test.each([...repeats(["lz4", 0.65]), ["zstd", 0.5]])(
   "%s compresses JSON to under %d of its size, and all tools can read it",
   async (algorithm, part) => {
     const flags = ["--engine", "disk", "--maxmemory", "1mb", "--compression", algorithm];

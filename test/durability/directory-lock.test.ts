@@ -11,7 +11,7 @@ import { NodeDisk } from "../../src/platform/system/node-disk.ts";
 import { KvorumServer, SINGLE_NODE } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { inheritedEnv } from "../support/program.ts";
-import { commandOf, missingHistory, RELEASES } from "../support/releases.ts";
+import { commandOf, missingHistory, SAMPLED_RELEASES } from "../support/releases.ts";
 import { counts } from "../support/scale.ts";
 
 const CONTENDER = `
@@ -83,20 +83,23 @@ test.for([
   }
 });
 
-test.for(RELEASES)("release %s and this one exclude each other", async (release, context) => {
-  const command = commandOf(release);
-  if (command === null) return context.skip(missingHistory(release));
-  const old = await KvorumServer.start(lab, { ...SINGLE_NODE, engine: "memory", command });
-  const children = [NATIVE, MAC].map(contender);
-  for (const child of children) expect(await ask(child, old.data)).toBe("EBUSY");
-  await old.kill();
-  for (const child of children) {
-    expect(await ask(child, old.data)).toBe("OK");
-    await old.launch().waitForExit();
-    expect(old.program.output).toMatch(/in use by another process/);
-    await ask(child, "");
-  }
-});
+test.for(SAMPLED_RELEASES)(
+  "release %s and this one exclude each other",
+  async (release, context) => {
+    const command = commandOf(release);
+    if (command === null) return context.skip(missingHistory(release));
+    const old = await KvorumServer.start(lab, { ...SINGLE_NODE, engine: "memory", command });
+    const children = [NATIVE, MAC].map(contender);
+    for (const child of children) expect(await ask(child, old.data)).toBe("EBUSY");
+    await old.kill();
+    for (const child of children) {
+      expect(await ask(child, old.data)).toBe("OK");
+      await old.launch().waitForExit();
+      expect(old.program.output).toMatch(/in use by another process/);
+      await ask(child, "");
+    }
+  },
+);
 
 test("one of two servers with workers starts, and its closed directory can be copied", async () => {
   const options = { ...SINGLE_NODE, workers: 2, data: lab.freshDirectory("workers") };

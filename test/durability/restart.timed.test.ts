@@ -8,6 +8,7 @@ import { encode, type RespConnection } from "../support/resp-connection.ts";
 import { checkHistory } from "../support/history.ts";
 import { timeLimit } from "../support/time-limit.ts";
 import { WritingClient } from "./writing-client.ts";
+import { repeats } from "../support/scale.ts";
 
 const KEYS_PER_COMMAND = 100;
 const VALUE = "v".repeat(100);
@@ -22,7 +23,7 @@ describe("a node that is stopped and restarted", () => {
     await lab.close();
   });
 
-  test.each(["always", "everysec", "no"] as const)(
+  test.each(["always", ...repeats("everysec"), "no"] as const)(
     "has all data after SIGTERM under load, with --fsync %s",
     async (fsync) => {
       const server = await KvorumServer.start(lab, { fsync });

@@ -11,6 +11,7 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { show } from "../support/reply.ts";
 import { MIB } from "./attack-harness.ts";
+import { repeats } from "../support/scale.ts";
 
 /** The disk space available for the data. */
 const DATA_SPACE_MIB = 170;
@@ -56,7 +57,7 @@ describe.skipIf(!canMount())("a full disk", () => {
     await lab.close();
   });
 
-  test.each([1, 4])("loses no acknowledged write with %i shards", async (shards) => {
+  test.each([...repeats(1), 4])("loses no acknowledged write with %i shards", async (shards) => {
     const size = `size=${DATA_SPACE_MIB + BALLAST_MIB}m`;
     if (!run("mount", "-t", "tmpfs", "-o", size, "tmpfs", disk)) throw new Error("cannot mount");
     const ballast = join(disk, "ballast");

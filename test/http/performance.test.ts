@@ -9,7 +9,7 @@ import { ProcessCluster } from "../support/process-cluster.ts";
 import { defaultShards } from "../support/sharded-mode.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
-import { commandOf, missingHistory, RELEASES } from "../support/releases.ts";
+import { commandOf, missingHistory, RELEASES, SAMPLED_RELEASES } from "../support/releases.ts";
 
 const PATHS = ["writes", "commands", "hotkeys", "slowlog", "clients"];
 const POLL_OPTIONS = { timeout: 30_000 };
@@ -144,7 +144,7 @@ describe("nodes with different releases or settings", () => {
   let lab: Lab;
   afterEach(() => lab.close());
 
-  test.for(RELEASES)("includes nodes that run %s", async (release, { skip }) => {
+  test.for(SAMPLED_RELEASES)("includes nodes that run %s", async (release, { skip }) => {
     lab = new Lab();
     const old = commandOf(release);
     if (old === null) return skip(missingHistory(release));

@@ -11,6 +11,7 @@ import type { Program } from "../support/program.ts";
 import { isInstalled, newerPeer, RedisServer } from "../support/redis-server.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { Importer, outcomeOf } from "./importer.ts";
+import { repeats } from "../support/scale.ts";
 
 const POLL_OPTIONS = { timeout: 60_000 };
 const CUTOVER_MESSAGE = "Clients can now switch to Kvorum.";
@@ -82,7 +83,9 @@ const programs = [isInstalled("redis-server") ? "redis-server" : null, newerPeer
   .filter((program) => program !== null)
   .map((program) => [program === "redis-server" ? "the installed Redis" : "Redis 8.8", program]);
 
-describe.each(programs)("%s", (_name, program) => {
+const sources = [...repeats(...programs.slice(0, -1)), ...programs.slice(-1)];
+
+describe.each(sources)("%s", (_name, program) => {
   test("FAILOVER promotes the real replica, even if the import attached first", async () => {
     const master = await startRedis(program);
     await follow(master);

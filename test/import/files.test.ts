@@ -20,6 +20,7 @@ import { FUTURE_MS } from "./all-types.ts";
 import { contentsOf } from "./contents.ts";
 import { releases, unpack } from "./fixtures/releases.ts";
 import { Importer, laggingProxy, replyDroppingProxy } from "./importer.ts";
+import { repeats } from "../support/scale.ts";
 
 const lab = new Lab();
 let kvorum: KvorumServer;
@@ -60,7 +61,10 @@ function commandsFile(...commands: readonly Argument[][]): string {
   return fileOf(Buffer.concat(commands.map(encode)));
 }
 
-test.each(releases)("imports all types from each file of %s", async (release) => {
+/** The oldest release with each layout of append-only files, and the newest releases. */
+const AOF_SAMPLES = new Set(["redis-6.0.16", "redis-7.0.15", "redis-8.8.0", "valkey-9.1.0"]);
+
+test.each(releases)("imports all types from the files of %s", async (release) => {
   const directory = unpack(lab, release);
   const [mixed, commands] = [join(directory, "mixed"), join(directory, "commands")];
   const foreign = {
@@ -68,10 +72,10 @@ test.each(releases)("imports all types from each file of %s", async (release) =>
     "redis-8.6.2": [/"vectors": type vectorset/],
     "redis-8.8.0": [/"array": (type array|Kvorum does not support this command)/],
   }[release];
+  const logs = [mixed, commands].map((from) => [from, appendOnlyIn(from)] as const);
   const paths = [
     [mixed, join(mixed, "dump.rdb")],
-    [mixed, appendOnlyIn(mixed)],
-    [commands, appendOnlyIn(commands)],
+    ...(AOF_SAMPLES.has(release) ? logs : repeats(...logs)),
   ] as const;
   for (const [from, path] of paths) {
     await empty();

@@ -14,6 +14,7 @@ import type { Argument, RespConnection } from "../support/resp-connection.ts";
 import { change, FUTURE_MS, fill } from "./all-types.ts";
 import { contentsOf } from "./contents.ts";
 import { Importer, replyDroppingProxy, outcomeOf, stallingProxy } from "./importer.ts";
+import { repeats } from "../support/scale.ts";
 
 const CUTOVER_MESSAGE = "Redis and Kvorum have the same data. Clients can now switch to Kvorum.";
 const FOLLOWS = /Kvorum is replicating/;
@@ -103,7 +104,7 @@ const hasRedis = isInstalled(redisProgram);
 
 beforeEach(() => target.pipeline([["FLUSHALL"], ["FUNCTION", "FLUSH"]]));
 
-describe.skipIf(!hasRedis).each([1, 3])("into %i shards", (shards) => {
+describe.skipIf(!hasRedis).each([...repeats(1), 3])("into %i shards", (shards) => {
   beforeAll(() => startKvorum(shards));
   afterAll(() => kvorum.kill());
 

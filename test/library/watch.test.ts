@@ -17,6 +17,7 @@ import {
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { ensureShards } from "../support/sharded-mode.ts";
 import { Lab, repository } from "../support/lab.ts";
+import { repeats } from "../support/scale.ts";
 
 const lab = new Lab();
 /** Disables periodic rereads, so that every update results from a server invalidation. */
@@ -47,12 +48,9 @@ async function counted(owner: Database, section: string, field: string): Promise
   return Number(new RegExp(`${field}(\\d+)`).exec(info)?.[1] ?? 0);
 }
 
-describe.each([
-  ["open()", 1],
-  ["connect()", 1],
-  ["open()", 3],
-  ["connect()", 3],
-])("%s, %i shards", (kind, shards) => {
+const SETUPS = [["open()", 1], ...repeats(["connect()", 1], ["open()", 3]), ["connect()", 3]];
+
+describe.each(SETUPS)("%s, %i shards", (kind, shards) => {
   let owner: EmbeddedDatabase;
   let db: Database;
   const tracking = (): Promise<number> => counted(owner, "clients", "tracking_clients:");

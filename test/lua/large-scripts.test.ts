@@ -5,13 +5,14 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { show } from "../support/reply.ts";
 import { RespConnection } from "../support/resp-connection.ts";
+import { repeats } from "../support/scale.ts";
 
 const PADDING = `\n--${"x".repeat(5_000)}`;
 const lab = new Lab();
 afterAll(() => lab.close());
 
 describe.each([
-  { name: "one node", nodes: 1, shards: 1 },
+  ...repeats({ name: "one node", nodes: 1, shards: 1 }),
   { name: "three nodes", nodes: 3, shards: 1 },
   { name: "three shards", nodes: 1, shards: 3 },
 ])("$name", ({ nodes, shards }) => {

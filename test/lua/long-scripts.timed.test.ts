@@ -6,6 +6,7 @@ import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { type Argument, RespConnection } from "../support/resp-connection.ts";
 import { timeLimit } from "../support/time-limit.ts";
+import { repeats } from "../support/scale.ts";
 
 const THRESHOLD_MS = 500;
 const READ_MS_MAX = 100;
@@ -45,10 +46,9 @@ async function startEndless(port: number, source = ENDLESS): Promise<Promise<str
   return [reply];
 }
 
-describe.each([
-  { name: "one node", nodes: 1 },
-  { name: "three nodes", nodes: 3 },
-])("$name", ({ nodes }) => {
+const LAYOUTS = [...repeats({ name: "one node", nodes: 1 }), { name: "three nodes", nodes: 3 }];
+
+describe.each(LAYOUTS)("$name", ({ nodes }) => {
   let ports: readonly number[];
 
   beforeAll(async () => {

@@ -8,7 +8,7 @@ import { freePort } from "../../bench/servers/ports.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
-import { scale } from "../support/scale.ts";
+import { repeats } from "../support/scale.ts";
 import { unpackInto } from "./packed.ts";
 
 const FRAMEWORKS = join(repository, ".build", "frameworks");
@@ -150,7 +150,7 @@ async function run(directory: string, ...args: string[]): Promise<string> {
 }
 
 test.each([
-  ["external", "{}"],
+  ...repeats(["external", "{}"]),
   ["bundled", '{ ssr: { noExternal: true }, define: { __filename: "import.meta.filename" } }'],
 ])("a Vite SSR build works with the library %s", async (name, config) => {
   const directory = application(`vite ${name}`, {
@@ -173,7 +173,7 @@ test.skipIf(isSkipped)("Jest works with real and fake timers", async () => {
 /** The release tier repeats the slow Next.js tests with the less fragile setting. */
 const NEXT_SETTINGS = [
   ["bundled", ""],
-  ...(scale === "release" ? [["external", 'serverExternalPackages: ["kvorum"]']] : []),
+  ...repeats(["external", 'serverExternalPackages: ["kvorum"]']),
 ];
 
 describe.skipIf(isSkipped).each(NEXT_SETTINGS)("Next.js, with the library %s", (name, setting) => {

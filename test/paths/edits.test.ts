@@ -17,6 +17,7 @@ import type { RespConnection } from "../support/resp-connection.ts";
 import { type Action, EDITS, type Effect, type Sample } from "./edit-table.ts";
 import { type KeyState, readKey } from "./read-key.ts";
 import { type KeyCommand, FUTURE_MS, TABLE, type ValueType } from "./table.ts";
+import { repeats } from "../support/scale.ts";
 
 const HTTP_PORT_DISTANCE = 2_000;
 const EDITED_PATH = "/v1/keys/edited";
@@ -130,8 +131,12 @@ async function expectChange(
 const states = (Object.keys(TABLE) as ValueType[]).flatMap((type) =>
   Object.entries(TABLE[type]).map(([name, { make }]) => ({ type, name, make })),
 );
+/** The large sorted set and the large stream cover edits of collections with many pages. */
+const isRepeat = ({ type, name }: (typeof states)[number]): boolean =>
+  name.startsWith("large") && ["list", "set", "hash"].includes(type);
+const selected = states.flatMap((state) => (isRepeat(state) ? repeats(state) : [state]));
 
-describe.each(states)("$type, $name", ({ type, name, make }) => {
+describe.each(selected)("$type, $name", ({ type, name, make }) => {
   let before: KeyState;
   let row: Row;
   let sample: Sample;

@@ -14,13 +14,16 @@ interface Row {
 }
 
 const TABLE = {
+  /** Whether the cases that tests mark with `repeats` run: 1 or 0. */
+  repeats: { full: 0, release: 1 },
+
   // Simulated time.
   /** Long and short runs of the simulator. */
   simulatorSeeds: { quick: 1, full: 10, release: 200 },
-  shortSimulatorSeeds: { quick: 10, full: 200, release: 5_000 },
+  shortSimulatorSeeds: { quick: 10, full: 100, release: 5_000 },
   /** Short runs that are repeated in reverse order, and must have the same digests. */
   replayedSeeds: { quick: 0, full: 20, release: 200 },
-  raftSchedules: { quick: 30, full: 550, release: 5_000 },
+  raftSchedules: { quick: 30, full: 150, release: 5_000 },
   raftScheduleSteps: { full: 8_000, release: 8_000 },
   /** Multiplies the seeds of the simulated cluster tests that use `seedsFrom`. */
   clusterSeedFactor: { full: 1, release: 5 },
@@ -33,7 +36,7 @@ const TABLE = {
   // Random input, in process.
   /** Multiplies the number of runs of every property test. */
   propertyRunFactor: { full: 1, release: 10 },
-  snapshotFormatRounds: { quick: 400, full: 4_000, release: 20_000 },
+  snapshotFormatRounds: { quick: 400, full: 1_000, release: 20_000 },
   /** The distance in bytes between flipped bits, so a smaller number means more work. */
   valueBitFlipStride: { full: 17, release: 5 },
   walBitFlipStride: { full: 631, release: 211 },
@@ -44,20 +47,21 @@ const TABLE = {
   crossShardRuleRounds: { full: 12, release: 300 },
 
   // Comparisons with Redis and Kvrocks.
-  differentialCommands: { full: 20_000, release: 80_000 },
+  differentialCommands: { full: 10_000, release: 80_000 },
   differentialStreamCommands: { full: 2_000, release: 10_000 },
   differentialJsonCommands: { full: 1_500, release: 10_000 },
   differentialMemberExpiryCommands: { full: 1_000, release: 10_000 },
   differentialEventCommands: { full: 300, release: 3_000 },
 
   // Real processes.
-  alignedStarts: { full: 40, release: 500 },
-  serverKills: { full: 10, release: 50 },
-  leaderKills: { full: 5, release: 20 },
+  alignedStarts: { full: 15, release: 500 },
+  serverKills: { full: 5, release: 50 },
+  leaderKills: { full: 3, release: 20 },
   leaseRounds: { full: 3, release: 6 },
   realPowerCuts: { full: 5, release: 50 },
   backupsUnderFaults: { full: 2, release: 6 },
   slowFeedReaderMib: { full: 64, release: 256 },
+  pipelineRounds: { full: 15, release: 60 },
   randomHttpRequests: { full: 500, release: 5_000 },
   largeReplyRounds: { full: 2, release: 4 },
   /** The backlog of each job queue while its cluster grows. Only the release tier runs this. */
@@ -107,6 +111,14 @@ export const scale: Scale = scaleOf(process.env);
 /** The counts of this process. */
 export const counts: Readonly<Record<CountName, number>> = countsOf(process.env);
 
+/**
+ * Returns the cases in the release tier, and none in the others. Use it for further seeds, engines,
+ * layouts or releases of a scenario that every tier runs at least once.
+ */
+export function repeats<const Cases extends unknown[]>(...cases: Cases): Cases[number][] {
+  return counts.repeats > 0 ? cases : [];
+}
+
 const seedOffset = seedOffsetOf(process.env);
 
 /**
@@ -117,9 +129,10 @@ export function seedFor(own: number): number {
   return own + seedOffset;
 }
 
-/** Consecutive seeds for a test that runs once for each. */
-export function seedsFrom(first: number, count: number): number[] {
-  return Array.from({ length: count * counts.clusterSeedFactor }, (_, at) => seedFor(first + at));
+/** Consecutive seeds for a test that runs once for each. Those after `kept` are repeats. */
+export function seedsFrom(first: number, count: number, kept: number = count): number[] {
+  const length = (counts.repeats > 0 ? count : kept) * counts.clusterSeedFactor;
+  return Array.from({ length }, (_, at) => seedFor(first + at));
 }
 
 /** The parameters of a fast-check property that has `runs` runs in the full tier. */

@@ -16,15 +16,19 @@ import {
   FEATURES_LEVEL,
   PARTS,
 } from "./features.ts";
+import { repeats } from "../support/scale.ts";
 
 const lab = new Lab();
 afterAll(() => lab.close());
 
 const ARCHIVES = RELEASE_TABLE.filter(({ level }) => level >= FEATURES_LEVEL).flatMap(
-  ({ version, commit }) => [
-    [version, "memory", commit] as const,
-    [version, "disk", `${commit}-disk`] as const,
-  ],
+  ({ version, commit }, at, { length }) => {
+    const memory: [string, string, string] = [version, "memory", commit];
+    const disk: [string, string, string] = [version, "disk", `${commit}-disk`];
+    // In every tier, data-directory.test.ts opens the data of the other engine.
+    const [kept, other] = at === length - 1 ? [disk, memory] : [memory, disk];
+    return [kept].concat(repeats(other));
+  },
 );
 
 /** Held locks are still held, and released locks get a greater fencing token than before. */

@@ -20,12 +20,18 @@ export interface ReleasePart {
   readonly run: (steps: Steps) => Promise<unknown>;
 }
 
+/** Returns steps with the counts of the full tier, which also run the repeats that it omits. */
+function atFullScale(steps: Steps): Steps {
+  const overrides = steps.environment["KVORUM_TEST_COUNTS"] ?? "";
+  return steps.with({ KVORUM_TEST_SCALE: "full", KVORUM_TEST_COUNTS: `repeats=1,${overrides}` });
+}
+
 /**
  * Returns steps that run every test server in a different configuration. They use the counts and
  * time limits of the full tier, because the documented limits apply to the default configuration.
  */
 function variant(steps: Steps, variables: Variables): Steps {
-  return steps.with({ KVORUM_TEST_SCALE: "full", STRICT_TIMES: "0", ...variables });
+  return atFullScale(steps).with({ STRICT_TIMES: "0", ...variables });
 }
 
 /** The suites that use Kvorum as a client would, and must pass in every configuration. */
@@ -43,7 +49,7 @@ async function runFull(steps: Steps): Promise<void> {
   await steps.test("smoke tests", { projects: ["smoke"] });
   await testProcesses(steps);
   // These runs check for differences between runtimes, which higher counts do not help to find.
-  await testNewerNodes(steps.with({ KVORUM_TEST_SCALE: "full" }));
+  await testNewerNodes(atFullScale(steps));
 }
 
 async function runDiskEngine(steps: Steps): Promise<void> {

@@ -28,6 +28,7 @@ import {
 import { TesterTarget } from "../testing/shard-tester.ts";
 import { Applier } from "./applier.ts";
 import { emptyHeader } from "./entry-header.ts";
+import { repeats } from "../../../test/support/scale.ts";
 
 const [ALICE, BOB] = [new SampleClient(0, 3), new SampleClient(1, 2)];
 const [OF_ALICE, OF_BOB] = [ALICE.samples(), BOB.samples()];
@@ -236,7 +237,7 @@ test.each(Object.entries(INTERRUPTIONS))("no state survives %s", async (_name, i
   for (const [at, { title, bytes, after }] of OF_ALICE.entries()) {
     if (after !== undefined) continue;
     // Adjacent samples share the most state.
-    for (const next of [at, at + 1, Math.max(0, at - 1)]) {
+    for (const next of [at, at + 1, ...repeats(Math.max(0, at - 1))]) {
       for (let point = 0; await interrupt(bytes, point); point = nextPoint(point)) {
         assert(point < 1e30, `${title} ends`);
         interrupted.add(at);

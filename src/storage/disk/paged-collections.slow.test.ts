@@ -12,6 +12,7 @@ import { ColdKeyspace } from "../testing/cold-keyspace.ts";
 import { load, save, SEEDS, transfer } from "../testing/cold-snapshots.ts";
 import { PageFlush } from "./page-flush.ts";
 import { ValueLogCollector } from "./value-log-collector.ts";
+import { repeats } from "../../../test/support/scale.ts";
 
 afterEach(() => changeLimits({}));
 
@@ -112,11 +113,9 @@ async function loadPlain(snapshot: KeyspaceSnapshot, target: MemoryKeyspace): Pr
   return target.digest(true);
 }
 
-test.each([
-  [1, 64, "no"],
-  [2, 300, "lz4"],
-  [3, 2_000, "no"],
-] as const)("seed %i with pages of %i bytes", async (seed, pageBytesMax, compression) => {
+const RUNS = [[1, 64, "no"], [2, 300, "lz4"], ...repeats([3, 2_000, "no"])] as const;
+
+test.each(RUNS)("seed %i with pages of %i bytes", async (seed, pageBytesMax, compression) => {
   changeLimits({ pagedValueBytesMin: 1_500, pageBytesMax, dirtyPageBytesMax: 256 });
   const pair = new Pair(new SimRandom(seed));
   const { disk } = pair;
