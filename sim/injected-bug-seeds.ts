@@ -311,6 +311,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   readIgnoresSlotLocks: byScenario("ordered reads", 9, SESSION_ORDER),
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
+  sickNodeKeepsLeading: byScenario("sick node", 1, "one sick node causes no outage"),
   clockSkewUnbounded: byScenario("wrong clock", 8, "clock skew affects only the node's shards"),
   restoreDropsPendingTxn: {
     seed: 3,

@@ -6,8 +6,7 @@ import { availableParallelism } from "node:os";
 import { DEAD_NODES_FAULT } from "./faults/dead-nodes.ts";
 import { FAILPOINT_FAULT, SPLIT_FAULT } from "./faults/failpoints.ts";
 import { AIMED_FAULTS } from "./faults/aimed.ts";
-import { FAULTS } from "./faults/fault-scheduler.ts";
-import { PAIR_FAULTS } from "./faults/pairs.ts";
+import { FAULTS, OPTIONAL_FAULTS } from "./faults/fault-scheduler.ts";
 import { ZONE_FAULT } from "./faults/zones.ts";
 import { WORKLOAD_NAMES } from "./workloads/workloads.ts";
 import { LIMIT_NAMES, type LimitValues } from "./run/limits.ts";
@@ -186,7 +185,7 @@ function parseReportFile(file: string): string {
 }
 
 function parseFaultName(name: string): string {
-  const names = [...FAULTS, ...PAIR_FAULTS, ...AIMED_FAULTS, ZONE_FAULT]
+  const names = [...FAULTS, ...OPTIONAL_FAULTS, ...AIMED_FAULTS, ZONE_FAULT]
     .map((fault) => fault.name)
     .concat(DEAD_NODES_FAULT, FAILPOINT_FAULT, SPLIT_FAULT);
   if (name === "" || names.includes(name)) return name;

@@ -19,7 +19,11 @@ const LUA_PACKAGE = "wasmoon-lua5.1";
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
 const hasSourceMaps = process.env.KVORUM_SOURCE_MAPS === "1";
 /** Modules that run as worker threads. The sources locate them in dist/ by these paths. */
-const THREADS = ["bootstrap/script-thread", "platform/system/io-threads/run"];
+const THREADS = [
+  "bootstrap/script-thread",
+  "daemon/disk-watchdog-thread",
+  "platform/system/io-threads/run",
+];
 
 /** Returns whether dist/ was built from the current sources. */
 export function isBuilt() {

@@ -8,6 +8,8 @@ import { DISK_FAULTS } from "./disks.ts";
 import { MEMBERSHIP_FAULTS } from "./membership.ts";
 import { NETWORK_FAULTS } from "./network.ts";
 import { PROCESS_FAULTS } from "./processes.ts";
+import { PAIR_FAULTS } from "./pairs.ts";
+import { SICKNESS_FAULTS } from "./sickness.ts";
 import type { FaultClass, FaultKind, FaultContext } from "./fault-context.ts";
 
 /** The kinds of faults that need no setup by the run. A run can add others with `extraKinds`. */
@@ -20,6 +22,9 @@ export const FAULTS: readonly FaultKind[] = [
   ...MEMBERSHIP_FAULTS,
   ...COMBINED_FAULTS,
 ];
+
+/** The kinds that occur only in runs whose plan names them. */
+export const OPTIONAL_FAULTS: readonly FaultKind[] = [...PAIR_FAULTS, ...SICKNESS_FAULTS];
 
 /** Specifies which faults a run has, and how often. */
 export interface FaultPlan {

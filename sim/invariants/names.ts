@@ -66,6 +66,7 @@ export const INVARIANTS = [
   "acknowledged users and scripts hold on every node",
   "keyspace notifications match the writes",
   "connections follow the protocol",
+  "one sick node causes no outage",
 ] as const;
 
 /** The name of a rule. */

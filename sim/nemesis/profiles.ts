@@ -20,6 +20,8 @@ import {
 } from "./faults/processes.ts";
 import { GROWTH, runScalingCycles } from "./faults/scaling.ts";
 import { RESHARDING } from "./faults/shards.ts";
+import { SICKNESS } from "./faults/sickness.ts";
+import { SLOW_DISK_OPTIONS } from "../../test/support/slow-disks.ts";
 import type { Settings } from "./options.ts";
 import { ContinuousBackup } from "./workloads/backup.ts";
 import { History } from "./workloads/history.ts";
@@ -206,12 +208,24 @@ const redis: Profile = {
   release: ["--minutes 5"],
 };
 
+const gray: Profile = {
+  ...standard("a leader with a hung or slow disk, a starved CPU or bad links", [SICKNESS]),
+  defaults: { seconds: 150 },
+  cluster: (settings) => ({
+    hasProxies: true,
+    nodeOptions: SLOW_DISK_OPTIONS,
+    flags: (index) => engineFlags(settings, index),
+  }),
+  tasks: (context) => [standardWorkloads(context, "light")],
+};
+
 export const PROFILES: Readonly<Record<string, Profile>> = {
   ...STANDARD_PROFILES,
   scale,
   long,
   disk,
   redis,
+  gray,
 };
 
 /** The profiles that run if none is named. */

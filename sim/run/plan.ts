@@ -12,6 +12,7 @@ import { PAIR_FAULTS } from "../faults/pairs.ts";
 import { ZONE_FAULT } from "../faults/zones.ts";
 import type { EvictionPolicy } from "../../src/replica/expiry/eviction-policy.ts";
 import { FAULT_CLASSES, type FaultClass } from "../faults/fault-context.ts";
+import { SICKNESS_FAULTS } from "../faults/sickness.ts";
 import { SCENARIOS } from "../scenarios/scenarios.ts";
 import type { ExpectedFinding } from "./expected.ts";
 import { pickLimits, type LimitValues } from "./limits.ts";
@@ -71,8 +72,8 @@ export interface SimPlan {
   readonly faultClasses: readonly FaultClass[];
   /** The names of the allowed kinds of faults, or null to allow all kinds in `faultClasses`. */
   readonly faultNames: readonly string[] | null;
-  /** The names of the `PAIR_FAULTS` that the run may have. */
-  readonly pairFaults: readonly string[];
+  /** The names of the `OPTIONAL_FAULTS` that the run may have. */
+  readonly optionalFaults: readonly string[];
   readonly faultEveryMs: readonly [number, number];
   readonly delayMs: LinkDelay;
   /** The bandwidth of each link, or null for no limit. */
@@ -137,6 +138,7 @@ const SCENARIO_CHANCE = 0.6;
  * The probability of the scenario `beyond memory`, in runs with both engines and no other scenario.
  */
 const BEYOND_MEMORY_CHANCE = 0.1;
+const SICKNESS_CHANCE = 0.2;
 const SCENARIO_NODES_MIN = 3;
 /** The probability of zones, in runs with enough nodes. */
 const ZONED_CHANCE = 0.3;
@@ -275,7 +277,7 @@ const FOCUSED_THINK_MS_MIN = 100;
 /** Returns the plan with only the named kind of fault. The seed determines its frequency. */
 export function withOnlyFault(plan: SimPlan, fault: string): SimPlan {
   const thinkMs = Math.max(plan.thinkMs, FOCUSED_THINK_MS_MIN);
-  const faults = { faultClasses: FAULT_CLASSES, faultNames: [fault], pairFaults: [fault] };
+  const faults = { faultClasses: FAULT_CLASSES, faultNames: [fault], optionalFaults: [fault] };
   const focused = { ...plan, thinkMs, ...faults };
   if (fault === DEAD_NODES_FAULT) return withDeadNodesPhase(focused);
   if (fault === ZONE_FAULT.name) return withZones(focused);
@@ -337,15 +339,29 @@ export function withScenario(plan: SimPlan, scenario: string): SimPlan {
 /** Adds faults between two machines to a plan. */
 function withPairFaults(plan: SimPlan): SimPlan {
   const random = new SimRandom(plan.seed ^ 0x70616972);
-  const pairFaults = PAIR_FAULTS.map(({ name }) => name).filter(() =>
+  const optionalFaults = PAIR_FAULTS.map(({ name }) => name).filter(() =>
     random.chance(PAIR_FAULT_CHANCE),
   );
   // Other faults would disrupt a combined fault.
   if (hasCombinedFocus(plan)) return plan;
   return {
     ...plan,
-    pairFaults,
-    faultNames: plan.faultNames && [...plan.faultNames, ...pairFaults],
+    optionalFaults,
+    faultNames: plan.faultNames && [...plan.faultNames, ...optionalFaults],
+  };
+}
+
+/** Adds one kind of gray failure to some of the plans that have faults. */
+export function withSickness(plan: SimPlan): SimPlan {
+  const random = new SimRandom(plan.seed ^ 0x7369636b);
+  const { faultNames, optionalFaults } = plan;
+  if (faultNames?.length === 0 || hasCombinedFocus(plan) || !random.chance(SICKNESS_CHANCE))
+    return plan;
+  const { name } = SICKNESS_FAULTS[random.between(0, SICKNESS_FAULTS.length - 1)]!;
+  return {
+    ...plan,
+    optionalFaults: [...optionalFaults, name],
+    faultNames: faultNames && [...faultNames, name],
   };
 }
 
@@ -415,7 +431,7 @@ export function generateBasePlan(seed: number, commands: number): SimPlan {
     faultClasses: FAULT_CLASSES.filter(() => mix !== "classes" || random.chance(0.6)),
     zones,
     faultNames: withZoneFault(pickFaultNames(mix, random), zones),
-    pairFaults: [],
+    optionalFaults: [],
     faultEveryMs: [faultMs / 4, faultMs * 2],
     delayMs: { min: 0.05, max: pick(0.2, 1, 10) },
     bytesPerMs: pickBytesPerMs(seed),

@@ -16,6 +16,7 @@ import {
   withMixedEngines,
   withOnlyFault,
   withScenario,
+  withSickness,
   withSplits,
   withValuesOnDisk,
 } from "./plan.ts";
@@ -117,10 +118,10 @@ export async function runSeed(
 
 function generatedPlanOf({ seed, short = false, fault = "", commands }: RunSpec): SimPlan {
   const count = commands ?? DEFAULT_COMMANDS[short ? "short" : "long"];
-  if (!short && fault === "") return generatePlan(seed, count);
+  if (!short && fault === "") return withSickness(generatePlan(seed, count));
   const base = generateBasePlan(seed, count);
   const plan = short ? { ...shortened(base), commands: count } : base;
-  return fault === "" ? plan : withOnlyFault(plan, fault);
+  return fault === "" ? withSickness(plan) : withOnlyFault(plan, fault);
 }
 
 /** Returns the plan of a run. It does not depend on whether a bug is injected. */

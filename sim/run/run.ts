@@ -16,8 +16,7 @@ import { AIMED_FAULTS } from "../faults/aimed.ts";
 import { runDeadNodesPhase } from "../faults/dead-nodes.ts";
 import { synchronizeClocks } from "../faults/clocks.ts";
 import { failpointFault, type FailpointMeter, splitFault } from "../faults/failpoints.ts";
-import { FaultScheduler } from "../faults/fault-scheduler.ts";
-import { PAIR_FAULTS } from "../faults/pairs.ts";
+import { FaultScheduler, OPTIONAL_FAULTS } from "../faults/fault-scheduler.ts";
 import { FaultContext } from "../faults/fault-context.ts";
 import { ZONE_FAULT } from "../faults/zones.ts";
 import type { InvariantName } from "../invariants/names.ts";
@@ -140,7 +139,7 @@ export class SimRun {
     const faults = { classes, names, everyMs, without };
     this.#meter = this.#faultContext.meter;
     const more = [failpointFault(), ...AIMED_FAULTS, ...(plan.zones > 0 ? [ZONE_FAULT] : [])];
-    more.push(...PAIR_FAULTS.filter(({ name }) => plan.pairFaults.includes(name)));
+    more.push(...OPTIONAL_FAULTS.filter(({ name }) => plan.optionalFaults.includes(name)));
     const onFault = (text: string): void => transcript.fault(text);
     const splitter = plan.splits ? new Splitter(this.#fleet, plan.seed, onFault) : null;
     if (splitter !== null) more.push(splitFault((random) => splitter.split(random)));

@@ -59,7 +59,7 @@ export function shortened(plan: SimPlan): SimPlan {
     largeFraction: 0.02,
     faultClasses: FAULT_CLASSES,
     faultNames,
-    pairFaults: faultNames,
+    optionalFaults: faultNames,
     faultEveryMs: [faultMs / 4, faultMs],
     // Slow links and disks keep operations in flight when a fault begins, and cost no CPU time.
     delayMs: { min: 0.05, max: pick(1, 10, 10, 20) },

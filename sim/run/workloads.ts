@@ -45,7 +45,7 @@ export function withWorkloads(base: SimPlan, workloads: string[], without: Omiss
   const alone = rows.find((row) => row.aloneWith !== undefined);
   if (alone !== undefined)
     return { ...plan, workloads: [alone.name], knobs: { ...plan.knobs, ...alone.aloneWith } };
-  const { seed, faultNames, pairFaults } = plan;
+  const { seed, faultNames, optionalFaults } = plan;
   if (faultNames !== null && faultNames.length <= 1) return { ...plan, workloads };
   const isPicked = (name: string): boolean =>
     new SimRandom(seed ^ hashText(`listed ${name}`)).chance(LISTED_CHANCE) && !without.has(name);
@@ -56,7 +56,7 @@ export function withWorkloads(base: SimPlan, workloads: string[], without: Omiss
     ...plan,
     workloads,
     faultNames: faultNames && [...faultNames, ...faults],
-    pairFaults: [...pairFaults, ...faults],
+    optionalFaults: [...optionalFaults, ...faults],
     limits: {
       ...Object.fromEntries(limitNames.map((name) => [name, lowered[name]])),
       ...plan.limits,

@@ -19,6 +19,7 @@ import {
 import { killedScript } from "./killed-script.ts";
 import { orderedReads } from "./ordered-reads.ts";
 import { ScenarioContext, type ScenarioRun } from "./scenario-context.ts";
+import { sickNode } from "./sick-node.ts";
 import { fullDisks, hotKey, noQuorum } from "./waiting.ts";
 
 /** A scripted sequence of faults, with its own clients and checks. */
@@ -50,6 +51,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "clock behind", loweredLimits: [], run: clockBehind },
   { name: "ordered reads", loweredLimits: [], run: orderedReads },
   { name: "killed script", loweredLimits: [], run: killedScript },
+  { name: "sick node", loweredLimits: [], run: sickNode },
 ];
 
 /** Runs the scenario with the given name. Does nothing if the name is empty. */

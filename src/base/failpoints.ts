@@ -168,6 +168,8 @@ export const FAILPOINTS = [
   "reads.retried",
   "clock.skewed",
   "heartbeat.busy",
+  "sickness.detected",
+  "sickness.transferring",
   "access.announcing",
   "access.blocked",
   "trust.regained",

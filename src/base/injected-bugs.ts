@@ -162,6 +162,8 @@ export const injectedBugs = {
   clockSkewUnbounded: false,
   /** Replies between nodes do not carry the hybrid logical timestamp. */
   replyWithoutHlc: false,
+  /** A sick node does not transfer its leaderships. */
+  sickNodeKeepsLeading: false,
   /** A restore unlocks the slots of a committed transaction without applying its changes. */
   restoreDropsPendingTxn: false,
   /** A migrated slot can have changes in the same millisecond in its source and target shards. */

@@ -34,6 +34,14 @@ export const LOG_MESSAGES = [
   "clock offset too large: transferring leadership",
   "disk full: transferring leadership",
   "follower is not catching up",
+  "disk stalled",
+  "disk stall ended",
+  "disk stalled for too long: the node is exiting",
+  "disk watchdog failed",
+  "disk probe failed",
+  "node is sick",
+  "node is sick: transferring leadership",
+  "node has recovered and can lead again",
 
   // Standby cluster
   "replicating from the primary cluster",

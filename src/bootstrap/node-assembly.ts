@@ -31,7 +31,7 @@ import {
 } from "../server/core/server-options.ts";
 import type { NodeConfig } from "./node-config.ts";
 import { describeNode, settingsOf } from "./node-description.ts";
-import { ProcessMeter, usableResources } from "./process-meter.ts";
+import { processCpuMs, ProcessMeter, usableResources } from "./process-meter.ts";
 import { release } from "../base/release.ts";
 import { scriptThreads } from "./script-threads.ts";
 
@@ -165,6 +165,7 @@ export function openServer(
   meter.start();
   cluster.node.onRest = (isResting) => (isResting ? meter.pause() : meter.resume());
   const { shardSet, sharding } = cluster.node;
+  cluster.node.sickness.vitals.cpuMs = processCpuMs;
   shardSet.diskSpace.isWatched = true;
   shardSet.capacity.host = { ...usableResources(), nodes: config.workers };
   sharding.replicationFactor = DEFAULT_REPLICATION_FACTOR;

@@ -81,6 +81,12 @@ export function memoryShortageOf(cacheBytes: number, nodes: number): MemoryShort
   return neededBytes <= memoryBytes ? null : { neededBytes, memoryBytes, fittingCacheBytes };
 }
 
+/** Returns the CPU time that the process has used. */
+export function processCpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1000;
+}
+
 /** Measures the process statistics for INFO and metrics. */
 export class ProcessMeter {
   readonly #delay = monitorEventLoopDelay({ resolution: RESOLUTION_MS });

@@ -24,6 +24,7 @@ const FULL: HeartbeatData = {
 
 class Owner implements HeartbeatsOwner {
   readonly capacity = (): undefined => undefined;
+  readonly isUnfit = (): boolean => false;
   isOnDisk = false;
   statelessShards = (): number[] => [];
   nowMs = 1_000_000;

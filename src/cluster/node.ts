@@ -4,7 +4,6 @@
 import { membersOf, isSoleVoter } from "../raft/conf-change.ts";
 import { invariant } from "../base/invariant.ts";
 import type { KeySignals } from "../storage/key-signals.ts";
-import type { DiskLock } from "../platform/disk.ts";
 import type { Replica } from "../replica/replica.ts";
 import { ReplicaSet } from "../replica/replica-set.ts";
 import type { MemberMessage } from "../transport/peer-handler.ts";
@@ -45,7 +44,8 @@ import { ShardSet } from "./shard-set.ts";
 import { TransferQueue } from "./catch-up/transfer-queue.ts";
 import { stepDownForDisk, stepDownForClock } from "./step-down.ts";
 import { Transactions } from "./transactions/transactions.ts";
-import type { LogTrust } from "./data-dir/log-trust.ts";
+import { SicknessWatch } from "./sickness/sickness-watch.ts";
+import { WatchedDisk } from "./sickness/watched-disk.ts";
 import { NodeCorruption } from "./maintenance/node-corruption.ts";
 
 /** A database node. Create one with {@link KvorumNode.open}, and attach it before starting it. */
@@ -67,6 +67,7 @@ export class KvorumNode {
   readonly level: FeatureLevel;
   readonly peers: Peers;
   readonly heartbeats: Heartbeats;
+  readonly sickness: SicknessWatch;
   readonly environment: NodeEnvironment;
   readonly replicas: ReplicaSet;
   readonly shardSet: ShardSet;
@@ -102,17 +103,17 @@ export class KvorumNode {
   readonly retainedChanges: RetainedChanges;
   readonly changeFeed: ChangeFeed;
   readonly corruption: NodeCorruption;
-  readonly #lock: DiskLock;
+  readonly #lock: NodeDirectory["lock"];
   #transport: PeerTransport | null = null;
   #membershipHooks: MembershipHooks | null = null;
   /** Stays null in a node that serves no clients, as in many simulated tests. */
   #server: ServerHooks | null = null;
-  readonly #trust: LogTrust;
+  readonly #trust: RecoveredNode["trust"];
   /** Whether only a change feed reader releases delayed stream entries. The server sets this. */
   isReleaseTimerOff: () => boolean = () => false;
 
   private constructor(
-    environment: NodeEnvironment,
+    environment: NodeEnvironment & { readonly disk: WatchedDisk },
     directory: NodeDirectory,
     recovered: RecoveredNode,
   ) {
@@ -134,6 +135,7 @@ export class KvorumNode {
     this.changeFeed = new ChangeFeed(this);
     this.corruption = new NodeCorruption(this);
     this.remoteShards = new RemoteShards(this);
+    this.sickness = new SicknessWatch(this, environment.disk);
     this.heartbeats = this.#newHeartbeats();
     this.replicas = this.#newReplicas(recovered, directory.restarted);
     this.replicas.attach(this.wal);
@@ -207,6 +209,7 @@ export class KvorumNode {
       statelessShards: () => this.corruption.statelessShards,
       capacity: () => this.shardSet.capacity.estimate,
       isShuttingDown: () => this.isEnding,
+      isUnfit: (id) => this.sickness.isUnfit(id),
       isLeader: () => this.#ledShards().length > 0,
       isServing: () => this.system.replica.serving,
       lags: () => {
@@ -238,6 +241,7 @@ export class KvorumNode {
     this.sharding.tick();
     this.loadStats.tick();
     this.balancer.tick();
+    this.sickness.tick();
     this.heartbeats.tick();
     this.peers.tick();
     this.router.tick();
@@ -403,11 +407,13 @@ export class KvorumNode {
    *   `OTHER_ENGINE`, or `EBUSY` if another process is using the directory.
    */
   static async open(
-    environment: NodeEnvironment,
+    platform: NodeEnvironment,
     requested: NodeOpenOptions,
-    identify: () => Promise<Identity> = async () => newIdentity(environment.random),
+    identify: () => Promise<Identity> = async () => newIdentity(platform.random),
     onIdentity: (identity: Identity) => void = () => {},
   ): Promise<KvorumNode> {
+    const disk = new WatchedDisk(platform.disk, platform.clock, requested.directory);
+    const environment = { ...platform, disk };
     const directory = await openDirectory(environment, requested, identify);
     try {
       onIdentity(directory.identity);
@@ -475,6 +481,7 @@ export class KvorumNode {
         lags: lagRecipients.has(id) ? fields.lags : [],
         validUpdates: this.statusSender.validStatusesFor(id),
         isUpdateMissing: this.remoteShards.takeResendRequest(id),
+        vitals: this.sickness.vitalsFor(id),
         address: undefined,
         release: "",
       });

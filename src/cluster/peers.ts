@@ -265,6 +265,7 @@ export class Peers {
 
   #onHeartbeat(from: number, message: Extract<MemberMessage, { kind: "nodeHeartbeat" }>): void {
     this.#node.heartbeats.onHeartbeat(from, message);
+    this.#node.sickness.onHeartbeat(from, message.vitals);
     this.#node.remoteShards.onStatusConfirmed(from, message.validUpdates);
     if (message.isUpdateMissing) this.#node.statusSender.resendTo(from);
   }
@@ -346,6 +347,7 @@ export class Peers {
     this.#node.keyRelay.onPeerDown(id);
     this.#node.changeFeed.sources.remote.onPeerDown(id);
     this.#node.heartbeats.onPeerDown(id);
+    this.#node.sickness.onPeerDown(id);
     this.channels.onPeerDown();
     this.#node.notifyMembership();
   }
@@ -358,9 +360,10 @@ export class Peers {
 
   /** Called on each tick of the node. */
   tick(): void {
-    const { shards, heartbeats, environment } = this.#node;
+    const { shards, heartbeats, environment, sickness } = this.#node;
     const nowMs = environment.clock.monotonicMs();
-    for (const { receiver } of shards.values()) receiver.tick(this.#isUp, nowMs);
+    for (const { receiver, id } of shards.values())
+      receiver.tick(this.#isUp, nowMs, sickness.isStalled(id));
     heartbeats.forEachBusy((id) => {
       for (const { replica } of shards.values()) replica.raft.reportBusy(id);
     });

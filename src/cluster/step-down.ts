@@ -10,7 +10,8 @@ export function stepDownForClock(node: KvorumNode, offsetMs: number): void {
     const { raft } = replica;
     if (!replica.isLeader) continue;
     const transferTarget = raft.conf.voters.find(
-      (id) => id !== identity.nodeId && raft.progress(id)?.active === true,
+      (id) =>
+        id !== identity.nodeId && raft.progress(id)?.active === true && !node.sickness.isUnfit(id),
     );
     const fields = { offsetMs: Math.round(offsetMs), heir: transferTarget ?? 0 };
     environment.report("error", "clock offset too large: transferring leadership", fields);

@@ -1,8 +1,10 @@
 // The server log, which is written to standard error as JSON lines or as text.
+import { fstatSync } from "node:fs";
 import { pino } from "pino";
 import type { LogMessage } from "../base/log-messages.ts";
 import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
 import { LogRateLimiter } from "../telemetry/log-rate-limiter.ts";
+import { markBlockingCall } from "../platform/system/blocking-calls.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { AUDIT_MESSAGE } from "../server/core/audit.ts";
 import { logText } from "./log-text.ts";
@@ -31,9 +33,18 @@ export function openLog(
   const destination = pino.destination({ dest: 2, sync: true, maxLength: WAITING_BYTES_MAX });
   // A node keeps running if its log cannot be written.
   destination.on("error", () => {});
-  const textDestination = { write: (line: string) => void destination.write(logText(line)) };
+  // A log file can hang with its disk. A pipe or a terminal that is not read is no disk failure.
+  const mark = fstatSync(2).isFile() ? markBlockingCall : (): void => {};
+  const write = (line: string): void => {
+    mark();
+    try {
+      destination.write(logFormat === "text" ? logText(line) : line);
+    } finally {
+      mark();
+    }
+  };
   const options = { level: logLevel, base: worker === 0 ? null : { worker } };
-  return pino(options, logFormat === "text" ? textDestination : destination);
+  return pino(options, { write });
 }
 
 /**

@@ -1,7 +1,6 @@
 // Starts one node with its client, peer and HTTP ports, and runs it until a signal or SHUTDOWN.
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import type { ClusterNode } from "../cluster/cluster-node.ts";
 import type { NodeOptions } from "../cluster/node-environment.ts";
 import {
   hostPlatformOf,
@@ -9,7 +8,6 @@ import {
   openServer,
   type NodeLogReporter,
 } from "../bootstrap/node-assembly.ts";
-import { memoryShortageOf } from "../bootstrap/process-meter.ts";
 import { HttpPort } from "../http/http-port.ts";
 import type { HttpOptions, HttpServer } from "../http/http-server.ts";
 import { reserveDescriptors } from "../platform/system/descriptors.ts";
@@ -21,6 +19,7 @@ import { openLog, reportTo } from "./node-log.ts";
 import { saveCompileCache, setV8Options } from "./config/v8-options.ts";
 import { EXAMPLE_SECRET, exampleSecrets, type ServerConfig } from "./config/server-config.ts";
 import { setAtStart } from "./config/startup-parameters.ts";
+import { startDiskWatchdog } from "./disk-watchdog.ts";
 import { shutDownNode } from "./shutdown.ts";
 import { type NodeNetworks, openNetworks } from "./node-networks.ts";
 import { openSentinel } from "./open-sentinel.ts";
@@ -28,7 +27,7 @@ import { openTracer } from "./open-tracer.ts";
 import { StartProgress } from "./start-progress.ts";
 import { ShutdownRequest } from "./signals.ts";
 import { joinWorkers } from "./workers/worker-queries.ts";
-import { announceReady, notifyParent } from "./startup-messages.ts";
+import { announceReady, checkMemory, notifyParent } from "./startup-messages.ts";
 
 /** The exit code of a node that stopped because it could not continue safely. */
 const EXIT_FATAL = 70;
@@ -88,6 +87,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   setAtStart(server, config.parameters);
   checkMemory(cluster, config, report);
   cluster.start();
+  startDiskWatchdog(cluster.node.sickness, config, report);
   if (config.worker !== 0) await joinWorkers(server);
   startupPort.handOver(server);
   sentinel?.attach(cluster);
@@ -121,20 +121,6 @@ function nodeOptionsOf({ segmentBytes, worker }: ServerConfig): Partial<NodeOpti
 function exitForRejoin(report: NodeLogReporter): void {
   report("warn", "this node was removed from its cluster: exiting to rejoin at the next start", {});
   process.exit(EXIT_RESTART);
-}
-
-/**
- * Warns if the disk engine's cache may not fit into memory. This is not an error, because the
- * estimate is for the worst case.
- */
-function checkMemory({ node }: ClusterNode, config: ServerConfig, report: NodeLogReporter): void {
-  const { cache } = node.shardSet;
-  const shortage =
-    cache === null || config.worker !== 0
-      ? null
-      : memoryShortageOf(cache.limitBytes, config.workers);
-  if (shortage === null) return;
-  report("warn", "cache may not fit into memory: lower --maxmemory or add memory", shortage);
 }
 
 /** Opens the HTTP port early, so that health probes are answered while the node starts. */

@@ -1,5 +1,7 @@
 // The startup notifications that a server sends over IPC to its parent, which is `kvorum dev` or
 // the supervisor of `--workers`. The printed `ready` line is meant for people.
+import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
+import { memoryShortageOf } from "../bootstrap/process-meter.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { clusterName } from "../cluster/names.ts";
 import { release } from "../base/release.ts";
@@ -38,4 +40,22 @@ export function announceReady(cluster: ClusterNode, config: ServerConfig, port: 
   const ports = `peers on ${peerPort}, ${describeOptionalPorts(config)}`;
   const identity = `node ${nodeId} of cluster ${name}, ${ports}`;
   process.stdout.write(`kvorum ${release} ready on ${addresses} (${identity})\n`);
+}
+
+/**
+ * Warns if the disk engine's cache may not fit into memory. This is not an error, because the
+ * estimate is for the worst case.
+ */
+export function checkMemory(
+  { node }: ClusterNode,
+  config: ServerConfig,
+  report: NodeLogReporter,
+): void {
+  const { cache } = node.shardSet;
+  const shortage =
+    cache === null || config.worker !== 0
+      ? null
+      : memoryShortageOf(cache.limitBytes, config.workers);
+  if (shortage === null) return;
+  report("warn", "cache may not fit into memory: lower --maxmemory or add memory", shortage);
 }

@@ -158,15 +158,19 @@ export class Raft {
     return this.#state.round;
   }
 
-  /** Advances the logical clock by one tick. */
-  tick(): void {
+  /**
+   * Advances the logical clock by one tick.
+   *
+   * @param electionFactor Multiplies the time until this node campaigns. It must be at least 1.
+   */
+  tick(electionFactor: number = 1): void {
     const raft = this.#state;
     if (raft.role === Role.leader) {
       tickLeader(raft);
       return;
     }
     raft.electionElapsed++;
-    if (!raft.promotable || raft.electionElapsed < raft.electionTimeout) return;
+    if (!raft.promotable || raft.electionElapsed < raft.electionTimeout * electionFactor) return;
     if (!raft.mayCampaign) return;
     raft.electionElapsed = 0;
     maybeCampaign(raft);
@@ -230,6 +234,11 @@ export class Raft {
    */
   transferLeadership(to: NodeId): boolean {
     return startTransfer(this.#state, to);
+  }
+
+  /** Restarts the timeout of the transfer in progress, if there is one. */
+  prolongTransfer(): void {
+    if (this.#state.transferee !== 0) this.#state.electionElapsed = 0;
   }
 
   abortTransfer(): void {

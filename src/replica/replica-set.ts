@@ -106,6 +106,8 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   readonly identities: WriterIdentities;
   semantics: number = Semantics.first;
   readonly hlc: HybridClock;
+  /** See `Raft.tick`. It is above 1 on a sick node and with a slow disk. */
+  electionFactor = 1;
   #workMax = Infinity;
   readonly #environment: ReplicaSetEnvironment;
   readonly #replicas = new Map<number, Replica>();
@@ -243,7 +245,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     if (nowMs - this.#tickedMs > limits.resumeGraceMs) this.#resumedMs = nowMs;
     this.#tickedMs = nowMs;
     for (const replica of this.#ticked) {
-      replica.tick(nowMs - this.#resumedMs < limits.resumeGraceMs);
+      replica.tick(nowMs - this.#resumedMs < limits.resumeGraceMs, this.electionFactor);
       if (replica.hasWork) this.#activate(replica);
     }
     this.#environment.onTick();

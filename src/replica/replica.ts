@@ -321,12 +321,12 @@ export class Replica {
   }
 
   /** Called on every tick of the node. `isResuming` is true shortly after a long pause. */
-  tick(isResuming = false): void {
+  tick(isResuming = false, electionFactor = 1): void {
     // Check timeouts before the Raft core requests votes again, while the responses to its previous
     // requests are complete.
     const nowMs = this.#host.clock.monotonicMs();
     if (this.#failTimedOut(nowMs, isResuming)) this.#host.onApplied(this);
-    this.raft.tick();
+    this.raft.tick(electionFactor);
     this.proposer.scripts.spare.stopIfIdle(nowMs);
     if (this.#awaitsEntry || this.clock.needsClockEntry) this.#host.scheduleIteration(this);
   }

@@ -87,6 +87,15 @@ export class ClusterView {
     return this.#cluster.membership.removalMessage;
   }
 
+  /** Whether this node's disk, or a shard that it leads, makes no progress. */
+  isStalled(): boolean {
+    return this.#cluster.node.sickness.isStalled();
+  }
+
+  isDiskStalled(): boolean {
+    return this.#cluster.node.sickness.diskStalledMs > 0;
+  }
+
   /**
    * Returns the highest feature level (see docs/internals/feature-levels.md) that all members
    * support, or 0 while a member is unreachable.

@@ -223,6 +223,11 @@ export class Wal {
     if (urgent) this.#queue.open.mustSync = true;
   }
 
+  /** Appends a shard's hard state again, which changes nothing but gives a frame to write. */
+  repeatHardState(shard: number): void {
+    this.#writeHardState(this.#trackOf(shard));
+  }
+
   /** Makes everything appended so far count as durable only after a sync, in every mode. */
   requireSync(): void {
     this.#queue.open.mustSync = true;

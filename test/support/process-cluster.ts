@@ -36,7 +36,7 @@ export type NodeInfo = ReadonlyMap<string, string>;
 /** The options of {@link ProcessCluster.start}. */
 export interface ClusterOptions extends Pick<
   KvorumOptions,
-  "fsync" | "http" | "workers" | "command" | "shards" | "asInstalled"
+  "fsync" | "http" | "workers" | "command" | "shards" | "asInstalled" | "nodeOptions"
 > {
   /** The initial number of servers. The default is three. */
   readonly nodes?: number;
@@ -77,7 +77,7 @@ export class ProcessCluster {
   /** The `kvorum` executable with which servers start. It can be that of any release. */
   command: string;
   /** The Node.js options with which servers start. */
-  nodeOptions: readonly string[] = [];
+  nodeOptions: readonly string[];
   readonly #lab: Lab;
   readonly #options: ClusterOptions;
   readonly #states: ServerState[] = [];
@@ -91,6 +91,7 @@ export class ProcessCluster {
     this.#lab = lab;
     this.#options = options;
     this.command = options.command ?? kvorumPath;
+    this.nodeOptions = options.nodeOptions ?? [];
     lab.onClose(() => this.network.close());
   }
 

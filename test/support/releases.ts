@@ -46,6 +46,7 @@ export const SIMULATED_MODULES: readonly string[] = [
 const THREAD_MODULES = [
   "embedded/script-thread",
   "bootstrap/script-thread",
+  "daemon/disk-watchdog-thread",
   "platform/system/io-threads/run",
 ];
 

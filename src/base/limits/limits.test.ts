@@ -13,6 +13,7 @@ import { standbyLimits } from "./standby.ts";
 import { libraryLimits } from "./library.ts";
 import { requestLimits } from "./requests.ts";
 import { scriptLimits } from "./scripts.ts";
+import { sicknessLimits } from "./sickness.ts";
 import { sentinelLimits } from "./sentinel.ts";
 import { transactionLimits } from "./transactions.ts";
 import { waitLimits } from "./waits.ts";
@@ -36,6 +37,7 @@ const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
   Backups: backupLimits,
   "Change feed": feedLimits,
   "Pub/Sub and notifications": channelLimits,
+  "Sick nodes": sicknessLimits,
   Sentinel: sentinelLimits,
   "Cross-shard transactions": transactionLimits,
   "Standby clusters and imports": standbyLimits,

@@ -13,6 +13,7 @@ import type { Limit } from "./limit.ts";
 import { type RequestLimit, requestLimits } from "./requests.ts";
 import { type ScriptLimit, scriptLimits } from "./scripts.ts";
 import { type SentinelLimit, sentinelLimits } from "./sentinel.ts";
+import { type SicknessLimit, sicknessLimits } from "./sickness.ts";
 import { type TransactionLimit, transactionLimits } from "./transactions.ts";
 import { type WaitLimit, waitLimits } from "./waits.ts";
 
@@ -31,7 +32,8 @@ export type LimitName =
   | HttpLimit
   | ScriptLimit
   | TransactionLimit
-  | LibraryLimit;
+  | LibraryLimit
+  | SicknessLimit;
 
 /** The definitions of all limits, by name. */
 export const limitDefinitions: Readonly<Record<LimitName, Limit>> = {
@@ -49,6 +51,7 @@ export const limitDefinitions: Readonly<Record<LimitName, Limit>> = {
   ...scriptLimits,
   ...transactionLimits,
   ...libraryLimits,
+  ...sicknessLimits,
 };
 
 type LimitValues = Record<LimitName, number>;

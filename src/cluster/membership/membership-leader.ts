@@ -58,6 +58,7 @@ interface PendingJoin {
 
 /** What the leader's handling of membership changes needs from the node. */
 export interface MembershipLeaderOwner extends MembershipReplyOwner, RemovalCheckOwner {
+  readonly sickness: { isUnfit(id: number): boolean };
   readonly level: FeatureSupport<"replicaPlacement" | "successors">;
   readonly system: { readonly lags: MemberLags; readonly replica: Replica };
   isStarting(id: number): boolean;
@@ -170,7 +171,7 @@ export class MembershipLeader {
 
   /** Returns the best leadership transfer target, or 0 if there is none. */
   transferTarget(): number {
-    return transferTargetOf(this.#view());
+    return transferTargetOf(this.#view(), (id) => this.#node.sickness.isUnfit(id));
   }
 
   // ---- join requests

@@ -253,7 +253,15 @@ export function planRemoval(view: MembershipView, id: number): RemovalPlan {
 /**
  * Returns the active voter with the most up-to-date log, as the leadership transfer target, or 0.
  */
-export function transferTargetOf({ conf, progress }: MembershipView): number {
+export function transferTargetOf(
+  view: MembershipView,
+  isUnfit: (id: number) => boolean = () => false,
+): number {
+  const fit = view.progress.filter(({ id }) => !isUnfit(id));
+  return mostCurrentVoter({ ...view, progress: fit }) || mostCurrentVoter(view);
+}
+
+function mostCurrentVoter({ conf, progress }: MembershipView): number {
   let target = 0;
   let match = -1;
   for (const candidate of progress) {

@@ -41,6 +41,8 @@ export interface ServerConfig extends NodeConfig {
   readonly logFormat: "text" | "json";
   /** How long the node keeps serving clients after a shutdown request. */
   readonly shutdownDelayMs: number;
+  /** How long the disk of a cluster member may hang before the node exits, or 0 for no limit. */
+  readonly diskStallExitMs: number;
   /** The URL of the trace collector. Empty if tracing is off. */
   readonly traceEndpoint: string;
   /** The fraction of requests that are traced. */
@@ -113,6 +115,7 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     announcesCluster: clusterPort !== 0 || textOf(values, "redirect") === "always",
     stopWithStdin: textOf(values, "stop-with-stdin") === "yes",
     shutdownDelayMs: numberOf(values, "shutdown-delay-ms"),
+    diskStallExitMs: numberOf(values, "disk-stall-exit-ms"),
     servesHttp: textOf(values, "http") === "yes",
     metricsOpen: textOf(values, "metrics-open") === "yes",
     traceEndpoint: textOf(values, "trace-endpoint"),

@@ -361,6 +361,14 @@ export const serverSettings: readonly ServerSetting[] = [
     parse: parseMilliseconds,
   },
   {
+    name: "disk-stall-exit-ms",
+    value: "ms",
+    text: "exit if the disk hangs for this long and the other nodes can serve all data; 0 never exits",
+    group: "Limits and logs",
+    defaultValue: "20000",
+    parse: parseMilliseconds,
+  },
+  {
     name: "log-level",
     value: "debug|info|warn|error",
     text: "minimum severity of the messages logged to stderr",

@@ -23,6 +23,7 @@ const ready = route({
   summary: "Readiness probe: returns 200 if this node accepts commands, and 503 otherwise",
   notes:
     "The status is 503 if there is no leader, if the node was removed from its cluster, " +
+    "while its disk is stalled, " +
     "while it replays its log, and once it starts to shut down. If only writes are " +
     "rejected (because of a full disk or `maxmemory`), the status is 200 because reads " +
     "still work, and the `status` field gives the reason.",
@@ -35,10 +36,10 @@ const ready = route({
       return { status: "stopping" };
     }
     const { node, systemData, backend, standby } = context.server;
-    const removed = node.removalReason();
-    if (removed !== null) {
+    const failure = node.isDiskStalled() ? "the disk is stalled" : node.removalReason();
+    if (failure !== null) {
       reply.code(503);
-      return { status: removed };
+      return { status: failure };
     }
     systemData.refresh();
     const isLed = node.report.allShardsHaveLeaders();

@@ -43,6 +43,8 @@ export interface DiskFaults {
   readonly slowChance?: number;
   /** The range of the added delay. The default is 10 to 2000 ms. */
   readonly slowMs?: { readonly min: number; readonly max: number };
+  /** No call returns before this time of the simulated world. */
+  readonly hungUntilMs?: number;
 }
 
 const SLOW_MS = { min: 10, max: 2_000 };
@@ -126,6 +128,8 @@ export class DiskFaultSource {
   /** Returns the delay to add to a call, or 0 if the call is not slowed down. */
   slowMs(path: string): number {
     const { rates } = this;
+    if (rates?.hungUntilMs !== undefined && rates.paths?.(path) !== false)
+      return Math.max(0, rates.hungUntilMs - this.#world.nowMs);
     if (rates === null || !this.#hits(rates.slowChance, path)) return 0;
     const { min, max } = rates.slowMs ?? SLOW_MS;
     const ms = min + this.random.fraction() * (max - min);

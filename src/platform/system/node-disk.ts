@@ -5,6 +5,7 @@ import * as path from "node:path";
 import { codeOf } from "../../base/errors.ts";
 import type { Disk, DiskDone, DiskFile, DiskLock, OpenOptions } from "../disk.ts";
 import { DiskPace, READ_LIMITS } from "../disk-pace.ts";
+import { markBlockingCall } from "./blocking-calls.ts";
 import { withDescriptor } from "./descriptors.ts";
 import { FreeSpaceMeter } from "./file-systems.ts";
 import { lockDirectory } from "./node-lock.ts";
@@ -146,10 +147,15 @@ class NodeFile implements DiskFile {
   readNow(target: Uint8Array, offset: number, length: number, position: number): number {
     const startMs = performance.now();
     let done = 0;
-    while (done < length) {
-      const bytes = fs.readSync(this.fd, target, offset + done, length - done, position + done);
-      if (bytes === 0) break;
-      done += bytes;
+    markBlockingCall();
+    try {
+      while (done < length) {
+        const bytes = fs.readSync(this.fd, target, offset + done, length - done, position + done);
+        if (bytes === 0) break;
+        done += bytes;
+      }
+    } finally {
+      markBlockingCall();
     }
     readBytes += done;
     readPace.record(performance.now() - startMs);
@@ -171,7 +177,12 @@ class NodeFile implements DiskFile {
   }
 
   writeNow(source: Uint8Array, offset: number, length: number, position: number): number {
-    return fs.writeSync(this.fd, source, offset, length, position);
+    markBlockingCall();
+    try {
+      return fs.writeSync(this.fd, source, offset, length, position);
+    } finally {
+      markBlockingCall();
+    }
   }
 
   sync(done: DiskDone): void {
@@ -216,7 +227,12 @@ class SyncingFile extends NodeFile {
 
   override writeNow(source: Uint8Array, offset: number, length: number, position: number): number {
     const bytes = super.writeNow(source, offset, length, position);
-    fs.fdatasyncSync(this.fd);
+    markBlockingCall();
+    try {
+      fs.fdatasyncSync(this.fd);
+    } finally {
+      markBlockingCall();
+    }
     return bytes;
   }
 }

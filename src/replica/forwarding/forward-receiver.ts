@@ -285,16 +285,16 @@ export class ForwardReceiver {
 
   /**
    * Called on every tick. It also retries sending, because free buffer space is not always
-   * reported.
+   * reported. A stalled shard sends no keepalives, so that its operations time out.
    */
-  tick(isUp: (node: number) => boolean, nowMs: number): void {
+  tick(isUp: (node: number) => boolean, nowMs: number, isStalled = false): void {
     for (const [to, waiting] of this.#waiting) {
       waiting.disconnectedTicks = isUp(to) ? 0 : waiting.disconnectedTicks + 1;
       if (waiting.disconnectedTicks > DISCONNECTED_TICKS_MAX) this.#waiting.delete(to);
       else this.sendQueued(to);
     }
     // Ticks are rare while a script takes long time slices, so they cannot be counted.
-    if (nowMs - this.#keepaliveMs < KEEPALIVE_MS) return;
+    if (isStalled || nowMs - this.#keepaliveMs < KEEPALIVE_MS) return;
     this.#keepaliveMs = nowMs;
     this.#sendKeepalives();
   }

@@ -3,6 +3,7 @@
 import { LatencyHistogram } from "../../telemetry/latency-histogram.ts";
 import type { Timer } from "../../platform/clock.ts";
 import type { RespServer } from "./resp-server.ts";
+import { StalledSessions } from "./stalled-sessions.ts";
 
 const PERIOD_MS = 1_000;
 
@@ -40,6 +41,7 @@ export class ServerCron {
   /** The longest stall of the event loop in each second. */
   readonly stalls: LatencyHistogram = new LatencyHistogram();
   readonly #server: RespServer;
+  readonly #stalled = new StalledSessions();
   #timer: Timer | null = null;
 
   constructor(server: RespServer) {
@@ -67,6 +69,7 @@ export class ServerCron {
       const stalls = node.takeStalls();
       this.stalls.record(stalls.loopMs * 1000);
       this.#closeIdle();
+      this.#stalled.check(this.#server);
       systemData.refresh();
       // The level is otherwise checked only when entries are applied, but the last member may have
       // been upgraded while the cluster is idle.

@@ -214,6 +214,8 @@ export class InputHolds {
   deferred = false;
   /** The deferred command is blocked on data that may never arrive. */
   blocked = false;
+  /** The blocked command has submitted an attempt, which even its timeout has to wait for. */
+  isAttempting = false;
   /** The total arguments of the reads submitted since the session last had no open operation. */
   #openReadArguments = 0;
   readonly #openReadArgumentsMax = limits.openReadArgumentsMax;

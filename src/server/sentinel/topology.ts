@@ -30,11 +30,14 @@ export interface Topology {
 
 /** Returns the current topology. It reads only memory. */
 export function readTopology({ node, membership, transport }: ClusterNode): Topology {
-  const { heartbeats } = node;
+  const { heartbeats, sickness } = node;
   const { raft } = node.system.replica;
   // A node that has announced long-running work is silent, but has not failed.
   const busy = new Set<number>();
   heartbeats.forEachBusy((id) => busy.add(id));
+  // A sick leader that has found no successor still serves, unless its disk is stalled.
+  const isUsable = (id: number): boolean =>
+    id === raft.leader ? !sickness.vitalsOf(id)?.stalledMs : !sickness.isUnfit(id);
   const others = membership.memberList.members
     .filter(({ id }) => id !== membership.self.id)
     .map((member): Instance => {
@@ -44,11 +47,12 @@ export function readTopology({ node, membership, transport }: ClusterNode): Topo
       const { host, clientPort: port } = membership.find(id) ?? member;
       const silentMs = Math.max(0, heartbeats.silentMs(id));
       const isResponsive = silentMs < limits.sentinelDownAfterMs || busy.has(id);
-      return { nodeId: id, host, port, isUp: isResponsive && transport.isUp(id), silentMs };
+      const isUp = isResponsive && transport.isUp(id) && isUsable(id);
+      return { nodeId: id, host, port, isUp, silentMs };
     });
   const { id: nodeId, host, clientPort: port } = membership.self;
   const isMember = membership.removalMessage === null;
-  const self = { nodeId, host, port, isUp: isMember, silentMs: 0 };
+  const self = { nodeId, host, port, isUp: isMember && isUsable(nodeId), silentMs: 0 };
   const nodes = [...others, self].toSorted((left, right) => left.nodeId - right.nodeId);
   const leader = nodes.find((each) => each.nodeId === raft.leader);
   const sentinelOf = (each: Instance): Instance => ({

@@ -187,6 +187,14 @@ export class FakeNode implements NodeView, ClusterReports {
 
   usageOf(): undefined {}
 
+  isStalled(): boolean {
+    return false;
+  }
+
+  isDiskStalled(): boolean {
+    return false;
+  }
+
   removalReason(): null {
     return null;
   }

@@ -65,6 +65,15 @@ export const ForwardOutcome = {
   moved: 4,
 } as const;
 
+/** `Sickness` in proto/kvorum.proto. */
+export const Sickness = {
+  notSick: 0,
+  diskStalled: 1,
+  diskSlow: 2,
+  cpuStarved: 3,
+  linkSlow: 4,
+} as const;
+
 /** `JoinOutcome` in proto/kvorum.proto. */
 export const JoinOutcome = {
   joined: 0,
@@ -1285,6 +1294,7 @@ export interface NodeHeartbeat {
   readonly validUpdates: readonly number[];
   readonly isUpdateMissing: boolean;
   readonly sentinelPort: number;
+  readonly vitals: NodeVitals | undefined;
 }
 
 /** Decodes `NodeHeartbeat`. Missing fields are zero, empty or undefined. */
@@ -1309,6 +1319,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     validUpdates: [],
     isUpdateMissing: false,
     sentinelPort: 0,
+    vitals: undefined,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1331,6 +1342,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 20) pbf.readPackedVarint(obj.validUpdates);
     else if (field === 21) obj.isUpdateMissing = pbf.readBoolean();
     else if (field === 22) obj.sentinelPort = pbf.readVarint();
+    else if (field === 23) obj.vitals = readNodeVitals(pbf, pbf.readVarint() + pbf.pos);
   }
   return obj;
 }
@@ -1356,6 +1368,65 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.validUpdates) pbf.writePackedVarint(20, obj.validUpdates as number[]);
   if (obj.isUpdateMissing) pbf.writeBooleanField(21, obj.isUpdateMissing);
   if (obj.sentinelPort) pbf.writeVarintField(22, obj.sentinelPort);
+  if (obj.vitals) pbf.writeMessage(23, writeNodeVitals, obj.vitals);
+}
+
+/** `NodeVitals` in proto/kvorum.proto. */
+export interface NodeVitals {
+  readonly sickness: number;
+  readonly stalledMs: number;
+  readonly stalledShards: readonly number[];
+  readonly walUsec: number;
+  readonly readUsec: number;
+  readonly fileUsec: number;
+  readonly cpuUsec: number;
+  readonly linkUsec: number;
+  readonly sentMs: number;
+  readonly echoMs: number;
+}
+
+/** Decodes `NodeVitals`. Missing fields are zero, empty or undefined. */
+export function readNodeVitals(pbf: PbfReader, end?: number): NodeVitals {
+  const obj: Filling<NodeVitals> = {
+    sickness: 0,
+    stalledMs: 0,
+    stalledShards: [],
+    walUsec: 0,
+    readUsec: 0,
+    fileUsec: 0,
+    cpuUsec: 0,
+    linkUsec: 0,
+    sentMs: 0,
+    echoMs: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.sickness = pbf.readVarint();
+    else if (field === 2) obj.stalledMs = pbf.readVarint();
+    else if (field === 3) pbf.readPackedVarint(obj.stalledShards);
+    else if (field === 4) obj.walUsec = pbf.readVarint();
+    else if (field === 5) obj.readUsec = pbf.readVarint();
+    else if (field === 6) obj.fileUsec = pbf.readVarint();
+    else if (field === 7) obj.cpuUsec = pbf.readVarint();
+    else if (field === 8) obj.linkUsec = pbf.readVarint();
+    else if (field === 9) obj.sentMs = pbf.readVarint();
+    else if (field === 10) obj.echoMs = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Encodes `NodeVitals`, omitting zero and empty fields. */
+export function writeNodeVitals(obj: NodeVitals, pbf: PbfWriter): void {
+  if (obj.sickness) pbf.writeVarintField(1, obj.sickness);
+  if (obj.stalledMs) pbf.writeVarintField(2, obj.stalledMs);
+  if (obj.stalledShards) pbf.writePackedVarint(3, obj.stalledShards as number[]);
+  if (obj.walUsec) pbf.writeVarintField(4, obj.walUsec);
+  if (obj.readUsec) pbf.writeVarintField(5, obj.readUsec);
+  if (obj.fileUsec) pbf.writeVarintField(6, obj.fileUsec);
+  if (obj.cpuUsec) pbf.writeVarintField(7, obj.cpuUsec);
+  if (obj.linkUsec) pbf.writeVarintField(8, obj.linkUsec);
+  if (obj.sentMs) pbf.writeVarintField(9, obj.sentMs);
+  if (obj.echoMs) pbf.writeVarintField(10, obj.echoMs);
 }
 
 /** `NodeCapacity` in proto/kvorum.proto. */

@@ -77,6 +77,18 @@ const address = fc.record({
   clusterPort: fc.nat(65_535),
   httpPort: fc.nat(65_535),
 });
+const vitals = fc.record({
+  sickness: fc.constantFrom(0, 1, 2, 3, 4),
+  stalledMs: uint53,
+  stalledShards: fc.array(uint53),
+  walUsec: uint53,
+  readUsec: uint53,
+  fileUsec: uint53,
+  cpuUsec: uint53,
+  linkUsec: uint53,
+  sentMs: uint53,
+  echoMs: uint53,
+});
 const capacity = fc.record({
   bytes: uint53,
   heldBytes: uint53,
@@ -195,6 +207,7 @@ export const messagesByKind: {
     statelessShards: fc.array(uint53),
     validUpdates: fc.array(uint53),
     isUpdateMissing: fc.boolean(),
+    vitals: fc.option(vitals, { nil: undefined }),
     sentinelPort: fc.nat(65_535),
   }),
   joinRequest: fc.record({

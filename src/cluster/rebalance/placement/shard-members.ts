@@ -20,6 +20,7 @@ import type { FailureDomainOf } from "./failure-domains.ts";
 /** What replica placement needs from the node. */
 export interface ShardMembersOwner {
   readonly environment: NodeEnvironment;
+  readonly sickness: { isUnfit(id: number): boolean };
   readonly shards: ReadonlyMap<number, ShardMembersShard>;
   readonly shardSet: {
     readonly plan: ShardPlan;
@@ -122,7 +123,7 @@ export class ShardMembers {
 
   #transferLeadership({ replica }: ShardMembersShard, view: MembershipView): boolean {
     const { raft } = replica;
-    const transferTarget = transferTargetOf(view);
+    const transferTarget = transferTargetOf(view, (id) => this.#node.sickness.isUnfit(id));
     if (transferTarget === 0) return false;
     if (raft.transferee === 0) raft.transferLeadership(transferTarget);
     this.#node.scheduleIteration(replica);

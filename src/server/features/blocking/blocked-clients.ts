@@ -320,6 +320,7 @@ export class BlockedClients implements FeaturePart {
     waiter.dueSinceRound = Infinity;
     waiter.hasFailed = false;
     waiter.attempt = attempts.begin(waiter);
+    waiter.session.holds.isAttempting = true;
     const inquiry = waiter.spec.remoteResolver?.next(args) ?? null;
     waiter.isResolvingArgs = inquiry !== null;
     // Queries go to the leader, because this node may have no replica.
@@ -370,6 +371,7 @@ export class BlockedClients implements FeaturePart {
   /** Handles the reply to an attempt or query. */
   #settle(waiter: BlockedClient, reply: Uint8Array): void {
     waiter.attempt = -1;
+    waiter.session.holds.isAttempting = false;
     if (waiter.isResolvingArgs && !waiter.isFinished) {
       this.#onArgsResolved(waiter, reply);
       return;
@@ -431,6 +433,7 @@ export class BlockedClients implements FeaturePart {
     waiter.isQueryingTime = true;
     waiter.startRound = -1;
     waiter.attempt = attempts.begin(waiter);
+    waiter.session.holds.isAttempting = true;
     const args = readyInArguments(waiter.command, waiter.args);
     backend.submit(readyInCommand, true, waiter.database, args, attempts, waiter.attempt);
   }

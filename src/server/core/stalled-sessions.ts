@@ -1,0 +1,30 @@
+// Closes the connections that wait for a stalled disk or shard. Their commands cannot be withdrawn
+// and have no outcome yet, which is what a client assumes when its connection closes.
+import { limits } from "../../base/limits/limits.ts";
+import type { RespServer } from "./resp-server.ts";
+import type { Session } from "./session.ts";
+
+export class StalledSessions {
+  #waits = new Map<Session, { readonly answered: number; readonly sinceMs: number }>();
+
+  /** Called once a second. */
+  check({ node, sessions, clock }: RespServer): void {
+    const before = this.#waits;
+    this.#waits = new Map();
+    if (!node.isStalled()) return;
+    const nowMs = clock.monotonicMs();
+    for (const session of [...sessions.values()].filter(isWaiting)) {
+      const { answered } = session.order;
+      const known = before.get(session);
+      const wait = known?.answered === answered ? known : { answered, sinceMs: nowMs };
+      if (nowMs - wait.sinceMs < limits.stalledReplyMs) this.#waits.set(session, wait);
+      else session.closeFor("stalled disk or shard");
+    }
+  }
+}
+
+/** Whether a session waits for the node, rather than for its client, an operator or new data. */
+function isWaiting({ holds, openOperations }: Session): boolean {
+  if (holds.blocked) return holds.isAttempting;
+  return openOperations > 0 || (holds.paused && !holds.held && !holds.awaitsDrain);
+}

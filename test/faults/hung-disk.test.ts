@@ -1,0 +1,44 @@
+// Hangs the disk of a real leader, in a blocking call and in the thread pool.
+import { setTimeout as pause } from "node:timers/promises";
+import { expect, onTestFinished, test } from "vitest";
+import { Lab } from "../support/lab.ts";
+import { ProcessCluster } from "../support/process-cluster.ts";
+import { setDiskDelay, SLOW_DISK_OPTIONS } from "../support/slow-disks.ts";
+
+test.each([0, 15])(
+  "a leader whose disk took %i ms and then hangs is replaced and exits",
+  async (ms) => {
+    const lab = new Lab();
+    onTestFinished(() => lab.close());
+    const flags = ["--disk-stall-exit-ms", "6000"];
+    const cluster = await ProcessCluster.start(lab, {
+      http: true,
+      flags,
+      nodeOptions: SLOW_DISK_OPTIONS,
+    });
+    await pause(3_000);
+    const leader = await cluster.leaseholder();
+    const [sick, healthy] = [cluster.nodes[leader]!, cluster.others(leader)[0]!];
+    setDiskDelay(sick, ms);
+    await pause(50);
+    expect(await cluster.send(healthy, "INCR", "count")).toBe(":1");
+    const idle = await sick.connect();
+    setDiskDelay(sick, Infinity);
+    await pause(50);
+    for (const count of [2, 3, 4])
+      expect(await cluster.send(healthy, "INCR", "count")).toBe(`:${count}`);
+    await expect.poll(() => sick.program.output).toContain("disk stalled");
+    // A blocked event loop does not answer at all.
+    const probe = await fetch(`${cluster.url(leader)}/readyz`).then(
+      ({ status }) => status,
+      () => 0,
+    );
+    expect(ms === 0 ? [0, 503] : [503]).toContain(probe);
+    expect(await sick.program.exited).toEqual({ code: null, signal: "SIGKILL" });
+    await expect.poll(() => sick.program.output).toContain("disk stalled for too long");
+    await idle.closed();
+    setDiskDelay(sick, 0);
+    await cluster.restart(leader);
+    expect(await cluster.send(leader, "GET", "count")).toBe('"4"');
+  },
+);
