@@ -140,3 +140,13 @@ test.each(["leader", "followers", "all"])("no client hangs with the disks of %s"
   await site.run(idle.call("RPUSH", "later", "1"));
   expect(await site.run(popped)).toMatchObject({ kind: "array" });
 });
+
+test("a leader with a hung disk is replaced even if a follower is sick", async () => {
+  const { fleet, leader, others, write } = await start(3);
+  slowDisk(40)(fleet, others[1]!, 0);
+  await write(8_000);
+  expect(sicknessOf(others[1]!)).toBe(Sickness.diskSlow);
+  hungDisk()(fleet, leader, 60_000);
+  expect(await write(4_000)).toBeLessThan(3_000);
+  expect(ledBy(others[0]!)).toEqual([1]);
+});

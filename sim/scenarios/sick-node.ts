@@ -1,5 +1,6 @@
 // A scenario that checks availability while one node is sick: it must lose its leaderships, and the
 // clients of a healthy node must be served again.
+import { HEARTBEAT_MS } from "../../src/cluster/heartbeats.ts";
 import { AILMENTS } from "../faults/sickness.ts";
 import { allSucceeded } from "../workloads/client.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
@@ -12,6 +13,8 @@ const LATENCY_MS_MAX = 3_000;
 
 /** Makes a leader sick, and writes to every shard through another node. */
 export async function sickNode(context: ScenarioContext): Promise<void> {
+  // A link that is slow before its first measurement looks like one to a distant region.
+  await context.advance(3 * HEARTBEAT_MS);
   const { fleet, run, shards } = context;
   const { world } = fleet;
   if (shards.some(({ replica }) => replica.raft.conf.voters.length < 3)) return;

@@ -335,16 +335,20 @@ export class Heartbeats {
     return this.#recentOf(leader)?.lags ?? [];
   }
 
-  /**
-   * Whether a peer is a suitable leadership transfer target. It must have sent a heartbeat very
-   * recently, must not be sick or shutting down, and must have space for its WAL. It needs space
-   * for data too, unless this node has none either. Its clock must be within half of the allowed
-   * offset, so that it does not have to give up leadership again.
-   */
+  /** Whether a peer is a suitable leadership transfer target. */
   canLead(id: number): boolean {
+    return this.isEligible(id) && !this.#owner.isUnfit(id);
+  }
+
+  /**
+   * Whether a peer could lead, although it may be sick. It must have sent a heartbeat very
+   * recently, must not be shutting down, and must have space for its WAL. It needs space for data
+   * too, unless this node has none either. Its clock must be within half of the allowed offset, so
+   * that it does not have to give up leadership again.
+   */
+  isEligible(id: number): boolean {
     const latest = this.#latest.get(id);
     if (latest === undefined || latest.isShuttingDown || latest.isLogFull) return false;
-    if (this.#owner.isUnfit(id)) return false;
     if (latest.isDiskFull && !this.#owner.isDiskFull()) return false;
     if (this.silentMs(id) > TRANSFER_TARGET_SILENCE_MS_MAX) return false;
     return Math.abs(latest.offsetMs - this.clockOffsetMs()) <= CLOCK_OFFSET_MS_MAX / 2;

@@ -9,10 +9,10 @@ export function stepDownForClock(node: KvorumNode, offsetMs: number): void {
   for (const { replica } of shards.values()) {
     const { raft } = replica;
     if (!replica.isLeader) continue;
-    const transferTarget = raft.conf.voters.find(
-      (id) =>
-        id !== identity.nodeId && raft.progress(id)?.active === true && !node.sickness.isUnfit(id),
+    const active = raft.conf.voters.filter(
+      (id) => id !== identity.nodeId && raft.progress(id)?.active === true,
     );
+    const transferTarget = active.find((id) => !node.sickness.isUnfit(id)) ?? active[0];
     const fields = { offsetMs: Math.round(offsetMs), heir: transferTarget ?? 0 };
     environment.report("error", "clock offset too large: transferring leadership", fields);
     if (transferTarget === undefined) continue;

@@ -2,7 +2,7 @@
 import { Worker } from "node:worker_threads";
 import { limits } from "../base/limits/limits.ts";
 import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
-import type { SicknessWatch } from "../cluster/sickness/sickness-watch.ts";
+import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { watchBlockingCalls } from "../platform/system/blocking-calls.ts";
 import { killProcess } from "../platform/system/kill-process.ts";
 import type { ServerConfig } from "./config/server-config.ts";
@@ -15,36 +15,46 @@ export interface WatchdogData extends Pick<
   "diskStallExitMs" | "logFormat" | "worker"
 > {
   readonly counter: Int32Array;
-  /** Word 0 is 1 while the other nodes can serve all shards without this one. */
-  readonly mayExit: Int32Array;
   readonly stallMs: number;
 }
 
 /** Starts watching. The thread starts at the first check, so that it does not delay the start. */
 export function startDiskWatchdog(
-  sickness: SicknessWatch,
+  { node: { sickness }, membership }: ClusterNode,
   { diskStallExitMs, logFormat, worker }: ServerConfig,
   report: NodeLogReporter,
 ): void {
-  const mayExit = new Int32Array(new SharedArrayBuffer(4));
-  const data = { diskStallExitMs, logFormat, worker, mayExit, stallMs: limits.diskStallMs };
-  let thread: Worker | undefined;
+  const data = { diskStallExitMs, logFormat, worker, stallMs: limits.diskStallMs };
+  let thread: Worker | null | undefined;
+  let sent = "[]";
   setInterval(() => {
-    thread ??= startThread({ ...data, counter: watchBlockingCalls() }, report);
-    mayExit[0] = Number(diskStallExitMs > 0 && sickness.isDispensable);
+    if (thread === undefined)
+      thread = startThread({ ...data, counter: watchBlockingCalls() }, report);
+    const mayExit = diskStallExitMs > 0 && sickness.isDispensable;
+    const others = membership.memberList.members.filter(
+      ({ id }) => mayExit && id !== membership.self.id,
+    );
+    const peers = JSON.stringify(others.map(({ host, peerPort }) => ({ host, port: peerPort })));
+    if (peers !== sent) thread?.postMessage((sent = peers), []);
     const stalledMs = Math.round(sickness.diskStalledMs);
-    if (mayExit[0] === 0 || stalledMs < diskStallExitMs) return;
+    if (!mayExit || stalledMs < diskStallExitMs) return;
     report("error", "disk stalled for too long: the node is exiting", { stalledMs });
     killProcess();
     process.abort();
   }, CHECK_MS).unref();
 }
 
-function startThread(workerData: WatchdogData, report: NodeLogReporter): Worker {
+function startThread(workerData: WatchdogData, report: NodeLogReporter): Worker | null {
+  const onError = (error: unknown): void =>
+    report("error", "disk watchdog failed", { error: String(error) });
   // The path works both from this file and from the bundle.
   const module = new URL("../daemon/disk-watchdog-thread.js", import.meta.url);
-  const thread = new Worker(module, { workerData, execArgv: [], trackUnmanagedFds: false });
-  thread.on("error", (error) => report("error", "disk watchdog failed", { error: String(error) }));
-  thread.unref();
-  return thread;
+  try {
+    const thread = new Worker(module, { workerData, execArgv: [], trackUnmanagedFds: false });
+    thread.on("error", onError).unref();
+    return thread;
+  } catch (error) {
+    onError(error);
+    return null;
+  }
 }

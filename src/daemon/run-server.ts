@@ -87,7 +87,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   setAtStart(server, config.parameters);
   checkMemory(cluster, config, report);
   cluster.start();
-  startDiskWatchdog(cluster.node.sickness, config, report);
+  startDiskWatchdog(cluster, config, report);
   if (config.worker !== 0) await joinWorkers(server);
   startupPort.handOver(server);
   sentinel?.attach(cluster);

@@ -68,6 +68,8 @@ export interface DiskLock {
  * of file descriptors is not an error: calls wait until one is free.
  */
 export interface Disk {
+  /** Whether a call has recently had to wait for a file descriptor. */
+  readonly lacksDescriptors?: boolean;
   open(path: string, options: OpenOptions): Promise<DiskFile>;
   /**
    * Creates one directory that only its owner can read, unless it already exists. The directory is

@@ -42,3 +42,19 @@ test.each([0, 15])(
     expect(await cluster.send(leader, "GET", "count")).toBe('"4"');
   },
 );
+
+test("no node exits if all disks hang", async () => {
+  const lab = new Lab();
+  onTestFinished(() => lab.close());
+  const flags = ["--disk-stall-exit-ms", "4000"];
+  const cluster = await ProcessCluster.start(lab, { flags, nodeOptions: SLOW_DISK_OPTIONS });
+  await pause(3_000);
+  const leader = await cluster.leaseholder();
+  for (const node of cluster.nodes) setDiskDelay(node, Infinity);
+  await pause(50);
+  (await cluster.connect(leader)).write("SET first 1\r\n");
+  await pause(7_000);
+  for (const node of cluster.nodes) setDiskDelay(node, 0);
+  cluster.expectNoExits();
+  expect(await cluster.send(leader, "INCR", "count")).toBe(":1");
+});

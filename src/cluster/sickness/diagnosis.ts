@@ -36,15 +36,14 @@ export const RULES: Readonly<Record<Symptom, Rule>> = {
   link: { sickness: Sickness.linkSlow, limit: "slowLinkMs", usecOf: (peer) => peer.linkUsec },
 };
 
+function isFaster(peer: NodeVitals, { usecOf }: Rule, ownMs: number): boolean {
+  return peer.stalledMs === 0 && (usecOf(peer) / 1000) * SLOW_FACTOR <= ownMs;
+}
+
 /** Whether more than half of the peers are healthy and much faster than `ownMs`. */
-function areFaster(peers: readonly NodeVitals[], { usecOf }: Rule, ownMs: number): boolean {
-  const faster = peers.filter(
-    (peer) =>
-      peer.sickness === Sickness.notSick &&
-      peer.stalledMs === 0 &&
-      (usecOf(peer) / 1000) * SLOW_FACTOR <= ownMs,
-  );
-  return faster.length > peers.length / 2;
+function areFaster(peers: readonly NodeVitals[], rule: Rule, ownMs: number): boolean {
+  const healthy = peers.filter(({ sickness }) => sickness === Sickness.notSick);
+  return healthy.filter((peer) => isFaster(peer, rule, ownMs)).length > peers.length / 2;
 }
 
 /** The state of one node. It has no clock and does no I/O. */
@@ -55,9 +54,15 @@ export class Diagnosis {
   #recoveredMs = -Infinity;
   #probationMs = 0;
 
-  /** Called on each tick while the disk is stalled. */
-  onStall(nowMs: number, stalledMs: number, peers: readonly NodeVitals[]): void {
-    if (this.sickness !== Sickness.notSick || areFaster(peers, RULES.wal, stalledMs))
+  /**
+   * Called on each tick while the disk is stalled. Even a sick peer is better than that, and so is
+   * one of an earlier release, which has no vitals.
+   */
+  onStall(nowMs: number, stalledMs: number, peers: readonly (NodeVitals | undefined)[]): void {
+    const faster = peers.filter(
+      (peer) => peer === undefined || isFaster(peer, RULES.wal, stalledMs),
+    );
+    if (this.sickness !== Sickness.notSick || faster.length > peers.length / 2)
       this.#becomeSick(nowMs, Sickness.diskStalled);
   }
 

@@ -2,6 +2,8 @@
 
 /** A distant region has a long round trip, which is normal up to this time. */
 const NORMAL_MS_MAX = 300;
+/** A longer round trip becomes normal after one to two such periods, as after a change of route. */
+const PERIOD_MS = 3_600_000;
 /** TCP turns packet loss into occasional delays, so a link is slow if 3 of 8 samples are. */
 const SAMPLES = 8;
 const SLOW_SAMPLES = 3;
@@ -11,6 +13,7 @@ export class LinkMeter {
   /** The peer's clock minus the local clock when its last heartbeat arrived. */
   #offsetMs: number | null = null;
   #normalMs = NORMAL_MS_MAX;
+  #period = { endMs: 0, shortestMs: NORMAL_MS_MAX };
   #latestMs: number | null = null;
   #samples: readonly { readonly rawMs: number; readonly netMs: number }[] = [];
 
@@ -18,6 +21,11 @@ export class LinkMeter {
     this.#offsetMs = sentMs - nowMs;
     if (echoMs === 0) return;
     this.#latestMs = Math.max(0, nowMs - echoMs);
+    if (nowMs > this.#period.endMs) {
+      this.#normalMs = this.#period.shortestMs;
+      this.#period = { endMs: nowMs + PERIOD_MS, shortestMs: NORMAL_MS_MAX };
+    }
+    this.#period.shortestMs = Math.min(this.#period.shortestMs, this.#latestMs);
     this.#normalMs = Math.min(this.#normalMs, this.#latestMs);
   }
 

@@ -47,6 +47,7 @@ export interface SicknessOwner {
   readonly wal: Wal;
   readonly isLogFull: boolean;
   readonly isSavingSnapshot: boolean;
+  members(): readonly number[];
 }
 
 interface Peer {
@@ -89,9 +90,9 @@ export class SicknessWatch {
     return vitals !== undefined && (vitals.sickness !== Sickness.notSick || vitals.stalledMs > 0);
   }
 
-  /** Whether every local shard has a quorum of healthy voters without this node. */
+  /** Whether every local shard has a working quorum without this node. */
   get isDispensable(): boolean {
-    return this.#node.replicas.all.every((replica) => this.#healthyQuorumOf(replica).length > 0);
+    return this.#node.replicas.all.every((replica) => this.#workingQuorumOf(replica).length > 0);
   }
 
   /** Returns the vitals of this node or a peer. Undefined if the peer has sent none recently. */
@@ -162,7 +163,10 @@ export class SicknessWatch {
     const { report } = this.#node.environment;
     if (stalledMs > 0) {
       if (!this.#wasStalled) report("error", "disk stalled", { stalledMs });
-      const peers = this.#freshPeers(nowMs).map(({ vitals }) => vitals);
+      const peers = this.#node
+        .members()
+        .filter((id) => this.#node.heartbeats.isEligible(id))
+        .map((id) => this.vitalsOf(id));
       this.#diagnosis.onStall(nowMs, stalledMs, peers);
     } else if (this.#wasStalled) report("info", "disk stall ended", {});
     this.#wasStalled = stalledMs > 0;
@@ -210,14 +214,14 @@ export class SicknessWatch {
     return Math.max(isSick ? SICK_ELECTION_FACTOR : 1, needed);
   }
 
-  /** Returns the other voters that can lead, or none unless they form a quorum. */
-  #healthyQuorumOf({ raft }: Replica): readonly number[] {
+  /** Returns the other voters that work, if only slowly, or none unless they form a quorum. */
+  #workingQuorumOf({ raft }: Replica): readonly number[] {
     const { voters, votersOutgoing } = raft.conf;
-    const isHealthy = (id: number): boolean => id !== raft.id && this.#node.heartbeats.canLead(id);
-    const isQuorum = (ids: readonly number[]): boolean =>
-      ids.filter(isHealthy).length > ids.length / 2;
+    const works = (id: number): boolean =>
+      this.#node.heartbeats.isEligible(id) && !this.vitalsOf(id)?.stalledMs;
+    const isQuorum = (ids: readonly number[]): boolean => ids.filter(works).length > ids.length / 2;
     const hasQuorum = isQuorum(voters) && (votersOutgoing.length === 0 || isQuorum(votersOutgoing));
-    return hasQuorum ? voters.filter(isHealthy) : [];
+    return hasQuorum ? voters.filter(works) : [];
   }
 
   #transfer(replica: Replica, nowMs: number): void {
@@ -226,7 +230,9 @@ export class SicknessWatch {
     const sinceMs = nowMs - (this.#transfersMs.get(shard) ?? -Infinity);
     if (sinceMs < TRANSFER_MS) raft.prolongTransfer();
     if (sinceMs < TRANSFER_MS + TRANSFER_PAUSE_MS || raft.transferee !== 0) return;
-    const able = this.#healthyQuorumOf(replica)
+    const working = this.#workingQuorumOf(replica);
+    const healthy = working.filter((id) => !this.isUnfit(id));
+    const able = (healthy.length === 0 && this.#wasStalled ? working : healthy)
       .flatMap((id) => raft.progress(id) ?? [])
       .filter(({ active, state }) => active && state === "replicate");
     const best = able.filter(({ match }) => able.every((other) => other.match <= match));

@@ -41,7 +41,7 @@ export class WatchedDisk implements Disk {
   tick(elapsedMs: number): void {
     this.wal.tick(elapsedMs);
     this.reads.tick(elapsedMs);
-    this.files.tick(elapsedMs);
+    this.files.tick(this.#disk.lacksDescriptors === true ? 0 : elapsedMs);
   }
 
   async open(path: string, options: OpenOptions): Promise<DiskFile> {

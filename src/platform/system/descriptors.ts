@@ -82,6 +82,13 @@ export function isOutOfDescriptors(error: unknown): boolean {
   return code === "EMFILE" || code === "ENFILE";
 }
 
+let exhaustedAtMs = -Infinity;
+
+/** Whether {@link withDescriptor} has found no free descriptor in the last second. */
+export function lacksDescriptors(): boolean {
+  return performance.now() - exhaustedAtMs < 1_000;
+}
+
 /**
  * Runs `work`, and retries it for as long as it fails because no descriptor is free.
  *
@@ -93,6 +100,7 @@ export async function withDescriptor<T>(work: () => Promise<T>, onWait: () => vo
       return await work();
     } catch (error) {
       if (!isOutOfDescriptors(error)) throw error;
+      exhaustedAtMs = performance.now();
       if (isFirst) onWait();
       await pause(RETRY_MS);
     }

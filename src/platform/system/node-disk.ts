@@ -6,7 +6,7 @@ import { codeOf } from "../../base/errors.ts";
 import type { Disk, DiskDone, DiskFile, DiskLock, OpenOptions } from "../disk.ts";
 import { DiskPace, READ_LIMITS } from "../disk-pace.ts";
 import { markBlockingCall } from "./blocking-calls.ts";
-import { withDescriptor } from "./descriptors.ts";
+import { lacksDescriptors, withDescriptor } from "./descriptors.ts";
 import { FreeSpaceMeter } from "./file-systems.ts";
 import { lockDirectory } from "./node-lock.ts";
 
@@ -34,6 +34,10 @@ export class NodeDisk implements Disk {
   /** @param onWait Called when a call has to wait for a free file descriptor. */
   constructor(onWait: () => void = () => {}) {
     this.#onWait = onWait;
+  }
+
+  get lacksDescriptors(): boolean {
+    return lacksDescriptors();
   }
 
   async open(file: string, options: OpenOptions): Promise<DiskFile> {

@@ -216,6 +216,8 @@ export class InputHolds {
   blocked = false;
   /** The blocked command has submitted an attempt, which even its timeout has to wait for. */
   isAttempting = false;
+  /** The deferred command is `WAIT` or `WAITAOF`, for which the client has chosen the timeout. */
+  awaitsReplicas = false;
   /** The total arguments of the reads submitted since the session last had no open operation. */
   #openReadArguments = 0;
   readonly #openReadArgumentsMax = limits.openReadArgumentsMax;

@@ -35,9 +35,8 @@ export function readTopology({ node, membership, transport }: ClusterNode): Topo
   // A node that has announced long-running work is silent, but has not failed.
   const busy = new Set<number>();
   heartbeats.forEachBusy((id) => busy.add(id));
-  // A sick leader that has found no successor still serves, unless its disk is stalled.
-  const isUsable = (id: number): boolean =>
-    id === raft.leader ? !sickness.vitalsOf(id)?.stalledMs : !sickness.isUnfit(id);
+  // A sick leader that has found no successor may still serve, and clients have no better node.
+  const isUsable = (id: number): boolean => id === raft.leader || !sickness.isUnfit(id);
   const others = membership.memberList.members
     .filter(({ id }) => id !== membership.self.id)
     .map((member): Instance => {

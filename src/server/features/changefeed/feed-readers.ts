@@ -109,6 +109,7 @@ export class FeedReaders implements FeaturePart {
       if (this.#pendingReads.get(session) !== wait) return;
       this.#pendingReads.delete(session);
       holds.blocked = false;
+      holds.isAttempting = false;
       respond(write);
     };
     const end = (error: string | null): void => {
@@ -119,6 +120,7 @@ export class FeedReaders implements FeaturePart {
     this.#pendingReads.set(session, wait);
     if (request.waitMs > 0) {
       holds.blocked = true;
+      holds.isAttempting = true;
       holds.keepReading();
     }
     const run = async (): Promise<void> => {

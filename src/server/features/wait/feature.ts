@@ -73,6 +73,7 @@ function waitFor(
     return;
   }
   const respond = deferReply(session);
+  session.holds.awaitsReplicas = true;
   const startMs = clock.monotonicMs();
   const endMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : startMs + timeoutMs;
   let hasEnded = false;
@@ -81,6 +82,7 @@ function waitFor(
     if (hasEnded) return;
     const replicas = writes.counts();
     hasEnded = isEnough(replicas) || clock.monotonicMs() >= endMs;
+    session.holds.awaitsReplicas = !hasEnded;
     if (hasEnded) respond((late) => write(replicas, late));
   };
   let queryAtMs = startMs;
