@@ -5,6 +5,7 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 export type TransactionLimit =
   | "txnGroupOperationsMax"
   | "txnGroupWaitMsMax"
+  | "txnAbandonedRequestsMax"
   | "txnExtensionsMax"
   | "txnLockedSlotsMax"
   | "txnAllLockedMsMax"
@@ -31,6 +32,13 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
       "Time that a cross-shard operation waits to join a group, per transaction ahead of it.",
     whenExceeded: "It requests its locks, and waits for them like any other command.",
     simulatedRange: [4, 100],
+  },
+  txnAbandonedRequestsMax: {
+    value: (of) => Math.max(3, of("txnGroupOperationsMax")),
+    unit: "number",
+    description:
+      "Running transactions of one node on the same shards, whose clients have disconnected.",
+    whenExceeded: "Further transactions wait, and are discarded if their clients disconnect too.",
   },
   txnExtensionsMax: {
     value: 4,

@@ -70,6 +70,7 @@ export async function runPipeline(
     needsQuorum,
     budgetCode,
     writers: writersOf(operations),
+    isAbandoned: abandonmentOf(operations),
   };
   const outcome = await runAsTransaction(services, map, operation);
   if (outcome.outcome === "again") return "notDone";
@@ -129,12 +130,13 @@ export async function runCrossShard(
     return [];
   }
   const first = operations[0]!;
+  const isAbandoned = abandonmentOf([first]);
   const mayUseAll = undeclared?.wantsAll === true || slots === "undeclared";
   const attempt = (operation: CrossShardOperation): Promise<CrossShardOutcome> => {
     // A script may find more keys as it runs, so migrations pause if it has had to start over.
     const needsPause =
       mayUseAll || (isScripted(command.id) && migrationPauses.isRetry(first, owners));
-    const running = gateway.run(operation, owners, undeclared);
+    const running = gateway.run({ ...operation, isAbandoned }, owners, undeclared);
     return needsPause ? migrationPauses.during(first, owners, running) : running;
   };
   if (operations.length > 1 && gateway.logsCommands) {
@@ -190,6 +192,11 @@ async function runScriptsAcrossShards(
   for (const [at, { content }] of replies.entries())
     scripts[at]!.target.rawReply(scripts[at]!.sequence, content);
   return scripts.slice(replies.length);
+}
+
+function abandonmentOf(operations: readonly QueuedOperation[]): (waitedMs: number) => boolean {
+  return (waitedMs) =>
+    operations.every(({ target, sequence }) => target.isAbandoned?.(sequence, waitedMs) === true);
 }
 
 /** Returns the sessions for `TxnRequest.writers`, if any of them uses `NOLOOP`. */

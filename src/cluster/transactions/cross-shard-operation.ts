@@ -13,6 +13,8 @@ export interface CrossShardOperation {
   readonly needsQuorum?: boolean;
   /** Returns true if the client no longer waits for the reply. */
   readonly isGone?: () => boolean;
+  /** See `ReplyTarget.isAbandoned`. */
+  readonly isAbandoned?: (waitedMs: number) => boolean;
   /**
    * The operation in the encoding of the Raft log, if the caller has it. It must have no origin,
    * the header that identifies a forwarded write.

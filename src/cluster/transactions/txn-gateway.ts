@@ -34,6 +34,7 @@ import {
   transactionOf,
   withUndeclared,
 } from "./routed-operation.ts";
+import { RequestAdmission } from "./request-admission.ts";
 import { recallReply } from "./recall-reply.ts";
 import { CrossShardReader, type CrossShardReaderHost } from "./cross-shard-reader.ts";
 import { bytesOf, SHARD_REMOVED, type LogPort } from "./log-port.ts";
@@ -74,6 +75,7 @@ export class TxnGateway implements TxnIdAllocator {
   /** The numbers of the requests that a shard may still receive, in ascending order. */
   readonly #open = new Set<number>();
   readonly #keyReads: CrossShardReader;
+  readonly #admission: RequestAdmission;
   readonly #allKeys: AllKeysReader;
   /** The reads of all keys that need locks. If they start over, they skip the attempts without. */
   readonly #contendedReads = new WeakSet<Uint8Array>();
@@ -93,6 +95,7 @@ export class TxnGateway implements TxnIdAllocator {
     this.#identity = identity;
     this.legacy = new LegacyTxns(port, finalizer, this);
     this.#keyReads = new CrossShardReader(port, host);
+    this.#admission = new RequestAdmission(host.clock);
     this.#allKeys = new AllKeysReader(port, host.random);
   }
 
@@ -143,20 +146,25 @@ export class TxnGateway implements TxnIdAllocator {
     const done = named.onlyReads && !named.readsAll ? await this.#read(operation, encoded) : null;
     if (done !== null) return done;
     const complete = undeclared === null ? encoded : withUndeclared(encoded, undeclared);
-    if (!this.logsCommands) return this.#runTransaction(complete);
+    if (!this.logsCommands) return this.#runTransaction(operation, complete);
     const { writers, budgetCode = 0 } = operation;
     // Only parts report their writer, and emit a key's events in order with its other events.
     const needsParts = named.isBlind && (writers !== undefined || this.#notifications.hasEvents);
     if (!needsParts && readsNoData(operation, named)) {
       // Values with expiring elements are sent even for a blind write.
-      const outcome = await this.#runTransaction({
+      const outcome = await this.#runTransaction(operation, {
         ...complete,
         budgetCode: named.isBlind ? budgetFor(complete) : 0,
       });
       if (outcome.outcome !== "notDone" || outcome.isTooLarge !== true || !named.isBlind)
         return outcome;
     }
-    return this.#runTransaction({ ...complete, logsCommands: true, budgetCode, writers });
+    return this.#runTransaction(operation, {
+      ...complete,
+      logsCommands: true,
+      budgetCode,
+      writers,
+    });
   }
 
   /** Whether transactions log commands instead of values. They can then contain several scripts. */
@@ -178,11 +186,18 @@ export class TxnGateway implements TxnIdAllocator {
     return this.#keyReads.read({ ...read, budgetCode: budgetFor(routed) }, keys, routed.map);
   }
 
-  async #runTransaction(operation: RoutedOperation): Promise<CrossShardOutcome> {
+  async #runTransaction(
+    { isAbandoned }: CrossShardOperation,
+    operation: RoutedOperation,
+  ): Promise<CrossShardOutcome> {
     const { allSlots, readsAll } = operation.named;
     const send = (transaction: Omit<TxnRequest, "requestId">): Promise<Outcome> =>
       this.#level.supports("leaderCoordination")
-        ? this.#requestFromCoordinator(transaction)
+        ? this.#admission.run(
+            transaction.shards.map(({ shard }) => shard).join(),
+            isAbandoned,
+            () => this.#requestFromCoordinator(transaction),
+          )
         : this.legacy.run(transaction);
     const decided = await (this.logsCommands
       ? send(transactionOf(operation, allSlots || readsAll))
