@@ -279,7 +279,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EQUAL_STATES,
     equivalents: [{ rule: SINGLE_NODE, reason: "A client can receive the wrong reply first." }],
   },
-  resentReadSeesLaterWrite: { seed: 17, short: true, workload: "equivalence", rule: SINGLE_NODE },
+  resentReadSeesLaterWrite: { seed: 33, short: true, workload: "equivalence", rule: SINGLE_NODE },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
     seed: 1,
