@@ -109,6 +109,8 @@ export class TreeNodes {
   /** The size of the nodes that have left their trees and are retained for pinned states. */
   heldBytes = 0;
   readonly handles: PageHandles;
+  /** The handles that have left their trees, and are freed when their read or write ends. */
+  readonly releasedDuringIo: Set<number> = new Set();
   /** Null with the memory engine. */
   source: PageSource | null = null;
   observer: LeafObserver | null = null;
@@ -456,8 +458,11 @@ export class TreeNodes {
     const { handles } = this;
     const pageClass = this.#classOf(ref);
     if (pageClass !== HANDLE_CLASS) this.pages.free(ref, pageClass);
-    else if (handles.isBusy(ref)) handles.setFlag(ref, PageFlag.released, true);
-    else {
+    else if (handles.isBusy(ref)) {
+      handles.setFlag(ref, PageFlag.released, true);
+      this.releasedDuringIo.add(ref);
+    } else {
+      this.releasedDuringIo.delete(ref);
       this.#dropLeafOf(ref);
       handles.clearStored(ref);
       handles.count--;

@@ -75,6 +75,12 @@ export function checkStore(store: KeyspaceStore): void {
     "the size of the table pages matches its counter",
   );
   if (store.pins.count === 0 && !store.nodes.hasTreesToFree) {
+    const { nodes } = store;
+    for (const handle of nodes.releasedDuringIo) {
+      const leaf = nodes.handles.leafOf(handle);
+      invariant(nodes.handles.isBusy(handle), "a released page is freed when its I/O ends");
+      totals.nodeBytes += nodes.pageBytes(handle) + (leaf === 0 ? 0 : nodes.pageBytes(leaf));
+    }
     invariant(
       totals.nodeBytes === store.nodes.pages.liveBytes,
       "the size of the tree pages matches its counter",
