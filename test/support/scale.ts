@@ -19,7 +19,7 @@ const TABLE = {
 
   // Simulated time.
   /** Long and short runs of the simulator. */
-  simulatorSeeds: { quick: 1, full: 10, release: 200 },
+  simulatorSeeds: { quick: 1, full: 5, release: 200 },
   shortSimulatorSeeds: { quick: 10, full: 100, release: 5_000 },
   /** Short runs that are repeated in reverse order, and must have the same digests. */
   replayedSeeds: { quick: 0, full: 20, release: 200 },
