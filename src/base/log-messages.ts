@@ -33,7 +33,6 @@ export const LOG_MESSAGES = [
   "leadership changed",
   "clock offset too large: transferring leadership",
   "disk full: transferring leadership",
-  "follower is not catching up",
   "disk stalled",
   "disk stall ended",
   "disk stalled for too long: the node is exiting",
@@ -42,6 +41,7 @@ export const LOG_MESSAGES = [
   "node is sick",
   "node is sick: transferring leadership",
   "node has recovered and can lead again",
+  "follower is not catching up",
 
   // Standby cluster
   "replicating from the primary cluster",

@@ -35,7 +35,7 @@ function log(msg: LogMessage): void {
   }
 }
 
-/** The kernel accepts a connection even for a blocked event loop, but only a running one ends it. */
+/** The kernel accepts a connection for a blocked event loop, but only a running one ends it. */
 function isRunning(peer: PeerAddress): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ ...peer, signal: AbortSignal.timeout(CHECK_MS) });

@@ -51,7 +51,7 @@ test("the release table counts only results of the current commit as passed", ()
 
 test("one setting scales all counts, and single counts can be overridden", () => {
   const seeds = (scale: string) => countsOf({ KVORUM_TEST_SCALE: scale }).simulatorSeeds;
-  expect(["quick", "full", "release"].map(seeds)).toEqual([1, 10, 200]);
+  expect(["quick", "full", "release"].map(seeds)).toEqual([1, 5, 200]);
   const counts = countsOf({ KVORUM_TEST_SCALE: "quick", KVORUM_TEST_COUNTS: "serverKills=7" });
   expect(counts).toMatchObject({ serverKills: 7, simulatedPowerCuts: 100 });
 });

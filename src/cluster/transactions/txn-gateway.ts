@@ -20,7 +20,6 @@ import {
 import { type NamedKeys, namedKeys, readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import { encodedOperation } from "../../commands/internal/operation.ts";
 import { ReadPurpose } from "../../commands/internal/read-keys.ts";
-import type { ReplyLookup } from "../../commands/internal/reply-lookup.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
@@ -232,7 +231,7 @@ export class TxnGateway implements TxnIdAllocator {
    * Looks up the outcome of a write that was already sent to a single shard. See
    * `recall-reply.ts`.
    */
-  findEarlierReply(operation: Uint8Array, map: SlotOwners): Promise<ReplyLookup> {
+  findEarlierReply(operation: Uint8Array, map: SlotOwners): ReturnType<typeof recallReply> {
     return recallReply(this.#port, operation, map);
   }
 }

@@ -363,7 +363,7 @@ export const serverSettings: readonly ServerSetting[] = [
   {
     name: "disk-stall-exit-ms",
     value: "ms",
-    text: "exit if the disk hangs for this long and the other nodes can serve all data; 0 never exits",
+    text: "exit if the disk hangs this long and other nodes can serve all data; 0 never exits",
     group: "Limits and logs",
     defaultValue: "20000",
     parse: parseMilliseconds,
