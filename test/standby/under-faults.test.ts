@@ -23,9 +23,7 @@ function unlessUncertain(error: unknown): null {
 }
 
 async function startBoth() {
-  // Under load, the balancer would migrate one of the two busy slots. The transactions would then
-  // span two shards of the primary, and those are replicated shard by shard.
-  const flags = ["--log-keep", "1gb", "--balance", "off"];
+  const flags = ["--log-keep", "1gb"];
   const [primary, standby] = await Promise.all([
     KvorumServer.start(lab, { flags, shards: 2, nodes: 1 }),
     ProcessCluster.start(lab),
@@ -61,6 +59,8 @@ test("each change is applied once, and no reader sees part of a transaction", as
   expect(await runOk(lab, "cluster", "follow", url, "-p", ports[1]!)).toMatch(
     new RegExp(
       `^127.0.0.1:${ports[1]} is a standby of 127.0.0.1:${primary.port}: [\\d.]+ s behind`,
+      // Progress lines come first if the initial copy takes a while.
+      "m",
     ),
   );
   await using copy = await connect(`kvorum://${ports.map((port) => `127.0.0.1:${port}`).join()}`);
