@@ -114,7 +114,7 @@ export class StandbyReader {
         ...state,
         stage,
         problem,
-        ...(stage === "stopped" && { isStopChecked: true }),
+        ...(stage === "stopped" && { isStopChecked: !state.isLoading }),
       });
     } catch (error) {
       if (!(error instanceof DbError)) throw error;
