@@ -103,8 +103,10 @@ export class Vitals {
 
   /** Returns the latency that peers compare themselves with. */
   reportedUsec(symptom: Symptom): number {
-    const pendingMs = symptom === "wal" ? this.#disk.wal.overdueMs : 0;
-    return Math.round(1000 * Math.max(pendingMs, ...this.#recent[symptom].samples));
+    const ms = Math.max(0, ...this.#recent[symptom].samples);
+    if (symptom === "wal") return Math.round(1000 * Math.max(ms, this.#disk.wal.overdueMs));
+    // Fractions of a millisecond change no comparison, and a zero takes no space in a heartbeat.
+    return 1000 * Math.floor(ms);
   }
 
   /** The time that the next WAL write will probably take. A stall that has ended does not count. */
