@@ -15,6 +15,8 @@ export type Measure = (context: CommandContext, args: Args, index: number) => nu
 const stream = new StreamCursor();
 /** The number of positions that operations can have in one Raft log entry. */
 const POSITIONS = 2 ** 16;
+/** After a restore, a whole version index and a position do not fit in one number. */
+const INDEXES = 2 ** 36;
 
 /** A key, identified by its argument, with its state before the command. */
 export class ObservedKey {
@@ -98,7 +100,9 @@ export class ObservedKey {
     const { keyspace } = this.context;
     const ref = storedRecord(keyspace, this.database, this.args, this.index);
     if (ref === 0) return 0;
-    return keyspace.versionIndexOf(ref) * POSITIONS + keyspace.versionPositionOf(ref);
+    return (
+      (1 + (keyspace.versionIndexOf(ref) % INDEXES)) * POSITIONS + keyspace.versionPositionOf(ref)
+    );
   }
 
   /** How much the measured count has increased since before the command. */
