@@ -88,6 +88,8 @@ export class KeyspaceStore {
   nowMs: number = -0;
   writeIndex = 0;
   writePosition = 0;
+  /** Whether the current entry has used a reserved version. See `reserved-versions.ts`. */
+  hasReservedWrites = false;
   /** Whether small hashes keep insertion order. False for log entries below feature level 4. */
   keepsFieldOrder = true;
 

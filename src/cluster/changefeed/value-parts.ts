@@ -10,6 +10,7 @@ import { pinCommands, type ValueCommands } from "../../replica/changefeed/value-
 import { findLive } from "../../replica/changefeed/whole-value.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
+import { versionText } from "../../storage/reserved-versions.ts";
 import { endOfOwnedSlots, type LocalChangeSourceOwner } from "./local-change-source.ts";
 
 /** A request for one part of a collection. */
@@ -94,7 +95,7 @@ export class ValueParts {
       const found = findLive(keyspace, query.database, query.key);
       if (found === null) return NO_PARTS;
       const { ref } = found;
-      const version = `${keyspace.versionIndexOf(ref)}.${keyspace.versionPositionOf(ref)}`;
+      const version = versionText(keyspace.versionIndexOf(ref), keyspace.versionPositionOf(ref));
       const expireAtMs = keyspace.expireAtOf(ref);
       const value = pinCommands(keyspace, found);
       if (value === null) return NO_PARTS;

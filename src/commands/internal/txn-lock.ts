@@ -27,14 +27,15 @@ import {
   slotStatusOf,
 } from "./txn-steps.ts";
 
-const REPLY_BYTES = 25;
+const REPLY_BYTES = 33;
 
 /** A transaction's lock in one shard, as of its latest lock step. */
 export interface HeldLock {
   readonly lockNumber: number;
-  /** The Raft log index and the shard time of that step. */
+  /** The Raft log index, the shard time and the version index of that step. */
   readonly index: number;
   readonly timeMs: number;
+  readonly version: number;
   /** The slots that the shard owns, if all of them were requested. Otherwise empty. */
   readonly owned: readonly number[];
 }
@@ -67,6 +68,7 @@ export function readLockReply(reply: Uint8Array): HeldLock | number {
     lockNumber: view.getFloat64(1, true),
     index: view.getFloat64(9, true),
     timeMs: view.getFloat64(17, true),
+    version: view.getFloat64(25, true),
     owned: unpackSlots(reply.subarray(REPLY_BYTES)),
   };
 }
@@ -117,6 +119,7 @@ function applyLock(context: CommandContext, args: Args): Uint8Array {
   reply.writeDoubleLE(lockNumber, 1);
   reply.writeDoubleLE(context.index, 9);
   reply.writeDoubleLE(context.nowMs, 17);
+  reply.writeDoubleLE(keyspace.writeVersion, 25);
   return allSlots ? Buffer.concat([reply, packSlots(ownLockOf(keyspace, args)!.slots)]) : reply;
 }
 

@@ -41,7 +41,7 @@ import { storeValueCommand } from "./value-transfer.ts";
 export const FIRST_PART_WRITE = 3;
 /** In a transaction record, a part has this in place of the lock number that precedes values. */
 const PART_MARK = -1;
-const HEAD_BYTES = 37;
+const HEAD_BYTES = 45;
 const SEED_BYTES = 4;
 /** If any write has a writer, the seeds are followed by the writers of all. */
 const WRITER_BYTES = 8;
@@ -82,6 +82,8 @@ export interface PartHeader extends PinnedValues {
   readonly lockIndex: number;
   /** The CRC-32 of the replies that the writes had when they were evaluated. */
   readonly checksum: number;
+  /** The version index that is reserved for the writes. 0 or absent if there is none. */
+  readonly reservedVersion?: number;
 }
 
 /**
@@ -110,6 +112,7 @@ export function packPart(header: PartHeader, writes: readonly SeededOperation[])
   head.writeDoubleLE(header.workMax, 24);
   head.writeUInt32LE(header.checksum, 32);
   head.writeUInt8(header.semantics, 36);
+  head.writeDoubleLE(header.reservedVersion ?? 0, 37);
   for (const [nth, { seed }] of writes.entries())
     head.writeUInt32LE(seed, HEAD_BYTES + nth * SEED_BYTES);
   for (const [nth, { writer = 0 }] of attributed.entries())
@@ -131,7 +134,7 @@ export function partArguments(txn: TxnHeader, timeMs: number, part: Uint8Array):
 }
 
 /** Decodes the header of the part in the arguments of {@link runPartCommand}. */
-export function readPartHeader(args: Args): PartHeader {
+export function readPartHeader(args: Args): Required<PartHeader> {
   const writeBytes = (args.length(2) - HEAD_BYTES) / (args.count - FIRST_PART_WRITE);
   if (writeBytes !== SEED_BYTES && writeBytes !== SEED_BYTES + WRITER_BYTES)
     throw corrupt("invalid part");
@@ -143,6 +146,7 @@ export function readPartHeader(args: Args): PartHeader {
     workMax: view.getFloat64(at + 24, true),
     checksum: view.getUint32(at + 32, true),
     semantics: view.getUint8(at + 36),
+    reservedVersion: view.getFloat64(at + 37, true),
   };
 }
 
@@ -236,6 +240,9 @@ function applyPart(context: CommandContext, args: Args, reply: ReplyWriter): voi
   release(context, prepared, NOTHING);
   // A step filter reports the writes that it skips.
   const run = (): boolean => runWrites(context, args) || !!context.stepFilter;
-  const isExpected = context.recorder?.runPart(context, prepared, run) ?? run();
+  const isExpected = context.keyspace.txnKeys.withVersion(
+    readPartHeader(args).reservedVersion,
+    () => context.recorder?.runPart(context, prepared, run) ?? run(),
+  );
   reply.integer(isExpected ? PartResult.done : PartResult.diverged);
 }

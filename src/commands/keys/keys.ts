@@ -3,6 +3,7 @@
 import { NO_EXPIRY, RecordType } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
+import { versionText } from "../../storage/reserved-versions.ts";
 import {
   findKey,
   integerArgument,
@@ -338,6 +339,6 @@ function record(context: CommandContext, args: Args, reply: ReplyWriter): void {
   reply.array(4);
   reply.bulkText(TYPE_NAMES[type]!);
   reply.integer(expireAtMs === NO_EXPIRY ? -1 : Math.max(0, expireAtMs - context.nowMs));
-  reply.bulkText(`${keyspace.versionIndexOf(ref)}.${keyspace.versionPositionOf(ref)}`);
+  reply.bulkText(versionText(keyspace.versionIndexOf(ref), keyspace.versionPositionOf(ref)));
   replyValue(context, type === RecordType.string ? ref : 0, reply);
 }

@@ -11,6 +11,7 @@ import type { SlotLock } from "../../storage/ownership.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { decodeConf } from "../../raft/conf-codec.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
+import { endReservedWrites } from "../../storage/reserved-versions.ts";
 import type { ChangeRecorder } from "../changefeed/change-recorder.ts";
 import type { ApplyContext } from "./apply-context.ts";
 import { BatchRunner } from "./batch-runner.ts";
@@ -207,6 +208,7 @@ export class Applier {
       this.changes?.endEntry(index, isComplete);
     }
     keyspace.writeIndex = index;
+    if (keyspace.store.hasReservedWrites) endReservedWrites(keyspace.store);
     keyspace.prefetch.reset();
     // Free the last removed record now. If it keeps memory full, no later write would come to free
     // it.

@@ -4,6 +4,7 @@ import { copyBytes, viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { OperationBuffer } from "../../commands/internal/operation.ts";
 import type { Args } from "../../resp/args.ts";
+import { versionText } from "../../storage/reserved-versions.ts";
 
 /** The event names. Their indexes are stored in files, so only append to this list. */
 export const EVENTS = [
@@ -337,6 +338,6 @@ export function readChange(bytes: Uint8Array, view: DataView, at: number): Recor
     database: changeDatabase(view, at),
     key,
     command: keyArg === ONLY_KEY ? null : args,
-    version: `${version}.${view.getUint16(at + POSITION_AT, true)}`,
+    version: versionText(version, view.getUint16(at + POSITION_AT, true)),
   };
 }

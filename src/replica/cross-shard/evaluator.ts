@@ -28,7 +28,7 @@ import { OverBudget, WriteMeter } from "../write-memory/write-meter.ts";
 import { MissedKeys } from "./missed-keys.ts";
 
 /** The version of evaluated writes. No applied write has it, so `WATCH` sees them as changes. */
-const TENTATIVE_VERSION: number = 2 ** 48 - 1;
+export const TENTATIVE_VERSION: number = 2 ** 48 - 1;
 const NOTHING = new Uint8Array(0);
 const capture = new RespWriter(4096);
 

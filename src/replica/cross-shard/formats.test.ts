@@ -30,12 +30,12 @@ const [F0, F2, F3, F4, F5, F6] = ["0000", "0040", "0840", "1040", "1440", "1840"
 const TXN = coordinatorTxnId(2, 1, 6);
 const TXN_ID = `00000800000000c2 ${F6}`;
 const PINNED = { timeMs: 4, workMax: 5, semantics: 9 };
-const HEADER = { ...PINNED, lockNumber: 2, lockIndex: 3, checksum: 0x0a0b0c0d };
+const HEADER = { ...PINNED, lockNumber: 2, lockIndex: 3, checksum: 0x0a0b0c0d, reservedVersion: 6 };
 const [FIRST, SECOND] = [
   { operation: Buffer.of(0xaa), seed: 7 },
   { operation: Buffer.of(0xbb, 0xcc), seed: 8 },
 ];
-const PART_HEAD = `${F2} ${F3} ${F4} ${F5} 0d0c0b0a 09 07000000 08000000`;
+const PART_HEAD = `${F2} ${F3} ${F4} ${F5} 0d0c0b0a 09 ${F6} 07000000 08000000`;
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString("hex");
 const golden = (text: string): string => text.replaceAll(" ", "");
@@ -50,15 +50,21 @@ test("a lock step and its reply", () => {
   expect(hexOfArgs(args)).toBe(golden(`${TXN_ID} ${F0} 02000000 08 | 0100 0203`));
   const shard = Object.assign(new ShardTester(1, 1), { timeMs: 4 });
   const reply = contentOf(shard.apply(lockTxnCommand, args));
-  expect(hex(reply)).toBe(golden(`01 0000000000000041 ${F2} ${F4}`));
-  expect(readLockReply(reply)).toEqual({ lockNumber: 2 ** 17, index: 2, timeMs: 4, owned: [] });
+  expect(hex(reply)).toBe(golden(`01 0000000000000041 ${F2} ${F4} ${F2}`));
+  expect(readLockReply(reply)).toEqual({
+    lockNumber: 2 ** 17,
+    index: 2,
+    timeMs: 4,
+    version: 2,
+    owned: [],
+  });
 });
 
 test("a lock of all slots and its reply", () => {
   const args = lockArguments(TXN, [], { ...NO_FLAGS, allSlots: true });
   expect(hexOfArgs(args)).toBe(golden(`${TXN_ID} ${F0} 02000000 01 |`));
   const reply = contentOf(new ShardTester(1).apply(lockTxnCommand, args));
-  expect(hex(reply.subarray(25))).toMatch(/^000001000200.*ff3f$/u);
+  expect(hex(reply.subarray(33))).toMatch(/^000001000200.*ff3f$/u);
 });
 
 test("a commit step, and the replies to it and to its duplicate", () => {
@@ -76,8 +82,8 @@ test("a commit step, and the replies to it and to its duplicate", () => {
 });
 
 test.each([
-  [0, "2d000000", PART_HEAD],
-  [6, "3d000000", `${PART_HEAD} ${F0} ${F6}`],
+  [0, "35000000", PART_HEAD],
+  [6, "45000000", `${PART_HEAD} ${F0} ${F6}`],
 ])("a part with the writer %i, in a record and in its step", (writer, length, head) => {
   const part = packPart(HEADER, [FIRST, { ...SECOND, writer }]);
   expect(hex(part)).toBe(golden(`000000000000f0bf ${length} ${head} 01000000 aa 02000000 bbcc`));

@@ -74,7 +74,8 @@ export class GroupRun {
         details,
         usec: (clock.monotonicMs() - startMs) * 1000,
       });
-      if (isAborted) break;
+      // A later operation could write another value under a version that has been returned.
+      if (isAborted || run.hasReservedVersion) break;
     }
     // A later run that got further would need more slots and replies.
     this.#keep(results.length);

@@ -6,6 +6,7 @@ import type { PinnedValues } from "../../commands/command.ts";
 import type { TxnId } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import { packPart } from "../../commands/internal/txn-part.ts";
+import { reservedVersionText } from "../../storage/reserved-versions.ts";
 import { CallGraph, type ShardCall, withDependencies } from "./call-graph.ts";
 import type { EvaluationRequest, RequestedCall } from "./evaluation-format.ts";
 import {
@@ -14,10 +15,17 @@ import {
   EvaluationStatus,
   Evaluator,
   holdsLock,
+  TENTATIVE_VERSION,
 } from "./evaluator.ts";
 
 /** Calls repeat only the writes that they need, until those outnumber the calls by this many. */
 const EXCESS_REPEATS_MAX = 1024;
+/** Matches a reply of `KV.RECORD` for a key that the transaction has written, up to its value. */
+const TENTATIVE_RECORD = new RegExp(
+  String.raw`^((?:.+\r\n){4})\$\d+\r\n${TENTATIVE_VERSION}\.0\r\n`,
+  "u",
+);
+const RECORD_HEAD_BYTES_MAX = 128;
 
 /** What stays the same for a shard during a run. */
 export interface ShardTerms {
@@ -40,6 +48,8 @@ export class ShardRun {
   scanAhead: RequestedCall | null = null;
   /** The memory that the writes need. */
   costBytes = 0;
+  /** The version index that a reply has promised for the writes, or 0. */
+  reservedVersion = 0;
   #evaluator: Evaluator | null = null;
   /** The calls whose writes the evaluator has, besides all those up to a position. */
   readonly #covered = new Set<ShardCall>();
@@ -76,6 +86,17 @@ export class ShardRun {
       return null;
     }
     return result;
+  }
+
+  /** Returns a reply of `KV.RECORD` with the version that the key will have after the commit. */
+  withFinalVersion(reply: Uint8Array): Uint8Array {
+    const head = Buffer.from(reply.subarray(0, RECORD_HEAD_BYTES_MAX)).toString("latin1");
+    const [found, { lock }] = [TENTATIVE_RECORD.exec(head), this.terms];
+    if (found === null || lock === null) return reply;
+    this.reservedVersion = lock.version;
+    const version = reservedVersionText(lock.version);
+    const patched = Buffer.from(`${found[1]!}$${version.length}\r\n${version}\r\n`);
+    return Buffer.concat([patched, reply.subarray(found[0].length)]);
   }
 
   /** Repeats all writes on the local replica, if calls have needed many of them before. */
@@ -133,7 +154,13 @@ export class ShardRun {
       0,
     );
     return packPart(
-      { ...pinned, lockNumber: lock!.lockNumber, lockIndex: lock!.index, checksum },
+      {
+        ...pinned,
+        lockNumber: lock!.lockNumber,
+        lockIndex: lock!.index,
+        checksum,
+        reservedVersion: this.reservedVersion,
+      },
       writes,
     );
   }

@@ -133,6 +133,11 @@ export class TxnRun implements ShardedData {
     return this.isStopped || this.unlocked.size > 0 || this.guessedShards.length > 0;
   }
 
+  /** Whether a reply contains the version of this run's writes. */
+  get hasReservedVersion(): boolean {
+    return [...this.#shards.values()].some(({ reservedVersion }) => reservedVersion > 0);
+  }
+
   get isStopped(): boolean {
     return this.isIncomplete || this.failure !== null;
   }
@@ -303,7 +308,9 @@ export class TxnRun implements ShardedData {
       invariant(this.unlocked.size > 0, "a shard owns the slots that it has locked");
       this.isIncomplete = true;
     }
-    return this.isStopped ? RUN_STOPPED : result.reply;
+    if (this.isStopped) return RUN_STOPPED;
+    const hasVersion = client.command.name === "kv.record";
+    return hasVersion ? shard.withFinalVersion(result.reply) : result.reply;
   }
 
   #newCall(

@@ -44,7 +44,7 @@ export const LOCAL = 1;
 
 /**
  * An operation's position in its entry must fit into the 16 bits that a record's version has for
- * it.
+ * it. The highest positions have another meaning, see `reserved-versions.ts`.
  */
 const COUNT_MAX = 60_000;
 /** Entries up to this size are copied into Node's pool of small buffers. */

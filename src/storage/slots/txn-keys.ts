@@ -30,6 +30,7 @@ import {
   REMOVALS_HEADER_BYTES,
   writeChunkHeader,
 } from "../snapshots/format.ts";
+import { withReservedVersion } from "../reserved-versions.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { flushDatabase, swapDatabases } from "../tables/flush-and-swap.ts";
 
@@ -134,6 +135,11 @@ export class TxnKeys {
       return true;
     });
     return first;
+  }
+
+  /** Calls `run`, whose writes get the version that is reserved at `index`, unless that is 0. */
+  withVersion<Result>(index: number, run: () => Result): Result {
+    return index === 0 ? run() : withReservedVersion(this.#store, index, run);
   }
 
   /** Returns true only if the keys are certainly unchanged since a version and position. */
