@@ -21,6 +21,7 @@ const hasSourceMaps = process.env.KVORUM_SOURCE_MAPS === "1";
 /** Modules that run as worker threads. The sources locate them in dist/ by these paths. */
 const THREADS = [
   "bootstrap/script-thread",
+  "daemon/connection-closer",
   "daemon/disk-watchdog-thread",
   "platform/system/io-threads/run",
 ];

@@ -16,15 +16,25 @@ export interface WatchdogData extends Pick<
 > {
   readonly counter: Int32Array;
   readonly stallMs: number;
+  /** After this long, the connections to these ports are closed. */
+  readonly replyMs: number;
+  readonly clientPorts: readonly number[];
 }
 
 /** Starts watching. The thread starts at the first check, so that it does not delay the start. */
 export function startDiskWatchdog(
   { node: { sickness }, membership }: ClusterNode,
-  { diskStallExitMs, logFormat, worker }: ServerConfig,
+  { diskStallExitMs, logFormat, worker, port, httpPort, clusterPort, sentinel }: ServerConfig,
   report: NodeLogReporter,
 ): void {
-  const data = { diskStallExitMs, logFormat, worker, stallMs: limits.diskStallMs };
+  const data = {
+    diskStallExitMs,
+    logFormat,
+    worker,
+    stallMs: limits.diskStallMs,
+    replyMs: limits.stalledReplyMs,
+    clientPorts: [port, httpPort, clusterPort, sentinel?.port ?? 0],
+  };
   let thread: Worker | null | undefined;
   let sent = "[]";
   setInterval(() => {

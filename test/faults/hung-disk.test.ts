@@ -60,3 +60,24 @@ test("the cluster resumes by itself after all disks have hung", async () => {
   expect(running.length).toBeGreaterThanOrEqual(2);
   await expect.poll(() => cluster.send(running[0]!, "SET", "second", "1")).toBe("+OK");
 });
+
+test("a single node with a hung disk closes connections, and serves again afterward", async () => {
+  const lab = new Lab();
+  onTestFinished(() => lab.close());
+  const cluster = await ProcessCluster.start(lab, { nodes: 1, nodeOptions: SLOW_DISK_OPTIONS });
+  const node = cluster.nodes[0]!;
+  expect(await cluster.send(0, "SET", "kept", "1")).toBe("+OK");
+  // The WAL is sealed in the thread pool. The next write is a blocking call if the disk is fast.
+  await pause(1_500);
+  setDiskDelay(node, Infinity);
+  await pause(50);
+  for (const key of ["during the hang", "on a later connection"]) {
+    const client = await node.connect();
+    client.write(`SET "${key}" 1\r\n`);
+    await client.closed(25_000);
+  }
+  setDiskDelay(node, 0);
+  await expect.poll(() => cluster.send(0, "GET", "kept")).toBe('"1"');
+  expect(await cluster.send(0, "SET", "later", "1")).toBe("+OK");
+  expect(node.program.output).not.toContain("watchdog failed");
+});

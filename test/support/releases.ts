@@ -42,10 +42,11 @@ export const SIMULATED_MODULES: readonly string[] = [
   "scripts/loaded-engine",
   "lua/loaded-engine",
 ];
-/** A server starts these modules as threads, by their paths. */
+/** A server starts these modules as threads or processes, by their paths. */
 const THREAD_MODULES = [
   "embedded/script-thread",
   "bootstrap/script-thread",
+  "daemon/connection-closer",
   "daemon/disk-watchdog-thread",
   "platform/system/io-threads/run",
 ];

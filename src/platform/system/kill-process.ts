@@ -9,24 +9,23 @@ const INODE_COLUMN = 9;
 /** Returns only in the first process of a container, which cannot send SIGKILL to itself. */
 export function killProcess(): void {
   try {
-    closeTcpSockets();
+    // Linux closes no descriptor until the hung call has returned, so clients would keep waiting.
+    // The lock of the data directory is not a TCP socket, and must outlast the call.
+    for (const fd of tcpSockets()) closeSync(fd);
   } finally {
     process.kill(process.pid, "SIGKILL");
   }
 }
 
-/**
- * Linux closes no descriptor until the hung call has returned, so clients would keep waiting. The
- * lock of the data directory is not a TCP socket. It must outlast the call, which may be a write.
- */
-function closeTcpSockets(): void {
+/** Returns the descriptors of all TCP sockets of this process. It finds them only on Linux. */
+export function tcpSockets(): number[] {
   const lines = TCP_TABLES.filter((path) => existsSync(path)).flatMap((path) =>
     readFileSync(path, "latin1").split("\n"),
   );
   const names = new Set(lines.map((line) => `socket:[${line.trim().split(/ +/)[INODE_COLUMN]}]`));
-  if (names.size === 0) return;
+  if (names.size === 0) return [];
   const sockets = readdirSync("/proc/self/fd").filter((fd) => names.has(targetOf(fd)));
-  for (const fd of sockets) closeSync(Number(fd));
+  return sockets.map(Number);
 }
 
 function targetOf(fd: string): string {
