@@ -21,7 +21,7 @@ import { nodeRandom } from "../platform/system/node-random.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import type { ViewOptions } from "../server/cluster-view.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
-import { usageOf } from "../server/report/state-report.ts";
+import { reportInHeartbeats } from "../server/report/state-report.ts";
 import { serveNode } from "../server/serve-node.ts";
 import {
   defaultServerOptions,
@@ -195,7 +195,7 @@ export function openServer(
       ...clientLimits(platform, config, report),
     },
   );
-  cluster.node.heartbeats.usage = () => usageOf(server);
+  reportInHeartbeats(cluster.node, server);
   return server;
 }
 

@@ -469,6 +469,7 @@ export class KvorumNode {
     ).add(this.system.replica.raft.leader);
     // A node that is waiting for its first snapshot knows the members only from its join reply.
     const hasState = this.system.replica.appliedIndex > 0;
+    const health = this.peers.health.takeOutgoing(fields.isBusy);
     for (const id of hasState ? this.members() : transport.peerIds()) {
       if (id === this.identity.nodeId) continue;
       transport.send(id, {
@@ -482,6 +483,7 @@ export class KvorumNode {
         validUpdates: this.statusSender.validStatusesFor(id),
         isUpdateMissing: this.remoteShards.takeResendRequest(id),
         vitals: this.sickness.vitalsFor(id),
+        health,
         address: undefined,
         release: "",
       });

@@ -21,6 +21,7 @@ import { growsMemory } from "./resources/growing-operations.ts";
 import { ColdForwards } from "./maintenance/cold-forwards.ts";
 import type { AccessLease } from "./access-lease.ts";
 import { accessLeaseOf } from "./access-lease-inputs.ts";
+import { HealthExchange } from "./health-exchange.ts";
 import { LeaderQueries } from "./routing/leader-queries.ts";
 import type { ForwardTimeListener } from "../replica/forwarding/forward-receiver.ts";
 
@@ -60,6 +61,7 @@ export class Peers {
   readonly channels: ChannelRelay;
   readonly accessLease: AccessLease;
   readonly leaderQueries: LeaderQueries;
+  readonly health: HealthExchange = new HealthExchange();
   /** Set by the server, for its slow log. */
   onForwardTimed: ForwardTimeListener | null = null;
   readonly #node: KvorumNode;
@@ -266,6 +268,7 @@ export class Peers {
   #onHeartbeat(from: number, message: Extract<MemberMessage, { kind: "nodeHeartbeat" }>): void {
     this.#node.heartbeats.onHeartbeat(from, message);
     this.#node.sickness.onHeartbeat(from, message.vitals);
+    this.health.onHeartbeat(from, message.incarnation, message.health);
     this.#node.remoteShards.onStatusConfirmed(from, message.validUpdates);
     if (message.isUpdateMissing) this.#node.statusSender.resendTo(from);
   }

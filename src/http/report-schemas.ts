@@ -1,5 +1,6 @@
 // Schemas that describe the reports of `server/report/` in the OpenAPI document.
 import * as z from "zod";
+import { SEVERITIES } from "../server/report/health/problem.ts";
 import {
   type ClusterReport,
   type StateReport,
@@ -41,8 +42,30 @@ const node = z
     isLogFull: z
       .boolean()
       .describe("Whether the disk of the write-ahead log is full, so that the node rejects writes"),
+    version: z.string().nullable().describe("Null if the node has not reported it"),
+    diskLatencyUsec: z
+      .number()
+      .nullable()
+      .describe("The duration of recent write-ahead log writes"),
+    freeBytes: z.number().nullable().describe("Free disk space"),
+    downMs: z
+      .number()
+      .nullable()
+      .describe("How long the node has been down, at most the responding node's uptime"),
   })
   .meta({ id: "Node" });
+
+const healthProblem = z
+  .object({
+    code: z.string(),
+    severity: z.enum(SEVERITIES),
+    nodes: z.array(z.number()).describe("The affected nodes"),
+    shards: z.array(z.number()).describe("The affected shards"),
+    summary: z.string(),
+    remedy: z.string(),
+    neededNodes: z.array(z.number()).describe("Stopping one of these nodes would make it worse"),
+  })
+  .meta({ id: "HealthProblem" });
 
 const shard = z
   .object({
@@ -123,6 +146,7 @@ export const stateSchema: z.ZodType<StateReport> = z
     atMs: z.number().describe("Unix time in milliseconds"),
     cluster: clusterSchema,
     totals,
+    problems: z.array(healthProblem).describe("The cluster's problems, the most severe first"),
     uptimeSeconds: z.number(),
     keys: z.number(),
     clients: z.number(),

@@ -21,6 +21,8 @@ export interface Failure {
    * is set only on the client's node.
    */
   readonly isTooLarge?: true;
+  /** The cluster did not serve the operation in time, through no fault of the client. */
+  readonly isTimeout?: boolean;
   /** The error for the client, starting with its code, such as `TRYAGAIN ...`. */
   readonly error: string;
 }
@@ -124,10 +126,11 @@ export function isTooOldToResend(sinceMs: number, nowMs: number): boolean {
  * @param mayHaveRun It is a write, and at least one attempt was not reported as "not done".
  */
 export function waitFailure(wait: WaitReason, mayHaveRun: boolean): Failure {
-  const { code, why } = WAIT_POLICIES[wait];
-  if (mayHaveRun) return uncertainFailure(why);
+  const { code, why, limit } = WAIT_POLICIES[wait];
+  const isTimeout = limit !== null;
+  if (mayHaveRun) return { ...uncertainFailure(why), isTimeout };
   const error = `${code} ${why}; the command was not executed`;
-  return { outcome: "notDone", lacksLeader: code === "CLUSTERDOWN", error };
+  return { outcome: "notDone", lacksLeader: code === "CLUSTERDOWN", isTimeout, error };
 }
 
 /** Returns the failure of an operation that is rejected before it runs, or of a failed read. */

@@ -70,7 +70,7 @@ export class ClusterView {
     };
     this.identity = options.identity;
     this.#settings = options.settings;
-    this.report = new ClusterReporter(cluster, options.identity.clusterId);
+    this.report = new ClusterReporter(cluster, this.identity.clusterId, this.identity.version);
     this.#data = new DataStats(cluster.node, cluster.node.environment.clock.wallMs());
     this.#applySettings();
   }

@@ -1,5 +1,4 @@
 // Plain-text formatting for the command-line tools: aligned tables and wrapped lines.
-import { bytesText } from "../base/sizes.ts";
 
 /** A table column with its heading and alignment. The default alignment is left. */
 export interface Column {
@@ -42,10 +41,4 @@ export function wrapIndented(sentence: string, columns: number): string {
     }
   }
   return [...lines, line].join("\n");
-}
-/** Formats a node's replication lag, such as `5.3 MiB, 12 s`, or `0` if it is caught up. */
-export function lagText(bytes: number, ms: number): string {
-  const parts = bytes > 0 ? [bytesText(bytes)] : [];
-  if (ms >= 1000) parts.push(`${Math.round(ms / 1000)} s`);
-  return parts.length > 0 ? parts.join(", ") : "0";
 }

@@ -13,6 +13,7 @@ import { standbyLimits } from "./standby.ts";
 import { libraryLimits } from "./library.ts";
 import { requestLimits } from "./requests.ts";
 import { scriptLimits } from "./scripts.ts";
+import { healthLimits } from "./health.ts";
 import { sicknessLimits } from "./sickness.ts";
 import { sentinelLimits } from "./sentinel.ts";
 import { transactionLimits } from "./transactions.ts";
@@ -38,6 +39,7 @@ const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
   "Change feed": feedLimits,
   "Pub/Sub and notifications": channelLimits,
   "Sick nodes": sicknessLimits,
+  Health: healthLimits,
   Sentinel: sentinelLimits,
   "Cross-shard transactions": transactionLimits,
   "Standby clusters and imports": standbyLimits,

@@ -13,6 +13,7 @@ import type { Limit } from "./limit.ts";
 import { type RequestLimit, requestLimits } from "./requests.ts";
 import { type ScriptLimit, scriptLimits } from "./scripts.ts";
 import { type SentinelLimit, sentinelLimits } from "./sentinel.ts";
+import { type HealthLimit, healthLimits } from "./health.ts";
 import { type SicknessLimit, sicknessLimits } from "./sickness.ts";
 import { type TransactionLimit, transactionLimits } from "./transactions.ts";
 import { type WaitLimit, waitLimits } from "./waits.ts";
@@ -33,6 +34,7 @@ export type LimitName =
   | ScriptLimit
   | TransactionLimit
   | LibraryLimit
+  | HealthLimit
   | SicknessLimit;
 
 /** The definitions of all limits, by name. */
@@ -52,6 +54,7 @@ export const limitDefinitions: Readonly<Record<LimitName, Limit>> = {
   ...transactionLimits,
   ...libraryLimits,
   ...sicknessLimits,
+  ...healthLimits,
 };
 
 type LimitValues = Record<LimitName, number>;

@@ -13,7 +13,7 @@ import {
 } from "../../server/report/legacy-reports.ts";
 import type { ClusterReport, StatusReport } from "../../server/report/types.ts";
 import { callOrThrow, fieldsOf, infoFieldsOf, numberOf, readInfo } from "../../client/replies.ts";
-import { durationText } from "./transfer-text.ts";
+import { durationText } from "../../base/durations.ts";
 
 /** The timeout for querying one node. */
 const QUERY_MS_MAX = 2_000;

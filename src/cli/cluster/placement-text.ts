@@ -3,7 +3,7 @@
 // `comingSlots` still have to migrate.
 import { bytesText } from "../../base/sizes.ts";
 import type { CapacityReport, DistributionReport } from "../../server/report/types.ts";
-import { durationText } from "./transfer-text.ts";
+import { durationText } from "../../base/durations.ts";
 
 const DAY_MS = 24 * 60 * 60_000;
 /** A forecast beyond this is not worth showing. */

@@ -3,7 +3,7 @@
 import type { ScrubReport } from "../../server/report/types.ts";
 import type { QueriedNode } from "./cluster-status.ts";
 import { bytesText } from "../../base/sizes.ts";
-import { durationText } from "./transfer-text.ts";
+import { durationText } from "../../base/durations.ts";
 
 /** A scrub is shown as overdue after this long. The alert rule has the same threshold. */
 const OVERDUE_MS = 24 * 3_600_000;

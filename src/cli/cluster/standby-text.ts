@@ -1,6 +1,6 @@
 // Formats the state of a standby cluster for `kvorum status` and `kvorum cluster`.
 import type { StandbyReport } from "../../server/report/types.ts";
-import { durationText } from "./transfer-text.ts";
+import { durationText } from "../../base/durations.ts";
 
 /** Returns a predicate such as `is a standby of 10.0.0.1: 0.4 s behind`. */
 export function standbyText(report: StandbyReport): string {

@@ -12,11 +12,12 @@ import { crossShardLines } from "./cross-shard-text.ts";
 import { standbyText } from "./standby-text.ts";
 import { busyValueLines, corruptionLines, scrubLines } from "./scrub-text.ts";
 import { placementLines } from "./placement-text.ts";
-import { durationText, transferLines } from "./transfer-text.ts";
+import { durationText, lagText } from "../../base/durations.ts";
+import { transferLines } from "./transfer-text.ts";
 import { RUNBOOK } from "../../base/runbook.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
-import { type Column, lagText, textTable, wrapIndented } from "../../terminal/text-table.ts";
+import { type Column, textTable, wrapIndented } from "../../terminal/text-table.ts";
 
 type QueriedNodes = readonly QueriedNode[];
 type Prefixes = readonly CrossShardPrefix[] | null;

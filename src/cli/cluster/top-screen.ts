@@ -1,7 +1,8 @@
 // Renders the screen of `kvorum top`: as many lines as fit, with the most important ones first.
 import { quoted } from "../../terminal/reply-format.ts";
 import { bytesText } from "../../base/sizes.ts";
-import { type Column, textTable, lagText } from "../../terminal/text-table.ts";
+import { lagText } from "../../base/durations.ts";
+import { type Column, textTable } from "../../terminal/text-table.ts";
 import { type TopCluster, type TopSample, writeLatencyQuantile } from "./top-reader.ts";
 import { transferLines } from "./transfer-text.ts";
 

@@ -1,4 +1,5 @@
 // Formats snapshot transfers between nodes for `kvorum status` and `kvorum top`.
+import { durationText } from "../../base/durations.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { summarizeTransfers, uniqueTransfers } from "../../server/report/transfer-summary.ts";
 import type { TransferReport } from "../../server/report/types.ts";
@@ -51,12 +52,4 @@ function speedText({ bytesPerSecond, leftMs }: TransferReport): string {
   if (bytesPerSecond < 0) return "";
   const left = leftMs < 0 ? "" : `, ${durationText(leftMs)} left`;
   return `${bytesText(bytesPerSecond)}/s${left}`;
-}
-
-/** Formats a duration, such as `80 s`, `12 min` or `3.5 h`. */
-export function durationText(ms: number): string {
-  const seconds = Math.round(ms / 1000);
-  if (seconds < 120) return `${seconds} s`;
-  if (seconds < 7200) return `${Math.round(seconds / 60)} min`;
-  return `${(seconds / 3600).toFixed(1)} h`;
 }

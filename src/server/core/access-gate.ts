@@ -182,7 +182,9 @@ export class AccessGate {
   }
 
   #fail(session: Session, reason: WaitReason): void {
-    session.holds.accessError = waitFailure(reason, false).error;
+    const failure = waitFailure(reason, false);
+    this.#server.cron.evidence.onFailure(failure);
+    session.holds.accessError = failure.error;
   }
 }
 

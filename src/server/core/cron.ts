@@ -2,6 +2,7 @@
 // the `onSecond` hooks of features.
 import { LatencyHistogram } from "../../telemetry/latency-histogram.ts";
 import type { Timer } from "../../platform/clock.ts";
+import { Evidence } from "../report/health/evidence.ts";
 import type { RespServer } from "./resp-server.ts";
 import { StalledSessions } from "./stalled-sessions.ts";
 
@@ -40,12 +41,14 @@ export class ServerCron {
   };
   /** The longest stall of the event loop in each second. */
   readonly stalls: LatencyHistogram = new LatencyHistogram();
+  readonly evidence: Evidence;
   readonly #server: RespServer;
   readonly #stalled = new StalledSessions();
   #timer: Timer | null = null;
 
   constructor(server: RespServer) {
     this.#server = server;
+    this.evidence = new Evidence(server.clock);
   }
 
   /** Starts the timer, unless it is already running. */

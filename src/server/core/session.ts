@@ -390,10 +390,11 @@ export class Session implements ConnectionHandler, ReplyTarget {
       this.server.replies.resumeSoon(this);
   }
 
-  failReply(sequence: number, { error }: Failure): void {
+  failReply(sequence: number, failure: Failure): void {
+    this.server.cron.evidence.onFailure(failure);
     const { causes } = this.state;
     if (causes?.has(sequence) === false) causes.set(sequence, { kind: "failure" });
-    this.openReply(sequence).error(error);
+    this.openReply(sequence).error(failure.error);
     this.closeReply(sequence);
   }
 

@@ -14,7 +14,7 @@ import { loadingFields } from "./loading.ts";
 import { summedSection, flag, type InfoField, type InfoSection, ratio, zeros } from "./section.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
 import type { TransferReport } from "../report/types.ts";
-import { statusReport } from "../report/state-report.ts";
+import { nodeStatus } from "../report/state-report.ts";
 
 const NO_ID = "0".repeat(40);
 
@@ -247,7 +247,7 @@ function keyspaceFields({ node }: RespServer): InfoField[] {
 
 function kvorumFields(server: RespServer): InfoField[] {
   const { node, level } = server;
-  const status = statusReport(server);
+  const status = nodeStatus(server);
   const progress = node.report.progress();
   const log = node.log();
   const snapshots = node.snapshots();

@@ -5,12 +5,13 @@ import type { RespServer } from "../core/resp-server.ts";
 import { features } from "../server.ts";
 import { commandMetrics } from "./command-metrics.ts";
 import { dataMetrics } from "./data-metrics.ts";
+import { problemsMetric } from "./health-metrics.ts";
 import { processMetrics } from "./process-metrics.ts";
 import { shardMetrics } from "./shard-metrics.ts";
 
 /** All metrics of a node, in display order. */
 export const serverMetrics: readonly Metric<RespServer>[] = withInsertedRows(
-  [...processMetrics, ...commandMetrics, ...shardMetrics, ...dataMetrics],
+  [...processMetrics, ...commandMetrics, ...shardMetrics, ...dataMetrics, problemsMetric],
   features,
   ({ name }, { metricsAfter }) => metricsAfter?.[name],
 );

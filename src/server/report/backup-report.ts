@@ -1,15 +1,9 @@
 // Reports the state of the cluster's backups. Each backup records its latest recovery point (the
 // time to which it can restore) in the system data, which all nodes share.
+import { limits } from "../../base/limits/limits.ts";
 import { BACKUP_PREFIX, decodeBackupStatus } from "../../cluster/backup/backup-status-record.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { BackupReport } from "./types.ts";
-
-/**
- * The ages at which a backup is overdue, matching the alert in deploy/. A continuous backup reports
- * once a minute, and other backups are expected daily.
- */
-const CONTINUOUS_AGE_MS_MAX = 10 * 60_000;
-const AGE_MS_MAX = 26 * 3_600_000;
 
 /** Returns a report for each backup, newest first. */
 export function backupReports(server: RespServer): BackupReport[] {
@@ -17,7 +11,7 @@ export function backupReports(server: RespServer): BackupReport[] {
     const { timeMs, where, follows = false } = decodeBackupStatus(text);
     // The recovery point can be in the future if a node's clock was ahead.
     const ageMs = Math.max(0, Math.round(server.nowMs() - timeMs));
-    const isOld = ageMs > (follows ? CONTINUOUS_AGE_MS_MAX : AGE_MS_MAX);
+    const isOld = ageMs > (follows ? limits.continuousBackupAgeMsMax : limits.backupAgeMsMax);
     // Replace control characters, because the location is printed on terminals.
     return { where: where.replaceAll(/\p{Cc}/gu, "?"), timeMs, ageMs, follows, isOld };
   });

@@ -9,7 +9,7 @@ test("reports how long a suspended node has been unresponsive, for INFO's lag", 
   await cluster.form(3, 3);
   const leader = cluster.leader();
   const silent = cluster.machine((leader % 3) + 1);
-  const reporter = new ClusterReporter(cluster.machine(leader).node!, "cluster");
+  const reporter = new ClusterReporter(cluster.machine(leader).node!, "cluster", "0.0.0");
   const { nodeId } = silent.node!.node.identity;
   await cluster.world.advance(2 * HEARTBEAT_MS);
   cluster.world.host(silent.name).suspend();

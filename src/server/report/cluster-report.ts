@@ -1,5 +1,8 @@
 // Builds the reports on nodes and shards from this node's in-memory state. This is the only code
 // that reads Raft, the member list and the slot map on behalf of operators and tools.
+import { limits } from "../../base/limits/limits.ts";
+import { SICKNESS_NAMES } from "../../cluster/sickness/sickness-watch.ts";
+import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { ClusterNode } from "../../cluster/cluster-node.ts";
 import {
   combineLags,
@@ -13,7 +16,7 @@ import { rangesOf, unsplitTargetsOf } from "../../cluster/rebalance/shard-plan.t
 import { leftMs } from "../../cluster/catch-up/transfer-view.ts";
 import type { LatencyHistogram } from "../../telemetry/latency-histogram.ts";
 import { membersOf } from "../../raft/conf-change.ts";
-import type { NodeUsage } from "../../transport/generated/messages.ts";
+import type { NodeProblem, NodeUsage } from "../../transport/generated/messages.ts";
 import { comparableShards, combinedProgress } from "./shard-sums.ts";
 import type {
   LogProgress,
@@ -100,9 +103,13 @@ export class ClusterReporter {
   #slotsVersion = -1;
   readonly #shardIds = new Map<number, string>();
   readonly #linkedAtMs = new Map<number, number>();
+  readonly #version: string;
+  readonly #startedMs: number;
 
-  constructor(cluster: ClusterNode, clusterId: string) {
+  constructor(cluster: ClusterNode, clusterId: string, version: string) {
     this.#cluster = cluster;
+    this.#version = version;
+    this.#startedMs = this.#nowMs;
     this.#clusterId = clusterId;
   }
 
@@ -132,6 +139,7 @@ export class ClusterReporter {
       const lag = lags.find(({ nodeId }) => nodeId === id);
       // A node that restarted on different ports announces them before the member list is updated.
       const { clientPort, httpPort } = membership.find(id) ?? member;
+      const { version, freeBytes, downMs } = isSelf ? this.#ownState() : this.#peerState(id);
       return {
         id,
         name: nodeName(this.#clusterId, id),
@@ -152,6 +160,10 @@ export class ClusterReporter {
         lagMs: lag?.ms ?? null,
         isBehind: lag === undefined ? null : isLagExcessive(lag),
         isLogFull: node.heartbeats.isLogFull(id),
+        version,
+        diskLatencyUsec: node.sickness.vitalsOf(id)?.walUsec || null,
+        freeBytes,
+        downMs,
         announcedPort: announcedPortOf(member),
         isLeader: raft.leader === id,
         // A connected node counts as responsive until its first heartbeat arrives.
@@ -159,6 +171,46 @@ export class ClusterReporter {
         linkedAtMs: this.#noteLink(id, isOnline && !isSelf),
       };
     });
+  }
+
+  #ownState(): Pick<NodeReport, "version" | "freeBytes" | "downMs"> {
+    const { freeBytes } = this.#cluster.node.shardSet.diskSpace;
+    return {
+      version: this.#version,
+      freeBytes: freeBytes === Infinity ? null : freeBytes,
+      downMs: null,
+    };
+  }
+
+  #peerState(id: number): Pick<NodeReport, "version" | "freeBytes" | "downMs"> {
+    const { node, transport } = this.#cluster;
+    const health = node.peers.health.of(id);
+    const silentMs = node.heartbeats.silentMs(id);
+    const isUp = transport.isUp(id) && silentMs < limits.silentNodeMs;
+    return {
+      version: health?.release ?? null,
+      freeBytes: (isUp && health?.freeBytes) || null,
+      downMs: isUp ? null : Math.round(silentMs < 0 ? this.#nowMs - this.#startedMs : silentMs),
+    };
+  }
+
+  /** Returns the problems in another node's last heartbeat. */
+  problemsOf(nodeId: number): readonly NodeProblem[] {
+    return this.#cluster.node.peers.health.of(nodeId)?.problems ?? [];
+  }
+
+  /** Returns the name of this node's sickness, if any, and the shards in which it cannot commit. */
+  condition(): { readonly sickness: string; readonly stalledShards: readonly number[] } {
+    const { sickness, stalledShards } = this.#cluster.node.sickness.vitalsFor(0);
+    return { sickness: SICKNESS_NAMES[sickness]!, stalledShards };
+  }
+
+  localKeyCount(): number {
+    let count = 0;
+    for (const { replica } of this.#local()) {
+      for (let db = 0; db < DATABASE_COUNT; db++) count += replica.applier.keyspace.size(db);
+    }
+    return count;
   }
 
   /** Returns the shards that have a local replica, ordered by number. */

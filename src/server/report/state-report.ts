@@ -1,5 +1,6 @@
 // Builds the reports that a node sends to clients and peers: the cluster layout, this node's status
 // and current activity, and the totals of all nodes.
+import type { KvorumNode } from "../../cluster/node.ts";
 import type { NodeUsage } from "../../transport/generated/messages.ts";
 import type { NodeView, KeyspaceView } from "../node-view.ts";
 import {
@@ -15,6 +16,7 @@ import type { RespServer } from "../core/resp-server.ts";
 import type { TrafficRates } from "../core/cron.ts";
 import { peerTlsOf } from "../join-command.ts";
 import { backupReports } from "./backup-report.ts";
+import { nodeHealthOf, problemsOf } from "./health/server-health.ts";
 import { migratingSlotCount, splittingShardsOf } from "./pending-splits.ts";
 import { slotCount } from "./shard-sums.ts";
 import { STAGES } from "../../replica/operations/stage-histograms.ts";
@@ -38,8 +40,14 @@ export function clusterReport({ identity, report }: NodeView): ClusterReport {
   };
 }
 
-/** Returns this node's status, for `kvorum status` and the `kvorum` section of INFO. */
-export function statusReport(server: RespServer): StatusReport {
+/** Returns this node's status and the problems of the cluster, for `kvorum status`. */
+export function statusReport(server: RespServer): StatusReport & Pick<StateReport, "problems"> {
+  const status = nodeStatus(server);
+  return { ...status, problems: problemsOf(server, status) };
+}
+
+/** Returns this node's status without the problems. */
+export function nodeStatus(server: RespServer): StatusReport {
   const { node, backend } = server;
   const { identity, report } = node;
   const [nodes, shards, certificates] = [report.nodes(), report.shards(), node.certificates()];
@@ -66,6 +74,7 @@ export function statusReport(server: RespServer): StatusReport {
     ...(values !== null && { scrub: values.scrub }),
     ...(values !== null && values.busy.count > 0 && { busyValues: values.busy }),
     keys: keyCount(node.keyspace()),
+    localKeys: report.localKeyCount(),
     writeRefusal: backend.writeRejection(true) ?? "",
     ...(server.removalError !== null && { isRemoved: true }),
     isLogFull: !node.log().healthy,
@@ -75,8 +84,21 @@ export function statusReport(server: RespServer): StatusReport {
     joinSettings: identity.joinSettings ?? {},
     backups: backupReports(server),
     ...(server.standby !== null && { following: server.standby.report() }),
-    nodes: nodes.map(({ id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind }) => {
-      return { id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind };
+    nodes: nodes.map(({ id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind, ...rest }) => {
+      const { version, diskLatencyUsec, freeBytes, downMs } = rest;
+      return {
+        id,
+        isOnline,
+        isVoter,
+        zone,
+        lagBytes,
+        lagMs,
+        isBehind,
+        version,
+        diskLatencyUsec,
+        freeBytes,
+        downMs,
+      };
     }),
     shards: (shards.length === 1 ? [] : shards).map((shard) => {
       return { id: shard.number, slots: slotCount(shard), leader: shard.leader ?? 0 };
@@ -144,6 +166,7 @@ export function stateReport(server: RespServer): StateReport {
     atMs: server.nowMs(),
     cluster: clusterReport(node),
     totals: clusterTotals(server),
+    problems: statusReport(server).problems,
     uptimeSeconds: Math.floor((server.clock.monotonicMs() - server.startedMs) / 1000),
     keys: keyCount(keyspace),
     clients: server.sessions.counted,
@@ -186,6 +209,12 @@ export function stateReport(server: RespServer): StateReport {
     expiredKeys: keyspace.expiredKeys,
     evictedKeys: keyspace.evictedKeys,
   };
+}
+
+/** Makes a node's heartbeats carry the usage and the health of its server. */
+export function reportInHeartbeats({ heartbeats, peers }: KvorumNode, server: RespServer): void {
+  heartbeats.usage = () => usageOf(server);
+  peers.health.measure = () => nodeHealthOf(server);
 }
 
 /**

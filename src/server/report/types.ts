@@ -1,6 +1,7 @@
 // The plain-data reports on a cluster that INFO, metrics, HTTP, the CLI and the dashboard render.
-// This file has no imports, so browser code can use it. Users receive these objects as JSON, so
+// This file imports no code, so a browser can use it. Users receive these objects as JSON, so
 // fields may be added but never renamed.
+import type { Problem } from "./health/problem.ts";
 
 /** A range of consecutive slots, including both ends. */
 export type ReportedSlotRange = readonly [first: number, last: number];
@@ -59,6 +60,13 @@ export interface NodeReport {
   readonly isBehind: boolean | null;
   /** True if the disk of the node's write-ahead log is full. */
   readonly isLogFull: boolean;
+  /** This and the next two fields are null if the node has not reported them. */
+  readonly version: string | null;
+  /** The duration of recent writes to the write-ahead log. */
+  readonly diskLatencyUsec: number | null;
+  readonly freeBytes: number | null;
+  /** How long the node has been down, at most the reporting node's uptime. Null if it is up. */
+  readonly downMs: number | null;
 }
 
 /**
@@ -417,6 +425,7 @@ export interface StateReport extends Pick<
   readonly atMs: number;
   readonly cluster: ClusterReport;
   readonly totals: ClusterTotals;
+  readonly problems: readonly Problem[];
   readonly uptimeSeconds: number;
   /** The number of keys in the whole cluster, counting each key once. */
   readonly keys: number;
@@ -484,7 +493,12 @@ export interface StatusReport extends LogProgress {
   readonly scrub?: ScrubReport;
   /** Absent if there are none. */
   readonly busyValues?: BusyValuesReport;
+  /** The number of keys in the whole cluster. */
   readonly keys: number;
+  /** The number of keys in this node's replicas. Absent in earlier releases. */
+  readonly localKeys?: number;
+  /** The problems of the whole cluster, the most severe first. Absent in earlier releases. */
+  readonly problems?: readonly Problem[];
   /** The error that a write would receive, or empty if writes are accepted. */
   readonly writeRefusal: string;
   readonly isLogFull: boolean;
@@ -502,10 +516,11 @@ export interface StatusReport extends LogProgress {
   /** The standby state. Absent if the cluster is not a standby. */
   readonly following?: StandbyReport;
   /** Empty in the first release, which reports only indexes. */
-  readonly nodes: readonly Pick<
+  readonly nodes: readonly (Pick<
     NodeReport,
     "id" | "isOnline" | "isVoter" | "zone" | "lagBytes" | "lagMs" | "isBehind"
-  >[];
+  > &
+    Partial<Pick<NodeReport, "version" | "diskLatencyUsec" | "freeBytes" | "downMs">>)[];
   /**
    * Each shard's number, slot count and leader (0 if unknown). Empty if the cluster has one shard.
    */

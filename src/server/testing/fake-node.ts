@@ -56,6 +56,10 @@ export function fakeMember(nodeId: number, overrides: Partial<NodeDetail> = {}):
     lagMs: 0,
     isBehind: false,
     isLogFull: false,
+    version: "0.1.0",
+    diskLatencyUsec: null,
+    freeBytes: null,
+    downMs: null,
     announcedPort: 6379,
     isLeader: nodeId === 1,
     silentMs: 0,
@@ -186,6 +190,18 @@ export class FakeNode implements NodeView, ClusterReports {
   }
 
   usageOf(): undefined {}
+
+  problemsOf(): [] {
+    return [];
+  }
+
+  condition(): ReturnType<ClusterReports["condition"]> {
+    return { sickness: "", stalledShards: [] };
+  }
+
+  localKeyCount(): number {
+    return [...this.keyCounts.values()].reduce((sum, count) => sum + count, 0);
+  }
 
   isStalled(): boolean {
     return false;

@@ -1295,6 +1295,7 @@ export interface NodeHeartbeat {
   readonly isUpdateMissing: boolean;
   readonly sentinelPort: number;
   readonly vitals: NodeVitals | undefined;
+  readonly health: NodeHealth | undefined;
 }
 
 /** Decodes `NodeHeartbeat`. Missing fields are zero, empty or undefined. */
@@ -1320,6 +1321,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     isUpdateMissing: false,
     sentinelPort: 0,
     vitals: undefined,
+    health: undefined,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1343,6 +1345,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 21) obj.isUpdateMissing = pbf.readBoolean();
     else if (field === 22) obj.sentinelPort = pbf.readVarint();
     else if (field === 23) obj.vitals = readNodeVitals(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 24) obj.health = readNodeHealth(pbf, pbf.readVarint() + pbf.pos);
   }
   return obj;
 }
@@ -1369,6 +1372,75 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.isUpdateMissing) pbf.writeBooleanField(21, obj.isUpdateMissing);
   if (obj.sentinelPort) pbf.writeVarintField(22, obj.sentinelPort);
   if (obj.vitals) pbf.writeMessage(23, writeNodeVitals, obj.vitals);
+  if (obj.health) pbf.writeMessage(24, writeNodeHealth, obj.health);
+}
+
+/** `NodeHealth` in proto/kvorum.proto. */
+export interface NodeHealth {
+  readonly problems: readonly NodeProblem[];
+  readonly release: string;
+  readonly freeBytes: number;
+}
+
+/** Decodes `NodeHealth`. Missing fields are zero, empty or undefined. */
+export function readNodeHealth(pbf: PbfReader, end?: number): NodeHealth {
+  const obj: Filling<NodeHealth> = {
+    problems: [],
+    release: "",
+    freeBytes: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.problems.push(readNodeProblem(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 2) obj.release = pbf.readString();
+    else if (field === 3) obj.freeBytes = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Encodes `NodeHealth`, omitting zero and empty fields. */
+export function writeNodeHealth(obj: NodeHealth, pbf: PbfWriter): void {
+  if (obj.problems) for (const item of obj.problems) pbf.writeMessage(1, writeNodeProblem, item);
+  if (obj.release) pbf.writeStringField(2, obj.release);
+  if (obj.freeBytes) pbf.writeVarintField(3, obj.freeBytes);
+}
+
+/** `NodeProblem` in proto/kvorum.proto. */
+export interface NodeProblem {
+  readonly code: string;
+  readonly severity: string;
+  readonly shards: readonly number[];
+  readonly summary: string;
+  readonly remedy: string;
+}
+
+/** Decodes `NodeProblem`. Missing fields are zero, empty or undefined. */
+export function readNodeProblem(pbf: PbfReader, end?: number): NodeProblem {
+  const obj: Filling<NodeProblem> = {
+    code: "",
+    severity: "",
+    shards: [],
+    summary: "",
+    remedy: "",
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.code = pbf.readString();
+    else if (field === 2) obj.severity = pbf.readString();
+    else if (field === 3) pbf.readPackedVarint(obj.shards);
+    else if (field === 4) obj.summary = pbf.readString();
+    else if (field === 5) obj.remedy = pbf.readString();
+  }
+  return obj;
+}
+
+/** Encodes `NodeProblem`, omitting zero and empty fields. */
+export function writeNodeProblem(obj: NodeProblem, pbf: PbfWriter): void {
+  if (obj.code) pbf.writeStringField(1, obj.code);
+  if (obj.severity) pbf.writeStringField(2, obj.severity);
+  if (obj.shards) pbf.writePackedVarint(3, obj.shards as number[]);
+  if (obj.summary) pbf.writeStringField(4, obj.summary);
+  if (obj.remedy) pbf.writeStringField(5, obj.remedy);
 }
 
 /** `NodeVitals` in proto/kvorum.proto. */

@@ -207,6 +207,23 @@ export const messagesByKind: {
     statelessShards: fc.array(uint53),
     validUpdates: fc.array(uint53),
     isUpdateMissing: fc.boolean(),
+    health: fc.option(
+      fc.record({
+        problems: fc.array(
+          fc.record({
+            code: text,
+            severity: text,
+            shards: fc.array(uint53),
+            summary: text,
+            remedy: text,
+          }),
+          { maxLength: 2 },
+        ),
+        release: text,
+        freeBytes: uint53,
+      }),
+      { nil: undefined },
+    ),
     vitals: fc.option(vitals, { nil: undefined }),
     sentinelPort: fc.nat(65_535),
   }),

@@ -1,0 +1,267 @@
+// The problems that only the affected node can detect. It evaluates these rules for each heartbeat,
+// which carries the results to its peers, so they must be cheap.
+import { durationText } from "../../../base/durations.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { bytesText } from "../../../base/sizes.ts";
+import type { DiskSpaceReport } from "../types.ts";
+import { listText } from "./problem-text.ts";
+import type { NodeFacts, Rule } from "./rule.ts";
+
+const DAY_MS = 24 * 3_600_000;
+const RENEW = "Replace the certificate files. The node reloads them automatically";
+
+/** Rules of the same severity are shown in this order. */
+export const nodeRules: readonly Rule<NodeFacts>[] = [
+  {
+    code: "commits-stalled",
+    severity: "critical",
+    blocksWrites: true,
+    meaning: "A leader has committed nothing for `commitStallMs`, although writes are waiting.",
+    remedy: "Check the disks and the network of the voters",
+    find({ nodeId, server }) {
+      const shards = server?.node.report.condition().stalledShards ?? [];
+      if (shards.length === 0) return null;
+      return {
+        shards,
+        summary: `node ${nodeId} leads ${listText("shard", shards)}, but cannot commit writes`,
+      };
+    },
+  },
+  {
+    code: "writes-rejected",
+    severity: "critical",
+    blocksWrites: true,
+    meaning: "A node rejects writes with `OOM` or `MISCONF`.",
+    remedy: "Writes resume when you delete keys, or add memory or disk space",
+    find: ({ nodeId, writeRefusal }) =>
+      writeRefusal
+        ? { summary: `node ${nodeId} rejects writes: ${writeRefusal.replace(/\.$/, "")}` }
+        : null,
+  },
+  {
+    code: "commands-failing",
+    severity: "critical",
+    meaning:
+      "Commands have kept timing out for `failingMsMin`. A client's own errors do not count.",
+    remedy: "Resolve the other problems first, then check the network and the load of the leaders",
+    find({ nodeId, server }) {
+      const error = server?.cron.evidence.persistentFailure ?? null;
+      return error === null
+        ? null
+        : { summary: `commands on node ${nodeId} keep failing: ${error}` };
+    },
+  },
+  {
+    code: "data-corrupt",
+    severity: "critical",
+    meaning: "A node has corrupt data that is not repaired.",
+    remedy: "Start any nodes that are down. If no replica is intact, restore a backup",
+    find({ nodeId, scrub }) {
+      if (!scrub?.damagedEntries) return null;
+      return {
+        summary:
+          `node ${nodeId} has ${entriesText(scrub.damagedEntries)} on its disk, and commands ` +
+          "that need the data fail",
+      };
+    },
+  },
+  {
+    code: "disk-stalled",
+    severity: "critical",
+    impairsVoter: true,
+    meaning: "A disk call has not returned for `diskStallMs`.",
+    remedy: "Check the disk, or replace the node",
+    find: ({ nodeId, server }) =>
+      server?.node.isDiskStalled()
+        ? { summary: `the disk of node ${nodeId} does not respond` }
+        : null,
+  },
+  {
+    code: "log-full",
+    severity: "critical",
+    impairsVoter: true,
+    meaning: "The write-ahead log of a node cannot grow.",
+    remedy: "Free disk space, but do not delete files in the data directory",
+    find: ({ nodeId, isLogFull }) =>
+      isLogFull ? { summary: `the disk of node ${nodeId} is full` } : null,
+  },
+  {
+    code: "disk-full",
+    severity: "critical",
+    meaning: "A node needs its remaining disk space for maintenance.",
+    remedy: "Delete keys or free disk space",
+    find({ nodeId, room, isLogFull }) {
+      if (!room?.isFull || isLogFull) return null;
+      return {
+        summary: `the disk of node ${nodeId} is too full for new data (${spaceText(room)})`,
+      };
+    },
+  },
+  {
+    code: "host-memory-low",
+    severity: "critical",
+    meaning: "A process uses more than `nearlyFullPercent` of the memory of its host or container.",
+    remedy: "Add memory or lower maxmemory, before the operating system kills the process",
+    find({ nodeId, server }) {
+      const { rssBytes = 0, systemBytes = 0 } = server?.node.process() ?? {};
+      if (!isNearlyFull(rssBytes, systemBytes)) return null;
+      return {
+        summary:
+          `node ${nodeId} uses ${bytesText(rssBytes)} of its host's ` + `${bytesText(systemBytes)}`,
+      };
+    },
+  },
+  {
+    code: "certificate-expired",
+    severity: "critical",
+    meaning: "A TLS certificate has expired, so new connections fail.",
+    remedy: RENEW,
+    find({ nodeId, certificateEndMs: endMs, nowMs }) {
+      if (!endMs || endMs >= nowMs) return null;
+      return { summary: `a certificate of node ${nodeId} expired on ${dateText(endMs)}` };
+    },
+  },
+  {
+    code: "node-sick",
+    severity: "degraded",
+    meaning: "A node is [much slower than its peers](../internals/sick-nodes.md), or was recently.",
+    remedy: "Check its host. It can lead again once it has recovered",
+    find({ nodeId, server }) {
+      const sickness = server?.node.report.condition().sickness;
+      if (!sickness || server.node.isDiskStalled()) return null;
+      return { summary: `node ${nodeId} is sick: ${sickness}` };
+    },
+  },
+  {
+    code: "disk-low",
+    severity: "warning",
+    meaning:
+      "Free disk space is less than twice what maintenance needs, or lasts less than " +
+      "`diskWarningMs`.",
+    remedy: "Free disk space or enlarge the disk",
+    find({ nodeId, room, isLogFull }) {
+      if (room === undefined || room.isFull || isLogFull) return null;
+      const { leftMs, freeBytes, neededBytes } = room;
+      const isFilling = leftMs !== null && leftMs > 0 && leftMs < limits.diskWarningMs;
+      if (!isFilling && freeBytes >= 2 * neededBytes) return null;
+      const state = isFilling
+        ? `will be full in ${durationText(leftMs)} at the current rate`
+        : "is low on space";
+      return { summary: `the disk of node ${nodeId} ${state} (${spaceText(room)})` };
+    },
+  },
+  {
+    code: "memory-low",
+    severity: "warning",
+    meaning: "With the memory engine, the data exceeds `nearlyFullPercent` of `maxmemory`.",
+    remedy: "Unless keys are meant to be evicted, raise maxmemory, add hosts or delete keys",
+    find({ nodeId, server, scrub }) {
+      if (!server?.node.settings.maxMemoryBytes || scrub !== undefined) return null;
+      const [{ liveBytes }, { maxMemoryBytes }] = [server.node.keyspace(), server.node.settings];
+      if (!isNearlyFull(liveBytes, maxMemoryBytes)) return null;
+      return {
+        summary:
+          `node ${nodeId} stores ${bytesText(liveBytes)}, and its maxmemory is ` +
+          `${bytesText(maxMemoryBytes)}`,
+      };
+    },
+  },
+  {
+    code: "cache-exceeded",
+    severity: "warning",
+    meaning:
+      "With the disk engine, the data in memory exceeds `cacheWarningPercent` of the cache size.",
+    remedy: "If this persists, check the disk, or raise maxmemory",
+    find({ nodeId, server }) {
+      const limitBytes = server?.node.values()?.limitBytes;
+      if (server === undefined || limitBytes === undefined) return null;
+      const { liveBytes, heldBytes } = server.node.keyspace();
+      const bytes = liveBytes - heldBytes;
+      if (100 * bytes <= limits.cacheWarningPercent * limitBytes) return null;
+      return {
+        summary: `node ${nodeId} keeps ${bytesText(bytes)} in a cache of ${bytesText(limitBytes)}`,
+      };
+    },
+  },
+  {
+    code: "data-repaired",
+    severity: "warning",
+    meaning: "A node has repaired corrupt data within `repairWarningMs`.",
+    remedy: "Check the disk, and replace the node if it happens again",
+    find({ nodeId, scrub, server }) {
+      const count = scrub?.mendedEntries ?? 0;
+      if (count === 0 || server?.cron.evidence.isRepairRecent(count) === false) return null;
+      return { summary: `node ${nodeId} has repaired ${entriesText(count)} on its disk` };
+    },
+  },
+  {
+    code: "scrub-late",
+    severity: "warning",
+    meaning: "The scrub is more than `scrubWarningMs` behind its schedule.",
+    remedy: "Reduce the load on the disk, or move to a faster one",
+    find({ nodeId, scrub }) {
+      if (scrub === undefined || scrub.lateMs <= limits.scrubWarningMs) return null;
+      return { summary: `the scrub on node ${nodeId} is ${durationText(scrub.lateMs)} overdue` };
+    },
+  },
+  {
+    code: "snapshot-failed",
+    severity: "warning",
+    meaning: "The last snapshot failed, so the write-ahead log keeps growing.",
+    remedy: "See the server log for the cause",
+    find: ({ nodeId, server }) =>
+      server?.node.snapshots().lastOk === false
+        ? { summary: `the last snapshot on node ${nodeId} failed` }
+        : null,
+  },
+  {
+    code: "certificate-expiring",
+    severity: "warning",
+    meaning: "A TLS certificate expires within `certificateWarningMs`.",
+    remedy: RENEW,
+    find({ nodeId, certificateEndMs: endMs, nowMs }) {
+      if (!endMs || endMs < nowMs || endMs - nowMs > limits.certificateWarningMs) return null;
+      const days = Math.floor((endMs - nowMs) / DAY_MS);
+      const when = `in ${days} ${days === 1 ? "day" : "days"}, on ${dateText(endMs)}`;
+      return { summary: `a certificate of node ${nodeId} expires ${when}` };
+    },
+  },
+  {
+    code: "clock-off",
+    severity: "warning",
+    meaning: "A clock differs from the median by more than `clockWarningMs`.",
+    remedy: "Check time synchronization (NTP) on its host",
+    find({ nodeId, server }) {
+      const ms = Math.abs(server?.node.clockOffsetMs() ?? 0);
+      if (ms <= limits.clockWarningMs) return null;
+      return { summary: `the clock of node ${nodeId} is off by ${(ms / 1000).toFixed(1)} s` };
+    },
+  },
+  {
+    code: "node-saturated",
+    severity: "warning",
+    meaning: "The event loop was busy for more than `nearlyFullPercent` of the last second.",
+    remedy: "Balance clients across the nodes, or check the slow log",
+    find({ nodeId, server }) {
+      const { iterationsPerSecond = 0, usecPerIteration = 0 } = server?.cron.rates ?? {};
+      if (!isNearlyFull(iterationsPerSecond * usecPerIteration, 1e6)) return null;
+      return { summary: `the event loop of node ${nodeId} is saturated` };
+    },
+  },
+];
+
+function isNearlyFull(used: number, limit: number): boolean {
+  return limit > 0 && 100 * used > limits.nearlyFullPercent * limit;
+}
+
+function entriesText(count: number): string {
+  return `${count} corrupt ${count === 1 ? "entry" : "entries"}`;
+}
+
+function spaceText({ freeBytes, neededBytes }: DiskSpaceReport): string {
+  return `${bytesText(freeBytes)} free, ${bytesText(neededBytes)} needed for maintenance`;
+}
+
+function dateText(ms: number): string {
+  return new Date(ms).toISOString().slice(0, 10);
+}

@@ -1,0 +1,25 @@
+// Formats problems for display. The dashboard also uses this file, so it imports only types.
+import type { Problem } from "./problem.ts";
+
+const IDS_SHOWN = 16;
+
+/** Returns text such as `shard 2` or `nodes 1, 3`. */
+export function listText(noun: string, ids: readonly number[]): string {
+  const more = ids.length > IDS_SHOWN ? ` and ${ids.length - IDS_SHOWN} more` : "";
+  return `${noun}${ids.length === 1 ? "" : "s"} ${ids.slice(0, IDS_SHOWN).join(", ")}${more}`;
+}
+
+/** Combines the problems that differ only in their node, because one cause often affects all. */
+export function groupProblems(problems: readonly Problem[]): Problem[] {
+  const groups = new Map<string, Problem[]>();
+  for (const problem of problems) {
+    const key = problem.code + problem.summary.replace(`node ${problem.nodes[0]}`, "");
+    groups.set(key, [...(groups.get(key) ?? []), problem]);
+  }
+  return [...groups.values()].map(([first, ...rest]) => {
+    const others = rest.flatMap(({ nodes }) => nodes);
+    if (others.length === 0) return first!;
+    const summary = `${first!.summary} (also ${listText("node", others)})`;
+    return Object.assign({}, first, { summary, nodes: first!.nodes.concat(others) });
+  });
+}
