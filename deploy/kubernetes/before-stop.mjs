@@ -1,5 +1,5 @@
 // The preStop hook. If the pod is removed by a scale-down, the hook decommissions its node. If the
-// pod will be restarted, the hook waits while another node is down or the quorum needs this one.
+// pod will be restarted, the hook waits while the cluster cannot spare its node.
 // Kubernetes does not pass the reason to the hook, so the hook queries the Kubernetes API.
 // Arguments: the service account directory, then the flags that connect `kvorum` to this node.
 import { spawnSync } from "node:child_process";
@@ -53,27 +53,15 @@ async function isScaledAway() {
   return count > 0 && Number(ordinal) >= count;
 }
 
-/** Whether this node would be the second one that is down, or its absence would cost a quorum. */
+/** Whether stopping this node would make one of the cluster's problems worse. */
 function isNeeded() {
   const words = ["cli", ...flags, "INFO", "report"];
   const { stdout } = spawnSync("bin/kvorum", words, { encoding: "utf8", timeout: REPORT_MS_MAX });
   const report = /^report:(.+)$/m.exec(stdout ?? "")?.[1];
   // A node that is unresponsive or still starting does not contribute to a quorum.
   if (report === undefined) return false;
-  const { nodeId, nodes, sharing } = JSON.parse(report);
-  const systemVoters = nodes.filter(({ isVoter }) => isVoter).map(({ id }) => id);
-  const down = nodes.filter(({ isOnline }) => !isOnline);
-  const hasQuorum = 2 * down.filter(({ isVoter }) => isVoter).length < systemVoters.length;
-  if (down.length > 0 && hasQuorum) return true;
-  return [systemVoters, ...(sharing?.voterSets ?? [])].some((voters) => {
-    const quorum = Math.floor(voters.length / 2) + 1;
-    // With one or two voters, every restart interrupts the shard.
-    if (!voters.includes(nodeId) || quorum === voters.length) return false;
-    const online = nodes.filter(({ id, isOnline }) => isOnline && voters.includes(id));
-    const current = online.filter(({ id, isBehind }) => id !== nodeId && isBehind !== true);
-    // If the quorum is already lost, waiting would only delay the restart that may repair it.
-    return online.length >= quorum && current.length < quorum;
-  });
+  const { nodeId, problems } = JSON.parse(report);
+  return problems.some(({ neededNodes }) => neededNodes.includes(nodeId));
 }
 
 /** A pod that is removed by a scale-down does not wait, because other pods may never return. */

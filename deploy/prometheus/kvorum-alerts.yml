@@ -2,6 +2,8 @@
 # annotation of each alert is the path of its section in the troubleshooting guide.
 # Metrics that only the leader of the system shard reports are wrapped in max(), so that a leader
 # change does not reset a pending alert.
+# The server decides what is a problem (docs/reference/problems.md). The rules that read other
+# metrics need a history, a series per shard, or the scrapes of several nodes.
 groups:
   - name: kvorum
     rules:
@@ -26,11 +28,11 @@ groups:
             restore the network between them.
           runbook: docs/operations/troubleshooting.md#kvorumnoleader
       - alert: KvorumShardLost
-        expr: max(kvorum_shards_without_leader) > 0
+        expr: max(kvorum_problems{code="shard-unavailable",view="leader"})
         for: 15s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $value }} shard(s) without a leader"
+          summary: "Some shards have no leader"
           description: >-
             Commands on the keys of these shards fail. Run kvorum status to identify the shards, and
             start the nodes that have their replicas.
@@ -86,7 +88,7 @@ groups:
             for other processes that use the disk, or move to a faster disk.
           runbook: docs/operations/troubleshooting.md#kvorumdiskslow
       - alert: KvorumDiskShort
-        expr: kvorum_disk_free_bytes < 2 * kvorum_disk_needed_bytes or kvorum_disk_left_seconds < 6 * 3600
+        expr: max without (code, severity, view) (kvorum_problems{code="disk-low",view="own"})
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -96,7 +98,7 @@ groups:
             within 6 hours. Free disk space or enlarge the disk.
           runbook: docs/operations/troubleshooting.md#kvorumdiskshort
       - alert: KvorumDiskFull
-        expr: kvorum_log_writable == 0 or kvorum_disk_full == 1
+        expr: max without (code, severity, view) (kvorum_problems{code=~"disk-full|log-full",view="own"})
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
@@ -105,18 +107,18 @@ groups:
             in the data directory.
           runbook: docs/operations/troubleshooting.md#kvorumdiskfull
       - alert: KvorumDataDamaged
-        expr: kvorum_damaged_entries > 0
+        expr: max without (code, severity, view) (kvorum_problems{code="data-corrupt",view="own"})
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }} has corrupt data that it cannot repair"
           description: >-
-            No other replica can supply {{ $value }} corrupt value(s) or group(s) of keys, so
+            No other replica can supply the corrupt values or groups of keys, so
             commands that need them fail on this node. Start the nodes that are down, or restore a
             backup.
           runbook: docs/operations/troubleshooting.md#kvorumdatadamaged
       - alert: KvorumDiskDamages
-        expr: increase(kvorum_mended_entries_total[1h]) > 0
+        expr: max without (code, severity, view) (kvorum_problems{code="data-repaired",view="own"})
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} has corrupted data"
@@ -125,16 +127,16 @@ groups:
             and replace the node if it happens again.
           runbook: docs/operations/troubleshooting.md#kvorumdiskdamages
       - alert: KvorumScrubLate
-        expr: kvorum_scrub_late_seconds > 86400
+        expr: max without (code, severity, view) (kvorum_problems{code="scrub-late",view="own"})
         labels: { severity: warning }
         annotations:
-          summary: "The scrub on {{ $labels.instance }} is {{ $value | humanizeDuration }} behind schedule"
+          summary: "The scrub on {{ $labels.instance }} is behind schedule"
           description: >-
             The disk is too slow or too busy to verify all data once a week, so corruption may stay
             undetected for longer.
           runbook: docs/operations/troubleshooting.md#kvorumscrublate
       - alert: KvorumCertificateEnds
-        expr: min by (instance) (kvorum_certificate_end_seconds) - time() < 14 * 86400
+        expr: min by (instance) (kvorum_certificate_end_seconds) - time() and on (instance) kvorum_problems{code=~"certificate-.*",view="own"}
         labels: { severity: warning }
         annotations:
           summary: "A TLS certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}"
@@ -143,7 +145,7 @@ groups:
             The node reloads them automatically.
           runbook: docs/operations/troubleshooting.md#kvorumcertificateends
       - alert: KvorumSnapshotFailed
-        expr: kvorum_snapshot_ok == 0
+        expr: max without (code, severity, view) (kvorum_problems{code="snapshot-failed",view="own"})
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -152,26 +154,18 @@ groups:
             The write-ahead log keeps growing until a snapshot succeeds. The server log has the
             error. The usual cause is a full disk.
           runbook: docs/operations/troubleshooting.md#kvorumsnapshotfailed
-      # Uses the latest recovery point that any node reports. A cluster that has never been backed
-      # up does not have this metric, so the alert does not fire for it.
+      # The alert does not fire for a cluster that has never been backed up.
       - alert: KvorumBackupOld
-        expr: >-
-          min by (job) (kvorum_backup_age_seconds) > 26 * 3600
-          or min by (job) (kvorum_backup_age_seconds) > 600
-          and min by (job) (kvorum_backup_age_seconds{mode="follow"})
-          == min by (job) (kvorum_backup_age_seconds)
+        expr: max by (job) (kvorum_problems{code="backup-stale",view="leader"})
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The latest backup is {{ $value | humanizeDuration }} old"
+          summary: "The latest backup is stale"
           description: >-
             Writes since then cannot be restored from a backup. Check the log of the backup process.
           runbook: docs/operations/troubleshooting.md#kvorumbackupold
-      # Only a standby cluster has these metrics.
       - alert: KvorumSecondRegionBehind
-        expr: >-
-          min by (job) (kvorum_following_behind_seconds) > 60
-          or max by (job) (kvorum_following_connected) == 0
+        expr: max by (job) (kvorum_problems{code=~"standby-.*",view="leader"})
         for: 1m
         labels: { severity: warning }
         annotations:
@@ -181,10 +175,7 @@ groups:
             changes. Run kvorum status on the standby cluster to see why.
           runbook: docs/operations/troubleshooting.md#kvorumsecondregionbehind
       - alert: KvorumMemoryNearLimit
-        expr: >-
-          kvorum_data_bytes{state="live"} > on (instance) (0.9 * kvorum_data_limit_bytes)
-          and on (instance) kvorum_data_limit_bytes > 0
-          unless on (instance) kvorum_value_cache_limit_bytes
+        expr: max without (code, severity, view) (kvorum_problems{code="memory-low",view="own"})
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -194,9 +185,7 @@ groups:
             Raise maxmemory, add nodes or delete keys.
           runbook: docs/operations/troubleshooting.md#kvorummemorynearlimit
       - alert: KvorumValuesStay
-        expr: >-
-          kvorum_data_bytes{state="live"} - on (instance) kvorum_data_bytes{state="held"}
-          > on (instance) 1.1 * kvorum_value_cache_limit_bytes
+        expr: max without (code, severity, view) (kvorum_problems{code="cache-exceeded",view="own"})
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -206,7 +195,7 @@ groups:
             written to disk, or the data that must stay in memory is larger than maxmemory.
           runbook: docs/operations/troubleshooting.md#kvorumvaluesstay
       - alert: KvorumMachineMemoryLow
-        expr: process_resident_memory_bytes{job="kvorum"} > on (instance) 0.9 * kvorum_system_memory_bytes
+        expr: max without (code, severity, view) (kvorum_problems{code="host-memory-low",view="own"})
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -215,11 +204,11 @@ groups:
             The operating system may kill the process. Add memory or lower maxmemory.
           runbook: docs/operations/troubleshooting.md#kvorummachinememorylow
       - alert: KvorumClockOff
-        expr: abs(kvorum_clock_offset_seconds) > 0.5
+        expr: max without (code, severity, view) (kvorum_problems{code="clock-off",view="own"})
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The clock of {{ $labels.instance }} is off by {{ $value }} seconds"
+          summary: "The clock of {{ $labels.instance }} is off"
           description: >-
             Keys expire by the clock of the leader, and a leader whose clock is off by more than a
             second transfers leadership. Check time synchronization (NTP) on the host.
@@ -235,3 +224,20 @@ groups:
             The node was unresponsive for about 270 ms or longer more than 3 times in 5 minutes.
             Look for slow commands with SLOWLOG GET, and for CPU contention or swapping on the host.
           runbook: docs/operations/troubleshooting.md#kvorumeventloopstalls
+      # The last two rules cover the problems that have no rule above.
+      - alert: KvorumCriticalProblem
+        expr: max by (job, code) (kvorum_problems{view!="follower",severity="critical",code!~"no-leader|shard-unavailable|standby-stopped|disk-full|log-full|data-corrupt|host-memory-low|certificate-expired"})
+        for: 15s
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster reports the problem {{ $labels.code }}"
+          description: Run kvorum status to see the affected nodes and the remedy.
+          runbook: docs/operations/troubleshooting.md#kvorumcriticalproblem
+      - alert: KvorumProblem
+        expr: max by (job, code) (kvorum_problems{view!="follower",severity!="critical",code!~"node-down|node-lagging|no-failover|standby-behind|backup-stale|disk-low|memory-low|cache-exceeded|data-repaired|scrub-late|snapshot-failed|certificate-expiring|clock-off"})
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The cluster reports the problem {{ $labels.code }}"
+          description: Run kvorum status to see the affected nodes and the remedy.
+          runbook: docs/operations/troubleshooting.md#kvorumproblem

@@ -1,5 +1,4 @@
 // The memory alerts of deploy/prometheus, over the metrics of simulated nodes with either engine.
-// test/telemetry/memory-alerts.test.ts checks the same rules with fixed values.
 import { afterAll, describe, expect, test } from "vitest";
 import { type Scrape, checkAlerts } from "../../test/telemetry/alert-rules.ts";
 import { Lab } from "../../test/support/lab.ts";

@@ -1,13 +1,12 @@
 // Tracks when a node's TLS certificates expire, for metrics and INFO, and logs a warning from two
 // weeks before.
+import { limits } from "../base/limits/limits.ts";
 import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
 import { certificatesIn } from "../platform/system/tls-failure.ts";
 import type { TlsCredentials } from "../platform/system/tls-credentials.ts";
 import type { CertificateView } from "../server/node-view.ts";
 
 const DAY_MS = 24 * 60 * 60_000;
-/** Leaves time to renew. `deploy/prometheus/kvorum-alerts.yml` uses the same threshold. */
-const NOTICE_MS = 14 * DAY_MS;
 
 /** Monitors the certificates that a node presents to clients and to other nodes, and their CAs. */
 export class CertificateWatch {
@@ -40,7 +39,9 @@ export class CertificateWatch {
         ...(caCertificates.length === 0 ? [] : [{ ...signer, endsAtMs: lastMs }]),
       ];
     });
-    const expiring = this.expirations.filter(({ endsAtMs }) => endsAtMs - nowMs < NOTICE_MS);
+    const expiring = this.expirations.filter(
+      ({ endsAtMs }) => endsAtMs - nowMs < limits.certificateWarningMs,
+    );
     if (expiring.length === 0 || nowMs - this.#loggedMs < DAY_MS) return;
     this.#loggedMs = nowMs;
     // Log each file once, because clients and nodes often get the same certificate.

@@ -73,14 +73,17 @@ it.skipIf(!isInstalled("promtool"))("the alert and the status report a stale bac
   ] as const) {
     await reportBackup(server, minutes, rest);
     scrapes.push(await scrape([urlOf(server)]));
-    said.push((await statusOf(server)).trimEnd().split("\n").at(-1)!);
+    said.push(await statusOf(server));
   }
   expect(said.map((line) => line.includes("is stale"))).toEqual([false, true, false, true]);
   expect(said[1]).toContain(
     "(11 min ago) in vault:/prod. The continuous backup (--follow) has stopped",
   );
   // A partitioned node has a record only of an older backup, which must not fire the alert.
-  const behind = ['kvorum_backup_age_seconds{mode="follow",job="kvorum"}', "99999"] as const;
+  const behind = [
+    'kvorum_problems{code="backup-stale",view="follower",job="kvorum"}',
+    "1",
+  ] as const;
   scrapes.push(new Map([...scrapes[3]!, behind]));
   const phases = scrapes.map((each) => ({ scrape: each, minutes: 3 }));
   const old = ["KvorumBackupOld"];
@@ -98,8 +101,8 @@ it.skipIf(chromiumPath === undefined)(
       await panel.getByText("none yet").waitFor();
       expect(await page.locator(".health.warning").count()).toBe(0);
       await reportBackup(server, 11, " FOLLOWS");
-      await panel.getByRole("row", { name: /^11 min.* Continuous vault:\/prod/ }).waitFor();
-      await page.getByText(/The newest backup is 11 min.* old/).waitFor();
+      await panel.getByRole("row", { name: /^11 min.* Stopped vault:\/prod/ }).waitFor();
+      await page.getByText(/The latest backup is stale: .*11 min ago/).waitFor();
       expect(problems).toEqual([]);
     } finally {
       await browser.close();

@@ -95,7 +95,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the Backups page", (
       .toEqual(["Replicating", like(/^[\d.]+ s$/), like(/\d:\d\d/)]);
     await server.kill();
     await second.page
-      .getByText(/^Replication from the primary cluster 127\.0\.0\.1.* is stalled\.$/)
+      .getByText(/^Replication from the primary cluster 127\.0\.0\.1.* is stalled: /)
       .waitFor();
     expect(second.problems).toEqual([]);
     // The page of the killed node must stop showing the backup's age.

@@ -434,11 +434,11 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
 
   test("reports that its node is down, and resumes after the restart", async () => {
     await open("Overview");
-    await seen(/No failover:/);
+    await seen(/No failover yet:/);
     await cluster.kill(leader);
     await seen(/is not responding\./);
     await seen(/This page shows data from \d+:\d+:\d+/);
-    expect(await tab.page.getByText(/No failover:/).count()).toBe(0);
+    expect(await tab.page.getByText(/No failover yet:/).count()).toBe(0);
     await cluster.restart(leader);
     await tab.page.locator(".connection.live").waitFor();
     // The browser itself logs failed connections, and 503 responses from a node that is still
@@ -480,7 +480,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     );
     await page.getByLabel("Password").fill("opensesame");
     await page.getByRole("button", { name: "Log in" }).click();
-    await page.getByText("No failover: the cluster has only 1 node").waitFor();
+    await page.getByText("Single node: no replication and no failover").waitFor();
     await page.getByRole("button", { name: "Log out" }).click();
     await page.getByLabel("Password").waitFor();
     expect(problems).toEqual([]);

@@ -97,13 +97,13 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the node table", () 
       "2 Leads 1 shard",
     ];
     await expect.poll(rows, { timeout: 60_000 }).toEqual(wanted);
-    await tab.page.getByText("No failover: the cluster has only 1 host").waitFor();
+    await tab.page.getByText("Single host: no replicas on other hosts").waitFor();
     expect(await runCli(port, "node list")).toMatch(/^ +3 {2}far +\S+ +learner/m);
   });
 
   test("shows which node is down", async () => {
     await replica.kill();
-    await expect.poll(rows).toContain("3 Down");
+    await expect.poll(rows).toContainEqual(expect.stringMatching(/^3 Down for \d+ s$/));
     expect(await runCli(port, "node list")).toMatch(/^ +3 {2}far +\S+ +down/m);
     expect(tab.problems).toEqual([]);
   });

@@ -14,7 +14,8 @@ const SCRAPE_MS_MAX = 5_000;
  * Matches the metrics that do not depend on the test host, unlike stalls and free disk space, for
  * example.
  */
-const HOST_INDEPENDENT = /^(up\{|kvorum_(raft|shards|copies|balance|backup|following)_)/;
+const HOST_INDEPENDENT =
+  /^(up\{|kvorum_(raft|shards|copies|balance|backup|following)_|kvorum_problems\{code="backup)/;
 
 /** The value of each series, for all nodes at one point in time. */
 export type Scrape = ReadonlyMap<string, string>;
@@ -33,6 +34,8 @@ export interface Phase {
  */
 export function parseScrape(texts: readonly (string | null)[]): Scrape {
   const read = new Set(readFileSync(RULES, "utf8").match(/\w+/g));
+  // Tests wait for these metrics.
+  read.add("kvorum_shards_without_leader").add("kvorum_data_bytes");
   const series = new Map<string, string>();
   for (const [at, text] of texts.entries()) {
     const target = `instance="node${at + 1}:8379",job="kvorum"`;

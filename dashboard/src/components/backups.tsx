@@ -9,10 +9,18 @@ export function BackupTable({ backups, max }: { backups: readonly BackupReport[]
     <Table
       hasCards
       columns={["Age", "Latest recovery point", "Type", "Location"]}
-      rows={backups.map(({ where, timeMs, ageMs, follows }) => [
+      rows={backups.map(({ where, timeMs, ageMs, follows, isOld }) => [
         formatDuration(Math.round(ageMs / 1000)),
         formatTime(timeMs),
-        follows ? "Continuous" : "One-time",
+        follows && isOld ? (
+          <b key="type" class="bad">
+            Stopped
+          </b>
+        ) : follows ? (
+          "Continuous"
+        ) : (
+          "One-time"
+        ),
         <code key="where">{where}</code>,
       ])}
       max={max}

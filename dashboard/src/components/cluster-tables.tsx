@@ -1,6 +1,13 @@
 // Tables of nodes and shards, for the Overview and Cluster pages.
 import { type ComponentChildren, Fragment } from "preact";
-import { formatCount, lagText, pluralize } from "../format.ts";
+import {
+  formatCount,
+  formatDuration,
+  formatMicros,
+  formatSize,
+  lagText,
+  pluralize,
+} from "../format.ts";
 import type { NodeReport, ShardReport, StateReport } from "../../../src/server/report/types.ts";
 import { dashboardUrlOf } from "../dashboard-url.ts";
 import { type HostGroup, type Zone, zonesOf } from "../failure-domains.ts";
@@ -44,6 +51,9 @@ export function NodeTable({
             <th>Address</th>
             <th>Role</th>
             <th class="number">Replication lag</th>
+            <th class="number">Disk latency</th>
+            <th class="number">Free space</th>
+            <th>Version</th>
             <th>Dashboard</th>
             {actions !== undefined && <th />}
           </tr>
@@ -95,7 +105,7 @@ function FailureDomainRow({ name, isZone = false, nodes }: FailureDomainRowProps
   const offline = nodes.filter(({ isOnline }) => !isOnline).length;
   return (
     <tr class={isZone ? "site zone" : "site"}>
-      <th colSpan={6} scope="rowgroup">
+      <th colSpan={9} scope="rowgroup">
         <span>
           {name} {nodes.length > 1 && <span class="note">{pluralize(nodes.length, "node")}</span>}{" "}
           {nodes.length > 1 && offline > 0 && (
@@ -135,6 +145,13 @@ function NodeRow({ node, isShared, isSharded, actions }: NodeRowProps) {
       <td class="number" data-label="Replication lag">
         {lagOf(node)}
       </td>
+      <td class="number" data-label="Disk latency">
+        {node.isOnline && node.diskLatencyUsec !== null ? formatMicros(node.diskLatencyUsec) : "–"}
+      </td>
+      <td class="number" data-label="Free space">
+        {node.freeBytes === null ? "–" : formatSize(node.freeBytes)}
+      </td>
+      <td data-label="Version">{node.version ?? "–"}</td>
       <td data-label="Dashboard">
         {node.isSelf ? <span class="note">This node</span> : <DashboardLink node={node} />}
       </td>
@@ -152,8 +169,14 @@ function DashboardLink({ node }: { node: NodeReport }) {
   return <a href={dashboardUrlOf(node)}>Open</a>;
 }
 
-function Role({ node: { leads, isOnline, isVoter, isReplica }, isSharded }: RoleProps) {
-  if (!isOnline) return <span class="badge down">Down</span>;
+function Role({ node: { leads, downMs, isVoter, isReplica }, isSharded }: RoleProps) {
+  if (downMs !== null)
+    return (
+      <span>
+        <span class="badge down">Down</span>{" "}
+        <span class="note">for {formatDuration(Math.round(downMs / 1000))}</span>
+      </span>
+    );
   if (isReplica) return <span class="badge replica">Read replica</span>;
   if (leads.length > 0) {
     const text = isSharded ? `Leads ${pluralize(leads.length, "shard")}` : "Leader";

@@ -5,7 +5,7 @@ import type {
   StandbyReport,
   RedisReplicaReport,
 } from "../../../src/server/report/types.ts";
-import { backupAlerts, standbyAlerts } from "../alerts.ts";
+import { alertsOf } from "../alerts.ts";
 import { formatTime, formatCount, formatSize, formatDuration } from "../format.ts";
 import { connectionStatus, self, state } from "../live.ts";
 import { AlertList } from "../components/alert-list.tsx";
@@ -33,7 +33,9 @@ export function Backups() {
   const isLive = connectionStatus.value === "live";
   return (
     <div class="stack">
-      {isLive && <AlertList alerts={[...standbyAlerts(now), ...backupAlerts(now)]} />}
+      {isLive && (
+        <AlertList alerts={alertsOf(now).filter(({ code }) => /^(backup|standby)-/.test(code))} />
+      )}
       {isLive && newest?.isOld === false && <NewestBackup backup={newest} />}
       <BackupLocations backups={backups} />
       {following !== null && <PrimaryCluster following={following} />}

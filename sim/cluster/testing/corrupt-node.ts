@@ -65,7 +65,7 @@ export async function offload(): Promise<void> {
 /** Returns a function that flips a bit in a string, or in a page of a collection. */
 export function corrupterOf(
   key: string,
-  { name, server }: Machine = machine(),
+  { host, server }: Machine = machine(),
   index = 150,
 ): () => void {
   const bytes = Buffer.from(key);
@@ -81,7 +81,7 @@ export function corrupterOf(
     ? locationOf(store.arena, ref)
     : store.nodes.handles.storedOf(cursor.leaf);
   const path = `/data/values/shard-${id}/${valueFileNameOf(file)}`;
-  return () => site.world.host(name).storage.flipBit(path, offset + length - 1);
+  return () => host.storage.flipBit(path, offset + length - 1);
 }
 
 /** Returns a function that corrupts the image of a key's hash table leaf, or only its checksum. */

@@ -5,6 +5,7 @@ import { DEFAULT_REPLICATION_FACTOR } from "../../../src/cluster/node-environmen
 import { serverMetricsText } from "../../../src/server/metrics/metrics.ts";
 import type { ProcessView } from "../../../src/server/node-view.ts";
 import type { ShardingReport } from "../../../src/server/report/types.ts";
+import { reportInHeartbeats } from "../../../src/server/report/state-report.ts";
 import { serveNode } from "../../../src/server/serve-node.ts";
 import { parseScrape, type Scrape } from "../../../test/telemetry/alert-rules.ts";
 import type { Fleet } from "../fleet.ts";
@@ -52,6 +53,14 @@ export class MonitoredFixture extends ClusterFixture {
     return machine;
   }
 
+  /** Starts a separate cluster in the same world. */
+  async addSingleNodeCluster(): Promise<MonitoredFixture> {
+    const other = new MonitoredFixture(this.knobs, this.world, "m");
+    await other.fleet.form(1, false);
+    await other.advance(2_000);
+    return other;
+  }
+
   #codeOf(machine: Machine): ServerCode {
     const serve: typeof serveNode = (cluster, platform, view, options) => {
       const { shardSet, sharding } = cluster.node;
@@ -63,7 +72,9 @@ export class MonitoredFixture extends ClusterFixture {
         lastMs = this.world.nowMs;
         return { ...view.process(), loopBusyMs };
       };
-      return serveNode(cluster, platform, { ...view, process }, options);
+      const server = serveNode(cluster, platform, { ...view, process }, options);
+      reportInHeartbeats(cluster.node, server);
+      return server;
     };
     return { ...CURRENT_CODE, serveNode: serve };
   }

@@ -1,12 +1,10 @@
-// The lines of `kvorum status` about the disk engine: corrupt entries, values that exceed its
-// cache, and the progress of the scrub, a background pass that verifies checksums.
+// The lines of `kvorum status` about the disk engine: values that exceed its cache, and the
+// progress of the scrub, a background pass that verifies checksums.
 import type { ScrubReport } from "../../server/report/types.ts";
 import type { QueriedNode } from "./cluster-status.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { durationText } from "../../base/durations.ts";
-
-/** A scrub is shown as overdue after this long. The alert rule has the same threshold. */
-const OVERDUE_MS = 24 * 3_600_000;
 
 function scrubsOf(nodes: readonly QueriedNode[]): (readonly [number, ScrubReport])[] {
   return nodes.flatMap(({ report }) =>
@@ -17,26 +15,10 @@ function scrubsOf(nodes: readonly QueriedNode[]): (readonly [number, ScrubReport
 /** Returns one line for all nodes that use the disk engine, or no line if there are none. */
 export function scrubLines(nodes: readonly QueriedNode[]): string[] {
   const parts = scrubsOf(nodes).map(([id, { doneRatio, lateMs }]) => {
-    const late = lateMs < OVERDUE_MS ? "" : ` (${durationText(lateMs)} overdue)`;
+    const late = lateMs < limits.scrubWarningMs ? "" : ` (${durationText(lateMs)} overdue)`;
     return `node ${id} at ${Math.floor(doneRatio * 100)}%${late}`;
   });
   return parts.length === 0 ? [] : [`value log scrub: ${parts.join(", ")}`];
-}
-
-/** Returns one line for each node that has found corrupt entries since it started. */
-export function corruptionLines(nodes: readonly QueriedNode[]): string[] {
-  return scrubsOf(nodes).flatMap(
-    ([id, { damagedEntries: corruptEntries, mendedEntries: repairedEntries }]) => {
-      const all = corruptEntries + repairedEntries;
-      if (all === 0) return [];
-      const what = `node ${id} found ${all} corrupt ${all === 1 ? "entry" : "entries"} on its disk`;
-      if (corruptEntries === 0) return [`${what}. No data was lost, but check that disk`];
-      return [
-        `${what}, ${corruptEntries} not repaired. ` +
-          "Commands that need the unrepaired data fail on that node",
-      ];
-    },
-  );
 }
 
 /** Returns one line for each node that keeps values in memory that are too large for its cache. */

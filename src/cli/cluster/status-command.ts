@@ -4,7 +4,8 @@ import { queryCluster } from "./cluster-status.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "../connect-flags.ts";
 import { readPrefixes } from "./cross-shard-text.ts";
 import { largeKeyLines } from "./large-keys.ts";
-import { isServing, statusJson, statusText } from "./status-text.ts";
+import { healthOf } from "./status-health.ts";
+import { statusJson, statusText } from "./status-text.ts";
 import { unfinishedImportLines } from "./unfinished-imports.ts";
 import { terminalColumns, wrapIndented } from "../../terminal/text-table.ts";
 
@@ -14,10 +15,13 @@ Examples:
   kvorum status -p 7000 --json  print the status as JSON, for scripts
 
 In a sharded cluster, a node's ROLE is leader if it leads at least one shard,
-and LEADS shows how many of the shards it leads.
+and LEADS shows how many of the shards it leads. KEYS counts the keys in its
+replicas, and SYNC is the latency of its write-ahead log. A narrow terminal
+shows fewer columns.
 
 The exit code is 1 if the node is unreachable or was removed, if the cluster or
-one of its shards has no leader, or if the cluster rejects writes.`;
+one of its shards has no leader, or if the cluster rejects or cannot commit
+writes.`;
 
 /** Adds `kvorum status` to the program. */
 export function addStatusCommand(program: Command): void {
@@ -30,17 +34,18 @@ export function addStatusCommand(program: Command): void {
       const status = await queryCluster(addressOf(flags));
       const columns = terminalColumns();
       const crosses = status.some(({ report }) => report?.sharing?.crossShard?.remedy);
-      const prefixes = crosses ? await readPrefixes(addressOf(flags)) : null;
+      const { isServing } = healthOf(status);
+      const prefixes = crosses && isServing ? await readPrefixes(addressOf(flags)) : null;
       const text = flags.json
         ? statusJson(status, prefixes)
         : statusText(status, columns, prefixes);
       process.stdout.write(`${text}\n`);
       const large = flags.json ? [] : await largeKeyLines(addressOf(flags), status);
       // Without a leader, reading a key would block.
-      const readsKeys = !flags.json && isServing(status);
+      const readsKeys = !flags.json && isServing;
       const imports = readsKeys ? await unfinishedImportLines(addressOf(flags)) : [];
       for (const line of [...large, ...imports])
         process.stdout.write(`${wrapIndented(line, columns)}\n`);
-      process.exitCode = isServing(status) ? 0 : 1;
+      process.exitCode = isServing ? 0 : 1;
     });
 }

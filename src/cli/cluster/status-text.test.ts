@@ -6,7 +6,8 @@ import type {
   TransferReport,
 } from "../../server/report/types.ts";
 import type { QueriedNode } from "./cluster-status.ts";
-import { adviceOn, isServing, statusJson, statusText } from "./status-text.ts";
+import { healthOf } from "./status-health.ts";
+import { adviceOn, statusJson, statusText } from "./status-text.ts";
 import { transferLines } from "./transfer-text.ts";
 
 function node(
@@ -80,7 +81,6 @@ function lags(
   });
 }
 
-const RUNBOOK = "docs/operations/disaster-recovery.md";
 const ROOM = { freeBytes: 9 * 2 ** 30, neededBytes: 2 ** 30, leftMs: null, isFull: false };
 const SCRUB = { doneRatio: 0.257, lateMs: 0, readBytes: 0, mendedEntries: 0, damagedEntries: 0 };
 const LEADER = node(1, "leader");
@@ -102,24 +102,33 @@ test.each([
   {
     name: "one node",
     status: cluster(node(1, "leader", { voters: 1 })),
-    says: ["single node: no replication and no failover. Add two nodes with kvorum server --join"],
+    says: [
+      "degraded: single node: no replication and no failover. Add two nodes with kvorum " +
+        "server --join [no-failover]",
+    ],
   },
   {
     name: "two nodes",
     status: cluster(node(1, "leader", { voters: 1 }), node(2, "learner")),
-    says: ["no failover yet: 2 nodes, one voter and one learner. Add a third node"],
+    says: [
+      "degraded: no failover yet: 2 nodes, one voter and one learner. Add a third node " +
+        "[no-failover]",
+    ],
   },
   {
     name: "three nodes, two of them new",
     status: cluster(node(1, "leader", { voters: 1 }), node(2, "learner"), node(3, "learner")),
-    says: ["no failover yet: 3 nodes, learners are catching up"],
+    says: [
+      "degraded: no failover yet: 3 nodes, and only one of them votes. Wait until the " +
+        "learners have caught up [no-failover]",
+    ],
   },
   {
     name: "two workers on one host",
     status: cluster(node(1, "leader", { voters: 1, hosts: 1 }), node(2, "learner")),
     says: [
-      "single host: no replicas on other hosts and no failover. " +
-        "Add two hosts with kvorum server --join",
+      "degraded: single host: no replicas on other hosts and no failover. Add two hosts " +
+        "with kvorum server --join [no-failover]",
     ],
   },
   {
@@ -128,7 +137,10 @@ test.each([
       node(1, "leader", { voters: 1, hosts: 2 }),
       ...[2, 3, 4].map((id) => node(id, "learner")),
     ),
-    says: ["no failover yet: 2 hosts, and only one of them votes. Add a third host"],
+    says: [
+      "degraded: no failover yet: 2 hosts, and only one of them votes. Add a third host " +
+        "[no-failover]",
+    ],
   },
   {
     name: "three voters",
@@ -139,6 +151,8 @@ test.each([
     name: "one of three down",
     status: cluster(LEADER, node(2, "follower"), down(3)),
     says: [
+      "degraded: node 3 is down. Start it, or check its network. If it will not return, " +
+        "run kvorum node remove [node-down]",
       "3 voters, 1 down: one more failure will block writes",
       "127.0.0.1:7003 is unreachable: connect ECONNREFUSED",
     ],
@@ -151,6 +165,8 @@ test.each([
       down(5),
     ),
     says: [
+      "degraded: node 5 is down. Start it, or check its network. If it will not return, " +
+        "run kvorum node remove [node-down]",
       "5 voters, 1 down: tolerates 1 more failure",
       "127.0.0.1:7005 is unreachable: connect ECONNREFUSED",
     ],
@@ -158,15 +174,22 @@ test.each([
   {
     name: "a learner down",
     status: cluster(LEADER, node(2, "follower"), node(3, "follower"), down(4)),
-    says: ["3 voters, tolerates 1 failure", "127.0.0.1:7004 is unreachable: connect ECONNREFUSED"],
+    says: [
+      "degraded: node 4 is down. Start it, or check its network. If it will not return, " +
+        "run kvorum node remove [node-down]",
+      "3 voters, tolerates 1 failure",
+      "127.0.0.1:7004 is unreachable: connect ECONNREFUSED",
+    ],
   },
   {
     name: "no leader",
     status: cluster(node(2, "candidate", { leaderId: 0 }), down(1), down(3)),
     says: [
-      "no leader: reads and writes fail with CLUSTERDOWN",
-      "1 of 3 voters reachable, but a quorum requires 2. Start the other voters; " +
-        `if their data is lost, see ${RUNBOOK}`,
+      "critical: no leader: reads and writes fail with CLUSTERDOWN. 1 of 3 voters " +
+        "reachable, but a quorum requires 2. Start the other voters; if their data is " +
+        "lost, see docs/operations/disaster-recovery.md [no-leader]",
+      "degraded: node 1 is down (also reported for node 3). Start it, or check its " +
+        "network [node-down]",
       "127.0.0.1:7001 is unreachable: connect ECONNREFUSED",
       "127.0.0.1:7003 is unreachable: connect ECONNREFUSED",
     ],
@@ -180,9 +203,11 @@ test.each([
       ),
     ),
     says: [
-      "no leader: reads and writes fail with CLUSTERDOWN",
-      "1 of 3 voters reachable, but a quorum requires 2. The quorum is lost, " +
-        `because nodes without data cannot vote: see ${RUNBOOK}`,
+      "critical: no leader: reads and writes fail with CLUSTERDOWN. 1 of 3 voters " +
+        "reachable, but a quorum requires 2. The quorum is lost, because nodes without " +
+        "data cannot vote: see docs/operations/disaster-recovery.md [no-leader]",
+      "degraded: node 1 is down (also reported for node 3). Start it, or check its " +
+        "network [node-down]",
       "node 1 has no data, and cannot join until the cluster has a leader",
       "node 3 has no data, and cannot join until the cluster has a leader",
     ],
@@ -191,8 +216,11 @@ test.each([
     name: "an election",
     status: cluster(node(1, "follower", { leaderId: 0 }), node(2, "candidate"), down(3)),
     says: [
-      "no leader: reads and writes fail with CLUSTERDOWN",
-      "an election is in progress, or the nodes cannot reach each other",
+      "critical: no leader: reads and writes fail with CLUSTERDOWN. An election is in " +
+        "progress, or the nodes cannot reach each other. If this persists, see " +
+        "docs/operations/disaster-recovery.md [no-leader]",
+      "degraded: node 3 is down. Start it, or check its network. If it will not return, " +
+        "run kvorum node remove [node-down]",
       "127.0.0.1:7003 is unreachable: connect ECONNREFUSED",
     ],
   },
@@ -203,7 +231,11 @@ test.each([
       node(2, "follower"),
       node(3, "follower"),
     ),
-    says: ["node 1 rejects writes: MISCONF the disk is full", "3 voters, tolerates 1 failure"],
+    says: [
+      "critical: node 1 rejects writes: MISCONF the disk is full. Writes resume when you " +
+        "delete keys, or add memory or disk space [writes-rejected]",
+      "3 voters, tolerates 1 failure",
+    ],
   },
   {
     name: "host names that resolve only inside the cluster",
@@ -226,10 +258,12 @@ test.each([
       node(3, "follower", { scrub: { ...SCRUB, mendedEntries: 1, damagedEntries: 2 } }),
     ),
     says: [
-      "node 2 found 1 corrupt entry on its disk. No data was lost, but check that disk",
-      "node 3 found 3 corrupt entries on its disk, 2 not repaired. " +
-        "Commands that need the unrepaired data fail on that node",
-      "healthy: 3 voters, tolerates 1 failure",
+      "critical: node 3 has 2 corrupt entries on its disk, and commands that need the " +
+        "data fail. Start any nodes that are down. If no replica is intact, restore a " +
+        "backup [data-corrupt]",
+      "warning: node 2 has repaired 1 corrupt entry on its disk (also reported for node " +
+        "3). Check the disk, and replace the node if it happens again [data-repaired]",
+      "3 voters, tolerates 1 failure",
     ],
   },
   {
@@ -243,17 +277,18 @@ test.each([
       "healthy: 3 voters, tolerates 1 failure",
       "node 2 uses 64.0 MiB of extra memory for a value that is too large for its cache. " +
         "Raise maxmemory, or split the values",
-      "node 3 uses 256.0 MiB of extra memory for 4 values that are too large for its cache, and " +
-        "reads any further ones from disk for each command. Raise maxmemory, or split the values",
+      "node 3 uses 256.0 MiB of extra memory for 4 values that are too large for its " +
+        "cache, and reads any further ones from disk for each command. Raise maxmemory, or " +
+        "split the values",
     ],
   },
   {
     name: "a follower with a full disk",
     status: cluster(LEADER, node(2, "follower", { isLogFull: true }), node(3, "follower")),
     says: [
-      "the disk of node 2 (127.0.0.1:7002) is full. " +
-        "The node will fall behind until you free disk space",
-      "3 voters, tolerates 1 failure",
+      "critical: the disk of node 2 is full. Free disk space, but do not delete files in " +
+        "the data directory [log-full]",
+      "3 voters, 1 behind: one more failure will block writes",
     ],
   },
   {
@@ -264,13 +299,14 @@ test.each([
       node(3, "follower", { room: { ...ROOM, freeBytes: 2 ** 29, isFull: true } }),
     ),
     says: [
-      "healthy: 3 voters, tolerates 1 failure",
-      "warning: the disk of node 1 (127.0.0.1:7001) will be full in 3.0 h at the current rate " +
-        "(9.0 GiB free, 1.0 GiB needed for maintenance)",
-      "warning: the disk of node 2 (127.0.0.1:7002) is low on space " +
-        "(1.5 GiB free, 1.0 GiB needed for maintenance)",
-      "warning: the disk of node 3 (127.0.0.1:7003) is too full for new data " +
-        "(512.0 MiB free, 1.0 GiB needed for maintenance). Delete keys or free disk space",
+      "critical: the disk of node 3 is too full for new data (512.0 MiB free, 1.0 GiB " +
+        "needed for maintenance). Delete keys or free disk space [disk-full]",
+      "warning: the disk of node 1 will be full in 3.0 h at the current rate (9.0 GiB " +
+        "free, 1.0 GiB needed for maintenance). Free disk space or enlarge the disk " +
+        "[disk-low]",
+      "warning: the disk of node 2 is low on space (1.5 GiB free, 1.0 GiB needed for " +
+        "maintenance). Free disk space or enlarge the disk [disk-low]",
+      "3 voters, tolerates 1 failure",
     ],
   },
   {
@@ -281,7 +317,9 @@ test.each([
       node(3, "follower"),
     ),
     says: [
-      "nodes 1, 2 reject writes: OOM node 3 is at its maxmemory",
+      "critical: node 1 rejects writes: OOM node 3 is at its maxmemory (also reported " +
+        "for node 2). Writes resume when you delete keys, or add memory or disk space " +
+        "[writes-rejected]",
       "3 voters, tolerates 1 failure",
     ],
   },
@@ -293,8 +331,9 @@ test.each([
       node(3, "follower"),
     ),
     says: [
+      "degraded: node 2 is behind (5.3 MiB, 12 s). If it does not catch up and is not " +
+        "receiving a snapshot, check its disk and network [node-lagging]",
       "3 voters, 1 behind: one more failure will block writes",
-      "node 2 is behind (5.3 MiB, 12 s) and catching up",
     ],
   },
   {
@@ -310,9 +349,11 @@ test.each([
       node(4, "follower", { transfers: [transfer] }),
     ),
     says: [
+      "degraded: node 4 is behind (8.4 GiB, 90 s). If it does not catch up and is not " +
+        "receiving a snapshot, check its disk and network [node-lagging]",
       "3 voters, tolerates 1 failure",
-      "node 4 is receiving a snapshot from node 1: 1.0 GiB of 4.0 GiB, 32.0 MiB/s, 96 s left " +
-        "(attempt 2)",
+      "node 4 is receiving a snapshot from node 1: 1.0 GiB of 4.0 GiB, 32.0 MiB/s, 96 s " +
+        "left (attempt 2)",
     ],
   },
   {
@@ -332,15 +373,16 @@ test.each([
       "healthy: 3 voters, tolerates 1 failure",
       "snapshot transfers: 1 running, 1 queued; 7.0 GiB left, about 60 min",
       "node 4 is loading a snapshot of shard 1: 1.0 GiB of 4.0 GiB, 32.0 MiB/s, 60 min left",
-      "node 5 is waiting for a snapshot of shard 1 (4.0 GiB): " +
-        "node 1 is sending other snapshots first",
+      "node 5 is waiting for a snapshot of shard 1 (4.0 GiB): node 1 is sending other " +
+        "snapshots first",
     ],
   },
   {
     name: "a new node that does not know the members yet",
     status: cluster(node(4, "follower", { voters: 0, leaderId: 0, transfers: [transfer] })),
     says: [
-      "this node is still joining. For the whole cluster, connect to another member",
+      "critical: this node is still joining. For the whole cluster, connect to another " +
+        "member [no-leader]",
       "node 4 is receiving a snapshot from node 1: 1.0 GiB of 4.0 GiB, 32.0 MiB/s, 96 s left",
     ],
   },
@@ -352,6 +394,8 @@ test.each([
       start: { percent: 41.7, leftMs: 12_000 },
     }),
     says: [
+      "degraded: node 3 is down. Start it, or check its network. If it will not return, " +
+        "run kvorum node remove [node-down]",
       "3 voters, 1 down: one more failure will block writes",
       "node 3 is starting: 41% of its data loaded, 12 s left",
     ],
@@ -364,8 +408,9 @@ test.each([
       node(3, "follower"),
     ),
     says: [
+      "degraded: node 2 has not responded to the leader yet. If it does not catch up and " +
+        "is not receiving a snapshot, check its disk and network [node-lagging]",
       "3 voters, 1 behind: one more failure will block writes",
-      "node 2 has not responded to the leader yet",
     ],
   },
   {
@@ -387,9 +432,12 @@ test.each([
       down(5),
     ),
     says: [
+      "degraded: node 5 is down. Start it, or check its network. If it will not return, " +
+        "run kvorum node remove [node-down]",
+      "degraded: node 4 is behind (9 B, 3 s). If it does not catch up and is not " +
+        "receiving a snapshot, check its disk and network [node-lagging]",
       "5 voters, 1 down, 1 behind: one more failure will block writes",
       "127.0.0.1:7005 is unreachable: connect ECONNREFUSED",
-      "node 4 is behind (9 B, 3 s) and catching up",
     ],
   },
   {
@@ -400,8 +448,9 @@ test.each([
       node(3, "follower", { appliedIndex: 5_000 }),
     ),
     says: [
+      "degraded: node 2 is behind (4990 entries). If it does not catch up and is not " +
+        "receiving a snapshot, check its disk and network [node-lagging]",
       "3 voters, 1 behind: one more failure will block writes",
-      "node 2 is behind (4990 entries) and catching up",
     ],
   },
   {
@@ -419,9 +468,9 @@ test.each([
       ),
     ),
     says: [
-      "no leader for shard 2: commands on its keys wait, then fail",
-      "start the nodes that are down; " +
-        `if their data is lost, see kvorum shard abandon in ${RUNBOOK}`,
+      "critical: no leader for shard 2: commands on its keys wait, then fail. Start the " +
+        "nodes that are down; if their data is lost, see kvorum shard abandon in " +
+        "docs/operations/disaster-recovery.md [shard-unavailable]",
       "3 voters, tolerates 1 failure",
     ],
   },
@@ -440,8 +489,8 @@ test("warns about certificates that expire soon or have expired", () => {
   );
   const lines = adviceOn(status).filter((sentence) => sentence.includes("certificate"));
   expect(lines).toEqual([
-    expect.stringMatching(/^a certificate of node 1 \(127.0.0.1:7001\) expires in 9 days, on 20/),
-    expect.stringMatching(/^a certificate of node 2 \(127.0.0.1:7002\) expired on 20/),
+    expect.stringMatching(/^critical: a certificate of node 2 expired on 20/),
+    expect.stringMatching(/^warning: a certificate of node 1 expires in 9 days, on 20/),
   ]);
 });
 
@@ -459,7 +508,7 @@ test("reports the system shard's leader, and the lag of other shards' leaders", 
   );
   const status = cluster(first!, second!, node(3, "follower", { shards }));
   expect(JSON.parse(statusJson(status))).toMatchObject({ leader: 1, healthy: false, shards });
-  expect(adviceOn(status)).toContain("node 2 is behind (5.3 MiB, 12 s) and catching up");
+  expect(adviceOn(status)[0]).toContain("node 2 is behind (5.3 MiB, 12 s)");
   expect(statusText(status)).toMatch(/7002 {2}leader .* 5.3 MiB, 12 s/);
 });
 
@@ -470,28 +519,28 @@ test("aligns the table columns", () => {
     down(3),
   );
   expect(statusText(status).split("\n").slice(0, 4)).toEqual([
-    "NODE  ADDRESS         ROLE      TERM  APPLIED    LAG  KEYS   MEMORY",
-    "   1  127.0.0.1:7001  leader       4      500      -    17  3.0 MiB",
-    "   2  127.0.0.1:7002  follower     4      498  700 B    17    900 B",
-    "   3  127.0.0.1:7003  down         -        -      -     -        -",
+    "NODE  ADDRESS         ROLE      TERM  APPLIED    LAG  KEYS   MEMORY  VERSION",
+    "   1  127.0.0.1:7001  leader       4      500      -    17  3.0 MiB  0.1.0",
+    "   2  127.0.0.1:7002  follower     4      498  700 B    17    900 B  0.1.0",
+    "   3  127.0.0.1:7003  down         -        -      -     -        -  -",
   ]);
 });
 
 test("shows the ZONE column if any node has a zone", () => {
   const status = cluster({ ...LEADER, zone: "room 1, left" }, { ...down(2), nodeId: null });
   expect(statusText(status).split("\n").slice(0, 3)).toEqual([
-    "NODE  ZONE          ADDRESS         ROLE    TERM  APPLIED  LAG  KEYS   MEMORY",
-    "   1  room 1, left  127.0.0.1:7001  leader     4      500    -    17  3.0 MiB",
-    "   ?  -             127.0.0.1:7002  down       -        -    -     -        -",
+    "NODE  ZONE          ADDRESS         ROLE    TERM  APPLIED  LAG  KEYS   MEMORY  VERSION",
+    "   1  room 1, left  127.0.0.1:7001  leader     4      500    -    17  3.0 MiB  0.1.0",
+    "   ?  -             127.0.0.1:7002  down       -        -    -     -        -  -",
   ]);
 });
 
 test("shows the DISK column if any node stores values on disk", () => {
   const status = cluster(node(1, "leader", { diskBytes: 5 * 1024 ** 3 }), node(2, "follower"));
   expect(statusText(status).split("\n").slice(0, 3)).toEqual([
-    "NODE  ADDRESS         ROLE      TERM  APPLIED        LAG  KEYS   MEMORY     DISK",
-    "   1  127.0.0.1:7001  leader       4      500          -    17  3.0 MiB  5.0 GiB",
-    "   2  127.0.0.1:7002  follower     4      500  0 entries    17  3.0 MiB        -",
+    "NODE  ADDRESS         ROLE      TERM  APPLIED        LAG  KEYS   MEMORY     DISK  VERSION",
+    "   1  127.0.0.1:7001  leader       4      500          -    17  3.0 MiB  5.0 GiB  0.1.0",
+    "   2  127.0.0.1:7002  follower     4      500  0 entries    17  3.0 MiB        -  0.1.0",
   ]);
 });
 
@@ -527,7 +576,7 @@ test("five hosts with replication factor 3 tolerate one failure, despite five vo
     "healthy: 3 voters, tolerates 1 failure",
     "replication factor 3 on 5 hosts",
   ]);
-  expect(adviceOn(cluster(leader, ...others, down(5)))[0]).toContain(
+  expect(adviceOn(cluster(leader, ...others, down(5)))[1]).toContain(
     "one more failure will block writes",
   );
 });
@@ -545,14 +594,14 @@ test("a removed seed node is reported, refers to a member, and does not count as
       "such as 127.0.0.1:7001",
   ]);
   expect(statusText(status)).toMatch(/7004 {2}removed /);
-  expect(isServing(status)).toBe(false);
+  expect(healthOf(status).isServing).toBe(false);
   expect(JSON.parse(statusJson(status))).toMatchObject({ healthy: false });
 });
 
 test("a removed node that a member still lists does not affect the cluster's health", () => {
   const status = cluster(...MEMBERS, REMOVED);
   expect(adviceOn(status)).toEqual(["healthy: 3 voters, tolerates 1 failure", REMOVED_LINE]);
-  expect(isServing(status)).toBe(true);
+  expect(healthOf(status).isServing).toBe(true);
 });
 
 const SHARING: DistributionReport = {
@@ -567,10 +616,10 @@ const SHARING: DistributionReport = {
 };
 
 test.each([
-  [{ voterSetShards: [[2], [3]] }, "shard 3 has", "it"],
-  [{ voterSetShards: [[2], [3, 4]] }, "shards 3, 4 have", "them"],
-  [{}, "a shard has", "it"],
-])("the lost quorum warning names the shards for %j", (overrides, subject, object) => {
+  [{ voterSetShards: [[2], [3]] }, "shards 3, 4"],
+  [{ voterSetShards: [[4], [2, 3]] }, "shards 2, 3, 4"],
+  [{}, "shards 3, 4"],
+])("the lost quorum warning names the shards for %j", (overrides, subject) => {
   const sharing = {
     ...SHARING,
     voterSets: [
@@ -581,8 +630,8 @@ test.each([
   };
   const shards = [1, 2, 3, 4].map((id) => ({ id, slots: 4096, leader: id < 3 ? 1 : 0 }));
   const leader = node(1, "leader", { voters: 5, hosts: 5, sharing, shards });
-  expect(adviceOn(cluster(leader, ...MEMBERS.slice(1), down(4), down(5)))).toContain(
-    `${subject} lost quorum (2 of 3 voters unreachable): writes to ${object} are blocked`,
+  expect(adviceOn(cluster(leader, ...MEMBERS.slice(1), down(4), down(5)))[0]).toContain(
+    `critical: no leader for ${subject}:`,
   );
 });
 
@@ -609,8 +658,9 @@ test("with several shards, the table shows how many of them each node leads", ()
 test("long lines wrap between words at the width of the terminal", () => {
   const status = cluster(node(1, "leader", { voters: 1 }));
   expect(statusText(status, 50).split("\n").slice(3)).toEqual([
-    "  single node: no replication and no failover. Add",
-    "    two nodes with kvorum server --join",
+    "  degraded: single node: no replication and no",
+    "    failover. Add two nodes with kvorum server",
+    "    --join [no-failover]",
   ]);
 });
 

@@ -23,7 +23,8 @@ export abstract class SessionRequest extends RawReplyTarget {
     return this.session.acknowledged;
   }
 
-  failReply(_sequence: number, { error }: Failure): void {
-    this.finish((reply) => reply.error(error));
+  failReply(_sequence: number, failure: Failure): void {
+    this.session.server.cron.evidence.onFailure(failure);
+    this.finish((reply) => reply.error(failure.error));
   }
 }

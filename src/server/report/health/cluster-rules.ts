@@ -34,11 +34,11 @@ export const clusterRules: readonly Rule<ClusterFacts>[] = [
     severity: "degraded",
     impairsVoter: true,
     meaning: "A member is disconnected, or has sent no heartbeat for `silentNodeMs`.",
-    remedy: "Restart it or restore its network. If it will not return, run kvorum node remove",
+    remedy: "Start it, or check its network. If it will not return, run kvorum node remove",
     find(facts) {
       const { up, quorum } = voterSetsOf(facts)[0]!;
       // A node cannot be removed without a quorum.
-      const advice = up.length < quorum ? { remedy: "Restart it or restore its network" } : {};
+      const advice = up.length < quorum ? { remedy: "Start it, or check its network" } : {};
       return facts.members.flatMap(({ id, isUp }) =>
         isUp ? [] : [{ nodes: [id], summary: `node ${id} is down`, ...advice }],
       );
@@ -109,7 +109,7 @@ export const clusterRules: readonly Rule<ClusterFacts>[] = [
       const summary =
         `the latest backup is stale: up to ${new Date(timeMs).toISOString()} ` +
         `(${durationText(ageMs)} ago) in ${where}`;
-      const remedy = "The continuous backup (--follow) has stopped. Read its log, and restart it";
+      const remedy = "The continuous backup (--follow) has stopped or is delayed. Read its log";
       return follows ? { summary, remedy } : { summary };
     },
   },

@@ -19,7 +19,7 @@ export function groupProblems(problems: readonly Problem[]): Problem[] {
   return [...groups.values()].map(([first, ...rest]) => {
     const others = rest.flatMap(({ nodes }) => nodes);
     if (others.length === 0) return first!;
-    const summary = `${first!.summary} (also ${listText("node", others)})`;
+    const summary = `${first!.summary} (also reported for ${listText("node", others)})`;
     return Object.assign({}, first, { summary, nodes: first!.nodes.concat(others) });
   });
 }
