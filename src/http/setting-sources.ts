@@ -14,6 +14,7 @@ export interface DescribedSetting {
   readonly value: string;
   readonly summary: string;
   readonly source: string;
+  readonly scope: "node" | "cluster";
   readonly isLive: boolean;
   readonly isSecret: boolean;
   readonly isForeign: boolean;
@@ -37,7 +38,7 @@ export class SettingSources {
   describe(): DescribedSetting[] {
     const foreign = new Set([...singleValueParameters, ...ignoredParameters]);
     return parameters
-      .map((parameter) => {
+      .map((parameter): DescribedSetting => {
         const { name, summary, prepare } = parameter;
         const value = parameter.get(this.#server);
         const isSecret = parameter.show !== undefined;
@@ -47,6 +48,7 @@ export class SettingSources {
           value: isSecret ? "" : value,
           summary,
           source: this.#sourceOf(name, value),
+          scope: parameter.isShared === true ? "cluster" : "node",
           isLive: prepare !== null && !isForeign,
           isSecret,
           isForeign,

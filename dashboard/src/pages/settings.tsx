@@ -10,6 +10,7 @@ interface Setting {
   readonly value: string;
   readonly summary: string;
   readonly source: string;
+  readonly scope: "node" | "cluster";
   readonly isLive: boolean;
   readonly isSecret: boolean;
   readonly isForeign: boolean;
@@ -81,8 +82,13 @@ function withCode(text: string) {
     .map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : part));
 }
 
+function ScopeBadge({ scope }: Pick<Setting, "scope">) {
+  if (scope === "cluster") return <span class="badge strong">Whole cluster</span>;
+  return <span class="badge">This node, until it restarts</span>;
+}
+
 function SettingRow({
-  setting: { name, value, summary, source, isLive, isSecret, isForeign, choices },
+  setting: { name, value, summary, source, scope, isLive, isSecret, isForeign, choices },
   save,
 }: {
   setting: Setting;
@@ -96,7 +102,9 @@ function SettingRow({
   return (
     <li>
       <span class="meaning">
-        <b class="code">{name}</b>
+        <span>
+          <b class="code">{name}</b> {isLive && <ScopeBadge scope={scope} />}
+        </span>
         <span class="note">{withCode(summary)}</span>
       </span>
       <span class={source === "default" ? "source note" : "source"}>{source}</span>

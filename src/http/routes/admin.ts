@@ -170,6 +170,7 @@ const describedSettings = route({
           "Where the value was set: a flag, an environment variable, a file, CONFIG SET or " +
             "default",
         ),
+      scope: z.enum(["node", "cluster"]).describe("What a change through this API affects"),
       isLive: z.boolean().describe("Whether the setting can be changed at run time"),
       isSecret: z.boolean(),
       isForeign: z.boolean().describe("Whether the setting exists only for Redis compatibility"),
