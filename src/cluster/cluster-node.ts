@@ -142,7 +142,13 @@ export class ClusterNode {
   async handOver(timeoutMs: number): Promise<boolean> {
     const { membership, node } = this;
     const others = node.shards.size === 1 || (await membership.transferOtherShards(timeoutMs));
-    return (await membership.transferLeadership(timeoutMs)) && others;
+    const isDone = await membership.transferLeadership(timeoutMs, 0, "shutdown");
+    // The process may exit before its next heartbeat, which would report the cause.
+    if (node.isEnding) {
+      node.heartbeats.sendNow();
+      this.transport.flush();
+    }
+    return isDone && others;
   }
 
   /** Shuts down the membership, the node and the transport, in that order. */

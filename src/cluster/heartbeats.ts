@@ -471,6 +471,11 @@ export class Heartbeats {
     owner.stepDownForClock(offsetMs);
   }
 
+  /** Sends a heartbeat that is not due yet. */
+  sendNow(): void {
+    this.#send(this.#owner.lags());
+  }
+
   #send(lags: readonly MemberLag[]): void {
     const owner = this.#owner;
     owner.send({

@@ -464,6 +464,7 @@ export class KvorumNode {
   #sendHeartbeat(fields: HeartbeatData): void {
     const transport = this.#transport;
     if (transport === null) return;
+    const elections = this.peers.elections.announce(this.shards.values());
     const lagRecipients = new Set(
       this.#ledShards().flatMap(({ replica }) => Array.from(membersOf(replica.raft.conf))),
     ).add(this.system.replica.raft.leader);
@@ -480,6 +481,7 @@ export class KvorumNode {
         // Lags are sent only to the nodes that have replicas of the shards that this node leads,
         // and to the system shard's leader, which reports the status of the cluster.
         lags: lagRecipients.has(id) ? fields.lags : [],
+        elections,
         validUpdates: this.statusSender.validStatusesFor(id),
         isUpdateMissing: this.remoteShards.takeResendRequest(id),
         vitals: this.sickness.vitalsFor(id),
@@ -495,6 +497,7 @@ export class KvorumNode {
     const { raft, serving } = replica;
     const fields = { shard: replica.options.shard, term: raft.term, leader: raft.leader, serving };
     this.environment.report("info", "leadership changed", fields);
+    this.peers.elections.collect(replica);
     this.remoteShards.removeUnneeded();
     if (this.router.hasQueuedOperations) replica.onAnswered();
     this.statusSender.update(this.#shardOf(replica));

@@ -1,6 +1,7 @@
 // Connects the peer transport to the components of a node. It dispatches incoming messages and
 // connection events, and translates forwarded operations and their replies to and from the wire
 // format. See docs/internals/peer-format.md.
+import { ElectionCauses } from "./election-causes.ts";
 import { viewOf } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { bufferPool } from "../base/buffer-pool.ts";
@@ -64,6 +65,7 @@ export class Peers {
   readonly health: HealthExchange = new HealthExchange();
   /** Set by the server, for its slow log. */
   onForwardTimed: ForwardTimeListener | null = null;
+  readonly elections: ElectionCauses;
   readonly #node: KvorumNode;
   readonly #coldForwards = new ColdForwards((from, forward) => this.#runForward(from, forward));
   readonly #isUp = (id: number): boolean => this.#node.transport?.isUp(id) ?? false;
@@ -71,6 +73,7 @@ export class Peers {
 
   constructor(node: KvorumNode) {
     this.#node = node;
+    this.elections = new ElectionCauses(node.environment.clock, node.identity.nodeId);
     const network = {
       send: (to: number, message: MemberMessage) => this.#node.send(to, message),
       isUp: this.#isUp,
@@ -270,6 +273,7 @@ export class Peers {
     this.#node.sickness.onHeartbeat(from, message.vitals);
     this.health.onHeartbeat(from, message.incarnation, message.health);
     this.#node.remoteShards.onStatusConfirmed(from, message.validUpdates);
+    this.elections.record(from, message.elections);
     if (message.isUpdateMissing) this.#node.statusSender.resendTo(from);
   }
 

@@ -16,7 +16,7 @@ export function stepDownForClock(node: KvorumNode, offsetMs: number): void {
     const fields = { offsetMs: Math.round(offsetMs), heir: transferTarget ?? 0 };
     environment.report("error", "clock offset too large: transferring leadership", fields);
     if (transferTarget === undefined) continue;
-    raft.transferLeadership(transferTarget);
+    raft.transferLeadership(transferTarget, "clock");
     node.scheduleIteration();
   }
 }
@@ -37,7 +37,7 @@ export function stepDownForDisk(node: KvorumNode): void {
     if (candidates.length <= voters.length / 2) continue;
     const fields = { shard: id, heir: candidates[0]! };
     environment.report("warn", "disk full: transferring leadership", fields);
-    raft.transferLeadership(candidates[0]!);
+    raft.transferLeadership(candidates[0]!, "diskFull");
     node.scheduleIteration();
   }
 }

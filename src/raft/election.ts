@@ -70,6 +70,7 @@ function preCampaign(raft: RaftState): void {
 
 function campaign(raft: RaftState, context: number): void {
   becomeCandidate(raft);
+  raft.isTransferCampaign = context === VOTE_BY_TRANSFER;
   failpoints.reached?.("raft.election.started");
   // Like any other vote, the candidate's own vote counts only once it is on disk.
   const own = raft.newMessage(MessageType.voteResponse, raft.id);

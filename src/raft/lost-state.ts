@@ -14,7 +14,7 @@ export function loseState(raft: RaftState): void {
   if (raft.isStateLost) return;
   raft.isStateLost = true;
   failpoints.reached?.("raft.state.lost");
-  if (raft.role === Role.leader) resign(raft);
+  if (raft.role === Role.leader) resign(raft, "corruption");
   else if (raft.role !== Role.follower) becomeFollower(raft, raft.term, 0);
 }
 

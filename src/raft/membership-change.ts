@@ -9,6 +9,7 @@ import { becomeFollower } from "./roles.ts";
 import type { RaftState } from "./state.ts";
 import { bestSuccessor, sendTimeoutNow, startTransfer } from "./transfer.ts";
 import {
+  type ElectionCause,
   type ConfChange,
   type ConfOutcome,
   type ConfState,
@@ -77,7 +78,7 @@ export function applyConf(raft: RaftState, entry: Entry): void {
   raft.roundsAdvanced = true;
   if (raft.role !== Role.leader) return;
   if (!raft.members.isVoter(raft.id)) {
-    resign(raft);
+    resign(raft, "membership");
     return;
   }
   if (raft.transferee !== 0 && !raft.members.isVoter(raft.transferee)) raft.transferee = 0;
@@ -92,7 +93,8 @@ export function applyConf(raft: RaftState, entry: Entry): void {
  * This happens if the state machine is corrupt, or if an earlier leader's entry removes this
  * leader's vote. For its own changes, a leader transfers leadership first.
  */
-export function resign(raft: RaftState): void {
+export function resign(raft: RaftState, cause: ElectionCause): void {
+  raft.transferCause = cause;
   failpoints.reached?.("raft.leader.resigns");
   for (const progress of raft.members.peers) progress.sendWanted = true;
   flushAppends(raft);
@@ -112,7 +114,7 @@ export function maybeLeaveJoint(raft: RaftState): void {
   if (!raft.members.isIncomingVoter(raft.id)) {
     // Choose a node that has committed the joint configuration. Others may be unable to campaign.
     const successor = raft.transferee === 0 ? bestSuccessor(raft, raft.confIndex) : null;
-    if (successor !== null) startTransfer(raft, successor.id);
+    if (successor !== null) startTransfer(raft, successor.id, "membership");
     return;
   }
   failpoints.reached?.("raft.joint.leaving");

@@ -28,6 +28,8 @@ import { RaftState } from "./state.ts";
 import { stepMessage } from "./step.ts";
 import { startTransfer } from "./transfer.ts";
 import {
+  type ElectionCause,
+  type ElectionNote,
   type ConfChange,
   type ConfOutcome,
   type ConfState,
@@ -132,6 +134,10 @@ export class Raft {
   get transferee(): NodeId {
     return this.#state.transferee;
   }
+  /** The last election that this node requested in a transfer, or won without one. */
+  get lastElection(): ElectionNote | null {
+    return this.#state.lastElection;
+  }
   /** True if this leader has sent TimeoutNow in its term. It must then not use a leader lease. */
   get timeoutNowSent(): boolean {
     return this.#state.timeoutNowSent;
@@ -232,8 +238,8 @@ export class Raft {
    * Starts a leadership transfer, or returns false if that is not possible. Proposals are rejected
    * during the transfer. It is aborted after an election timeout.
    */
-  transferLeadership(to: NodeId): boolean {
-    return startTransfer(this.#state, to);
+  transferLeadership(to: NodeId, cause: ElectionCause = "unknown"): boolean {
+    return startTransfer(this.#state, to, cause);
   }
 
   /** Restarts the timeout of the transfer in progress, if there is one. */

@@ -42,6 +42,7 @@ export function becomeLeader(raft: RaftState): void {
   resetForTerm(raft, raft.term);
   raft.role = Role.leader;
   raft.leader = raft.id;
+  if (!raft.isTransferCampaign) raft.lastElection = { term: raft.term, cause: "timeout" };
   // Even a possibly incomplete log (see `Raft.distrust`) is trusted after winning an election. It
   // is as up to date as a majority of trusted logs, or as the logs of all voters.
   raft.untrustedIncarnation = 0;

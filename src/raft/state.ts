@@ -6,7 +6,7 @@ import { DbError } from "../base/errors.ts";
 import { Durability } from "./durability.ts";
 import { entryBytes, RaftLog } from "./log.ts";
 import { ProgressTracker } from "./progress-tracker.ts";
-import { EntryType, MessageType, Role } from "./types.ts";
+import { type ElectionCause, type ElectionNote, EntryType, MessageType, Role } from "./types.ts";
 import type {
   MessageDraft,
   Entry,
@@ -113,6 +113,10 @@ export class RaftState {
   uncommittedBytes = 0;
   transferee: NodeId = 0;
   timeoutNowSent = false;
+  transferCause: ElectionCause = "unknown";
+  /** Whether TimeoutNow started this node's last campaign. */
+  isTransferCampaign = false;
+  lastElection: ElectionNote | null = null;
   /** On a leader, true if some member may need an append. */
   appendsWanted = false;
   /** The current heartbeat round. It never decreases, even across terms. */

@@ -4,18 +4,19 @@ import { failpoints } from "../base/failpoints.ts";
 import type { Progress } from "./progress.ts";
 import type { RaftState } from "./state.ts";
 import { MessageType, Role } from "./types.ts";
-import type { Index, NodeId } from "./types.ts";
+import type { ElectionCause, Index, NodeId } from "./types.ts";
 
 /**
  * Starts a transfer to `to`, replacing any transfer to another node. Returns false if this node is
  * not the leader, or if `to` is not another voter.
  */
-export function startTransfer(raft: RaftState, to: NodeId): boolean {
+export function startTransfer(raft: RaftState, to: NodeId, cause: ElectionCause): boolean {
   if (raft.role !== Role.leader || to === raft.id) return false;
   const progress = raft.members.get(to);
   if (progress === undefined || progress.learner) return false;
   if (raft.transferee === to) return true;
   raft.transferee = to;
+  raft.transferCause = cause;
   failpoints.reached?.("raft.transfer.started");
   // Give the transfer a full election timeout.
   raft.electionElapsed = 0;
@@ -37,6 +38,7 @@ export function maybeSendTimeoutNow(raft: RaftState, progress: Progress): void {
 /** Makes `to` campaign immediately. This leader must not use a leader lease afterward. */
 export function sendTimeoutNow(raft: RaftState, to: NodeId): void {
   raft.timeoutNowSent = true;
+  raft.lastElection = { term: raft.term + 1, cause: raft.transferCause };
   raft.send(raft.newMessage(MessageType.timeoutNow, to));
   failpoints.reached?.("raft.timeoutNow.sent");
 }

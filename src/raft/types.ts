@@ -321,3 +321,26 @@ export interface ProgressView {
   /** The index of the snapshot in transit, or 0 if there is none. */
   readonly snapshotIndex: Index;
 }
+
+/**
+ * Why an election was held: its winner had no leader (`timeout`), or the leader transferred its
+ * leadership for one of the other reasons. Heartbeats and events contain these names.
+ */
+export type ElectionCause =
+  | "timeout"
+  | "sick"
+  | "drain"
+  | "shutdown"
+  | "balance"
+  | "operator"
+  | "membership"
+  | "clock"
+  | "diskFull"
+  | "corruption"
+  | "unknown";
+
+/** The cause of the election for a term. It is only reported, and does not affect Raft. */
+export interface ElectionNote {
+  readonly term: Term;
+  readonly cause: ElectionCause;
+}

@@ -1,5 +1,6 @@
 // The interface through which server commands such as INFO, CONFIG and SHUTDOWN inspect and control
 // this node and its cluster.
+import { type EventFacts, eventFactsOf } from "./events/observation.ts";
 import type { TxnCounts } from "../cluster/transactions/txn-host.ts";
 import { membersOf } from "../raft/conf-change.ts";
 import { slotOfKey } from "../base/slot.ts";
@@ -73,6 +74,10 @@ export class ClusterView {
     this.report = new ClusterReporter(cluster, this.identity.clusterId, this.identity.version);
     this.#data = new DataStats(cluster.node, cluster.node.environment.clock.wallMs());
     this.#applySettings();
+  }
+
+  eventFacts(): EventFacts {
+    return eventFactsOf(this.#cluster);
   }
 
   /** The current settings. Use {@link change} to modify them. */

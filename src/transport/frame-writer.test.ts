@@ -32,6 +32,7 @@ const MESSAGES: readonly PeerMessage[] = [
     statelessShards: [],
     validUpdates: [],
     isUpdateMissing: false,
+    elections: [],
     sentinelPort: 0,
     isOnDisk: false,
   },

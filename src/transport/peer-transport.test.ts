@@ -101,6 +101,7 @@ describe.each<{ network: string; make: () => Harness }>([
       capacity: undefined,
       validUpdates: [],
       isUpdateMissing: false,
+      elections: [],
       sentinelPort: 26_379,
     } as const;
     const sent = [

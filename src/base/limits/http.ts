@@ -10,6 +10,9 @@ export type HttpLimit =
   | "httpBatchCommandsMax"
   | "httpBatchResultBytesMax"
   | "httpPipelineCommandsMax"
+  | "eventsPerKindMax"
+  | "eventGroupGapMs"
+  | "electionCauseMs"
   | "httpSessionsMax"
   | "httpSessionIdleMs"
   | "httpNodeReplyMs"
@@ -64,6 +67,24 @@ export const httpLimits: Record<HttpLimit, Limit> = {
       "Commands of a `/v1/batch` request that are in flight together. Each may have a large " +
       "result.",
     whenExceeded: "The remaining commands run when these have completed.",
+  },
+  eventsPerKindMax: {
+    value: 1_000,
+    unit: "number",
+    description: "Cluster events of one kind that a node keeps in memory.",
+    whenExceeded: "The oldest event of that kind is dropped.",
+  },
+  eventGroupGapMs: {
+    value: 30_000,
+    unit: "ms",
+    description: "Time between two similar cluster events that are shown as one group.",
+    whenExceeded: "The later event starts a new group.",
+  },
+  electionCauseMs: {
+    value: 15_000,
+    unit: "ms",
+    description: "Time between a leader change and the report of its cause.",
+    whenExceeded: "The event has the cause `unknown`.",
   },
   httpSessionsMax: {
     value: 1_000,

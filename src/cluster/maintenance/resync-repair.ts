@@ -60,7 +60,8 @@ export class ResyncRepair {
         const mayLead = raft.conf.voters.includes(id) && heartbeats.canLead(id);
         return mayLead && !heartbeats.lacksState(id, shard) && helps(id);
       });
-      if (transferTarget === undefined || !raft.transferLeadership(transferTarget)) return false;
+      if (transferTarget === undefined || !raft.transferLeadership(transferTarget, "corruption"))
+        return false;
     } else {
       if (raft.leader === 0 || !helps(raft.leader)) return false;
       // Only one replica resyncs at a time, because the leader may find corruption while it sends

@@ -263,7 +263,11 @@ export class Membership implements MembershipHooks {
    * @returns False if this node is still the leader, because there is no target or `timeoutMs` has
    *   passed.
    */
-  async transferLeadership(timeoutMs: number, to: number = 0): Promise<boolean> {
+  async transferLeadership(
+    timeoutMs: number,
+    to: number = 0,
+    cause: "operator" | "shutdown" = "operator",
+  ): Promise<boolean> {
     const { raft } = this.#node.system.replica;
     const { clock } = this.#node.environment;
     if (!this.#node.system.replica.isLeader) return true;
@@ -277,7 +281,7 @@ export class Membership implements MembershipHooks {
       if (leads && raft.transferee === 0) {
         const transferTarget = to === 0 ? this.#membershipLeader.transferTarget() : to;
         if (transferTarget === 0) return false;
-        raft.transferLeadership(transferTarget);
+        raft.transferLeadership(transferTarget, cause);
         failpoints.reached?.("close.leaderTransfer.started");
         this.#node.scheduleIteration();
       }

@@ -241,7 +241,7 @@ export class SicknessWatch {
     this.#transfersMs.set(shard, nowMs);
     const fields = { shard, to, cause: SICKNESS_NAMES[this.#diagnosis.sickness]! };
     this.#node.environment.report("warn", "node is sick: transferring leadership", fields);
-    raft.transferLeadership(to);
+    raft.transferLeadership(to, "sick");
     failpoints.reached?.("sickness.transferring");
     this.#node.replicas.scheduleIteration(replica);
   }

@@ -9,6 +9,7 @@ import { RECORDED_METRICS, SCOPES } from "../history-recorder.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import { pathParameter, route, type HttpRoute } from "../route.ts";
 import { runCommand } from "../run-command.ts";
+import { EVENT_KINDS } from "../../server/events/types.ts";
 import { causeOf } from "../../server/local-client.ts";
 
 /** The command whose permission is required to view the cluster's state. */
@@ -139,18 +140,36 @@ const clusterEvents = route({
   group: "Cluster",
   summary: "List the cluster events since this node started, newest first",
   notes:
-    "Returns the last 1,000 events, such as membership changes, offline nodes, leader " +
-    "changes, snapshots and a full disk.",
+    "Returns the last 1,000 events of each kind. The `cause` of a leader change is `timeout` " +
+    "(the leader failed or was cut off), `sick`, `drain`, `shutdown`, `balance`, `operator`, " +
+    "`membership`, `clock`, `diskFull`, `corruption`, `split` or `created`. It is `unknown` " +
+    "until a node reports it, and `startup` or `reconnected` if this node has only learned " +
+    "who leads.",
+  query: z.object({
+    kind: z.enum(EVENT_KINDS).optional(),
+    grouped: z
+      .stringbool()
+      .default(false)
+      .describe("Combines a series of similar events with the same cause"),
+  }),
   permissionCheck: VIEW_CLUSTER_PERMISSION,
   response: z.array(
     z.object({
       atMs: z.number().describe("Unix time in milliseconds"),
       level: z.enum(["info", "warn", "error"]),
+      kind: z.enum(EVENT_KINDS),
       text: z.string(),
+      cause: z.string().optional(),
+      reason: z.string().optional().describe("The cause as a sentence"),
+      details: z
+        .array(z.object({ atMs: z.number(), text: z.string() }))
+        .optional()
+        .describe("The members of a group"),
     }),
   ),
   example: "$URL/v1/happenings",
-  run: ({ context }) => context.recorder.clusterEvents(),
+  run: ({ context, query }) =>
+    context.recorder.events.list(query.grouped).filter(({ kind }) => kind === (query.kind ?? kind)),
 });
 
 const remove = route({

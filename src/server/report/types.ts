@@ -550,12 +550,5 @@ export interface CommandCounts {
   readonly histogram: readonly (readonly [usec: number, calls: number])[];
 }
 
-/** A cluster event, as one node observed it. */
-export interface ClusterEvent {
-  readonly atMs: number;
-  readonly level: "info" | "warn" | "error";
-  readonly text: string;
-}
-
 /** By name, the settings of a node that are not defaults, and that a new node should share. */
 export type JoinSettings = Readonly<Record<string, string>>;

@@ -1,4 +1,6 @@
 // A fake node for tests of server commands. Tests set its state and inspect the calls it received.
+import { SINGLE_SHARD_PLAN } from "../../cluster/rebalance/shard-plan.ts";
+import type { EventFacts } from "../events/observation.ts";
 import { TxnCounts } from "../../cluster/transactions/txn-host.ts";
 import { COMMAND_WORK_MAX } from "../../commands/work.ts";
 import { DbError } from "../../base/errors.ts";
@@ -175,6 +177,16 @@ export class FakeNode implements NodeView, ClusterReports {
 
   leadsSystemShard(): boolean {
     return this.roleNow === "leader";
+  }
+
+  eventFacts(): EventFacts {
+    return {
+      plan: SINGLE_SHARD_PLAN,
+      isCurrent: true,
+      sickness: new Map(),
+      repairedEntries: 0,
+      elections: { find: () => undefined },
+    };
   }
 
   hasSentinels(): boolean {

@@ -1296,6 +1296,7 @@ export interface NodeHeartbeat {
   readonly sentinelPort: number;
   readonly vitals: NodeVitals | undefined;
   readonly health: NodeHealth | undefined;
+  readonly elections: readonly ElectionReport[];
 }
 
 /** Decodes `NodeHeartbeat`. Missing fields are zero, empty or undefined. */
@@ -1322,6 +1323,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     sentinelPort: 0,
     vitals: undefined,
     health: undefined,
+    elections: [],
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1346,6 +1348,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 22) obj.sentinelPort = pbf.readVarint();
     else if (field === 23) obj.vitals = readNodeVitals(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 24) obj.health = readNodeHealth(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 30) obj.elections.push(readElectionReport(pbf, pbf.readVarint() + pbf.pos));
   }
   return obj;
 }
@@ -1373,6 +1376,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.sentinelPort) pbf.writeVarintField(22, obj.sentinelPort);
   if (obj.vitals) pbf.writeMessage(23, writeNodeVitals, obj.vitals);
   if (obj.health) pbf.writeMessage(24, writeNodeHealth, obj.health);
+  if (obj.elections) for (const item of obj.elections) pbf.writeMessage(30, writeElectionReport, item);
 }
 
 /** `NodeHealth` in proto/kvorum.proto. */
@@ -1441,6 +1445,36 @@ export function writeNodeProblem(obj: NodeProblem, pbf: PbfWriter): void {
   if (obj.shards) pbf.writePackedVarint(3, obj.shards as number[]);
   if (obj.summary) pbf.writeStringField(4, obj.summary);
   if (obj.remedy) pbf.writeStringField(5, obj.remedy);
+}
+
+/** `ElectionReport` in proto/kvorum.proto. */
+export interface ElectionReport {
+  readonly shard: number;
+  readonly term: number;
+  readonly cause: string;
+}
+
+/** Decodes `ElectionReport`. Missing fields are zero, empty or undefined. */
+export function readElectionReport(pbf: PbfReader, end?: number): ElectionReport {
+  const obj: Filling<ElectionReport> = {
+    shard: 0,
+    term: 0,
+    cause: "",
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.shard = pbf.readVarint();
+    else if (field === 2) obj.term = pbf.readVarint();
+    else if (field === 3) obj.cause = pbf.readString();
+  }
+  return obj;
+}
+
+/** Encodes `ElectionReport`, omitting zero and empty fields. */
+export function writeElectionReport(obj: ElectionReport, pbf: PbfWriter): void {
+  if (obj.shard) pbf.writeVarintField(1, obj.shard);
+  if (obj.term) pbf.writeVarintField(2, obj.term);
+  if (obj.cause) pbf.writeStringField(3, obj.cause);
 }
 
 /** `NodeVitals` in proto/kvorum.proto. */

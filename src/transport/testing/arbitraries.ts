@@ -206,6 +206,7 @@ export const messagesByKind: {
     isOnDisk: fc.boolean(),
     statelessShards: fc.array(uint53),
     validUpdates: fc.array(uint53),
+    elections: fc.array(fc.record({ shard: uint53, term: uint53, cause: text }), { maxLength: 2 }),
     isUpdateMissing: fc.boolean(),
     health: fc.option(
       fc.record({

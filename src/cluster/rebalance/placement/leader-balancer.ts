@@ -195,7 +195,7 @@ export class LeaderBalancer {
       replica.raft.conf.voters.includes(transferTarget),
       "leadership is transferred only to a voter",
     );
-    replica.raft.transferLeadership(transferTarget);
+    replica.raft.transferLeadership(transferTarget, this.#isDrained ? "drain" : "balance");
     const message = this.#isDrained
       ? "transferring leadership to drain this node"
       : "transferring leadership to balance leaders";

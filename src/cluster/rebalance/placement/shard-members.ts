@@ -3,7 +3,7 @@
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { maySplitOff } from "../../../commands/internal/split-shard.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
-import type { ConfState, ConfStep } from "../../../raft/types.ts";
+import type { ElectionCause, ConfState, ConfStep } from "../../../raft/types.ts";
 import { keepsLiveQuorum } from "../../membership/live-quorum.ts";
 import { isLagExcessive, type MemberLags } from "../../membership/member-lags.ts";
 import {
@@ -85,7 +85,7 @@ export class ShardMembers {
     const view = this.#membershipViewOf(shard);
     // A leader cannot remove itself, so a node that has left the cluster transfers leadership.
     if (!members.has(raft.id)) {
-      this.#transferLeadership(shard, view);
+      this.#transferLeadership(shard, view, "membership");
       return;
     }
     const steps =
@@ -116,16 +116,21 @@ export class ShardMembers {
     let isDone = true;
     for (const shard of this.#node.shards.values()) {
       if (shard.id === SYSTEM_SHARD || !shard.replica.isLeader) continue;
-      if (this.#transferLeadership(shard, this.#membershipViewOf(shard))) isDone = false;
+      if (this.#transferLeadership(shard, this.#membershipViewOf(shard), "shutdown"))
+        isDone = false;
     }
     return isDone;
   }
 
-  #transferLeadership({ replica }: ShardMembersShard, view: MembershipView): boolean {
+  #transferLeadership(
+    { replica }: ShardMembersShard,
+    view: MembershipView,
+    cause: ElectionCause,
+  ): boolean {
     const { raft } = replica;
     const transferTarget = transferTargetOf(view, (id) => this.#node.sickness.isUnfit(id));
     if (transferTarget === 0) return false;
-    if (raft.transferee === 0) raft.transferLeadership(transferTarget);
+    if (raft.transferee === 0) raft.transferLeadership(transferTarget, cause);
     this.#node.scheduleIteration(replica);
     return true;
   }
@@ -139,7 +144,8 @@ export class ShardMembers {
     if (next === null) return voterSteps(view);
     if (next.kind === "steps") return next.steps;
     const progress = view.progress.filter(({ id }) => wanted.includes(id));
-    this.#transferLeadership(shard, { ...view, progress });
+    const isDrained = this.#node.shardSet.plan.drained?.includes(shard.replica.raft.id);
+    this.#transferLeadership(shard, { ...view, progress }, isDrained ? "drain" : "membership");
     return [];
   }
 
