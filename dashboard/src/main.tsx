@@ -7,6 +7,7 @@ import "./styles/parts.css";
 import "./styles/pages.css";
 import "./styles/cluster.css";
 import "./styles/cards.css";
+import "./styles/memory.css";
 import { Shell } from "./shell.tsx";
 
 render(<Shell />, document.querySelector("#app")!);

@@ -6,6 +6,7 @@ import { Cluster } from "./pages/cluster.tsx";
 import { Console } from "./pages/console.tsx";
 import { Events } from "./pages/events.tsx";
 import { Keys } from "./pages/keys.tsx";
+import { Memory } from "./pages/memory.tsx";
 import { Overview } from "./pages/overview.tsx";
 import { Performance } from "./pages/performance.tsx";
 import { Queues } from "./pages/queues.tsx";
@@ -28,6 +29,7 @@ export const pages: readonly Page[] = [
   { name: "queues", title: "Queues", icon: "queue", letter: "q", view: Queues },
   { name: "console", title: "Console", icon: "console", letter: "c", view: Console },
   { name: "performance", title: "Performance", icon: "pulse", letter: "p", view: Performance },
+  { name: "memory", title: "Memory", icon: "pie", letter: "m", view: Memory },
   { name: "events", title: "Events", icon: "events", letter: "e", view: Events },
   { name: "cluster", title: "Cluster", icon: "cluster", letter: "l", view: Cluster },
   { name: "backups", title: "Backups", icon: "archive", letter: "b", view: Backups },

@@ -319,6 +319,10 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     await balance.selectOption("advise");
     await page.getByRole("listitem").filter({ has: balance }).getByText("Save").click();
     await seen("Updated balance");
+    const scopeOf = (has: Locator) =>
+      page.getByRole("listitem").filter({ has }).locator(".badge").innerText();
+    expect(await scopeOf(balance)).toBe("Whole cluster");
+    expect(await scopeOf(page.getByLabel("maxclients"))).toBe("This node, until it restarts");
     expect(await cluster.send(leader, "CONFIG", "GET", "balance")).toContain("advise");
     expect(await page.locator(".settings").innerText()).not.toContain("`");
     await open("Users");
@@ -371,6 +375,16 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     await inDialog("Close").click();
     expect(await connection.send("KEYS", "gone*")).toBe('*["gone"]');
     connection.close();
+  });
+
+  test("analyzes memory, and opens a prefix", async () => {
+    await cluster.send(leader, "SET", "shop:cart:1", "x".repeat(100_000));
+    await open("Memory");
+    await button("Analyze").click();
+    await button("shop:").click();
+    await button("shop:cart:").waitFor();
+    await seen(/^About [\d.]+ KiB in 1 key$/);
+    expect(tab.problems).toEqual([]);
   });
 
   test("reshards to two shards and back to one", async () => {
@@ -432,6 +446,17 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     expect(tab.problems).toEqual([]);
   });
 
+  test("explains and filters the events of these operations", async () => {
+    await open("Events");
+    await seen("An operator requested it");
+    await tab.page.getByLabel("Kind").selectOption("Warnings and errors");
+    await tab.page.getByText("This node started").waitFor({ state: "detached" });
+    await tab.page.getByLabel("Search events").fill("removed");
+    const texts = (): Promise<string[]> => tab.page.locator(".events li").allInnerTexts();
+    await expect.poll(texts, POLL_OPTIONS).toEqual([expect.stringMatching(/Node \d was removed/)]);
+    await open("Cluster");
+  });
+
   test("reports that its node is down, and resumes after the restart", async () => {
     await open("Overview");
     await seen(/No failover yet:/);
@@ -455,7 +480,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     await page.keyboard.press("t");
     await page.locator('html[data-theme="dark"]').waitFor();
     await page.setViewportSize({ width: 390, height: 780 });
-    for (const letter of "okqcpelbus") {
+    for (const letter of "okqcpmelbus") {
       await page.locator("main").focus();
       await page.keyboard.press("g");
       await page.keyboard.press(letter);

@@ -13,6 +13,12 @@ export type HttpLimit =
   | "eventsPerKindMax"
   | "eventGroupGapMs"
   | "electionCauseMs"
+  | "analysisKeysMax"
+  | "analysisStepKeys"
+  | "analysisMsMax"
+  | "analysisBytesMax"
+  | "analysisPrefixesMax"
+  | "analysisPrefixBytesMax"
   | "httpSessionsMax"
   | "httpSessionIdleMs"
   | "httpNodeReplyMs"
@@ -85,6 +91,42 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     unit: "ms",
     description: "Time between a leader change and the report of its cause.",
     whenExceeded: "The event has the cause `unknown`.",
+  },
+  analysisKeysMax: {
+    value: 10_000,
+    unit: "number",
+    description: "Size of the sample that a memory analysis may request.",
+    whenExceeded: "The request fails with status 400.",
+  },
+  analysisStepKeys: {
+    value: 32,
+    unit: "number",
+    description: "Keys that a memory analysis measures, or slots that it samples, in one step.",
+    whenExceeded: "Other clients run before the next step.",
+  },
+  analysisMsMax: {
+    value: 20_000,
+    unit: "ms",
+    description: "Duration of a memory analysis, of which half is for finding keys.",
+    whenExceeded: "The estimate uses the keys so far, and has `isTruncated` set.",
+  },
+  analysisBytesMax: {
+    value: 64 * 1024 * 1024,
+    unit: "bytes",
+    description: "Size of the key names, or of the values on disk, in a memory analysis.",
+    whenExceeded: "The estimate uses the keys so far, and has `isTruncated` set.",
+  },
+  analysisPrefixesMax: {
+    value: 50,
+    unit: "number",
+    description: "Prefixes that a memory analysis lists.",
+    whenExceeded: "The smaller ones are summed as other keys.",
+  },
+  analysisPrefixBytesMax: {
+    value: 256,
+    unit: "bytes",
+    description: "Length of a prefix in a memory analysis.",
+    whenExceeded: "The key counts as one without a prefix.",
   },
   httpSessionsMax: {
     value: 1_000,

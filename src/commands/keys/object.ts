@@ -3,7 +3,7 @@
 import type { Ref } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { findKey, integerArgument, peekKey } from "../arguments.ts";
+import { integerArgument, peekKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand, defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
@@ -119,7 +119,8 @@ function memoryUsage(context: CommandContext, args: Args, reply: ReplyWriter): v
       return;
     }
   }
-  const ref = findKey(context, args, 2);
+  // Measuring a key is neither an access for eviction nor a keyspace hit.
+  const ref = context.keyspace.peek(context.database, args.view, args.offset(2), args.length(2));
   if (ref === 0) reply.nil();
   else reply.integer(context.keyspace.bytesOfKey(ref, samples === 0 ? Infinity : samples));
 }

@@ -9,6 +9,7 @@ import { healthRoutes } from "./health.ts";
 import { keyRoutes } from "./keys.ts";
 import { listKeys } from "./listing.ts";
 import { loginRoutes } from "./login.ts";
+import { memoryRoute } from "./memory.ts";
 import { monitoringRoutes } from "./monitoring.ts";
 import { performanceRoutes } from "./performance.ts";
 import { prefixRoute } from "./prefix.ts";
@@ -22,6 +23,7 @@ export const allRoutes: readonly HttpRoute[] = [
   ...keyRoutes,
   listKeys,
   prefixRoute,
+  memoryRoute,
   ...commandRoutes,
   ...channelRoutes,
   ...queueRoutes,

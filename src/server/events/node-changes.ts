@@ -6,6 +6,7 @@ function nodeChange(level: ObservedChange["level"], id: number, text: string): O
   return { kind: "node", level, text: `Node ${id} ${text}` };
 }
 
+/** Yields the changes of the member list, and of the status of each member. */
 export function* memberChanges(before: Observation, now: Observation): Generator<ObservedChange> {
   const known = new Map(before.nodes.map((node) => [node.id, node]));
   for (const { id, isOnline, isVoter } of now.nodes) {
@@ -45,6 +46,7 @@ export function* sicknessChanges(
   }
 }
 
+/** Yields the events of this node's own disk. */
 export function* storageChanges(before: Observation, now: Observation): Generator<ObservedChange> {
   const kind = "storage";
   if (before.isLogHealthy && !now.isLogHealthy)
