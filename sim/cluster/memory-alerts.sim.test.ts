@@ -26,8 +26,12 @@ function writerOf(site: MonitoredFixture): () => Promise<number> {
 /**
  * Evaluates the rules with one scrape repeated for 20 minutes. Memory alerts fire after 5 minutes.
  */
-function evaluate(scrape: Scrape, alerts: readonly string[]): Promise<string> {
-  const expected = { [4 * MINUTE]: [], [10 * MINUTE]: alerts };
+function evaluate(
+  scrape: Scrape,
+  alerts: readonly string[],
+  early: readonly string[] = [],
+): Promise<string> {
+  const expected = { [4 * MINUTE]: early, [10 * MINUTE]: [...early, ...alerts] };
   return checkAlerts(lab.directory, [{ scrape, minutes: 20 }], expected);
 }
 
@@ -51,6 +55,10 @@ describe.skipIf(!isInstalled("promtool"))("alerts on memory", () => {
     // This limit is below what the engine keeps in memory when it has offloaded all that it can.
     await site.command("CONFIG SET maxmemory 1000");
     await site.advance(5_000);
-    expect(await evaluate(scrapeFleet(site.fleet), ["KvorumValuesStay"])).toContain("SUCCESS");
+    expect(await site.sendTo(site.leader, "SET", "more", VALUE)).toMatch(/^OOM/);
+    const found = scrapeFleet(site.fleet);
+    expect(await evaluate(found, ["KvorumValuesStay"], ["KvorumCriticalProblem"])).toContain(
+      "SUCCESS",
+    );
   });
 });

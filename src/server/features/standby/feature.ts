@@ -144,7 +144,7 @@ function gauge(
   read: (report: StandbyReport) => number | null,
 ): Metric<RespServer> {
   return {
-    name: `kvorum_following_${name}`,
+    name,
     type: "gauge",
     help,
     read: ({ standby }, samples) => {
@@ -161,13 +161,13 @@ export const standbyFeature: Feature = {
   metricsAfter: {
     kvorum_snapshot_ok: [
       gauge(
-        "connected",
+        "kvorum_following_connected",
         "1 if this standby cluster is receiving and applying changes from its primary cluster, " +
           "otherwise 0. Absent if the cluster is not a standby.",
         ({ problem }) => (problem === null ? 1 : 0),
       ),
       gauge(
-        "behind_seconds",
+        "kvorum_following_behind_seconds",
         "Replication lag of this standby cluster: the age of the primary cluster's state that " +
           "its data reflects. Absent while the initial snapshot is loading.",
         ({ behindMs }) => behindMs && behindMs / 1000,

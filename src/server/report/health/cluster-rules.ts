@@ -25,8 +25,8 @@ export const clusterRules: readonly Rule<ClusterFacts>[] = [
     blocksWrites: true,
     meaning: "Another shard that owns slots has no leader, or no quorum.",
     remedy:
-      "Start the nodes that are down; if their data is lost, see kvorum shard abandon in " +
-      `${RUNBOOK}`,
+      "Start the nodes that are down; if their data is lost, see kvorum shard abandon " +
+      `in ${RUNBOOK}`,
     find: findUnavailableShards,
   },
   {
@@ -126,7 +126,7 @@ function findNoLeader(facts: ClusterFacts): Finding | null {
   const summary = report.shards.some(
     ({ id, leader }) => id !== SYSTEM_SHARD && !isMissing(leader, facts),
   )
-    ? "no leader for the system shard: commands on its keys and changes to the cluster fail"
+    ? "no leader for shard 1: commands on its keys and changes to the cluster fail"
     : "no leader: reads and writes fail with CLUSTERDOWN";
   const shards = [SYSTEM_SHARD];
   // A new node learns the voters from its first snapshot.
@@ -159,8 +159,8 @@ function findUnavailableShards(facts: ClusterFacts): Finding | null {
     .map(({ id }) => id);
   if (shards.length === 0) return null;
   const whose = shards.length === 1 ? "its" : "their";
-  const summary =
-    `no leader for ${listText("shard", shards)}: commands on ${whose} keys wait, then ` + "fail";
+  const which = listText("shard", shards);
+  const summary = `no leader for ${which}: commands on ${whose} keys wait, then fail`;
   // Abandoning a shard requires the system shard.
   if (lost.has(SYSTEM_SHARD)) return { shards, summary, remedy: "Start the nodes that are down" };
   const hasQuorum = (id: number): boolean =>

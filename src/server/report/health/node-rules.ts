@@ -106,8 +106,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
       const { rssBytes = 0, systemBytes = 0 } = server?.node.process() ?? {};
       if (!isNearlyFull(rssBytes, systemBytes)) return null;
       return {
-        summary:
-          `node ${nodeId} uses ${bytesText(rssBytes)} of its host's ` + `${bytesText(systemBytes)}`,
+        summary: `node ${nodeId} uses ${bytesText(rssBytes)} of ${bytesText(systemBytes)} of RAM`,
       };
     },
   },
@@ -161,8 +160,8 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
       if (!isNearlyFull(liveBytes, maxMemoryBytes)) return null;
       return {
         summary:
-          `node ${nodeId} stores ${bytesText(liveBytes)}, and its maxmemory is ` +
-          `${bytesText(maxMemoryBytes)}`,
+          `node ${nodeId} stores ${bytesText(liveBytes)}, and its maxmemory ` +
+          `is ${bytesText(maxMemoryBytes)}`,
       };
     },
   },

@@ -1,4 +1,4 @@
-// The form in which every view receives a problem. Users get it as JSON, so fields are never renamed.
+// The form in which every view receives a problem. Users get it as JSON, so its names are fixed.
 
 /** From the most to the least severe. See docs/reference/problems.md. */
 export const SEVERITIES = ["critical", "degraded", "warning"] as const;

@@ -48,10 +48,8 @@ export function toleranceText(facts: ClusterFacts, impaired: ReadonlySet<number>
     `${size} ` +
     `voters${down > 0 ? `, ${down} down` : ""}${behind > 0 ? `, ${behind} behind` : ""}`;
   if (spare < 0) return `${state}: writes wait until a quorum has caught up`;
-  return (
-    `${state}: ` +
-    `${spare > 0 ? `tolerates ${spare} more ${failures}` : "one more failure will block writes"}`
-  );
+  if (spare === 0) return `${state}: one more failure will block writes`;
+  return `${state}: tolerates ${spare} more ${failures}`;
 }
 
 /** Returns the nodes that should keep running for as long as `member` is impaired. */

@@ -1,4 +1,4 @@
-// Gathers the facts for the health rules on a running node. Nothing here waits for a disk or a peer,
+// Gathers the facts for the health rules on a running node. Nothing waits for a disk or a peer,
 // so a node can report its problems during an outage.
 import { lagText } from "../../../base/durations.ts";
 import type { NodeHealth, NodeProblem } from "../../../transport/generated/messages.ts";
