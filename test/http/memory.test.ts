@@ -3,7 +3,6 @@ import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import type { MemoryAnalysis } from "../../src/recipes/memory-analysis/types.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
-import { show } from "../support/reply.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 
 /** All jobs share one hash slot, which a sample of random slots would miss. */
@@ -26,8 +25,7 @@ describe.each([
     });
   const analyze = async (query: string, user?: string) =>
     (await (await request(query, user)).json()) as MemoryAnalysis<string>;
-  const usage = async (key: string) =>
-    Number(/\d+/.exec(show(await client.send("MEMORY", "USAGE", key)))![0]);
+  const usage = async (key: string) => Number((await client.send("MEMORY", "USAGE", key)).slice(1));
 
   beforeAll(async () => {
     server = await KvorumServer.start(lab, { ...options, nodes: 1, http: true });

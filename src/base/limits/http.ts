@@ -19,6 +19,7 @@ export type HttpLimit =
   | "analysisBytesMax"
   | "analysisPrefixesMax"
   | "analysisPrefixBytesMax"
+  | "analysisSessions"
   | "httpSessionsMax"
   | "httpSessionIdleMs"
   | "httpNodeReplyMs"
@@ -127,6 +128,12 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     unit: "bytes",
     description: "Length of a prefix in a memory analysis.",
     whenExceeded: "The key counts as one without a prefix.",
+  },
+  analysisSessions: {
+    value: 16,
+    unit: "number",
+    description: "Concurrent sessions of a memory analysis in a sharded cluster.",
+    whenExceeded: "Further commands wait for earlier ones.",
   },
   httpSessionsMax: {
     value: 1_000,

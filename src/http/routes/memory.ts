@@ -62,10 +62,15 @@ export const memoryRoute: HttpRoute = route({
     if (running.has(context))
       throw new Problem("TOO_MANY", "this node is already analyzing its memory. Try again later");
     running.add(context);
+    const others: LocalClient[] = [];
     try {
       const analysis = await inDedicatedSession(call, query.db, async (client) => {
         await requireType(call, client);
-        return analyzeMemory(linkOf(call, client), query);
+        // A session runs one cross-shard SCAN at a time, which would take a round trip per slot.
+        const isSharded = context.server.node.report.shards().length > 1;
+        for (let count = isSharded ? limits.analysisSessions : 1; count > 1; count--)
+          others.push(context.sessionPool.dedicated(call.user, query.db, "http:0"));
+        return analyzeMemory(linkOf(call, [client, ...others]), query);
       });
       const prefixes = analysis.prefixes.map(({ name, keys, bytes, sampledKeys }) => ({
         name: name && jsonBytes(name),
@@ -76,6 +81,7 @@ export const memoryRoute: HttpRoute = route({
       return { ...analysis, prefixes };
     } finally {
       running.delete(context);
+      for (const client of others) client.close();
     }
   },
 });
@@ -88,7 +94,7 @@ async function requireType({ context, user }: HttpCall, client: LocalClient): Pr
   if (causeOf(reply)?.kind !== "keyRefused") throwIfError(reply);
 }
 
-function linkOf({ context, user }: HttpCall, client: LocalClient): AnalysisLink {
+function linkOf({ context, user }: HttpCall, clients: readonly LocalClient[]): AnalysisLink {
   const { clock, scheduler, node } = context.server;
   const startMs = clock.monotonicMs();
   return {
@@ -103,7 +109,12 @@ function linkOf({ context, user }: HttpCall, client: LocalClient): AnalysisLink 
       await new Promise<void>((resolve) => {
         scheduler.soon(resolve);
       });
-      return commands.length === 0 ? [] : (await client.callAll(commands)).map(plainReply);
+      const size = Math.ceil(commands.length / clients.length);
+      const parts = clients.flatMap((client, at) => {
+        const part = commands.slice(at * size, (at + 1) * size);
+        return part.length === 0 ? [] : [client.callAll(part)];
+      });
+      return (await Promise.all(parts)).flat().map(plainReply);
     },
   };
 }
