@@ -13,6 +13,7 @@ import { crossShardRatioOf } from "../cluster/rebalance/colocation/key-use-stats
 import { slotOwnersIn } from "../cluster/rebalance/planner/choose-splits.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
 import { newShardRejection, drainRejection } from "../cluster/membership/quorum-checks.ts";
+import type { CapacityShortage } from "../cluster/rebalance/placement/capacity-guard.ts";
 import { placeReplicas } from "../cluster/rebalance/placement/place-replicas.ts";
 import type { ReceivedShardStatus } from "../cluster/routing/shard-status.ts";
 import {
@@ -190,6 +191,11 @@ export class ClusterSharding {
     return sharding.replicationFactor === null ? null : (shardSet.plan.copies ?? Infinity);
   }
 
+  /** What waits for free capacity, or would after a failure. Null if no data can move. */
+  get shortage(): CapacityShortage | null {
+    return this.#cluster.node.balancer.guard.shortage();
+  }
+
   /** The `capacity` setting, in bytes. */
   get capacityBytes(): number {
     return this.#cluster.node.shardSet.capacity.configuredBytes;
@@ -291,6 +297,8 @@ export class ClusterSharding {
       if (reason !== null) return `ERR ${reason}`;
       effect = "nodeId" in request ? this.#effectOnNode(request) : this.#effectOf(plan, changed);
       if (request.kind === "copies") effect = `${this.#effectOnRedundancy(changed)}; ${effect}`;
+      const warning = node.balancer.guard.warningFor(changed);
+      if (warning !== null) effect = `${effect}; ${warning}`;
       if ("nodeId" in request) return changed;
       const chosen = node.level.supports("colocation")
         ? choiceOf(request, plan, changed)

@@ -19,6 +19,7 @@ export type WaitLimit =
   | "txnBatchDelayMsMax"
   | "writeThrottleMsMax"
   | "capacityWaitMsMax"
+  | "moveFillPercentMax"
   | "txnCleanupRecordsMax"
   | "txnRetainedBytesMax"
   | "otherShardAheadMsMax"
@@ -145,6 +146,12 @@ export const waitLimits: Record<WaitLimit, Limit> = {
       "Time that writes to nearly full nodes stay throttled for a new host while no data moves.",
     whenExceeded: "Writes resume at full speed and are rejected at `maxmemory`.",
     simulatedRange: [2_000, 10_000],
+  },
+  moveFillPercentMax: {
+    value: 90,
+    unit: "number",
+    description: "Percentage of a node's capacity up to which replicas and slots move to it.",
+    whenExceeded: "The data stays where it is until a node has free capacity.",
   },
   txnCleanupRecordsMax: {
     value: 64,

@@ -86,7 +86,9 @@ async function retryUntilRemoved(
   } finally {
     progress.end();
   }
-  const next = `Run the command again, or cancel with kvorum node drain ${id} --undo`;
+  const next =
+    "Check kvorum status for a lack of capacity. " +
+    `Run the command again, or cancel with kvorum node drain ${id} --undo`;
   throw new DbError("NOT_DRAINED", `could not decommission node ${id}: ${why}. ${next}`);
 }
 

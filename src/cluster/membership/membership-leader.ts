@@ -12,6 +12,7 @@ import { isLagExcessive, type MemberLags } from "./member-lags.ts";
 import { fromWire } from "./join.ts";
 import { joinReply, acceptedReply, type MembershipReplyOwner } from "./membership-replies.ts";
 import {
+  demoteDownVoters,
   hasCaughtUp,
   transferTargetOf,
   type MembershipView,
@@ -146,7 +147,8 @@ export class MembershipLeader {
       return;
     }
     const view = this.#view();
-    const steps = nextSteps(view);
+    const preferred = nextSteps(view);
+    const steps = preferred.length > 0 ? preferred : demoteDownVoters(view);
     if (steps.length === 0 || !keepsLiveQuorum(view, steps, () => true)) return;
     const removed = steps.filter((step) => step.action === "remove");
     const list = removed.reduce((left, step) => withoutMember(left, step.id), appliedList);
@@ -171,7 +173,7 @@ export class MembershipLeader {
 
   /** Returns the best leadership transfer target, or 0 if there is none. */
   transferTarget(): number {
-    return transferTargetOf(this.#view(), (id) => this.#node.sickness.isUnfit(id));
+    return transferTargetOf(this.#view());
   }
 
   // ---- join requests
@@ -341,6 +343,7 @@ export class MembershipLeader {
       down: new Set(silent),
       lagging: new Set(lags.filter(isLagExcessive).map(({ nodeId }) => nodeId)),
       replaced: new Set(inactive.filter((id) => this.#isReplaced(id))),
+      sick: new Set(ids.filter((id) => this.#node.sickness.isUnfit(id))),
       draining: new Set(this.#node.shardSet.plan.drained),
       failureDomainOf: this.#node.failureDomainOf,
     };

@@ -37,6 +37,8 @@ export interface MembershipView {
   readonly replaced: ReadonlySet<number>;
   /** The members that are being drained, and so are about to be removed. */
   readonly draining?: ReadonlySet<number>;
+  /** The members that are sick. They get a vote only if the group would otherwise lack one. */
+  readonly sick?: ReadonlySet<number>;
   readonly failureDomainOf: FailureDomainOf;
 }
 
@@ -110,7 +112,7 @@ export function nextSteps(view: MembershipView): readonly ConfStep[] {
  */
 function promotions(view: MembershipView): readonly ConfStep[] {
   const { conf, failureDomainOf } = view;
-  const ready = caughtUpLearners(view);
+  const ready = conf.voters.length < 3 ? caughtUpLearners(view) : healthyLearners(view);
   invariant(
     ready.every((id) => !conf.voters.includes(id)),
     "a learner is not also a voter",
@@ -143,6 +145,17 @@ export function demoteSurplusVoter(view: MembershipView): readonly ConfStep[] {
 }
 
 /**
+ * Returns the steps that demote the voters that are down, if exactly three others remain. Three
+ * voters tolerate another failure, which three of five do not. With four live voters, shrinking
+ * would gain nothing, and below three, writes would be acknowledged from a single disk.
+ */
+export function demoteDownVoters({ conf, down }: MembershipView): readonly ConfStep[] {
+  const dead = conf.voters.filter((id) => down.has(id));
+  if (conf.votersOutgoing.length > 0 || conf.voters.length - dead.length !== 3) return [];
+  return dead.map((id) => ({ action: "addLearner", id }));
+}
+
+/**
  * Demotes a voter that is a read replica when no learner can take its vote, which shrinks the
  * group.
  */
@@ -157,7 +170,7 @@ function demoteReadReplica(view: MembershipView, id: number): readonly ConfStep[
 /** Moves one vote to a learner if that spreads the voters better across failure domains. */
 function spreadVoters(view: MembershipView): readonly ConfStep[] {
   const { conf, leader, failureDomainOf } = view;
-  const ready = caughtUpLearners(view);
+  const ready = healthyLearners(view);
   if (ready.length === 0) return [];
   const cost = (id: number, voter: number): number =>
     domainOverlap(id, without(conf.voters, voter), failureDomainOf);
@@ -181,7 +194,8 @@ function spreadVoters(view: MembershipView): readonly ConfStep[] {
 function replacementVoterFor(view: MembershipView, voters: readonly number[]): number | undefined {
   const { failureDomainOf } = view;
   const free = caughtUpLearners(view).filter((id) => !sharesHost(id, voters, failureDomainOf));
-  return chooseAcrossDomains(free, voters, 1, failureDomainOf)[0];
+  const healthy = free.filter((id) => view.sick?.has(id) !== true);
+  return chooseAcrossDomains(healthy.length > 0 ? healthy : free, voters, 1, failureDomainOf)[0];
 }
 
 /**
@@ -203,6 +217,10 @@ function mayGetReplacement(
 
 function without(ids: readonly number[], id: number): number[] {
   return ids.filter((other) => other !== id);
+}
+
+function healthyLearners(view: MembershipView): number[] {
+  return caughtUpLearners(view).filter((id) => view.sick?.has(id) !== true);
 }
 
 /** Returns the learners that can be promoted now, in ascending order of ID. */
@@ -253,11 +271,8 @@ export function planRemoval(view: MembershipView, id: number): RemovalPlan {
 /**
  * Returns the active voter with the most up-to-date log, as the leadership transfer target, or 0.
  */
-export function transferTargetOf(
-  view: MembershipView,
-  isUnfit: (id: number) => boolean = () => false,
-): number {
-  const fit = view.progress.filter(({ id }) => !isUnfit(id));
+export function transferTargetOf(view: MembershipView): number {
+  const fit = view.progress.filter(({ id }) => view.sick?.has(id) !== true);
   return mostCurrentVoter({ ...view, progress: fit }) || mostCurrentVoter(view);
 }
 
@@ -275,14 +290,15 @@ function mostCurrentVoter({ conf, progress }: MembershipView): number {
 
 /**
  * Picks the voter to demote from `remaining`, never the leader. It prefers an unresponsive voter,
- * then one that is being drained, then the one that is furthest behind.
+ * then one that is being drained, then a sick one, then the one that is furthest behind.
  */
 function weakestVoter(view: MembershipView, remaining: readonly number[]): number {
   let weakest = 0;
   let weakestMatch = Number.POSITIVE_INFINITY;
   for (const progress of view.progress) {
     if (!remaining.includes(progress.id)) continue;
-    const worth = view.draining?.has(progress.id) === true ? -1 : progress.match;
+    const health = view.sick?.has(progress.id) === true ? 0 : progress.match;
+    const worth = view.draining?.has(progress.id) === true ? -1 : health;
     const match = progress.active ? worth : -2;
     if (match >= weakestMatch) continue;
     weakest = progress.id;

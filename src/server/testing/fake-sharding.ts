@@ -53,6 +53,7 @@ export class FakeSharding implements ShardingView {
   readonly requests: (ShardingRequest & { readonly isTrial: boolean })[] = [];
   replicationFactor = 3;
   capacityBytes = 0;
+  shortage = null;
   unshardedReason: string | null = null;
   transferRateMax = 0;
   splitBytes: number = 32 * 1024 ** 3;

@@ -136,7 +136,9 @@ test("sets that move together share the capacity of a node", async () => {
   let plan: ShardPlan = { ...THREE, shards, isOwn: true, isOriginKnown: true };
   const sized = [16_000, 16_001, 0, 1].map((slot) => ({ slot, shard: slot > 1 ? 3 : 1, bytes: 6 }));
   const capacities = new Map([[3, { bytes: 100, heldBytes: 80, leftMs: 0, cores: 2 }]]);
+  let sick: number | undefined = 3;
   const keeper = new SetKeeper({
+    guard: { sickTargetOf: () => sick },
     mode: "auto",
     waitFactor: 0,
     meter: { measure: () => Promise.resolve(sized) },
@@ -146,6 +148,9 @@ test("sets that move together share the capacity of a node", async () => {
       return Promise.resolve();
     },
   });
+  await keeper.check(plan, [[0, 16_000]], 0);
+  expect([keeper.obstacle, ...ownersOf(plan, [0])]).toEqual(["node 3 is sick", 1]);
+  sick = undefined;
   await keeper.check(
     plan,
     [

@@ -28,16 +28,22 @@ export function dividedSetsOf(plan: ShardPlan, pairs: readonly SlotPair[]): Slot
   );
 }
 
+/** What keeping sets together needs from the balancer. */
+export interface SetBalancer extends ColocatingBalancer {
+  readonly waitFactor: number;
+  readonly guard: { sickTargetOf(plan: ShardPlan): number | undefined };
+}
+
 export class SetKeeper {
   /** Why the last attempt left a set divided, as a clause, or null. */
   obstacle: string | null = null;
-  readonly #balancer: ColocatingBalancer & { readonly waitFactor: number };
+  readonly #balancer: SetBalancer;
   /** The number of consecutive checks that found a divided set. */
   #dividedSeconds = 0;
   #waitMs = STABLE_MS;
   #attemptMs = 0;
 
-  constructor(balancer: ColocatingBalancer & { readonly waitFactor: number }) {
+  constructor(balancer: SetBalancer) {
     this.#balancer = balancer;
   }
 
@@ -73,6 +79,8 @@ export class SetKeeper {
       else [plan, count] = [next, count + set.length];
     }
     const reason = `clients often use ${count} slots together that were in different shards`;
-    if (count > 0) await this.#balancer.apply(before, { kind: "colocate", reason, plan });
+    const sick = this.#balancer.guard.sickTargetOf(plan);
+    if (sick !== undefined) this.obstacle = `node ${sick} is sick`;
+    else if (count > 0) await this.#balancer.apply(before, { kind: "colocate", reason, plan });
   }
 }

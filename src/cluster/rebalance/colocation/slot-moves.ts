@@ -6,9 +6,6 @@ import { isPlannedAt, plannedOwners, type ShardPlan, withSlotsAt } from "../shar
 import type { NodeCapacity } from "../../../transport/generated/messages.ts";
 import type { SizedSlot } from "./slot-sizes.ts";
 
-/** A move may fill a node up to this fraction of its capacity. */
-const USAGE_MAX = 0.9;
-
 /**
  * Returns the plan that has all slots in the shard of the largest one, or the obstacle as a clause.
  *
@@ -39,7 +36,8 @@ export function withSlotsTogether(
     const arriving = planned.filter(
       (each) => isAbsent(each) && isPlannedAt(shards.get(owners[each.slot]!)!, node),
     );
-    if (added > 0 && capacity.heldBytes + bytesOf(arriving) + added > capacity.bytes * USAGE_MAX)
+    const allowedBytes = (capacity.bytes * limits.moveFillPercentMax) / 100;
+    if (added > 0 && capacity.heldBytes + bytesOf(arriving) + added > allowedBytes)
       return `node ${node} lacks the capacity for the slots`;
   }
   return withSlotsAt(

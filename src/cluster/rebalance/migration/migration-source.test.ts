@@ -93,6 +93,7 @@ async function migrate(to: number, version: number): Promise<number[]> {
   const returns = new TxnFinalizer(port);
   const home = new TxnCoordinator(to, 1, replica, port, returns);
   const taker = new MigrationTarget(to, replica, port, {
+    mayImport: () => true,
     plan: () => plan,
     coordinator: () => home,
     ownerOf,

@@ -36,6 +36,8 @@ export interface MigrationTargetHost {
   coordinator(): TxnCoordinator | null;
   /** Returns the owner of a slot according to this node's slot map. */
   ownerOf(slot: number): number;
+  /** Whether all replicas have the capacity for another group of slots from a shard. */
+  mayImport(source: number): boolean;
 }
 
 export class MigrationTarget {
@@ -119,12 +121,9 @@ export class MigrationTarget {
     ) {
       const slots = this.#missingSlots().get(source);
       if (slots === undefined) break;
-      const isImported = await this.#importGroup(
-        coordinator,
-        source,
-        slots,
-        this.#host.plan()!.version,
-      );
+      const isImported =
+        this.#host.mayImport(source) &&
+        (await this.#importGroup(coordinator, source, slots, this.#host.plan()!.version));
       this.#backoffTicks = isImported ? 0 : Math.min(this.#backoffTicks + 1, BACKOFF_TICKS_MAX);
       if (!isImported) break;
     }

@@ -9,7 +9,7 @@ import { SYSTEM_DATABASE } from "../../../storage/keyspace.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
 import type { ConfState } from "../../../raft/types.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
-import { placeReplicas } from "../placement/place-replicas.ts";
+import { type PlacementBudget, placeReplicas } from "../placement/place-replicas.ts";
 import { countHosts, type FailureDomainOf } from "../placement/failure-domains.ts";
 import { numberOf } from "../../transactions/log-port.ts";
 import {
@@ -49,12 +49,20 @@ interface PlacementInputs {
   readonly failureDomainOf: FailureDomainOf;
   readonly replicationFactor: number | null;
   readonly defersMoves: boolean;
+  /** When to try again, because a node may accept a replica by then. */
+  readonly retryMs: number;
 }
 
 /** What the execution of the placement plan needs from the node. */
 export interface ShardingOwner
   extends ShardRecoveriesOwner, Omit<SplitProposalsOwner, "environment"> {
-  readonly balancer: { readonly joining: { readonly defersMoves: boolean } };
+  readonly balancer: {
+    readonly joining: { readonly defersMoves: boolean };
+    readonly guard: {
+      budgetFor(plan: ShardPlan): PlacementBudget;
+      mayImport(target: number, source: number): boolean;
+    };
+  };
   readonly level: FeatureSupport<
     "colocation" | "leaderCoordination" | "replicaPlacement" | "replicationFactor"
   >;
@@ -195,6 +203,7 @@ export class Sharding {
       },
       isResponsive: (id: number) => this.#leaderOf(id) !== 0 || shardSet.isRemoved(id),
       ownerOf: (slot: number) => router.map.ownerOf(slot),
+      mayImport: (from: number) => this.#node.balancer.guard.mayImport(shard, from),
       plan: () => this.#activePlan,
       coordinator: () =>
         router.writeRejection(false) === null ? transactions.coordinatorOf(replica) : null,
@@ -318,12 +327,16 @@ export class Sharding {
     return isOriginKnown ? { ...plan, isOriginKnown } : plan;
   }
 
-  #place(plan: ShardPlan, { lastId }: ShardPlan): ShardPlan {
+  #place(
+    plan: ShardPlan,
+    { lastId }: ShardPlan,
+    budget = this.#node.balancer.guard.budgetFor(plan),
+  ): ShardPlan {
     const { system, level, balancer, failureDomainOf } = this.#node;
     if (!level.supports("replicaPlacement")) return plan;
     const members = [...membersOf(system.replica.raft.conf)];
     const evensOut = plan.lastId > lastId || !balancer.joining.defersMoves;
-    return placeReplicas(plan, members, lastId, failureDomainOf, evensOut);
+    return placeReplicas(plan, members, lastId, failureDomainOf, evensOut, budget);
   }
 
   /** Updates the plan's list of lost nodes. Changing the plan also places the replicas again. */
@@ -365,14 +378,19 @@ export class Sharding {
       this.#node.level.supports("replicationFactor") ? this.replicationFactor : null,
     ];
     const { defersMoves } = this.#node.balancer.joining;
+    const nowMs = this.#node.environment.clock.monotonicMs();
     const isSame =
       placed?.defersMoves === defersMoves &&
+      nowMs < placed.retryMs &&
       placed.conf === conf &&
       placed.plan === plan &&
       placed.failureDomainOf === failureDomainOf;
     if (isSame && placed.replicationFactor === replicationFactor) return;
-    if (encodePlan(this.#place(this.withReplicationFactor(plan), plan)) === encodePlan(plan)) {
-      this.#placed = { conf, plan, failureDomainOf, replicationFactor, defersMoves };
+    const budget = this.#node.balancer.guard.budgetFor(plan);
+    const wanted = this.#place(this.withReplicationFactor(plan), plan, budget);
+    if (encodePlan(wanted) === encodePlan(plan)) {
+      const retryMs = budget.wasExceeded ? nowMs + PLACEMENT_RETRY_MS : Infinity;
+      this.#placed = { conf, plan, failureDomainOf, replicationFactor, defersMoves, retryMs };
     } else this.#change((present) => present);
   }
 
@@ -499,6 +517,8 @@ export class Sharding {
 
 /** A lost node counts as back if its last heartbeat is no older than this. */
 const RECOVERED_SILENCE_MS_MAX = 5_000;
+/** The delay before replicas are placed again if a node could not accept one. */
+const PLACEMENT_RETRY_MS = 2_000;
 /** How long a shard must be unable to elect its first leader before it is replaced. */
 const UNELECTABLE_MS = 30_000;
 /** The delay before another attempt to end a shard. */

@@ -1,6 +1,6 @@
 // Chooses the nodes for the replicas of each shard. Replicas are spread over hosts and zones, in
 // proportion to each node's capacity, and as little data as possible moves. This is a pure function
-// of the plan and the members.
+// of the plan, the members and what they can accept.
 import { invariant } from "../../../base/invariant.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
@@ -10,6 +10,7 @@ import {
   chooseAcrossDomains,
   domainOverlap,
   countHosts,
+  sharesHost,
   type FailureDomainOf,
 } from "./failure-domains.ts";
 
@@ -24,6 +25,27 @@ const MOVE_GAIN_MIN = 0.2;
 /** Moves whose gains differ by less than this factor count as equally good. */
 const EQUAL_GAIN_RATIO = 1.05;
 
+/** What the nodes can accept during one placement. */
+export interface PlacementBudget {
+  /** Whether a change that an operator requested may exceed the budget, because keys are evicted. */
+  readonly mayEvict: boolean;
+  /** The placement sets this if it had to pass over a node, so that it should be repeated later. */
+  wasExceeded: boolean;
+  /** Returns the data that a node must still receive to have a replica of a shard. */
+  addedBytesOf(shard: number, node: number): number;
+  /** Returns how much a node can receive in total, or null if it cannot receive the shard now. */
+  freeBytesOf(shard: number, node: number): number | null;
+  /** Returns the present members of a shard's Raft group. */
+  holdersOf(shard: number): readonly number[];
+  isSick(node: number): boolean;
+}
+
+/** The drawbacks of a node that a new replica tolerates. */
+interface Tolerance {
+  readonly sickness?: boolean;
+  readonly eviction?: boolean;
+}
+
 /** The replicas of one shard during placement. */
 interface ShardReplicas {
   readonly id: number;
@@ -31,6 +53,8 @@ interface ShardReplicas {
   readonly nodes: number[];
   /** How many of the replicas this placement has assigned to other nodes. */
   moves: number;
+  /** The lost or drained nodes that keep their replicas, because no other node accepts them. */
+  retained: readonly number[];
 }
 
 /** The replicas of each node during placement. */
@@ -39,17 +63,23 @@ class ReplicaAssignment {
   readonly failureDomainOf: FailureDomainOf;
   readonly #held: ReadonlyMap<number, { size: number; readonly shards: Set<ShardReplicas> }>;
   readonly #weights: ReadonlyMap<number, number>;
+  readonly budget: PlacementBudget | undefined;
+  /** The data that each node must still receive for the replicas that are assigned to it. */
+  readonly #addedBytes = new Map<number, number>();
 
   constructor(
     plan: ShardPlan,
     all: Iterable<ShardReplicas>,
     nodes: readonly number[],
     failureDomainOf: FailureDomainOf,
+    budget: PlacementBudget | undefined,
   ) {
+    this.budget = budget;
     this.nodes = nodes;
     this.failureDomainOf = failureDomainOf;
     this.#held = new Map(nodes.map((id) => [id, { size: 0, shards: new Set() }]));
     this.#weights = new Map(plan.weights);
+    for (const id of nodes) this.#charge(SYSTEM_SHARD, id, 1);
     for (const shard of all) for (const id of shard.nodes) this.#add(shard, id);
   }
 
@@ -62,6 +92,19 @@ class ReplicaAssignment {
     return [...this.#held.get(id)!.shards].toSorted((left, right) => left.id - right.id);
   }
 
+  /** Whether node `id` can receive a replica in addition to those that it has been assigned. */
+  accepts(shard: ShardReplicas, id: number, { sickness, eviction }: Tolerance = {}): boolean {
+    const { budget } = this;
+    if (budget === undefined) return true;
+    const [added, free] = [budget.addedBytesOf(shard.id, id), budget.freeBytesOf(shard.id, id)];
+    const fits =
+      free !== null &&
+      (added === 0 || eviction === true || this.#addedBytes.get(id)! + added <= free);
+    if (fits && (sickness === true || !budget.isSick(id))) return true;
+    budget.wasExceeded = true;
+    return false;
+  }
+
   /** Gives node `id` a replica of a shard, replacing the node at index `place` if there is one. */
   put(shard: ShardReplicas, place: number, id: number): void {
     invariant(!shard.nodes.includes(id), "a node has at most one replica of a shard");
@@ -69,6 +112,7 @@ class ReplicaAssignment {
       const held = this.#held.get(shard.nodes[place]!)!;
       held.shards.delete(shard);
       held.size -= shard.size;
+      this.#charge(shard.id, shard.nodes[place]!, -1);
     }
     shard.nodes[place] = id;
     shard.moves++;
@@ -79,6 +123,12 @@ class ReplicaAssignment {
     const held = this.#held.get(id)!;
     held.shards.add(shard);
     held.size += shard.size;
+    this.#charge(shard.id, id, 1);
+  }
+
+  #charge(shard: number, id: number, sign: 1 | -1): void {
+    const bytes = this.budget?.addedBytesOf(shard, id) ?? 0;
+    this.#addedBytes.set(id, (this.#addedBytes.get(id) ?? 0) + sign * bytes);
   }
 }
 
@@ -134,6 +184,8 @@ export function eligibleNodesOf(
  *   to the chosen nodes.
  * @param evensOut If false, replicas move only as far as the replication factor and the failure
  *   domains require.
+ * @param budget A replica that no node accepts stays on its lost or drained node, or is omitted.
+ *   Without a budget, the result is the placement that unlimited capacity would allow.
  */
 export function placeReplicas(
   plan: ShardPlan,
@@ -141,11 +193,13 @@ export function placeReplicas(
   lastCreatedId: number = plan.lastId,
   failureDomainOf: FailureDomainOf = defaultFailureDomain,
   evensOut = true,
+  budget?: PlacementBudget,
 ): ShardPlan {
   const nodes = eligibleNodesOf(plan, members, failureDomainOf);
   const readReplicas = members.filter((id) => failureDomainOf(id).isReplica === true);
   const replicationFactor = Math.min(plan.copies ?? Infinity, countHosts(nodes, failureDomainOf));
-  if (replicationFactor + readReplicas.length === members.length)
+  const isOnAll = replicationFactor + readReplicas.length === members.length;
+  if (isOnAll && (budget === undefined || plan.shards.every((shard) => !shard.nodes)))
     return { ...plan, shards: plan.shards.map(withoutNodes) };
   const others = plan.shards.filter(({ id }) => id !== SYSTEM_SHARD);
   const planned = new Map(others.map((shard) => [shard.id, shard.nodes]));
@@ -160,23 +214,29 @@ export function placeReplicas(
       const staying = chooseAcrossDomains(kept, [], replicationFactor, failureDomainOf);
       // Keep the plan's order, so that a plan that needs no change is returned unchanged.
       const chosen = kept.filter((id) => staying.includes(id));
-      return [shard.id, { id: shard.id, size: placedSize(plan, shard), nodes: chosen, moves: 0 }];
+      const size = placedSize(plan, shard);
+      return [shard.id, { id: shard.id, size, nodes: chosen, moves: 0, retained: [] }];
     }),
   );
-  const assignment = new ReplicaAssignment(plan, places.values(), nodes, failureDomainOf);
+  const assignment = new ReplicaAssignment(plan, places.values(), nodes, failureDomainOf, budget);
+  const leaving = members.filter((id) => !eligible.has(id) && !readReplicas.includes(id));
   for (const shard of [...places.values()].toSorted((left, right) => right.size - left.size)) {
-    while (shard.nodes.length < replicationFactor) {
-      assignment.put(shard, shard.nodes.length, bestNode(shard, shard.nodes, assignment));
+    if (shard.nodes.length < replicationFactor) {
+      const listed = presentNodesOf(others.find(({ id }) => id === shard.id)!);
+      const present = [...listed, ...(budget?.holdersOf(shard.id) ?? [])];
+      const outgoing = leaving.filter((id) => present.includes(id));
+      addReplicas(plan, shard, replicationFactor, outgoing, assignment);
     }
-    separateReplicas(shard, assignment);
+    if (shard.retained.length === 0) separateReplicas(shard, assignment);
   }
   if (evensOut) while (rebalanceOne(assignment));
   const shards = plan.shards.map((shard): PlannedShard => {
     const chosen = places.get(shard.id)?.nodes;
-    if (chosen === undefined) return withoutNodes(shard);
+    if (chosen === undefined || (isOnAll && chosen.length === replicationFactor))
+      return withoutNodes(shard);
     invariant(
-      chosen.length === replicationFactor,
-      "each shard gets as many replicas as the replication factor requires",
+      chosen.length === replicationFactor || budget?.wasExceeded === true,
+      "each shard gets as many replicas as the replication factor requires, if they fit",
     );
     invariant(
       chosen.every((id) => nodes.includes(id)),
@@ -184,9 +244,55 @@ export function placeReplicas(
     );
     const startsEmpty = shard.id > lastCreatedId && shard.splitFrom === undefined;
     const voters = startsEmpty ? initialVotersOf(plan, shard.id, chosen) : shard.voters;
-    return { ...shard, voters, nodes: [...chosen, ...readReplicas] };
+    return {
+      ...shard,
+      voters,
+      nodes: [...chosen, ...places.get(shard.id)!.retained, ...readReplicas],
+    };
   });
   return { ...plan, shards };
+}
+
+/**
+ * Adds replicas to a shard until it has `count`, or until no node accepts one.
+ *
+ * @param outgoing The lost and drained nodes that have a replica.
+ */
+function addReplicas(
+  { lost = [], drained = [] }: ShardPlan,
+  shard: ShardReplicas,
+  count: number,
+  outgoing: readonly number[],
+  assignment: ReplicaAssignment,
+): void {
+  const { nodes } = shard;
+  const { failureDomainOf, budget } = assignment;
+  const working = outgoing.filter((id) => !lost.includes(id));
+  const eviction = budget?.mayEvict === true && outgoing.every((id) => drained.includes(id));
+  // A new shard starts empty, and needs all its voters. The migration of its slots is checked.
+  const isNew = nodes.length + outgoing.length === 0;
+  while (nodes.length < count) {
+    const ideal = bestNode(shard, nodes, assignment, () => true);
+    const overlapOf = (id: number): number => domainOverlap(id, nodes, failureDomainOf);
+    // A replica on a slow node or in a shared zone is better than none, but worse than one that
+    // still works on a drained node.
+    const isMissing = !isNew && nodes.length + working.length < count;
+    const isApart = (id: number): boolean =>
+      isMissing ? !sharesHost(id, nodes, failureDomainOf) : overlapOf(id) <= overlapOf(ideal);
+    const find = (tolerance: Tolerance): number =>
+      bestNode(
+        shard,
+        nodes,
+        assignment,
+        (id) => isApart(id) && assignment.accepts(shard, id, tolerance),
+      );
+    const target = find({}) || (isNew ? ideal : find({ sickness: isMissing, eviction }));
+    if (target === 0) break;
+    assignment.put(shard, nodes.length, target);
+  }
+  shard.retained = [...new Set([...working, ...outgoing])]
+    .filter((id) => !sharesHost(id, nodes, failureDomainOf))
+    .slice(0, count - nodes.length);
 }
 
 /**
@@ -200,12 +306,13 @@ function initialVotersOf(plan: ShardPlan, id: number, chosen: readonly number[])
 
 /**
  * Returns the node without a replica that shares the fewest failure domains with `others`. Ties go
- * to the node that would have the lowest load.
+ * to the node that would have the lowest load. Returns 0 if no node is allowed.
  */
 function bestNode(
   { nodes: chosen, size }: ShardReplicas,
   others: readonly number[],
   assignment: ReplicaAssignment,
+  isAllowed: (id: number) => boolean,
 ): number {
   let [best, leastCost, leastLoad] = [0, Infinity, Infinity];
   for (const id of assignment.nodes) {
@@ -214,10 +321,9 @@ function bestNode(
       domainOverlap(id, others, assignment.failureDomainOf),
       assignment.loadOf(id, size),
     ];
-    if (cost > leastCost || (cost === leastCost && load >= leastLoad)) continue;
+    if (cost > leastCost || (cost === leastCost && load >= leastLoad) || !isAllowed(id)) continue;
     [best, leastCost, leastLoad] = [id, cost, load];
   }
-  invariant(best !== 0, "there are never more replicas than eligible nodes");
   return best;
 }
 
@@ -230,8 +336,10 @@ function separateReplicas(shard: ShardReplicas, assignment: ReplicaAssignment): 
     const others = chosen.filter((_, place) => place !== at);
     const cost = domainOverlap(chosen[at]!, others, failureDomainOf);
     if (cost === 0) continue;
-    const target = bestNode(shard, others, assignment);
-    if (domainOverlap(target, others, failureDomainOf) >= cost) continue;
+    const isBetter = (id: number): boolean =>
+      domainOverlap(id, others, failureDomainOf) < cost && assignment.accepts(shard, id);
+    const target = bestNode(shard, others, assignment, isBetter);
+    if (target === 0) continue;
     assignment.put(shard, at, target);
     at = -1;
   }
@@ -285,6 +393,8 @@ function bestMove(
     const others = nodes.filter((id) => id !== from);
     if (domainOverlap(to, others, failureDomainOf) > domainOverlap(from, others, failureDomainOf))
       continue;
+    // A move cannot finish while a planned node is down, so it would only add a replica.
+    if (shard.retained.length > 0 || !assignment.accepts(shard, to)) continue;
     [best, bestGain] = [shard, gain];
   }
   return best;

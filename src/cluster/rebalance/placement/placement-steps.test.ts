@@ -1,7 +1,7 @@
 // Tests that moving replicas never reduces the number of up-to-date replicas.
 import { expect, test } from "vitest";
 import type { ProgressView } from "../../../raft/types.ts";
-import type { MembershipView } from "../../membership/membership-rules.ts";
+import { type MembershipView, nextSteps } from "../../membership/membership-rules.ts";
 import { nextPlacementStep } from "./placement-steps.ts";
 import { defaultFailureDomain } from "./failure-domains.ts";
 
@@ -46,6 +46,21 @@ test("adds a node as a learner before it replaces a voter", () => {
       { action: "addVoter", id: 4 },
     ],
   });
+});
+
+test("a sick node replaces only a voter that is down", () => {
+  const sick = new Set([4]);
+  expect(nextPlacementStep({ ...membershipView([2, 3, 4], [4]), sick }, [1, 2, 4])).toBeNull();
+  expect(nextPlacementStep({ ...membershipView([2, 4], [4]), sick }, [1, 2, 4])).not.toBeNull();
+});
+
+test("a vote goes to a healthy learner rather than to a sick one", () => {
+  const sick = new Set([4]);
+  expect(nextSteps({ ...membershipView([2, 3, 4, 5], [4, 5]), sick })).toEqual([]);
+  expect(nextSteps({ ...membershipView([2, 4, 5], [4, 5]), sick, down: new Set([3]) })).toEqual([
+    { action: "addLearner", id: 3 },
+    { action: "addVoter", id: 5 },
+  ]);
 });
 
 test("removes no member while one of the wanted nodes is down", () => {

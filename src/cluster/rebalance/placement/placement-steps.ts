@@ -42,9 +42,12 @@ export function nextPlacementStep(
     const found = progress.find((each) => each.id === id);
     return found !== undefined && !lagging.has(id) && hasCaughtUp(found, lastIndex);
   };
+  const isWorking = (id: number): boolean => id === leader || isCaughtUp(id);
   // Check the current voters too, because one that is down cannot make up for a removed replica.
-  if (!voting.every((id) => id === leader || isCaughtUp(id))) return null;
+  if (!voting.every(isWorking)) return null;
   const joining = voting.filter((id) => !conf.voters.includes(id));
+  // A node may have become sick during its transfer. It then replaces no voter that still works.
+  if (joining.some((id) => view.sick?.has(id)) && conf.voters.every(isWorking)) return null;
   const staying = voting.filter((id) => conf.voters.includes(id));
   invariant(
     joining.every((id) => present.has(id)),

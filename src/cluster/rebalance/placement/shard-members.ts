@@ -128,7 +128,7 @@ export class ShardMembers {
     cause: ElectionCause,
   ): boolean {
     const { raft } = replica;
-    const transferTarget = transferTargetOf(view, (id) => this.#node.sickness.isUnfit(id));
+    const transferTarget = transferTargetOf(view);
     if (transferTarget === 0) return false;
     if (raft.transferee === 0) raft.transferLeadership(transferTarget, cause);
     this.#node.scheduleIteration(replica);
@@ -178,6 +178,7 @@ export class ShardMembers {
           .filter(isLagExcessive)
           .map(({ nodeId }) => nodeId),
       ),
+      sick: new Set(others.filter((id) => this.#node.sickness.isUnfit(id))),
       replaced: new Set(),
       failureDomainOf: this.#node.failureDomainOf,
     };

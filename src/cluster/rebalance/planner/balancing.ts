@@ -8,6 +8,7 @@ import { readSystemValue, systemSetCommand } from "../../../commands/internal/sy
 import { SYSTEM_DATABASE } from "../../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
+import { CapacityGuard, type CapacityGuardOwner } from "../placement/capacity-guard.ts";
 import { countHosts } from "../placement/failure-domains.ts";
 import { encodePlan, plannedOwners, type ShardPlan } from "../shard-plan.ts";
 import {
@@ -119,6 +120,7 @@ export class Balancer {
   mayDeferFirstSplit = true;
   readonly progress: MigrationProgress = new MigrationProgress();
   readonly joining: JoiningNodes;
+  readonly guard: CapacityGuard;
   readonly meter: SlotMeter;
   readonly crossShard: CrossShardPolicy;
   readonly crossSlotUse: Readonly<Record<CrossSlotKind, CrossSlotHistory>>;
@@ -139,8 +141,9 @@ export class Balancer {
   #changedMs = Number.NEGATIVE_INFINITY;
   #isChanging = false;
 
-  constructor(node: BalancerOwner & CrossShardPolicyOwner & SlotMeterOwner) {
+  constructor(node: BalancerOwner & CrossShardPolicyOwner & SlotMeterOwner & CapacityGuardOwner) {
     this.#node = node;
+    this.guard = new CapacityGuard(node);
     this.meter = new SlotMeter(node);
     this.crossShard = new CrossShardPolicy(node, this);
     this.#throttle = new CapacityThrottle(node);
@@ -238,6 +241,8 @@ export class Balancer {
     const recommend = unshardedReason === null ? recommendBySize : recommendSplit;
     const recommendation = (bySize ? recommend(view) : null) ?? this.#recommendByLoad(view);
     if (typeof recommendation === "string") return unshardedReason ?? recommendation;
+    const sick = this.guard.sickTargetOf(recommendation.plan);
+    if (sick !== undefined) return `${recommendation.reason}, but node ${sick} is sick`;
     if (this.#node.level.supports("shardSplits")) return recommendation;
     return recommendation.plan.lastId === view.plan.lastId && recommendation.kind !== "grow"
       ? recommendation

@@ -3,12 +3,13 @@
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import type { KeyUse } from "../../../transport/generated/messages.ts";
 import { relatedPairsOf, type SlotPair } from "../colocation/key-use-stats.ts";
+import { type ColocationOwner, LargeGathers } from "../colocation/large-gathers.ts";
 import {
-  type ColocatingBalancer,
-  type ColocationOwner,
-  LargeGathers,
-} from "../colocation/large-gathers.ts";
-import { dividedSetsOf, mayColocate, SetKeeper } from "../colocation/set-keeper.ts";
+  dividedSetsOf,
+  mayColocate,
+  type SetBalancer,
+  SetKeeper,
+} from "../colocation/set-keeper.ts";
 import { withPairs } from "../colocation/slot-sets.ts";
 import type { ShardPlan } from "../shard-plan.ts";
 import { slotOwnersIn } from "./choose-splits.ts";
@@ -35,8 +36,7 @@ export type CrossShardPolicyOwner = ColocationOwner & {
   };
 };
 
-interface PolicyBalancer extends ColocatingBalancer {
-  readonly waitFactor: number;
+interface PolicyBalancer extends SetBalancer {
   sizeView(plan: ShardPlan): SizeView;
 }
 

@@ -1,0 +1,225 @@
+// Keeps re-replication, rebalancing and slot migrations from filling the nodes that receive the
+// data, and reports what has to wait. See docs/internals/balancer.md.
+import { limits } from "../../../base/limits/limits.ts";
+import { evictionRules } from "../../../replica/expiry/eviction-policy.ts";
+import type { NodeCapacity, NodeVitals } from "../../../transport/generated/messages.ts";
+import type { FeatureSupport } from "../../feature-level.ts";
+import type { MemorySettings } from "../../resources/memory-limit.ts";
+import type { ShardPlan } from "../shard-plan.ts";
+import { type DataFlow, DataLayout, type ShardStats } from "./data-layout.ts";
+import { countHosts, type FailureDomainOf } from "./failure-domains.ts";
+import { eligibleNodesOf, type PlacementBudget, placeReplicas } from "./place-replicas.ts";
+
+/** Nodes with equal shares differ by about this fraction of their capacity. */
+const USAGE_SPREAD = 0.02;
+
+/** What the capacity guard needs from the node. */
+export interface CapacityGuardOwner {
+  readonly failureDomainOf: FailureDomainOf;
+  readonly heartbeats: { isDiskFull(id: number): boolean; isLogFull(id: number): boolean };
+  readonly level: FeatureSupport<"replicationFactor">;
+  readonly loadStats: ShardStats & { capacityOf(id: number): NodeCapacity | undefined };
+  readonly router: { readonly map: { ownerOf(slot: number): number } };
+  readonly shardSet: {
+    readonly plan: ShardPlan;
+    readonly cache: object | null;
+    readonly capacity: { readonly host: object | null };
+  };
+  readonly sickness: { isUnfit(id: number): boolean; vitalsOf(id: number): NodeVitals | undefined };
+  readonly system: { readonly memory: { readonly settings: MemorySettings } };
+  members(): readonly number[];
+}
+
+/** What the cluster cannot do for lack of capacity. */
+export interface CapacityShortage {
+  /** The shards that need another replica, which no node can accept. */
+  readonly waitingShards: readonly number[];
+  readonly waitingBytes: number;
+  /** The nodes that are too full for slots that should migrate to them. */
+  readonly fullTargets: readonly number[];
+  /** The nodes whose replicas would not fit on the other hosts if their host failed. */
+  readonly irreplaceableNodes: readonly number[];
+  /** Whether any key may be evicted, so that nodes are normally full. */
+  readonly isCache: boolean;
+}
+
+export class CapacityGuard {
+  readonly #node: CapacityGuardOwner;
+
+  constructor(node: CapacityGuardOwner) {
+    this.#node = node;
+  }
+
+  /** Returns what the nodes can accept now. It is valid for one placement of `plan`. */
+  budgetFor(plan: ShardPlan): PlacementBudget {
+    const layout = this.#layoutOf(plan);
+    const free = new Map(this.#node.members().map((id) => [id, this.#freeBytesOf(id, layout)]));
+    const isUnmeasured = (shard: number): boolean =>
+      this.#hasCapacities && layout.flowsInto(shard).some(({ holders }) => holders.length === 0);
+    return {
+      mayEvict: this.#isCache,
+      wasExceeded: false,
+      addedBytesOf: (shard, node) => layout.addedBytesOf(shard, node),
+      freeBytesOf: (shard, node) => (isUnmeasured(shard) ? null : (free.get(node) ?? null)),
+      holdersOf: (shard) => this.#node.loadStats.groupOf(shard).members,
+      isSick: (node) => this.#node.sickness.isUnfit(node),
+    };
+  }
+
+  /** Whether all replicas of shard `target` can store the next group of slots from `source`. */
+  mayImport(target: number, source: number): boolean {
+    const { plan } = this.#node.shardSet;
+    if (!this.#hasCapacities || isFullyReplicated(plan)) return true;
+    const layout = this.#layoutOf(plan);
+    const flow = layout.flowsInto(target).find((each) => each.source === source);
+    return flow === undefined || this.#fullTargetsOf(target, flow, layout).length === 0;
+  }
+
+  /** Returns a sick node to which the slot migrations of `plan` would send data, if there is one. */
+  sickTargetOf(plan: ShardPlan): number | undefined {
+    const { sickness, shardSet } = this.#node;
+    const sick = this.#node.members().filter((id) => sickness.isUnfit(id));
+    if (sick.length === 0 || plan.lastId > shardSet.plan.lastId) return undefined;
+    const [before, after] = [this.#layoutOf(shardSet.plan), this.#layoutOf(plan)];
+    return sick.find((id) => after.plannedBytesOf(id) > before.plannedBytesOf(id));
+  }
+
+  /** Returns a clause that warns an operator if the data of `plan` does not fit, or else null. */
+  warningFor(plan: ShardPlan): string | null {
+    if (!this.#hasCapacities) return null;
+    const { shardSet, failureDomainOf } = this.#node;
+    const members = this.#node.members();
+    const budget = { ...this.budgetFor(plan), mayEvict: false };
+    const placed = placeReplicas(
+      plan,
+      members,
+      shardSet.plan.lastId,
+      failureDomainOf,
+      true,
+      budget,
+    );
+    const layout = this.#layoutOf(placed);
+    const isOverfilled = (id: number): boolean => {
+      const kept = placed.shards.filter(({ nodes = members }) => nodes.includes(id));
+      const bytes = kept.reduce((sum, shard) => sum + layout.bytesOf(shard.id), 0);
+      const capacity = this.#node.loadStats.capacityOf(id)?.bytes ?? Infinity;
+      return layout.plannedBytesOf(id) > 0 && bytes > capacity * fillFraction();
+    };
+    if (this.#waitingShardsOf(placed).length === 0 && !members.some(isOverfilled)) return null;
+    return this.#isCache
+      ? "keys will be evicted to make the data fit"
+      : "some data will not move until a healthy node has free capacity for it";
+  }
+
+  /** Returns null if the capacities are not known, or if every node stores all data anyway. */
+  shortage(): CapacityShortage | null {
+    const { plan } = this.#node.shardSet;
+    if (!this.#hasCapacities || isFullyReplicated(plan)) return null;
+    const layout = this.#layoutOf(plan);
+    const waitingShards = this.#waitingShardsOf(plan);
+    const fullTargets = plan.shards.flatMap(({ id }) =>
+      layout.flowsInto(id).flatMap((flow) => this.#fullTargetsOf(id, flow, layout)),
+    );
+    return {
+      waitingShards,
+      waitingBytes: waitingShards.reduce((sum, id) => sum + layout.bytesOf(id), 0),
+      fullTargets: [...new Set(fullTargets)],
+      irreplaceableNodes: waitingShards.length > 0 ? [] : this.#irreplaceableNodes(plan, layout),
+      isCache: this.#isCache,
+    };
+  }
+
+  /** Whether all members report their capacity while they are up. */
+  get #hasCapacities(): boolean {
+    const { shardSet, level } = this.#node;
+    return shardSet.capacity.host !== null && level.supports("replicationFactor");
+  }
+
+  get #isCache(): boolean {
+    const { maxMemoryPolicy, maxMemoryBytes, maxDiskBytes } = this.#node.system.memory.settings;
+    const limitBytes = this.#node.shardSet.cache === null ? maxMemoryBytes : maxDiskBytes;
+    return limitBytes > 0 && evictionRules[maxMemoryPolicy].from === "all";
+  }
+
+  #layoutOf(plan: ShardPlan): DataLayout {
+    return new DataLayout(plan, this.#node.loadStats, this.#node.router.map);
+  }
+
+  /** Returns null if the node is down, or its disk is full or stalled. */
+  #freeBytesOf(id: number, layout: DataLayout): number | null {
+    const { loadStats, heartbeats, sickness } = this.#node;
+    if (!this.#hasCapacities) return Infinity;
+    const capacity = loadStats.capacityOf(id);
+    if (capacity === undefined || (sickness.vitalsOf(id)?.stalledMs ?? 0) > 0) return null;
+    if (heartbeats.isDiskFull(id) || heartbeats.isLogFull(id)) return null;
+    const storedBytes = layout.storedBytesOf(id);
+    // An empty node may become as full as the others, or it could not replace one of its own size.
+    const peerFraction = storedBytes > 0 ? 0 : Math.min(1, this.#highestUsage() + USAGE_SPREAD);
+    const fraction = Math.max(fillFraction(), peerFraction);
+    return capacity.bytes * fraction - Math.max(storedBytes, capacity.heldBytes);
+  }
+
+  #highestUsage(): number {
+    const known = this.#node.members().flatMap((id) => this.#node.loadStats.capacityOf(id) ?? []);
+    return Math.max(...known.map(({ heldBytes, bytes }) => heldBytes / bytes));
+  }
+
+  #fullTargetsOf(target: number, { bytes, holders }: DataFlow, layout: DataLayout): number[] {
+    // The balancer migrates no slots to a full node, so in a cache, an operator has asked for this.
+    if (this.#isCache) return [];
+    const { loadStats, heartbeats } = this.#node;
+    const groupBytes = Math.min(bytes, limits.slotGroupBytesMax);
+    return loadStats.groupOf(target).members.filter((id) => {
+      if (holders.includes(id)) return false;
+      return heartbeats.isDiskFull(id) || groupBytes > (this.#freeBytesOf(id, layout) ?? Infinity);
+    });
+  }
+
+  #waitingShardsOf(plan: ShardPlan): number[] {
+    const { failureDomainOf } = this.#node;
+    const eligible = new Set(eligibleNodesOf(plan, this.#node.members(), failureDomainOf));
+    const wanted = Math.min(plan.copies ?? Infinity, countHosts(eligible, failureDomainOf));
+    return plan.shards
+      .filter(({ nodes }) => nodes && nodes.filter((id) => eligible.has(id)).length < wanted)
+      .map(({ id }) => id);
+  }
+
+  /** Tries the failure of each host, if there is a spare one. Large replicas are placed first. */
+  #irreplaceableNodes(plan: ShardPlan, layout: DataLayout): number[] {
+    const { failureDomainOf, loadStats } = this.#node;
+    const up = eligibleNodesOf(plan, this.#node.members(), failureDomainOf)
+      .filter((id) => loadStats.capacityOf(id) !== undefined)
+      .map((id) => {
+        const freeBytes = (this.#freeBytesOf(id, layout) ?? 0) - layout.plannedBytesOf(id);
+        return { id, host: failureDomainOf(id).host, freeBytes };
+      });
+    const allHosts = new Set(up.map(({ host }) => host));
+    if (allHosts.size <= (plan.copies ?? Infinity)) return [];
+    const shards = plan.shards
+      .map(({ id, nodes = [] }) => {
+        return { bytes: layout.bytesOf(id), hosts: nodes.map((at) => failureDomainOf(at).host) };
+      })
+      .toSorted((left, right) => right.bytes - left.bytes);
+    const isRepairable = (failed: string): boolean => {
+      const free = up.map(({ freeBytes }) => freeBytes);
+      for (const { bytes, hosts } of shards) {
+        if (bytes === 0 || !hosts.includes(failed)) continue;
+        const usable = free.map((each, at) => (hosts.includes(up[at]!.host) ? 0 : each));
+        const most = Math.max(...usable);
+        if (most < bytes) return false;
+        free[usable.indexOf(most)] = most - bytes;
+      }
+      return true;
+    };
+    const critical = [...allHosts].filter((host) => !isRepairable(host));
+    return up.filter(({ host }) => critical.includes(host)).map(({ id }) => id);
+  }
+}
+
+function fillFraction(): number {
+  return limits.moveFillPercentMax / 100;
+}
+
+function isFullyReplicated({ shards }: ShardPlan): boolean {
+  return shards.every(({ nodes }) => nodes === undefined);
+}
