@@ -1,11 +1,12 @@
 // Runs the health rules. Every view of a cluster's health shows the list that results.
 import { type Problem, SEVERITIES } from "./problem.ts";
+import { capacityRules } from "./capacity-rules.ts";
 import { clusterRules } from "./cluster-rules.ts";
 import { nodeRules } from "./node-rules.ts";
 import { nodesNeededFor } from "./quorums.ts";
 import type { ClusterFacts, NodeFacts, Rule } from "./rule.ts";
 
-const CLUSTER_RULES: readonly Rule<ClusterFacts>[] = [...clusterRules];
+const CLUSTER_RULES: readonly Rule<ClusterFacts>[] = [...clusterRules, ...capacityRules];
 
 /** All rules by code. A node of a later release can report other codes. */
 export const RULES: ReadonlyMap<string, Rule<never>> = new Map(

@@ -1,0 +1,56 @@
+// The health rules for data that cannot move, or could not after a failure, for lack of capacity.
+import { bytesText } from "../../../base/sizes.ts";
+import { listText } from "./problem-text.ts";
+import type { ClusterFacts, Rule } from "./rule.ts";
+
+const ADD_CAPACITY = "Add a host, raise the memory or disk limit, or delete data";
+
+export const capacityRules: readonly Rule<ClusterFacts>[] = [
+  {
+    code: "replicas-do-not-fit",
+    severity: "degraded",
+    meaning: "A repair, drain or higher replication factor waits for a node with free capacity.",
+    remedy: `${ADD_CAPACITY}, and fix nodes that are down or sick`,
+    find({ server }) {
+      const shortage = server?.node.sharding.shortage;
+      if (!shortage?.waitingShards.length) return null;
+      const { waitingShards: shards, waitingBytes, isCache } = shortage;
+      const summary =
+        `no healthy node has the capacity for a new replica of ${listText("shard", shards)} ` +
+        `(${bytesText(waitingBytes)})`;
+      const remedy = `${ADD_CAPACITY}. To evict keys instead, drain the node that is down`;
+      return { shards, summary, ...(isCache && { remedy }) };
+    },
+  },
+  {
+    code: "slots-do-not-fit",
+    severity: "warning",
+    meaning: "A slot migration is paused, because it would fill a node.",
+    remedy: `${ADD_CAPACITY}, or assign the slots to other shards`,
+    find({ server }) {
+      const nodes = server?.node.sharding.shortage?.fullTargets ?? [];
+      if (nodes.length === 0) return null;
+      return {
+        nodes,
+        summary: `a slot migration waits for capacity on ${listText("node", nodes)}`,
+      };
+    },
+  },
+  {
+    code: "no-capacity-for-repair",
+    severity: "warning",
+    meaning:
+      "There is a spare host, but the replicas of a failed host would not fit on the others.",
+    remedy: ADD_CAPACITY,
+    find({ server }) {
+      const shortage = server?.node.sharding.shortage;
+      // A cache fills any capacity, so no remedy would end this warning.
+      if (!shortage?.irreplaceableNodes.length || shortage.isCache) return null;
+      const { irreplaceableNodes: nodes } = shortage;
+      const summary =
+        "a failure could not be repaired: other hosts lack the capacity for the replicas of " +
+        listText("node", nodes);
+      return { nodes, summary };
+    },
+  },
+];
