@@ -34,6 +34,11 @@ test("a node near capacity sheds data, and an operator can undo that", async () 
   expect(await site.sendTo(machines[1]!, "MGET", ...KEYS)).toEqual(KEYS.map(() => VALUE));
 
   await site.command("KV.SHARD COPIES all");
+  // All data would leave the small node too little free capacity, so its last replica waits.
+  const totalBytes = site.shardingReport.shards.reduce((sum, { bytes }) => sum + bytes, 0);
+  expect(totalBytes).toBeGreaterThan(0.9 * 4 * MIB);
+  expect(site.leader.server!.resp.node.sharding.shortage!.waitingShards).not.toEqual([]);
+  machines[SMALL]!.server!.resp.node.sharding.capacityBytes = 8 * MIB;
   await site.waitFor(() => site.isSettled && slotFractionsOf(site).every((part) => part === 1));
   expect(await site.sendTo(machines[0]!, "CONFIG", "GET", "copies")).toEqual(["copies", "all"]);
 });

@@ -108,7 +108,34 @@ async function follow({ site, leader }: Scene): Promise<MonitoredFixture> {
   return primary;
 }
 
+/** Fills four hosts to 82% of their capacity, and then runs a command if there is one. */
+async function fillHosts({ site }: Scene, command?: string): Promise<Cure> {
+  await site.command("KV.SHARD COPIES 3");
+  await site.waitFor(() => site.isSettled && site.shardingReport.shards.length === 5);
+  await site.command("CONFIG SET balance off");
+  await site.pipeline(Array.from({ length: 200 }, (_, at) => ["SET", `${at}`, "v".repeat(8_000)]));
+  await site.advance(4_000);
+  const bytes = Math.max(...site.shardingReport.capacities.map(({ heldBytes }) => heldBytes));
+  await site.command(`CONFIG SET maxmemory ${Math.round(bytes / 0.82)}`);
+  await site.advance(2_500);
+  if (command !== undefined) await site.command(command);
+  return () => site.command("CONFIG SET maxmemory 0");
+}
+
 const ROWS: readonly Row[] = [
+  { code: "no-capacity-for-repair", alerts: ["Problem"], nodes: 4, cause: fillHosts },
+  {
+    code: "replicas-do-not-fit",
+    alerts: ["Problem"],
+    nodes: 4,
+    cause: (scene) => fillHosts(scene, "KV.SHARD COPIES all"),
+  },
+  {
+    code: "slots-do-not-fit",
+    alerts: ["Problem"],
+    nodes: 4,
+    cause: (scene) => fillHosts(scene, "KV.SHARD SPREAD 1"),
+  },
   {
     code: "no-leader",
     alerts: ["NodeDown", "NoLeader of shard 1"],

@@ -56,6 +56,7 @@ test("a host of the same size replaces one that was nearly full", async () => {
   await fillTo(0.94);
   victim.kill();
   await expectNoHarm();
+  expect(votesOf(id)).toBe(3);
   site.join();
   await site.waitFor(() => votesOf(id) === 0);
   await expectNoHarm();
@@ -95,6 +96,7 @@ test.each(["drain", "removal", "higher factor", "merge"])(
       await site.run(site.leader.server!.cluster.membership.admin.remove(id));
     } else await site.command(kind === "merge" ? "KV.SHARD SPREAD 1" : "KV.SHARD COPIES all");
     await expectNoHarm();
+    expect(site.shardingReport.shards.length).toBeGreaterThan(1);
     await fillTo(0.45);
     await site.waitFor(() => {
       if (kind === "merge") return voters().length === 0;

@@ -75,7 +75,7 @@ export class CapacityGuard {
     return flow === undefined || this.#fullTargetsOf(target, flow, layout).length === 0;
   }
 
-  /** Returns a sick node to which the slot migrations of `plan` would send data, if there is one. */
+  /** Returns a sick node to which the slot migrations of `plan` would send data, if any. */
   sickTargetOf(plan: ShardPlan): number | undefined {
     const { sickness, shardSet } = this.#node;
     const sick = this.#node.members().filter((id) => sickness.isUnfit(id));
@@ -211,8 +211,8 @@ export class CapacityGuard {
       }
       return true;
     };
-    const critical = [...allHosts].filter((host) => !isRepairable(host));
-    return up.filter(({ host }) => critical.includes(host)).map(({ id }) => id);
+    const critical = new Set([...allHosts].filter((host) => !isRepairable(host)));
+    return up.filter(({ host }) => critical.has(host)).map(({ id }) => id);
   }
 }
 

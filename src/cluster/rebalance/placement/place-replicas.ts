@@ -27,7 +27,7 @@ const EQUAL_GAIN_RATIO = 1.05;
 
 /** What the nodes can accept during one placement. */
 export interface PlacementBudget {
-  /** Whether a change that an operator requested may exceed the budget, because keys are evicted. */
+  /** Whether an operator's change may exceed the budget, because keys are evicted. */
   readonly mayEvict: boolean;
   /** The placement sets this if it had to pass over a node, so that it should be repeated later. */
   wasExceeded: boolean;
@@ -223,8 +223,8 @@ export function placeReplicas(
   for (const shard of [...places.values()].toSorted((left, right) => right.size - left.size)) {
     if (shard.nodes.length < replicationFactor) {
       const listed = presentNodesOf(others.find(({ id }) => id === shard.id)!);
-      const present = [...listed, ...(budget?.holdersOf(shard.id) ?? [])];
-      const outgoing = leaving.filter((id) => present.includes(id));
+      const present = new Set([...listed, ...(budget?.holdersOf(shard.id) ?? [])]);
+      const outgoing = leaving.filter((id) => present.has(id));
       addReplicas(plan, shard, replicationFactor, outgoing, assignment);
     }
     if (shard.retained.length === 0) separateReplicas(shard, assignment);
