@@ -100,7 +100,7 @@ export class Shard implements ShardEndpoint {
         sendKeepalive: (to, sessions) => node.peers.sendKeepalive(id, to, sessions),
       },
       (bytes, target, request) => this.longReads.trySubmitEncoded(bytes, target, request),
-      (from, command, usec, args) => node.peers.onForwardTimed?.(from, command, usec, args),
+      (...timed) => node.peers.onForwardTimed?.(...timed),
     );
     this.replica = this.#newReplica(loaded);
     this.replica.mayApply = (entry) =>

@@ -50,13 +50,21 @@ export interface ReplyTarget {
    */
   moved?(sequence: number, wasSent: boolean): void;
   /**
-   * Reports the run time of an operation that was timed. It is called after the reply.
+   * Reports the run time of an operation that was timed. It is called after the reply, except for
+   * a script, which runs before it is logged.
    *
    * @param args The arguments without the command name. They are valid only during the call.
    * @param sampledRuns If above 0, this is a sample of a fast command, and represents that many
    * runs.
+   * @param source The source of a script, if `args` does not contain it.
    */
-  onTimed?(command: DataCommand, usec: number, args: Args, sampledRuns: number): void;
+  onTimed?(
+    command: DataCommand,
+    usec: number,
+    args: Args,
+    sampledRuns: number,
+    source?: Uint8Array,
+  ): void;
   /**
    * The operations come from independent callers, so their order across shards need not be kept.
    */

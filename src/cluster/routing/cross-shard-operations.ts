@@ -191,6 +191,8 @@ async function runScriptsAcrossShards(
   const replies = stringsAt(outcome.reply);
   for (const [at, { content }] of replies.entries())
     scripts[at]!.target.rawReply(scripts[at]!.sequence, content);
+  if (outcome.usec !== undefined)
+    scripts[0]!.target.onTimed?.(pipeline.command, outcome.usec, pipeline.args, 0);
   return scripts.slice(replies.length);
 }
 

@@ -101,7 +101,7 @@ class PeerSession implements ReplyTarget {
   }
 
   onTimed(command: DataCommand, usec: number, args: Args, sampledRuns: number): void {
-    if (sampledRuns === 0) this.#owner.onTimed(this.from, command, usec, args);
+    this.#owner.onTimed(this.from, command, usec, args, sampledRuns);
   }
 
   isGone(request: number): boolean {
@@ -115,12 +115,13 @@ class PeerSession implements ReplyTarget {
  */
 export type StartLongRead = (bytes: Uint8Array, target: ReplyTarget, sequence: number) => boolean;
 
-/** Receives the run time of a command that node `from` has forwarded, if it can be slow. */
+/** Receives the run time of a command that node `from` has forwarded. */
 export type ForwardTimeListener = (
   from: number,
   command: DataCommand,
   usec: number,
   args: Args,
+  sampledRuns: number,
 ) => void;
 
 /** Receives the operations that other nodes forward to this one. */

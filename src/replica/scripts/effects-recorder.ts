@@ -14,7 +14,8 @@ import {
   type OperationBuffer,
   operationDatabase,
 } from "../../commands/internal/operation.ts";
-import { ScriptFlag, unscripted } from "../../commands/internal/script.ts";
+import { scriptCommand, ScriptFlag, unscripted } from "../../commands/internal/script.ts";
+import type { ReplyTarget } from "../reply-target.ts";
 import { hasScriptStep, runTransaction } from "../../commands/internal/transaction.ts";
 import type { Random } from "../../platform/random.ts";
 import { Args } from "../../resp/args.ts";
@@ -58,6 +59,8 @@ export interface ScriptSettings {
    * A script that needs a key from disk is aborted and rerun, instead of blocking the event loop.
    */
   readonly yieldsForDisk?: boolean;
+  /** When a long script started, which was in an earlier time slice. */
+  readonly startMs?: number;
 }
 
 /** A script that was aborted, and so must have no effect. */
@@ -82,6 +85,8 @@ export class EffectsRecorder implements ScriptRecorder {
   hasUndoneWrites = false;
   /** The source of the operation's only script, if the operation does not contain it. */
   sharedSource: Uint8Array | undefined = undefined;
+  /** Receives the run time of each script. */
+  target: ReplyTarget | null = null;
   readonly #runner: ScriptRunner;
   readonly #settings: ScriptSettings;
   readonly #effects: Effects;
@@ -348,6 +353,7 @@ export class EffectsRecorder implements ScriptRecorder {
     };
     const run = new ScriptRun(this.#runner, this.contexts, this.#effects, options, database);
     const from = this.reply.length;
+    const startMs = this.#settings.startMs ?? this.#runner.clock.monotonicMs();
     this.#runner.invoke(engine, args, run, this.reply, this.sharedSource);
     this.abortReason = run.abortReason;
     this.diskRead = run.diskRead;
@@ -357,6 +363,16 @@ export class EffectsRecorder implements ScriptRecorder {
     // A script that will run again writes to the server log only then, to avoid duplicate lines.
     if (run.isTimedOut) this.isTimedOut = true;
     else if (run.diskRead === null) run.flushLog();
+    this.#reportTime(run, startMs, args);
+  }
+
+  /** Skips a script that will run again: in a thread, with its values loaded, or across shards. */
+  #reportTime({ isTimedOut, diskRead, abortReason }: ScriptRun, startMs: number, args: Args): void {
+    const { clock, threads } = this.#runner;
+    if ((isTimedOut && threads !== null) || diskRead !== null) return;
+    if (abortReason !== null && typeof abortReason !== "string") return;
+    const usec = (clock.monotonicMs() - startMs) * 1000;
+    this.target?.onTimed?.(scriptCommand, usec, args, 0, this.sharedSource);
   }
 
   /** Handles the error that a script has raised or returned. */

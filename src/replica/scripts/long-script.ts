@@ -136,7 +136,14 @@ export class LongScript {
     this.#random.begin();
     this.#engine.begin(replayMsMax);
     const [engine, random, killed] = [this.#engine, this.#random, this.#killed];
-    const settings = { engine, random, killed, limitMs: Infinity, callsMsMax: 0 };
+    const settings = {
+      engine,
+      random,
+      killed,
+      limitMs: Infinity,
+      callsMsMax: 0,
+      startMs: this.#startMs,
+    };
     try {
       const sealed = this.#runner.seal(this.batch, this.#header, applier, [], index, settings);
       invariant(

@@ -30,6 +30,7 @@ import { loadScripts, scriptEngine } from "../../lua/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
+import type { ReplyTarget } from "../reply-target.ts";
 import { WriteMeter } from "../write-memory/write-meter.ts";
 import { Effects } from "./effects.ts";
 import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
@@ -252,7 +253,7 @@ export class ScriptRunner {
         else if (isScript && pass.hasUndoneWrites && !speculative.redo(entry, logged)) stop = "cut";
         else if (isScript) {
           scriptsLeft--;
-          stop = this.#record(speculative, buffer, at, count, pass);
+          stop = this.#record(speculative, buffer, at, count, pass, target);
         } else {
           encodeWithOrigin(entry, bytes, view, at, length, null);
           // The write needs to run here only if a later script must see its effect.
@@ -279,6 +280,7 @@ export class ScriptRunner {
     at: number,
     position: number,
     pass: BatchPass,
+    target: ReplyTarget,
   ): PassStop | null {
     const { bytes, view } = buffer;
     const { settings, aborted, entry, messages } = pass;
@@ -297,6 +299,7 @@ export class ScriptRunner {
     );
     if (logged !== entry) this.effects.setReplySlot(buffer, at, writing);
     recording.sharedSource = pass.batch.sourceAt(buffer, at);
+    if (!isCommit) recording.target = target;
     writing.scripts = recording;
     if (aborted.has(position)) speculative.run(bytes, view, at, speculative.discardedReply);
     else if (!speculative.tryRun(bytes, view, at)) {

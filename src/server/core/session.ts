@@ -33,6 +33,7 @@ import {
 import { SessionState } from "./session-state.ts";
 import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import { auditSubmitted, auditCommand } from "./audit.ts";
+import { clientArgsOf, timedEntryOf } from "./slow-commands.ts";
 import type { SessionUser } from "./users.ts";
 
 /** A client session. It is also the reply target of the operations that it submits. */
@@ -413,11 +414,18 @@ export class Session implements ConnectionHandler, ReplyTarget {
     this.closeReply(sequence);
   }
 
-  onTimed(command: DataCommand, usec: number, args: Args, sampledRuns: number): void {
-    const entry = this.server.commands.byName(command.name);
+  onTimed(
+    command: DataCommand,
+    usec: number,
+    args: Args,
+    sampledRuns: number,
+    source?: Uint8Array,
+  ): void {
+    const entry = timedEntryOf(this.server, command, args);
     if (entry === undefined) return;
-    if (sampledRuns > 0) entry.recordTime(usec, sampledRuns);
-    else this.recordTime(entry, usec, args);
+    if (sampledRuns > 0 || usec < this.server.slowUsec)
+      entry.recordTime(usec, Math.max(1, sampledRuns));
+    else this.recordTime(entry, usec, clientArgsOf(command, args, source));
   }
 
   rawReply(sequence: number, bytes: Uint8Array, isRead = false): void {

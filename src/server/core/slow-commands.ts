@@ -1,14 +1,57 @@
-// Passes slow commands that ran here for the clients of other nodes to SLOWLOG and LATENCY.
+// Passes the run times of operations to the command histograms, SLOWLOG and LATENCY, under the
+// names that clients use.
+import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { decodeOperation } from "../../commands/internal/operation.ts";
+import { SOURCE_INDEX, unscripted } from "../../commands/internal/script.ts";
 import type { ForwardTimeListener } from "../../replica/forwarding/forward-receiver.ts";
+import { Args } from "../../resp/args.ts";
+import { argsOf, argumentsOf } from "../../resp/args-builder.ts";
+import type { CommandEntry } from "./command-entry.ts";
 import type { RespServer } from "./resp-server.ts";
 
 /** Only the forwarding node knows the real client, so that node is reported in its place. */
 export function forwardTimeListenerOf(server: RespServer): ForwardTimeListener {
-  return (from, command, usec, args) => {
-    const entry = usec < server.slowUsec ? undefined : server.commands.byName(command.name);
+  return (from, command, usec, args, sampledRuns) => {
+    const entry = timedEntryOf(server, command, args);
     if (entry === undefined) return;
+    entry.recordTime(usec, Math.max(1, sampledRuns));
+    if (sampledRuns > 0 || usec < server.slowUsec) return;
     const sender = server.node.report.nodes().find(({ id }) => id === from);
     const client = { address: `${sender?.host ?? "?"}:${sender?.port ?? 0}`, name: `node-${from}` };
-    for (const part of server.parts) part.onSlow?.(client, entry, usec, args);
+    const shown = clientArgsOf(command, args);
+    for (const part of server.parts) part.onSlow?.(client, entry, usec, shown);
   };
+}
+
+/** Returns the command under which an operation counts, or undefined if it is internal. */
+export function timedEntryOf(
+  { commands }: RespServer,
+  command: DataCommand,
+  args: Args,
+): CommandEntry | undefined {
+  const script = scriptOf(command, args);
+  if (script !== null) return commands.byName(functionNameOf(script) === "" ? "eval" : "fcall");
+  return commands.byName(unscripted(command.id) === CommandId.exec ? "exec" : command.name);
+}
+
+/** Converts the arguments of a script to those of EVAL or FCALL, and returns others unchanged. */
+export function clientArgsOf(command: DataCommand, args: Args, source?: Uint8Array): Args {
+  const script = scriptOf(command, args);
+  if (script === null) return args;
+  const called = functionNameOf(script) || (source ?? script.bytesAt(SOURCE_INDEX));
+  return argsOf(["", called, ...argumentsOf(script, SOURCE_INDEX + 1)]);
+}
+
+/** Scripts that share a cross-shard transaction are timed together, and count as the first one. */
+function scriptOf({ id }: DataCommand, args: Args): Args | null {
+  if (id !== CommandId.scriptPipeline) return id === CommandId.script ? args : null;
+  const first = new Args();
+  decodeOperation(args.bytes, args.view, args.offset(1), first);
+  return first;
+}
+
+function functionNameOf(script: Args): string {
+  const kind = script.text(2);
+  return kind.slice(kind.indexOf(":") + 1);
 }

@@ -1,0 +1,50 @@
+// Tests that commands reach the slow log and the histograms once, whichever node runs them. The
+// keys `a` and `b` are in different shards.
+import { beforeAll, expect, test } from "vitest";
+import { loadScripts } from "../../src/lua/loaded-engine.ts";
+import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
+
+let site: ChangeFeedFixture;
+
+beforeAll(async () => {
+  await loadScripts();
+  site = await ChangeFeedFixture.withRetention(3, 3);
+  const library = "#!lua name=l\nredis.register_function('f', function() return 1 end)";
+  await site.sendTo(site.fleet.serving[0]!, "FUNCTION", "LOAD", library);
+});
+
+async function sendToAll(line: string): Promise<unknown[]> {
+  const replies = [];
+  for (const machine of site.fleet.serving)
+    replies.push(await site.sendTo(machine, ...line.split(" ")));
+  return replies;
+}
+
+function timedRuns(name: string): number {
+  const entries = site.fleet.serving.map(({ server }) => server!.resp.commands.byName(name)!);
+  return entries.reduce((sum, { latency }) => sum + (latency?.count ?? 0), 0);
+}
+
+test("fast commands are sampled if they are forwarded", async () => {
+  await sendToAll("HSET h f v");
+  expect(timedRuns("hset")).toBe(3);
+});
+
+test.each([
+  "set a 1",
+  "mset a 1 b 2",
+  "eval return(1) 1 a x",
+  "eval return(2) 2 a b",
+  "eval redis.call('incr','b') 1 a",
+  "fcall f 1 a x",
+])("%s is timed and logged once for each call", async (line) => {
+  const name = line.split(" ")[0]!;
+  await sendToAll("CONFIG SET slowlog-log-slower-than 0");
+  await sendToAll("CONFIG RESETSTAT");
+  await sendToAll("SLOWLOG RESET");
+  await sendToAll(line);
+  const entries = (await sendToAll("SLOWLOG GET")).flat() as string[][][];
+  const logged = entries.map((entry) => entry[3]!.join(" "));
+  expect(logged.filter((text) => !text.startsWith("SLOWLOG"))).toEqual([line, line, line]);
+  expect(timedRuns(name)).toBe(3);
+});
