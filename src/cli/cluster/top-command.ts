@@ -24,6 +24,7 @@ Examples:
 BUSY is the share of time that the node's main thread was busy. LAG is how far
 the node is behind the leader's Raft log, in bytes or seconds. In a sharded
 cluster, the ROLE "leader 2/6" means that the node leads two of six shards.
+The four busiest shards are listed, with their average load of about 15 seconds.
 Press q to quit.`;
 
 /** Adds `kvorum top` to the program. */
@@ -48,7 +49,11 @@ async function renderOnce(flags: HttpFlags, isJson: boolean): Promise<string> {
     return topScreen(sample, history, size).join("\n");
   }
   const { cluster, hotKeys } = sample;
-  return JSON.stringify({ cluster, nodes: Object.fromEntries(sample.stats), hotKeys }, null, 2);
+  const [nodes, shardLoads] = [
+    Object.fromEntries(sample.stats),
+    Object.fromEntries(sample.shardLoads),
+  ];
+  return JSON.stringify({ cluster, nodes, hotKeys, shardLoads }, null, 2);
 }
 
 async function watch(flags: HttpFlags): Promise<void> {

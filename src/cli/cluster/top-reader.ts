@@ -44,6 +44,8 @@ export interface TopSample {
   /** The startup progress of the nodes that are starting, by node ID. */
   readonly starts: ReadonlyMap<number, string>;
   readonly hotKeys: readonly TopHotKey[];
+  /** The commands per second by shard number. Empty if a node does not report them. */
+  readonly shardLoads: ReadonlyMap<number, number>;
   /** A cumulative histogram of write latency since startup: counts by upper bound in seconds. */
   readonly writes: ReadonlyMap<number, number>;
 }
@@ -52,6 +54,8 @@ export interface TopSample {
 interface TopNodeReply {
   readonly stats: TopNodeStats;
   readonly hotKeys: readonly TopHotKey[];
+  /** Undefined in earlier releases. */
+  readonly shards: readonly { readonly shard: number; readonly perSecond: number }[] | undefined;
   readonly buckets: StageBuckets;
 }
 
@@ -119,8 +123,14 @@ function sampleOf(
   for (const { key, perSecond } of found.flatMap(({ hotKeys }) => hotKeys)) {
     keys.set(key, (keys.get(key) ?? 0) + perSecond);
   }
+  const shardLoads = new Map<number, number>();
+  if (found.every(({ shards }) => shards !== undefined)) {
+    for (const { shard, perSecond } of found.flatMap(({ shards }) => shards!))
+      shardLoads.set(shard, (shardLoads.get(shard) ?? 0) + perSecond);
+  }
   return {
     cluster,
+    shardLoads,
     stats: new Map(found.map(({ stats }) => [stats.cluster.self, stats])),
     starts: new Map(
       [...replies].flatMap(([id, reply]) => (typeof reply === "string" ? [[id, reply]] : [])),
@@ -145,7 +155,8 @@ async function queryNode(address: ClientAddress): Promise<TopNodeReply | string 
       readBuckets(address),
     ]);
     const stats = state as unknown as TopNodeStats;
-    return { stats, hotKeys: hot["keys"] as TopHotKey[], buckets };
+    const shards = hot["shards"] as TopNodeReply["shards"];
+    return { stats, hotKeys: hot["keys"] as TopHotKey[], shards, buckets };
   } catch (error) {
     const isStarting = error instanceof DbError && error.code === "LOADING";
     return isStarting ? readReadiness(address, QUERY_MS_MAX).catch(() => null) : null;

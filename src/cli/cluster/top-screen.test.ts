@@ -50,6 +50,7 @@ function sampleOf(down: readonly number[], shardCount: number): TopSample {
     cluster,
     stats: new Map(up.map(({ id }) => [id, { ...figures, memory: { residentBytes: 2 ** 26 } }])),
     starts: new Map(),
+    shardLoads: new Map(shards.map(({ number }) => [number, number * 10])),
     hotKeys: Array.from({ length: 20 }, (_, at) => ({ key: `\x1b[2J${at}`, perSecond: 20 - at })),
     writes: new Map([
       [0.001, 90],
@@ -71,8 +72,8 @@ test("renders three running nodes", () => {
     "   2  127.0.0.1:7002  follower    100  25 %        2    17  64.0 MiB     0",
     "   3  127.0.0.1:7003  follower    100  25 %        2    17  64.0 MiB  12 s",
     "",
-    "SHARD  SLOTS  LEADER  NODES  TERM  ENTRIES",
-    "    1  0-99        1  1 2 3     4      500",
+    "SHARD  SLOTS  LEADER  NODES  TERM  ENTRIES  OPS/S",
+    "    1  0-99        1  1 2 3     4      500     10",
   ]);
   expect(lines).toHaveLength(24);
   expect(lines.every((line) => line.length <= 80)).toBe(true);
@@ -131,4 +132,11 @@ test("computes latency from the writes between two samples", () => {
 
 test("with several shards, the node table shows how many of them each node leads", () => {
   expect(topScreen(sampleOf([], 4), FRESH, SIZE)[4]).toMatch(/7001 {2}leader 1\/4 .* MiB +0$/);
+});
+
+test("lists the busiest shards, and no keys that are hardly used", () => {
+  const hotKeys = [{ key: "once", perSecond: 0.01 }];
+  const lines = topScreen({ ...sampleOf([], 9), hotKeys }, FRESH, SIZE);
+  expect(lines.slice(9, 13).map((line) => line.slice(-2))).toEqual(["60", "70", "80", "90"]);
+  expect(lines.slice(13)).toEqual(["and 5 more shards", ""]);
 });

@@ -8,6 +8,8 @@ import { transferLines } from "./transfer-text.ts";
 
 const BARS = "▁▂▃▄▅▆▇█";
 const SHARDS_MAX = 4;
+/** A key with fewer uses per second is not hot, even if no key has more. */
+const HOT_RATE_MIN = 0.1;
 
 const NODE_COLUMNS: readonly Column[] = [
   { heading: "NODE", side: "right" },
@@ -27,6 +29,7 @@ const SHARD_COLUMNS: readonly Column[] = [
   { heading: "NODES" },
   { heading: "TERM", side: "right" },
   { heading: "ENTRIES", side: "right" },
+  { heading: "OPS/S", side: "right" },
 ];
 
 /** The state that is carried over from earlier samples. */
@@ -148,8 +151,15 @@ function nodeRows({ cluster, stats, starts }: TopSample): string[][] {
   });
 }
 
-function shardRows({ cluster }: TopSample): string[][] {
-  return cluster.shards.slice(0, SHARDS_MAX).map((shard) => [
+/** Lists the busiest shards in the order of their numbers. */
+function shardRows({ cluster, shardLoads }: TopSample): string[][] {
+  const loadOf = ({ number }: TopCluster["shards"][number]) => shardLoads.get(number || 1);
+  const byLoad = cluster.shards.toSorted(
+    (left, right) => (loadOf(right) ?? 0) - (loadOf(left) ?? 0),
+  );
+  const busiest = new Set(byLoad.slice(0, SHARDS_MAX));
+  const shown = cluster.shards.filter((shard) => busiest.has(shard));
+  return shown.map((shard) => [
     // The first release has only one shard and does not report its number.
     String(shard.number || 1),
     slotsText(shard),
@@ -158,6 +168,7 @@ function shardRows({ cluster }: TopSample): string[][] {
     String(shard.term),
     // The reporting node has no commit index for a shard of which it has no replica.
     shard.nodes.includes(cluster.self) ? String(shard.commitIndex) : "-",
+    loadOf(shard)?.toFixed(0) ?? "-",
   ]);
 }
 
@@ -171,10 +182,8 @@ function slotsText({ firstSlot, lastSlot, slots }: TopCluster["shards"][number])
 
 /** Keys are arbitrary bytes, so terminal control characters are escaped. */
 function hotKeyLines({ hotKeys }: TopSample): string[] {
-  if (hotKeys.length === 0) return [];
-  const rows = hotKeys.map(({ key, perSecond }) => [
-    perSecond.toFixed(1),
-    quoted(Buffer.from(key)),
-  ]);
+  const hot = hotKeys.filter(({ perSecond }) => perSecond >= HOT_RATE_MIN);
+  if (hot.length === 0) return [];
+  const rows = hot.map(({ key, perSecond }) => [perSecond.toFixed(1), quoted(Buffer.from(key))]);
   return textTable([{ heading: "USES/S", side: "right" }, { heading: "HOT KEY" }], rows);
 }

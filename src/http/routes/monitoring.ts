@@ -76,9 +76,23 @@ const hotKeys = route({
       .default(10)
       .describe("The maximum number of keys"),
   }),
-  response: hotKeysSchema,
+  response: hotKeysSchema.and(
+    z.object({
+      shards: z
+        .array(z.object({ shard: z.int(), perSecond: z.number() }))
+        .describe("The recent rate of commands from this node's clients to each shard"),
+    }),
+  ),
   example: '"$URL/v1/hotkeys?count=3"',
-  run: (call) => localHotKeys(call, call.query.count),
+  run: async (call) => {
+    const hot = await localHotKeys(call, call.query.count);
+    const { server, cluster } = call.context;
+    const shards = server.node.report.shards().map(({ number, slots }) => ({
+      shard: number,
+      perSecond: cluster.node.loadStats.loads.commandsIn(slots),
+    }));
+    return { ...hot, shards };
+  },
 });
 
 /** The monitoring endpoints. */

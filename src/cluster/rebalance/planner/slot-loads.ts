@@ -52,6 +52,15 @@ export class SlotLoads {
     return this.#commands / Math.max(1, this.#seconds);
   }
 
+  /** Returns the commands per second in inclusive ranges of slots. */
+  commandsIn(ranges: readonly (readonly [first: number, last: number])[]): number {
+    if (this.#commands === 0) return 0;
+    let count = 0;
+    for (const [first, last] of ranges)
+      for (let slot = first; slot <= last; slot++) count += this.#counts[slot]!;
+    return count / Math.max(1, this.#seconds);
+  }
+
   rates(): SlotRates {
     const seconds = Math.max(1, this.#seconds);
     const hot: number[] = [];
