@@ -47,8 +47,9 @@ export async function requestJson<T>(method: string, path: string, body?: unknow
 
 async function send(method: string, path: string, body?: string): Promise<Response> {
   const request = { method, ...(body === undefined ? {} : { body }) };
-  const accept = { headers: { accept: "application/json" } };
-  const response = await fetch(path, { ...request, ...accept }).catch(() => {
+  // The node does not count the dashboard's requests as client traffic.
+  const headers = { accept: "application/json", "kvorum-client": "dashboard" };
+  const response = await fetch(path, { ...request, headers }).catch(() => {
     throw new ApiError("OFFLINE", "This node is not responding. Check that it is running.");
   });
   if (response.ok) return response;

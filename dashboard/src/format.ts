@@ -19,6 +19,12 @@ export function formatCount(value: number): string {
   return value < 1e9 ? `${formatShort(value / 1e6)}M` : `${formatShort(value / 1e9)}G`;
 }
 
+/** Formats a rate such as `1,200/s` or `0.3/s`. Only a rate of zero appears as `0/s`. */
+export function formatRate(value: number): string {
+  if (value > 0 && value < 0.1) return "<0.1/s";
+  return `${value < 10 ? formatShort(value) : formatCount(value)}/s`;
+}
+
 /** Formats a count with a noun, such as `1 node` or `3 nodes`. */
 export function pluralize(value: number, name: string): string {
   return `${formatCount(value)} ${name}${value === 1 ? "" : "s"}`;

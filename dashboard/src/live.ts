@@ -1,25 +1,9 @@
-// The dashboard's live data: the state that the node streams once per second, the status of that
-// connection, and the recent history of metrics.
+// The dashboard's live data: the state that the node streams once per second, and the status of
+// that connection.
 import { batch, computed, signal } from "@preact/signals";
 import { ApiError, requestJson } from "./api.ts";
 import type { StateReport } from "../../src/server/report/types.ts";
 
-/** The metrics that are charted over time. */
-export const CHARTED_METRICS = [
-  "commandsPerSecond",
-  "inputBytesPerSecond",
-  "outputBytesPerSecond",
-  "loopBusyRatio",
-  "residentBytes",
-  "dataBytes",
-  "clients",
-] as const;
-type ChartedMetric = (typeof CHARTED_METRICS)[number];
-
-/** One array per metric, all of equal length. */
-export type History = Readonly<Record<"atMs" | ChartedMetric, readonly number[]>>;
-
-const HISTORY_MAX = 900;
 const RETRY_MS = 1500;
 /** Without an event for this long, the connection counts as lost even if it is still open. */
 const STREAM_TIMEOUT_MS = 5000;
@@ -33,8 +17,6 @@ export const state = signal<StateReport | null>(null);
 export const connectionStatus = signal<"connecting" | "live" | "lost" | "refused">("connecting");
 /** When the last state arrived, by the browser's clock, or 0 before the first one. */
 export const lastStateAtMs = signal(0);
-/** The cluster-wide metrics of the last 15 minutes. */
-export const history = signal<History>(emptyHistory());
 /** The node that serves this dashboard. */
 export const self = computed(() => state.value?.cluster.nodes.find(({ isSelf }) => isSelf) ?? null);
 
@@ -51,11 +33,9 @@ export function subscribeToState(): void {
     resetTimeout();
     const next = JSON.parse(event.data) as StateReport;
     batch(() => {
-      if (connectionStatus.value !== "live") void loadHistory();
       connectionStatus.value = "live";
       lastStateAtMs.value = Date.now();
       state.value = next;
-      history.value = withState(history.value, next);
     });
   });
   source.addEventListener("error", () => void retry());
@@ -99,29 +79,4 @@ async function isStateForbidden(): Promise<boolean> {
   } catch (error) {
     return error instanceof ApiError && error.code === "NOPERM";
   }
-}
-
-/** Loads the history that the node recorded before the stream connected. */
-async function loadHistory(): Promise<void> {
-  try {
-    const past = await requestJson<History>("GET", "/v1/history?of=cluster");
-    history.value = past;
-  } catch {
-    // The charts then start without the earlier history.
-  }
-}
-
-function emptyHistory(): History {
-  return Object.fromEntries(
-    ["atMs", ...CHARTED_METRICS].map((name) => [name, []]),
-  ) as unknown as History;
-}
-
-function withState(past: History, next: StateReport): History {
-  const now: Readonly<Record<"atMs" | ChartedMetric, number>> = { atMs: next.atMs, ...next.totals };
-  const columns = Object.entries(past).map(([name, values]) => [
-    name,
-    [...values.slice(1 - HISTORY_MAX), now[name as ChartedMetric]],
-  ]);
-  return Object.fromEntries(columns) as History;
 }

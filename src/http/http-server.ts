@@ -3,8 +3,8 @@
 import fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from "fastify";
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
-import type { ServerReport } from "../server/core/server-options.ts";
 import { ChangeStreams } from "./change-streams.ts";
+import { ChartRecorder } from "./chart-recorder.ts";
 import { HttpSessionPool, type RequestUser } from "./http-session-pool.ts";
 import { beginEvents, isEventSource, problemEvent } from "./event-streams.ts";
 import { apiHeaders, guard } from "./guard.ts";
@@ -26,6 +26,17 @@ import { serveUpstash, UPSTASH_METHODS } from "./upstash/endpoint.ts";
 import { isUpstashUrl, UPSTASH_PATH, upstashFailure } from "./upstash/errors.ts";
 import { stateReport } from "../server/report/state-report.ts";
 
+/** The groups of endpoints that are for operators, and so do not count as client traffic. */
+const OPERATOR_GROUPS: ReadonlySet<string> = new Set([
+  "Cluster",
+  "Performance",
+  "Monitoring",
+  "Node",
+  "Users",
+  "Health",
+  "Login",
+]);
+
 /** Options of {@link HttpServer.open}. */
 export interface HttpOptions extends Pick<
   HttpContext,
@@ -41,13 +52,15 @@ export interface HttpOptions extends Pick<
   readonly pages: string;
   /** Where each setting was set at startup, by its CONFIG name. */
   readonly sources: ReadonlyMap<string, string>;
-  readonly report: ServerReport;
+  readonly report: HttpContext["server"]["report"];
 }
 
 /** Serves the endpoints and the dashboard on an {@link HttpPort}. */
 export class HttpServer {
   readonly #options: HttpOptions;
   readonly #context: HttpContext;
+  /** The context for operators and the dashboard, which has its own sessions. */
+  readonly #operatorContext: HttpContext;
   readonly #app: FastifyInstance;
   /** The users of requests that were authenticated before their body was read. */
   readonly #users = new WeakMap<FastifyRequest, { readonly name: RequestUser }>();
@@ -64,6 +77,7 @@ export class HttpServer {
       sessionPool: new HttpSessionPool(server),
       logins: new Logins(server, options.certificateNameOf ?? null),
       recorder: new HistoryRecorder(server),
+      charts: new ChartRecorder(server),
       settings: new SettingSources(server, options.sources),
       streams: new StateStreams(server.scheduler, () => stateReport(server)),
       messages: new MessageStreams(),
@@ -72,6 +86,7 @@ export class HttpServer {
       routes: allRoutes,
       isShuttingDown: () => this.#isShuttingDown,
     };
+    this.#operatorContext = { ...this.#context, sessionPool: new HttpSessionPool(server, false) };
     this.#app = this.#makeApp();
   }
 
@@ -108,6 +123,8 @@ export class HttpServer {
     deadline.cancel();
     await this.#app.close();
     this.#context.sessionPool.close();
+    this.#operatorContext.sessionPool.close();
+    this.#context.charts.close();
     this.#context.recorder.close();
   }
 
@@ -137,7 +154,7 @@ export class HttpServer {
   }
 
   #add(app: FastifyInstance, route: HttpRoute): void {
-    const context = this.#context;
+    const isForOperators = OPERATOR_GROUPS.has(route.group);
     const defaultQuery = route.query?.parse({});
     const isOpen = this.#isOpen(route);
     const allowsLargeBody = route.body !== undefined && !isOpen;
@@ -148,6 +165,8 @@ export class HttpServer {
       // Authenticate first, so that an anonymous client cannot send a large body.
       ...(allowsLargeBody ? { onRequest: (request) => this.#authenticate(request) } : {}),
       handler: async (request, reply) => {
+        const isOperator = isForOperators || request.headers["kvorum-client"] === "dashboard";
+        const context = isOperator ? this.#operatorContext : this.#context;
         let user: RequestUser = null;
         if (allowsLargeBody) user = this.#users.get(request)!.name;
         else if (!isOpen) {

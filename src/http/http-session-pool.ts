@@ -28,9 +28,12 @@ interface SharedSession {
 export class HttpSessionPool {
   readonly #server: RespServer;
   readonly #shared = new Map<string, SharedSession>();
+  readonly #isMetered: boolean;
   #idleTimer: Timer | null = null;
 
-  constructor(server: RespServer) {
+  /** @param isMetered Whether the requests count as client traffic. */
+  constructor(server: RespServer, isMetered = true) {
+    this.#isMetered = isMetered;
     this.#server = server;
   }
 
@@ -78,6 +81,7 @@ export class HttpSessionPool {
     void client.callAll([["HELLO", String(protocol)], ...select]).catch(() => {
       // The session was closed immediately, and the next command fails for the same reason.
     });
+    if (this.#isMetered) client.startMetering();
     return client;
   }
 

@@ -7,6 +7,7 @@ import type { Network } from "../platform/network.ts";
 import type { SettingSources } from "./setting-sources.ts";
 import type { StateStreams } from "./state-streams.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
+import type { ChartRecorder } from "./chart-recorder.ts";
 import type { ChangeStreams } from "./change-streams.ts";
 import type { HttpSessionPool, RequestUser, RespVersion } from "./http-session-pool.ts";
 import type { Logins } from "./logins.ts";
@@ -50,6 +51,7 @@ export interface HttpContext {
   readonly logins: Logins;
   readonly recorder: HistoryRecorder;
   readonly settings: SettingSources;
+  readonly charts: ChartRecorder;
   readonly streams: StateStreams;
   readonly messages: MessageStreams;
   readonly changes: ChangeStreams;

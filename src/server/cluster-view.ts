@@ -166,6 +166,7 @@ export class ClusterView {
     const { node } = this.#cluster;
     return {
       bytes: node.wal.segmentCount * node.wal.options.segmentBytes,
+      usedBytes: node.wal.usedBytes,
       segments: node.wal.segmentCount,
       writes: node.wal.nextSequence,
       writtenBytes: node.replicas.log.appendedBytes,

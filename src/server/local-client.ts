@@ -11,7 +11,8 @@ import {
   type ReadConsistency,
   DEFAULT_READ_CONSISTENCY,
 } from "../replica/reads/read-consistency.ts";
-import { type ErrorCause, SessionState } from "./core/session-state.ts";
+import type { Session } from "./core/session.ts";
+import type { ErrorCause } from "./core/session-state.ts";
 
 /** The most bytes passed to the session at a time, as in a socket read. */
 const READ_BYTES_MAX = 256 * 1024;
@@ -153,7 +154,7 @@ export class LocalClient {
   readonly #connection: LocalConnection;
   readonly #reader = new ReplyReader();
   readonly #waiters = new Fifo<LocalReplyWaiter>();
-  readonly #state: SessionState;
+  readonly #session: Session;
   /** The sequence number of the next reply. */
   #nextReplySequence = 0;
   readonly #causes = new Map<number, ErrorCause>();
@@ -184,7 +185,7 @@ export class LocalClient {
       throw new DbError("MAX_CLIENTS", "the node has reached its maxclients limit");
     }
     this.#connection.handler = session;
-    this.#state = session.state;
+    this.#session = session;
     session.state.readConsistency = options.readConsistency ?? DEFAULT_READ_CONSISTENCY;
     session.state.causes = this.#causes;
     session.state.isInProcess = true;
@@ -197,6 +198,11 @@ export class LocalClient {
       this.close();
       throw new DbError("NO_SUCH_USER", "the user does not exist or is disabled");
     }
+  }
+
+  /** Counts the further commands as client traffic. By default, they are the node's own. */
+  startMetering(): void {
+    this.#session.startMetering();
   }
 
   /** True while commands can be sent. */
@@ -214,7 +220,7 @@ export class LocalClient {
    * a retry matches even if it sends different commands.
    */
   bindTokensTo(request: Uint8Array): void {
-    this.#state.requestFingerprint = request;
+    this.#session.state.requestFingerprint = request;
   }
 
   /** Sends a command and resolves with its reply, which may be an error reply. */

@@ -125,7 +125,9 @@ export interface ValuesView {
 
 /** Statistics of the write-ahead log (WAL). */
 export interface WalStatsView {
+  /** The capacity of the segments, and the part of it that has been written. */
   readonly bytes: number;
+  readonly usedBytes: number;
   readonly segments: number;
   /** The sequence number of the next WAL frame, which serves as a count of writes. */
   readonly writes: number;

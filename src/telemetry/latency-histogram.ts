@@ -21,6 +21,39 @@ export class LatencyHistogram {
   count = 0;
   /** The total duration of the recorded runs. */
   sumUsec: number = WIDE_ZERO;
+  /** The counts and their total at the last call of {@link packNew}. */
+  #packed: Float64Array | null = null;
+  #packedCount = 0;
+
+  /**
+   * Merges what the histograms have recorded since the previous call, into buckets of twice the
+   * width. Returns the index of the first bucket and the counts from there on, or an empty array.
+   */
+  static packNew(histograms: readonly LatencyHistogram[]): number[] {
+    const sums: (number | undefined)[] = [];
+    for (const histogram of histograms) {
+      if (histogram.count === histogram.#packedCount) continue;
+      const counts = histogram.#counts;
+      const packed = (histogram.#packed ??= new Float64Array(counts.length));
+      for (let step = 0; step < counts.length; step++) {
+        const runs = counts[step]! - packed[step]!;
+        const wide = Math.ceil(step / 2);
+        if (runs > 0) sums[wide] = (sums[wide] ?? 0) + runs;
+      }
+      packed.set(counts);
+      histogram.#packedCount = histogram.count;
+    }
+    const first = sums.findIndex((runs) => runs !== undefined);
+    return first < 0 ? [] : [first, ...Array.from(sums.slice(first), (runs) => runs ?? 0)];
+  }
+
+  /** Adds a result of {@link packNew}, which has no total duration. */
+  addPacked([first = 0, ...counts]: readonly number[]): void {
+    for (const [at, runs] of counts.entries()) {
+      this.#counts[Math.min(2 * (first + at), this.#counts.length - 1)]! += runs;
+      this.count += runs;
+    }
+  }
 
   /** Records `runs` runs that each took `usec` microseconds. */
   record(usec: number, runs: number = 1): void {

@@ -182,6 +182,11 @@ export class Wal {
     return this.#queue.fits(bytes);
   }
 
+  /** The bytes that were written to the current segments, without their preallocated space. */
+  get usedBytes(): number {
+    return this.#segments.all.reduce((sum, { position }) => sum + position, 0);
+  }
+
   /** The number of segments that are currently part of the WAL. */
   get segmentCount(): number {
     return this.#segments.all.length;

@@ -72,7 +72,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
   test("opens without a login and reports a healthy cluster", async () => {
     await seen("The cluster is healthy.");
     await seen(/^Leader$/);
-    expect(await tab.page.locator("canvas").count()).toBe(4);
+    await expect.poll(() => tab.page.locator("canvas").count(), POLL_OPTIONS).toBe(7);
     // Nodes without a zone or host label are not grouped.
     expect(await tab.page.locator("tr.site").count()).toBe(0);
     expect(tab.problems).toEqual([]);
@@ -106,7 +106,22 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     expect(await mostClients("")).toBeLessThan(10);
     for (const client of clients) client.close();
     await seen(/^Node \d uptime$/);
-    await seen(/^node \d: \d+% busy$/);
+    await seen(/^busiest: node \d$/);
+    expect(tab.problems).toEqual([]);
+  });
+
+  test("lists the errors of another node's clients, but not those of the dashboard", async () => {
+    await fetch(`${urlOf(leader)}v1/command`, {
+      method: "POST",
+      headers: { "kvorum-client": "dashboard" },
+      body: JSON.stringify({ command: ["EVALSHA", "0".repeat(40), "0"] }),
+    });
+    await cluster.send((leader + 1) % 3, "EVAL", "return {err='SECRET x'}", "0");
+    const errors = tab.page.getByRole("region", { name: "Errors by code" });
+    await tab.page.getByLabel("Time range").selectOption("24h");
+    await seen("Each point is the peak of 1 min 36 s.");
+    await errors.getByRole("row", { name: /^OTHER Client 1 / }).waitFor();
+    expect(await errors.innerText()).not.toMatch(/NOSCRIPT|SECRET/);
     expect(tab.problems).toEqual([]);
   });
 

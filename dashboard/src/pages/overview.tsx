@@ -1,11 +1,22 @@
 // The Overview page: cluster health, key metrics, charts, nodes, shards and backups.
 import { alertsOf } from "../alerts.ts";
-import { formatCount, pluralize, formatPercent, formatSize, formatDuration } from "../format.ts";
+import {
+  formatCount,
+  pluralize,
+  formatPercent,
+  formatRate,
+  formatSize,
+  formatDuration,
+} from "../format.ts";
 import type { StateReport, ClusterTotals } from "../../../src/server/report/types.ts";
-import { history, connectionStatus, state } from "../live.ts";
+import { connectionStatus, state } from "../live.ts";
 import { AlertList } from "../components/alert-list.tsx";
 import { BackupTable } from "../components/backups.tsx";
 import { Chart } from "../components/chart.tsx";
+import { ChartGroup, useCharts } from "../components/chart-group.tsx";
+import { ErrorTable, type Figure, Figures, trafficFigures } from "../components/client-traffic.tsx";
+import { LatencyChart } from "../components/latency-chart.tsx";
+import type { ChartsReport } from "../../../src/telemetry/charts.ts";
 import { Icon } from "../components/icon.tsx";
 import { NodeTable, ShardTable } from "../components/cluster-tables.tsx";
 import { NoState } from "../components/no-state.tsx";
@@ -19,8 +30,7 @@ export function Overview() {
   return (
     <div class="stack">
       {connectionStatus.value === "live" && <Health state={now} />}
-      <KeyMetrics state={now} />
-      <Charts isSingleNode={nodes.length === 1} />
+      <Metrics state={now} />
       <section class="panel">
         <header>
           <h2>Nodes</h2>
@@ -66,47 +76,52 @@ function Health({ state: now }: { state: StateReport }) {
   return <AlertList alerts={alerts} />;
 }
 
-function KeyMetrics({ state: now }: { state: StateReport }) {
+function Metrics({ state: now }: { state: StateReport }) {
+  const loaded = useCharts();
   const { totals, cluster } = now;
   const isSingleNode = cluster.nodes.length === 1;
-  const busy = `${formatPercent(totals.loopBusyRatio)} busy`;
-  const metrics: readonly (readonly [string, string, string])[] = [
-    ["Keys", formatCount(now.keys), hitNote(totals)],
-    [
-      "Commands",
-      `${formatCount(totals.commandsPerSecond)}/s`,
-      isSingleNode ? `event loop ${busy}` : `node ${totals.busiestNode}: ${busy}`,
-    ],
+  const isCurrent = loaded.failure === null && connectionStatus.value === "live";
+  const current = isCurrent ? (loaded.data?.charts ?? null) : null;
+  const traffic = trafficFigures(current);
+  const isServing = Boolean(current?.latest.succeeded) && !traffic.some(([, , , isBad]) => isBad);
+  const figures: readonly Figure[] = [
+    ...traffic,
     ["Clients", formatCount(totals.clients), `${totals.waitingClients} blocked`],
+    ["Keys", formatCount(now.keys), "in all databases"],
+    ["Hit rate", isServing ? hitRate(totals) : "–", "of reads since startup"],
+    [
+      "Event loop",
+      formatPercent(totals.loopBusyRatio),
+      isSingleNode ? "busy" : `busiest: node ${totals.busiestNode}`,
+    ],
     ["Data in memory", formatSize(totals.dataBytes), limitNote(now)],
-    ["Raft log size", formatSize(totals.logBytes), `on ${pluralize(totals.nodes.length, "node")}`],
+    ["Write-ahead log", formatSize(totals.logBytes), "recent writes on disk"],
     [`Node ${cluster.self} uptime`, formatDuration(now.uptimeSeconds), snapshotNote(now)],
   ];
   return (
-    <section aria-label="Metrics">
-      <dl class="figures">
-        {metrics.map(([name, value, note]) => (
-          <div key={name}>
-            <dt>{name}</dt>
-            <dd>{value}</dd>
-            <dd class="note">{note}</dd>
-          </div>
-        ))}
-      </dl>
-      {!isSingleNode && <p class="note counted">{coverageNote(now)}</p>}
-    </section>
+    <>
+      <section aria-label="Metrics">
+        <Figures figures={figures} />
+        {!isSingleNode && <p class="note counted">{coverageNote(now, current?.missing ?? [])}</p>}
+      </section>
+      <ChartGroup loaded={loaded}>
+        {(data) => <Charts data={data} isSingleNode={isSingleNode} />}
+      </ChartGroup>
+    </>
   );
 }
 
 /** States which nodes the totals include, so that a partial sum is not mistaken for the whole. */
-function coverageNote({ totals, cluster }: StateReport): string {
-  const missing = cluster.nodes.map(({ id }) => id).filter((id) => !totals.nodes.includes(id));
-  const all = cluster.nodes.length;
+function coverageNote({ totals, cluster }: StateReport, withoutTraffic: readonly number[]): string {
+  const ids = cluster.nodes.map(({ id }) => id);
+  const missing = ids.filter((id) => !totals.nodes.includes(id));
+  const partial = withoutTraffic.filter((id) => !missing.includes(id));
   const included =
     missing.length === 0
-      ? `all ${all} nodes`
-      : `${all - missing.length} of ${all} nodes (no data from node ${missing.join(", ")})`;
-  return `Metrics are summed over ${included}. Each key counts once, but sizes include all replicas.`;
+      ? `all ${ids.length} nodes`
+      : `${ids.length - missing.length} of ${ids.length} nodes (no data from node ${missing.join(", ")})`;
+  const except = partial.length === 0 ? "" : `, without the commands of node ${partial.join(", ")}`;
+  return `Metrics are summed over ${included}${except}. Each key counts once, but sizes include all replicas.`;
 }
 
 function limitNote({ totals: { fullest }, cluster, memory }: StateReport): string {
@@ -121,49 +136,58 @@ function snapshotNote({ snapshot, atMs }: StateReport): string {
   return `snapshot ${formatDuration((atMs - snapshot.lastAtMs) / 1000)} ago`;
 }
 
-function hitNote({ hits, misses }: ClusterTotals): string {
-  return hits + misses === 0 ? "no reads yet" : `${formatPercent(hits / (hits + misses))} hit rate`;
+function hitRate({ hits, misses }: ClusterTotals): string {
+  return hits + misses === 0 ? "–" : formatPercent(hits / (hits + misses));
 }
 
-function Charts({ isSingleNode }: { isSingleNode: boolean }) {
-  const { atMs, ...past } = history.value;
+function Charts({ data, isSingleNode }: { data: ChartsReport; isSingleNode: boolean }) {
   return (
-    <section class="charts" aria-label="The last 15 minutes">
+    <>
       <Chart
         title="Throughput"
-        atMs={atMs}
-        format={(value) => `${formatCount(value)}/s`}
+        data={data}
+        format={formatRate}
         least={10}
-        lines={[{ label: "Commands", values: past.commandsPerSecond }]}
+        lines={{ highest: "succeeded", ...(data.stepMs > 1000 && { lowest: "succeededMin" }) }}
       />
       <Chart
+        title="Errors"
+        data={data}
+        format={formatRate}
+        least={4}
+        lines={{ client: "clientErrors", cluster: "clusterErrors" }}
+      />
+      <LatencyChart data={data} of="reply" />
+      <Chart
+        title="Commands waiting for more than 1 s"
+        data={data}
+        format={formatCount}
+        least={4}
+        lines={{ waiting: "waiting" }}
+      />
+      <ErrorTable data={data} />
+      <Chart
         title={isSingleNode ? "Event loop utilization" : "Event loop utilization (busiest node)"}
-        atMs={atMs}
-        format={formatPercent}
-        least={0.2}
-        lines={[{ label: "Busy", values: past.loopBusyRatio }]}
+        data={data}
+        format={(permille) => formatPercent(permille / 1000)}
+        least={200}
+        lines={{ busy: "busyPermille" }}
       />
       <Chart
         title="Network traffic"
-        atMs={atMs}
+        data={data}
         format={(value) => `${formatSize(value)}/s`}
         isBytes
         least={1024}
-        lines={[
-          { label: "in", values: past.inputBytesPerSecond },
-          { label: "out", values: past.outputBytesPerSecond },
-        ]}
+        lines={{ in: "inputBytes", out: "outputBytes" }}
       />
       <Chart
         title="Memory"
-        atMs={atMs}
+        data={data}
         format={formatSize}
         isBytes
-        lines={[
-          { label: "resident", values: past.residentBytes },
-          { label: "data", values: past.dataBytes },
-        ]}
+        lines={{ resident: "residentBytes", data: "dataBytes" }}
       />
-    </section>
+    </>
   );
 }

@@ -3,9 +3,16 @@
 import { useState } from "preact/hooks";
 import { requestJson, type Bytes } from "../api.ts";
 import { toText } from "../bytes.ts";
-import { formatTime, formatCount, formatPercent, formatDuration, formatMicros } from "../format.ts";
-import { commandSample, writeSample } from "../latency.ts";
+import {
+  formatTime,
+  formatCount,
+  formatPercent,
+  formatDuration,
+  formatMicros,
+  formatRate,
+} from "../format.ts";
 import { state } from "../live.ts";
+import { ChartGroup, useCharts } from "../components/chart-group.tsx";
 import { Confirm } from "../components/dialog.tsx";
 import {
   addressOf,
@@ -20,7 +27,7 @@ import { Table } from "../components/table.tsx";
 import { Text } from "../components/text.tsx";
 import { runWithToast } from "../components/toast.tsx";
 import { navigate, route } from "../router.ts";
-import type { CommandCounts, StageBuckets } from "../../../src/server/report/types.ts";
+import type { CommandCounts } from "../../../src/server/report/types.ts";
 
 /** The maximum number of characters of a name or command that a row shows. */
 const TEXT_MAX = 80;
@@ -91,27 +98,21 @@ interface Stage extends ReportedPercentiles {
 
 interface WritesResponse {
   readonly stages: readonly Stage[];
-  readonly buckets: StageBuckets;
 }
 
 function Latency({ node }: NodeSelection) {
+  const charts = useCharts(node);
   const writes = useGathered<WritesResponse>("writes", node);
   const commands = useGathered<CommandsResponse>("commands", node);
   return (
     <>
-      <section class="charts" aria-label="Latency over time">
-        <LatencyChart title="Write latency" node={node} data={writes.data} sampleOf={writeSample} />
-        <LatencyChart
-          title="Execution time"
-          node={node}
-          data={commands.data}
-          sampleOf={commandSample}
-        />
-        <p class="note">
-          Each point covers the 5 seconds before it. Points are collected while this page is open. A
-          gap means that nothing was measured, or that a node went down or restarted.
-        </p>
-      </section>
+      <ChartGroup loaded={charts}>
+        {(data) =>
+          (["reply", "write", "run"] as const).map((of) => (
+            <LatencyChart key={of} data={data} of={of} />
+          ))
+        }
+      </ChartGroup>
       <Stages loaded={writes} />
       <Commands loaded={commands} />
     </>
@@ -226,14 +227,14 @@ function HotKeys({ node }: NodeSelection) {
         ) : (
           <Table
             hasCards
-            columns={["Key", "Nodes", "#Database", "#Commands/s", "#Share"]}
+            columns={["Key", "Nodes", "#Database", "#Commands", "#Share"]}
             rows={keys.map((hot) => [
               <span key="key" class="code">
                 <Text value={hot.key} max={TEXT_MAX} />
               </span>,
               hot.nodes.length === 1 ? nodeName(hot.nodes[0]!) : hot.nodes.join(", "),
               hot.database,
-              formatCount(hot.perSecond),
+              formatRate(hot.perSecond),
               formatPercent(hot.accesses / Math.max(accesses, 1)),
             ])}
           />

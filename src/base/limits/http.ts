@@ -22,6 +22,8 @@ export type HttpLimit =
   | "analysisSessions"
   | "httpSessionsMax"
   | "httpSessionIdleMs"
+  | "chartPointsMax"
+  | "timedRequestsPerSecond"
   | "httpNodeReplyMs"
   | "httpNodeReplyBytesMax"
   | "revokedLoginsMax";
@@ -138,7 +140,9 @@ export const httpLimits: Record<HttpLimit, Limit> = {
   httpSessionsMax: {
     value: 1_000,
     unit: "number",
-    description: "Sessions that are kept in memory. The requests of one user share sessions.",
+    description:
+      "Sessions that are kept in memory for applications, and as many for operators. The " +
+      "requests of one user share sessions.",
     whenExceeded: "An idle session is closed, and is created again when it is needed.",
   },
   httpSessionIdleMs: {
@@ -146,6 +150,18 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     unit: "ms",
     description: "Time for which an unused session is kept in memory.",
     whenExceeded: "The session is closed.",
+  },
+  chartPointsMax: {
+    value: 900,
+    unit: "number",
+    description: "Points in each time range of the charts. All ranges take 1.2 MiB per node.",
+    whenExceeded: "The oldest point is dropped.",
+  },
+  timedRequestsPerSecond: {
+    value: 1_000,
+    unit: "number",
+    description: "Requests or pipelines per second that a node times for the latency chart.",
+    whenExceeded: "From the next second on, a sample of about this size is timed.",
   },
   httpNodeReplyMs: {
     value: 2_000,

@@ -22,6 +22,13 @@ import {
 import { throwIfError, Problem } from "../problem.ts";
 import { pathParameter, route, type HttpRoute } from "../route.ts";
 import { localClients, killLocalClient, slowEntrySchema, localSlowLog } from "./admin.ts";
+import { VIEW_CLUSTER_PERMISSION } from "./cluster.ts";
+import {
+  CHART_METRICS,
+  CHART_RANGES,
+  type ChartRange,
+  type ChartsReport,
+} from "../../telemetry/charts.ts";
 import { HOT_KEYS_MAX, localHotKeys, hotKeysSchema, METRICS_PERMISSION } from "./monitoring.ts";
 import { bucketsOfMetrics, countsOfInfo } from "../../server/report/legacy-reports.ts";
 import { stageBuckets } from "../../server/report/state-report.ts";
@@ -265,6 +272,59 @@ const killClient = route({
   },
 });
 
+const errorTotals = z.array(
+  z.object({
+    code: z.string(),
+    kind: z.enum(["cluster", "client", "redirect"]),
+    count: z.number(),
+    lastAtMs: z.number(),
+  }),
+);
+
+function metricsOf<T extends z.ZodType>(value: T) {
+  const shape = Object.fromEntries(CHART_METRICS.map((name) => [name, value]));
+  return z.object(shape as Record<(typeof CHART_METRICS)[number], T>);
+}
+
+const chartsSchema: z.ZodType<ChartsReport> = z.object({
+  stepMs: z.number(),
+  atMs: z.array(z.number()).describe("The Unix time at which each point starts"),
+  series: metricsOf(z.array(z.number().nullable())),
+  errors: errorTotals.describe("The errors in the range"),
+  recentErrors: errorTotals.describe("The errors in the last 10 seconds"),
+  latest: metricsOf(z.number().nullable()).describe("The last second"),
+  missing: z.array(z.number()).describe("IDs of the nodes whose clients are not in `latest`"),
+});
+
+const charts = route({
+  method: "GET",
+  path: "/v1/charts",
+  group,
+  summary: "Get the throughput, errors and latency of clients for up to 24 hours",
+  notes:
+    "Rates are per second, and percentiles are in microseconds. A point has the highest value " +
+    "of any second in its step (`succeededMin` has the lowest), or null if nothing was measured. " +
+    "`charts` is null if the selected node does not respond or runs an earlier release.",
+  query: query.extend({
+    range: z
+      .enum(Object.keys(CHART_RANGES) as ChartRange[])
+      .default("15m")
+      .describe("The time range, which ends now"),
+  }),
+  permissionCheck: VIEW_CLUSTER_PERMISSION,
+  response: z.object({ charts: chartsSchema.nullable() }),
+  example: '"$URL/v1/charts?range=1h"',
+  run: async (call) => {
+    const { node, range } = call.query;
+    if (node === undefined) return { charts: call.context.charts.cluster.report(range) };
+    const own = { charts: call.context.charts.node.report(range) };
+    const { results } = await gather(call, own, (other) =>
+      other.json(`/v1/charts?node=self&range=${range}`, z.object({ charts: chartsSchema })),
+    );
+    return results[0]?.value ?? { charts: null };
+  },
+});
+
 function withNode<T extends object>(node: number, all: readonly T[]): (T & { node: number })[] {
   return all.map((each) => Object.assign({ node }, each));
 }
@@ -277,4 +337,5 @@ export const performanceRoutes: readonly HttpRoute[] = [
   slowLog,
   clients,
   killClient,
+  charts,
 ];

@@ -30,7 +30,6 @@ import { loadScripts, scriptEngine } from "../../lua/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
-import type { ReplyTarget } from "../reply-target.ts";
 import { WriteMeter } from "../write-memory/write-meter.ts";
 import { Effects } from "./effects.ts";
 import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
@@ -280,7 +279,7 @@ export class ScriptRunner {
     at: number,
     position: number,
     pass: BatchPass,
-    target: ReplyTarget,
+    target: EffectsRecorder["target"],
   ): PassStop | null {
     const { bytes, view } = buffer;
     const { settings, aborted, entry, messages } = pass;

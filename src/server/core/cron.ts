@@ -3,6 +3,7 @@
 import { LatencyHistogram } from "../../telemetry/latency-histogram.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { Evidence } from "../report/health/evidence.ts";
+import { ClientTraffic } from "./client-traffic.ts";
 import type { RespServer } from "./resp-server.ts";
 import { StalledSessions } from "./stalled-sessions.ts";
 
@@ -42,6 +43,7 @@ export class ServerCron {
   /** The longest stall of the event loop in each second. */
   readonly stalls: LatencyHistogram = new LatencyHistogram();
   readonly evidence: Evidence;
+  readonly traffic: ClientTraffic = new ClientTraffic();
   readonly #server: RespServer;
   readonly #stalled = new StalledSessions();
   #timer: Timer | null = null;
@@ -68,6 +70,7 @@ export class ServerCron {
       const now = trafficCountersOf(this.#server);
       this.#scheduleTick(now);
       this.#measure(before, now);
+      this.traffic.endInterval(this.#server, Math.round(now.atMs - before.atMs));
       const { node, parts, systemData, level } = this.#server;
       const stalls = node.takeStalls();
       this.stalls.record(stalls.loopMs * 1000);

@@ -78,6 +78,7 @@ export class SessionOutput {
     const session = this.#session;
     const { server, closed, isEnding, state } = session;
     if (this.#first !== null || closed || isEnding || state.repliesOff) return;
+    session.meter?.onSend();
     const sent = session.connection.writeNow(writer.bytes, writer.length);
     if (sent === 0) return;
     server.stats.outputBytes += sent;
@@ -127,6 +128,7 @@ export class SessionOutput {
     this.#first = null;
     this.#more = null;
     if (session.closed) return;
+    session.meter?.onSend();
     let flowing = true;
     if (more === null) flowing = this.#write(first);
     else {

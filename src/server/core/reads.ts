@@ -30,7 +30,7 @@ export function readNow(
   const { writer } = server;
   entry.calls++;
   server.readAhead.request();
-  const from = writer.length;
+  const { length: from, errors } = writer;
   try {
     if (entry.isFast) runFast(server, entry, context, args);
     else runTimed(session, entry, context, args);
@@ -42,6 +42,7 @@ export function readNow(
     writer.error(CORRUPT_VALUE_ERROR);
   }
   if (writer.length - from > server.replies.batchBytesMax) session.output.rejectIfTooLong(from);
+  if (writer.errors !== errors) session.meter?.checkReply(from);
 }
 
 /** Runs a constant-time read. Only a sample of these reads is timed, for statistics. */

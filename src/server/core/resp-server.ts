@@ -261,6 +261,7 @@ export class RespServer {
   handleConnection(connection: Connection, isClusterPort: boolean): ConnectionHandler {
     const session = this.accept(connection, isClusterPort);
     if (session !== null) session.state.onMainPort = !isClusterPort;
+    session?.startMetering();
     return session ?? REJECTED_HANDLER;
   }
 

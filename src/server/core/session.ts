@@ -10,6 +10,7 @@ import type { RespWriter } from "../../resp/writer.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { masterScopeOf } from "./cluster-masters.ts";
 import { admit } from "./admission.ts";
+import { SessionMeter } from "./client-traffic.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import { Dispatch, type DispatchResult, type FinalDispatch } from "./feature.ts";
 import type { RespServer } from "./resp-server.ts";
@@ -55,6 +56,10 @@ export class Session implements ConnectionHandler, ReplyTarget {
   /** Whether the session ignores further input, and closes once all replies have been sent. */
   isEnding = false;
   readonly order: ReplyOrder = new ReplyOrder();
+  /** Null if the session does not count as client traffic, as for the dashboard's requests. */
+  meter: SessionMeter | null = null;
+  /** The writer's error count when `openReplies` was last called. */
+  #errorsBefore = 0;
   #closed = false;
   /** Whether and when the client closed its sending side. */
   #inputEnded = false;
@@ -96,12 +101,19 @@ export class Session implements ConnectionHandler, ReplyTarget {
     return this.#input.length;
   }
 
+  /** Counts the session's further commands as client traffic. */
+  startMetering(): void {
+    this.meter = new SessionMeter(this);
+  }
+
   onData(bytes: Uint8Array, view: DataView, length: number): void {
     if (this.#closed || this.isEnding) return;
     this.state.lastInteractionMs = this.server.clock.monotonicMs();
     this.state.inputBytes += length;
     this.server.noteRead(length);
+    const isTimed = this.meter?.beforeRead() === true;
     this.#input.receive(bytes, view, length);
+    if (isTimed) this.meter?.afterTimedRead();
   }
 
   onDrain(): void {
@@ -134,6 +146,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
   onClose(): void {
     if (this.#closed) return;
     this.#closed = true;
+    this.meter?.onClose();
+    this.meter = null;
     this.#input.discard();
     this.server.onSessionClosed(this);
   }
@@ -371,11 +385,16 @@ export class Session implements ConnectionHandler, ReplyTarget {
     if (!this.order.isDirectFrom(sequence)) return null;
     const { replies, writer } = this.server;
     replies.writeFor(this);
+    this.#errorsBefore = writer.errors;
     return writer;
   }
 
   closeReplies(count: number): void {
-    this.order.endMany(count, this.server.writer);
+    const { writer, cron } = this.server;
+    // These replies belong to one kind of command, so the last error stands for all.
+    if (writer.errors > this.#errorsBefore && this.meter !== null)
+      cron.traffic.countErrors(writer.errorCode, writer.errors - this.#errorsBefore);
+    this.order.endMany(count, writer);
     if (this.holds.paused && !this.holds.hasYielded) this.server.replies.resumeSoon(this);
   }
 
@@ -386,6 +405,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   closeReply(sequence: number, isRead = false): void {
     // Queued reads all run in one iteration, so pausing the input cannot bound their replies.
     if (isRead) this.output.rejectIfTooLong(this.order.replyStart, this.order.replyStart);
+    this.meter?.checkReply(this.order.replyStart);
     const isInOrder = this.order.end(sequence, this.server.writer);
     if (isInOrder && this.holds.paused && !this.holds.hasYielded)
       this.server.replies.resumeSoon(this);

@@ -24,7 +24,7 @@ export class StalledSessions {
 }
 
 /** Whether a session waits for the node, rather than for its client, an operator or new data. */
-function isWaiting({ holds, openOperations }: Session): boolean {
+export function isWaiting({ holds, openOperations }: Session): boolean {
   if (holds.awaitsReplicas) return false;
   if (holds.blocked) return holds.isAttempting;
   return openOperations > 0 || (holds.paused && !holds.held && !holds.awaitsDrain);

@@ -14,6 +14,7 @@ const USAGE: NodeUsage = {
   residentBytes: 8,
   dataBytes: 9,
   logBytes: 10,
+  traffic: [],
   busyPermille: 100,
   maxBytes: 0,
 };

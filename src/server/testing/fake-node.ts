@@ -297,6 +297,7 @@ export class FakeNode implements NodeView, ClusterReports {
   log(): WalStatsView {
     return {
       bytes: 65_536,
+      usedBytes: 49_152,
       segments: 1,
       writes: 12,
       writtenBytes: 49_152,

@@ -1583,6 +1583,7 @@ export interface NodeUsage {
   readonly logBytes: number;
   readonly busyPermille: number;
   readonly maxBytes: number;
+  readonly traffic: readonly TrafficInterval[];
 }
 
 /** Decodes `NodeUsage`. Missing fields are zero, empty or undefined. */
@@ -1600,6 +1601,7 @@ export function readNodeUsage(pbf: PbfReader, end?: number): NodeUsage {
     logBytes: 0,
     busyPermille: 0,
     maxBytes: 0,
+    traffic: [],
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1615,6 +1617,7 @@ export function readNodeUsage(pbf: PbfReader, end?: number): NodeUsage {
     else if (field === 10) obj.logBytes = pbf.readVarint();
     else if (field === 11) obj.busyPermille = pbf.readVarint();
     else if (field === 12) obj.maxBytes = pbf.readVarint();
+    else if (field === 15) obj.traffic.push(readTrafficInterval(pbf, pbf.readVarint() + pbf.pos));
   }
   return obj;
 }
@@ -1633,6 +1636,95 @@ export function writeNodeUsage(obj: NodeUsage, pbf: PbfWriter): void {
   if (obj.logBytes) pbf.writeVarintField(10, obj.logBytes);
   if (obj.busyPermille) pbf.writeVarintField(11, obj.busyPermille);
   if (obj.maxBytes) pbf.writeVarintField(12, obj.maxBytes);
+  if (obj.traffic) for (const item of obj.traffic) pbf.writeMessage(15, writeTrafficInterval, item);
+}
+
+/** `TrafficInterval` in proto/kvorum.proto. */
+export interface TrafficInterval {
+  readonly sequence: number;
+  readonly ms: number;
+  readonly commands: number;
+  readonly errors: readonly ErrorCount[];
+  readonly waiting: number;
+  readonly waitedMs: number;
+  readonly inputBytes: number;
+  readonly outputBytes: number;
+  readonly replyTimes: readonly number[];
+  readonly writeTimes: readonly number[];
+  readonly runTimes: readonly number[];
+}
+
+/** Decodes `TrafficInterval`. Missing fields are zero, empty or undefined. */
+export function readTrafficInterval(pbf: PbfReader, end?: number): TrafficInterval {
+  const obj: Filling<TrafficInterval> = {
+    sequence: 0,
+    ms: 0,
+    commands: 0,
+    errors: [],
+    waiting: 0,
+    waitedMs: 0,
+    inputBytes: 0,
+    outputBytes: 0,
+    replyTimes: [],
+    writeTimes: [],
+    runTimes: [],
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.sequence = pbf.readVarint();
+    else if (field === 2) obj.ms = pbf.readVarint();
+    else if (field === 3) obj.commands = pbf.readVarint();
+    else if (field === 4) obj.errors.push(readErrorCount(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 5) obj.waiting = pbf.readVarint();
+    else if (field === 6) obj.waitedMs = pbf.readVarint();
+    else if (field === 7) obj.inputBytes = pbf.readVarint();
+    else if (field === 8) obj.outputBytes = pbf.readVarint();
+    else if (field === 9) pbf.readPackedVarint(obj.replyTimes);
+    else if (field === 10) pbf.readPackedVarint(obj.writeTimes);
+    else if (field === 11) pbf.readPackedVarint(obj.runTimes);
+  }
+  return obj;
+}
+
+/** Encodes `TrafficInterval`, omitting zero and empty fields. */
+export function writeTrafficInterval(obj: TrafficInterval, pbf: PbfWriter): void {
+  if (obj.sequence) pbf.writeVarintField(1, obj.sequence);
+  if (obj.ms) pbf.writeVarintField(2, obj.ms);
+  if (obj.commands) pbf.writeVarintField(3, obj.commands);
+  if (obj.errors) for (const item of obj.errors) pbf.writeMessage(4, writeErrorCount, item);
+  if (obj.waiting) pbf.writeVarintField(5, obj.waiting);
+  if (obj.waitedMs) pbf.writeVarintField(6, obj.waitedMs);
+  if (obj.inputBytes) pbf.writeVarintField(7, obj.inputBytes);
+  if (obj.outputBytes) pbf.writeVarintField(8, obj.outputBytes);
+  if (obj.replyTimes) pbf.writePackedVarint(9, obj.replyTimes as number[]);
+  if (obj.writeTimes) pbf.writePackedVarint(10, obj.writeTimes as number[]);
+  if (obj.runTimes) pbf.writePackedVarint(11, obj.runTimes as number[]);
+}
+
+/** `ErrorCount` in proto/kvorum.proto. */
+export interface ErrorCount {
+  readonly code: string;
+  readonly count: number;
+}
+
+/** Decodes `ErrorCount`. Missing fields are zero, empty or undefined. */
+export function readErrorCount(pbf: PbfReader, end?: number): ErrorCount {
+  const obj: Filling<ErrorCount> = {
+    code: "",
+    count: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.code = pbf.readString();
+    else if (field === 2) obj.count = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Encodes `ErrorCount`, omitting zero and empty fields. */
+export function writeErrorCount(obj: ErrorCount, pbf: PbfWriter): void {
+  if (obj.code) pbf.writeStringField(1, obj.code);
+  if (obj.count) pbf.writeVarintField(2, obj.count);
 }
 
 /** `MemberLag` in proto/kvorum.proto. */

@@ -95,7 +95,21 @@ const capacity = fc.record({
   leftMs: uint53,
   cores: fc.nat(999),
 });
+const trafficInterval = fc.record({
+  sequence: fc.nat(127),
+  ms: uint53,
+  commands: uint53,
+  errors: fc.array(fc.record({ code: fc.constant("OOM"), count: uint53 }), { maxLength: 2 }),
+  waiting: uint53,
+  waitedMs: uint53,
+  inputBytes: uint53,
+  outputBytes: uint53,
+  replyTimes: fc.array(uint53),
+  writeTimes: fc.array(uint53),
+  runTimes: fc.array(uint53),
+});
 const usage = fc.record({
+  traffic: fc.array(trafficInterval, { maxLength: 2 }),
   commandsPerSecond: uint53,
   inputBytesPerSecond: uint53,
   outputBytesPerSecond: uint53,

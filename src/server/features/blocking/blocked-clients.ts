@@ -135,6 +135,7 @@ export class BlockedClients implements FeaturePart {
     this.#bySession.set(session, waiter);
     this.#server.setPartEnabled(this, true);
     holds.blocked = true;
+    session.meter?.stopTiming();
     holds.keepReading();
     this.#watch(waiter);
     this.#startTimer(waiter, spec.timeoutMs(resolvedArgs));

@@ -120,6 +120,7 @@ export class FeedReaders implements FeaturePart {
     this.#pendingReads.set(session, wait);
     if (request.waitMs > 0) {
       holds.blocked = true;
+      session.meter?.stopTiming();
       holds.isAttempting = true;
       holds.keepReading();
     }

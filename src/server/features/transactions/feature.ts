@@ -257,6 +257,7 @@ function submitExec(
       server.writer.error(CORRUPT_VALUE_ERROR);
     }
     session.output.rejectIfTooLong(from);
+    session.meter?.checkReply(from);
   } else {
     if (isLogged) session.state.writtenSlots.note(command, args);
     backend.submit(command, isLogged, database, args, session, sequence);

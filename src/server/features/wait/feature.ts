@@ -74,6 +74,7 @@ function waitFor(
   }
   const respond = deferReply(session);
   session.holds.awaitsReplicas = true;
+  session.meter?.stopTiming();
   const startMs = clock.monotonicMs();
   const endMs = timeoutMs === 0 ? Number.POSITIVE_INFINITY : startMs + timeoutMs;
   let hasEnded = false;
