@@ -1,7 +1,6 @@
-// A cross-shard transaction can return the version of its writes before they are applied. It then
-// reserves a version: the end of the Raft log entry that locked their slots. Snapshots need the
-// index at which a record was really written, so the record keeps that index, and its position
-// encodes the distance back to the reserved one.
+// A cross-shard transaction can reserve the version of its writes before they are applied. A record
+// keeps the index of its write, and its position encodes the distance back to the reserved index.
+// See docs/internals/cross-shard-transactions.md.
 import { POSITION_MAX } from "./records/record.ts";
 import type { KeyspaceStore } from "./store.ts";
 
