@@ -62,6 +62,29 @@ test("a host of the same size replaces one that was nearly full", async () => {
   await expectNoHarm();
 });
 
+test.each([
+  ["noeviction", 0.94],
+  ["allkeys-lru", 1.05],
+])("one of three full hosts is replaced by one of the same size (%s)", async (policy, usage) => {
+  const site = await MonitoredFixture.of(3, { downAfterMs: 3_000, onDisk: "none" });
+  await site.command("KV.SHARD COPIES 3");
+  await site.command("KV.SHARD SPREAD 3");
+  await site.waitFor(() => site.isSettled && site.shardingReport.shards.length >= 3);
+  await site.pipeline(KEYS.map((key) => ["SET", key, "v".repeat(8_000)]));
+  await site.advance(4_000);
+  await site.command(`CONFIG SET maxmemory-policy ${policy}`);
+  await site.command(`CONFIG SET maxmemory ${Math.round(heldBy(site.leader) / usage)}`);
+  const victim = site.fleet.machines.findLast((each) => each !== site.leader)!;
+  const id = idOf(victim);
+  victim.kill();
+  await site.advance(4_000);
+  site.join();
+  await site.advance(12_000);
+  const votes = site.shardingReport.shards.flatMap(({ voterIds }) => voterIds);
+  expect(votes).not.toContain(id);
+  expect(await site.pipeline(KEYS.slice(0, 20).map((key) => ["APPEND", key, "v"]))).toBe(20);
+});
+
 test("only the node with too little disk space gets no replica", async () => {
   const { site, victim, id, bytes, votesOf, expectNoHarm, shortage } = await start();
   const { storage } = site.leader.host;
@@ -79,6 +102,8 @@ test("a cache evicts for a repair only if an operator asks for it", async () => 
   await fillTo(0.9);
   victim.kill();
   await expectNoHarm();
+  const { guard } = nodeOf(site.leader).balancer;
+  expect(guard.removalWarningFor(id)).toBe("keys will be evicted to make the data fit");
   expect(await drain()).toContain("keys will be evicted");
   await site.waitFor(() => votesOf(id) === 0);
 });
@@ -87,8 +112,7 @@ test.each(["drain", "removal", "higher factor", "merge"])(
   "a %s waits for capacity",
   async (kind) => {
     const { site, victim, id, fillTo, voters, votesOf, expectNoHarm, drain } = await start();
-    await fillTo(0.82);
-    await site.command("CONFIG SET balance off");
+    await fillTo(kind === "merge" ? 0.97 : 0.82);
     if (kind === "drain") await drain();
     else if (kind === "removal") {
       victim.kill();

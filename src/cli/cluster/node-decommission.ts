@@ -4,6 +4,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { DbError } from "../../base/errors.ts";
 import { type RespClient, withAddress } from "../../client/resp-client.ts";
+import { textOf } from "../../resp/reply-reader.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { type ConfirmFlags, confirm, printResult } from "../confirm.ts";
 import { addressOf, type ConnectFlags, withClient } from "../connect-flags.ts";
@@ -37,11 +38,13 @@ export async function decommission(id: number, flags: ConnectFlags & ConfirmFlag
     // A node that was already removed has no leader and cannot do the dry run. The other nodes are
     // queried after the confirmation instead.
     const mayBeRemoved = id === nodeId && leaderId === 0 && !flags.dryRun;
-    if (!mayBeRemoved) await callOrThrow(client, "KV.SHARD", "DRAIN", `${id}`, "DRYRUN");
+    const drainEffect = mayBeRemoved
+      ? ""
+      : `; ${textOf(await callOrThrow(client, "KV.SHARD", "DRAIN", `${id}`, "DRYRUN"))}`;
     const online = remaining.filter(({ isOnline }) => isOnline).length;
     const rest = `remaining nodes: ${remaining.length} (${online} online)`;
     const risk = remaining.length < 3 ? ", too few for failover" : "";
-    const text = `node ${id} will be drained and removed; ${rest}${risk}`;
+    const text = `node ${id} will be drained and removed; ${rest}${risk}${drainEffect}`;
     return { addresses: await listNodes(client), effect: text };
   });
   if (!(await confirm(effect, flags))) return;

@@ -192,7 +192,8 @@ const remove = route({
     const rest = `remaining nodes: ${left.length} (${online} online)`;
     const name = context.cluster.node.nameOf(id);
     const warning = left.length < 3 ? ", which is too few for failover" : "";
-    const effect = `${name} leaves the cluster; ${rest}${warning}`;
+    const notice = context.cluster.node.balancer.guard.removalWarningFor(id);
+    const effect = `${name} leaves the cluster; ${rest}${warning}${notice ? `; ${notice}` : ""}`;
     if (call.query.dryRun)
       return dryRunResult(effect, context.cluster.membership.admin.checkRemoval(id));
     throwIfError(await runCommand(call, 0, ["CLUSTER", "FORGET", String(id)]));

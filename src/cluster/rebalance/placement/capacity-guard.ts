@@ -111,6 +111,14 @@ export class CapacityGuard {
       : "some data will not move until a healthy node has free capacity for it";
   }
 
+  /** Returns the warning for the removal of a node, which moves the same data as its drain. */
+  removalWarningFor(id: number): string | null {
+    const { shardSet, failureDomainOf } = this.#node;
+    const plan = { ...shardSet.plan, drained: [...(shardSet.plan.drained ?? []), id] };
+    const staying = eligibleNodesOf(plan, this.#node.members(), failureDomainOf);
+    return staying.length === 0 || isFullyReplicated(plan) ? null : this.warningFor(plan);
+  }
+
   /** Returns null if the capacities are not known, or if every node stores all data anyway. */
   shortage(): CapacityShortage | null {
     const { plan } = this.#node.shardSet;
@@ -152,11 +160,22 @@ export class CapacityGuard {
     const capacity = loadStats.capacityOf(id);
     if (capacity === undefined || (sickness.vitalsOf(id)?.stalledMs ?? 0) > 0) return null;
     if (heartbeats.isDiskFull(id) || heartbeats.isLogFull(id)) return null;
+    if (this.#fitsAllData(id, capacity, layout)) return Infinity;
     const storedBytes = layout.storedBytesOf(id);
     // An empty node may become as full as the others, or it could not replace one of its own size.
     const peerFraction = storedBytes > 0 ? 0 : Math.min(1, this.#highestUsage() + USAGE_SPREAD);
     const fraction = Math.max(fillFraction(), peerFraction);
     return capacity.bytes * fraction - Math.max(storedBytes, capacity.heldBytes);
+  }
+
+  /** Whether a peer that is no larger stores all data, so that this node cannot fill up first. */
+  #fitsAllData(id: number, { bytes }: NodeCapacity, layout: DataLayout): boolean {
+    const { totalBytes } = layout;
+    if (totalBytes === 0 || totalBytes > bytes * (1 + USAGE_SPREAD)) return false;
+    return this.#node.members().some((peer) => {
+      if (peer === id || layout.storedBytesOf(peer) < totalBytes) return false;
+      return (this.#node.loadStats.capacityOf(peer)?.bytes ?? Infinity) <= bytes;
+    });
   }
 
   #highestUsage(): number {

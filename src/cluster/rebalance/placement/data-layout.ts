@@ -65,6 +65,10 @@ export class DataLayout {
     );
   }
 
+  get totalBytes(): number {
+    return sumOf(this.#plan.shards, ({ id }) => this.bytesOf(id));
+  }
+
   bytesOf(shard: number): number {
     return sumOf(this.flowsInto(shard), ({ bytes }) => bytes);
   }
