@@ -1,9 +1,14 @@
 // Tests what the charts of one node show about the clients of all nodes.
-import { expect, test } from "vitest";
+import { EventEmitter } from "node:events";
+import { expect, test, vi } from "vitest";
 import { ChartRecorder } from "../../src/http/chart-recorder.ts";
+import { HttpSessionPool } from "../../src/http/http-session-pool.ts";
+import type { HttpCall } from "../../src/http/route.ts";
+import { memoryRoute } from "../../src/http/routes/memory.ts";
 import { usageOf } from "../../src/server/report/state-report.ts";
 import type { ChartMetric } from "../../src/telemetry/charts.ts";
 import { ClusterFixture } from "./testing/cluster-fixture.ts";
+import * as corrupt from "./testing/corrupt-node.ts";
 
 async function start() {
   const site = await ClusterFixture.of(3);
@@ -46,11 +51,12 @@ test("counts each error of every node once, and none of unmetered sessions", asy
 test("times a forwarded write, but not a command that blocks", async () => {
   const { site, follower, connect, peakOf } = await start();
   const { resp } = follower.server!;
-  const [startMs, { logBytes }] = [resp.clock.monotonicMs(), usageOf(resp)];
+  const [startMs, { logUsedBytes }] = [resp.clock.monotonicMs(), usageOf(resp)];
   const write = connect().call("SET", "a", "x".repeat(10_000));
   const usec = await site.run(write.then(() => (resp.clock.monotonicMs() - startMs) * 1000));
   await site.advance(100);
-  expect(usageOf(resp).logBytes - logBytes).toBeGreaterThan(10_000);
+  expect(usageOf(resp).logUsedBytes - logUsedBytes).toBeGreaterThan(10_000);
+  expect(usageOf(resp).logBytes).toBe(resp.node.log().bytes);
   await site.run(connect().call("BLPOP", "list", "4"));
   await site.advance(3000);
   expect(peakOf("replyP99") / usec).toBeCloseTo(1.1, 0.6);
@@ -73,4 +79,39 @@ test("shows waiting commands, and counts those that their client gives up", asyn
   await expect(replies).rejects.toMatchObject({ code: "DISCONNECTED" });
   await site.advance(2500);
   expect([errors(), report().latest.waiting]).toEqual([{ UNANSWERED: 2 }, 0]);
+});
+
+test("counts reads of a corrupt value as errors of the cluster, and not as repairs", async () => {
+  await corrupt.start(3);
+  const { site } = corrupt;
+  const { machines } = site.fleet;
+  for (const each of machines) corrupt.corrupterOf("{a}s", each)();
+  const recorder = new ChartRecorder(site.fleet.serving[0]!.server!.resp);
+  const client = site.clientAt(site.fleet.serving[0]!);
+  client.startMetering();
+  for (const name of ["GET", "GET", "UNKNOWN"]) await site.run(client.call(name, "{a}s"));
+  await site.advance(3000);
+  expect(recorder.node.report("15m").errors).toMatchObject([
+    { code: "CORRUPT", kind: "cluster", count: 2 },
+    { code: "ERR", kind: "client", count: 1 },
+  ]);
+  expect(machines.map(({ server }) => server!.cluster.node.corruption.repaired)).toEqual([0, 0, 0]);
+});
+
+test("the commands of a memory analysis are not load", async () => {
+  const site = await ClusterFixture.of(1);
+  const { resp: server, cluster } = site.fleet.serving[0]!.server!;
+  await site.sendTo(site.fleet.serving[0]!, "MSET", ...corrupt.NAMES);
+  const add = vi.spyOn(cluster.node.loadStats.loads, "add");
+  const analyze = () => {
+    const context = { server, cluster, sessionPool: new HttpSessionPool(server) };
+    const request = { headers: {}, socket: {}, raw: { socket: new EventEmitter() } };
+    const call = { context, request, protocol: 3, user: null, query: memoryRoute.query!.parse({}) };
+    return Promise.resolve(memoryRoute.run(call as unknown as HttpCall));
+  };
+  // The dashboard and other clients have separate contexts, but share the limit of one analysis.
+  const results = await site.run(Promise.allSettled([analyze(), analyze()]));
+  expect.soft(results).toMatchObject([{ value: { keys: 150 } }, { reason: { code: "TOO_MANY" } }]);
+  // The sample of MSET is recorded together with the next command.
+  expect(add.mock.calls.length).toBeLessThanOrEqual(1);
 });

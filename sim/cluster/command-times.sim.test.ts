@@ -2,7 +2,11 @@
 // keys `a` and `b` are in different shards.
 import { beforeAll, expect, test } from "vitest";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
+import { sha1Hex } from "../../src/lua/sha1.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
+
+const SOURCE = "return(redis.call('incr','a'))";
+const SHA = sha1Hex(Buffer.from(SOURCE));
 
 let site: ChangeFeedFixture;
 
@@ -11,6 +15,7 @@ beforeAll(async () => {
   site = await ChangeFeedFixture.withRetention(3, 3);
   const library = "#!lua name=l\nredis.register_function('f', function() return 1 end)";
   await site.sendTo(site.fleet.serving[0]!, "FUNCTION", "LOAD", library);
+  await sendToAll(`SCRIPT LOAD ${SOURCE}`);
 });
 
 async function sendToAll(line: string): Promise<unknown[]> {
@@ -36,6 +41,8 @@ test.each([
   "eval return(1) 1 a x",
   "eval return(2) 2 a b",
   "eval redis.call('incr','b') 1 a",
+  `evalsha ${SHA} 1 a x`,
+  `evalsha ${SHA} 2 a b`,
   "fcall f 1 a x",
 ])("%s is timed and logged once for each call", async (line) => {
   const name = line.split(" ")[0]!;
@@ -47,4 +54,10 @@ test.each([
   const logged = entries.map((entry) => entry[3]!.join(" "));
   expect(logged.filter((text) => !text.startsWith("SLOWLOG"))).toEqual([line, line, line]);
   expect(timedRuns(name)).toBe(3);
+});
+
+test("EVAL and EVALSHA are the same write for an idempotency token", async () => {
+  await sendToAll("SET a 0");
+  expect(await sendToAll(`KV.ONCE token EVALSHA ${SHA} 1 a`)).toEqual(["1", "1", "1"]);
+  expect(await sendToAll(`KV.ONCE token EVAL ${SOURCE} 1 a`)).toEqual(["1", "1", "1"]);
 });

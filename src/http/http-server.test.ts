@@ -8,7 +8,7 @@ import { afterEach, describe, expect, test } from "vitest";
 import { changeLimits } from "../base/limits/limits.ts";
 import { ClientPause } from "../server/features/pause/feature.ts";
 import type { HttpCredentials } from "./http-port.ts";
-import { HttpTester, type HttpTesterOptions } from "./testing/http-tester.ts";
+import { basicAuth, HttpTester, type HttpTesterOptions } from "./testing/http-tester.ts";
 
 const directory = new URL("../../test/support/certificates/", import.meta.url);
 
@@ -221,4 +221,15 @@ test("a login gets 429 while too many failed logins from its address are pending
   http.msPerIteration = 10;
   const statuses = (await Promise.all(answers)).map(({ status }) => status);
   expect(statuses.toSorted((left, right) => left - right)).toEqual([401, 429]);
+});
+
+test.each([
+  ["+info", 200],
+  ["+cluster|info", 200],
+  ["+get", 403],
+])("a user with only %s gets status %i for the charts", async (rule, status) => {
+  const http = await start();
+  await http.setUser("ann", "on", ">pw", rule);
+  const response = await http.request("/v1/charts", { headers: basicAuth("ann", "pw") });
+  expect(response.status).toBe(status);
 });

@@ -23,6 +23,8 @@ export interface Failure {
   readonly isTooLarge?: true;
   /** The cluster did not serve the operation in time, through no fault of the client. */
   readonly isTimeout?: boolean;
+  /** The operation needs a corrupt value. This is not sent to other nodes. */
+  readonly isCorrupt?: boolean;
   /** The error for the client, starting with its code, such as `TRYAGAIN ...`. */
   readonly error: string;
 }

@@ -205,6 +205,12 @@ export class LocalClient {
     this.#session.startMetering();
   }
 
+  /** Hides the further commands from the balancer, the hot keys and the charts. */
+  excludeFromLoad(): void {
+    this.#session.state.isLoad = false;
+    this.#session.meter = null;
+  }
+
   /** True while commands can be sent. */
   get open(): boolean {
     return !this.#connection.closed;

@@ -6,8 +6,8 @@ export type ChartRange = keyof typeof CHART_RANGES;
 
 /**
  * The error codes that are counted, by their cause. `UNANSWERED` stands for commands whose
- * connection closed during a long wait. Other codes count as `OTHER`, because a script can return
- * any text, including data.
+ * connection closed during a long wait, and `CORRUPT` for the `ERR` of a corrupt value. Other codes
+ * count as `OTHER`, because a script can return any text, including data.
  */
 export const ERROR_CODES = {
   cluster: [
@@ -15,6 +15,7 @@ export const ERROR_CODES = {
     "UNCERTAIN",
     "TRYAGAIN",
     "UNANSWERED",
+    "CORRUPT",
     "OOM",
     "MISCONF",
     "BUSY",

@@ -95,7 +95,7 @@ function Metrics({ state: now }: { state: StateReport }) {
       isSingleNode ? "busy" : `busiest: node ${totals.busiestNode}`,
     ],
     ["Data in memory", formatSize(totals.dataBytes), limitNote(now)],
-    ["Write-ahead log", formatSize(totals.logBytes), "recent writes on disk"],
+    ["Write-ahead log", formatSize(totals.logUsedBytes), "recent writes on disk"],
     [`Node ${cluster.self} uptime`, formatDuration(now.uptimeSeconds), snapshotNote(now)],
   ];
   return (

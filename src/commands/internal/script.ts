@@ -16,6 +16,8 @@ export const ScriptFlag = {
    * docs/internals/feature-levels.md).
    */
   isAtomic: "a",
+  /** The client sent a digest. Only statistics use this, and earlier releases ignore it. */
+  isBySha: "s",
 } as const;
 
 /**

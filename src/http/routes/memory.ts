@@ -11,7 +11,7 @@ import { inDedicatedSession } from "../run-command.ts";
 import { databaseSchema } from "./key-request.ts";
 
 /** The nodes on which an analysis is running. */
-const running = new WeakSet<HttpContext>();
+const running = new WeakSet<HttpContext["server"]>();
 
 const usageSchema = z.object({
   keys: z.number(),
@@ -59,9 +59,9 @@ export const memoryRoute: HttpRoute = route({
   example: "$URL/v1/memory",
   run: async (call) => {
     const { context, query } = call;
-    if (running.has(context))
+    if (running.has(context.server))
       throw new Problem("TOO_MANY", "this node is already analyzing its memory. Try again later");
-    running.add(context);
+    running.add(context.server);
     const others: LocalClient[] = [];
     try {
       const analysis = await inDedicatedSession(call, query.db, async (client) => {
@@ -70,7 +70,9 @@ export const memoryRoute: HttpRoute = route({
         const isSharded = context.server.node.report.shards().length > 1;
         for (let count = isSharded ? limits.analysisSessions : 1; count > 1; count--)
           others.push(context.sessionPool.dedicated(call.user, query.db, "http:0"));
-        return analyzeMemory(linkOf(call, [client, ...others]), query);
+        const clients = [client, ...others];
+        for (const each of clients) each.excludeFromLoad();
+        return analyzeMemory(linkOf(call, clients), query);
       });
       const prefixes = analysis.prefixes.map(({ name, keys, bytes, sampledKeys }) => ({
         name: name && jsonBytes(name),
@@ -80,7 +82,7 @@ export const memoryRoute: HttpRoute = route({
       }));
       return { ...analysis, prefixes };
     } finally {
-      running.delete(context);
+      running.delete(context.server);
       for (const client of others) client.close();
     }
   },

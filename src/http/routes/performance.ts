@@ -304,17 +304,21 @@ const charts = route({
   notes:
     "Rates are per second, and percentiles are in microseconds. A point has the highest value " +
     "of any second in its step (`succeededMin` has the lowest), or null if nothing was measured. " +
-    "`charts` is null if the selected node does not respond or runs an earlier release.",
+    "`charts` is null if the selected node does not respond or runs an earlier release. " +
+    "Requires the permission for `INFO` or `CLUSTER INFO`.",
   query: query.extend({
     range: z
       .enum(Object.keys(CHART_RANGES) as ChartRange[])
       .default("15m")
       .describe("The time range, which ends now"),
   }),
-  permissionCheck: VIEW_CLUSTER_PERMISSION,
   response: z.object({ charts: chartsSchema.nullable() }),
   example: '"$URL/v1/charts?range=1h"',
   run: async (call) => {
+    const { sessionPool } = call.context;
+    const mayView = sessionPool.rejectionOf(call.user, VIEW_CLUSTER_PERMISSION) === null;
+    const check = mayView ? VIEW_CLUSTER_PERMISSION : METRICS_PERMISSION;
+    throwIfError(await sessionPool.reader(call.user, 0).call(...check));
     const { node, range } = call.query;
     if (node === undefined) return { charts: call.context.charts.cluster.report(range) };
     const own = { charts: call.context.charts.node.report(range) };

@@ -202,7 +202,7 @@ export class BatchRunner {
     } catch (error) {
       if (!isValueCorruption(error)) throw error;
       target.dropReply?.(sequence);
-      target.failReply(sequence, notExecuted(CORRUPT_VALUE_ERROR));
+      target.failReply(sequence, { ...notExecuted(CORRUPT_VALUE_ERROR), isCorrupt: true });
       return;
     }
     target.closeReply(sequence, true);

@@ -265,7 +265,7 @@ export class LongReads {
       return;
     }
     this.pendingBytes -= args.bytes.length;
-    target.failReply(sequence, notExecuted(CORRUPT_VALUE_ERROR));
+    target.failReply(sequence, { ...notExecuted(CORRUPT_VALUE_ERROR), isCorrupt: true });
     host.onAnswered();
   }
 
@@ -276,7 +276,10 @@ export class LongReads {
     } catch (error) {
       if (!isValueCorruption(error)) throw error;
       this.#end(running);
-      running.target.failReply(running.sequence, notExecuted(CORRUPT_VALUE_ERROR));
+      running.target.failReply(running.sequence, {
+        ...notExecuted(CORRUPT_VALUE_ERROR),
+        isCorrupt: true,
+      });
       this.#host.onAnswered();
     }
   }

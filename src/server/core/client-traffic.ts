@@ -92,6 +92,7 @@ export class SessionMeter {
   /** The unanswered commands of the timed read. The end is 0 while the read is being parsed. */
   #timedFrom = 0;
   #timedEnd = 0;
+  #isCorrupt = false;
 
   /** Counts the commands that the session receives from now on. */
   constructor(session: Session) {
@@ -139,11 +140,18 @@ export class SessionMeter {
     if (end === this.#timedEnd) this.stopTiming();
   }
 
+  /** Attributes the next error to a corrupt value, which its code does not show. */
+  onCorruptValue(): void {
+    this.#isCorrupt = true;
+  }
+
   /** Counts the reply that starts at `from` in the server's writer, if it is an error. */
   checkReply(from: number): void {
     const { bytes, length } = this.#session.server.writer;
-    if (from < length && bytes[from] === MINUS)
-      this.#traffic.countErrors(errorCodeIn(bytes.subarray(from, length)), 1);
+    if (from >= length || bytes[from] !== MINUS) return;
+    const code = this.#isCorrupt ? "CORRUPT" : errorCodeIn(bytes.subarray(from, length));
+    this.#isCorrupt = false;
+    this.#traffic.countErrors(code, 1);
   }
 
   endInterval(ms: number): void {

@@ -26,9 +26,14 @@ export interface SessionCommand extends CommandDescription {
   readonly channels?: ChannelArguments;
   /**
    * Converts the command into a backend operation, or returns an error reply. If it is present, it
-   * is used instead of `run`, also in transactions.
+   * is used instead of `run`, also in transactions. `isDirect` means that no transaction or
+   * idempotency token wraps the operation.
    */
-  readonly operation?: (session: Session, args: Args) => SessionOperation | string;
+  readonly operation?: (
+    session: Session,
+    args: Args,
+    isDirect?: boolean,
+  ) => SessionOperation | string;
   /** Whether the command is rejected inside MULTI. */
   readonly outsideTransactions?: boolean;
   /**

@@ -39,6 +39,7 @@ export function readNow(
     // corrupt.
     if (!isValueCorruption(error)) throw error;
     writer.length = from;
+    session.meter?.onCorruptValue();
     writer.error(CORRUPT_VALUE_ERROR);
   }
   if (writer.length - from > server.replies.batchBytesMax) session.output.rejectIfTooLong(from);
@@ -185,6 +186,7 @@ export function awaitValues(session: Session, need: KeyRequirements, args: Args)
     arrival = server.backend.fetch(need, state.database, args);
   } catch (error) {
     if (!isValueCorruption(error)) throw error;
+    session.meter?.onCorruptValue();
     session.reject(CORRUPT_VALUE_ERROR);
     return Dispatch.done;
   }

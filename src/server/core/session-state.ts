@@ -30,6 +30,8 @@ export class SessionState {
    * Whether the client is in this process, as for an HTTP request, and has no socket of its own.
    */
   isInProcess = false;
+  /** Whether the keys of commands count for the balancer and the hot keys. */
+  isLoad = true;
   /** For an in-process client, the causes of error replies by sequence number. Otherwise null. */
   causes: Map<number, ErrorCause> | null = null;
   /** The modes in which the client receives data that it did not request. */

@@ -413,6 +413,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   failReply(sequence: number, failure: Failure): void {
     this.server.cron.evidence.onFailure(failure);
+    if (failure.isCorrupt === true) this.meter?.onCorruptValue();
     const { causes } = this.state;
     if (causes?.has(sequence) === false) causes.set(sequence, { kind: "failure" });
     this.openReply(sequence).error(failure.error);
@@ -464,7 +465,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
 function runSpecial(session: Session, entry: CommandEntry, args: Args): DispatchResult {
   session.server.crossSlotUse?.checkCommand(entry, args);
   if (entry.operation !== null) {
-    const operation = entry.operation(session, args);
+    const operation = entry.operation(session, args, true);
     entry.calls++;
     if (typeof operation === "string") {
       entry.failedCalls++;

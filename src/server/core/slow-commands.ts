@@ -3,7 +3,8 @@
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { decodeOperation } from "../../commands/internal/operation.ts";
-import { SOURCE_INDEX, unscripted } from "../../commands/internal/script.ts";
+import { ScriptFlag, SOURCE_INDEX, unscripted } from "../../commands/internal/script.ts";
+import { sha1Hex } from "../../lua/sha1.ts";
 import type { ForwardTimeListener } from "../../replica/forwarding/forward-receiver.ts";
 import { Args } from "../../resp/args.ts";
 import { argsOf, argumentsOf } from "../../resp/args-builder.ts";
@@ -31,15 +32,17 @@ export function timedEntryOf(
   args: Args,
 ): CommandEntry | undefined {
   const script = scriptOf(command, args);
-  if (script !== null) return commands.byName(functionNameOf(script) === "" ? "eval" : "fcall");
+  if (script !== null) return commands.byName(commandNameOf(script));
   return commands.byName(unscripted(command.id) === CommandId.exec ? "exec" : command.name);
 }
 
-/** Converts the arguments of a script to those of EVAL or FCALL, and returns others unchanged. */
+/** Converts the arguments of a script to those of its command, and returns others unchanged. */
 export function clientArgsOf(command: DataCommand, args: Args, source?: Uint8Array): Args {
   const script = scriptOf(command, args);
   if (script === null) return args;
-  const called = functionNameOf(script) || (source ?? script.bytesAt(SOURCE_INDEX));
+  const text = source ?? script.bytesAt(SOURCE_INDEX);
+  const called =
+    commandNameOf(script) === "evalsha" ? sha1Hex(text) : functionNameOf(script) || text;
   return argsOf(["", called, ...argumentsOf(script, SOURCE_INDEX + 1)]);
 }
 
@@ -54,4 +57,10 @@ function scriptOf({ id }: DataCommand, args: Args): Args | null {
 function functionNameOf(script: Args): string {
   const kind = script.text(2);
   return kind.slice(kind.indexOf(":") + 1);
+}
+
+function commandNameOf(script: Args): string {
+  const kind = script.text(2);
+  if (!kind.endsWith(":")) return "fcall";
+  return kind.includes(ScriptFlag.isBySha) ? "evalsha" : "eval";
 }

@@ -236,7 +236,8 @@ export function usageOf(server: RespServer): NodeUsage {
     // `liveBytes` is the difference of two counters, and a negative value would invalidate the
     // heartbeat.
     dataBytes: Math.max(0, liveBytes),
-    logBytes: node.log().usedBytes,
+    logBytes: node.log().bytes,
+    logUsedBytes: node.log().usedBytes,
     traffic: cron.traffic.recent,
     busyPermille: Math.round(busyRatio(cron.rates) * 1000),
     maxBytes: node.settings.maxMemoryBytes,

@@ -400,6 +400,7 @@ export const SUMMED_STATS = [
   "residentBytes",
   "dataBytes",
   "logBytes",
+  "logUsedBytes",
 ] as const;
 
 /** The current statistics of the whole cluster. */
@@ -419,7 +420,10 @@ export interface ClusterTotals extends Readonly<Record<(typeof SUMMED_STATS)[num
 /** A node's current activity, served at `/v1/state` for the dashboard and `kvorum top`. */
 export interface StateReport extends Pick<
   ClusterTotals,
-  | Exclude<(typeof SUMMED_STATS)[number], "residentBytes" | "dataBytes" | "logBytes">
+  | Exclude<
+      (typeof SUMMED_STATS)[number],
+      "residentBytes" | "dataBytes" | "logBytes" | "logUsedBytes"
+    >
   | "loopBusyRatio"
 > {
   readonly atMs: number;

@@ -1584,6 +1584,7 @@ export interface NodeUsage {
   readonly busyPermille: number;
   readonly maxBytes: number;
   readonly traffic: readonly TrafficInterval[];
+  readonly logUsedBytes: number;
 }
 
 /** Decodes `NodeUsage`. Missing fields are zero, empty or undefined. */
@@ -1602,6 +1603,7 @@ export function readNodeUsage(pbf: PbfReader, end?: number): NodeUsage {
     busyPermille: 0,
     maxBytes: 0,
     traffic: [],
+    logUsedBytes: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1618,6 +1620,7 @@ export function readNodeUsage(pbf: PbfReader, end?: number): NodeUsage {
     else if (field === 11) obj.busyPermille = pbf.readVarint();
     else if (field === 12) obj.maxBytes = pbf.readVarint();
     else if (field === 15) obj.traffic.push(readTrafficInterval(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 16) obj.logUsedBytes = pbf.readVarint();
   }
   return obj;
 }
@@ -1637,6 +1640,7 @@ export function writeNodeUsage(obj: NodeUsage, pbf: PbfWriter): void {
   if (obj.busyPermille) pbf.writeVarintField(11, obj.busyPermille);
   if (obj.maxBytes) pbf.writeVarintField(12, obj.maxBytes);
   if (obj.traffic) for (const item of obj.traffic) pbf.writeMessage(15, writeTrafficInterval, item);
+  if (obj.logUsedBytes) pbf.writeVarintField(16, obj.logUsedBytes);
 }
 
 /** `TrafficInterval` in proto/kvorum.proto. */

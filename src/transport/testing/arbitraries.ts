@@ -120,6 +120,7 @@ const usage = fc.record({
   residentBytes: uint53,
   dataBytes: uint53,
   logBytes: uint53,
+  logUsedBytes: uint53,
   busyPermille: fc.nat(1000),
   maxBytes: uint53,
 });

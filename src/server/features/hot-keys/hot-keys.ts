@@ -78,7 +78,7 @@ export class HotKeys implements FeaturePart, HotKeyService {
     this.#countSample();
     // Randomize the interval, because a fixed one could coincide with a pattern in the workload.
     const left = isFirst ? 1 : 1 + this.#randomBelow(2 * this.#interval - 1);
-    const index = this.#keyOf(entry, args);
+    const index = session.state.isLoad ? this.#keyOf(entry, args) : 0;
     const slot = index === 0 ? NO_SLOT : slotAt(args, index);
     const spansSlots = index !== 0 && commandSpansSlots(entry!, args);
     const isMultiSlot = spansSlots || (index !== 0 && leavesTransactionSlot(session, slot));

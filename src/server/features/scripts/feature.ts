@@ -5,6 +5,7 @@ import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { LEVEL_KEY_LOCKING_FLAG } from "../../../cluster/feature-level.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
+import { ScriptFlag } from "../../../commands/internal/script.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { KEY_LOCKING, shebangFlags, withoutKeyLocking } from "../../../lua/shebang.ts";
@@ -39,7 +40,7 @@ function evaluate(
   isBySha: boolean,
   isReadOnly: boolean,
 ): NonNullable<SessionCommandRow["operation"]> {
-  return (session, args): SessionOperation | string => {
+  return (session, args, isDirect = false): SessionOperation | string => {
     const source = isBySha ? cachedSourceOf(session, args) : args.bytesAt(1);
     if (source === null) return NO_SCRIPT;
     const declaredFlags = shebangFlags(source);
@@ -52,7 +53,9 @@ function evaluate(
       !session.server.level.has(LEVEL_KEY_LOCKING_FLAG);
     const sent = hidesFlag ? withoutKeyLocking(source) : source;
     const templates = isBySha && !hidesFlag ? store.templates : null;
-    const operation = scriptOperation(session, args, sent, flags, "", templates);
+    // A wrapped operation may identify a write for its token, and a retry may use EVAL instead.
+    const origin = isBySha && isDirect && !hidesFlag ? ScriptFlag.isBySha : "";
+    const operation = scriptOperation(session, args, sent, flags + origin, "", templates);
     if (!isBySha && typeof operation !== "string") store.cache(source);
     return operation;
   };

@@ -254,6 +254,7 @@ function submitExec(
     const from = server.writer.length;
     if (unlessCorrupt(() => execCommand.apply(context, args, server.writer)) === null) {
       server.writer.length = from;
+      session.meter?.onCorruptValue();
       server.writer.error(CORRUPT_VALUE_ERROR);
     }
     session.output.rejectIfTooLong(from);

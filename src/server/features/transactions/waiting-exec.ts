@@ -36,7 +36,7 @@ export class WaitingExec extends SessionRequest {
     const isCorrupt = unlessCorrupt(() => command.apply(context, args, writer)) === null;
     const error = isCorrupt ? CORRUPT_VALUE_ERROR : session.longReplyError(writer.length);
     if (error === null) this.rawReply(session.order.last, writer.take());
-    else this.failReply(session.order.last, notExecuted(error));
+    else this.failReply(session.order.last, { ...notExecuted(error), isCorrupt });
   }
 
   override failReply(sequence: number, failure: Failure): void {
