@@ -10,6 +10,8 @@ let database: Database;
 beforeAll(async () => {
   await loadScripts();
   database = await open(":memory:");
+  // The first script is slow, because it compiles the interpreter.
+  await database.command("CONFIG", "SET", "slowlog-log-slower-than", "-1");
 });
 
 afterAll(() => database.close());

@@ -101,8 +101,8 @@ describe.each<{ network: string; make: () => Harness }>([
       capacity: undefined,
       validUpdates: [],
       isUpdateMissing: false,
-      elections: [],
       sentinelPort: 26_379,
+      elections: [],
     } as const;
     const sent = [
       { ...forward, operation: Uint8Array.of(1, 2, 3) },

@@ -39,12 +39,15 @@ test("the INFO lines agree with INFO report", async () => {
   node.valuesNow = fakeValues;
   const report: unknown = JSON.parse((await infoOf(tester, "report")).get("report")!);
   expect(report).toMatchObject({ keys: 7, voters: 2, diskBytes: fakeValues.diskBytes });
-  // The releases that need this parser have no backups, scrub or distribution report.
+  // The releases that need this parser have no backups, scrub, distribution or health report.
   const fields = await infoOf(tester, ...STATUS_SECTIONS);
   // In those releases, used_memory had the value of the current allocator_active.
   const told = statusOfInfo(new Map([...fields, ["used_memory", fields.get("allocator_active")!]]));
   expect({
     ...told,
+    nodes: told.nodes.map((each): unknown => expect.objectContaining(each)),
+    localKeys: 7,
+    problems: expect.any(Array),
     backups: [],
     joinSettings: {},
     scrub: fakeValues.scrub,
