@@ -234,6 +234,17 @@ const ROWS: readonly Row[] = [
     },
   },
   {
+    code: "commands-waiting",
+    alerts: ["Problem"],
+    cause({ site, victim }) {
+      const spy = vi.spyOn(victim.server!.cluster.node.peers, "sendForward").mockReturnValue(true);
+      const client = site.clientAt(victim);
+      client.startMetering();
+      void client.call("GET", "key");
+      return () => spy.mockRestore();
+    },
+  },
+  {
     code: "data-corrupt",
     alerts: ["DataDamaged"],
     knobs: ON_DISK,

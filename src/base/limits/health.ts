@@ -37,8 +37,8 @@ export const healthLimits: Record<HealthLimit, Limit> = {
   failingMsMin: {
     value: 3_000,
     unit: "ms",
-    description: "Duration of a series of commands that time out on one node.",
-    whenExceeded: "The problem `commands-failing` is reported.",
+    description: "Duration of a series of commands that time out on one node, or of one wait.",
+    whenExceeded: "The problem `commands-failing` or `commands-waiting` is reported.",
   },
   failureGapMsMax: {
     value: 15_000,

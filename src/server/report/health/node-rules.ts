@@ -48,7 +48,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
       const error = server?.cron.evidence.persistentFailure ?? null;
       return error === null
         ? null
-        : { summary: `commands on node ${nodeId} keep failing: ${error}` };
+        : { summary: `commands on node ${nodeId} failed repeatedly in the last seconds: ${error}` };
     },
   },
   {
@@ -129,6 +129,17 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
       const sickness = server?.node.report.condition().sickness;
       if (!sickness || server.node.isDiskStalled()) return null;
       return { summary: `node ${nodeId} is sick: ${sickness}` };
+    },
+  },
+  {
+    code: "commands-waiting",
+    severity: "degraded",
+    meaning: "A client has had no reply for `failingMsMin`. Blocking commands do not count.",
+    remedy: "Resolve the other problems first, then check for a long script and read the slow log",
+    find({ nodeId, server }) {
+      const waitedMs = server?.cron.traffic.recent.at(-1)?.waitedMs ?? 0;
+      if (waitedMs < limits.failingMsMin) return null;
+      return { summary: `clients of node ${nodeId} have waited for seconds without a reply` };
     },
   },
   {

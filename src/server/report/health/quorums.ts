@@ -70,7 +70,10 @@ export function nodesNeededFor(
     .flatMap(({ up, quorum }) => {
       if (!member.isUp) return up;
       const working = up.filter((id) => !impaired.has(id));
-      return working.length <= quorum ? working : [];
+      if (working.length >= quorum) return working.length === quorum ? working : [];
+      // Any other voter that is only behind may be the first to complete the quorum.
+      const behind = facts.members.filter((each) => each !== member && each.lagText !== null);
+      return up.filter((id) => !impaired.has(id) || behind.some((each) => each.id === id));
     });
   return [...new Set(needed)];
 }
