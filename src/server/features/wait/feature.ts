@@ -29,18 +29,19 @@ function wait(session: Session, args: Args, reply: ReplyWriter): void {
 
 function waitForDisks(session: Session, args: Args, reply: ReplyWriter): void {
   const [local, others] = [integerArgument(args, 1), integerArgument(args, 2)];
+  const syncs = session.server.node.settings.fsync === "always";
   if (Number.isNaN(local) || Number.isNaN(others)) reply.error(NOT_AN_INTEGER);
   else if (local < 0 || local > 1) {
     reply.error("ERR value is out of range, value must between 0 and 1");
   } else if (others < 0) reply.error("ERR value is out of range, must be positive");
-  else if (session.server.node.settings.fsync !== "always") reply.error(NOT_SYNCED);
+  else if (!syncs && local + others > 0) reply.error(NOT_SYNCED);
   else {
     const isEnough = (replicas: ReplicaCounts): boolean =>
       replicas.local >= local && replicas.others >= others;
     waitFor(session, args, 3, reply, isEnough, (replicas, late) => {
       late.array(2);
-      late.integer(replicas.local);
-      late.integer(replicas.others);
+      late.integer(syncs ? replicas.local : 0);
+      late.integer(syncs ? replicas.others : 0);
     });
   }
 }
