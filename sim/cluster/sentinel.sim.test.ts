@@ -44,9 +44,14 @@ class Sentinels {
     this.#ports.set(machine, { network, subscriber });
   }
 
-  /** Returns the reply to a subcommand, or undefined if it waits for an election. */
+  refuses(machine: Machine): boolean {
+    return this.#ports.get(machine)!.network.dial().handler === null;
+  }
+
+  /** Returns the reply to a subcommand, or undefined if the node has no leader. */
   ask(machine: Machine, subcommand: string): Reply | undefined {
     const client = this.#ports.get(machine)!.network.dial();
+    if (client.handler === null) return undefined;
     client.receive(`SENTINEL ${subcommand} shop\r\n`);
     client.hangUp();
     return repliesOf(client)[0];
@@ -126,7 +131,7 @@ describe.each([
       ),
     );
     await site.advance(5_000);
-    expect(sentinels.ask(isolated, "GET-MASTER-ADDR-BY-NAME")?.kind).toBe("null");
+    expect(sentinels.refuses(isolated)).toBe(true);
     site.world.fabric.healAll();
 
     const paused = await sentinels.failOver(({ host }) => host.suspend());
@@ -193,7 +198,7 @@ test("a node that was removed from its cluster names no master", async () => {
   const removed = site.fleet.machines.find((machine) => machine !== site.leader)!;
   await site.command(`CLUSTER FORGET ${removed.server!.resp.node.identity.name}`);
   await site.advance(5_000);
-  expect(sentinels.ask(removed, "GET-MASTER-ADDR-BY-NAME")?.kind).toBe("null");
+  expect(sentinels.refuses(removed)).toBe(true);
   expect(sentinels.ask(site.leader, "SENTINELS")?.items).toHaveLength(1);
 });
 

@@ -85,7 +85,6 @@ async function writeAndRestore(deployment: Deployment): Promise<string[]> {
       return itemsOf(reply).map(textOf);
     });
   for (const name of nodes.keys()) {
-    await expect(masterAt(name, "")).rejects.toThrow("NOAUTH");
     const write = async (): Promise<unknown> => {
       const [master, port] = await masterAt(name, sentinelPassword);
       expect([...nodes.keys()]).toContain(master);
@@ -95,6 +94,7 @@ async function writeAndRestore(deployment: Deployment): Promise<string[]> {
       });
     };
     await expect.poll(write, SOON).toBe("master");
+    await expect(masterAt(name, "")).rejects.toThrow("NOAUTH");
   }
   backup.signal("SIGTERM");
   await expectSuccess(backup);

@@ -39,11 +39,13 @@ async function namedBy(index: number): Promise<number> {
 async function agreedMaster(except = -1): Promise<number> {
   const live = NODES.filter((index) => index !== except);
   let named: number[] = [];
-  const isAgreed = async (): Promise<boolean> => {
+  // A Sentinel without a leader closes the connection, so errors are retried too.
+  const check = async (): Promise<void> => {
     named = await Promise.all(live.map(namedBy));
-    return new Set(named).size === 1 && live.includes(named[0]!);
+    if (new Set(named).size > 1 || !live.includes(named[0]!))
+      throw new Error(`the Sentinels name the nodes ${named.join()}`);
   };
-  await vi.waitUntil(isAgreed, { timeout: 60_000, interval: 100 });
+  await vi.waitFor(check, { timeout: 60_000, interval: 100 });
   return named[0]!;
 }
 

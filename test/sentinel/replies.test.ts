@@ -2,7 +2,7 @@
 // has a master, a replica and two Sentinels, of which only the first requires a password.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
+import { afterAll, assert, beforeAll, describe, expect, test, vi } from "vitest";
 import { freePort } from "../../bench/servers/ports.ts";
 import { KvorumServer, SINGLE_NODE } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -109,9 +109,9 @@ describe.skipIf(!isInstalled("redis-server"))("replies equal those of Redis's Se
     const script = `AUTH default ${PASSWORD} | SENTINEL SENTINELS shop | SENTINEL REPLICAS shop`;
     for (const side of [redis, kvorum]) {
       for (const port of [side.locked, side.open]) {
-        await vi.waitUntil(async () => {
+        await vi.waitFor(async () => {
           const text = (await transcript(side, port, script)).join();
-          return /"flags" "sentinel".*"master-link-status" "ok"/.test(text);
+          assert.match(text, /"flags" "sentinel".*"master-link-status" "ok"/);
         }, WAIT);
       }
     }

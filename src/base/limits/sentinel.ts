@@ -63,7 +63,7 @@ export const sentinelLimits: Record<SentinelLimit, Limit> = {
     unit: "ms",
     description:
       "Time after the loss of the leader during which Sentinel queries wait for a new one.",
-    whenExceeded: "The Sentinel replies that the master is down.",
+    whenExceeded: "The Sentinel closes new connections, and those that ask for an address.",
   },
   sentinelSwitchDelayMs: {
     value: 1_000,

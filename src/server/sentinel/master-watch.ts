@@ -44,6 +44,11 @@ export class MasterWatch {
     return !this.master.isUp && this.downMs < limits.sentinelElectionWaitMs;
   }
 
+  /** Whether the node has been without a leader for longer than an election takes. */
+  get isCutOff(): boolean {
+    return !this.master.isUp && !this.expectsMaster;
+  }
+
   /** The time since the master was lost, or 0 if it is up. */
   get downMs(): number {
     return this.master.isUp ? 0 : this.#clock.monotonicMs() - this.#lostMs;

@@ -82,12 +82,30 @@ describe("without a password", () => {
     expect(repliesOf(client)).toEqual(['*["n3" "6379"]', '"b"', '"c"']);
   });
 
-  test("without a new leader, the master is then reported as down", async () => {
+  test("without a new leader, it closes lookups and new connections until it has one", async () => {
     const client = network.dial();
     leaderId = 0;
-    expect(send(client, QUERY)).toEqual([]);
+    expect(send(client, QUERY, "PING")).toEqual([]);
     await world.advance(limits.sentinelElectionWaitMs + 100);
-    expect(repliesOf(client)).toEqual(["nil*"]);
+    expect([repliesOf(client), client.ended]).toEqual([[], true]);
+    expect(network.dial().handler).toBeNull();
+    leaderId = 3;
+    expect(send(network.dial(), QUERY)).toEqual(['*["n3" "6379"]']);
+  });
+
+  test.each([
+    ["GET-PRIMARY-ADDR-BY-NAME shop", "GET-MASTER-ADDR-BY-NAME shop"],
+    ["PRIMARY shop", "MASTER shop"],
+    ["PRIMARIES", "MASTERS"],
+  ])("Valkey's %s equals %s", (valkey, redis) => {
+    const client = network.dial();
+    expect(send(client, `SENTINEL ${valkey}`)).toEqual(send(client, `SENTINEL ${redis}`));
+  });
+
+  test("without a new leader, an open connection sees the master as down", async () => {
+    const client = network.dial();
+    leaderId = 0;
+    await world.advance(limits.sentinelElectionWaitMs + 200);
     const [masters, quorum, info] = send(
       client,
       "SENTINEL MASTERS",

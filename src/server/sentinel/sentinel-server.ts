@@ -27,7 +27,10 @@ export interface SentinelPlatform {
   readonly network: Network;
 }
 
-/** Until it is started, it closes new connections, so that clients ask the next Sentinel. */
+/**
+ * It closes new connections until it is started and while it is cut off, because some clients ask
+ * only the first Sentinel that accepts their handshake.
+ */
 export class SentinelServer {
   readonly #platform: SentinelPlatform;
   readonly #host: SentinelHost;
@@ -84,6 +87,8 @@ export class SentinelServer {
 
   #accept(connection: Connection): ConnectionHandler | null {
     if (this.#watch === null) return null;
+    if (!this.#watch.master.isUp) this.#watch.refresh();
+    if (this.#watch.isCutOff) return null;
     if (this.#host.connections.size < limits.sentinelClientsMax) {
       return new SentinelConnection(this.#host, this.#watch, connection, ++this.#lastClientId);
     }

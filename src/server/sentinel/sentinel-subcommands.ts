@@ -15,6 +15,7 @@ const HELP = [
   "GET-MASTER-ADDR-BY-NAME <master-name>: the host and port of the master.",
   "MASTER <master-name>: the state of the master.",
   "MASTERS: the same, as a list with one element.",
+  "GET-PRIMARY-ADDR-BY-NAME, PRIMARY, PRIMARIES: other names of these three subcommands.",
   "REPLICAS <master-name>: the state of the other nodes.",
   "SENTINELS <master-name>: the state of the other Sentinels.",
   "CKQUORUM <master-name>: whether the cluster has a leader.",
@@ -57,17 +58,27 @@ function unsupported(advice: string): SentinelCommand {
 const getMasterAddress: SentinelCommand = {
   arity: [3, 3],
   awaitsMaster: true,
-  run({ watch: { name, master } }, args, reply) {
-    // Redis also names a master that is down. A null makes the client ask the next Sentinel, which
-    // may be on the side of a partition that has a leader.
-    if (args.text(2) !== name || !master.isUp) {
-      reply.nilArray();
-      return;
+  run(client, args, reply) {
+    const { name, master } = client.watch;
+    if (args.text(2) !== name) reply.nilArray();
+    else if (master.isUp) {
+      reply.array(2);
+      reply.bulkText(master.host);
+      reply.bulkText(String(master.port));
+    } else {
+      // Another Sentinel may know a leader. Some clients give up after a null, and the last known
+      // master may be cut off too.
+      client.isEnding = true;
     }
-    reply.array(2);
-    reply.bulkText(master.host);
-    reply.bulkText(String(master.port));
   },
+};
+
+const oneMaster = aboutMaster((watch, reply) => writeFields(masterFields(watch), reply));
+
+const masters: SentinelCommand = {
+  arity: [2, 2],
+  awaitsMaster: true,
+  run: ({ watch }, _args, reply) => writeList([masterFields(watch)], reply),
 };
 
 const replicas = aboutMaster((watch, reply) => {
@@ -92,12 +103,11 @@ const configure = unsupported("a Sentinel reports only its own cluster, and has 
 export const sentinelSubcommands: SentinelCommands = new Map(
   Object.entries<SentinelCommand>({
     "get-master-addr-by-name": getMasterAddress,
-    master: aboutMaster((watch, reply) => writeFields(masterFields(watch), reply)),
-    masters: {
-      arity: [2, 2],
-      awaitsMaster: true,
-      run: ({ watch }, _args, reply) => writeList([masterFields(watch)], reply),
-    },
+    "get-primary-addr-by-name": getMasterAddress,
+    master: oneMaster,
+    primary: oneMaster,
+    masters,
+    primaries: masters,
     replicas,
     slaves: replicas,
     sentinels,
