@@ -53,9 +53,14 @@ export function parseJson(bytes: Buffer): unknown {
 export function validate<T>(schema: z.ZodType<T>, value: unknown, where: string): T {
   const result = schema.safeParse(value);
   if (result.success) return result.data;
-  const first = result.error.issues[0]!;
+  throw validationProblem(result.error, where);
+}
+
+/** Describes the first reason for which the part `where` of a request is invalid. */
+export function validationProblem({ issues }: z.ZodError, where: string): Problem {
+  const first = issues[0]!;
   const place = [where, ...first.path.map(String)].join(".");
-  throw new Problem("ERR", `${place}: ${first.message}`);
+  return new Problem("ERR", `${place}: ${first.message}`);
 }
 
 /**

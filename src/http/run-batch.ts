@@ -129,7 +129,8 @@ async function outcomeOf<T>(run: () => Promise<T>): Promise<T | ReplyValue> {
   }
 }
 
-function errorOf({ code, message }: Problem): ReplyValue {
+/** Converts a problem to the error reply of one command. */
+export function errorOf({ code, message }: Problem): ReplyValue {
   return { kind: "error", text: `${code} ${message}` };
 }
 

@@ -1,4 +1,5 @@
 // Tests the Upstash REST protocol on the wire: formats, tokens, permissions and invalid requests.
+import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { text } from "node:stream/consumers";
 import { afterEach, describe, expect, test } from "vitest";
@@ -77,7 +78,16 @@ describe("formats", () => {
     );
   });
 
-  test.each([[["GET"]], [["NOSUCH"]], [["EXEC"]], [["KV.ONCE", "token", "EXEC"]]])(
+  test("an invalid command in a pipeline fails alone", async () => {
+    await start();
+    const error = "ERR command.1: an argument must be a string, a number or a boolean";
+    const body = '[["GET", null], ["INCR", "n"], ["GET", {}], ["INCR", "n"]]';
+    const outcomes = [{ error }, { result: 1 }, { error }, { result: 2 }];
+    expect(await send("/pipeline", body)).toBe(`200 ${JSON.stringify(outcomes)}`);
+    expect(await send("/pipeline", "[[]]")).toMatch(/^200 \[{"error":"ERR command: [^}]*}]$/);
+  });
+
+  test.each([[["GET"]], [["NOSUCH"]], [["EXEC"]], [["GET", null]], [["KV.ONCE", "token", "EXEC"]]])(
     "a transaction with %j writes nothing",
     async (command) => {
       await start();
@@ -215,6 +225,40 @@ describe("access", () => {
     expect(await send("/pipeline", commands, ann)).toMatch(
       /^200 \[{"result":"OK"},{"error":"NOPERM /,
     );
+  });
+
+  test("the guide's read-only user cannot list keys", async () => {
+    const guide = new URL("../../../docs/guides/upstash-clients.md", import.meta.url);
+    const rules = /`(~\* \+@read[^`]*)`/.exec(readFileSync(guide, "utf8"))![1]!;
+    await start("secret");
+    await http.setUser("ann", "on", ">pw", ...rules.split(" "));
+    const [admin, ann] = [bearer("secret"), bearer("ann:pw")];
+    await send("/set/k/v", undefined, admin);
+    expect(await send("/get/k", undefined, ann)).toBe('200 {"result":"v"}');
+    const commands = `set/k/w keys/* scan/0 scan/0/withtype randomkey kv.changes/copy psubscribe/*
+      kv.follow/part/0/k/0 eval_ro/return/0 cluster/getkeysinslot/0/1 hotkeys/get slowlog/get`;
+    for (const path of commands.split(/\s+/))
+      expect(`${path} ${await send(`/${path}`, undefined, ann)}`).toMatch(/ 403 {"error":"NOPERM /);
+    const routes = `keys changes changes?copy=yes memory hotkeys slowlog clients state events
+      cluster/hotkeys cluster/slowlog cluster/shards/prefixes channels/__keyevent@0__:set`;
+    for (const path of routes.split(/\s+/)) {
+      const { status } = await http.request(`/v1/${path}`, { headers: basicAuth("ann", "pw") });
+      expect([path, status]).toEqual([path, 403]);
+    }
+    // Counts by prefix would reveal names one character at a time.
+    const body = '{"action": "count", "prefix": "k"}';
+    const init = { method: "POST", body, headers: basicAuth("ann", "pw") };
+    expect((await http.request("/v1/prefix", init)).status).toBe(403);
+    // A new read command without a key argument could list keys, so it must be reviewed here.
+    const { result } = JSON.parse((await send("/acl/cat/read", undefined, admin)).slice(4));
+    const infos = await send("", JSON.stringify(["COMMAND", "INFO", ...result]), admin);
+    const keyless = (JSON.parse(infos.slice(4)).result as [string, ...unknown[][]][])
+      .filter((info) => info[8]!.length === 0)
+      .map(([name]) => name.split("|")[0]!)
+      .filter((name) => !rules.split(" ").includes(`-${name}`));
+    expect(keyless.toSorted()).toEqual(["dbsize", "lolwut"]);
+    await http.setUser("ann", "resetkeys", "~public:*");
+    expect((await http.request("/v1/queues", { headers: init.headers })).status).toBe(403);
   });
 
   test("administrative commands are in the audit log", async () => {

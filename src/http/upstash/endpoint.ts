@@ -2,6 +2,7 @@
 // It is not an `HttpRoute`, because its paths, tokens and errors differ from those in OpenAPI.
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { limits } from "../../base/limits/limits.ts";
+import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { requireSameSite } from "../guard.ts";
 import type { RequestUser } from "../http-session-pool.ts";
@@ -10,6 +11,7 @@ import type { HttpCall, HttpContext } from "../route.ts";
 import { executeBatch, executeCommand } from "../routes/commands.ts";
 import { consistencyOf } from "../routes/consistency.ts";
 import { runConditionally } from "../routes/key-request.ts";
+import { errorOf } from "../run-batch.ts";
 import { commandKindOf, type HttpCommand } from "../run-command.ts";
 import { isUpstashUrl, UPSTASH_PATH } from "./errors.ts";
 import { confirmationEvents, messageEvent, outcomeJson } from "./replies.ts";
@@ -63,13 +65,25 @@ async function respond(call: HttpCall): Promise<string | FastifyReply> {
     json = outcomeJson(await executeCommand(call, DATABASE, wanted.command, consistency), encoding);
   } else {
     const replies = await (wanted.kind === "pipeline"
-      ? executeBatch(call, DATABASE, wanted.commands, consistency)
+      ? executePipeline(call, wanted.commands, consistency)
       : executeTransaction(call, wanted.commands));
     json = `[${replies.map((each) => outcomeJson(each, encoding)).join()}]`;
   }
   context.unsent.add(call, json.length, false);
   reply.type("application/json; charset=utf-8");
   return json;
+}
+
+/** Runs the valid commands, and returns an error in the place of each invalid one. */
+async function executePipeline(
+  call: HttpCall,
+  commands: readonly (HttpCommand | Problem)[],
+  consistency: ReadConsistency,
+): Promise<readonly ReplyValue[]> {
+  const valid = commands.filter((each): each is HttpCommand => !(each instanceof Problem));
+  const replies = await executeBatch(call, DATABASE, valid, consistency);
+  let next = 0;
+  return commands.map((each) => (each instanceof Problem ? errorOf(each) : replies[next++]!));
 }
 
 /** Unlike `/v1/transaction`, accepts scripts and PUBLISH, which the clients offer in `multi()`. */

@@ -3,7 +3,7 @@ import type { FastifyRequest } from "fastify";
 import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
 import type { ChannelNames } from "../../resp/values.ts";
-import { parseJson, validate } from "../json-body.ts";
+import { parseJson, validate, validationProblem } from "../json-body.ts";
 import { Problem } from "../problem.ts";
 import { percentDecoded } from "../routes/key-request.ts";
 import type { HttpCommand } from "../run-command.ts";
@@ -13,17 +13,29 @@ import type { ResultEncoding } from "./replies.ts";
 /** What a request asks for. */
 export type UpstashRequest =
   | { readonly kind: "command"; readonly command: HttpCommand }
-  | { readonly kind: "pipeline" | "multi-exec"; readonly commands: readonly HttpCommand[] }
+  | { readonly kind: "pipeline"; readonly commands: readonly (HttpCommand | Problem)[] }
+  | { readonly kind: "multi-exec"; readonly commands: readonly HttpCommand[] }
   | { readonly kind: "subscribe"; readonly names: ChannelNames<Buffer> };
 
 const argument = z.union([z.string(), z.number(), z.boolean()], {
   error: "an argument must be a string, a number or a boolean",
 });
+const NOT_AN_ARRAY = { error: 'a command must be a JSON array, such as ["GET", "key"]' };
 const commandSchema = z
-  .array(argument, { error: 'a command must be a JSON array, such as ["GET", "key"]' })
+  .array(argument, NOT_AN_ARRAY)
   .min(1)
   .transform((args) => args.map(String));
 const commandsSchema = z.array(commandSchema).min(1).max(limits.httpBatchCommandsMax);
+const pipelineSchema = z
+  .array(z.array(z.unknown(), NOT_AN_ARRAY))
+  .min(1)
+  .max(limits.httpBatchCommandsMax);
+
+/** Clients merge unrelated calls into a pipeline, so an invalid command must not fail the others. */
+function commandOrProblem(args: unknown): HttpCommand | Problem {
+  const result = commandSchema.safeParse(args);
+  return result.success ? result.data : validationProblem(result.error, "command");
+}
 
 /**
  * Parses the path, query and body of a request.
@@ -40,7 +52,10 @@ export function parseRequest({ originalUrl, body }: FastifyRequest): UpstashRequ
   const rest = segments.slice(1);
   if (name === "pipeline" || name === "multi-exec") {
     if (rest.length > 0) throw new Problem("ERR", `send the commands of /${name} in the body`);
-    return { kind: name, commands: validate(commandsSchema, parseJson(bytes), "body") };
+    const json = parseJson(bytes);
+    return name === "pipeline"
+      ? { kind: name, commands: validate(pipelineSchema, json, "body").map(commandOrProblem) }
+      : { kind: name, commands: validate(commandsSchema, json, "body") };
   }
   if (name === "subscribe" || name === "psubscribe") {
     if (rest.length === 0) throw new Problem("ERR", `the path must have the form /${name}/NAME`);
