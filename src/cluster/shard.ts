@@ -284,7 +284,8 @@ export class Shard implements ShardEndpoint {
   }
 
   #connect(applier: Applier): Applier {
-    const { heartbeats, splits } = this.#node;
+    const { heartbeats, replicas, splits } = this.#node;
+    applier.reading.cluster = replicas;
     applier.setLongWorkHandler(() => heartbeats.announceLongWork());
     applier.splitTargets = splits.targetsFor(this);
     return applier;

@@ -59,6 +59,8 @@ export interface CommandContext {
   readonly onLongWork?: (() => void) | null;
   /** The command semantics version of the log entry. See `semantics.ts`. */
   readonly semantics: number;
+  /** The semantics version that all members support. Present where a replica serves reads. */
+  readonly cluster?: { readonly semantics: number } | null;
   /** The shard's state outside its keyspace. Present where log entries are applied. */
   readonly state?: NonKeyspaceState | null;
   /** Present while a leader runs an operation with scripts, and never while entries are applied. */

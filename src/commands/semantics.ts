@@ -26,8 +26,8 @@ export const Semantics = {
   /** A command has the same checks and outcome in every wrapper: feature level 13. */
   uniformChecks: 8,
   /**
-   * The change feed marks transactions, notifications mark migrations, and a retry does not run
-   * after a later write of its session: feature level 14.
+   * The change feed marks transactions, notifications mark migrations, a retry does not run after a
+   * later write of its session, and SCAN accepts WITHTYPE: feature level 14.
    */
   txnMarkers: 9,
 } as const;

@@ -77,11 +77,24 @@ export function arrayOfStrings(strings: readonly ReplyString[]): Buffer {
   return arrayOf(strings.map(({ whole }) => whole));
 }
 
-/** Splits a reply of `SCAN`. */
-export function scanPageOf(reply: Uint8Array): { cursor: string; keys: ReplyString[] } {
+/** Splits a reply of `SCAN`. With `withType`, each key's `whole` includes the type after it. */
+export function scanPageOf(
+  reply: Uint8Array,
+  withType = false,
+): { cursor: string; keys: ReplyString[] } {
   const { whole, content } = stringAt(reply, PAIR_HEAD_BYTES);
-  const keys = stringsAt(reply, PAIR_HEAD_BYTES + whole.length);
+  const strings = stringsAt(reply, PAIR_HEAD_BYTES + whole.length);
+  const keys = withType ? pairsOf(strings) : strings;
   return { cursor: Buffer.from(content).toString(), keys };
+}
+
+/** Extends every other string of one reply over the string that follows it. */
+function pairsOf(strings: readonly ReplyString[]): ReplyString[] {
+  return Array.from({ length: strings.length / 2 }, (_, at) => {
+    const { whole, content } = strings[2 * at]!;
+    const length = whole.length + strings[2 * at + 1]!.whole.length;
+    return { whole: new Uint8Array(whole.buffer, whole.byteOffset, length), content };
+  });
 }
 
 /** Returns only the cursor of a reply of `SCAN`. */
@@ -89,7 +102,9 @@ export function scanCursorOf(reply: Uint8Array): string {
   return Buffer.from(stringAt(reply, PAIR_HEAD_BYTES).content).toString();
 }
 
-/** Builds a reply of `SCAN`. */
-export function scanReply(cursor: string, keys: readonly ReplyString[]): Buffer {
-  return arrayOf([Buffer.from(`$${cursor.length}\r\n${cursor}\r\n`), arrayOfStrings(keys)]);
+/** Builds a reply of `SCAN` from keys that {@link scanPageOf} has returned. */
+export function scanReply(cursor: string, keys: readonly ReplyString[], withType: boolean): Buffer {
+  const count = withType ? 2 * keys.length : keys.length;
+  const head = Buffer.from(`*2\r\n$${cursor.length}\r\n${cursor}\r\n*${count}\r\n`);
+  return Buffer.concat([head, ...keys.map(({ whole }) => whole)]);
 }

@@ -111,6 +111,20 @@ describe.each([
     });
   });
 
+  test("an undefined argument fails only its own call", async () => {
+    const calls = [redis.set("valid", 1), redis.hset("invalid", { phone: undefined })];
+    expect(await Promise.allSettled(calls)).toMatchObject([
+      { value: "OK" },
+      { status: "rejected" },
+    ]);
+  });
+
+  test("scan() returns types", async () => {
+    await redis.sadd("typed", "a");
+    const [, found] = await redis.scan(0, { match: "typed", count: 1_000, withType: true });
+    expect(found).toEqual([{ key: "typed", type: "set" }]);
+  });
+
   test("a write with an idempotency token is applied once", async () => {
     const write = (): Promise<unknown> => redis.exec(["KV.ONCE", "order:7", "INCR", "orders"]);
     expect([await write(), await write()]).toEqual([1, 1]);

@@ -5,7 +5,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import { SLOT_COUNT, slotOfKey } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { parseCursor } from "../../commands/keys/scan.ts";
+import { isScanWithType, parseCursor } from "../../commands/keys/scan.ts";
 import { encodeScanCursor, decodeScanCursor, PARTS_MAX } from "../../base/scan-cursor.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import {
@@ -156,6 +156,7 @@ export class AllKeysReader {
     let { part: number, position: place } = decodeScanCursor(cursor);
     if (cursor === 0 && map.isPartial) number = this.#slotSets.numberOf(slotSetOf(map));
     const part = this.#slotSets.slotSetOf(number);
+    const withType = isScanWithType(operation.args);
     for (let attempts = 1; ; attempts++) {
       const slot = part.indexOf(1, Math.floor(place / HASH_RANGE));
       if (slot === -1) return this.#readAt(0, BEYOND_ALL, operation, map);
@@ -165,15 +166,15 @@ export class AllKeysReader {
       while (end < SLOT_COUNT && part[end] === 1 && map.shardOf(end) === shard) end++;
       const reply = await this.#readAt(slot, place, operation, map);
       if (reply === null || isError(reply)) return reply;
-      const { cursor: next, keys: found } = scanPageOf(reply);
+      const { cursor: next, keys: found } = scanPageOf(reply, withType);
       const position = Number(next);
       const keys = found.filter((key) => slotOfKey(key.content) < end);
       const limit = end * HASH_RANGE;
       place = position === 0 ? limit : Math.min(position, limit);
       const isOver = part.indexOf(1, Math.floor(place / HASH_RANGE)) === -1;
-      if (isOver) return scanReply("0", keys);
+      if (isOver) return scanReply("0", keys, withType);
       if (keys.length > 0 || attempts === SCAN_RANGES_MAX) {
-        return scanReply(encodeScanCursor({ part: number, position: place }), keys);
+        return scanReply(encodeScanCursor({ part: number, position: place }), keys, withType);
       }
     }
   }

@@ -2,6 +2,7 @@
 // options are rejected.
 import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
+import { Semantics } from "../semantics.ts";
 import { CommandTester, type TestArgument } from "../testing/command-tester.ts";
 import { type CommandCase, runLines } from "../testing/run-lines.ts";
 
@@ -46,6 +47,21 @@ describe("SCAN", () => {
       expect(walk.calls).toBeLessThanOrEqual(Math.ceil(1000 / count) + 1);
       expect(walk.calls).toBeGreaterThanOrEqual(Math.ceil(1000 / count));
     }
+  });
+
+  test("WITHTYPE follows each key with its type", () => {
+    tester.run("rpush", "withtype", "v");
+    tester.run("json.set", "doc", "$", "1");
+    expect(scanAll("WITHTYPE", "TYPE", "list").keys).toEqual(["withtype", "list"]);
+    expect(scanAll("MATCH", "d*", "withtype").keys).toEqual(["doc", "ReJSON-RL"]);
+    expect(scanAll("MATCH", "withtype").keys).toEqual(["withtype"]);
+  });
+
+  test("WITHTYPE is a syntax error in an entry that an earlier release may apply", () => {
+    tester.context.semantics = Semantics.redis8;
+    const error = tester.run("scan", 0, "OTHER");
+    expect(tester.run("scan", 0, "WITHTYPE")).toEqual(error);
+    expect(tester.run("scan", 0, "WITHTYPE", "COUNT", "x")).toEqual(error);
   });
 
   test("needs several calls even if all keys are in one slot", () => {

@@ -9,6 +9,7 @@ import { defineCommands } from "../define.ts";
 import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { globMatches, isMatchAll } from "../glob.ts";
 import { SCAN_WORK_MAX, longKeys, patternWorkOf } from "../long-reads.ts";
+import { LATEST_SEMANTICS, Semantics } from "../semantics.ts";
 import { TYPE_NAMES } from "./keys.ts";
 import { HASH_RANGE, decodeScanCursor } from "../../base/scan-cursor.ts";
 
@@ -52,7 +53,7 @@ export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
     tips: ["nondeterministic_output", "request_policy:special"],
     summary:
       "Iterates over the selected database with a cursor, returning one batch of keys per call.",
-    syntax: "cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [TYPE type]",
+    syntax: "cursor:integer [MATCH pattern:pattern] [COUNT count:integer] [TYPE type] [WITHTYPE]",
     since: "2.8.0",
     complexity: "O(1) per call with the default COUNT, O(N) for a full iteration",
     crossShard: "scansKeys",
@@ -69,6 +70,8 @@ class KeyWalk {
   /** The number of keys that may still be examined. */
   budget = 0;
   type = ANY_TYPE;
+  /** Whether the reply has each key's type after its name. */
+  withType = false;
   /** The index of the pattern argument, or 0 if there is none. */
   patternIndex = 0;
   #args: Args | null = null;
@@ -88,6 +91,7 @@ class KeyWalk {
     this.budget = budget;
     this.found = 0;
     this.type = ANY_TYPE;
+    this.withType = false;
     this.patternIndex = 0;
   }
 
@@ -107,8 +111,12 @@ class KeyWalk {
 
   /** Replies with the keys that were found, and releases the list if it has grown large. */
   replyKeys(keyspace: Keyspace, reply: ReplyWriter): void {
-    reply.array(this.found);
-    for (let index = 0; index < this.found; index++) replyKey(keyspace, this.refs[index]!, reply);
+    reply.array(this.withType ? 2 * this.found : this.found);
+    for (let index = 0; index < this.found; index++) {
+      const ref = this.refs[index]!;
+      replyKey(keyspace, ref, reply);
+      if (this.withType) reply.bulkText(TYPE_NAMES[keyspace.typeOf(ref)]!);
+    }
     if (this.refs.length > REFS_KEPT_MAX) this.refs = new Uint32Array(64);
   }
 
@@ -148,13 +156,13 @@ function keys(context: CommandContext, args: Args, reply: ReplyWriter): void {
  * Configures the shared walk from the arguments of `SCAN`. Returns an error message, or undefined
  * on success.
  */
-function beginScan(args: Args): string | undefined {
+function beginScan(args: Args, allowsWithType = true): string | undefined {
   const cursor = parseCursor(args, 1);
   if (Number.isNaN(cursor)) return BAD_CURSOR;
   const { position } = decodeScanCursor(cursor);
   const slot = Math.min(SLOT_COUNT, Math.floor(position / HASH_RANGE));
   walk.reset(slot, slot === SLOT_COUNT ? 0 : position % HASH_RANGE, DEFAULT_COUNT);
-  const error = parseScanOptions(args);
+  const error = parseScanOptions(args, allowsWithType);
   const patternWork = walk.patternIndex === 0 ? 1 : patternWorkOf(args.length(walk.patternIndex));
   // SCAN does not yield to other commands, so its work is capped regardless of COUNT.
   walk.budget = Math.min(walk.budget, Math.ceil(SCAN_WORK_MAX / patternWork));
@@ -174,13 +182,26 @@ export function scanBudgetOf(
   return error ?? { budget: walk.budget, costOf: walk.patternIndex === 0 ? () => 1 : matchCostOf };
 }
 
+/** Whether a `SCAN` call is valid and has the option `WITHTYPE`. */
+export function isScanWithType(args: Args): boolean {
+  return beginScan(args) === undefined && walk.withType;
+}
+
 function spanOf(args: Args): KeySpan | null {
   // Include one more key, because its position is the cursor in the reply.
   return beginScan(args) === undefined ? { ...walk.position, keys: walk.budget + 1 } : null;
 }
 
+/**
+ * `WITHTYPE` stays a syntax error while a member may run an earlier release. That member would
+ * store a different reply for an entry, and would take types for keys when it merges pages.
+ */
+function supportsWithType({ index, semantics, cluster }: CommandContext): boolean {
+  return (index > 0 ? semantics : (cluster?.semantics ?? LATEST_SEMANTICS)) >= Semantics.txnMarkers;
+}
+
 function scan(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  const error = beginScan(args);
+  const error = beginScan(args, supportsWithType(context));
   if (error !== undefined) {
     reply.error(error);
     return;
@@ -197,18 +218,22 @@ function scan(context: CommandContext, args: Args, reply: ReplyWriter): void {
  * Parses the options from argument 2 on into the shared walk. Returns an error message, or
  * undefined on success.
  */
-function parseScanOptions(args: Args): string | undefined {
-  for (let index = 2; index < args.count; index += 2) {
+function parseScanOptions(args: Args, allowsWithType: boolean): string | undefined {
+  for (let index = 2; index < args.count; index++) {
+    if (allowsWithType && args.is(index, "WITHTYPE")) {
+      walk.withType = true;
+      continue;
+    }
     if (index + 1 === args.count) return SYNTAX_ERROR;
     if (args.is(index, "COUNT")) {
-      const count = integerArgument(args, index + 1);
+      const count = integerArgument(args, ++index);
       if (Number.isNaN(count)) return NOT_AN_INTEGER;
       if (count < 1) return SYNTAX_ERROR;
       walk.budget = count;
     } else if (args.is(index, "MATCH")) {
-      walk.setPattern(args, index + 1);
+      walk.setPattern(args, ++index);
     } else if (args.is(index, "TYPE")) {
-      walk.type = typeArgument(args, index + 1);
+      walk.type = typeArgument(args, ++index);
     } else {
       return SYNTAX_ERROR;
     }

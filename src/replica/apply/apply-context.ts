@@ -31,6 +31,7 @@ export class ApplyContext implements CommandContext {
   workMax: number = Infinity;
   onLongWork: (() => void) | null = null;
   semantics: number = Semantics.first;
+  cluster: { readonly semantics: number } | null = null;
   observer: CommandObserver | null = null;
   recorder: ChangeRecorder | null = null;
   state: NonKeyspaceState | null = null;

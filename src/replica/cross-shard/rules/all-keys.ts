@@ -1,6 +1,6 @@
 // The rules for commands that scan, count, flush or swap the keys of all shards.
 import { SLOT_COUNT, slotOfKey } from "../../../base/slot.ts";
-import { scanBudgetOf } from "../../../commands/keys/scan.ts";
+import { isScanWithType, scanBudgetOf } from "../../../commands/keys/scan.ts";
 import { argumentsOf } from "../../../resp/args-builder.ts";
 import {
   numberAt,
@@ -61,14 +61,15 @@ export function scansKeys(run: CommandRun): Uint8Array {
     budget -= cost;
     if (budget <= 0) break;
   }
+  const withType = isScanWithType(args);
   let cursor = "0";
   const lists = Array.from(shares, ([shard, share]) => {
     const call = run.callOf("scan", [...argumentsOf(args, 1), "COUNT", `${share}`]);
-    const page = scanPageOf(checked(data.callShard(shard, call)));
+    const page = scanPageOf(checked(data.callShard(shard, call)), withType);
     if (shard === lastShard && budget <= 0) cursor = page.cursor;
     return page.keys;
   });
-  return scanReply(cursor, bySlot(lists));
+  return scanReply(cursor, bySlot(lists), withType);
 }
 
 /** Returns the page of the shard that owns the cursor's slot, unless it spans other shards. */

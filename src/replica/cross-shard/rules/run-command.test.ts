@@ -133,7 +133,7 @@ test("the work on gathered values is counted, and announced if it is long", () =
 test("SCAN returns the pages of one shard", () => {
   const tester = new RuleTester(3);
   tester.run(`mset ${many(60, (n) => `{${n % 20}}${"k".repeat(n % 7 ? 1 : 1500)}${n} v`)}`);
-  for (const options of ["count 4", "match *1 count 5", "type list"]) {
+  for (const options of ["count 4", "match *1 count 5", "type list", "withtype count 4"]) {
     let [cursor, pages] = ["0", 0];
     do cursor = tester.run(`scan ${cursor} ${options}`).split("\r\n")[2]!;
     while (++pages < 99 && cursor !== "0");
