@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { parseYaml } from "@redocly/openapi-core";
 import { afterAll, describe, expect, test } from "vitest";
 import { release } from "../../src/base/release.ts";
+import { stsUrlOf } from "../../src/s3/address.ts";
 import { deployTool } from "../support/deploy-tools.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { outputOf } from "../support/output-of.ts";
@@ -23,6 +24,8 @@ const EVERYTHING = {
   backup: { enabled: true, url: "s3://bucket/prefix", roleArn: "arn:aws:iam::1:role/backup" },
 };
 
+const RESTORE = { url: "s3://bucket/old", run: true };
+
 const lab = new Lab();
 const programs = new DeployPrograms(lab);
 afterAll(() => lab.close());
@@ -37,6 +40,13 @@ function variablesOf({ template }: StatefulSetSpec): Labels {
     return [name, value ?? `${valueFrom?.secretKeyRef?.name}/${valueFrom?.secretKeyRef?.key}`];
   });
   return Object.fromEntries(pairs);
+}
+
+function extraVolume(name: string): Record<"extraVolumes" | "extraVolumeMounts", object[]> {
+  return {
+    extraVolumes: [{ name, configMap: { name } }],
+    extraVolumeMounts: [{ name, mountPath: "/extra" }],
+  };
 }
 
 function matches(selector: Labels, labels: Labels = {}): boolean {
@@ -69,6 +79,10 @@ describe.skipIf(deployTool("helm") === null)("the chart", () => {
     [{ backup: { enabled: true, url: "s3://bucket" } }, "has no credentials"],
     [{ backup: { ...EVERYTHING.backup, credentialsSecret: "keys" } }, "but not both"],
     [{ auth: { admin: { user: "two words" } } }, "'/auth/admin/user'"],
+    [{ ...EVERYTHING, restore: RESTORE }, "restore.run requires nodes: 0"],
+    [{ ...EVERYTHING, restore: { url: "s3://bucket/prefix/" } }, "must differ from restore.url"],
+    [{ nodes: 0, restore: RESTORE }, "has no credentials"],
+    [{ nodes: 0, restore: { run: true } }, "'/restore/url'"],
     [{ fullnameOverride: "a".repeat(46) }, "at most 45"],
   ])("rejects %j", async (values, message) => {
     await expect(programs.render("orders", values)).rejects.toThrow(message);
@@ -110,6 +124,48 @@ describe.skipIf(deployTool("helm") === null)("the chart", () => {
     });
     const secrets = objects.filter(({ kind }) => kind === "Secret");
     expect(secrets.map(({ metadata }) => metadata.name)).toEqual(["kvorum-metrics"]);
+  });
+
+  test.each([
+    ["https://minio.test:9000", "https://minio.test:9000/"],
+    ["https://s3-1.elb.amazonaws.com", "https://s3-1.elb.amazonaws.com/"],
+    ["https://bucket.vpce-1.s3.us-east-1.vpce.amazonaws.com", stsUrlOf({})],
+  ])("with the endpoint %s, the role is assumed at %s", async (endpoint, sts) => {
+    const objects = await programs.render("kvorum", { backup: { ...EVERYTHING.backup, endpoint } });
+    const variables = variablesOf(setOf(objects, "kvorum-backup"));
+    expect([variables["AWS_ENDPOINT_URL_S3"], stsUrlOf(variables)]).toEqual([endpoint, sts]);
+  });
+
+  test("all pods take extra volumes, and can leave their IDs to OpenShift", async () => {
+    const objects = await programs.render("kvorum", {
+      ...extraVolume("of-nodes"),
+      nodes: 0,
+      restore: RESTORE,
+      backup: { ...EVERYTHING.backup, ...extraVolume("of-backup") },
+      podSecurityContext: { runAsUser: null, runAsGroup: null, fsGroup: null },
+    });
+    for (const [kind, name, volume] of [
+      ["StatefulSet", "kvorum", "of-nodes"],
+      ["StatefulSet", "kvorum-backup", "of-backup"],
+      ["Job", "kvorum-restore", "of-backup"],
+    ]) {
+      const { spec } = objectOf<StatefulSetSpec>(objects, kind, name).spec.template;
+      const { extraVolumes, extraVolumeMounts } = extraVolume(volume);
+      expect(spec.volumes).toContainEqual(extraVolumes[0]);
+      expect(spec.containers[0]!.volumeMounts).toContainEqual(extraVolumeMounts[0]);
+      expect(JSON.stringify(spec)).not.toMatch(/"(runAsUser|runAsGroup|fsGroup)"/);
+    }
+  });
+
+  test.each([0, 3])("restore.url neither restores nor bootstraps with %i nodes", async (nodes) => {
+    const objects = await programs.render("kvorum", { nodes, restore: { url: RESTORE.url } });
+    expect(objects.map(({ kind }) => kind)).not.toContain("Job");
+    expect(JSON.stringify(setOf(objects, "kvorum").template)).not.toMatch(/BOOTSTRAP|restore/);
+  });
+
+  test("accepts the reused values of a release that has no restore values", async () => {
+    const objects = await programs.render("kvorum", { ...EVERYTHING, restore: null });
+    expect(JSON.stringify(setOf(objects, "kvorum"))).toContain("KVORUM_BOOTSTRAP_EXPECT");
   });
 
   test("two releases share no names, and select only their own pods and services", async () => {

@@ -89,7 +89,7 @@ export class PodHost {
     const shim = join(repository, "test", "kubernetes", "pod-names.mjs");
     const environment = {
       ...WITHOUT_HOST_SETTINGS,
-      // The image binds to 0.0.0.0, which in a real pod covers only that pod's address.
+      // The image binds to a wildcard, which in a real pod covers only that pod's address.
       KVORUM_BIND: ip,
       KVORUM_DEBUG_SEGMENT_SIZE: "4mb",
       NODE_OPTIONS: `${process.env["NODE_OPTIONS"] ?? ""} --import=${shim}`,
@@ -132,7 +132,7 @@ export class PodHost {
 
 function variablesOf({ env }: Container, fields: Labels, secrets: readonly KubeObject[]): Labels {
   const variables: Record<string, string> = {};
-  for (const { name, value = "", valueFrom } of env) {
+  for (const { name, value = "", valueFrom } of env ?? []) {
     const reference = valueFrom?.secretKeyRef;
     if (valueFrom?.fieldRef !== undefined) {
       variables[name] = fields[valueFrom.fieldRef.fieldPath] ?? "";

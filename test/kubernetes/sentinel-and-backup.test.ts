@@ -10,7 +10,7 @@ import { type ClientAddress, withAddress } from "../../src/client/resp-client.ts
 import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
 import { deployTool } from "../support/deploy-tools.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
-import { Lab, repository } from "../support/lab.ts";
+import { Lab } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
 import { scale } from "../support/scale.ts";
 import { type ComposeService, DeployPrograms } from "./deploy-programs.ts";
@@ -23,6 +23,10 @@ const URL_OF_BACKUP = "s3://backups/orders";
 const KEYS = { AWS_ACCESS_KEY_ID: "of-the-test", AWS_SECRET_ACCESS_KEY: "only-on-loopback" };
 const REGION = "eu-west-1";
 const BACKUP_KEY = randomBytes(32).toString("hex");
+const BACKUP_SECRETS = [
+  secretOf("keys", KEYS),
+  secretOf("encryption", { "backup.key": BACKUP_KEY }),
+];
 
 /** The pods of one deployment, and what a client needs to use them. */
 interface Deployment {
@@ -55,6 +59,17 @@ function publish(nodes: ReadonlyMap<string, Sandbox>, ...services: string[]): vo
   const all = [...nodes.values()].map(({ ip }) => ip);
   const names = [...nodes].map(([name, { ip }]) => [name, [ip]]);
   host.publish(Object.fromEntries([...names, ...services.map((name) => [name, all])]));
+}
+
+/** Prepares the pod of the chart's restore Job. */
+async function prepareRestore(): Promise<Sandbox> {
+  const objects = await programs.render("kvorum", {
+    nodes: 0,
+    restore: { url: URL_OF_BACKUP, run: true },
+    backup: { region: REGION, endpoint, credentialsSecret: "keys", encryptionSecret: "encryption" },
+  });
+  const { template } = objectOf<StatefulSetSpec>(objects, "Job", "kvorum-restore").spec;
+  return host.prepare("kvorum-restore", template.spec, BACKUP_SECRETS);
 }
 
 async function expectSuccess(program: Program): Promise<void> {
@@ -100,12 +115,9 @@ async function writeAndRestore(deployment: Deployment): Promise<string[]> {
   await expectSuccess(backup);
   await Promise.all(running.map((node) => node.kill()));
 
-  const data = lab.freshDirectory("restored");
-  const args = ["restore", URL_OF_BACKUP, "--to", data, "--key-file", programs.file(BACKUP_KEY)];
-  const variables = { ...KEYS, AWS_REGION: REGION, AWS_ENDPOINT_URL: endpoint };
-  const command = join(repository, "bin", "kvorum");
-  const restore = lab.start(command, args, { ...WITHOUT_HOST_SETTINGS, ...variables });
-  await expectSuccess(restore);
+  const restore = await prepareRestore();
+  await expectSuccess(restore.run());
+  const data = restore.mounts.get("/data")!;
   const { port } = await KvorumServer.start(lab, { data, flags: ["--requirepass", password] });
   const address = { host: "127.0.0.1", port, password, user: "", tls: null };
   const members = await withAddress(address, (to) => callOrThrow(to, "SMEMBERS", "sentinels"));
@@ -141,8 +153,7 @@ describe.skipIf(deployTool("rclone") === null)("Sentinel and the backup to S3", 
     const secrets = { credentialsSecret: "keys", encryptionSecret: "encryption" };
     const objects = [
       secretOf("certificate", certificate),
-      secretOf("keys", KEYS),
-      secretOf("encryption", { "backup.key": BACKUP_KEY }),
+      ...BACKUP_SECRETS,
       ...(await programs.render("orders", {
         tls: { enabled: true, existingSecret: "certificate" },
         sentinel: { enabled: true, name: "orders" },

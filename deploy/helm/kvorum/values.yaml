@@ -34,6 +34,8 @@ maxmemory: ""
 # Other settings from docs/reference/configuration.md, such as `maxmemory-policy: allkeys-lru`.
 settings: {}
 extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 
 # There is no CPU limit, because a throttled leader loses its leader lease.
 resources:
@@ -61,6 +63,8 @@ tls:
 
 service:
   type: ClusterIP
+  # With PreferDualStack, the Service for clients gets an address of each IP family.
+  ipFamilyPolicy: ""
   annotations: {}
 
 sentinel:
@@ -90,7 +94,8 @@ backup:
   # If this is empty, all recovery points are kept.
   keep: 14d
   region: ""
-  # The URL of a service other than Amazon S3.
+  # The URL of a service other than Amazon S3, which then also provides STS for `roleArn`, or of a
+  # private endpoint of Amazon S3. To choose another STS, set AWS_ENDPOINT_URL_STS in `extraEnv`.
   endpoint: ""
   # A Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and optionally AWS_SESSION_TOKEN.
   credentialsSecret: ""
@@ -108,10 +113,25 @@ backup:
     requests: { cpu: 250m, memory: 512Mi }
     limits: { memory: 1Gi }
   extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+
+# Creates the cluster from a backup. The restore uses the region, endpoint, credentials, encryption
+# key, variables and volumes under `backup`, even if that is not enabled.
+restore:
+  # An S3 URL, or a path in one of `backup.extraVolumes`. If it is set, the pods never form an empty
+  # cluster. It restores nothing without `run`, so leave it in place.
+  url: ""
+  # For example, "2026-03-01 12:03:07Z". The default is the newest recovery point.
+  at: ""
+  # Other flags of `kvorum restore`, such as --expiries=moved.
+  extraArgs: []
+  # Runs the Job that restores. It requires `nodes: 0`.
+  run: false
 
 # With required, each pod needs a separate host. Use preferred for development.
 antiAffinity: required
-# The backup pod also uses these five values.
+# The backup and the restore also use these five values.
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

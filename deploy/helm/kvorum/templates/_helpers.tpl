@@ -98,3 +98,13 @@ imagePullSecrets:
 {{- define "kvorum.settingText" -}}
 {{- if kindIs "bool" . }}{{ ternary "yes" "no" . }}{{ else if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end -}}
 {{- end -}}
+
+{{/* The specification of the PersistentVolumeClaim of a node. */}}
+{{- define "kvorum.claim" -}}
+accessModes: [ReadWriteOnce]
+{{- with .Values.storage.className | default .Values.global.storageClass }}
+storageClassName: {{ quote . }}
+{{- end }}
+resources:
+  requests: { storage: {{ .Values.storage.size }} }
+{{- end -}}

@@ -1,8 +1,8 @@
-{{- if .Values.backup.enabled }}
+{{- if or .Values.backup.enabled (.Values.restore).run }}
 {{- $name := printf "%s-backup" (include "kvorum.fullname" .) }}
 {{- $backup := .Values.backup }}
 {{- $hasAccess := or $backup.credentialsSecret $backup.roleArn $backup.serviceAccountAnnotations $backup.extraEnv }}
-{{- if not $hasAccess }}
+{{- if and (not $hasAccess) (or $backup.enabled (hasPrefix "s3:" .Values.restore.url)) }}
 {{- fail "The backup has no credentials. Set backup.credentialsSecret or backup.roleArn." }}
 {{- end }}
 {{- if and $backup.credentialsSecret $backup.roleArn }}
@@ -20,6 +20,7 @@ metadata:
     {{- toYaml . | nindent 4 }}
   {{- end }}
 automountServiceAccountToken: false
+{{- if $backup.enabled }}
 ---
 # A backup allows only one writer. Unlike a Deployment, a StatefulSet never starts a replacement
 # before the previous pod has stopped.
@@ -72,59 +73,23 @@ spec:
             - name: KVORUM_CLI_AUTH
               valueFrom:
                 secretKeyRef: {{ include "kvorum.secretKey" (list . $backup.passwordKey) }}
-            {{- with $backup.region }}
-            - { name: AWS_REGION, value: {{ quote . }} }
-            {{- end }}
-            {{- with $backup.endpoint }}
-            - { name: AWS_ENDPOINT_URL, value: {{ quote . }} }
-            {{- end }}
-            {{- if $backup.credentialsSecret }}
-            {{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" "AWS_SESSION_TOKEN" }}
-            - name: {{ . }}
-              valueFrom:
-                secretKeyRef:
-                  name: {{ quote $backup.credentialsSecret }}
-                  key: {{ . }}
-                  optional: {{ eq . "AWS_SESSION_TOKEN" }}
-            {{- end }}
-            {{- end }}
-            {{- with $backup.roleArn }}
-            - { name: AWS_ROLE_ARN, value: {{ quote . }} }
-            - { name: AWS_WEB_IDENTITY_TOKEN_FILE, value: /identity/token }
-            {{- end }}
-            {{- with $backup.extraEnv }}
-            {{- toYaml . | nindent 12 }}
-            {{- end }}
+            {{- include "kvorum.backupEnv" . | trim | nindent 12 }}
           resources:
             {{- toYaml $backup.resources | nindent 12 }}
           volumeMounts:
             - { name: spool, mountPath: /data }
-            - { name: tmp, mountPath: /tmp }
+            {{- include "kvorum.backupMounts" . | nindent 12 }}
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
-            {{- if $backup.encryptionSecret }}
-            - { name: encryption, mountPath: /encryption, readOnly: true }
-            {{- end }}
-            {{- if $backup.roleArn }}
-            - { name: identity, mountPath: /identity, readOnly: true }
-            {{- end }}
       volumes:
         - { name: spool, emptyDir: { sizeLimit: {{ $backup.spoolSize }} } }
-        - { name: tmp, emptyDir: {} }
+        {{- include "kvorum.backupVolumes" . | nindent 8 }}
         {{- if .Values.tls.enabled }}
         - name: tls
           secret:
             secretName: {{ quote .Values.tls.existingSecret }}
             items: [{ key: ca.crt, path: ca.crt }]
         {{- end }}
-        {{- with $backup.encryptionSecret }}
-        - { name: encryption, secret: { secretName: {{ quote . }} } }
-        {{- end }}
-        {{- if $backup.roleArn }}
-        - name: identity
-          projected:
-            sources:
-              - serviceAccountToken: { audience: sts.amazonaws.com, path: token }
-        {{- end }}
+{{- end }}
 {{- end }}

@@ -11,6 +11,9 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- with .Values.service.ipFamilyPolicy }}
+  ipFamilyPolicy: {{ . }}
+  {{- end }}
   selector: { {{ include "kvorum.selector" . }} }
   ports:
     - { name: redis, port: 6379, targetPort: redis }

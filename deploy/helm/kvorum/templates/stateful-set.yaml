@@ -12,12 +12,17 @@
 {{- end -}}
 {{- end -}}
 {{- end -}}
+{{- /* A restored release never bootstraps, so a failed restore cannot become an empty cluster. */ -}}
+{{- $restoredFrom := (.Values.restore).url | default (dig "metadata" "annotations" "kvorum/restored-from" "" $stored) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
   labels:
     {{- include "kvorum.labels" . | nindent 4 }}
+  {{- with $restoredFrom }}
+  annotations: { kvorum/restored-from: {{ quote . }} }
+  {{- end }}
 spec:
   # Change the cluster size here. If you use `kubectl scale`, the next `kubectl apply` reverts it
   # and decommissions the extra nodes.
@@ -74,10 +79,12 @@ spec:
             - sh
             - -c
             - |
+              {{- if not $restoredFrom }}
               # Only the initial pods bootstrap, so that later pods never form a second cluster.
               if [ "${POD_NAME##*-}" -lt "$FOUNDERS" ]; then
                 export KVORUM_BOOTSTRAP_EXPECT="$FOUNDERS"
               fi
+              {{- end }}
               if [ -n "$POD_ZONE" ]; then export KVORUM_ZONE="$POD_ZONE"; fi
               exec bin/kvorum server
           env:
@@ -187,18 +194,19 @@ spec:
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /tls, readOnly: true }
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - { name: tmp, emptyDir: {} }
         {{- if .Values.tls.enabled }}
         - { name: tls, secret: { secretName: {{ quote .Values.tls.existingSecret }} } }
         {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className | default .Values.global.storageClass }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests: { storage: {{ .Values.storage.size }} }
+        {{- include "kvorum.claim" . | nindent 8 }}
