@@ -11,7 +11,7 @@ RUN npm run build && npm prune --omit=dev --no-audit --no-fund
 FROM node:24-bookworm-slim
 LABEL org.opencontainers.image.version="0.5.0-dev"
 ENV NODE_ENV=production \
-    KVORUM_BIND=0.0.0.0 \
+    KVORUM_BIND=0.0.0.0,:: \
     KVORUM_DATA=/data
 WORKDIR /kvorum
 COPY --from=build /build/package.json /build/LICENSE ./
@@ -20,7 +20,8 @@ COPY --from=build /build/dist ./dist
 COPY --from=build /build/node_modules ./node_modules
 COPY --from=build /build/deploy/kubernetes/before-stop.mjs ./deploy/kubernetes/
 RUN mkdir /data && chown node:node /data
-USER node
+# The user `node`. A kubelet can verify runAsNonRoot only for a numeric ID.
+USER 1000:1000
 VOLUME /data
 # The ports for Redis clients, HTTP and other nodes.
 EXPOSE 6379 8379 16379

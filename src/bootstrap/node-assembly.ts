@@ -119,7 +119,13 @@ export async function openCluster(
     cacheBytes,
     askedCacheBytes: config.maxMemoryBytes,
   };
-  const ports = { peerPort, clientPort: port, clusterPort, httpPort };
+  const mapped = config.mappedPorts;
+  const ports = {
+    peerPort: mapped.peer || peerPort,
+    clientPort: mapped.client || port,
+    clusterPort: clusterPort && (mapped.cluster || clusterPort),
+    httpPort: httpPort && (mapped.http || httpPort),
+  };
   const isReplica = config.isReplica && { isReplica: true };
   const failureDomain = { ...(zone && { zone }), ...(hostLabel && { hostLabel }), ...isReplica };
   return ClusterNode.open(
@@ -140,6 +146,7 @@ export async function openCluster(
     {
       node: { ...defaultNodeOptions, ...platform.nodeOptions, ...own },
       bind,
+      listenPort: peerPort,
       address: { host: announce, ...ports, ...failureDomain },
       secret,
       join,

@@ -3,6 +3,7 @@ import type { Compression } from "../base/compression.ts";
 import type { Engine } from "../cluster/node-environment.ts";
 import type { PeerAddress } from "../transport/dialer.ts";
 import type { EvictionPolicy } from "../replica/expiry/eviction-policy.ts";
+import type { MappedPorts } from "../server/node-view.ts";
 import type { WalSync } from "../wal/wal-types.ts";
 
 /** The validated configuration of one node. */
@@ -27,6 +28,7 @@ export interface NodeConfig {
   readonly redirect: "auto" | "always" | "never";
   /** The address at which clients and peers reach this node. */
   readonly announce: string;
+  readonly mappedPorts: MappedPorts;
   /** The zone of the node's host, used for replica placement. Empty if none is configured. */
   readonly zone: string;
   /** Nodes with the same label share a host. Empty if the node has its own host. */

@@ -38,6 +38,7 @@ export function describeNode(
     clusterPort: config.clusterPort,
     peerPort: config.peerPort,
     httpPort: config.httpPort,
+    announced: { host: config.announce, ...config.mappedPorts },
     loopbackOnly: config.loopbackOnly,
     announcesCluster: config.announcesCluster,
     clientsUseTls: config.clientsUseTls,

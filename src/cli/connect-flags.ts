@@ -85,7 +85,12 @@ export async function httpAddressOf(flags: HttpFlags): Promise<ClientAddress> {
 
 async function queryHttpPort(flags: ConnectFlags): Promise<number> {
   const info = await withClient(flags, (client) => client.call("INFO", "server"));
-  const reported = infoFieldsOf(info).get("http_port");
+  const fields = infoFieldsOf(info);
+  // A command that reached the client port through a port mapping needs the mapped HTTP port too.
+  const isMapped =
+    fields.get("announced_port") === `${flags.port}` &&
+    (fields.get("tcp_port") !== `${flags.port}` || fields.get("announced_host") === flags.host);
+  const reported = fields.get(isMapped ? "announced_http_port" : "http_port");
   if (reported === "0") {
     throw new DbError(
       "NO_HTTP",

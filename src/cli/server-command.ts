@@ -11,6 +11,7 @@ import {
   plainValues,
 } from "../daemon/config/setting-sources.ts";
 import { requestWorkerConfig, WorkerSupervisor } from "../daemon/workers/worker-supervisor.ts";
+import { withUsableBind } from "../daemon/config/addresses.ts";
 import { workerConfigs } from "../daemon/workers/worker-configs.ts";
 
 const EXAMPLES = `
@@ -67,7 +68,9 @@ export async function serve(
   const { values: given, configFile } = await gatherSettings(flags, process.env);
   const values = (await complete?.(given)) ?? given;
   const sources = sourcesByParameter(values);
-  const configs = workerConfigs(resolveServerConfig(plainValues(values), configFile));
+  const configs = workerConfigs(
+    await withUsableBind(resolveServerConfig(plainValues(values), configFile)),
+  );
   if (configs.length === 1) await runServer(configs[0]!, sources);
   else process.exit(await new WorkerSupervisor(configs, sources).run());
 }

@@ -59,10 +59,9 @@ export interface ClusterOptions {
   readonly node: NodeOpenOptions;
   /** The addresses on which to listen for peers. */
   readonly bind: readonly string[];
-  /**
-   * The address that this node announces. The node listens on its peer port, or on any free port if
-   * that is 0.
-   */
+  /** The port on which to listen, or 0 for any free one. The default is the announced port. */
+  readonly listenPort?: number;
+  /** The address that this node announces. A peer port of 0 stands for the port that it opens. */
   readonly address: MemberAddress;
   readonly secret: Uint8Array;
   /**
@@ -211,10 +210,10 @@ class NodeStartup implements PeerHandler {
     const { bind, node: nodeOptions, release, downAfterMs } = this.#options;
     const { replaceAfterMs = Infinity, rejoins = false } = this.#options;
     if (rejoins) await this.#moveRemovedDataAside();
-    let port = this.#address.peerPort;
+    let port = this.#options.listenPort ?? this.#address.peerPort;
     for (const host of bind) port = await this.transport.listen(host, port);
     failpoints.reached?.("start.listening");
-    this.#address = { ...this.#address, peerPort: port };
+    this.#address = { ...this.#address, peerPort: this.#address.peerPort || port };
     const node = await KvorumNode.open(
       this.#environment,
       nodeOptions,

@@ -41,7 +41,7 @@ export interface NodeNetworks {
  * @throws DbError `BAD_CERTIFICATE`.
  */
 export function openNetworks(
-  { ioThreads, port: sharedPort, tls }: Pick<ServerConfig, "ioThreads" | "port" | "tls">,
+  { ioThreads, port: sharedPort, tls, ipv6Only }: ServerConfig,
   report: NodeLogReporter,
   onFatal: (error: Error) => void,
 ): NodeNetworks {
@@ -50,7 +50,7 @@ export function openNetworks(
   const onAcceptError = ({ message: reason }: Error): void =>
     report("warn", "connection not accepted", { reason });
   const open = (given: NodeNetworkOptions): Network => {
-    const options = { ...given, onAcceptError };
+    const options = { ...given, ipv6Only, onAcceptError };
     return threads?.open(options) ?? new NodeNetwork(options);
   };
   if (tls === null) {

@@ -131,6 +131,7 @@ function openHttp(
 ): Promise<HttpPort> {
   return HttpPort.open({
     bind: config.bind,
+    ipv6Only: config.ipv6Only,
     port: config.httpPort,
     credentials,
     isMutual: config.tls?.authClients === true,

@@ -22,6 +22,11 @@ export function notifyParent(message: StartupMessage): void {
   process.send?.(message, () => {});
 }
 
+/** Lists the addresses of the client port for the `ready` line. */
+export function describeBind(bind: readonly string[], port: number): string {
+  return bind.map((host) => `${host.includes(":") ? `[${host}]` : host}:${port}`).join(", ");
+}
+
 /** Describes the HTTP port and any Sentinel port for the `ready` line. */
 export function describeOptionalPorts({ servesHttp, httpPort, sentinel }: ServerConfig): string {
   const http = servesHttp ? `HTTP on ${httpPort}` : "no HTTP";
@@ -35,8 +40,8 @@ export function announceReady(cluster: ClusterNode, config: ServerConfig, port: 
   notifyParent({ kind: "ready", nodeId, cluster: name });
   // With `--workers`, the supervisor prints one line for all workers.
   if (config.worker !== 0) return;
-  const { peerPort } = cluster.membership.self;
-  const addresses = config.bind.map((host) => `${host}:${port}`).join(", ");
+  const peerPort = config.peerPort || cluster.membership.self.peerPort;
+  const addresses = describeBind(config.bind, port);
   const ports = `peers on ${peerPort}, ${describeOptionalPorts(config)}`;
   const identity = `node ${nodeId} of cluster ${name}, ${ports}`;
   process.stdout.write(`kvorum ${release} ready on ${addresses} (${identity})\n`);

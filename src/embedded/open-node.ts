@@ -195,6 +195,7 @@ function configOf(data: string, options: OpenOptions): NodeConfig {
     httpPort: 0,
     redirect: "auto",
     announce: host,
+    mappedPorts: { client: 0, peer: 0, http: 0, cluster: 0 },
     zone: "",
     hostLabel: "",
     isReplica: false,

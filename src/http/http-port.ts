@@ -42,6 +42,8 @@ export interface HttpCredentials {
 /** Options of {@link HttpPort.open}. */
 export interface HttpPortOptions {
   readonly bind: readonly string[];
+  /** Whether `::` accepts only IPv6. */
+  readonly ipv6Only?: boolean;
   /** With 0, the operating system chooses a free port. */
   readonly port: number;
   /** Null if TLS is disabled. */
@@ -143,7 +145,8 @@ export class HttpPort {
     for (const [at, { address }] of found.entries()) {
       const server = this.#makeServer();
       try {
-        await listening(server, address, at === 0 ? port : this.port);
+        const ipv6Only = this.#options.ipv6Only === true && address === "::";
+        await listening(server, address, at === 0 ? port : this.port, ipv6Only);
         this.#servers.push(server);
       } catch (error) {
         if (at === 0) throw error;
@@ -241,10 +244,10 @@ export class HttpPort {
   }
 }
 
-function listening(server: Server, host: string, port: number): Promise<void> {
+function listening(server: Server, host: string, port: number, ipv6Only: boolean): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once("error", reject);
-    server.listen({ host, port, exclusive: true }, () => {
+    server.listen({ host, port, ipv6Only, exclusive: true }, () => {
       server.off("error", reject);
       resolve();
     });

@@ -33,3 +33,7 @@ test("keeps mutual TLS with the clients' CA, other shared settings, and IPv6 add
     "--tls-ca-cert-file CA.pem --tls-auth-clients yes --compression lz4 --join '[fd00::1]:16379'",
   );
 });
+
+test("a node that joins IPv6 peers listens on IPv6", () => {
+  expect(joinCommand(["fd00::1:16379"], "none", false)).toContain("--bind :: ");
+});

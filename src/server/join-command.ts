@@ -58,7 +58,8 @@ export function joinCommand(
   settings: JoinSettings = {},
 ): string {
   const isLocalCluster = peers.every((peer) => isLoopback(peer.slice(0, peer.lastIndexOf(":"))));
-  const addressFlags = isLocalCluster ? [] : ["--bind 0.0.0.0 --announce NODE-ADDRESS"];
+  const bind = peers.some((peer) => /:.*:/.test(peer)) ? "::" : "0.0.0.0";
+  const addressFlags = isLocalCluster ? [] : [`--bind ${bind} --announce NODE-ADDRESS`];
   const engineFlags = isOnDisk ? ["--engine disk"] : [];
   const parts = ["kvorum server --data ./data", ...engineFlags, ...addressFlags, ...TLS_FLAGS[tls]];
   if (tls === "own" && "tls-auth-clients" in settings) parts.push("--tls-ca-cert-file CA.pem");

@@ -7,6 +7,9 @@ import type { ClusterView } from "./cluster-view.ts";
 /** The public members of `ClusterView`, as a type that test fakes can implement. */
 export type NodeView = Pick<ClusterView, keyof ClusterView>;
 
+/** The ports at which others reach a node behind NAT. A port that is not mapped is 0. */
+export type MappedPorts = Readonly<Record<"client" | "peer" | "http" | "cluster", number>>;
+
 /** The properties of a node that do not change while it runs. */
 export interface NodeIdentity {
   /** The Kvorum version, such as `0.1.0`. */
@@ -39,6 +42,8 @@ export interface NodeIdentity {
   readonly peerPort: number;
   /** 0 if HTTP is disabled. */
   readonly httpPort: number;
+  /** The announced host and the mapped ports. The ports above are those that the node opens. */
+  readonly announced?: MappedPorts & { readonly host: string };
   /** True if only this host can connect, in which case no password is required. */
   readonly loopbackOnly: boolean;
   /** True if clients see `cluster_enabled:1` and `mode: cluster`. */

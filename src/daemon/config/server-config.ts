@@ -1,7 +1,6 @@
 // Turns parsed settings into a node's configuration: derives ports, validates addresses and reads
 // secrets.
 import { readFileSync } from "node:fs";
-import { networkInterfaces } from "node:os";
 import { resolve } from "node:path";
 import { DbError } from "../../base/errors.ts";
 import { defaultNodeOptions, type Engine } from "../../cluster/node-environment.ts";
@@ -13,12 +12,12 @@ import type { SentinelOptions } from "../../server/sentinel/command.ts";
 import { parameters } from "../../server/server.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
 import type { WalSync } from "../../wal/wal-types.ts";
+import { announcementOf, isIpv6Only, splitAddress } from "./addresses.ts";
 import { ioThreadsMax, defaultIoThreads } from "./io-threads.ts";
 import {
   HTTP_PORT_OFFSET,
   derivedPort,
   PEER_PORT_OFFSET,
-  PORT_MAX,
   type NodeConfig,
 } from "../../bootstrap/node-config.ts";
 import { badConfig, type SettingValue } from "./setting.ts";
@@ -31,6 +30,8 @@ type SettingValues = ReadonlyMap<string, SettingValue>;
 /** The validated configuration of `kvorum server`. */
 export interface ServerConfig extends NodeConfig {
   readonly tls: TlsConfig | null;
+  /** Whether the bind address `::` accepts only IPv6. */
+  readonly ipv6Only: boolean;
   /** Null if the node does not answer as a Sentinel. */
   readonly sentinel: SentinelOptions | null;
   /** Whether the HTTP port is enabled. */
@@ -82,13 +83,14 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
   return Object.freeze({
     port,
     bind,
+    ipv6Only: isIpv6Only(bind),
     peerPort,
     httpPort,
     clusterPort,
     sentinel: sentinelOf(values),
     joinSettings: joinSettingsOf(values),
     redirect: textOf(values, "redirect") as ServerConfig["redirect"],
-    announce: textOf(values, "announce") || announcedHost(bind),
+    ...announcementOf(values, bind),
     zone: textOf(values, "zone"),
     hostLabel: textOf(values, "host-label"),
     isReplica: textOf(values, "replica") === "yes",
@@ -148,7 +150,8 @@ function membershipOf(
 function sentinelOf(values: SettingValues): SentinelOptions | null {
   const port = numberOf(values, "sentinel-port");
   const [name, password] = [textOf(values, "sentinel-name"), textOf(values, "sentinel-password")];
-  return port === 0 ? null : { port, name, password };
+  const mappedPort = numberOf(values, "announce-sentinel-port");
+  return port === 0 ? null : { port, name, password, ...(mappedPort > 0 && { mappedPort }) };
 }
 
 function logFormatOf(values: SettingValues): ServerConfig["logFormat"] {
@@ -163,19 +166,13 @@ function parametersOf(values: SettingValues): Map<string, string> {
 
 /** Parses `HOST:PORT`, `[IPV6]:PORT` or a bare host, for which `defaultPort` is used. */
 export function parseAddress(text: string, defaultPort: number): PeerAddress {
-  const match = /^(?:\[([^\]]+)\]|([^:]+))(?::(\d+))?$/.exec(text);
-  const host = match?.[1] ?? match?.[2];
-  const port = Number(match?.[3] ?? defaultPort);
-  if (host === undefined || port < 1 || port > PORT_MAX) {
+  const { host, port = defaultPort } = splitAddress(text) ?? {};
+  if (host === undefined || port === 0) {
     throw badConfig(
       `--join: "${text}" is not a valid address. Use HOST:PEERPORT, such as 10.0.0.1:16379`,
     );
   }
   return { host, port };
-}
-
-function isWildcard(host: string): boolean {
-  return host === "0.0.0.0" || host === "::" || host === "*";
 }
 
 function requireSafe(bind: readonly string[], password: string, secret: Uint8Array): void {
@@ -191,25 +188,6 @@ function requireSafe(bind: readonly string[], password: string, secret: Uint8Arr
     `other hosts can connect to ${open.join(", ")}, so Kvorum requires ` +
       `${missing.join(" and ")}. You can generate a value with \`openssl rand -hex 32\`. To ` +
       "accept only local connections, use --bind 127.0.0.1",
-  );
-}
-
-/**
- * Returns the host to announce: the bind address or, for a wildcard, this host's only IPv4 address.
- */
-function announcedHost(bind: readonly string[]): string {
-  const reachable = bind.find((host) => !isLoopback(host)) ?? bind[0] ?? "127.0.0.1";
-  if (!isWildcard(reachable)) return reachable;
-  const addresses = Object.values(networkInterfaces())
-    .flatMap((list) => list ?? [])
-    .filter((each) => !each.internal && each.family === "IPv4")
-    .map((each) => each.address);
-  const [first, second] = addresses;
-  if (first !== undefined && second === undefined) return first;
-  const found = addresses.length === 0 ? "none" : addresses.join(", ");
-  throw badConfig(
-    `--bind ${reachable} listens on all addresses of this host (found: ${found}). Use ` +
-      "--announce to specify the address at which other nodes and clients can reach this node",
   );
 }
 

@@ -111,13 +111,14 @@ export const serverSettings: readonly ServerSetting[] = [
   },
   {
     name: "announce",
-    value: "host",
+    value: "host[:port]",
     text:
-      "host name or address at which other nodes and clients reach this node (default: the " +
-      "--bind address)",
+      "host name or address at which other nodes and clients reach this node, optionally with " +
+      "the --announce-port (default: the --bind address)",
     group: "Network",
     parse: parseText,
   },
+  ...["port", "peer-port", "http-port", "cluster-port", "sentinel-port"].map(announcedPortSetting),
   {
     name: "data",
     value: "dir",
@@ -493,4 +494,9 @@ function checkedBy(check: (text: string) => string | null): (text: string) => st
     const sentence = why.charAt(0).toUpperCase() + why.slice(1);
     throw new InvalidArgumentError(sentence.endsWith(".") ? sentence : `${sentence}.`);
   };
+}
+
+function announcedPortSetting(name: string): ServerSetting {
+  const text = `port to announce instead of --${name}, behind NAT or a port mapping`;
+  return { name: `announce-${name}`, text, ...PORT };
 }

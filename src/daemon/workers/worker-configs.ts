@@ -4,6 +4,7 @@ import { randomBytes } from "node:crypto";
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { DbError } from "../../base/errors.ts";
+import { PORT_MAX } from "../../bootstrap/node-config.ts";
 import { IDENTITY_FILE } from "../../cluster/data-dir/identity.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 
@@ -18,7 +19,7 @@ const WORKER_DIRECTORY = /^worker-(\d+)$/;
  * @throws DbError `BAD_CONFIG` if there is data of more workers, or a required secret is missing.
  */
 export function workerConfigs(given: ServerConfig): ServerConfig[] {
-  const { workers, port, peerPort, httpPort, clusterPort, announce } = given;
+  const { workers, port, peerPort, httpPort, clusterPort, announce, mappedPorts } = given;
   requireAllWorkers(given);
   if (workers === 1) return [given];
   if ([port, peerPort, httpPort].includes(0)) {
@@ -29,7 +30,12 @@ export function workerConfigs(given: ServerConfig): ServerConfig[] {
   }
   requireFreeSentinelPort(given);
   const hostLabel = given.hostLabel || announce;
-  const first = { host: announce, port: peerPort };
+  const { client, peer, http, cluster } = mappedPorts;
+  if (Math.max(peer, http, cluster) + workers - 1 > PORT_MAX) {
+    const text = `the workers announce consecutive ports, which would exceed ${PORT_MAX}`;
+    throw new DbError("BAD_CONFIG", `${text}. Announce lower ports`);
+  }
+  const first = { host: announce, port: peer || peerPort };
   const shared = {
     ...given,
     hostLabel,
@@ -44,6 +50,12 @@ export function workerConfigs(given: ServerConfig): ServerConfig[] {
       peerPort: peerPort + at,
       httpPort: httpPort + at,
       clusterPort: (clusterPort || port + 1) + at,
+      mappedPorts: {
+        client,
+        peer: peer && peer + at,
+        http: http && http + at,
+        cluster: cluster && cluster + at,
+      },
     };
     if (at === 0) return own;
     const data = join(given.data, `worker-${at + 1}`);

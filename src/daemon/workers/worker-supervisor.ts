@@ -7,7 +7,12 @@ import { type NodeLog, openLog } from "../node-log.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { handleSignals } from "../signals.ts";
 import { type FromWorker, WorkerQueryRelay, type WorkerLink } from "./worker-queries.ts";
-import { describeOptionalPorts, type StartupMessage, notifyParent } from "../startup-messages.ts";
+import {
+  describeBind,
+  describeOptionalPorts,
+  type StartupMessage,
+  notifyParent,
+} from "../startup-messages.ts";
 
 /** The configuration that a worker receives at startup. */
 export interface WorkerStartConfig {
@@ -133,7 +138,7 @@ export class WorkerSupervisor {
     this.#hasAnnouncedReady = true;
     notifyParent({ kind: "ready", nodeId, cluster: clusterId });
     const { bind, port } = this.#config;
-    const addresses = bind.map((host) => `${host}:${port}`).join(", ");
+    const addresses = describeBind(bind, port);
     const members = `nodes ${nodes.join(", ")} of cluster ${clusterId}`;
     const identity = `${nodes.length} workers: ${members}, ${describeOptionalPorts(this.#config)}`;
     process.stdout.write(`kvorum ${release} ready on ${addresses} (${identity})\n`);

@@ -56,6 +56,8 @@ export interface NodeNetworkOptions {
    * connections among them.
    */
   readonly sharesPorts?: boolean;
+  /** Whether a listener on `::` accepts only IPv6, so that IPv4 addresses can share its port. */
+  readonly ipv6Only?: boolean;
   /** If set, all connections use TLS, and plaintext connections are rejected. */
   readonly tls?: NetworkTlsOptions | undefined;
 }
@@ -69,6 +71,7 @@ export class NodeNetwork implements Network {
   readonly #reservedShare: number;
   readonly #sharedPort: number | undefined;
   readonly #sharesPorts: boolean;
+  readonly #ipv6Only: boolean;
   #openConnections = 0;
   readonly #closed = (): void => {
     this.#openConnections--;
@@ -82,6 +85,7 @@ export class NodeNetwork implements Network {
     this.#onAcceptError = options.onAcceptError ?? (() => {});
     this.#sharedPort = options.sharedPort;
     this.#sharesPorts = options.sharesPorts ?? false;
+    this.#ipv6Only = options.ipv6Only ?? false;
     this.#reservedShare = options.reservedShare ?? 1;
   }
 
@@ -109,7 +113,7 @@ export class NodeNetwork implements Network {
       server.once("error", reject);
       const exclusive = port !== this.#sharedPort;
       const options = { host, port, backlog: BACKLOG, exclusive, reusePort: this.#sharesPorts };
-      server.listen(options, () => {
+      server.listen({ ...options, ipv6Only: this.#ipv6Only && host === "::" }, () => {
         server.off("error", reject);
         server.on("error", this.#onAcceptError);
         resolve(listenerOf(server));

@@ -293,7 +293,10 @@ const nodeParameters: readonly Parameter[] = [
   fixed(
     "cluster-announce-port",
     "Port announced to cluster clients; 0 means the main port.",
-    ({ node }) => String(node.identity.clusterPort),
+    ({ node }) => {
+      const { clusterPort, announced } = node.identity;
+      return String((clusterPort === 0 ? announced?.client : announced?.cluster) || clusterPort);
+    },
   ),
   fixed("cluster-port", "Port for traffic between nodes.", ({ node }) =>
     String(node.identity.peerPort),

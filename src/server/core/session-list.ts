@@ -61,7 +61,7 @@ export function otherWorkerErrorOf({ options, node }: RespServer, id: number): s
   const { first, step } = options.clientIds;
   const worker = ((id - 1) % step) + 1;
   if (worker === first || !(id > 0)) return null;
-  const port = node.identity.clusterPort + worker - first;
+  const port = (node.identity.announced?.cluster || node.identity.clusterPort) + worker - first;
   return (
     `ERR client ${id} is connected to worker ${worker} on this host. Send the command to that ` +
     `worker, on port ${port}`

@@ -52,6 +52,7 @@ function serverFields(server: RespServer): InfoField[] {
     ["run_id", identity.runId],
     ["tcp_port", identity.port],
     ["http_port", identity.httpPort],
+    ...mappingFields(identity),
     ["server_time_usec", Math.floor(wallMs * 1000)],
     ["uptime_in_seconds", uptime],
     ["uptime_in_days", Math.floor(uptime / DAY_SECONDS)],
@@ -182,3 +183,13 @@ export const cpuSections: readonly InfoSection[] = [
   summedSection("cpu", "CPU", cpuFields),
   { name: "modules", title: "Modules", fields: () => [["module", MODULE_LINE]] },
 ];
+
+/** Reports the outside address of a node whose client port or HTTP port is mapped. */
+function mappingFields({ announced, port, httpPort }: NodeIdentity): [string, string | number][] {
+  if (announced === undefined || announced.client + announced.http === 0) return [];
+  return [
+    ["announced_host", announced.host],
+    ["announced_port", announced.client || port],
+    ["announced_http_port", httpPort && (announced.http || httpPort)],
+  ];
+}

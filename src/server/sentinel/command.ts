@@ -7,6 +7,8 @@ import type { Subscriptions } from "./subscriptions.ts";
 /** The settings of a Sentinel. */
 export interface SentinelOptions {
   readonly port: number;
+  /** The port to announce instead, behind NAT or a port mapping. */
+  readonly mappedPort?: number;
   /** The name under which clients ask for the master. */
   readonly name: string;
   /** Empty if clients need no password. */

@@ -64,7 +64,7 @@ export class SentinelServer {
 
   /** Starts to report on a node's cluster, and announces this port to the other nodes. */
   attach(cluster: ClusterNode): void {
-    cluster.node.heartbeats.sentinelPort = this.#host.options.port;
+    cluster.node.heartbeats.sentinelPort = this.#host.options.mappedPort ?? this.#host.options.port;
     this.start(() => readTopology(cluster));
   }
 

@@ -48,6 +48,7 @@ export interface IoNetworkOptions {
   readonly sparedShare: number;
   /** Whether other threads listen on the same ports. */
   readonly sharesPorts: boolean;
+  readonly ipv6Only: boolean;
   /** Null if connections are not encrypted. */
   readonly tls: IoTlsOptions | null;
 }

@@ -178,7 +178,10 @@ export class SocketThread implements ChannelListener {
   }
 
   /** Creates a network, or replaces the certificates of an existing one. */
-  #open(number: number, { sparedShare: reservedShare, sharesPorts, tls }: IoNetworkOptions): void {
+  #open(
+    number: number,
+    { sparedShare: reservedShare, sharesPorts, ipv6Only, tls }: IoNetworkOptions,
+  ): void {
     if (this.#networks[number] !== undefined) {
       this.#credentials[number]!.replace(unpackTls(tls!.options));
       return;
@@ -188,6 +191,7 @@ export class SocketThread implements ChannelListener {
     this.#networks[number] = new NodeNetwork({
       reservedShare,
       sharesPorts,
+      ipv6Only,
       tls: credentials === null ? undefined : { ...(tls as IoTlsOptions), credentials },
       onAcceptError: (error) =>
         this.channel.sendJson(IoEvent.acceptFailed, number, serializeError(error)),

@@ -200,10 +200,11 @@ export class SocketThreads {
    */
   open(options: NodeNetworkOptions): Network {
     const number = this.#networks.push(options) - 1;
-    const { reservedShare = 1, tls } = options;
+    const { reservedShare = 1, ipv6Only = false, tls } = options;
     const broadcast = (packed: Record<string, string> | null): void => {
       const payload: IoNetworkOptions = {
         sparedShare: reservedShare,
+        ipv6Only,
         sharesPorts: this.#threads.length > 1,
         tls:
           packed === null
@@ -232,7 +233,10 @@ export class SocketThreads {
     const isShared = this.#threads.length > 1;
     // Check that the port is free. With port sharing, the kernel would let the threads bind
     // alongside another program of the same user.
-    const probe = isShared ? await new NodeNetwork().listen(host, port, () => null) : null;
+    const { ipv6Only = false } = this.#networks[network]!;
+    const probe = isShared
+      ? await new NodeNetwork({ ipv6Only }).listen(host, port, () => null)
+      : null;
     await probe?.close();
     this.#countHandles(1);
     const endpoint = { network, host, port: probe?.port ?? port };
