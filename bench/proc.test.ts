@@ -61,7 +61,7 @@ describe("isOpenedSynced", () => {
   });
 });
 
-describe("the current process", () => {
+describe.runIf(process.platform === "linux")("the current process", () => {
   test("is in its own tree, accumulates CPU time and uses memory", () => {
     const roots = [process.pid];
     const before = cpuSeconds(roots);

@@ -97,7 +97,7 @@ function entryPoint(name, out = name) {
 
 /** Embeds Lua's WebAssembly code in a module, because users' bundlers include only modules. */
 function embedLua() {
-  const directory = join("node_modules", LUA_PACKAGE);
+  const directory = `node_modules/${LUA_PACKAGE}`;
   const code = readFileSync(join(root, directory, "dist", "liblua5.1.wasm")).toString("base64");
   const lines = [
     `/*! ${LUA_NOTICE}\n\n${licensesOf([directory])}*/`,

@@ -115,13 +115,22 @@ function createProject(files: Readonly<Record<string, string>>): string {
     mkdirSync(dirname(join(project, path)), { recursive: true });
     writeFileSync(join(project, path), text);
   }
-  symlinkSync(join(ROOT, "node_modules"), join(project, "node_modules"));
+  symlinkSync(join(ROOT, "node_modules"), join(project, "node_modules"), "junction");
   return project;
 }
 
 function run(project: string, program: string, ...args: string[]): string {
-  const path = join(ROOT, "node_modules", ".bin", program);
-  return spawnSync(path, args, { cwd: project, encoding: "utf8", maxBuffer: 1 << 26 }).stdout;
+  const path = join(
+    ROOT,
+    "node_modules",
+    program,
+    JSON.parse(read(`node_modules/${program}/package.json`)).bin[program],
+  );
+  return spawnSync(process.execPath, [path, ...args], {
+    cwd: project,
+    encoding: "utf8",
+    maxBuffer: 1 << 26,
+  }).stdout;
 }
 
 describe("oxlint", () => {
@@ -142,7 +151,8 @@ describe("oxlint", () => {
 
   test.each(samples)("$rule $verdict $path", ({ rule, path, verdict }) => {
     const isReported = diagnostics.some(
-      ({ filename, code }) => filename === path && code?.endsWith(`(${rule})`),
+      ({ filename, code }) =>
+        filename.replaceAll("\\", "/") === path && code?.endsWith(`(${rule})`),
     );
     expect(isReported ? "rejects" : "accepts").toBe(verdict);
   });

@@ -5,6 +5,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { isBuilt, root } from "./build.mjs";
+import { NPM } from "./portable.mjs";
 
 const PROGRESS_EVERY_MS = 1000;
 
@@ -54,8 +55,7 @@ async function ensure(what, isDone, command, args) {
   return worked;
 }
 
-const npm = process.platform === "win32" ? "npm.cmd" : "npm";
-const install = ["ci", "--ignore-scripts", "--loglevel=error"];
+const [npm, ...install] = [...NPM, "ci", "--ignore-scripts", "--loglevel=error"];
 
 /** Installs the dependencies in the lock file if any is missing or has the wrong version. */
 export const ensureInstalled = () => ensure("installing dependencies", isInstalled, npm, install);

@@ -2,7 +2,7 @@
 // removed. The alternatives slow down simulations: vitest's runner turns each use of an import into
 // a call, and tsx sets the name of each closure when it is created.
 import { createHash, randomUUID } from "node:crypto";
-import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { register } from "node:module";
 import { fileURLToPath } from "node:url";
 import { transform, version } from "esbuild";
@@ -39,7 +39,13 @@ export async function stripTypes(sourcefile) {
     const partial = CACHE + randomUUID();
     mkdirSync(CACHE, { recursive: true });
     writeFileSync(partial, (await transform(text, options)).code);
-    renameSync(partial, cached);
+    try {
+      renameSync(partial, cached);
+    } catch (error) {
+      // Windows cannot replace the same result of another process while it is being read.
+      if (!existsSync(cached)) throw error;
+      rmSync(partial);
+    }
   }
   return readFileSync(cached, "utf8");
 }

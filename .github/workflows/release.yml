@@ -31,6 +31,7 @@ jobs:
           - four-shards
           - five-nodes
           - job-queues
+          - wine
           - nemesis # runs every profile in sim/nemesis/profiles.ts
           - upgrade
           - redis-suite

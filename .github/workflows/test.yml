@@ -15,13 +15,16 @@ concurrency:
 
 jobs:
   test:
-    name: npm test (Node ${{ matrix.node }})
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
+    name: npm test (Node ${{ matrix.node }}, ${{ matrix.os }})
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        node: [20, 24]
+        os: [ubuntu-24.04, macos-15, windows-2025]
+        node: [24]
+        include:
+          - { os: ubuntu-24.04, node: 20 }
     steps:
       - uses: actions/checkout@v4
         with:
@@ -31,4 +34,8 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
+      - run: npm start -- --help
+        shell: bash
+      - run: npx --no -- kvorum --version
+        shell: bash
       - run: npm test

@@ -34,7 +34,9 @@ async function isFree(port: number): Promise<boolean> {
   try {
     await once(server, "listening");
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "EADDRINUSE") return false;
+    const { code } = error as NodeJS.ErrnoException;
+    // Windows denies access to the ports that it has reserved.
+    if (code === "EADDRINUSE" || code === "EACCES") return false;
     throw error;
   }
   server.close();

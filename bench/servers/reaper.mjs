@@ -5,6 +5,7 @@
 // because every test file starts one, and compiling it would take most of its run time.
 import { rmSync } from "node:fs";
 import { createInterface } from "node:readline";
+import { killGroup } from "../../tools/portable.mjs";
 
 const groups = new Set();
 const directories = new Set();
@@ -19,12 +20,3 @@ for await (const line of createInterface({ input: process.stdin })) {
 for (const group of groups) killGroup(group);
 for (const directory of directories)
   rmSync(directory, { recursive: true, force: true, maxRetries: 20 });
-
-function killGroup(group) {
-  try {
-    process.kill(-group, "SIGKILL");
-  } catch (error) {
-    // ESRCH means that the group has already exited.
-    if (error.code !== "ESRCH") throw error;
-  }
-}

@@ -19,7 +19,8 @@ function isRunning(pid: number): boolean {
   return existsSync(path) && !/\) Z /.test(readFileSync(path, "utf8"));
 }
 
-describe("Children", () => {
+// The benchmarks run only on Linux.
+describe.runIf(process.platform === "linux")("Children", () => {
   test("close kills a child and its descendants, and removes the directory", async () => {
     const children = new Children();
     const child = children.start("/bin/sh", ["-c", "sleep 1000 & echo $!; wait"]);

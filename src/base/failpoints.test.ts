@@ -9,6 +9,7 @@ const REACHED = /failpoints\.reached\?\.\(\s*"([^"]*)"/g;
 /** Returns the concatenated source files outside src/base. */
 function productText(): string {
   return readdirSync(PRODUCT, { recursive: true, encoding: "utf8" })
+    .map((name) => name.replaceAll("\\", "/"))
     .filter((name) => name.endsWith(".ts") && !name.startsWith("base/"))
     .map((name) => readFileSync(new URL(name, PRODUCT), "utf8"))
     .join("\n");

@@ -9,6 +9,7 @@ const NAMES = Object.keys(injectedBugs);
 /** Returns the concatenated source files outside src/base, without tests and test helpers. */
 function productText(): string {
   return readdirSync(PRODUCT, { recursive: true, encoding: "utf8" })
+    .map((name) => name.replaceAll("\\", "/"))
     .filter((name) => name.endsWith(".ts") && !/\.test\.ts$|^base\/|\/testing\//.test(name))
     .map((name) => readFileSync(new URL(name, PRODUCT), "utf8"))
     .join("\n");

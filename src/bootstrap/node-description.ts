@@ -10,6 +10,7 @@ import type { ViewOptions } from "../server/cluster-view.ts";
 import type { NodeIdentity } from "../server/node-view.ts";
 import { release } from "../base/release.ts";
 import type { NodeConfig } from "./node-config.ts";
+import { runtimeName } from "../platform/system/runtime.ts";
 
 /** Returns the properties of a node that do not change while it runs. */
 export function describeNode(
@@ -27,7 +28,7 @@ export function describeNode(
     clusterId: cluster,
     processId: process.pid,
     os: `${type()} ${osRelease()} ${arch()}`,
-    runtime: `node ${process.version}`,
+    runtime: runtimeName,
     executable: process.argv[1] ?? "",
     configFile: config.configFile,
     ioThreads: config.ioThreads,

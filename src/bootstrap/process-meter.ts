@@ -35,7 +35,7 @@ export function usableMemory(hostBytes: number, limit: number): number {
  * on a parent group.
  */
 function availableMemory(): number {
-  return usableMemory(usableMemory(totalmem(), process.constrainedMemory()), memoryLimit());
+  return usableMemory(usableMemory(totalmem(), process.constrainedMemory?.() ?? 0), memoryLimit());
 }
 
 /** Returns the memory and cores of the host or container that this process can use. */
@@ -85,6 +85,13 @@ export function memoryShortageOf(cacheBytes: number, nodes: number): MemoryShort
 export function processCpuMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;
+}
+
+/** Bun and Deno do not measure their event loops. The CPU time then stands for the busy time. */
+function measureLoop(): Pick<ProcessView, "loopTurns" | "loopBusyMs"> {
+  const loopTurns: number | undefined = performance.nodeTiming?.uvMetricsInfo?.loopCount;
+  if (loopTurns === undefined) return { loopTurns: 0, loopBusyMs: processCpuMs() };
+  return { loopTurns, loopBusyMs: performance.eventLoopUtilization().active };
 }
 
 /** Measures the process statistics for INFO and metrics. */
@@ -178,8 +185,7 @@ export class ProcessMeter {
       cpuUserSeconds: cpu.user / 1e6,
       cpuSystemSeconds: cpu.system / 1e6,
       eventLoopStallMsMax: Math.max(this.#stallMsMax, this.#stallMs()),
-      loopTurns: performance.nodeTiming.uvMetricsInfo.loopCount,
-      loopBusyMs: performance.eventLoopUtilization().active,
+      ...measureLoop(),
     };
   }
 }

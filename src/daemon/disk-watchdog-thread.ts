@@ -1,12 +1,13 @@
 // The thread that reports a blocking disk call that does not return. It then releases the waiting
 // clients, and ends the process if other nodes can serve them.
 import { type ChildProcess, spawn } from "node:child_process";
-import { fstatSync, write, writeSync } from "node:fs";
+import { write, writeSync } from "node:fs";
 import { connect } from "node:net";
 import { fileURLToPath } from "node:url";
 import { parentPort, workerData } from "node:worker_threads";
 import type { LogMessage } from "../base/log-messages.ts";
 import { ENDING } from "../platform/system/blocking-calls.ts";
+import { isRegularFile } from "../platform/system/descriptors.ts";
 import { killProcess, tcpSockets } from "../platform/system/kill-process.ts";
 import type { PeerAddress } from "../transport/dialer.ts";
 import type { WatchdogData } from "./disk-watchdog.ts";
@@ -19,7 +20,7 @@ const ERROR_LEVEL = 50;
 
 const { counter, stallMs, replyMs, clientPorts, diskStallExitMs, logFormat, worker } =
   workerData as WatchdogData;
-const isLogOnDisk = fstatSync(2).isFile();
+const isLogOnDisk = isRegularFile(2);
 /** The other members. The list is empty unless they could serve all shards without this node. */
 let peers: readonly PeerAddress[] = [];
 let seen = 0;

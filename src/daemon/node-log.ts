@@ -1,10 +1,10 @@
 // The server log, which is written to standard error as JSON lines or as text.
-import { fstatSync } from "node:fs";
 import { pino } from "pino";
 import type { LogMessage } from "../base/log-messages.ts";
 import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
 import { LogRateLimiter } from "../telemetry/log-rate-limiter.ts";
 import { markBlockingCall } from "../platform/system/blocking-calls.ts";
+import { isRegularFile } from "../platform/system/descriptors.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { AUDIT_MESSAGE } from "../server/core/audit.ts";
 import { logText } from "./log-text.ts";
@@ -34,7 +34,7 @@ export function openLog(
   // A node keeps running if its log cannot be written.
   destination.on("error", () => {});
   // A log file can hang with its disk. A pipe or a terminal that is not read is no disk failure.
-  const mark = fstatSync(2).isFile() ? markBlockingCall : (): void => {};
+  const mark = isRegularFile(2) ? markBlockingCall : (): void => {};
   const write = (line: string): void => {
     mark();
     try {

@@ -148,6 +148,8 @@ interface BufferSlices {
   utf8Slice(from: number, to: number): string;
 }
 
+const HAS_SLICES = "latin1Slice" in Buffer.prototype && "utf8Slice" in Buffer.prototype;
+
 /**
  * Decodes UTF-8 bytes, with a fast path for the common case of ASCII, which needs only a copy.
  * `view` must cover the same memory as `bytes`, from the same offset.
@@ -155,6 +157,7 @@ interface BufferSlices {
 function textOf(bytes: Uint8Array, view: DataView, at: number, length: number): string {
   const slices = bytes as unknown as BufferSlices;
   const end = at + length;
+  if (!HAS_SLICES) return (bytes as Buffer).toString("utf8", at, end);
   if (length > ASCII_SCAN_BYTES_MAX) return slices.utf8Slice(at, end);
   let all = 0;
   let from = at;

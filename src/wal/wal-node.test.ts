@@ -58,7 +58,7 @@ describe.each<{ sync: WalSync }>([{ sync: "always" }, { sync: "everysec" }, { sy
       again.wal.setFloor(1, count);
       await again.wal.close();
       expect(fs.statSync(path.join(directory, fs.readdirSync(directory)[0]!)).mode & 0o777).toBe(
-        0o600,
+        process.platform === "win32" ? 0o666 : 0o600,
       );
     });
   },

@@ -33,7 +33,10 @@ test("a server serves the same data to ioredis and over HTTP", async () => {
   } finally {
     client.disconnect();
   }
-  expect(await server.stop()).toEqual({ code: 0, signal: null });
+  // On Windows, one process can only kill another.
+  const isKilled = process.platform === "win32";
+  const expected = isKilled ? { code: null, signal: "SIGTERM" } : { code: 0, signal: null };
+  expect(await server.stop()).toEqual(expected);
 });
 
 test.each(["memory", "disk"] as const)(

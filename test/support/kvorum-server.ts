@@ -15,7 +15,7 @@ export const kvorumPath: string = process.env["KVORUM_BIN"] ?? join(repository, 
 type Engine = "memory" | "disk";
 /** The default storage engine for each server and cluster. */
 const defaultEngine: Engine = process.env["KVORUM_TEST_ENGINE"] === "disk" ? "disk" : "memory";
-const ALL_COLD = join(repository, "test", "support", "all-cold.mjs");
+const ALL_COLD = new URL("all-cold.mjs", import.meta.url).href;
 
 /** Returns the environment variables that make a node use the given storage engine. */
 function environmentFor(engine: Engine = defaultEngine): NodeJS.ProcessEnv {

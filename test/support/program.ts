@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { StringDecoder } from "node:string_decoder";
 import { TimeoutError } from "./time-limit.ts";
+import { hasProcessGroups, killGroup } from "../../tools/portable.mjs";
 
 const OUTPUT_CHARACTERS_MAX = 4 * 1024 * 1024;
 const SHOWN_CHARACTERS = 4000;
@@ -45,7 +46,7 @@ export class Program {
 
   constructor(command: string, args: readonly string[], environment: NodeJS.ProcessEnv = {}) {
     const child = spawn(command, args, {
-      detached: true,
+      detached: hasProcessGroups,
       stdio: ["ignore", "pipe", "pipe"],
       env: { ...inheritedEnv, ...environment },
     });
@@ -159,13 +160,5 @@ export class Program {
     const command = this.#child.spawnargs.join(" ");
     const exit = this.#exitStatus === null ? "" : ` (${JSON.stringify(this.#exitStatus)})`;
     return `${command}: ${what}${exit}\n${this.output.slice(-SHOWN_CHARACTERS)}`;
-  }
-}
-
-function killGroup(pid: number): void {
-  try {
-    process.kill(-pid, "SIGKILL");
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== "ESRCH") throw error;
   }
 }

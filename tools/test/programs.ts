@@ -6,6 +6,7 @@ import { dirname } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { IDLE_PREFIX, lowerSessionPriority } from "./idle-priority.ts";
+import { hasProcessGroups, killGroup } from "../portable.mjs";
 
 /** The root directory of the repository. */
 export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.url))));
@@ -29,7 +30,7 @@ const groups = new Set<number>();
 /** Makes the runner stop its programs when it exits or receives a signal. */
 export function stopProgramsOnExit(): void {
   process.on("exit", () => {
-    for (const group of groups) process.kill(-group, "SIGKILL");
+    for (const group of groups) killGroup(group);
   });
   for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"] as const) {
     process.on(signal, () => process.exit(128 + constants.signals[signal]));
@@ -47,7 +48,7 @@ export async function runProgram(
   const child = spawn(command!, args, {
     cwd: root,
     env,
-    detached: true,
+    detached: hasProcessGroups,
     stdio: ["ignore", "pipe", "pipe"],
   });
   const { pid } = child;

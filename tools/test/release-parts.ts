@@ -129,7 +129,13 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
   {
     name: "job-queues",
     summary: "job queues with a backlog in a growing cluster; needs .ci/install --release",
-    run: (steps) => steps.test("job queues", { projects: ["release"] }),
+    run: (steps) =>
+      steps.test("job queues", { projects: ["release"], args: ["--exclude=test/runtimes/**"] }),
+  },
+  {
+    name: "wine",
+    summary: "the package under Windows's Node.js; needs .ci/install --release",
+    run: (steps) => steps.test("Wine", { projects: ["release"], args: ["test/runtimes/"] }),
   },
   { name: "nemesis", summary: "every profile of real processes under faults", run: runNemesis },
   { name: "upgrade", summary: "clusters with mixed versions, simulated and real", run: runUpgrade },

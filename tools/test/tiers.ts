@@ -3,6 +3,7 @@ import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
 import { installNode, NEWER_NODES, SIMULATION_NODE } from "./newer-nodes.ts";
 import type { Priority } from "./programs.ts";
 import type { Steps } from "./steps.ts";
+import { NPM } from "../portable.mjs";
 
 /** The command that runs a TypeScript program of this repository from its source. */
 export function fromSource(...args: string[]): string[] {
@@ -10,7 +11,7 @@ export function fromSource(...args: string[]): string[] {
 }
 
 function script(name: string): string[] {
-  return ["npm", "run", "--silent", name];
+  return [...NPM, "run", "--silent", name];
 }
 
 /** Builds dist/ if it is stale. */

@@ -76,7 +76,9 @@ export class ExportFile {
     try {
       syncAndClose(this.#descriptor);
       renameSync(temporary, final);
-      syncAndClose(openSync(dirname(final), "r"));
+      // Windows cannot sync a directory that is open for reading.
+      if (process.platform === "win32") syncAndClose(openSync(final, "r+"));
+      else syncAndClose(openSync(dirname(final), "r"));
     } catch (error) {
       throw this.#failure(error);
     }

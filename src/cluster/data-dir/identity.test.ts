@@ -1,7 +1,7 @@
 // Tests the format of the identity file, and the choice of the storage engine.
 import { execFileSync } from "node:child_process";
 import { Buffer } from "node:buffer";
-import { join } from "node:path";
+import { basename, dirname, join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
 import { MemoryDisk } from "../../platform/system/memory-disk.ts";
 import {
@@ -38,7 +38,11 @@ async function write(changed: string): Promise<void> {
 }
 
 test("writes the same bytes as the first release for the memory engine", async () => {
-  const old = execFileSync("tar", ["-xzOf", OLD_DATA, `./${IDENTITY_FILE}`], { encoding: "utf8" });
+  const old = execFileSync("tar", ["-xzOf", basename(OLD_DATA), `./${IDENTITY_FILE}`], {
+    // GNU tar would take a drive letter for the name of a host.
+    cwd: dirname(OLD_DATA),
+    encoding: "utf8",
+  });
   await saveIdentity(disk, DIRECTORY, IDENTITY, "memory");
   expect(await text()).toBe(old);
   expect(await loadStoredIdentity(disk, DIRECTORY)).toEqual({

@@ -26,7 +26,7 @@ test("moves only the data of the node in the marker, and keeps only the latest",
     expect(existsSync(shards)).toBe(true);
     await writeRemovalMarker(disk, directory, identityOf(id));
     expect(await moveRemovedDataAside(disk, directory)).toBe(true);
-    expect(readdirSync(directory).filter((name) => name !== "LOCK")).toEqual(["removed"]);
+    expect(readdirSync(directory).filter((name) => name !== "HOLDER")).toEqual(["removed"]);
     expect(readdirSync(join(directory, "removed", "snapshots"))).toEqual([`shard-${id}`]);
   }
 });

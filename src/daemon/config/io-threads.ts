@@ -1,5 +1,6 @@
 // The default and maximum number of I/O threads, which handle a node's sockets.
 import { usableCores } from "../../platform/system/cores.ts";
+import { isNodeJs } from "../../platform/system/runtime.ts";
 
 /**
  * The first Node.js release in which the kernel can distribute connections over several threads.
@@ -20,7 +21,7 @@ export function ioThreadsMax(
 ): number {
   const [major = 0, minor = 0] = version.split(".").map(Number);
   const canShare = major > MAJOR + 1 || (major >= MAJOR && minor >= MINOR);
-  return canShare && platform === "linux" ? IO_THREADS_MAX : 1;
+  return canShare && isNodeJs && platform === "linux" ? IO_THREADS_MAX : 1;
 }
 
 /**
@@ -30,7 +31,7 @@ export function defaultIoThreads(
   cores: number = usableCores(),
   version: string = process.versions.node,
 ): number {
-  if (cores <= RESERVED_CORES) return 0;
+  if (cores <= RESERVED_CORES || !isNodeJs) return 0;
   return Math.min(
     DEFAULT_THREADS_MAX,
     ioThreadsMax(version),

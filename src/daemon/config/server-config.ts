@@ -5,6 +5,7 @@ import { resolve } from "node:path";
 import { DbError } from "../../base/errors.ts";
 import { defaultNodeOptions, type Engine } from "../../cluster/node-environment.ts";
 import { defaultCacheBytes } from "../../bootstrap/process-meter.ts";
+import { runtimeName } from "../../platform/system/runtime.ts";
 import type { EvictionPolicy } from "../../replica/expiry/eviction-policy.ts";
 import { JOIN_SETTINGS } from "../../server/join-command.ts";
 import { isLoopback } from "../../server/loopback.ts";
@@ -200,7 +201,7 @@ function ioThreadsOf(values: SettingValues, workers: number): number {
     );
   }
   if (count > ioThreadsMax()) {
-    const here = `this is ${process.version} on ${process.platform}`;
+    const here = `this is ${runtimeName} on ${process.platform}`;
     throw badConfig(`--io-threads ${count} requires Node.js 22.12 or later on Linux, but ${here}`);
   }
   return count;

@@ -1,6 +1,7 @@
 // The options for V8's optimizing compiler and garbage collector that a server process sets.
 import module from "node:module";
 import { setFlagsFromString } from "node:v8";
+import { isNodeJs } from "../../platform/system/runtime.ts";
 
 /** The options by their V8 flag names. */
 export const v8Options: Readonly<Record<string, number>> = {
@@ -18,6 +19,7 @@ export const v8Options: Readonly<Record<string, number>> = {
  * not an application that embeds the database.
  */
 export function setV8Options(): void {
+  if (!isNodeJs) return;
   for (const [option, value] of Object.entries(v8Options)) {
     setFlagsFromString(`--${option}=${value}`);
   }

@@ -1,6 +1,6 @@
 // Manages the file descriptor limit. Accepted connections may not use the descriptors reserved for
 // the node, and file operations wait if none is free.
-import { closeSync, openSync, readFileSync } from "node:fs";
+import { closeSync, fstatSync, openSync, readFileSync } from "node:fs";
 import type { Server, Socket } from "node:net";
 import { codeOf } from "../../base/errors.ts";
 import { pause } from "./node-scheduler.ts";
@@ -80,6 +80,16 @@ export function reserveDescriptors(server: Server, share: number): void {
 export function isOutOfDescriptors(error: unknown): boolean {
   const code = codeOf(error);
   return code === "EMFILE" || code === "ENFILE";
+}
+
+/** Whether a descriptor is known to be a regular file. Wine cannot inspect inherited ones. */
+export function isRegularFile(descriptor: number): boolean {
+  try {
+    return fstatSync(descriptor).isFile();
+  } catch (error) {
+    if (process.platform !== "win32") throw error;
+    return false;
+  }
 }
 
 let exhaustedAtMs = -Infinity;

@@ -2,6 +2,7 @@
 // it.
 import { closeSync, existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { codeOf } from "../../base/errors.ts";
+import { isNodeJs } from "./runtime.ts";
 
 const TCP_TABLES = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
 const INODE_COLUMN = 9;
@@ -17,8 +18,9 @@ export function killProcess(): void {
   }
 }
 
-/** Returns the descriptors of all TCP sockets of this process. It finds them only on Linux. */
+/** Returns the descriptors of all TCP sockets of this process. It needs Node.js on Linux. */
 export function tcpSockets(): number[] {
+  if (!isNodeJs) return [];
   const lines = TCP_TABLES.filter((path) => existsSync(path)).flatMap((path) =>
     readFileSync(path, "latin1").split("\n"),
   );

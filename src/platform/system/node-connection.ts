@@ -8,6 +8,7 @@ import { connect as connectTls, type SecureContextOptions, TLSSocket } from "nod
 import { viewOf } from "../../base/bytes.ts";
 import type { Connection, ConnectionHandler } from "../network.ts";
 import { plainError } from "./tls-failure.ts";
+import { isNodeJs } from "./runtime.ts";
 
 /**
  * `shared` reads into one shared buffer. `events` uses 'data' events, which allocate a buffer per
@@ -34,7 +35,7 @@ const readView = viewOf(readBuffer);
  * omit it.
  */
 interface SocketInternals {
-  _handle: { readonly fd?: number } | null;
+  _handle?: { readonly fd?: number; readonly useUserBuffer?: unknown } | null;
 }
 
 /** A socket has no descriptor to write to on Windows, or before it is connected. */
@@ -80,7 +81,7 @@ export class NodeConnection implements Connection {
     }
     const internals = raw as unknown as SocketInternals;
     const handle = internals._handle;
-    const movable = mode === "shared" && typeof handle === "object" && handle !== null;
+    const movable = mode === "shared" && isNodeJs && handle?.useUserBuffer !== undefined;
     const connection = new NodeConnection(movable ? "shared" : "events", (onread) => {
       if (!movable) return raw;
       internals._handle = null;
@@ -106,9 +107,10 @@ export class NodeConnection implements Connection {
         connectTls({ ...options, ...tls, checkServerIdentity }),
       );
     }
-    return new NodeConnection(mode, (onread) =>
-      net.connect(mode === "shared" ? { ...options, onread } : options),
-    );
+    if (mode === "events" || !isNodeJs) {
+      return new NodeConnection("events", () => net.connect(options));
+    }
+    return new NodeConnection(mode, (onread) => net.connect({ ...options, onread }));
   }
 
   /**
@@ -143,8 +145,9 @@ export class NodeConnection implements Connection {
   start(handler: ConnectionHandler, closed: () => void): void {
     const socket = this.#socket;
     this.#handler = handler;
-    // Writing to the descriptor of a TLS socket would bypass encryption.
-    const isPlain = !(socket instanceof TLSSocket);
+    // Writing to the descriptor of a TLS socket would bypass encryption. Other runtimes may have
+    // write queues of their own, which it would overtake.
+    const isPlain = isNodeJs && !(socket instanceof TLSSocket);
     const handle = (socket as unknown as SocketInternals)._handle;
     this.#descriptor = isPlain ? (handle?.fd ?? NO_DESCRIPTOR) : NO_DESCRIPTOR;
     socket.on("error", (error) => {

@@ -9,14 +9,21 @@ import { markBlockingCall } from "./blocking-calls.ts";
 import { lacksDescriptors, withDescriptor } from "./descriptors.ts";
 import { FreeSpaceMeter } from "./file-systems.ts";
 import { lockDirectory } from "./node-lock.ts";
+import { isNodeJs } from "./runtime.ts";
+import { syncWindowsDirectory, whenUnused } from "./windows-files.ts";
 
+const isWindows = process.platform === "win32";
 const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 /**
  * 0 where `O_DSYNC` is unusable. On macOS, it does not flush the drive (`fdatasync` does, as
- * F_FULLFSYNC). Windows does not have it.
+ * F_FULLFSYNC). Windows does not have it, and other runtimes do not promise to pass it on.
  */
-const DSYNC_FLAG = process.platform === "darwin" ? 0 : (fs.constants.O_DSYNC ?? 0);
+const DSYNC_FLAG =
+  isWindows || process.platform === "darwin" || !isNodeJs ? 0 : (fs.constants.O_DSYNC ?? 0);
+const retried: <T>(call: () => Promise<T>) => Promise<T> = isWindows
+  ? whenUnused
+  : (call) => call();
 
 let readBytes = 0;
 const readPace = new DiskPace(READ_LIMITS);
@@ -43,15 +50,14 @@ export class NodeDisk implements Disk {
   async open(file: string, options: OpenOptions): Promise<DiskFile> {
     const dsync = options.dsync === true;
     const flags = flagsOf(options.mode) | (dsync ? DSYNC_FLAG : 0);
-    const fd = await withDescriptor(() => openFd(file, flags), this.#onWait);
+    const fd = await withDescriptor(() => retried(() => openFd(file, flags)), this.#onWait);
     return dsync && DSYNC_FLAG === 0 ? new SyncingFile(file, fd) : new NodeFile(file, fd);
   }
 
   async makeDirectory(directory: string): Promise<void> {
     try {
-      // Windows does not sync directories, so all levels can be created at once.
-      const recursive = process.platform === "win32";
-      await fs.promises.mkdir(directory, { recursive, mode: DIRECTORY_MODE });
+      // Callers find the parents of a path only at forward slashes.
+      await fs.promises.mkdir(directory, { recursive: isWindows, mode: DIRECTORY_MODE });
     } catch (error) {
       const exists =
         codeOf(error) === "EEXIST" && (await fs.promises.stat(directory)).isDirectory();
@@ -70,7 +76,7 @@ export class NodeDisk implements Disk {
   }
 
   rename(from: string, to: string): Promise<void> {
-    return fs.promises.rename(from, to);
+    return retried(() => fs.promises.rename(from, to));
   }
 
   link(existing: string, file: string): Promise<void> {
@@ -78,16 +84,15 @@ export class NodeDisk implements Disk {
   }
 
   remove(file: string): Promise<void> {
-    return fs.promises.unlink(file);
+    return retried(() => fs.promises.unlink(file));
   }
 
   removeDirectory(directory: string): Promise<void> {
-    return fs.promises.rmdir(directory);
+    return retried(() => fs.promises.rmdir(directory));
   }
 
   async syncDirectory(directory: string): Promise<void> {
-    // Windows cannot open or sync a directory. Its entries become durable with the file.
-    if (process.platform === "win32") return;
+    if (isWindows) return retried(() => syncWindowsDirectory(directory));
     const open = (): Promise<fs.promises.FileHandle> =>
       fs.promises.open(directory, fs.constants.O_RDONLY);
     const handle = await withDescriptor(open, this.#onWait);

@@ -16,6 +16,9 @@ import { nodeScheduler } from "./node-scheduler.ts";
 import { describeSockets } from "./testing/describe-sockets.ts";
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), "kvorum-platform-"));
+const isWindows = process.platform === "win32";
+/** Windows has neither file modes nor a limit on descriptors. */
+const posixTest = test.skipIf(isWindows);
 let directories = 0;
 afterAll(() => fs.rmSync(root, { recursive: true }));
 
@@ -60,7 +63,7 @@ describe.each([{ readMode: "shared" as const }, { readMode: "events" as const }]
 );
 
 describe("NodeDisk on the real file system", () => {
-  test("creates files and directories that only their owner can access", async () => {
+  posixTest("creates files and directories that only their owner can access", async () => {
     const disk = new NodeDisk();
     const directory = path.join(freshDirectory(), "inner");
     await disk.makeDirectory(directory);
@@ -73,7 +76,7 @@ describe("NodeDisk on the real file system", () => {
   test("a lock is released by kill -9, despite the leftover socket file", async () => {
     const disk = new NodeDisk();
     const directory = freshDirectory();
-    const lockModule = new URL("./node-lock.ts", import.meta.url).pathname;
+    const lockModule = new URL("./node-lock.ts", import.meta.url).href;
     const script = `
       const { lockDirectory } = await import(${JSON.stringify(lockModule)});
       await lockDirectory(${JSON.stringify(directory)});
@@ -90,14 +93,14 @@ describe("NodeDisk on the real file system", () => {
     await expect(disk.lock(directory)).rejects.toMatchObject({ code: "EBUSY" });
     child.kill("SIGKILL");
     await once(child, "exit");
-    expect(fs.readdirSync(directory)).toEqual(["LOCK"]);
+    expect(fs.readdirSync(directory)).toEqual([isWindows ? "HOLDER" : "LOCK"]);
     const lock = await disk.lock(directory);
     await lock.release();
   });
 
-  test("file operations wait while no descriptor is free", async () => {
+  posixTest("file operations wait while no descriptor is free", async () => {
     const directory = freshDirectory();
-    const module = new URL("./node-disk.ts", import.meta.url).pathname;
+    const module = new URL("./node-disk.ts", import.meta.url).href;
     const script = `
       import { closeSync, openSync } from "node:fs";
       const { NodeDisk } = await import(${JSON.stringify(module)});
@@ -128,7 +131,7 @@ describe("NodeDisk on the real file system", () => {
     const disk = new NodeDisk();
     const directory = freshDirectory();
     const alias = `${directory}-alias`;
-    fs.symlinkSync(directory, alias);
+    fs.symlinkSync(directory, alias, "junction");
     const lock = await disk.lock(directory);
     await expect(disk.lock(alias)).rejects.toMatchObject({ code: "EBUSY" });
     await lock.release();
@@ -166,7 +169,10 @@ describe("the system's clock, timers and random numbers", () => {
   });
 });
 
-test("accepts waiting connections in batches between steps of long work", async () => {
+// Other systems have accept queues that are too short for these clients.
+const linuxTest = test.runIf(process.platform === "linux");
+
+linuxTest("accepts waiting connections in batches between steps of long work", async () => {
   const CLIENTS = 600;
   let accepted = 0;
   const listener = await new NodeNetwork().listen("127.0.0.1", 0, () => {

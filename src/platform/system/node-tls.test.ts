@@ -4,12 +4,13 @@ import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
+import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, test } from "vitest";
 import { describeNetwork, RecordingHandler } from "../simulated/network-conformance.ts";
 import { NodeNetwork } from "./node-network.ts";
 import { TlsCredentials, type TlsFiles } from "./tls-credentials.ts";
 
-const directory = new URL("../../../test/support/certificates/", import.meta.url).pathname;
+const directory = fileURLToPath(new URL("../../../test/support/certificates/", import.meta.url));
 const scratch = mkdtempSync(join(tmpdir(), "kvorum-tls-"));
 afterAll(() => rmSync(scratch, { recursive: true }));
 

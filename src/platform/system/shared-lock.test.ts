@@ -25,7 +25,7 @@ describe.runIf(process.platform === "linux")("the lock of a shared directory", (
   });
 
   test("is released when its holder is killed", async () => {
-    const module = new URL("./shared-lock.ts", import.meta.url).pathname;
+    const module = new URL("./shared-lock.ts", import.meta.url).href;
     const script = `
       const { lockShared } = await import(${JSON.stringify(module)});
       await lockShared(${JSON.stringify(directory)}, "NFS");

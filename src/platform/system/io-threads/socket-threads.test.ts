@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
+import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, onTestFinished, test } from "vitest";
 import type { Connection } from "../../network.ts";
 import {
@@ -27,7 +28,7 @@ afterAll(() => threads.close());
 const settle = <T>(promise: Promise<T>): Promise<T> => promise;
 const filesOf = (name: string): TlsFiles => {
   const path = (file: string): string =>
-    new URL(`../../../../test/support/certificates/${file}`, import.meta.url).pathname;
+    fileURLToPath(new URL(`../../../../test/support/certificates/${file}`, import.meta.url));
   return {
     certificate: path(`${name}.pem`),
     key: path(`${name}.key`),

@@ -1,0 +1,16 @@
+#!/usr/bin/env node
+// The command that npm installs. On Windows, npm calls the program of the first line, so that line
+// cannot name a shell. Where Node.js can replace its own process, this applies the same memory
+// settings as the shell line of ./kvorum.
+import { fileURLToPath } from "node:url";
+
+const launcher = new URL("kvorum", import.meta.url);
+const { argv, env, execArgv, execPath, platform, versions } = process;
+const isNodeOnLinux = platform === "linux" && !("bun" in versions || "deno" in versions);
+
+// The new process would lose the channel to its parent, and the permission model forbids the call.
+if (isNodeOnLinux && process.send === undefined && process.permission === undefined) {
+  const args = ["--max-semi-space-size=4", ...execArgv, fileURLToPath(launcher), ...argv.slice(2)];
+  process.execve?.(execPath, [execPath, ...args], { MALLOC_MMAP_THRESHOLD_: "65536", ...env });
+}
+await import(launcher.href);
