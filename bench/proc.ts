@@ -100,13 +100,24 @@ export function residentBytes(roots: readonly number[]): number {
 export function filesOpenedSynced(roots: readonly number[], directory: string): string[] {
   const found: string[] = [];
   for (const pid of runningPids(roots)) {
-    for (const fd of readdirSync(`/proc/${pid}/fd`)) {
+    for (const fd of descriptorsOf(pid)) {
       const path = readLinkIfExists(`/proc/${pid}/fd/${fd}`);
       if (!path?.startsWith(`${directory}/`)) continue;
       if (isOpenedSynced(readIfExists(`/proc/${pid}/fdinfo/${fd}`) ?? "")) found.push(path);
     }
   }
   return found;
+}
+
+function descriptorsOf(pid: number): string[] {
+  try {
+    return readdirSync(`/proc/${pid}/fd`);
+  } catch (error) {
+    // Only root can list the descriptors of a process that has exited but was not yet reaped.
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === "ENOENT" || code === "EACCES") return [];
+    throw error;
+  }
 }
 
 function readProcesses(): ProcessStat[] {

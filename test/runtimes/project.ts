@@ -2,7 +2,6 @@
 import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
-import { expect } from "vitest";
 import { unpackInto } from "../package/packed.ts";
 import { type Lab, repository } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
@@ -10,7 +9,8 @@ import { TimeoutError } from "../support/time-limit.ts";
 
 /** The `kvorum` command, relative to the project. */
 export const COMMAND = "node_modules/kvorum/bin/kvorum.js";
-const WAIT_MS_MAX = 60_000;
+/** On a busy machine, npm needs minutes to load its modules under Wine. */
+const WAIT_MS_MAX = 280_000;
 
 const read = (file: string): string => readFileSync(join(repository, file), "utf8");
 
@@ -63,7 +63,7 @@ export class LoggedProgram {
   async waitFor(pattern: RegExp): Promise<this> {
     const endMs = performance.now() + WAIT_MS_MAX;
     while (!pattern.test(this.output)) {
-      expect(this.program.exitStatus, this.output).toBeNull();
+      if (this.program.exitStatus !== null) throw new Error(`ended early: ${this.output}`);
       if (performance.now() > endMs) throw new TimeoutError(`no ${pattern} in: ${this.output}`);
       await pause(20);
     }
@@ -73,7 +73,7 @@ export class LoggedProgram {
   /** Waits for the program to exit with this code, and returns its output. */
   async result(expectedCode = 0): Promise<string> {
     const { code } = await this.program.waitForExit(WAIT_MS_MAX);
-    expect(code, this.output).toBe(expectedCode);
+    if (code !== expectedCode) throw new Error(`exited with ${code}: ${this.output}`);
     return this.output;
   }
 }

@@ -17,8 +17,7 @@ import { describeSockets } from "./testing/describe-sockets.ts";
 
 const root = fs.mkdtempSync(path.join(os.tmpdir(), "kvorum-platform-"));
 const isWindows = process.platform === "win32";
-/** Windows has neither file modes nor a limit on descriptors. */
-const posixTest = test.skipIf(isWindows);
+const isLinux = process.platform === "linux";
 let directories = 0;
 afterAll(() => fs.rmSync(root, { recursive: true }));
 
@@ -63,15 +62,18 @@ describe.each([{ readMode: "shared" as const }, { readMode: "events" as const }]
 );
 
 describe("NodeDisk on the real file system", () => {
-  posixTest("creates files and directories that only their owner can access", async () => {
-    const disk = new NodeDisk();
-    const directory = path.join(freshDirectory(), "inner");
-    await disk.makeDirectory(directory);
-    const file = await disk.open(path.join(directory, "a"), { mode: "create" });
-    await file.close();
-    expect(fs.statSync(directory).mode & 0o777).toBe(0o700);
-    expect(fs.statSync(file.path).mode & 0o777).toBe(0o600);
-  });
+  test.skipIf(isWindows)(
+    "creates files and directories that only their owner can access",
+    async () => {
+      const disk = new NodeDisk();
+      const directory = path.join(freshDirectory(), "inner");
+      await disk.makeDirectory(directory);
+      const file = await disk.open(path.join(directory, "a"), { mode: "create" });
+      await file.close();
+      expect(fs.statSync(directory).mode & 0o777).toBe(0o700);
+      expect(fs.statSync(file.path).mode & 0o777).toBe(0o600);
+    },
+  );
 
   test("a lock is released by kill -9, despite the leftover socket file", async () => {
     const disk = new NodeDisk();
@@ -98,7 +100,7 @@ describe("NodeDisk on the real file system", () => {
     await lock.release();
   });
 
-  posixTest("file operations wait while no descriptor is free", async () => {
+  test.skipIf(isWindows)("file operations wait while no descriptor is free", async () => {
     const directory = freshDirectory();
     const module = new URL("./node-disk.ts", import.meta.url).href;
     const script = `
@@ -170,29 +172,30 @@ describe("the system's clock, timers and random numbers", () => {
 });
 
 // Other systems have accept queues that are too short for these clients.
-const linuxTest = test.runIf(process.platform === "linux");
-
-linuxTest("accepts waiting connections in batches between steps of long work", async () => {
-  const CLIENTS = 600;
-  let accepted = 0;
-  const listener = await new NodeNetwork().listen("127.0.0.1", 0, () => {
-    accepted++;
-    return null;
-  });
-  const sockets = Array.from({ length: CLIENTS }, () => net.connect(listener.port, "127.0.0.1"));
-  // The listener rejects all of them.
-  const ends = sockets.map((socket) => once(socket.resume(), "close").catch(() => "reset"));
-  const order: number[] = [];
-  const isWaiting = (): boolean => accepted < CLIENTS;
-  while (isWaiting()) {
-    const first = order.length;
-    nodeScheduler.soon(() => order.push(first));
-    await new Promise<void>((resolve) => nodeScheduler.soon(resolve));
-    order.push(first + 1);
-  }
-  await Promise.all(ends);
-  await listener.close();
-  expect(order).toEqual(order.map((_, at) => at));
-  // Accepting one connection per iteration would take one step for each.
-  expect(order.length / 2).toBeLessThan(CLIENTS / 2);
-});
+test.runIf(isLinux)(
+  "accepts waiting connections in batches between steps of long work",
+  async () => {
+    const CLIENTS = 600;
+    let accepted = 0;
+    const listener = await new NodeNetwork().listen("127.0.0.1", 0, () => {
+      accepted++;
+      return null;
+    });
+    const sockets = Array.from({ length: CLIENTS }, () => net.connect(listener.port, "127.0.0.1"));
+    // The listener rejects all of them.
+    const ends = sockets.map((socket) => once(socket.resume(), "close").catch(() => "reset"));
+    const order: number[] = [];
+    const isWaiting = (): boolean => accepted < CLIENTS;
+    while (isWaiting()) {
+      const first = order.length;
+      nodeScheduler.soon(() => order.push(first));
+      await new Promise<void>((resolve) => nodeScheduler.soon(resolve));
+      order.push(first + 1);
+    }
+    await Promise.all(ends);
+    await listener.close();
+    expect(order).toEqual(order.map((_, at) => at));
+    // Accepting one connection per iteration would take one step for each.
+    expect(order.length / 2).toBeLessThan(CLIENTS / 2);
+  },
+);

@@ -41,7 +41,7 @@ describe.runIf(process.platform === "linux")("the lock of a shared directory", (
   });
 
   test("fails with advice if locking is not possible", async () => {
-    await expect(lockShared(directory, "NFS", "no-such-program")).rejects.toMatchObject({
+    await expect(lockShared(directory, "NFS", "/no-such-program")).rejects.toMatchObject({
       code: "NO_LOCKS",
       message: expect.stringMatching(/\(NFS\).* ENOENT.*Store the data on a local disk/),
     });
