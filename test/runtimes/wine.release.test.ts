@@ -1,4 +1,4 @@
-// Runs the installed package under Windows's Node.js and npm in Wine. Needs `.ci/install --release`.
+// Runs the installed package under Windows's Node.js in Wine. It needs `.ci/install --release`.
 import { spawnSync } from "node:child_process";
 import { cpSync } from "node:fs";
 import { join } from "node:path";

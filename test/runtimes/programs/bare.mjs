@@ -1,5 +1,10 @@
 // Uses the library without the optional and private interfaces that all tested runtimes have.
+const { latin1Slice, toString } = Object.getOwnPropertyDescriptors(Buffer.prototype);
 delete Buffer.prototype.latin1Slice;
+// In Node.js 20, the public method itself needs the private one.
+Buffer.prototype.toString = function (...args) {
+  return toString.value.apply(Object.defineProperties(this.subarray(), { latin1Slice }), args);
+};
 delete process.constrainedMemory;
 
 const { open } = await import("kvorum");
