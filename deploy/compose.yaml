@@ -71,6 +71,10 @@ services:
       AWS_SESSION_TOKEN:
       AWS_REGION:
       AWS_ENDPOINT_URL:
+      KVORUM_S3_ADDRESSING:
+      KVORUM_S3_SSE:
+      KVORUM_S3_SSE_KMS_KEY_ID:
+      KVORUM_S3_WRITE_ONCE:
     volumes: ["backup:/data"]
 
   prometheus:

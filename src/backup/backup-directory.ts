@@ -194,6 +194,13 @@ export class BackupDirectory {
     return this.store.remove(markerName(name));
   }
 
+  /** Chooses the name of a shard's file in a recovery point. `rest` starts with `-` or `.`. */
+  newFileName(number: number, shard: number, rest: string): string {
+    const { writeOnce } = this.store;
+    const mark = writeOnce === undefined ? "" : `-${writeOnce.newMark()}`;
+    return `shard-${shard}/${padded(number)}${mark}${rest}`;
+  }
+
   /** Whether a file was fetched for this recovery point rather than for an earlier one. */
   wasFetchedFor(name: string, number: number): boolean {
     return numberOfFile(name) === number;
@@ -229,12 +236,17 @@ export class BackupDirectory {
       this.#recoveryPoints.delete(each);
     }
     await this.store.syncDirectory(POINTS_DIRECTORY);
-    await this.removeFiles((name, of) => of < number && !named.has(name));
+    await this.#removeFiles((name, of) => of < number && !named.has(name));
     return removed.length;
   }
 
+  /** Deletes the files of failed attempts. In a write-once store, that is left to retention. */
+  async removeLeftovers(isUnused: (name: string, number: number) => boolean): Promise<void> {
+    if (this.store.writeOnce === undefined) await this.#removeFiles(isUnused);
+  }
+
   /** Deletes the shard files and markers that `isUnused` selects by name and recovery point. */
-  async removeFiles(isUnused: (name: string, number: number) => boolean): Promise<void> {
+  async #removeFiles(isUnused: (name: string, number: number) => boolean): Promise<void> {
     const unused = (await this.shardFiles()).filter((name) => isUnused(name, numberOfFile(name)));
     const step = this.store.isRemote ? REMOTE_REQUESTS : 1;
     for (let at = 0; at < unused.length; at += step) {
@@ -328,11 +340,6 @@ function markerName(name: string): string {
 /** The name of a recovery point's file, relative to the backup directory. */
 export function recoveryPointFileName(number: number): string {
   return `${POINTS_DIRECTORY}/${padded(number)}.json`;
-}
-
-/** The name of a shard's file in a recovery point. @param rest Starts with `-` or `.`. */
-export function fileName(number: number, shard: number, rest: string): string {
-  return `shard-${shard}/${padded(number)}${rest}`;
 }
 
 function padded(number: number): string {

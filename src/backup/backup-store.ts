@@ -28,6 +28,11 @@ export interface BackupStore {
    * the file. Only a locked store knows it.
    */
   readonly extendBytesMax: number;
+  /**
+   * Present if files cannot be replaced. The store then has no lock: each shard file has a unique
+   * mark in its name, and only one writer can create the file of a recovery point.
+   */
+  readonly writeOnce?: { newMark(): string };
   /** Returns the names in a directory, or an empty list if it does not exist. */
   list(directory: string): Promise<string[]>;
   makeDirectory(directory: string): Promise<void>;

@@ -219,7 +219,7 @@ export class Backup {
     if (recoveryPoint.shards.some(({ base }) => base !== null)) {
       // Failed attempts may have left other base snapshots.
       const named = new Set(filesOf(recoveryPoint).map(({ name }) => name));
-      await this.directory.removeFiles(
+      await this.directory.removeLeftovers(
         (name, number) => number >= draft.number && !named.has(name),
       );
     }
@@ -237,7 +237,7 @@ export class Backup {
     await directory.refresh();
     const last = Math.max(directory.numbers.at(-1) ?? 0, this.#takenNumber);
     // Remove the files that a killed backup may have left.
-    if (isFirst) await directory.removeFiles((_name, number) => number > last);
+    if (isFirst) await directory.removeLeftovers((_name, number) => number > last);
     const empty = { number: last + 1, chains: new Map(), fetchers: new Map(), first: null };
     const previous = last === 0 ? null : await recoveryPointOrError(directory, last);
     if (previous instanceof DbError) this.#host.onCorruption?.(previous);
@@ -296,7 +296,7 @@ export class Backup {
       if (shards.some((end) => end.shard === shard)) continue;
       fetchers.delete(shard);
       await fetcher.close();
-      await this.directory.removeFiles(
+      await this.directory.removeLeftovers(
         (name, of) => of === number && name.startsWith(`shard-${shard}/`),
       );
     }
@@ -463,7 +463,7 @@ export class Backup {
     this.#draft = null;
     for (const fetcher of draft.fetchers.values()) await fetcher.close();
     if (await this.directory.has(draft.number)) return;
-    await this.directory.removeFiles((_name, number) => number >= draft.number);
+    await this.directory.removeLeftovers((_name, number) => number >= draft.number);
   }
 }
 

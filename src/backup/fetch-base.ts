@@ -12,7 +12,7 @@ import {
 } from "../cluster/backup/backup-types.ts";
 import type { Disk } from "../platform/disk.ts";
 import { decodeMeta, Section, SectionParser } from "../replica/snapshots/snapshot-file.ts";
-import { type BackupDirectory, fileName } from "./backup-directory.ts";
+import type { BackupDirectory } from "./backup-directory.ts";
 import {
   type BaseSnapshot,
   bytesOf,
@@ -179,7 +179,7 @@ async function fetch(
   onPiece: (piece: Uint8Array) => void = () => {},
 ): Promise<StoredFile> {
   const { directory, number, shard, onBytes } = request;
-  const name = fileName(number, shard, suffix);
+  const name = directory.newFileName(number, shard, suffix);
   const writer = await StoredWriter.create(directory.store, name, range.to - range.from);
   try {
     for await (const piece of piecesOf(request, range)) {

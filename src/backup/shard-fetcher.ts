@@ -10,7 +10,7 @@ import { EntryType } from "../raft/types.ts";
 import { emptyHeader, readEntryHeader } from "../replica/apply/entry-header.ts";
 import { splitIn } from "../replica/apply/split-state.ts";
 import { type BaseRequest, fetchBase, type FetchedBase } from "./fetch-base.ts";
-import { type BackupDirectory, fileName } from "./backup-directory.ts";
+import type { BackupDirectory } from "./backup-directory.ts";
 import type { BaseSnapshot, ShardBackup } from "./recovery-point.ts";
 import { isTransientError, transientError, type SourceNode } from "./source-nodes.ts";
 import { StoredWriter } from "./stored-file.ts";
@@ -251,7 +251,8 @@ export class ShardFetcher {
     await this.node.retainLog(shard, this.#index);
     const { store } = this.#directory;
     await store.makeDirectory(`shard-${shard}`);
-    this.#writer = await StoredWriter.create(store, fileName(number, shard, ".entries"), null);
+    const name = this.#directory.newFileName(number, shard, ".entries");
+    this.#writer = await StoredWriter.create(store, name, null);
   }
 
   get #baseIndex(): number {

@@ -5,6 +5,7 @@ import { removeExpired } from "../backup/retention.ts";
 import type { ConnectToNode } from "../backup/source-nodes.ts";
 import { DbError } from "../base/errors.ts";
 import { readCipher } from "../bootstrap/backup-encryption.ts";
+import { openBucket } from "../bootstrap/open-bucket.ts";
 import { nodeClock } from "../platform/system/node-clock.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
@@ -24,7 +25,8 @@ export async function backUpToBucket(
   warn: (text: string) => void,
 ): Promise<void> {
   const cipher = keyFile === undefined ? null : readCipher(keyFile);
-  const store = new BucketStore(url, { environment: process.env, cipher, spool, warn });
+  const bucket = openBucket(url, process.env, warn);
+  const store = new BucketStore(bucket, { cipher, spool, hasRetention: keepMs !== undefined });
   const host: BackupHost = {
     clock: nodeClock,
     scheduler: nodeScheduler,

@@ -19,6 +19,12 @@ test.each([
     { AWS_ENDPOINT_URL: LOCAL, AWS_ENDPOINT_URL_S3: `${LOCAL}/s3` },
     `${LOCAL}/s3/data`,
   ],
+  ["s3://data", { KVORUM_S3_ADDRESSING: "path" }, "https://s3.us-east-1.amazonaws.com/data"],
+  [
+    "s3://data",
+    { AWS_ENDPOINT_URL: "https://s3.test:9000", KVORUM_S3_ADDRESSING: "virtual" },
+    "https://data.s3.test:9000",
+  ],
 ])("%s with %o is at %s", (url, environment, bucketUrl) => {
   expect(bucketAddressOf(url, environment)).toMatchObject({
     bucketUrl,
@@ -31,6 +37,13 @@ test("STS is at its own endpoint, the general one, or that of the region", () =>
   expect(stsUrlOf({ AWS_ENDPOINT_URL: LOCAL })).toBe(`${LOCAL}/`);
   const both = { AWS_ENDPOINT_URL: LOCAL, AWS_ENDPOINT_URL_STS: `${LOCAL}/sts` };
   expect(stsUrlOf(both)).toBe(`${LOCAL}/sts/`);
+});
+
+test.each([
+  { AWS_ENDPOINT_URL_S3: LOCAL },
+  { AWS_ENDPOINT_URL: "https://bucket.vpce-1.s3.us-east-1.vpce.amazonaws.com" },
+])("STS is not at the S3 endpoint %o", (environment) => {
+  expect(stsUrlOf(environment)).toBe("https://sts.us-east-1.amazonaws.com/");
 });
 
 test("keys and queries are percent-encoded", () => {
@@ -50,6 +63,8 @@ test.each([
   ["s3://data", { AWS_REGION: "a.b/" }],
   ["s3://data", { AWS_ENDPOINT_URL: "127.0.0.1:9000" }],
   ["s3://data", { AWS_ENDPOINT_URL: "http://key:secret@127.0.0.1" }],
+  ["s3://data", { AWS_ENDPOINT_URL: LOCAL, KVORUM_S3_ADDRESSING: "virtual" }],
+  ["s3://data", { KVORUM_S3_ADDRESSING: "host" }],
 ])("invalid address %# is rejected without showing a secret", (url, environment) => {
   expect(() => bucketAddressOf(url, environment)).toThrow(
     expect.objectContaining({ code: "BAD_CONFIG", message: expect.not.stringContaining("secret") }),

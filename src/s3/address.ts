@@ -2,6 +2,7 @@
 // S3 and STS services. Nothing here accesses the network.
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
+import { choiceOf } from "./settings.ts";
 
 /** Environment variables. An empty one counts as not set. */
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -21,6 +22,7 @@ export interface BucketAddress {
 const BUCKET_NAME = /^[a-z\d][\w.-]{1,253}[a-z\d]$/i;
 /** Other names are not valid host names, or do not match the wildcard certificate of AWS. */
 const HOST_LABEL = /^[a-z\d-]{3,63}$/;
+const AMAZON_S3_HOST = /(^|\.)s3[.-](?!.*\belb\.)(.+\.)?amazonaws\.com(\.cn)?$/;
 
 /** Parses the URL of a backup. @throws DbError `BAD_CONFIG`. */
 export function bucketAddressOf(url: string, environment: Environment): BucketAddress {
@@ -38,19 +40,32 @@ export function bucketAddressOf(url: string, environment: Environment): BucketAd
     throw new DbError("BAD_CONFIG", `an S3 prefix has at most ${limits.s3PrefixBytesMax} bytes`);
   }
   const region = regionOf(environment);
-  const host = awsHostOf("s3", region);
-  const endpoint = endpointOf(environment, "AWS_ENDPOINT_URL_S3");
-  const bucketUrl =
-    endpoint === null && HOST_LABEL.test(bucket)
-      ? `https://${bucket}.${host}`
-      : `${endpoint ?? `https://${host}`}/${bucket}`;
+  const bucketUrl = bucketUrlOf(bucket, region, environment);
   return { location: ["s3:/", bucket, ...segments].join("/"), bucket, prefix, region, bucketUrl };
+}
+
+function bucketUrlOf(bucket: string, region: string, environment: Environment): string {
+  const custom = endpointOf(environment, "AWS_ENDPOINT_URL_S3");
+  const endpoint = custom ?? `https://${awsHostOf("s3", region)}`;
+  const style =
+    choiceOf(environment, "KVORUM_S3_ADDRESSING", ["path", "virtual"]) ??
+    (custom === null && HOST_LABEL.test(bucket) ? "virtual" : "path");
+  if (style === "path") return `${endpoint}/${bucket}`;
+  const url = endpoint.replace("://", `://${bucket}.`);
+  // A name in front of an IP address is not a valid host.
+  if (URL.canParse(url) && bucket === bucket.toLowerCase()) return url;
+  throw new DbError(
+    "BAD_CONFIG",
+    "KVORUM_S3_ADDRESSING=virtual requires an endpoint with a host name, and a lowercase bucket",
+  );
 }
 
 /** Returns the URL of the service that exchanges web identity tokens for credentials. */
 export function stsUrlOf(environment: Environment): string {
   const endpoint = endpointOf(environment, "AWS_ENDPOINT_URL_STS");
-  return `${endpoint ?? `https://${awsHostOf("sts", regionOf(environment))}`}/`;
+  // Unlike a compatible server, an endpoint of Amazon S3 never serves STS.
+  if (endpoint !== null && !AMAZON_S3_HOST.test(new URL(endpoint).hostname)) return `${endpoint}/`;
+  return `https://${awsHostOf("sts", regionOf(environment))}/`;
 }
 
 /** Returns the URL of a request for an object, or for the bucket if `name` is null. */
@@ -71,7 +86,8 @@ function encode(text: string): string {
   return encodeURIComponent(text).replaceAll(/[!'()*]/g, escape);
 }
 
-function regionOf(environment: Environment): string {
+/** Returns the region of the bucket. @throws DbError `BAD_CONFIG`. */
+export function regionOf(environment: Environment): string {
   const region = environment["AWS_REGION"] || environment["AWS_DEFAULT_REGION"] || "us-east-1";
   if (/^[\w-]{1,63}$/.test(region)) return region;
   throw new DbError("BAD_CONFIG", "AWS_REGION must be the name of a region, such as eu-west-1");

@@ -4,27 +4,20 @@ import { tmpdir } from "node:os";
 import { resolve } from "node:path";
 import type { BackupStore, FileReader, FileWriter } from "../backup/backup-store.ts";
 import type { BackupCipher } from "../backup/stored-file.ts";
-import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { DiskLock } from "../platform/disk.ts";
-import type { Environment } from "./address.ts";
-import { Bucket } from "./bucket.ts";
+import type { Bucket } from "./bucket.ts";
 import { ObjectReader } from "./object-reader.ts";
 import { ObjectUpload, type UploadContext } from "./object-upload.ts";
 import { openSpoolFile, SpooledFile } from "./spooled-file.ts";
-import { WriterLease } from "./writer-lease.ts";
+import { startWriting, type WriterPlan } from "./start-writing.ts";
+import type { WriterLease } from "./writer-lease.ts";
 
-/** The names that a backup uploads in parts. Other uploads below the prefix are not its own. */
-const SHARD_FILE = /^shard-\d+\/\d{8,}[-.][^/]+$/;
-
-/** How to reach and use a bucket. */
-export interface BucketStoreOptions {
-  /** Has the `AWS_` variables. */
-  readonly environment: Environment;
+/** How to use a bucket. */
+export interface BucketStoreOptions extends WriterPlan {
   readonly cipher: BackupCipher | null;
   /** The directory for files that still grow. The default is the system's temporary directory. */
   readonly spool?: string | undefined;
-  readonly warn: (text: string) => void;
 }
 
 interface Listing {
@@ -37,7 +30,9 @@ export class BucketStore implements BackupStore {
   readonly location: string;
   readonly cipher: BackupCipher | null;
   readonly isRemote = true;
+  readonly writeOnce?: { newMark(): string };
   readonly #bucket: Bucket;
+  readonly #plan: WriterPlan;
   readonly #spool: string;
   readonly #uploads: UploadContext;
   /** The latest listing of each directory, with this process's later changes. */
@@ -46,9 +41,10 @@ export class BucketStore implements BackupStore {
   /** The object that `replace` has last written conditionally. */
   #replaced: { readonly name: string; readonly etag: string } | null = null;
 
-  /** @throws DbError `BAD_CONFIG`. */
-  constructor(url: string, { environment, cipher, spool, warn }: BucketStoreOptions) {
-    this.#bucket = new Bucket(url, environment, warn);
+  constructor(bucket: Bucket, { cipher, spool, ...plan }: BucketStoreOptions) {
+    this.#bucket = bucket;
+    this.#plan = plan;
+    if (bucket.isWriteOnce) this.writeOnce = bucket;
     this.location = this.#bucket.address.location;
     this.cipher = cipher;
     this.#spool = resolve(spool ?? tmpdir());
@@ -65,12 +61,13 @@ export class BucketStore implements BackupStore {
   }
 
   async list(directory: string): Promise<string[]> {
+    const { clock } = this.#bucket.host;
     let listing = this.#listings.get(directory);
-    if (listing === undefined || performance.now() >= listing.reusableUntilMs) {
+    if (listing === undefined || clock.monotonicMs() >= listing.reusableUntilMs) {
       const sizes = await this.#bucket.list(directory);
       // Only the holder of the lease changes subdirectories, so it need not repeat long listings.
       const isReusable = this.#lease !== null && directory !== "" && sizes.size > limits.s3PageKeys;
-      const reusableUntilMs = isReusable ? performance.now() + limits.s3ListingMsMax : 0;
+      const reusableUntilMs = isReusable ? clock.monotonicMs() + limits.s3ListingMsMax : 0;
       listing = { sizes, reusableUntilMs };
       this.#listings.set(directory, listing);
     }
@@ -126,10 +123,7 @@ export class BucketStore implements BackupStore {
         return this.#bucket.put(name, bytes, this.#guard);
       }
       const etag = await this.#bucket.putIf(name, bytes, isNew ? null : known, this.#guard);
-      if (etag === null) {
-        const text = `another process has written or deleted ${this.location}/${name}`;
-        throw new DbError("BACKUP_BUSY", text);
-      }
+      if (etag === null) throw this.#bucket.conflictError(name);
       this.#replaced = { name, etag };
     });
   }
@@ -141,27 +135,12 @@ export class BucketStore implements BackupStore {
   async lock(): Promise<DiskLock> {
     // Report an unusable spool before anything is written to the bucket.
     await (await openSpoolFile(this.#spool)).close();
-    const lease = await WriterLease.acquire(this.#bucket);
+    const lease = await startWriting(this.#bucket, this.#plan);
     this.#lease = lease;
-    await this.#abortAbandonedUploads();
-    return { release: () => lease.release() };
+    return { release: async () => lease?.release() };
   }
 
   readonly #guard = async (): Promise<void> => this.#lease?.confirm();
-
-  /** Deletes the parts that a killed backup has left. They cost money, but do no other harm. */
-  async #abortAbandonedUploads(): Promise<void> {
-    try {
-      for (const upload of await this.#bucket.openUploads()) {
-        if (SHARD_FILE.test(upload.name)) await this.#bucket.abort(upload);
-      }
-    } catch (error) {
-      if (!(error instanceof DbError)) throw error;
-      // Some servers reply in this way if the bucket has never had an upload.
-      if (error.facts["reply"] === "NoSuchUpload") return;
-      this.#bucket.warn(`abandoned multipart uploads were not removed: ${error.message}`);
-    }
-  }
 
   /** Runs a write after which an object has `bytes`, or does not exist if that is null. */
   async #change(name: string, bytes: number | null, write: () => Promise<void>): Promise<void> {

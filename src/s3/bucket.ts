@@ -2,11 +2,19 @@
 // `object-upload.ts`.
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
+import type { HttpReply } from "../platform/http-client.ts";
 import { type BucketAddress, bucketAddressOf, type Environment } from "./address.ts";
-import { credentialSourceOf } from "./credentials.ts";
-import { type HttpReply, NOT_IMPLEMENTED } from "./http-exchange.ts";
-import { SignedRequests, type WriteGuard } from "./signed-requests.ts";
+import type { S3Host } from "./host.ts";
+import { isRejection, NOT_IMPLEMENTED } from "./replies.ts";
+import { RetriedRequests, type WriteGuard } from "./retried-requests.ts";
+import { choiceOf, encryptionHeadersOf } from "./settings.ts";
 import { elementsOf, textOf } from "./xml.ts";
+
+const MARK_BYTES = 12;
+
+type Condition = "if-none-match" | "if-match";
+/** Ceph sends ETags in quotes, but accepts them in the condition of a write only without. */
+type ConditionForm = "standard" | "unquoted" | "omitted";
 
 /** A multipart upload that has been neither completed nor aborted. */
 export interface OpenUpload {
@@ -14,19 +22,48 @@ export interface OpenUpload {
   readonly id: string;
 }
 
-/** Its methods throw the errors of `SignedRequests.send`. Names are relative to the prefix. */
+/** Its methods throw the errors of `RetriedRequests.send`. Names are relative to the prefix. */
 export class Bucket {
   readonly address: BucketAddress;
-  readonly requests: SignedRequests;
+  readonly requests: RetriedRequests;
   /** Reports a problem that does not stop the work. */
   readonly warn: (text: string) => void;
-  #acceptsConditions = true;
+  readonly host: S3Host;
+  /** Whether an object must never be replaced. */
+  readonly isWriteOnce: boolean;
+  /** Headers for each request that starts an object. */
+  readonly encryptionHeaders: Readonly<Record<string, string>>;
+  /** For each header, the forms that the server may accept. The first success leaves only one. */
+  readonly #forms: Record<Condition, readonly ConditionForm[]> = {
+    "if-none-match": ["standard", "omitted"],
+    "if-match": ["standard", "unquoted", "omitted"],
+  };
 
   /** @throws DbError `BAD_CONFIG`. */
-  constructor(url: string, environment: Environment, warn: (text: string) => void) {
+  constructor(url: string, environment: Environment, host: S3Host) {
     this.address = bucketAddressOf(url, environment);
-    this.requests = new SignedRequests(this.address, credentialSourceOf(environment, warn));
-    this.warn = warn;
+    this.requests = new RetriedRequests(this.address, host);
+    this.warn = host.warn;
+    this.host = host;
+    this.isWriteOnce = choiceOf(environment, "KVORUM_S3_WRITE_ONCE", ["true", "false"]) === "true";
+    this.encryptionHeaders = encryptionHeadersOf(environment);
+  }
+
+  /** Returns a random text that no other writer uses. */
+  newMark(): string {
+    const bytes = Buffer.alloc(MARK_BYTES);
+    this.host.random.fill(bytes);
+    return bytes.toString("hex");
+  }
+
+  /** Returns the header that requires an ETag or, for null, that the object does not exist. */
+  conditionHeaders(
+    expected: string | null,
+    form: ConditionForm = this.#forms[conditionFor(expected)][0]!,
+  ): Record<string, string> {
+    if (form === "omitted") return {};
+    const value = expected ?? "*";
+    return { [conditionFor(expected)]: form === "unquoted" ? unquoted(value) : value };
   }
 
   /** Returns the size of each object in a directory by name. Subdirectories have the size 0. */
@@ -75,7 +112,10 @@ export class Bucket {
   }
 
   async put(name: string, body: Uint8Array, guard?: WriteGuard): Promise<void> {
-    await this.requests.send({ method: "PUT", name, body, guard });
+    if (!this.isWriteOnce) {
+      const headers = this.encryptionHeaders;
+      await this.requests.send({ method: "PUT", name, headers, body, guard });
+    } else if ((await this.putIf(name, body, null, guard)) === null) throw this.conflictError(name);
   }
 
   /**
@@ -90,19 +130,47 @@ export class Bucket {
     expected: string | null,
     guard?: WriteGuard,
   ): Promise<string | null> {
-    const request = { method: "PUT", name, body, guard } as const;
-    if (!this.#acceptsConditions) return etagOf(await this.requests.send(request));
-    const headers = expected === null ? { "if-none-match": "*" } : { "if-match": expected };
-    const accepted = [404, 412, NOT_IMPLEMENTED];
-    const reply = await this.requests.send({ ...request, headers, accepted });
-    if (!accepted.includes(reply.status)) return etagOf(reply);
-    if (reply.status === NOT_IMPLEMENTED) {
-      this.#acceptsConditions = false;
-      return this.putIf(name, body, expected, guard);
+    const condition = conditionFor(expected);
+    const forms = this.#forms[condition];
+    const isProtected = async (): Promise<boolean> =>
+      this.isWriteOnce && (await this.get(name)) !== null;
+    const request = {
+      method: "PUT",
+      name,
+      body,
+      guard,
+      accepted: [404, 412],
+      isProtected,
+    } as const;
+    for (const form of forms) {
+      const headers = { ...this.encryptionHeaders, ...this.conditionHeaders(expected, form) };
+      const reply = await this.requests.send({ ...request, headers }).catch((error: unknown) => {
+        if (form === forms.at(-1) || !isUnsupported(error)) throw error;
+        return null;
+      });
+      const isStored = reply !== null && reply.status < 300;
+      const present = isStored ? reply : await this.get(name);
+      // An earlier attempt may have succeeded although its reply was lost.
+      if (present !== null && (isStored || present.body.equals(body))) {
+        if (reply !== null) this.#forms[condition] = [form];
+        return etagOf(present);
+      }
+      // Only the rejection of a true condition justifies the next form. An ETag never returns, but
+      // an object that is absent now may have existed a moment ago.
+      const wasTrue =
+        expected === null
+          ? present === null && reply === null
+          : present !== null && unquoted(etagOf(present)) === unquoted(expected);
+      if (!wasTrue) return null;
     }
-    // An earlier attempt may have succeeded although its reply was lost.
-    const present = await this.get(name);
-    return present?.body.equals(body) === true ? etagOf(present) : null;
+    const text = `the server of ${this.address.location} rejects a valid If-Match header`;
+    throw new DbError("S3_REFUSED", text);
+  }
+
+  /** Returns the error for an object that is not as this writer expects it. */
+  conflictError(name: string): DbError {
+    const text = `another process has written or deleted ${this.address.location}/${name}`;
+    return new DbError("BACKUP_BUSY", text);
   }
 
   async remove(name: string, guard?: WriteGuard): Promise<void> {
@@ -115,7 +183,7 @@ export class Bucket {
    * @returns False if the condition was not met, or if the server rejects conditional deletions.
    */
   async removeIf(name: string, expected: string, guard: WriteGuard): Promise<boolean> {
-    const headers = { "if-match": expected };
+    const headers = this.conditionHeaders(expected);
     const accepted = [400, 404, 412, NOT_IMPLEMENTED];
     const reply = await this.requests.send({ method: "DELETE", name, headers, accepted, guard });
     return !accepted.includes(reply.status);
@@ -144,5 +212,18 @@ export class Bucket {
 
 /** Returns the ETag of a reply, which identifies the version of an object or part. */
 export function etagOf({ headers }: HttpReply): string {
-  return headers.etag ?? "";
+  return headers["etag"] ?? "";
+}
+
+function conditionFor(expected: string | null): Condition {
+  return expected === null ? "if-none-match" : "if-match";
+}
+
+function unquoted(etag: string): string {
+  return etag.replaceAll('"', "");
+}
+
+/** Whether an error may mean that the server does not know a header. */
+function isUnsupported(error: unknown): boolean {
+  return isRejection(error) && [400, NOT_IMPLEMENTED].includes(Number(error.facts["status"]));
 }

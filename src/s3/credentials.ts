@@ -2,8 +2,10 @@
 // web identity token. There is no other source, and instance metadata is never queried.
 import { readFile } from "node:fs/promises";
 import { DbError } from "../base/errors.ts";
+import type { Clock } from "../platform/clock.ts";
+import type { HttpClient } from "../platform/http-client.ts";
 import { type Environment, stsUrlOf } from "./address.ts";
-import { exchange, serviceErrorOf, unavailableError } from "./http-exchange.ts";
+import { serviceErrorOf, unavailableError } from "./replies.ts";
 import { textOf } from "./xml.ts";
 
 /** The keys that sign a request. */
@@ -11,6 +13,13 @@ export interface Credentials {
   readonly accessKeyId: string;
   readonly secretAccessKey: string;
   readonly sessionToken?: string;
+}
+
+/** The platform services for obtaining and using credentials. */
+export interface CredentialHost {
+  readonly http: HttpClient;
+  readonly clock: Clock;
+  readonly warn: (text: string) => void;
 }
 
 /** A source of credentials. */
@@ -27,7 +36,7 @@ const RENEWAL_PAUSE_MS = 10_000;
 /** Chooses the source. Keys take precedence, as in the AWS SDKs. @throws DbError `BAD_CONFIG`. */
 export function credentialSourceOf(
   environment: Environment,
-  warn: (text: string) => void,
+  host: CredentialHost,
 ): CredentialSource {
   const read = (name: string): string => environment[name]?.trim() ?? "";
   const [accessKeyId, secretAccessKey] = [read("AWS_ACCESS_KEY_ID"), read("AWS_SECRET_ACCESS_KEY")];
@@ -43,7 +52,13 @@ export function credentialSourceOf(
   }
   if (accessKeyId + secretAccessKey === "" && tokenFile !== "" && role !== "") {
     const session = read("AWS_ROLE_SESSION_NAME") || "kvorum-backup";
-    return new WebIdentity({ url: new URL(stsUrlOf(environment)), tokenFile, role, session, warn });
+    return new WebIdentity({
+      url: new URL(stsUrlOf(environment)),
+      tokenFile,
+      role,
+      session,
+      ...host,
+    });
   }
   throw new DbError(
     "BAD_CONFIG",
@@ -52,12 +67,11 @@ export function credentialSourceOf(
   );
 }
 
-interface WebIdentityOptions {
+interface WebIdentityOptions extends CredentialHost {
   readonly url: URL;
   readonly tokenFile: string;
   readonly role: string;
   readonly session: string;
-  readonly warn: (text: string) => void;
 }
 
 /** Renews temporary credentials when half of their lifetime has passed. */
@@ -73,7 +87,8 @@ class WebIdentity implements CredentialSource {
   }
 
   async get(): Promise<Credentials> {
-    if (this.#credentials !== null && Date.now() < this.#renewAtMs) return this.#credentials;
+    if (this.#credentials !== null && this.#options.clock.wallMs() < this.#renewAtMs)
+      return this.#credentials;
     return (this.#renewal ??= this.#renew().finally(() => (this.#renewal = null)));
   }
 
@@ -86,10 +101,13 @@ class WebIdentity implements CredentialSource {
     try {
       return (this.#credentials = await this.#assumeRole());
     } catch (error) {
-      const isValid = Date.now() < this.#expiresAtMs;
+      const isValid = this.#options.clock.wallMs() < this.#expiresAtMs;
       if (!(error instanceof DbError) || this.#credentials === null || !isValid) throw error;
       this.#options.warn(`the S3 credentials were not renewed, retrying later: ${error.message}`);
-      this.#renewAtMs = Math.min(this.#expiresAtMs, Date.now() + RENEWAL_PAUSE_MS);
+      this.#renewAtMs = Math.min(
+        this.#expiresAtMs,
+        this.#options.clock.wallMs() + RENEWAL_PAUSE_MS,
+      );
       return this.#credentials;
     }
   }
@@ -109,7 +127,8 @@ class WebIdentity implements CredentialSource {
       WebIdentityToken: token.trim(),
     });
     const headers = { "content-type": "application/x-www-form-urlencoded" };
-    const reply = await exchange("POST", url, headers, Buffer.from(form.toString()));
+    const body = Buffer.from(form.toString());
+    const reply = await this.#options.http.send({ method: "POST", url, headers, body });
     const xml = reply.body.toString();
     const credentials = {
       accessKeyId: textOf(xml, "AccessKeyId"),
@@ -119,7 +138,7 @@ class WebIdentity implements CredentialSource {
     const expiresAtMs = Date.parse(textOf(xml, "Expiration"));
     if (reply.status === 200 && expiresAtMs > 0 && Object.values(credentials).every(Boolean)) {
       this.#expiresAtMs = expiresAtMs;
-      this.#renewAtMs = (Date.now() + expiresAtMs) / 2;
+      this.#renewAtMs = (this.#options.clock.wallMs() + expiresAtMs) / 2;
       return credentials;
     }
     const { text, isTransient } = serviceErrorOf(reply);

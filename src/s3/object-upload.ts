@@ -1,12 +1,12 @@
 // Streams a file into an object with bounded memory. A small file takes one request, and a larger
 // one is a multipart upload. The object changes only when the upload is complete.
-import { randomUUID } from "node:crypto";
 import type { FileWriter } from "../backup/backup-store.ts";
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
+import type { HttpReply } from "../platform/http-client.ts";
 import { type Bucket, etagOf } from "./bucket.ts";
-import { type HttpReply, unavailableError } from "./http-exchange.ts";
-import type { S3Request, WriteGuard } from "./signed-requests.ts";
+import { unavailableError } from "./replies.ts";
+import type { S3Request, WriteGuard } from "./retried-requests.ts";
 import { escapeXml, textOf } from "./xml.ts";
 
 /** S3 allows 10,000 parts. The rest is a reserve for the overhead of encryption. */
@@ -21,7 +21,7 @@ export interface UploadContext {
   /** Unused buffers of `s3PartBytes`. Reusing them keeps memory independent of the collector. */
   readonly spareBuffers: Buffer[];
   /** Called when an object has been stored. */
-  readonly onStored: (name: string, bytes: number) => void;
+  readonly onStored?: (name: string, bytes: number) => void;
 }
 
 /** Returns the size of the parts of a file. Some servers require all but the last to be equal. */
@@ -34,7 +34,7 @@ export class ObjectUpload implements FileWriter {
   readonly #context: UploadContext;
   readonly #name: string;
   readonly #partBytes: number;
-  readonly #mark = randomUUID();
+  readonly #mark: string;
   #buffer: Buffer | null = null;
   #filled = 0;
   #bytes = 0;
@@ -46,6 +46,7 @@ export class ObjectUpload implements FileWriter {
   constructor(context: UploadContext, name: string, expectedBytes: number) {
     this.#context = context;
     this.#name = name;
+    this.#mark = context.bucket.newMark();
     this.#partBytes = partBytesFor(expectedBytes);
   }
 
@@ -66,12 +67,17 @@ export class ObjectUpload implements FileWriter {
     if (this.#id === null) {
       const body = this.#buffer?.subarray(0, this.#filled) ?? new Uint8Array(0);
       await bucket.put(this.#name, body, guard);
-    } else {
-      await this.#startPart();
-      await this.#complete(await Promise.all(this.#parts));
-      this.#id = null;
-    }
-    onStored(this.#name, this.#bytes);
+    } else await this.syncInParts();
+    onStored?.(this.#name, this.#bytes);
+  }
+
+  /** Completes a file that is not empty as a multipart upload, and returns the upload's ID. */
+  async syncInParts(): Promise<string> {
+    await this.#startPart();
+    await this.#complete(await Promise.all(this.#parts));
+    const id = this.#id!;
+    this.#id = null;
+    return id;
   }
 
   /** Aborts an unfinished upload, because its parts would stay in the bucket. */
@@ -113,7 +119,7 @@ export class ObjectUpload implements FileWriter {
     const { body } = await this.#send({
       method: "POST",
       query: { uploads: "" },
-      headers: { [UPLOAD_HEADER]: this.#mark },
+      headers: { ...this.#context.bucket.encryptionHeaders, [UPLOAD_HEADER]: this.#mark },
       body: new Uint8Array(0),
       element: "UploadId",
       onRetry: () => retries++,
@@ -143,18 +149,24 @@ export class ObjectUpload implements FileWriter {
       (etag, at) =>
         `<Part><PartNumber>${at + 1}</PartNumber><ETag>${escapeXml(etag)}</ETag></Part>`,
     );
+    const { bucket } = this.#context;
+    const condition = bucket.isWriteOnce ? bucket.conditionHeaders(null) : {};
     const { status } = await this.#send({
       method: "POST",
       query: { uploadId: this.#id! },
-      headers: { "content-type": "application/xml" },
+      headers: { "content-type": "application/xml", ...condition },
       body: Buffer.from(`<CompleteMultipartUpload>${parts.join("")}</CompleteMultipartUpload>`),
       element: "CompleteMultipartUploadResult",
       accepted: [404],
+      isProtected: async () => bucket.isWriteOnce && (await this.#isStored()),
     });
-    if (status !== 404) return;
-    // An earlier attempt may have succeeded although its reply was lost.
+    if (status === 404 && !(await this.#isStored())) throw this.#lostError();
+  }
+
+  /** Whether an earlier attempt has completed this upload, although its reply was lost. */
+  async #isStored(): Promise<boolean> {
     const { headers } = await this.#send({ method: "HEAD", accepted: [404] });
-    if (headers[UPLOAD_HEADER] !== this.#mark) throw this.#lostError();
+    return headers[UPLOAD_HEADER] === this.#mark;
   }
 
   #send(request: Omit<S3Request, "name">): Promise<HttpReply> {

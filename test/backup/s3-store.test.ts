@@ -9,7 +9,8 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { changeLimits } from "../../src/base/limits/limits.ts";
-import { Bucket } from "../../src/s3/bucket.ts";
+import { openBucket } from "../../src/bootstrap/open-bucket.ts";
+import type { Bucket } from "../../src/s3/bucket.ts";
 import { BucketStore } from "../../src/s3/bucket-store.ts";
 import { partBytesFor } from "../../src/s3/object-upload.ts";
 import { deployTool } from "../support/deploy-tools.ts";
@@ -53,16 +54,12 @@ function useServer(kind: "weed" | "rclone"): void {
 
 function storeOf(variables: Record<string, string> = {}, spool = lab.directory): BucketStore {
   const environment = { ...s3Environment(proxy.endpoint), ...variables };
-  return new BucketStore(url, {
-    environment,
-    cipher: null,
-    spool,
-    warn: (it) => warnings.push(it),
-  });
+  const bucket = openBucket(url, environment, (it) => warnings.push(it));
+  return new BucketStore(bucket, { cipher: null, spool });
 }
 
 function bucketOf(): Bucket {
-  return new Bucket(url, s3Environment(proxy.endpoint), (it) => warnings.push(it));
+  return openBucket(url, s3Environment(proxy.endpoint), (it) => warnings.push(it));
 }
 
 async function upload(store: BucketStore, bytes: Buffer): Promise<void> {
@@ -158,7 +155,8 @@ describe.for(KINDS)("%s", (kind) => {
 
   test("a second writer is refused until the first has finished", async () => {
     const lock = await storeOf().lock();
-    expect(warnings.join().includes("does not enforce conditional writes")).toBe(kind === "rclone");
+    const unenforced = expect.stringContaining("does not enforce conditional writes");
+    expect(warnings).toEqual(kind === "rclone" ? [unenforced] : []);
     await expect(storeOf().lock()).rejects.toMatchObject({ code: "BACKUP_BUSY" });
     await lock.release();
     await (await storeOf().lock()).release();
@@ -216,7 +214,7 @@ describe.skipIf(programs.weed === null)("conditions and retries", () => {
     await bucketOf().put(".writer", Buffer.from("the next writer\n1\n"));
     await released;
     expect(await storeOf().list("")).toEqual([".writer"]);
-    expect(proxy.matching(/DELETE/)[0]!.headers).toHaveProperty("if-match");
+    expect(proxy.matching(/DELETE .*writer/)[0]!.headers).toHaveProperty("if-match");
   });
 
   test("a writer whose host was suspended checks its lease before it writes", async () => {

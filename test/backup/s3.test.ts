@@ -4,7 +4,8 @@ import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
-import { Bucket } from "../../src/s3/bucket.ts";
+import { openBucket } from "../../src/bootstrap/open-bucket.ts";
+import type { Bucket } from "../../src/s3/bucket.ts";
 import { deployTool } from "../support/deploy-tools.ts";
 import { type KvorumOptions, kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
@@ -44,7 +45,7 @@ class Site {
   constructor(endpoint: string, prefix: string) {
     this.url = `s3://${BUCKET}/${prefix}`;
     this.environment = s3Environment(endpoint);
-    this.bucket = new Bucket(this.url, this.environment, (text) => expect.fail(text));
+    this.bucket = openBucket(this.url, this.environment, (text) => expect.fail(text));
   }
 
   launch(command: string, ...args: Argument[]): Program {
@@ -133,7 +134,7 @@ describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 
     expect(await site.restored({ engine }, ...flags)).toEqual(before);
 
     // The retry of this request starts a second upload.
-    proxy.inject(/POST .*\?uploads/, "dropReply");
+    proxy.inject(/POST .*shard.*\?uploads/, "dropReply");
     await site.exits(0, "backup", ...take, "--keep", "1s");
     expect(await site.bucket.openUploads()).toEqual([]);
     expect(await site.restored({ engine }, ...flags)).toEqual(await contentsOf(connection));

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { until } from "../../bench/servers/children.ts";
 import { freePort } from "../../bench/servers/ports.ts";
-import { Bucket } from "../../src/s3/bucket.ts";
+import { openBucket } from "../../src/bootstrap/open-bucket.ts";
 
 export const BUCKET = "backups";
 const [ACCESS_KEY, SECRET_KEY] = ["test-access-key", "test-secret-key"];
@@ -21,6 +21,11 @@ export function s3Environment(endpoint: string): Record<string, string> {
     AWS_WEB_IDENTITY_TOKEN_FILE: "",
     AWS_ROLE_ARN: "",
     AWS_ROLE_SESSION_NAME: "",
+    AWS_CA_BUNDLE: "",
+    KVORUM_S3_ADDRESSING: "",
+    KVORUM_S3_SSE: "",
+    KVORUM_S3_SSE_KMS_KEY_ID: "",
+    KVORUM_S3_WRITE_ONCE: "",
   };
 }
 
@@ -52,7 +57,7 @@ export async function startS3Server(
   const endpoint = `http://127.0.0.1:${port}`;
   mkdirSync(directory, { recursive: true });
   start(kind === "weed" ? weedArguments(directory, port) : rcloneArguments(directory, port));
-  const bucket = new Bucket(`s3://${BUCKET}`, s3Environment(endpoint), () => {});
+  const bucket = openBucket(`s3://${BUCKET}`, s3Environment(endpoint), () => {});
   const isReady = async (): Promise<boolean> => {
     await bucket.requests.send({ method: "PUT", name: null, accepted: [409] });
     // SeaweedFS accepts small objects before it can store large ones.

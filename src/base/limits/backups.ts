@@ -21,8 +21,12 @@ export type BackupLimit =
   | "s3ListingMsMax"
   | "s3PrefixBytesMax"
   | "s3IdleMsMax"
+  | "s3BufferedBytesMax"
+  | "s3DrainBytesMin"
   | "s3RetryMsMax"
   | "s3FirstRetryMsMax"
+  | "s3DeniedRetryMsMax"
+  | "s3DeniedMsMax"
   | "s3LeaseMs"
   | "historyChangesMax"
   | "exportListedKeysMax"
@@ -167,6 +171,18 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     description: "Time for which a request to S3 or STS may transfer no data.",
     whenExceeded: "The connection is closed, and the request is retried.",
   },
+  s3BufferedBytesMax: {
+    value: 4 * MIB,
+    unit: "bytes",
+    description: "Sent data of one request that is assumed to wait in network buffers.",
+    whenExceeded: "Further data does not extend the request's timeout.",
+  },
+  s3DrainBytesMin: {
+    value: 32 * 1024,
+    unit: "bytes",
+    description: "Data that is assumed to leave those buffers each second.",
+    whenExceeded: "On a slower connection, the remaining time counts towards `s3IdleMsMax`.",
+  },
   s3RetryMsMax: {
     value: 60_000,
     unit: "ms",
@@ -179,6 +195,18 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     description:
       "The same time before S3 has first replied, and after a request has run out of retries.",
     whenExceeded: "As for `s3RetryMsMax`.",
+  },
+  s3DeniedRetryMsMax: {
+    value: 15_000,
+    unit: "ms",
+    description: "Time for which a denied request is retried, if S3 allowed its operation before.",
+    whenExceeded: "The command fails with `S3_DENIED`. A running `--follow` continues to try.",
+  },
+  s3DeniedMsMax: {
+    value: 300_000,
+    unit: "ms",
+    description: "Time for which a running `--follow` continues while S3 or STS denies access.",
+    whenExceeded: "It fails with `S3_DENIED`, so that a restart can supply new keys.",
   },
   s3LeaseMs: {
     value: 20_000,

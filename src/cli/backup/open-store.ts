@@ -12,6 +12,7 @@ import { NodeDisk } from "../../platform/system/node-disk.ts";
 import { nodeRandom } from "../../platform/system/node-random.ts";
 import { nodeScheduler } from "../../platform/system/node-scheduler.ts";
 import { readCipher } from "../../bootstrap/backup-encryption.ts";
+import type { WriterPlan } from "../../s3/start-writing.ts";
 
 /** The parsed flags of every subcommand that accesses a backup directory. */
 export interface BackupStoreFlags {
@@ -35,11 +36,13 @@ export function addBackupStoreFlags(command: Command): Command {
 export async function backupStoreOf(
   location: string,
   { keyFile, spool }: BackupStoreFlags,
+  plan: WriterPlan = {},
 ): Promise<BackupStore> {
   const cipher = keyFile === undefined ? null : readCipher(keyFile);
   if (!isBucketUrl(location)) return new DirectoryStore(new NodeDisk(), resolve(location), cipher);
   const { BucketStore } = await import("../../s3/bucket-store.ts");
-  return new BucketStore(location, { environment: process.env, cipher, spool, warn });
+  const { openBucket } = await import("../../bootstrap/open-bucket.ts");
+  return new BucketStore(openBucket(location, process.env, warn), { cipher, spool, ...plan });
 }
 
 /** Prints a notice to standard error. */

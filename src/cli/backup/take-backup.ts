@@ -14,11 +14,13 @@ import {
 import { isTransientError } from "../../backup/source-nodes.ts";
 import { removeExpired } from "../../backup/retention.ts";
 import { filesOfChain, restoreChainOf, timeText } from "../../backup/restore-chain.ts";
-import { codeOf, DbError } from "../../base/errors.ts";
+import { DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { RespClient } from "../../client/resp-client.ts";
+import { nodeClock } from "../../platform/system/node-clock.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
+import { BucketOutage } from "../../s3/outage.ts";
 import { printResult } from "../confirm.ts";
 import { addressOf, type ConnectFlags } from "../connect-flags.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
@@ -71,8 +73,9 @@ export async function withAdvice<T>(
 async function runBackup(directory: string, flags: TakeBackupFlags): Promise<void> {
   const progress = new ProgressLine();
   const startedMs = performance.now();
+  const plan = { isContinuous: flags.follow, hasRetention: flags.keep !== undefined };
   const backup = await keepAlive(
-    Backup.open(backupHostOf(flags, progress), await backupStoreOf(directory, flags)),
+    Backup.open(backupHostOf(flags, progress), await backupStoreOf(directory, flags, plan)),
   );
   const after = flags.after === undefined ? null : new AfterCommand(flags.after, backup.directory);
   try {
@@ -198,6 +201,7 @@ async function backUpContinuously(
   // ignored.
   for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => ended.abort());
   let [last, prunedMs, isFailing] = [first, performance.now(), false];
+  const outage = new BucketOutage(nodeClock);
   const intervalMs = followIntervalOf(backup);
   for (let dueMs = performance.now() + intervalMs, isLast = false; !isLast;) {
     after?.catchUp(backup.completeNumber);
@@ -218,11 +222,13 @@ async function backUpContinuously(
         const isDue =
           performance.now() - prunedMs > Math.min(RETENTION_INTERVAL_MS, (flags.keep ?? 0) / 4);
         if (isDue) prunedMs = performance.now();
+        last = recoveryPoint;
         await reportAndPrune(backup, recoveryPoint, isDue ? flags : {});
       }
       last = recoveryPoint;
+      outage.end();
     } catch (error) {
-      const isBucketDown = codeOf(error) === "S3_UNAVAILABLE";
+      const isBucketDown = outage.mayPass(error);
       if (!(error instanceof DbError) || !(isBucketDown || isTransientError(error))) throw error;
       progress.end();
       const outlook = isLast ? "stopping" : "retrying";

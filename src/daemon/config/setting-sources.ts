@@ -18,7 +18,7 @@ import { serverSettings } from "./settings.ts";
 const PREFIX = "KVORUM_";
 const FILE_VARIABLE = "KVORUM_CONFIG";
 /** Variables of the client tools, which a node ignores. */
-const CLIENT_VARIABLE = /^KVORUM_(CLI_|SOURCE_AUTH$)/;
+const CLIENT_VARIABLE = /^KVORUM_(CLI_|S3_|SOURCE_AUTH$)/;
 /** Variables that Kubernetes and Docker set for a service whose name starts with `kvorum`. */
 const SERVICE_NAME = /_SERVICE_(HOST|PORT)(_|$)|_PORT_\d+_(TCP|UDP)/;
 const SERVICE_VALUE = /^(tcp|udp):\/\//;

@@ -1,19 +1,11 @@
-// Signs requests to one bucket, retries them with exponential backoff and jitter, and turns the
+// Sends requests to one bucket, retries them with exponential backoff and jitter, and turns the
 // server's errors into `DbError` codes.
-import { createHash } from "node:crypto";
-import { setTimeout as pause } from "node:timers/promises";
-import { AwsV4Signer } from "aws4fetch";
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
+import type { HttpReply } from "../platform/http-client.ts";
 import { type BucketAddress, requestUrlOf } from "./address.ts";
-import type { CredentialSource } from "./credentials.ts";
-import {
-  asUnavailable,
-  exchange,
-  type HttpReply,
-  serviceErrorOf,
-  unavailableError,
-} from "./http-exchange.ts";
+import type { S3Host } from "./host.ts";
+import { asUnavailable, serviceErrorOf, unavailableError } from "./replies.ts";
 import { textOf } from "./xml.ts";
 
 /** A request that is safe to repeat. */
@@ -28,6 +20,8 @@ export interface S3Request {
   readonly element?: string;
   /** The error statuses that the caller handles. */
   readonly accepted?: readonly number[];
+  /** Whether an immutable object of this name exists. The caller then handles a rejection. */
+  readonly isProtected?: () => Promise<boolean>;
   /** Runs before each attempt, and prevents it by throwing. */
   readonly guard?: WriteGuard | undefined;
   /** Called before the request is sent again. The failed attempt may have taken effect. */
@@ -40,67 +34,62 @@ export type WriteGuard = () => Promise<void>;
 const PAUSE_MS_FIRST = 50;
 const PAUSE_MS_MAX = 5_000;
 const EXPIRED_CODES: ReadonlySet<string> = new Set(["ExpiredToken", "TokenRefreshRequired"]);
+/** The codes with which Alibaba OSS and Tencent COS reject a bucket name in the path. */
+const PATH_STYLE_CODES: ReadonlySet<string> = new Set([
+  "SecondLevelDomainForbidden",
+  "PathStyleDomainForbidden",
+]);
+/** The statuses with which servers protect an immutable object. */
+const PROTECTED_STATUSES: ReadonlySet<number> = new Set([400, 403, 409, 412]);
 
-export class SignedRequests {
+export class RetriedRequests {
   readonly #address: BucketAddress;
-  readonly #credentials: CredentialSource;
-  readonly #signingKeys = new Map<string, ArrayBuffer>();
+  readonly #host: S3Host;
+  /** The operations that the server has allowed. A later denial of one may be temporary. */
+  readonly #allowed = new Set<string>();
   /** False at first and after a request has run out of retries, so that failures are quick then. */
   #isReachable = false;
 
-  constructor(address: BucketAddress, credentials: CredentialSource) {
+  constructor(address: BucketAddress, host: S3Host) {
     this.#address = address;
-    this.#credentials = credentials;
+    this.#host = host;
   }
 
   /** @throws DbError `S3_DENIED`, `S3_NO_BUCKET`, `S3_REFUSED`, `S3_UNAVAILABLE`. */
   async send(request: S3Request): Promise<HttpReply> {
-    const { body, guard } = request;
-    // The server verifies this digest, and the signature covers it.
-    const digest = body && { "content-md5": createHash("md5").update(body).digest("base64") };
-    const headers = { ...request.headers, ...digest };
+    const { method, name, query, headers = {}, body, guard } = request;
+    const { client, clock, random, pause } = this.#host;
+    const [url, operation] = [requestUrlOf(this.#address, name, query), operationOf(request)];
     const retryMs = this.#isReachable ? limits.s3RetryMsMax : limits.s3FirstRetryMsMax;
-    let deadlineMs: number | null = null;
+    const deniedRetryMs = this.#allowed.has(operation) ? limits.s3DeniedRetryMsMax : 0;
+    let failedMs: number | null = null;
     for (let pauseMs = PAUSE_MS_FIRST; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
       await guard?.();
-      const reply = await this.#attempt(request, headers).catch(asUnavailable);
-      const failure = reply instanceof DbError ? reply.message : this.#failureOf(request, reply);
+      const reply = await client.send({ method, url, headers, body }).catch(asUnavailable);
+      const failure = reply instanceof DbError ? reply : await this.#failureOf(request, reply);
       if (failure === null) {
         this.#isReachable = true;
+        this.#allowed.add(operation);
         return reply as HttpReply;
       }
-      deadlineMs ??= performance.now() + retryMs;
-      const leftMs = deadlineMs - performance.now();
+      const [nowMs, isDenied] = [clock.monotonicMs(), failure.code === "S3_DENIED"];
+      failedMs ??= nowMs;
+      const leftMs = failedMs + (isDenied ? deniedRetryMs : retryMs) - nowMs;
       if (leftMs <= 0) {
+        if (isDenied) throw failure;
         this.#isReachable = false;
-        throw unavailableError(`cannot ${this.#describe(request)}, even after retries: ${failure}`);
+        const what = this.#describe(request);
+        throw unavailableError(`cannot ${what}, even after retries: ${failure.message}`);
       }
       request.onRetry?.();
       const askedMs = reply instanceof DbError ? 0 : Number(reply.headers["retry-after"]) * 1000;
-      await pause(Math.min(leftMs, Math.max(askedMs || 0, pauseMs * (0.5 + Math.random() / 2))));
+      const jitteredMs = pauseMs * (0.5 + random.uint32() / 2 ** 33);
+      await pause(Math.min(leftMs, Math.max(askedMs || 0, jitteredMs)));
     }
   }
 
-  async #attempt(request: S3Request, headers: Record<string, string>): Promise<HttpReply> {
-    const { method, name, query, body } = request;
-    const url = requestUrlOf(this.#address, name, query);
-    const signer = new AwsV4Signer({
-      ...(await this.#credentials.get()),
-      method,
-      url: url.href,
-      headers,
-      service: "s3",
-      region: this.#address.region,
-      cache: this.#signingKeys,
-    });
-    const signed = await signer.sign();
-    // Keys of earlier days and credentials are never used again.
-    if (this.#signingKeys.size > 1) this.#signingKeys.clear();
-    return exchange(method, url, Object.fromEntries(signed.headers), body);
-  }
-
-  /** Returns null if the caller gets the reply, or else the reason for a retry. Or it throws. */
-  #failureOf(request: S3Request, reply: HttpReply): string | null {
+  /** Returns null if the caller gets the reply, or an error that may pass. It throws any other. */
+  async #failureOf(request: S3Request, reply: HttpReply): Promise<DbError | null> {
     const { status, body, headers } = reply;
     const { element, accepted = [] } = request;
     const isSuccess = status >= 200 && status < 300;
@@ -113,18 +102,17 @@ export class SignedRequests {
       throw new DbError("S3_NO_BUCKET", `${where}: create it, or check AWS_ENDPOINT_URL`, facts);
     }
     if (accepted.includes(status)) return null;
-    if (isTransient || (EXPIRED_CODES.has(code) && this.#credentials.discard())) return text;
+    if (isTransient || (EXPIRED_CODES.has(code) && this.#host.client.discardCredentials())) {
+      return unavailableError(text);
+    }
+    if (PROTECTED_STATUSES.has(status) && (await request.isProtected?.()) === true) return null;
     const what = `cannot ${this.#describe(request)} (${text})`;
-    const ownRegion = String(headers["x-amz-bucket-region"] ?? textOf(body.toString(), "Region"));
+    const ownRegion = headers["x-amz-bucket-region"] ?? textOf(body.toString(), "Region");
     if (ownRegion !== "" && ownRegion !== region && status !== 403) {
       throw new DbError("S3_REFUSED", `${what}: set AWS_REGION to ${ownRegion}`, facts);
     }
     if (status === 401 || status === 403 || EXPIRED_CODES.has(code)) {
-      const advice =
-        code === "RequestTimeTooSkewed"
-          ? "correct the clock of this host"
-          : "check the AWS credentials and their permissions";
-      throw new DbError("S3_DENIED", `${what}: ${advice}`, facts);
+      return new DbError("S3_DENIED", `${what}: ${adviceFor(request, code)}`, facts);
     }
     throw new DbError("S3_REFUSED", what, facts);
   }
@@ -135,4 +123,23 @@ export class SignedRequests {
     const verbs = { GET: "read", HEAD: "read", PUT: "write", POST: "write", DELETE: "delete" };
     return `${verbs[method]} ${location}/${name}`;
   }
+}
+
+/** Distinguishes the requests that a policy may treat differently. */
+function operationOf({ method, name, query = {}, headers = {} }: S3Request): string {
+  return [
+    method,
+    name === null,
+    "uploads" in query,
+    "uploadId" in query,
+    "if-match" in headers,
+  ].join();
+}
+
+function adviceFor({ method }: S3Request, code: string): string {
+  if (code === "RequestTimeTooSkewed") return "correct the clock of this host";
+  if (PATH_STYLE_CODES.has(code)) return "set KVORUM_S3_ADDRESSING=virtual";
+  const advice = "check the AWS credentials and their permissions";
+  if (code !== "AccessDenied" || (method !== "PUT" && method !== "POST")) return advice;
+  return `${advice}, and KVORUM_S3_SSE if the bucket's policy requires encryption`;
 }

@@ -1,0 +1,113 @@
+// Tests proxies, private authorities and timeouts. Every request goes to a server of the test.
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import http, { type RequestListener } from "node:http";
+import https from "node:https";
+import { type AddressInfo, connect } from "node:net";
+import { pipeline } from "node:stream";
+import { buffer } from "node:stream/consumers";
+import { fileURLToPath } from "node:url";
+import { afterEach, describe, expect, onTestFinished, test } from "vitest";
+import { changeLimits } from "../../base/limits/limits.ts";
+import { authoritiesOf, proxyOf } from "./http-environment.ts";
+import { NodeHttpClient } from "./node-http-client.ts";
+
+const fileOf = (name: string): string =>
+  fileURLToPath(new URL(`../../../test/support/certificates/${name}`, import.meta.url));
+const KEYS = { key: readFileSync(fileOf("node.key")), cert: readFileSync(fileOf("node.pem")) };
+const noWarning = (text: string): void => expect.fail(text);
+const CA = authoritiesOf({ AWS_CA_BUNDLE: fileOf("authority.pem") }, noWarning);
+const PUT = { method: "PUT", headers: {}, body: Buffer.alloc(300_000, "abcdefg") };
+const echo: RequestListener = (incoming, outgoing) =>
+  void buffer(incoming).then((body) => outgoing.end(body));
+
+afterEach(() => changeLimits({}));
+
+async function serve(scheme: string, listener: RequestListener): Promise<[URL, http.Server]> {
+  const server = scheme === "https" ? https.createServer(KEYS) : http.createServer();
+  await once(server.on("request", listener).listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => server.close().closeAllConnections());
+  return [new URL(`${scheme}://127.0.0.1:${(server.address() as AddressInfo).port}/a?b=`), server];
+}
+
+test.each([
+  ["s3.test", "", true],
+  ["localhost:9000", "", false],
+  ["bucket.localhost", "", false],
+  ["127.0.0.2", "", false],
+  ["[::1]", "", false],
+  ["s3.test", "*", false],
+  ["a.s3.test", "other.test, S3.test", false],
+  ["a.s3.test", "*.s3.test", false],
+  ["as3.test", ".s3.test", true],
+  ["s3.test", "s3.test:443", false],
+  ["s3.test", "s3.test:80", true],
+  ["192.0.2.7", "192.0.2.0/24", false],
+  ["192.0.2.7", "192.0.2.0/30,2.7,192.0.2.0/99", true],
+  ["[2001:db8::1]", "[2001:db8::1]:443", false],
+])("%s with NO_PROXY=%s has a proxy: %s", (host, NO_PROXY, hasProxy) => {
+  const environment = { https_proxy: "proxy.test:3128", HTTP_PROXY: "other.test", NO_PROXY };
+  const proxy = proxyOf(new URL(`https://${host}`), environment, noWarning);
+  expect(proxy?.origin).toBe(hasProxy ? "http://proxy.test:3128" : undefined);
+});
+
+test("unusable variables cause warnings without secrets", () => {
+  const warnings: string[] = [];
+  const warn = (text: string): void => void warnings.push(text);
+  const environment = { HTTP_PROXY: "socks5://a:secret@proxy.test", AWS_CA_BUNDLE: fileOf("none") };
+  expect(proxyOf(new URL("http://s3.test"), environment, warn)).toBeNull();
+  expect(authoritiesOf(environment, warn)).toBeUndefined();
+  expect(warnings).toEqual([expect.not.stringMatching("secret"), expect.stringMatching("ENOENT")]);
+});
+
+test("a bundle adds to the authorities, also without getCACertificates", () => {
+  const files = [fileOf("authority.pem"), fileOf("other-authority.pem")];
+  const environment = { AWS_CA_BUNDLE: files[0], NODE_EXTRA_CA_CERTS: files[1] };
+  const [bundle, extra] = files.map((file) => readFileSync(file, "utf8"));
+  const runtime = { rootCertificates: ["root"] };
+  expect(authoritiesOf(environment, noWarning, runtime)).toEqual([bundle, "root", extra]);
+});
+
+describe.each(["http", "https"])("an %s proxy", (scheme) => {
+  test("carries verified TLS in one tunnel, and its refusal is named", async () => {
+    const [[url], [proxy, server]] = [await serve("https", echo), await serve(scheme, echo)];
+    const tunnels: unknown[] = [];
+    server.on("connect", ({ url: target, headers }, socket) => {
+      if (headers["proxy-authorization"] === `Basic ${btoa("me:p@ss")}`) {
+        tunnels.push(target);
+        socket.write("HTTP/1.1 200 OK\r\n\r\n");
+        pipeline(socket, connect(Number(url.port), "127.0.0.1"), socket, () => socket.destroy());
+      } else socket.end("HTTP/1.1 407 Denied\r\n\r\n");
+    });
+    const request = { ...PUT, url };
+    await expect(new NodeHttpClient(() => proxy, CA).send(request)).rejects.toThrow("HTTP 407");
+    Object.assign(proxy, { username: "me", password: "p@ss" });
+    const client = new NodeHttpClient(() => proxy, CA);
+    await client.send(request);
+    expect((await client.send(request)).body.equals(PUT.body)).toBe(true);
+    expect(tunnels).toEqual([url.host]);
+    await expect(new NodeHttpClient(() => proxy).send(request)).rejects.toThrow("certificate");
+    // The proxy leads every tunnel to the same server, whose certificate lacks this name.
+    const misnamed = { ...PUT, url: new URL(`https://other.localhost:${url.port}`) };
+    await expect(client.send(misnamed)).rejects.toThrow("does not match");
+  });
+
+  test("receives a plain request with its whole URL", async () => {
+    const [url] = await serve("http", echo);
+    const [proxy] = await serve(scheme, (it, reply) => reply.end(`${it.url} ${it.headers.host}`));
+    const client = new NodeHttpClient(() => proxy, CA);
+    const { body } = await client.send({ method: "GET", url, headers: {} });
+    expect(String(body)).toBe(`${url.href} ${url.host}`);
+  });
+});
+
+test("a slow upload outlasts the idle timeout, but a silent server does not", async () => {
+  changeLimits({ s3IdleMsMax: 1000 });
+  const [url] = await serve("https", (incoming, outgoing) => {
+    if (incoming.method === "PUT") setTimeout(echo, 2200, incoming, outgoing);
+  });
+  const client = new NodeHttpClient(() => null, CA);
+  const upload = client.send({ ...PUT, url });
+  await expect(client.send({ method: "GET", url, headers: {} })).rejects.toThrow("no reply for 1");
+  expect((await upload).body.equals(PUT.body)).toBe(true);
+});
