@@ -127,6 +127,10 @@ export const LOG_MESSAGES = [
   "cluster setting not applied",
   "requirepass has no effect: the default user has an ACL password",
   'a secret still has the example value "change me"',
+  "Redis directives ignored",
+  "behavior differs from Redis",
+  "configured users stored",
+  "configured users not stored yet",
 
   // HTTP, certificates and tracing
   "HTTP request failed",

@@ -16,6 +16,7 @@ import { addServerFlags, gatherSettings, plainValues } from "../daemon/config/se
 import { explainSettings, settingsText, withFormerNames } from "./settings-report.ts";
 import { callOrThrow, fieldsOf } from "../client/replies.ts";
 import { printResult } from "./confirm.ts";
+import { reportRedisConfig } from "../daemon/startup-messages.ts";
 
 const PRINT_EXAMPLES = `
 Accepts the flags of kvorum server, and reads the same environment variables
@@ -49,9 +50,12 @@ export function addConfigCommand(program: Command): void {
     .option("--json", "print the result as JSON", false)
     .addHelpText("after", PRINT_EXAMPLES)
     .action(async (flags: JsonFlag & Record<string, unknown>) => {
-      const { values, configFile } = await gatherSettings(flags, process.env);
+      const { values, configFile, redis } = await gatherSettings(flags, process.env);
       const lines = explainSettings(values);
       printResult(flags, withFormerNames(lines), settingsText(lines));
+      reportRedisConfig(redis, (_level, message, fields) => {
+        process.stderr.write(`${message}: ${Object.values(fields).join(" ")}\n`);
+      });
       for (const name of exampleSecrets(resolveServerConfig(plainValues(values), configFile))) {
         process.stderr.write(`warning: ${EXAMPLE_SECRET}: ${name}\n`);
       }

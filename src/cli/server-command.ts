@@ -13,6 +13,7 @@ import {
 import { requestWorkerConfig, WorkerSupervisor } from "../daemon/workers/worker-supervisor.ts";
 import { withUsableBind } from "../daemon/config/addresses.ts";
 import { workerConfigs } from "../daemon/workers/worker-configs.ts";
+import { rejectRedisData } from "../daemon/config/redis/data-files.ts";
 
 const EXAMPLES = `
 Settings:
@@ -20,10 +21,14 @@ Settings:
   --peer-port) or in the TOML file given with --config (peer-port = 17000).
   Flags override the environment, which overrides the file. Run
   kvorum config print to see each effective value and where it was set.
+  A redis.conf and the flags of redis-server also work, as described in
+  docs/reference/redis-conf.md.
 
 Examples:
   Run a single node that accepts only local connections:
     kvorum server --port 6379 --data ./data
+  Start from the configuration of Redis:
+    kvorum server /etc/redis/redis.conf --data ./data
   Add a node to its cluster (three nodes tolerate one failure):
     kvorum server --port 6380 --data ./data2 --join 127.0.0.1:16379
   Bootstrap a cluster on three hosts, each with its own --announce address:
@@ -65,12 +70,12 @@ export async function serve(
     await runServer(config, sources);
     return;
   }
-  const { values: given, configFile } = await gatherSettings(flags, process.env);
+  const { values: given, configFile, redis } = await gatherSettings(flags, process.env);
   const values = (await complete?.(given)) ?? given;
   const sources = sourcesByParameter(values);
-  const configs = workerConfigs(
-    await withUsableBind(resolveServerConfig(plainValues(values), configFile)),
-  );
+  const config = { ...resolveServerConfig(plainValues(values), configFile), redis };
+  rejectRedisData(config);
+  const configs = workerConfigs(await withUsableBind(config));
   if (configs.length === 1) await runServer(configs[0]!, sources);
   else process.exit(await new WorkerSupervisor(configs, sources).run());
 }

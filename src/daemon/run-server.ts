@@ -27,7 +27,7 @@ import { openTracer } from "./open-tracer.ts";
 import { StartProgress } from "./start-progress.ts";
 import { ShutdownRequest } from "./signals.ts";
 import { joinWorkers } from "./workers/worker-queries.ts";
-import { announceReady, checkMemory, notifyParent } from "./startup-messages.ts";
+import { announceReady, checkMemory, notifyParent, reportRedisConfig } from "./startup-messages.ts";
 
 /** The exit code of a node that stopped because it could not continue safely. */
 const EXIT_FATAL = 70;
@@ -62,6 +62,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const stop = new ShutdownRequest(given.stopWithStdin);
   const report = reportTo(logger);
   for (const setting of exampleSecrets(given)) report("warn", EXAMPLE_SECRET, { setting });
+  if (given.worker <= 1) reportRedisConfig(given.redis, report);
   const networks = openNetworks(given, report, onFatal);
   const host = { ...hostPlatformOf(report), nodeOptions: nodeOptionsOf(given) };
   const progress = new StartProgress(given.data);
@@ -86,12 +87,14 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   openTracer(server, config, report);
   setAtStart(server, config.parameters);
   checkMemory(cluster, config, report);
+  const users = config.redis?.users && server.users.configure(config.redis.users);
   cluster.start();
   startDiskWatchdog(cluster, config, report);
   if (config.worker !== 0) await joinWorkers(server);
   startupPort.handOver(server);
   sentinel?.attach(cluster);
-  const isReady = cluster.membership.whenReady().then(() => server.level.whenRaised());
+  const isRaised = cluster.membership.whenReady().then(() => server.level.whenRaised());
+  const isReady = Promise.all([isRaised, users]);
   stop.enableGraceful();
   const firstRequest = isReady.then(() => {
     // A node that is removed while it serves was removed on purpose, so it must not rejoin on its

@@ -64,3 +64,11 @@ export function checkMemory(
   if (shortage === null) return;
   report("warn", "cache may not fit into memory: lower --maxmemory or add memory", shortage);
 }
+
+/** Reports the ignored Redis directives in one line, and the resulting differences in another. */
+export function reportRedisConfig(redis: ServerConfig["redis"], report: NodeLogReporter): void {
+  const directives = redis?.ignored.join(", ") ?? "";
+  const differences = redis?.differences.join("; ") ?? "";
+  if (directives !== "") report("info", "Redis directives ignored", { directives });
+  if (differences !== "") report("warn", "behavior differs from Redis", { differences });
+}

@@ -8,6 +8,7 @@ import { type NodeHttpResponse, type NodeHttpRequest, requestNode } from "./node
 import { Problem } from "./problem.ts";
 import type { HttpCall } from "./route.ts";
 import type { NodeReport } from "../server/report/types.ts";
+import { areUsersLoaded } from "../server/core/users.ts";
 
 /**
  * The delay before a retry after status 401. The other node may not have received the public key
@@ -146,7 +147,7 @@ export function findNode({ context }: HttpCall, name: string): NodeReport {
  * on a user's behalf before that.
  */
 export function requireUsersLoaded({ context }: HttpCall): void {
-  if (!context.server.systemData.isLoaded) throw Problem.ofReply(USERS_NOT_LOADED);
+  if (!areUsersLoaded(context.server)) throw Problem.ofReply(USERS_NOT_LOADED);
 }
 
 /**

@@ -7,7 +7,7 @@ import type { FastifyRequest } from "fastify";
 import { LocalClient } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { USERS_NOT_LOADED } from "../server/core/system-data.ts";
-import { DEFAULT_USER } from "../server/core/users.ts";
+import { areUsersLoaded, DEFAULT_USER } from "../server/core/users.ts";
 import type { RequestUser } from "./http-session-pool.ts";
 import { LoginTokens, type AuthProof } from "./login-tokens.ts";
 import { throwIfError, Problem } from "./problem.ts";
@@ -149,7 +149,7 @@ export class Logins {
   }
 
   #readToken(token: string): AuthProof | null {
-    if (!this.#server.systemData.isLoaded) throw Problem.ofReply(USERS_NOT_LOADED);
+    if (!areUsersLoaded(this.#server)) throw Problem.ofReply(USERS_NOT_LOADED);
     return this.#tokens.read(token);
   }
 

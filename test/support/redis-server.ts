@@ -8,6 +8,7 @@ import type { Program } from "./program.ts";
 import { RespConnection } from "./resp-connection.ts";
 
 const NEWER_PEERS = join(repository, ".build", "peers", "bin");
+const VALKEY = join(repository, ".build", "valkey", "bin");
 
 /**
  * Returns whether an external program is on the PATH. If it is not, this prints a message, and the
@@ -28,8 +29,10 @@ export function isInstalled(program: string): boolean {
  * The path of a program that Debian lacks and `.ci/install` adds: Redis 8.8, Kvrocks, or a Python
  * with Celery. If it is missing, this prints a message and returns null, and the caller skips.
  */
-export function newerPeer(program: "redis-server" | "kvrocks" | "python"): string | null {
-  const path = join(NEWER_PEERS, program);
+export function newerPeer(
+  program: "redis-server" | "kvrocks" | "python" | "valkey-server",
+): string | null {
+  const path = join(program === "valkey-server" ? VALKEY : NEWER_PEERS, program);
   if (existsSync(path)) return path;
   process.stderr.write(`\nSKIPPED: ${path} is missing: run .ci/install\n`);
   return null;

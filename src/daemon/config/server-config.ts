@@ -25,6 +25,7 @@ import { badConfig, type SettingValue } from "./setting.ts";
 import { describeTls, resolveTls, type TlsConfig } from "./tls-config.ts";
 import type { LogMessage } from "../../base/log-messages.ts";
 import { serverSettings } from "./settings.ts";
+import type { RedisConfig } from "./redis/setup.ts";
 
 type SettingValues = ReadonlyMap<string, SettingValue>;
 
@@ -33,6 +34,8 @@ export interface ServerConfig extends NodeConfig {
   readonly tls: TlsConfig | null;
   /** Whether the bind address `::` accepts only IPv6. */
   readonly ipv6Only: boolean;
+  /** What a file or flags of Redis configure in addition to settings. */
+  readonly redis?: RedisConfig | null;
   /** Null if the node does not answer as a Sentinel. */
   readonly sentinel: SentinelOptions | null;
   /** Whether the HTTP port is enabled. */

@@ -14,8 +14,13 @@ import {
   badConfig,
 } from "./setting.ts";
 import { serverSettings } from "./settings.ts";
+import { separateRedisFlags } from "./redis/flags.ts";
+import type { RedisConfig } from "./redis/setup.ts";
+import { type Directive, isRedisFormat } from "./redis/syntax.ts";
 
 const PREFIX = "KVORUM_";
+/** The option under which the flags of `redis-server` are stored. */
+const REDIS_FLAGS = "redisFlags";
 const FILE_VARIABLE = "KVORUM_CONFIG";
 /** Variables of the client tools, which a node ignores. */
 const CLIENT_VARIABLE = /^KVORUM_(CLI_|S3_|SOURCE_AUTH$)/;
@@ -28,9 +33,11 @@ export interface GivenSettings {
   readonly values: ReadonlyMap<string, GivenValue>;
   /** The path of the configuration file. Empty if there is none. */
   readonly configFile: string;
+  /** Null without a file or flags of Redis. */
+  readonly redis: RedisConfig | null;
 }
 
-/** Adds a flag for each setting, and `--config`. */
+/** Adds a flag for each setting, `--config`, and the arguments of `redis-server`. */
 export function addServerFlags(command: Command): void {
   command.configureHelp({ ...helpLayout, optionDescription: (option) => option.description });
   for (const {
@@ -51,7 +58,23 @@ export function addServerFlags(command: Command): void {
     if (formerName === undefined) continue;
     command.addOption(new Option(`--${formerName} <${value}>`).argParser(parse).hideHelp());
   }
-  command.option("--config <file>", "read settings from this TOML file");
+  command.option("--config <file>", "read settings from this TOML file or redis.conf");
+  acceptRedisArguments(command);
+}
+
+function acceptRedisArguments(command: Command): void {
+  const ownFlags = new Set(command.options.map((option) => option.name()));
+  const parseOptions = command.parseOptions.bind(command);
+  command.usage("[file] [options]");
+  command.parseOptions = (args) => {
+    const { directives, rest } = separateRedisFlags(args, ownFlags);
+    if (directives.length > 0) command.setOptionValue(REDIS_FLAGS, directives);
+    const parsed = parseOptions(rest);
+    if (parsed.operands.length === 1 && command.getOptionValue("config") === undefined) {
+      command.setOptionValue("config", parsed.operands.pop());
+    }
+    return parsed;
+  };
 }
 
 /**
@@ -65,10 +88,16 @@ export async function gatherSettings(
   environment: Readonly<Record<string, string | undefined>>,
 ): Promise<GivenSettings> {
   const configFile = textOf(flags["config"]) || (environment[FILE_VARIABLE] ?? "");
-  const values = new Map(configFile === "" ? [] : await fileValues(configFile));
+  const directives = (flags[REDIS_FLAGS] ?? []) as readonly Directive[];
+  const file = configFile === "" ? null : await readConfigFile(configFile);
+  const values = new Map(typeof file === "string" ? [] : file);
+  const usesRedis = typeof file === "string" || directives.length > 0;
+  const setup = usesRedis ? new (await import("./redis/setup.ts")).RedisSetup(values) : null;
+  if (typeof file === "string") setup?.applyFile(file, configFile);
   for (const [name, given] of environmentValues(environment)) values.set(name, given);
+  for (const directive of directives) setup?.apply(directive);
   for (const [name, given] of flagValues(flags)) values.set(name, given);
-  return { values, configFile };
+  return { values, configFile, redis: setup?.finish() ?? null };
 }
 
 /** Returns the values without their sources. */
@@ -76,10 +105,11 @@ export function plainValues(given: GivenSettings["values"]): Map<string, Setting
   return new Map([...given].map(([name, { value }]) => [name, value]));
 }
 
-/** The TOML parser is imported lazily, so that it is loaded only if there is a file. */
-async function fileValues(path: string): Promise<Map<string, GivenValue>> {
+/** Returns the values of a TOML file, or the text of a redis.conf. The parser is loaded lazily. */
+async function readConfigFile(path: string): Promise<Map<string, GivenValue> | string> {
   const { parseConfig, readText } = await import("./config-file.ts");
-  return parseConfig(readText(path), path, serverSettings);
+  const text = readText(path);
+  return isRedisFormat(text, path) ? text : parseConfig(text, path, serverSettings);
 }
 
 function flagValues(flags: Readonly<Record<string, unknown>>): Map<string, GivenValue> {

@@ -148,6 +148,8 @@ You can provide each setting in three ways, listed from highest to lowest preced
 3. In a TOML file specified with \`--config\` or \`KVORUM_CONFIG\`: \`peer-port = 17000\`. Write
    lists as \`["a", "b"]\`.
 
+A [\`redis.conf\` and the flags of \`redis-server\`](redis-conf.md) also work.
+
 If a name is unknown, the node does not start. The error shows where the name was found and suggests
 the closest valid name. To see the effective values and where each one was set, run
 \`kvorum config print\` with the same flags.

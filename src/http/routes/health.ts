@@ -2,6 +2,7 @@
 // authentication.
 import * as z from "zod";
 import { route, type HttpRoute } from "../route.ts";
+import { areUsersLoaded } from "../../server/core/users.ts";
 
 const state = z.object({ status: z.string() });
 
@@ -43,7 +44,7 @@ const ready = route({
     }
     systemData.refresh();
     const isLed = node.report.allShardsHaveLeaders();
-    if (isLed && systemData.isLoaded) {
+    if (isLed && areUsersLoaded(context.server)) {
       const diskStatus = node.log().healthy
         ? "ok"
         : "the log disk is full: send writes to other nodes";

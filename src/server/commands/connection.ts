@@ -14,6 +14,7 @@ import { NOT_LOADED_YET } from "../core/system-data.ts";
 import type { Session } from "../core/session.ts";
 import { clientNameError } from "./client.ts";
 import { echoed, family, writeMap } from "./family.ts";
+import { areUsersLoaded } from "../core/users.ts";
 
 const NO_PROTOCOL = "NOPROTO unsupported protocol version";
 /** The error reply to HELLO without credentials from a client that must authenticate. */
@@ -27,7 +28,7 @@ const NOT_AN_INT32 = "ERR value is out of range, value must between -2147483648 
 
 function ping(session: Session, args: Args, reply: ReplyWriter): void {
   // Clients use PING as a readiness check, so it fails until the log has been replayed.
-  if (!session.server.systemData.isLoaded) reply.error(`LOADING ${NOT_LOADED_YET}`);
+  if (!areUsersLoaded(session.server)) reply.error(`LOADING ${NOT_LOADED_YET}`);
   else if (session.state.isResp2Subscriber) pong(args, reply);
   else if (args.count === 1) reply.simple("PONG");
   else if (args.count === 2) echo(session, args, reply);

@@ -12,6 +12,8 @@ import type { CommandEntry, SessionCommand } from "./command-entry.ts";
 import type { RespServer } from "./resp-server.ts";
 import type { Session } from "./session.ts";
 import type { WorkerUpdate, WorkerTask } from "./workers.ts";
+import type { CommandTable } from "../../commands/table.ts";
+import type { ConfiguredUser } from "./users.ts";
 
 /**
  * Rows to insert into a list, keyed by the name of the existing row that they follow. If several
@@ -39,6 +41,11 @@ export type FinalDispatch = typeof Dispatch.done | typeof Dispatch.retry;
  * server instantiates separately.
  */
 export interface Feature {
+  /** Returns the errors in the users of a configuration, before a server exists. */
+  readonly checkUsers?: (
+    users: readonly ConfiguredUser[],
+    commands: CommandTable<CommandEntry>,
+  ) => string[];
   /**
    * The classes of the feature's parts. Look up an instance with `server.get(PartClass)`. A
    * constructor can look up only parts that were created before it.

@@ -20,6 +20,19 @@ export function isDisplayedRule(rule: string): boolean {
   return !rule.startsWith("#") && rule !== SANITIZE_PAYLOAD;
 }
 
+/** A user that a node's configuration defines. The name and the rules are latin1 strings. */
+export interface ConfiguredUser {
+  readonly name: string;
+  readonly rules: readonly string[];
+  /** Where the user is defined, such as `users.acl:3`. */
+  readonly source: string;
+}
+
+/** Whether the node has all of its users, so that it can authenticate and serve clients. */
+export function areUsersLoaded({ systemData, users }: Session["server"]): boolean {
+  return systemData.isLoaded && !users.isConfiguring;
+}
+
 /** A command with its arguments. */
 export interface CommandLine {
   readonly entry: CommandEntry;
@@ -75,6 +88,13 @@ export interface Users {
   readonly owner: SessionUser;
   /** Whether new connections are authenticated as the default user without a password. */
   readonly isOpen: boolean;
+  /** Whether {@link configure} is in progress. */
+  readonly isConfiguring: boolean;
+  /**
+   * Stores the validated users of the node's configuration on all nodes. Call it before any client
+   * connects. Until it resolves, the node acts as if it had not loaded its users.
+   */
+  configure(users: readonly ConfiguredUser[]): Promise<void>;
   find(name: string): SessionUser | undefined;
   /** Assigns the initial user to a new session. */
   assignInitialUser(session: Session): void;
@@ -128,6 +148,8 @@ export const NO_USERS: Users = {
   defaultUser: UNRESTRICTED_USER,
   owner: UNRESTRICTED_USER,
   isOpen: true,
+  isConfiguring: false,
+  configure: () => Promise.reject(new Error("this server does not support users")),
   find: (name) => (name === DEFAULT_USER ? UNRESTRICTED_USER : undefined),
   assignInitialUser: ({ state }) => state.setUser(UNRESTRICTED_USER, true),
   logIn: (_session, _args, _userAt, reply) =>

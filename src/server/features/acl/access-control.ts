@@ -11,7 +11,13 @@ import { clientLine } from "../../commands/client-line.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
-import { DEFAULT_USER, type Users, type LoginReplyWriter } from "../../core/users.ts";
+import {
+  areUsersLoaded,
+  type ConfiguredUser,
+  DEFAULT_USER,
+  type Users,
+  type LoginReplyWriter,
+} from "../../core/users.ts";
 import { entryIdGeneratorOf } from "../../core/session-list.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { USERS_NOT_LOADED } from "../../core/system-data.ts";
@@ -23,6 +29,7 @@ import { randomHex, redactedRule, AclUser, userOf } from "./user.ts";
 import { type AclDenial, aclDenialOf } from "./acl-denial.ts";
 import type { NodeDetail } from "../../report/cluster-report.ts";
 import { NODE_STOPPING } from "../../../resp/error-replies.ts";
+import { storeUsers } from "./configured-users.ts";
 
 /** The prefix of user records in the system data. */
 const PREFIX = "user:";
@@ -58,6 +65,9 @@ export class AccessControl implements FeaturePart, Users {
   readonly log: AccessLog;
   readonly logins: LoginGuard = new LoginGuard();
   readonly owner: AclUser;
+  isConfiguring = false;
+  /** Lets `configure` continue when the system data is loaded. */
+  #onLoaded: () => void = () => {};
   readonly #server: RespServer;
   readonly #users = new Map<string, AclUser>();
   /** Whether the users have been loaded from the system data. */
@@ -128,7 +138,7 @@ export class AccessControl implements FeaturePart, Users {
     reply: ReplyWriter,
     welcome: LoginReplyWriter,
   ): void {
-    const { systemData, clock, scheduler } = this.#server;
+    const { clock, scheduler } = this.#server;
     const name = userAt === 0 ? DEFAULT_USER : argumentText(args, userAt);
     if (!this.canAuthenticate(name)) {
       reply.error(USERS_NOT_LOADED);
@@ -152,7 +162,9 @@ export class AccessControl implements FeaturePart, Users {
       const respond = deferReply(session);
       scheduler.after(verdict.delayMs, () => {
         verdict.release();
-        respond((late) => late.error(systemData.isLoaded ? WRONG_PASSWORD : USERS_NOT_LOADED));
+        respond((late) =>
+          late.error(areUsersLoaded(this.#server) ? WRONG_PASSWORD : USERS_NOT_LOADED),
+        );
       });
     }
   }
@@ -222,7 +234,29 @@ export class AccessControl implements FeaturePart, Users {
    * @throws DbError `BAD_RULE`, with the error reply, if a rule is invalid. Nothing is changed
    *   then. It can also throw the errors of `SystemData.update`.
    */
-  async setUser(name: string, rules: readonly string[]): Promise<void> {
+  setUser(name: string, rules: readonly string[]): Promise<void> {
+    return this.#storeUser(name, rules, false);
+  }
+
+  async configure(users: readonly ConfiguredUser[]): Promise<void> {
+    const { systemData } = this.#server;
+    this.isConfiguring = true;
+    this.#isLoaded = false;
+    this.#users.clear();
+    this.#users.set(DEFAULT_USER, this.#buildUser(DEFAULT_USER, null));
+    await new Promise<void>((resolve) => {
+      if (systemData.isLoaded) resolve();
+      else this.#onLoaded = resolve;
+    });
+    await storeUsers(this.#server, users, (name, rules) =>
+      rules === null ? this.removeUser(name) : this.#storeUser(name, ["reset", ...rules], true),
+    );
+    this.isConfiguring = false;
+    this.onSystemData(new Set(systemData.entries(PREFIX).map(([name]) => name)));
+  }
+
+  /** @param isConfigured If true, `nopass` does not remove the password of `requirepass`. */
+  async #storeUser(name: string, rules: readonly string[], isConfigured: boolean): Promise<void> {
     let removesPassword = false;
     await this.#server.systemData.update(`${PREFIX}${name}`, (present) => {
       const user = this.#buildUser(name, present);
@@ -233,7 +267,9 @@ export class AccessControl implements FeaturePart, Users {
         const text = `ERR Error in ACL SETUSER modifier '${redactedRule(rule)}': ${error}`;
         throw new DbError("BAD_RULE", text);
       }
-      removesPassword = name === DEFAULT_USER && user.isOn && user.needsNoPassword;
+      if (isConfigured && name === DEFAULT_USER && user.needsNoPassword)
+        this.#applyNodePassword(user);
+      removesPassword = !isConfigured && name === DEFAULT_USER && user.isOn && user.needsNoPassword;
       if (removesPassword && this.#isReachable())
         throw new DbError("BAD_RULE", `ERR ${MUST_HAVE_PASSWORD}`);
       const isNew = present === null && name !== DEFAULT_USER;
@@ -276,6 +312,10 @@ export class AccessControl implements FeaturePart, Users {
    */
   onSystemData(changed: ReadonlySet<string>): void {
     const { systemData, options } = this.#server;
+    if (this.isConfiguring) {
+      if (systemData.isLoaded) this.#onLoaded();
+      return;
+    }
     const names = new Set<string>();
     for (const name of changed) if (name.startsWith(PREFIX)) names.add(name.slice(PREFIX.length));
     const wereLoaded = this.#isLoaded;

@@ -14,7 +14,7 @@ import { MUST_HAVE_PASSWORD } from "../../loopback.ts";
 import { AccessControl } from "./access-control.ts";
 import type { AccessLogEntry } from "./access-log.ts";
 import { authCommands } from "./auth.ts";
-import { randomHex, redactedRule, type AclUser, userOf } from "./user.ts";
+import { joinSelectors, randomHex, redactedRule, type AclUser, userOf } from "./user.ts";
 import { aclDenialOf } from "./acl-denial.ts";
 import { commandsIn, type Selector } from "./selector.ts";
 import { argsFrom } from "../../../resp/args-builder.ts";
@@ -33,6 +33,7 @@ import {
   writeTexts,
 } from "../../commands/family.ts";
 import { DEFAULT_USER } from "../../core/users.ts";
+import { checkUsers } from "./configured-users.ts";
 
 const GENPASS_BITS = 256;
 const GENPASS_BITS_MAX = 4096;
@@ -81,17 +82,6 @@ function setUser(session: Session, args: Args, reply: ReplyWriter): void {
     await session.server.get(AccessControl).setUser(name, rules);
     await session.server.access?.announce("users");
   });
-}
-
-/** Joins selectors that span several arguments, such as `(+get` and `~a*)`. */
-function joinSelectors(words: readonly string[]): string[] {
-  const rules: string[] = [];
-  for (const word of words) {
-    const last = rules.at(-1);
-    if (last?.startsWith("(") === true && !last.endsWith(")")) rules.push(`${rules.pop()} ${word}`);
-    else rules.push(word);
-  }
-  return rules;
 }
 
 function deleteUsers(session: Session, args: Args, reply: ReplyWriter): void {
@@ -421,6 +411,7 @@ export const aclFeature: Feature = {
   parameters: [password, logLength].map(hostWide),
   tasks: [logTask, resetTask],
   checkPermissions,
+  checkUsers,
   infoAfter: {
     instantaneous_eventloop_duration_usec: (server) => {
       const { denied } = server.get(AccessControl).log;

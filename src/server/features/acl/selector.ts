@@ -5,6 +5,7 @@ import { globMatches, isMatchAll } from "../../../commands/glob.ts";
 import type { CommandTable } from "../../../commands/table.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import { isAbsentCommand } from "./absent-commands.ts";
 
 /** The access bits that a key pattern grants and a command requires. */
 export const KeyAccess = { none: 0, read: 1, write: 2, all: 3 } as const;
@@ -24,6 +25,7 @@ const AFTER_ALL_KEYS =
 const AFTER_ALL_CHANNELS =
   "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not " +
   "have any effect. Try 'resetchannels' to start with an empty list of channels";
+const NO_DATABASE_RULES = "A user cannot be limited to some databases. Use key patterns instead";
 const SPACE = /[\s\0]/;
 
 /** A set of permissions, built from `ACL SETUSER` rules. It initially allows nothing. */
@@ -115,6 +117,8 @@ export class Selector {
       case "nocommands":
       case "-@all":
         return this.#setCommands(false);
+      case "alldbs":
+        return null;
       default:
     }
     const sign = rule[0];
@@ -122,7 +126,7 @@ export class Selector {
     if (sign === "%") return this.#addLimitedKeys(rule);
     if (sign === "&") return this.#addChannels(rule.slice(1));
     if (sign === "+" || sign === "-") return this.#changeCommands(sign, rule.slice(1));
-    return BAD_RULE;
+    return /^(db=|resetdbs$)/i.test(rule) ? NO_DATABASE_RULES : BAD_RULE;
   }
 
   /** Returns the key patterns as rules. */
@@ -207,8 +211,11 @@ export class Selector {
   #changeCommands(sign: "+" | "-", given: string): string | null {
     const name = given.toLowerCase();
     const found = name.startsWith("@") ? this.#inCategory(name.slice(1)) : this.#named(name);
-    if (found === null) return sign === "+" ? this.#allowFirst(name) : UNKNOWN_COMMAND;
-    for (const { index } of found) {
+    // A rule for an absent command is kept, because a later release may add the command.
+    if (found === null && !isAbsentCommand(name)) {
+      return sign === "+" ? this.#allowFirst(name) : UNKNOWN_COMMAND;
+    }
+    for (const { index } of found ?? []) {
       this.#allowed[index] = sign === "+" ? 1 : 0;
       this.#firstArguments.delete(index);
     }

@@ -27,6 +27,17 @@ export function redactedRule(rule: string): string {
   return secretAt < 0 ? rule : `${rule.slice(0, secretAt + 1)}...`;
 }
 
+/** Joins selectors that span several arguments, such as `(+get` and `~a*)`. */
+export function joinSelectors(words: readonly string[]): string[] {
+  const rules: string[] = [];
+  for (const word of words) {
+    const last = rules.at(-1);
+    if (last?.startsWith("(") === true && !last.endsWith(")")) rules.push(`${rules.pop()} ${word}`);
+    else rules.push(word);
+  }
+  return rules;
+}
+
 /** Returns the ACL user of a session. */
 export function userOf({ state: { user } }: Session): AclUser {
   invariant(user instanceof AclUser, "a session is assigned a user when it is accepted");

@@ -1,0 +1,76 @@
+// Generates docs/reference/redis-conf.md from the table of directives.
+import { expect, test } from "vitest";
+import { directiveNames, type DirectiveRule, directiveRules } from "./directives.ts";
+
+function table(heading: string, selects: (rule: DirectiveRule) => boolean): string {
+  const rows = directiveRules
+    .filter(selects)
+    .map(({ names, text }) => `| \`${names.split(/\s+/).join("`, `")}\` | ${text} |`);
+  return [`| Directives | ${heading} |`, "| --- | --- |", ...rows].join("\n");
+}
+
+const PAGE = `# Redis configuration
+
+<!-- Generated. To update: npx vitest run src/daemon/config/redis --update -->
+
+Kvorum reads the configuration of Redis 7.0 to 8.8 and of Valkey 9.1. Each directive is also a flag.
+
+\`\`\`sh
+kvorum config print redis.conf      # check the file, and show the resulting settings
+kvorum server redis.conf --port 7000
+kvorum server --dir /data --appendonly yes --save 60 1
+\`\`\`
+
+The file can also have [Kvorum's settings](configuration.md), such as \`engine disk\`. An unknown
+directive is an error. Flags override the environment, which overrides the file.
+
+Unlike Redis, a node also opens a peer port and an HTTP port on the addresses of \`bind\`. HTTP has
+the same users and TLS settings as the client port, and \`http no\` turns it off. If other hosts can
+connect, the node requires \`requirepass\` and a cluster secret, even if it has other users.
+
+## Data files
+
+Kvorum never loads or changes Redis's RDB and AOF files at startup. If a new cluster would start
+empty next to them, the node exits and prints the command that
+[imports them](../guides/migration.md#import-from-files).
+
+## Users
+
+Before a node serves data, it stores the users of \`user\` and \`aclfile\` on all nodes. The output
+of \`ACL LIST\` is a valid ACL file. Give all nodes the same definitions, or give them to only one.
+
+- To apply a changed file, restart a node. \`ACL LOAD\` and \`ACL SAVE\` are not supported.
+- A changed definition replaces the user. Until then, changes by \`ACL SETUSER\` and \`ACL DELUSER\`
+  stay in effect, even after a restart.
+- If you remove a definition from the file, its user is deleted, but \`default\` keeps its rules.
+  If you switch to a TOML file, all users stay.
+- \`user default on nopass\` does not disable \`requirepass\`.
+- Valkey's \`db=\` and \`resetdbs\` are rejected, because users can access all databases.
+- Categories include [Kvorum's own commands](server-commands.md), such as \`KV.BACKUP\`. Check users
+  that have \`+@all\` and deny only individual commands.
+
+## Translated directives
+
+${table("Effect", (rule) => rule.translate !== undefined)}
+
+## Rejected directives
+
+The node does not start, unless the value asks for nothing that Kvorum lacks, as in
+\`cluster-enabled no\` or \`databases 16\`.
+
+${table("Replacement", (rule) => rule.rejectedUnless !== undefined)}
+
+## Ignored directives
+
+The server log lists them in one line.
+
+${table("Reason", (rule) => (rule.translate ?? rule.rejectedUnless) === undefined)}
+`;
+
+test("each directive has one rule", () => {
+  expect(directiveRules.flatMap(({ names }) => names.split(/\s+/))).toEqual(directiveNames);
+});
+
+test("the reference page is up to date", async () => {
+  await expect(PAGE).toMatchFileSnapshot("../../../../docs/reference/redis-conf.md");
+});

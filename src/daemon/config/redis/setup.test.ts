@@ -1,0 +1,121 @@
+// Tests how the files and flags of Redis become settings, starting from the command line.
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import { Command } from "commander";
+import { afterAll, expect, test } from "vitest";
+import { resolveServerConfig, type ServerConfig } from "../server-config.ts";
+import { addServerFlags, gatherSettings, plainValues } from "../setting-sources.ts";
+import { rejectRedisData } from "./data-files.ts";
+
+const root = mkdtempSync(join(tmpdir(), "redis-conf-"));
+afterAll(() => rmSync(root, { recursive: true }));
+
+const TLS = "tls-port 6380\ntls-cert-file c\ntls-key-file k\ntls-ca-cert-file a";
+
+function write(name: string, text = ""): string {
+  const path = join(root, name);
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, text);
+  return path;
+}
+
+async function parse(args: string[], environment = {}): Promise<ServerConfig> {
+  const command = new Command().exitOverride().configureOutput({ writeErr: () => {} });
+  addServerFlags(command);
+  const flags = command.parse(args, { from: "user" }).opts();
+  const { values, redis } = await gatherSettings(flags, environment);
+  return { ...resolveServerConfig(plainValues(values)), redis };
+}
+
+function load(text: string, flags = ""): Promise<ServerConfig> {
+  return parse([write("redis.conf", `dir '${root}'\n${text}`), ...(flags.match(/\S+/g) ?? [])]);
+}
+
+test.each([
+  ["  # it's\r\nPORT\t7000\r\nMaxMemory 1GB\r\n", "", { port: 7000, maxMemoryBytes: 2 ** 30 }],
+  [String.raw`requirepass "a \"#\x41\xc3\xbc"`, "", { password: 'a "#Aü' }],
+  ['requirepass a\nrequirepass ""', "", { password: "" }],
+  ["appendonly yes\nappendfsync everysec", "", { fsync: "always" }],
+  ["appendfsync no", "--appendonly no --save", { fsync: "always" }],
+  ["fsync no\nappendfsync everysec", "", { fsync: "no" }],
+  ["appendfsync always", "--APPENDFSYNC=everysec", { fsync: "everysec" }],
+  ["bind 127.0.0.1 -192.0.2.99", "", { bind: ["127.0.0.1"] }],
+  ["", "--bind 127.0.0.2 -2001:db8::1 --save 60 1 --port 1", { bind: ["127.0.0.2"], port: 1 }],
+  ["bind *\nrequirepass a\ncluster-secret b\nannounce h", "", { bind: ["0.0.0.0"] }],
+  [`${TLS}\nport 0`, "", { port: 6380, tls: { authClients: true } }],
+  [`${TLS}\nport 6379`, "", { port: 6380, tls: { clients: { key: join(root, "k") } } }],
+  [TLS, "--port 7000 --tls-auth-clients optional", { port: 7000, tls: { authClients: false } }],
+  ["cluster-port 16379\nloglevel WARNING", "", { clusterPort: 0, logLevel: "warn" }],
+  ["enable-debug-command local", "", { debugCommands: false }],
+  ["hz 1\nsave 1 1\nsave 2 2", "", { redis: { ignored: ["hz", "save"] } }],
+  ["", "--user a on -@all -hset", { redis: { users: [{ rules: ["on", "-@all", "-hset"] }] } }],
+])("translates %j %s", async (text, flags, expected) => {
+  expect(await load(text, flags)).toMatchObject(expected);
+});
+
+test.each([
+  ['rename-command FLUSHALL ""', /conf:2: rename-command: .*-flushall/],
+  ["unixsocket /s\nreplicaof h 1\ncluster-enabled yes", /bind.*\n.*import.*\n.*--redirect/],
+  ["requirpass a", 'Did you mean "requirepass"?'],
+  ["requirepass a b", "exactly one value"],
+  ['requirepass "a', "conf:2: unbalanced quotes"],
+  [String.raw`requirepass "\xff"`, "not valid UTF-8"],
+  ["port 0", "without a TCP port"],
+  ["tls-port 1", "tls-cert-file"],
+  ["tls-cert-file c\ntls-key-file k", "also set `tls-port`"],
+  ["tls-replication yes", "tls-ca-cert-file"],
+  [`${TLS}\ntls-protocols TLSv1.3`, "TLS proxy"],
+  ["bind * -::*\nprotected-mode no", "requires a client password"],
+  ["user a on -flushal", "conf:2: invalid rule '-flushal'"],
+  ["user a on db=1", "cannot be limited to some databases"],
+  ["user a on\nuser a off", "defined twice"],
+  ["aclfile missing", "cannot read"],
+  ["include missing", "cannot read"],
+  ["include redis.conf", "includes itself"],
+])("rejects %j", async (text, error) => {
+  await expect(load(text)).rejects.toThrow(error);
+});
+
+test("includes files in place and in alphabetical order", async () => {
+  write("conf.d/2.conf", "port 2\nmaxclients 2");
+  write("conf.d/1.conf", "port 1\nrequirepass one");
+  const config = await load("port 9\ninclude conf.*/*.conf\ninclude none/*\nmaxclients 3");
+  expect(config).toMatchObject({ port: 2, password: "one", clientsMax: 3 });
+});
+
+test("quotes in an ACL file are part of the password", async () => {
+  write("users.acl", 'user a on >"b\r\n');
+  expect((await load("aclfile users.acl")).redis?.users?.[0]?.rules).toEqual(["on", '>"b']);
+});
+
+test("the environment overrides the file, and a Redis flag overrides both", async () => {
+  const args = [write("order.conf", "port 1\nloglevel debug"), "--loglevel warning"];
+  const config = await parse(args, { KVORUM_PORT: "2", KVORUM_LOG_LEVEL: "error" });
+  expect(config).toMatchObject({ port: 2, logLevel: "warn" });
+});
+
+test("Kvorum's own flags and TOML files keep their meaning", async () => {
+  const args = ["--config", write("own.conf", "# a\nport = 0"), "--requirepass", "--dir"];
+  const config = await parse([...args, "--cluster-port=5", "--bind", "127.0.0.1, ::1"]);
+  expect(config).toMatchObject({ port: 0, password: "--dir", clusterPort: 5, redis: null });
+});
+
+test("an ignored flag cannot swallow the file", async () => {
+  const file = write("late.conf", "requirepass a");
+  expect((await parse(["--hz", "1", file])).password).toBe("a");
+  await expect(parse(["--save", "", file])).rejects.toThrow("--save: Invalid value");
+});
+
+test("names the file that Redis would load, unless the node has or will receive data", async () => {
+  const check = async (flags = ""): Promise<void> =>
+    rejectRedisData(await load("dir old\ndbfilename my.rdb", flags));
+  await check();
+  write("old/my.rdb");
+  write("old/appendonlydir/appendonly.aof.manifest");
+  await expect(check("--appendonly no")).rejects.toThrow(/kvorum import .*my\.rdb/);
+  await expect(check("--appendonly yes")).rejects.toThrow(/kvorum import .*\.manifest/);
+  await check("--join h:1");
+  write("old/kvorum.json");
+  await check();
+});

@@ -1,0 +1,138 @@
+// Starts Kvorum from the configuration, users and directories of real Redis and Valkey servers.
+import { spawnSync } from "node:child_process";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { codeOf } from "../../src/base/errors.ts";
+import { freeServerPorts, kvorumPath, READY } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import { inheritedEnv, type Program } from "../support/program.ts";
+import { isInstalled, newerPeer } from "../support/redis-server.ts";
+import { RespConnection } from "../support/resp-connection.ts";
+
+const lab = new Lab();
+afterAll(() => lab.close());
+
+const hasRedis = isInstalled("redis-server");
+const redis8 = newerPeer("redis-server");
+
+function run(command: string, ...args: string[]): { status: number | null; text: string } {
+  const ended = spawnSync(command, args, { encoding: "utf8", env: inheritedEnv, timeout: 60_000 });
+  return { status: ended.status, text: ended.stdout + ended.stderr };
+}
+
+async function start(...args: string[]): Promise<Program> {
+  const program = lab.start(process.execPath, [kvorumPath, "server", ...args]);
+  await program.waitFor(READY);
+  return program;
+}
+
+/** Sends commands on one connection, and returns the last reply. */
+async function ask(port: number, ...lines: string[]): Promise<string> {
+  const connection = await RespConnection.open(port);
+  let reply = "";
+  for (const line of lines) reply = await connection.send(...line.split(" "));
+  connection.close();
+  return reply;
+}
+
+/** Returns null if the file is missing, or if only Debian's user `redis` may read it. */
+function readStock(path: string): string | null {
+  try {
+    return readFileSync(path, "utf8");
+  } catch (error) {
+    if (codeOf(error) === "ENOENT" || codeOf(error) === "EACCES") return null;
+    throw error;
+  }
+}
+
+// Valkey's package has no stock file.
+for (const [name, text] of [
+  ["Redis 7.0", readStock("/etc/redis/redis.conf")],
+  ["Redis 8.8", redis8 && readStock(join(dirname(redis8), "..", "etc", "redis.conf"))],
+] as const) {
+  test.skipIf(text === null)(`the stock file of ${name} starts a durable node`, async () => {
+    const [port] = await freeServerPorts(1);
+    const file = join(lab.freshDirectory("stock"), "redis.conf");
+    writeFileSync(file, text!.replaceAll("\n", "\r\n"));
+    const node = await start(file, "--port", `${port}`, "--dir", dirname(file));
+    expect(await ask(port!, "SET a 1")).toBe("+OK");
+    expect(await ask(port!, "CONFIG GET appendfsync")).toContain("always");
+    await node.kill();
+  });
+}
+
+for (const [name, command] of [
+  ["Redis 7.0", "redis-server"],
+  ["Redis 8.8", redis8],
+  ["Valkey 9.1", newerPeer("valkey-server")],
+] as const) {
+  test.skipIf(!hasRedis || command === null)(`takes over from ${name}`, async () => {
+    const port = (await freeServerPorts(1))[0]!;
+    const directory = lab.freshDirectory("redis");
+    const write = (file: string, lines: readonly string[]): string => {
+      writeFileSync(join(directory, file), `${lines.join("\n")}\n`);
+      return join(directory, file);
+    };
+    const cli = (line: string): string[] =>
+      run("redis-cli", "-p", `${port}`, ...line.split(" "))
+        .text.split("\n")
+        .slice(0, -1);
+    const file = write("redis.conf", [`port ${port}`, "bind 127.0.0.1", `dir ${directory}`]);
+    const redis = lab.start(command!, [file]);
+    await redis.waitFor(/Ready to accept connections/);
+    cli("ACL SETUSER app on >secret ~app:* +@all -migrate -set (+set ~tmp:*)");
+    for (const line of ["SET app:1 kept", "SAVE", "CONFIG REWRITE"]) cli(line);
+    const names = [...cli("COMMAND LIST"), ...cli("ACL CAT").map((each) => `@${each}`)];
+    const users = write("users.acl", [...cli("ACL LIST"), `user all -${names.join(" -")}`]);
+    const all = cli("CONFIG GET *").flatMap((word, at, words) =>
+      at % 2 === 0 ? [`${word} "${words[at + 1]}"`] : [],
+    );
+    await redis.kill();
+
+    const print = ["config", "print", write("all.conf", all), "--aclfile", users];
+    const printed = run(process.execPath, kvorumPath, ...print);
+    expect(printed).toEqual({ status: 0, text: expect.stringMatching(/^fsync +always/m) });
+
+    const contents = (): unknown => readFileSync(join(directory, "dump.rdb"));
+    const [before, files] = [contents(), readdirSync(directory)];
+    const { status, text } = run(process.execPath, kvorumPath, "server", file);
+    expect([status, readdirSync(directory)]).toEqual([1, files]);
+    const node = await start(file, "--data", /--data (\S+)\./.exec(text)![1]!);
+    const printedCommand = /kvorum (import .*)/.exec(text)![1]!.split(" ");
+    expect(run(process.execPath, kvorumPath, ...printedCommand).status).toBe(0);
+    expect(await ask(port, "AUTH app secret", "GET app:1")).toContain("kept");
+    expect(await ask(port, "AUTH app secret", "SET app:1 x")).toMatch(/^-NOPERM/);
+    expect(await ask(port, "AUTH app secret", "SET tmp:1 x")).toBe("+OK");
+    expect(contents()).toEqual(before);
+    await node.kill();
+  });
+}
+
+test("a restart applies changed users to all nodes, and keeps an ACL DELUSER", async () => {
+  const [port, other] = (await freeServerPorts(2)) as [number, number];
+  const startWith = (own: number, directory: string, ...lines: string[]): Promise<Program> => {
+    const file = join(directory, "redis.conf");
+    const shared = [`port ${own}`, `dir ${directory}`, "cluster-secret s", "requirepass node"];
+    writeFileSync(file, [...shared, ...lines].join("\n"));
+    return start(file);
+  };
+  const data = lab.freshDirectory("first");
+  const same = ["user default on nopass +acl", "user revoked on >a"];
+  const first = await startWith(port, data, ...same, "user app on >a", "user gone on >a");
+  expect(await ask(port, "ACL USERS")).toMatch(/^-NOAUTH/);
+  const headers = { authorization: `Basic ${btoa("default:node")}` };
+  expect((await fetch(`http://127.0.0.1:${port + 2_000}/v1/keys/a`, { headers })).status).toBe(403);
+  await startWith(other, lab.freshDirectory("second"), `join 127.0.0.1:${port + 10_000}`);
+  expect(await ask(other, "AUTH gone a")).toBe("+OK");
+  expect(await ask(port, "AUTH node", "ACL DELUSER revoked")).toBe(":1");
+  await first.kill();
+  writeFileSync(join(data, "dump.rdb"), "");
+  await startWith(port, data, ...same, "user app on >b");
+  for (const node of [port, other]) {
+    expect(await ask(node, "AUTH app b")).toBe("+OK");
+    for (const user of ["app", "gone", "revoked"]) {
+      expect(await ask(node, `AUTH ${user} a`)).toMatch(/^-WRONGPASS/);
+    }
+  }
+});
