@@ -204,7 +204,7 @@ function respServerOf(
   process: SimProcess,
   cluster: ClusterNode,
   environment: ClusterEnvironment,
-  { maxMemoryBytes, maxMemoryPolicy }: ServerKnobs,
+  { maxMemoryBytes, maxMemoryPolicy, sync }: ServerKnobs,
   code: ServerCode,
 ): RespServer {
   const report: ServerReport = (level, message, fields) =>
@@ -227,7 +227,7 @@ function respServerOf(
         commandWorkMax: COMMAND_WORK_MAX,
         maxMemoryBytes,
         maxMemoryPolicy,
-        fsync: "always",
+        fsync: sync,
         redirect: "auto",
         logLevel: "info",
       },

@@ -254,6 +254,14 @@ export class ClusterView {
     return this.#cluster.node.peers.leaderQueries.progress(leader, wanted);
   }
 
+  /** Makes a node sync its log, and returns those of the given log indexes that it has. */
+  syncReplicas(
+    id: number,
+    wanted: readonly ReplicationProgress[],
+  ): Promise<readonly ReplicationProgress[]> {
+    return this.#cluster.node.peers.leaderQueries.sync(id, wanted);
+  }
+
   /** Returns the encoded `DEBUG OBJECT` reply for a remote key, or null if no leader responds. */
   describeRemoteKey(database: number, key: Uint8Array): Promise<string | null> {
     const { router, remoteShards, peers } = this.#cluster.node;

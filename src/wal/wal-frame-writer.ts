@@ -80,6 +80,8 @@ export class WalFrameWriter {
   #full = false;
   #stopped = false;
   #whenWritten: (() => void) | null = null;
+  /** The syncs that start after the frame with a sequence number is written, in order. */
+  readonly #pendingSyncs: { readonly after: number; readonly start: () => void }[] = [];
   #whenDrained: (() => void) | null = null;
   readonly #onWrite = (error: Error | null, bytes: number): void => this.#onWriteDone(error, bytes);
   readonly #onSynced = (): void => this.#finish();
@@ -193,6 +195,17 @@ export class WalFrameWriter {
     const syncer = this.#syncer;
     if (syncer === null || this.#stopped) return Promise.resolve();
     return new Promise((resolve) => syncer.sync(resolve));
+  }
+
+  /** Like {@link sync}, but includes the frames that are queued or in flight. */
+  syncQueued(): Promise<void> {
+    return new Promise((resolve) => {
+      const { sequence, payloadBytes } = this.#queue.open;
+      const start = (): void => resolve(this.sync());
+      if (this.#stopped) return;
+      if (this.#inflight === null && this.#queue.empty) start();
+      else this.#pendingSyncs.push({ after: payloadBytes > 0 ? sequence : sequence - 1, start });
+    });
   }
 
   /** Stops issuing frames. */
@@ -359,6 +372,8 @@ export class WalFrameWriter {
     this.durableSequence = this.#syncer === null ? sequence : this.#syncer.syncedSequence;
     this.#inflight = null;
     this.#queue.release(frame);
+    while (this.#pendingSyncs.length > 0 && this.#pendingSyncs[0]!.after <= sequence)
+      this.#pendingSyncs.shift()!.start();
     if (this.#segments.hasFreed) this.#releaseFreed();
     if ((this.#flags & OPEN_OR_CLOSE) === 0) this.#events.onWritten(sequence);
     // No frame may follow the close frame.

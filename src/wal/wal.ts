@@ -295,6 +295,11 @@ export class Wal {
     this.#writer.flush(now);
   }
 
+  /** Resolves when everything appended so far is synced, in every mode, or never after a stop. */
+  sync(): Promise<void> {
+    return this.#writer.syncQueued();
+  }
+
   /**
    * Writes a close frame, unless the WAL has failed or is blocked by a full disk, and closes the
    * files. Resolves to the sequence number before that of the last durable frame.

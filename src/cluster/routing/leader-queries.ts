@@ -20,6 +20,7 @@ const EMPTY_QUERY = {
   key: NO_BYTES,
   slotShard: 0,
   slots: [],
+  syncs: false,
 };
 
 /** What the queries need from their node. */
@@ -29,6 +30,8 @@ export interface LeaderQueriesOwner {
   readonly balancer: {
     readonly meter: { measureLocally(shard: number, slots: readonly number[]): Promise<number[]> };
   };
+  readonly identity: { readonly nodeId: number };
+  readonly wal: { sync(): Promise<void> };
   readonly counterBase: number;
   versionOf(id: number): number;
   send(to: number, message: LeaderQuery | LeaderQueryReply): boolean;
@@ -53,6 +56,25 @@ export class LeaderQueries {
     return reply?.progress ?? [];
   }
 
+  /** Makes any node sync its log, and returns those of the log indexes that it then has on disk. */
+  async sync(
+    id: number,
+    progress: readonly ReplicationProgress[],
+  ): Promise<readonly ReplicationProgress[]> {
+    if (id !== this.#node.identity.nodeId)
+      return (await this.#ask(id, { progress, syncs: true }))?.progress ?? [];
+    const logged = progress.flatMap(({ shard, index }) => {
+      const replica = this.#node.shards.get(shard)?.replica;
+      if (replica === undefined || (index === 0 && !replica.serving)) return [];
+      const { commitIndex, persistedIndex } = replica.raft;
+      const wanted = index === 0 ? commitIndex : index;
+      if (Math.min(commitIndex, persistedIndex) < wanted) return [];
+      return { shard, index: wanted, replicas: 1 };
+    });
+    if (logged.length > 0) await this.#node.wal.sync();
+    return logged;
+  }
+
   /** Returns the encoded reply of `DEBUG OBJECT`, or null if the node does not supply it. */
   async describeKey(
     leader: number,
@@ -75,22 +97,27 @@ export class LeaderQueries {
 
   onMessage(from: number, message: LeaderQuery | LeaderQueryReply): void {
     if (message.kind === "leaderQueryReply") this.#open.get(message.request)?.(message);
-    else if (message.slotShard === 0) this.#answer(from, message, []);
+    else if (message.syncs) {
+      this.sync(this.#node.identity.nodeId, message.progress)
+        .then((progress) => this.#answer(from, message, { progress }))
+        .catch(this.#node.environment.onFatal);
+    } else if (message.slotShard === 0) this.#answer(from, message, {});
     else {
       this.#node.balancer.meter
         .measureLocally(message.slotShard, message.slots)
-        .then((slotBytes) => this.#answer(from, message, slotBytes))
+        .then((slotBytes) => this.#answer(from, message, { slotBytes }))
         .catch(this.#node.environment.onFatal);
     }
   }
 
-  #answer(from: number, query: LeaderQuery, slotBytes: readonly number[]): void {
+  #answer(from: number, query: LeaderQuery, results: Partial<LeaderQueryReply>): void {
     this.#node.send(from, {
       kind: "leaderQueryReply",
       request: query.request,
       progress: query.progress.flatMap((each) => this.#progressOf(each) ?? []),
       description: this.#descriptionOf(query),
-      slotBytes,
+      slotBytes: [],
+      ...results,
     });
   }
 

@@ -74,8 +74,7 @@ function persistenceFields(server: RespServer): InfoField[] {
     ["rdb_saves", snapshots.count],
     ...zeros(["rdb_last_cow_size", "rdb_last_load_keys_expired"]),
     ["rdb_last_load_keys_loaded", 0],
-    // Redisson follows each lock with WAITAOF if this is 1, and with WAIT otherwise.
-    ["aof_enabled", flag(node.settings.fsync === "always")],
+    ["aof_enabled", 1],
     ["aof_rewrite_in_progress", 0],
     ["aof_rewrite_scheduled", 0],
     ["aof_last_rewrite_time_sec", -1],

@@ -386,6 +386,10 @@ export class FakeNode implements NodeView, ClusterReports {
     return slot === 1 ? this.slotKeys.slice(0, count) : [];
   }
 
+  async syncReplicas(): Promise<[]> {
+    return [];
+  }
+
   async replicationProgress(): Promise<[]> {
     return [];
   }

@@ -886,6 +886,7 @@ export interface LeaderQuery {
   readonly key: Uint8Array | undefined;
   readonly slotShard: number;
   readonly slots: readonly number[];
+  readonly syncs: boolean;
 }
 
 /** Decodes `LeaderQuery`. Missing fields are zero, empty or undefined. */
@@ -898,6 +899,7 @@ export function readLeaderQuery(pbf: PbfReader, end?: number): LeaderQuery {
     key: undefined,
     slotShard: 0,
     slots: [],
+    syncs: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -908,6 +910,7 @@ export function readLeaderQuery(pbf: PbfReader, end?: number): LeaderQuery {
     else if (field === 5) obj.key = pbf.readBytes();
     else if (field === 6) obj.slotShard = pbf.readVarint();
     else if (field === 7) pbf.readPackedVarint(obj.slots);
+    else if (field === 8) obj.syncs = pbf.readBoolean();
   }
   return obj;
 }
@@ -921,6 +924,7 @@ export function writeLeaderQuery(obj: LeaderQuery, pbf: PbfWriter): void {
   if (obj.key != null) pbf.writeBytesField(5, obj.key);
   if (obj.slotShard) pbf.writeVarintField(6, obj.slotShard);
   if (obj.slots) pbf.writePackedVarint(7, obj.slots as number[]);
+  if (obj.syncs) pbf.writeBooleanField(8, obj.syncs);
 }
 
 /** `LeaderQueryReply` in proto/kvorum.proto. */

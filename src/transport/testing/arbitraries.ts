@@ -339,6 +339,7 @@ export const messagesByKind: {
   }),
   leaderQuery: fc.record({
     kind: fc.constant("leaderQuery"),
+    syncs: fc.boolean(),
     slotShard: uint53,
     slots: fc.array(uint53),
     request: uint53,

@@ -16,6 +16,22 @@ export interface ReplicaCounts {
 /** Whether counts satisfy the client. */
 export type CountCheck = (counts: ReplicaCounts) => boolean;
 
+/** Returns the shards to which a session may have written. */
+export function writtenShards(node: NodeView, slots: WrittenSlots): readonly ShardDetail[] {
+  const all = node.report.shards();
+  const written = all.filter((shard) => storesData(shard) && slots.mayBeIn(shard.slots));
+  // A node may briefly not know which shard a slot has migrated to.
+  return written.length > 0 ? written : all;
+}
+
+/** Returns the lowest counts of several shards. */
+export function minimumOf(all: readonly ReplicaCounts[]): ReplicaCounts {
+  return {
+    local: Math.min(...all.map(({ local }) => local)),
+    others: Math.min(...all.map(({ others }) => others)),
+  };
+}
+
 /**
  * All earlier commands of the session must have been answered. Any later commit index of a leader
  * then covers their writes, even if slots migrate to its shard during the wait.
@@ -35,17 +51,13 @@ export class AwaitedWrites {
 
   /** Returns the minimum counts over the shards. */
   counts(): ReplicaCounts {
-    const all = this.#shards().map((shard) => this.#countsIn(shard));
-    return {
-      local: Math.min(...all.map(({ local }) => local)),
-      others: Math.min(...all.map(({ others }) => others)),
-    };
+    return minimumOf(writtenShards(this.#node, this.#slots).map((shard) => this.#countsIn(shard)));
   }
 
   /** Queries the other leaders whose counts are too low, and calls `onReply` after each query. */
   refresh(isEnough: CountCheck, onReply: () => void): void {
     const byLeader = new Map<number, ReplicationProgress[]>();
-    for (const shard of this.#shards()) {
+    for (const shard of writtenShards(this.#node, this.#slots)) {
       const { number, leader, role } = shard;
       if (role === "leader" || leader === null || this.#queried.has(leader)) continue;
       if (isEnough(this.#countsIn(shard))) continue;
@@ -61,13 +73,6 @@ export class AwaitedWrites {
     const reported = await this.#node.replicationProgress(leader, wanted);
     this.#queried.delete(leader);
     for (const each of reported) this.#progress.set(each.shard, each);
-  }
-
-  #shards(): readonly ShardDetail[] {
-    const all = this.#node.report.shards();
-    const written = all.filter((shard) => storesData(shard) && this.#slots.mayBeIn(shard.slots));
-    // A node may briefly not know which shard a slot has migrated to.
-    return written.length > 0 ? written : all;
   }
 
   #countsIn({ number, role, durable, commitIndex, voterCount }: ShardDetail): ReplicaCounts {

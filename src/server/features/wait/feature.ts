@@ -8,14 +8,12 @@ import { deferReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { family } from "../../commands/family.ts";
 import { AwaitedWrites, type CountCheck, type ReplicaCounts } from "./awaited-writes.ts";
+import { SyncedWrites } from "./synced-writes.ts";
 
 /** The polling interval. */
 const POLL_MS = 5;
 /** The interval between queries to other leaders grows to this during a long wait. */
 const QUERY_INTERVAL_MS = 100;
-const NOT_SYNCED =
-  "ERR WAITAOF requires a node that syncs every write. Restart the node with --fsync always " +
-  "(the default)";
 
 function wait(session: Session, args: Args, reply: ReplyWriter): void {
   const wanted = integerArgument(args, 1);
@@ -24,7 +22,9 @@ function wait(session: Session, args: Args, reply: ReplyWriter): void {
     return;
   }
   const isEnough = ({ others }: ReplicaCounts): boolean => others >= wanted;
-  waitFor(session, args, 2, reply, isEnough, ({ others }, late) => late.integer(others));
+  waitFor(session, args, AwaitedWrites, reply, isEnough, ({ others }, late) =>
+    late.integer(others),
+  );
 }
 
 function waitForDisks(session: Session, args: Args, reply: ReplyWriter): void {
@@ -34,40 +34,44 @@ function waitForDisks(session: Session, args: Args, reply: ReplyWriter): void {
   else if (local < 0 || local > 1) {
     reply.error("ERR value is out of range, value must between 0 and 1");
   } else if (others < 0) reply.error("ERR value is out of range, must be positive");
-  else if (!syncs && local + others > 0) reply.error(NOT_SYNCED);
   else {
     const isEnough = (replicas: ReplicaCounts): boolean =>
       replicas.local >= local && replicas.others >= others;
-    waitFor(session, args, 3, reply, isEnough, (replicas, late) => {
-      late.array(2);
-      late.integer(syncs ? replicas.local : 0);
-      late.integer(syncs ? replicas.others : 0);
-    });
+    waitFor(
+      session,
+      args,
+      syncs ? AwaitedWrites : SyncedWrites,
+      reply,
+      isEnough,
+      (replicas, late) => {
+        late.array(2);
+        late.integer(replicas.local);
+        late.integer(replicas.others);
+      },
+    );
   }
 }
 
 /**
  * Replies when the session's writes have enough replicas, or when the timeout expires.
- *
- * @param timeoutAt The index of the timeout argument, which is in ms. A timeout of 0 means no
- *   limit.
+ * The timeout is the last argument, in ms, and 0 means no limit.
  */
 function waitFor(
   session: Session,
   args: Args,
-  timeoutAt: number,
+  Writes: typeof AwaitedWrites | typeof SyncedWrites,
   reply: ReplyWriter,
   isEnough: CountCheck,
   write: (replicas: ReplicaCounts, reply: ReplyWriter) => void,
 ): void {
   const { node, clock, scheduler } = session.server;
-  const timeoutMs = integerArgument(args, timeoutAt);
+  const timeoutMs = integerArgument(args, args.count - 1);
   if (!(timeoutMs >= 0)) {
     const isNegative = timeoutMs < 0;
     reply.error(`ERR timeout is ${isNegative ? "negative" : "not an integer or out of range"}`);
     return;
   }
-  const writes = new AwaitedWrites(node, session.state.writtenSlots);
+  const writes = new Writes(node, session.state.writtenSlots);
   const present = writes.counts();
   if (isEnough(present)) {
     write(present, reply);
