@@ -3,12 +3,12 @@
 import { connect } from "kvorum";
 
 const db = await connect(process.argv[2] ?? "kvorum://127.0.0.1:6379");
-const letters = db.queue("letters", { tries: 3, backoffMs: 50 });
+const letters = db.queue("letters", { attempts: 3, backoffMs: 50 });
 
 await letters.add({ to: "ann" }, { key: "welcome:ann" });
 await letters.add({ to: "ann" }, { key: "welcome:ann" }); // deduplicated by its key
 await letters.addAll([{ data: { to: "eve" } }, { data: { to: "nobody" } }]);
-await letters.add({ to: "ben" }, { delay: 300 });
+await letters.add({ to: "ben" }, { delayMs: 300 });
 
 // Any number of processes can run workers.
 const sent = [];

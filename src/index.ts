@@ -4,7 +4,19 @@
 export { DbError, type ErrorFacts } from "./base/errors.ts";
 export type { Change } from "./client/changefeed/change.ts";
 export type { Changes, ChangesOptions } from "./client/changefeed/changes.ts";
-export type * from "./client/collections.ts";
+export type {
+  HashFields,
+  HashMap,
+  HashShape,
+  List,
+  Members,
+  SortedSet,
+  Stream,
+  StreamEntry,
+} from "./client/collections.ts";
+export type { ConnectionEvent } from "./client/connection-events.ts";
+export type { JsonSetOptions } from "./client/json-commands.ts";
+export type { RangeOptions, ScoreRange } from "./client/score-range.ts";
 export type { JsonDocument, JsonPatch } from "./client/json.ts";
 export { type CachingOptions, connect, type ConnectOptions } from "./client/connect.ts";
 export type { CachedReads, CacheOptions } from "./client/cache/caching-reader.ts";
@@ -31,6 +43,15 @@ export type { ScanOptions } from "./client/scan.ts";
 export type { Script, ScriptInput, ScriptOptions } from "./client/script.ts";
 export type { Channels, SubscribeOptions, Subscription } from "./client/subscription.ts";
 export type { Transaction, TransactionOptions } from "./client/transaction.ts";
+export type {
+  TransactionHash,
+  TransactionList,
+  TransactionMembers,
+  TransactionQueue,
+  TransactionSortedSet,
+  TransactionStream,
+} from "./client/transaction-handles.ts";
+export type { TransactionJson } from "./client/transaction-json.ts";
 export type { BytesReply, Reply, Word } from "./resp/values.ts";
 export type { WaitOptions } from "./client/blocking-command.ts";
 export type { Watch, WatchOptions } from "./client/watch.ts";

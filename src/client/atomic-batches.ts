@@ -3,7 +3,7 @@
 // of connections is limited.
 import { Fifo } from "../base/fifo.ts";
 import type { Command, DatabaseLink } from "./link.ts";
-import { runWithReplies, type Transaction } from "./transaction.ts";
+import { type CommitMode, runWithReplies, type Transaction } from "./transaction.ts";
 import type { ReplyOrError } from "../resp/values.ts";
 
 const CONNECTIONS_MAX = 8;
@@ -20,8 +20,8 @@ export class AtomicBatches {
   }
 
   /** Resolves with all replies. A command that failed has its error in place of a reply. */
-  run(commands: readonly Command[]): Promise<readonly ReplyOrError[]> {
-    const work = this.#run(commands);
+  run(commands: readonly Command[], mode: CommitMode = {}): Promise<readonly ReplyOrError[]> {
+    const work = this.#run(commands, mode);
     this.#pending.add(work);
     const end = (): void => void this.#pending.delete(work);
     work.then(end, end);
@@ -33,14 +33,14 @@ export class AtomicBatches {
     return this.#pending.size === 0 ? null : Promise.allSettled(this.#pending);
   }
 
-  async #run(commands: readonly Command[]): Promise<readonly ReplyOrError[]> {
+  async #run(commands: readonly Command[], mode: CommitMode): Promise<readonly ReplyOrError[]> {
     if (this.#running < CONNECTIONS_MAX) this.#running++;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
       const write = async (tx: Transaction): Promise<void> => {
         for (const command of commands) tx.writes.push(command);
       };
-      return (await runWithReplies(this.#link, write, {})).replies;
+      return (await runWithReplies(this.#link, this, write, {}, mode)).replies;
     } finally {
       // The next waiting batch takes over this batch's share of the connection limit.
       const next = this.#waiting.shift();

@@ -81,6 +81,27 @@ export async function runBlocking(
   }
 }
 
+/**
+ * Like `BLPOP`, for a link that retries writes. A command with a token cannot block, so this waits
+ * with a move that leaves the list unchanged, and pops separately.
+ */
+export async function takeWithToken(
+  link: DatabaseLink,
+  key: string,
+  options: WaitOptions,
+): Promise<string | null> {
+  const { waitMs = 0, signal } = options;
+  const endMs = waitMs > 0 ? link.clock.monotonicMs() + waitMs : Infinity;
+  const waitFor = (ms: number): Command => ["BLMOVE", key, key, "LEFT", "LEFT", ms / 1000];
+  for (;;) {
+    signal?.throwIfAborted();
+    const item = (await link.call(["LPOP", key], RetryPolicy.ifNotRun, false)) as string | null;
+    const rest = { ...options, waitMs: endMs - link.clock.monotonicMs() };
+    if (item !== null || rest.waitMs <= 0) return item;
+    if ((await runBlocking(link, waitFor, rest, RetryPolicy.idempotent)) === null) return null;
+  }
+}
+
 async function runBlockingOnce(
   link: DatabaseLink,
   command: Command,

@@ -1,11 +1,30 @@
 // The library's handles for hashes, lists, sets, sorted sets and streams. Each is bound to one key.
-import { type DatabaseLink, RetryPolicy } from "./link.ts";
+import { type CommandSender, type DatabaseLink, latestOf, RetryPolicy } from "./link.ts";
 import type { ReplyOrError, Word } from "../resp/values.ts";
-import { runBlocking, type WaitOptions } from "./blocking-command.ts";
+import { runBlocking, takeWithToken, type WaitOptions } from "./blocking-command.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
+import {
+  boundsOf,
+  type RangeOptions,
+  scoreArguments,
+  type ScoreRange,
+  scoreText,
+} from "./score-range.ts";
 
 /** An element or value. Numbers are stored as their decimal text. */
-type CollectionItem = string | number | Uint8Array;
+export type CollectionItem = string | number | Uint8Array;
+
+/** The fields of a hash without a type parameter. */
+export type HashFields = Record<string, CollectionItem>;
+/** The types that can describe a hash: those whose members are strings, numbers or bytes. */
+export type HashShape<T> = { readonly [Field in keyof T]: CollectionItem | undefined };
+/** Some fields of a hash, with their new values. */
+export type HashUpdate<T> = Readonly<string extends keyof T ? T : Partial<T>>;
+/** A value as it is read from a hash, which is always text. */
+type StoredText<Value> = Value extends string ? Value : string;
+/** The fields that can hold a number. */
+export type NumericField<T> = string &
+  { [Field in keyof T]-?: number extends T[Field] ? Field : never }[keyof T];
 
 /**
  * The base of all collection handles. Calls reject with `WRONGTYPE` if the key has another type.
@@ -14,9 +33,11 @@ class CollectionHandle {
   /** The key that stores the collection. */
   readonly key: string;
   readonly #link: DatabaseLink;
+  readonly #reader: CommandSender;
 
-  constructor(link: DatabaseLink, key: string) {
+  constructor(link: DatabaseLink, key: string, reader: CommandSender = link) {
     this.#link = link;
+    this.#reader = reader;
     this.key = key;
   }
 
@@ -24,7 +45,7 @@ class CollectionHandle {
     name: string,
     args: readonly Word[] = [],
   ): Promise<T> {
-    return (await this.#link.call([name, this.key, ...args], RetryPolicy.idempotent, false)) as T;
+    return (await this.#reader.call([name, this.key, ...args], RetryPolicy.idempotent, false)) as T;
   }
 
   protected async write<T extends ReplyOrError>(
@@ -34,45 +55,45 @@ class CollectionHandle {
     return (await this.#link.call([name, this.key, ...args], RetryPolicy.ifNotRun, false)) as T;
   }
 
-  protected async wait(
-    commandFor: (waitMs: number) => readonly Word[],
-    options: WaitOptions,
-    retry: RetryPolicy,
-  ): Promise<ReplyOrError> {
-    return runBlocking(this.#link, commandFor, options, retry);
+  protected get link(): DatabaseLink {
+    return this.#link;
   }
 }
 
 /** A handle for a Redis hash. Create it with `Database.hash`. */
-export class HashMap extends CollectionHandle {
-  /** Resolves with the value of a field, or with null if it does not exist (`HGET`). */
-  get(field: string): Promise<string | null> {
-    return this.read("HGET", [field]);
+export class HashMap<T = HashFields> extends CollectionHandle {
+  /** Resolves with the value of a field as text, or with null if it does not exist (`HGET`). */
+  async get<Field extends keyof T & string>(
+    field: Field,
+  ): Promise<StoredText<NonNullable<T[Field]>> | null> {
+    return (await this.read<string | null>("HGET", [field])) as StoredText<
+      NonNullable<T[Field]>
+    > | null;
   }
 
   /** Sets fields, and resolves with the number of fields that were added (`HSET`). */
-  set(fields: Readonly<Record<string, CollectionItem>>): Promise<number> {
-    return this.write("HSET", Object.entries(fields).flat());
+  set(fields: HashUpdate<T>): Promise<number> {
+    return this.write("HSET", Object.entries(fields).flat() as Word[]);
   }
 
   /** Deletes fields, and resolves with the number of fields that existed (`HDEL`). */
-  del(...fields: readonly string[]): Promise<number> {
+  del(...fields: readonly (keyof T & string)[]): Promise<number> {
     return this.write("HDEL", fields);
   }
 
   /** Resolves with whether a field exists (`HEXISTS`). */
-  async has(field: string): Promise<boolean> {
+  async has(field: keyof T & string): Promise<boolean> {
     return (await this.read("HEXISTS", [field])) === 1;
   }
 
   /** Adds the integer `by` (default 1) to a field, and resolves with the result (`HINCRBY`). */
-  incr(field: string, by = 1): Promise<number> {
+  incr(field: NumericField<T>, by = 1): Promise<number> {
     return this.write("HINCRBY", [field, by]);
   }
 
   /** Resolves with all fields and their values (`HGETALL`). */
-  async all(): Promise<Map<string, string>> {
-    return new Map(pairsOf(await this.read<string[]>("HGETALL")));
+  async all(): Promise<Map<keyof T & string, string>> {
+    return new Map(pairsOf(await this.read<string[]>("HGETALL")) as [keyof T & string, string][]);
   }
 
   /** Resolves with the number of fields (`HLEN`). */
@@ -115,8 +136,9 @@ export class List extends CollectionHandle {
    */
   async take(options: WaitOptions = {}): Promise<string | null> {
     warnOfUnknownOptions("list.take", options, ["waitMs", "signal"]);
+    if (this.link.writeRetries !== undefined) return takeWithToken(this.link, this.key, options);
     const commandFor = (waitMs: number): Word[] => ["BLPOP", this.key, waitMs / 1000];
-    const reply = await this.wait(commandFor, options, RetryPolicy.ifNotRun);
+    const reply = await runBlocking(this.link, commandFor, options, RetryPolicy.ifNotRun);
     return reply === null ? null : (reply as [string, string])[1];
   }
 
@@ -166,8 +188,7 @@ export class Members extends CollectionHandle {
 export class SortedSet extends CollectionHandle {
   /** Adds members or updates their scores. Resolves with the number of new members (`ZADD`). */
   add(scores: Readonly<Record<string, number>>): Promise<number> {
-    const args = Object.entries(scores).flatMap(([item, score]) => [scoreText(score), item]);
-    return this.write("ZADD", args);
+    return this.write("ZADD", scoreArguments(scores));
   }
 
   /** Adds `by` (default 1) to a member's score, and resolves with the result (`ZINCRBY`). */
@@ -201,7 +222,31 @@ export class SortedSet extends CollectionHandle {
   async top(count: number, from = 0): Promise<{ item: string; score: number }[]> {
     if (count <= 0) return [];
     const flat = await this.read<string[]>("ZREVRANGE", [from, from + count - 1, "WITHSCORES"]);
-    return pairsOf(flat).map(([item, score]) => ({ item, score: numberOf(score) }));
+    return scoredOf(flat);
+  }
+
+  /**
+   * Resolves with the members in a range of scores, lowest score first (`ZRANGE`).
+   *
+   * @example
+   * await db.sortedSet("prices").range({ min: 10, below: 20, count: 50 });
+   */
+  async range(options: RangeOptions = {}): Promise<{ item: string; score: number }[]> {
+    const [min, max] = boundsOf("range", options, ["reverse", "offset", "count"]);
+    const { reverse = false, offset = 0, count = Infinity } = options;
+    const bounds = reverse ? [max, min, "BYSCORE", "REV"] : [min, max, "BYSCORE"];
+    const page = ["LIMIT", offset, count === Infinity ? -1 : Math.max(0, count)];
+    return scoredOf(await this.read<string[]>("ZRANGE", [...bounds, ...page, "WITHSCORES"]));
+  }
+
+  /** Resolves with the number of members in a range of scores (`ZCOUNT`). */
+  async count(range: ScoreRange): Promise<number> {
+    return this.read("ZCOUNT", boundsOf("count", range));
+  }
+
+  /** Removes the members in a range of scores, and resolves with their number. */
+  async delRange(range: ScoreRange): Promise<number> {
+    return this.write("ZREMRANGEBYSCORE", boundsOf("delRange", range));
   }
 
   /** Resolves with the number of members (`ZCARD`). */
@@ -227,8 +272,7 @@ export class Stream extends CollectionHandle {
    * are trimmed so that about that many remain.
    */
   append(fields: Readonly<Record<string, CollectionItem>>, sizeMax?: number): Promise<string> {
-    const limit = sizeMax === undefined ? [] : ["MAXLEN", "~", sizeMax];
-    return this.write("XADD", [...limit, "*", ...Object.entries(fields).flat()]);
+    return this.write("XADD", appendArguments(fields, sizeMax));
   }
 
   /**
@@ -246,13 +290,20 @@ export class Stream extends CollectionHandle {
    */
   async after(id: string, options: WaitOptions & { count?: number } = {}): Promise<StreamEntry[]> {
     warnOfUnknownOptions("stream.after", options, ["count", "waitMs", "signal"]);
+    if (id === "$" && this.link.writeRetries !== undefined) {
+      const command = ["XREVRANGE", this.key, "+", "-", "COUNT", 1];
+      const last = await latestOf(this.link).call(command, RetryPolicy.idempotent, false);
+      return this.after((last as RawEntry[])[0]?.[0] ?? "0", options);
+    }
     const { count = 1000 } = options;
     const commandFor = (waitMs: number): Word[] => {
       return ["XREAD", "COUNT", count, "BLOCK", waitMs, "STREAMS", this.key, id];
     };
     // `$` is not safe to retry: after an outage, it would skip the entries added in between.
     const retry = id === "$" ? RetryPolicy.ifNotRun : RetryPolicy.idempotent;
-    const reply = (await this.wait(commandFor, options, retry)) as [[string, RawEntry[]]] | null;
+    const reply = (await runBlocking(this.link, commandFor, options, retry)) as
+      | [[string, RawEntry[]]]
+      | null;
     return reply === null ? [] : reply[0][1].map(entryOf);
   }
 
@@ -260,6 +311,12 @@ export class Stream extends CollectionHandle {
   size(): Promise<number> {
     return this.read("XLEN");
   }
+}
+
+/** Returns the arguments of `XADD` after the key. */
+export function appendArguments(fields: Readonly<HashFields>, sizeMax: number | undefined): Word[] {
+  const limit = sizeMax === undefined ? [] : ["MAXLEN", "~", sizeMax];
+  return [...limit, "*", ...Object.entries(fields).flat()];
 }
 
 function entryOf([id, fields]: RawEntry): StreamEntry {
@@ -272,9 +329,8 @@ function pairsOf(flat: readonly string[]): [string, string][] {
   return pairs;
 }
 
-function scoreText(score: number): string {
-  if (score === Infinity) return "+inf";
-  return score === -Infinity ? "-inf" : String(score);
+function scoredOf(flat: readonly string[]): { item: string; score: number }[] {
+  return pairsOf(flat).map(([item, score]) => ({ item, score: numberOf(score) }));
 }
 
 function numberOf(text: string): number {

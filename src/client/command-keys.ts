@@ -23,6 +23,15 @@ export function firstKeyOf(command: Command): Word | null {
   return countAt > 0 && Number(command[countAt]) > 0 ? (command[countAt + 1] ?? null) : null;
 }
 
+/** Classifies a command. A `script` may write, and `other` commands do not support a token. */
+export function kindOf(command: Command): "read" | "write" | "script" | "other" {
+  const name = String(command[0]).toLowerCase();
+  if (SCRIPT.test(name)) return name.endsWith("_ro") ? "read" : "script";
+  const row = rows.get(name) ?? rows.get(`${name}|${String(command[1]).toLowerCase()}`);
+  if (row === undefined) return "other";
+  return row.flags.includes("write") ? "write" : "read";
+}
+
 /** The keys that a command accesses, and whether it writes. */
 export interface CommandAccess {
   /** The keys as Latin-1 strings, or `all` for data commands without keys, such as `DBSIZE`. */

@@ -3,6 +3,8 @@ import { DbError } from "../base/errors.ts";
 import { type CacheOptions, CachingReader } from "./cache/caching-reader.ts";
 import { InvalidatingLink } from "./cache/invalidating-link.ts";
 import type { CachingDatabase, Database } from "./database.ts";
+import type { ConnectionEvent } from "./connection-events.ts";
+import type { DatabaseLink } from "./link.ts";
 import { LinkDatabase } from "./link-database.ts";
 import { RemoteLink } from "./remote-link.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
@@ -17,6 +19,14 @@ export interface ConnectOptions {
    * 10,000.
    */
   readonly retryMs?: number;
+  /**
+   * Gives writes an idempotency token and retries them for `retryMs`, so that a failover causes no
+   * `UNCERTAIN`. The cluster stores each token for 15 minutes. See docs/guides/transactions.md for
+   * the cost and the exceptions. Default: false.
+   */
+  readonly retryWrites?: boolean;
+  /** Called when the client connects to a node, loses it or fails to connect, until `close`. */
+  readonly onConnection?: (event: ConnectionEvent) => void;
   /**
    * The read mode. With `"latest"` (the default), reads are linearizable. With `"near"`, the node
    * at the first address serves reads from its local data without contacting the leader. Such a
@@ -93,6 +103,8 @@ export async function connect(
   warnOfUnknownOptions("connect", options, [
     "connectTimeoutMs",
     "retryMs",
+    "retryWrites",
+    "onConnection",
     "read",
     "maxAgeMs",
     "tls",
@@ -103,16 +115,23 @@ export async function connect(
   const { cache } = options;
   if (cache !== undefined) warnOfUnknownOptions("cache", cache, ["bytes", "maxAgeMs"]);
   const reads = cache === undefined ? null : new CachingReader(link, target, options, cache);
+  let outer: DatabaseLink = link;
   try {
     await link.open();
+    if (options.retryWrites === true) {
+      const { RetryingLink } = await import("./retrying-link.ts");
+      const retrying = new RetryingLink(link, link.retryMs);
+      await retrying.requirePermission();
+      outer = retrying;
+    }
     await reads?.open();
   } catch (error) {
     reads?.close();
     await link.close();
     throw error;
   }
-  if (reads === null) return new LinkDatabase(link);
-  return Object.assign(new LinkDatabase(new InvalidatingLink(link, reads)), { cached: reads });
+  if (reads === null) return new LinkDatabase(outer);
+  return Object.assign(new LinkDatabase(new InvalidatingLink(outer, reads)), { cached: reads });
 }
 
 /** Parses the URL of {@link connect}. @throws DbError `BAD_URL`. */

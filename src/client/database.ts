@@ -2,7 +2,15 @@
 import type { DbError } from "../base/errors.ts";
 import type { Changes, ChangesOptions } from "./changefeed/changes.ts";
 import type { CachedReads } from "./cache/caching-reader.ts";
-import type { HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
+import type {
+  HashFields,
+  HashMap,
+  HashShape,
+  List,
+  Members,
+  SortedSet,
+  Stream,
+} from "./collections.ts";
 import type { JsonDocument } from "./json.ts";
 import type { Command } from "./link.ts";
 import type { Lock, LockOptions } from "./lock.ts";
@@ -111,6 +119,13 @@ export interface Database extends AsyncDisposable {
   /** Sets several keys atomically. */
   mset(values: Readonly<Record<string, string | number | Uint8Array>>): Promise<void>;
 
+  /**
+   * Returns a handle for a hash with the fields of `T`, which is not validated at run time.
+   *
+   * @example
+   * await db.hash<{ plan: "free" | "pro"; visits: number }>("user:7").incr("visits");
+   */
+  hash<T extends HashShape<T> = HashFields>(key: string): HashMap<T>;
   /** Returns a handle for the hash at a key. This sends no command. */
   hash(key: string): HashMap;
   /** Returns a handle for the list at a key. This sends no command. */
@@ -128,8 +143,8 @@ export interface Database extends AsyncDisposable {
    * delivered again. See docs/guides/queues.md.
    *
    * @example
-   * const mail = db.queue<{ to: string }>("mail", { tries: 3 });
-   * await mail.add({ to: "ann" }, { delay: 60_000 });
+   * const mail = db.queue<{ to: string }>("mail", { attempts: 3 });
+   * await mail.add({ to: "ann" }, { delayMs: 60_000 });
    * for await (const job of mail.work()) await send(job.data);
    * @throws DbError `BAD_CALL` if the name contains braces, or if an option is out of range.
    */

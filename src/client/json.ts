@@ -1,8 +1,17 @@
 // The library's handle for a JSON document. It is bound to one key, and typed at compile time only.
-import { DbError } from "../base/errors.ts";
-import { type DatabaseLink, latestOf, RetryPolicy } from "./link.ts";
-import type { ReplyOrError, Word } from "../resp/values.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
+import { type ReplyOrError, valueOrThrow, type Word } from "../resp/values.ts";
+import type { AtomicBatches } from "./atomic-batches.ts";
+import {
+  isObjectAt,
+  type JsonPathSegment,
+  type JsonSetOptions,
+  jsonSetCommands,
+  pathOf,
+  resolvePath,
+  segmentOf,
+  textOf,
+} from "./json-commands.ts";
+import { type Command, type CommandSender, latestOf, RetryPolicy } from "./link.ts";
 
 /** A JSON merge patch for `T`. Omitted members stay unchanged, and null removes a member. */
 export type JsonPatch<T> = T extends readonly unknown[]
@@ -11,11 +20,12 @@ export type JsonPatch<T> = T extends readonly unknown[]
     ? { readonly [Name in keyof T]?: JsonPatch<T[Name]> | null }
     : T;
 
-/** A member name, or a number, which is an index in an array and a member name in an object. */
-type JsonPathSegment = string | number;
-
 /** The element type of the array `T`. */
-type ElementOf<T> = unknown extends T ? unknown : T extends readonly (infer One)[] ? One : never;
+export type ElementOf<T> = unknown extends T
+  ? unknown
+  : T extends readonly (infer One)[]
+    ? One
+    : never;
 
 /**
  * A handle for a JSON document, or for one path in it. Create it with `Database.json`. Values are
@@ -32,11 +42,18 @@ export class JsonDocument<T = unknown> {
   readonly key: string;
   /** The JSONPath of this handle. It is `$` for the whole document. */
   readonly path: string;
-  readonly #link: DatabaseLink;
+  readonly #link: CommandSender;
+  readonly #atomic: AtomicBatches;
   readonly #steps: readonly JsonPathSegment[];
 
-  constructor(link: DatabaseLink, key: string, steps: readonly JsonPathSegment[] = []) {
+  constructor(
+    link: CommandSender,
+    atomic: AtomicBatches,
+    key: string,
+    steps: readonly JsonPathSegment[] = [],
+  ) {
     this.#link = link;
+    this.#atomic = atomic;
     this.key = key;
     this.#steps = steps;
     this.path = pathOf(steps);
@@ -51,8 +68,7 @@ export class JsonDocument<T = unknown> {
   /** Returns a handle for an object member or array element of an untyped document. */
   at(name: unknown extends T ? string | number : never): JsonDocument;
   at(name: string | number): JsonDocument {
-    const step = Number.isSafeInteger(name) ? name : String(name);
-    return new JsonDocument(this.#link, this.key, [...this.#steps, step]);
+    return new JsonDocument(this.#link, this.#atomic, this.key, [...this.#steps, segmentOf(name)]);
   }
 
   /** Resolves with the value at this path, or with undefined if there is none. */
@@ -66,23 +82,26 @@ export class JsonDocument<T = unknown> {
    */
   async select<Found = unknown>(steps: string): Promise<Found[]> {
     const text = await this.#atValue(this.#link, (path) =>
-      this.#read(this.#link, "JSON.GET", path + steps),
+      this.#link.call(["JSON.GET", this.key, path + steps], RetryPolicy.idempotent, false),
     );
     return text === null ? [] : (JSON.parse(text as string) as Found[]);
   }
 
   /**
    * Sets the value at this path. Resolves with false if the parent object does not exist, or if the
-   * condition `only` is not met.
+   * condition in `options` is not met.
+   *
+   * @example
+   * await db.json("cart:7").set({ items: [] }, { ttlMs: 3_600_000 });
    */
-  async set(value: T, only?: "ifAbsent" | "ifPresent"): Promise<boolean> {
-    const condition = only === undefined ? [] : conditionOf(only);
-    return (await this.#put("JSON.SET", [textOf(value), ...condition])) !== null;
+  async set(value: T, options?: JsonSetOptions | "ifAbsent" | "ifPresent"): Promise<boolean> {
+    return (await this.#put(jsonSetCommands(this.key, textOf(value), options))) !== null;
   }
 
   /** Applies a merge patch at this path (`JSON.MERGE`). Resolves with whether it was applied. */
   async merge(patch: JsonPatch<T>): Promise<boolean> {
-    return (await this.#put("JSON.MERGE", [textOf(patch)])) !== null;
+    const text = textOf(patch);
+    return (await this.#put((path) => [["JSON.MERGE", this.key, path, text]])) !== null;
   }
 
   /**
@@ -118,10 +137,6 @@ export class JsonDocument<T = unknown> {
     return text === null ? undefined : (JSON.parse(text) as ElementOf<T>);
   }
 
-  #read(link: DatabaseLink, name: string, path: string): Promise<ReplyOrError> {
-    return link.call([name, this.key, path], RetryPolicy.idempotent, false);
-  }
-
   /** Runs a command that changes an existing value. */
   #write(name: string, args: readonly Word[]): Promise<ReplyOrError> {
     return this.#atValue(latestOf(this.#link), (path) =>
@@ -129,15 +144,17 @@ export class JsonDocument<T = unknown> {
     );
   }
 
-  /** Runs a command that may create the value. */
-  async #put(name: string, args: readonly Word[]): Promise<ReplyOrError> {
+  /** Runs commands that may create the value. */
+  async #put(commandsFor: (path: string) => Command[]): Promise<ReplyOrError> {
     const path = this.#hasNumbers ? await this.#resolvedPath(latestOf(this.#link)) : this.path;
-    return this.#link.call([name, this.key, path, ...args], RetryPolicy.ifNotRun, false);
+    const commands = commandsFor(path);
+    if (commands.length === 1) return this.#link.call(commands[0]!, RetryPolicy.ifNotRun, false);
+    return (await this.#atomic.run(commands, { rollsBack: true })).map(valueOrThrow)[0]!;
   }
 
   /** Treats numbers as indexes first, so that an array element costs only one round trip. */
   async #atValue(
-    link: DatabaseLink,
+    link: CommandSender,
     run: (path: string) => Promise<ReplyOrError>,
   ): Promise<ReplyOrError> {
     const reply = await run(this.path);
@@ -150,55 +167,12 @@ export class JsonDocument<T = unknown> {
     return this.#steps.some((step) => typeof step === "number");
   }
 
-  /** Returns the path with each number that applies to an object turned into a member name. */
-  async #resolvedPath(link: DatabaseLink): Promise<string> {
-    const steps: JsonPathSegment[] = [];
-    for (const step of this.#steps) {
-      const isName = typeof step === "string" || (await this.#isObject(link, pathOf(steps)));
-      steps.push(isName ? String(step) : step);
-    }
-    return pathOf(steps);
+  #resolvedPath(link: CommandSender): Promise<string> {
+    return resolvePath(this.#steps, (steps) => isObjectAt(link, this.key, steps));
   }
-
-  async #isObject(link: DatabaseLink, path: string): Promise<boolean> {
-    try {
-      return [await this.#read(link, "JSON.TYPE", path)].flat(2)[0] === "object";
-    } catch (error) {
-      // A user who may only write the key can still write array elements.
-      if (error instanceof DbError && error.code === "NOPERM") return false;
-      throw error;
-    }
-  }
-}
-
-/** JavaScript programs also pass the Redis spellings, or an object as for `Database.set`. */
-function conditionOf(only: string | Readonly<Record<string, unknown>>): Word[] {
-  const options: Record<string, unknown> =
-    typeof only === "string" ? { [only]: true } : { ...only };
-  for (const [name, value] of Object.entries(options)) {
-    if (!/^[nx]x$/i.test(name)) continue;
-    options[name] = undefined;
-    options[name.toUpperCase()] ||= Boolean(value);
-  }
-  warnOfUnknownOptions("json.set", options, ["ifAbsent", "ifPresent", "NX", "XX"]);
-  if (options["ifAbsent"] === true || options["NX"] === true) return ["NX"];
-  // A mistyped condition must not make the write unconditional.
-  const isConditional = typeof only === "string" || options["ifPresent"] === true;
-  return isConditional || options["XX"] === true ? ["XX"] : [];
-}
-
-function pathOf(steps: readonly JsonPathSegment[]): string {
-  return `$${steps.map((step) => `[${JSON.stringify(step)}]`).join("")}`;
 }
 
 /** Whether a JSON command replied that its path selects nothing. */
 function isNoMatch(reply: ReplyOrError): boolean {
   return reply === 0 || reply === "[]" || (Array.isArray(reply) && reply.length === 0);
-}
-
-function textOf(value: unknown): string {
-  const text = JSON.stringify(value) as string | undefined;
-  if (text === undefined)
-    throw new TypeError(`JSON cannot represent a value of type ${typeof value}: use null instead`);
-  return text;
 }

@@ -6,18 +6,28 @@ import { warnOnce } from "../platform/system/process-warning.ts";
 
 /** The names that other libraries use for an option, in lowercase, with the candidates here. */
 const SYNONYMS: ReadonlyMap<string, readonly string[]> = new Map([
-  ["attempts", ["tries"]],
   ["block", ["waitMs"]],
   ["count", ["batch"]],
   ["duration", ["perMs", "ttlMs"]],
   ["expire", ["ttlMs"]],
   ["expiresin", ["ttlMs"]],
   ["limit", ["count"]],
-  ["maxmemory", ["memoryMax"]],
+  ["maxmemory", ["maxMemory"]],
   ["pattern", ["match"]],
-  ["retries", ["tries", "attempts", "retry", "retryMs"]],
+  ["retries", ["attempts", "retry", "retryMs"]],
   ["timeout", ["waitMs", "connectTimeoutMs"]],
   ["tries", ["attempts"]],
+]);
+
+/** Former names, which are accepted but never suggested. */
+const FORMER_NAMES: ReadonlySet<string> = new Set([
+  "backoffMsMax",
+  "bufferBytesMax",
+  "delay",
+  "logKeep",
+  "maxMemoryBytes",
+  "memoryMax",
+  "tries",
 ]);
 
 /** Returns a sentence of advice about an unknown option, or "" if there is none. */
@@ -64,9 +74,10 @@ function unknownNames(options: unknown, known: readonly string[]): (string | nul
 function describe(
   call: string,
   name: string | null,
-  known: readonly string[],
+  accepted: readonly string[],
   adviceFor?: OptionAdvice,
 ): string {
+  const known = accepted.filter((each) => !FORMER_NAMES.has(each));
   const all = known.length === 0 ? "" : ` Its options are ${known.join(", ")}.`;
   if (name === null) return `The options argument of ${call} is not an object.${all}`;
   const synonym = SYNONYMS.get(name.toLowerCase())?.find((each) => known.includes(each));

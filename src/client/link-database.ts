@@ -3,7 +3,7 @@
 import { DbError } from "../base/errors.ts";
 import { AtomicBatches } from "./atomic-batches.ts";
 import { Changes, type ChangesOptions, type OpenFeeds } from "./changefeed/changes.ts";
-import { HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
+import { type HashFields, HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
 import { JsonDocument } from "./json.ts";
 import type { BatchOptions, Database } from "./database.ts";
 import { type Command, type DatabaseLink, withChannelName, RetryPolicy, latestOf } from "./link.ts";
@@ -126,7 +126,7 @@ export class LinkDatabase implements Database {
     if (args.length > 0) await this.#write(["MSET", ...args]);
   }
 
-  hash(key: string): HashMap {
+  hash<T = HashFields>(key: string): HashMap<T> {
     return new HashMap(this.link, key);
   }
 
@@ -147,7 +147,7 @@ export class LinkDatabase implements Database {
   }
 
   json<T = unknown>(key: string): JsonDocument<T> {
-    return new JsonDocument(this.link, key);
+    return new JsonDocument(this.link, this.#atomic, key);
   }
 
   queue<T>(name: string, options: QueueOptions = NO_OPTIONS): Queue<T> {
@@ -191,7 +191,7 @@ export class LinkDatabase implements Database {
     run: (tx: Transaction) => Promise<T>,
     options: TransactionOptions = NO_OPTIONS,
   ): Promise<T> {
-    return transact(this.link, run, options);
+    return transact(this.link, this.#atomic, run, options);
   }
 
   scan(options: ScanOptions = NO_OPTIONS): AsyncGenerator<string, void, undefined> {

@@ -1,6 +1,7 @@
 // The transport on which the whole library is built. A link carries commands either to a node in
 // this process or over sockets to a cluster.
 import { DbError } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import type { Message } from "./message.ts";
@@ -43,6 +44,17 @@ export function isConnectionLost(error: unknown): boolean {
   return error instanceof DbError && (error.code === "UNCERTAIN" || error.code === "UNREACHABLE");
 }
 
+/**
+ * Returns a check of whether a token that is first sent now may have expired. It reads both clocks,
+ * because the monotonic one stops while the host is suspended.
+ */
+export function tokenExpiryCheck(clock: Clock): () => boolean {
+  const monotonicMs = clock.monotonicMs();
+  const wallMs = clock.wallMs();
+  return () =>
+    Math.max(clock.monotonicMs() - monotonicMs, clock.wallMs() - wallMs) > limits.tokenRetryMsMax;
+}
+
 /** A dedicated connection, for commands that depend on connection state or that block. */
 export interface LinkSession {
   /** Sends commands as one pipeline. Resolves with all replies, with errors in place of replies. */
@@ -62,6 +74,18 @@ export interface LinkSubscription {
   close(): void;
 }
 
+/** The state of `retryWrites`, for the calls that use a session and so must retry by themselves. */
+export interface WriteRetries {
+  readonly retryMs: number;
+  /** Whether a transaction with these commands gets an idempotency token now. */
+  covers(commands: readonly Command[]): boolean;
+  /** Reports that a write was rejected with a token, and then accepted without one. */
+  pauseTokens(): void;
+}
+
+/** The part of a link that sends single commands. */
+export type CommandSender = Pick<DatabaseLink, "call" | "latest">;
+
 export interface DatabaseLink {
   /** The scheduler's timers do not keep the process alive. */
   readonly scheduler: Scheduler;
@@ -69,6 +93,8 @@ export interface DatabaseLink {
   readonly random: Random;
   /** If this link's reads can be stale, a link whose reads are not. Use {@link latestOf}. */
   readonly latest?: DatabaseLink | undefined;
+  /** Present if the link gives writes an idempotency token, and retries them. */
+  readonly writeRetries?: WriteRetries | undefined;
   /**
    * Resolves with the reply.
    * @throws DbError for an error reply, `UNCERTAIN`, `UNREACHABLE` or `CLOSED`.
@@ -99,7 +125,7 @@ export interface DatabaseLink {
 }
 
 /** Returns a link with linearizable reads, for those reads that decide what the library writes. */
-export function latestOf(link: DatabaseLink): DatabaseLink {
+export function latestOf<Link extends CommandSender>(link: Link): Link | DatabaseLink {
   return link.latest ?? link;
 }
 

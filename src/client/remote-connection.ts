@@ -57,6 +57,8 @@ export class RemoteConnection {
   readonly address: HostPort;
   /** Resolves when the connection has closed. */
   readonly ended: Promise<void>;
+  /** Whether the connection was closed because its node failed a liveness check. */
+  isUnresponsive = false;
   readonly #client: RespClient;
   readonly #isAlive: () => Promise<boolean>;
   /** The number of `send` calls that are waiting for replies. */
@@ -181,6 +183,7 @@ export class RemoteConnection {
     // A reply arrived during the probe.
     if (timer !== this.#livenessTimer) return;
     if (!isAlive) {
+      this.isUnresponsive = true;
       this.close();
       return;
     }

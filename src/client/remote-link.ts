@@ -17,7 +17,9 @@ import {
   type LinkSession,
   type LinkSubscription,
   RetryPolicy,
+  tokenExpiryCheck,
 } from "./link.ts";
+import { ConnectionEvents } from "./connection-events.ts";
 import { SessionPool } from "./session-pool.ts";
 import { SubscriberConnections } from "./subscriber-connections.ts";
 import type { Message } from "./message.ts";
@@ -49,12 +51,19 @@ const AVOID_FULL_NODE_MS = 5_000;
  * an earlier attempt ran.
  */
 const PRE_TOKEN_CHECK_CODES: ReadonlySet<string> = new Set([
+  "BUSY",
   "MISCONF",
   "NOAUTH",
   "NOPERM",
+  "NOREPLICAS",
+  "NOSCRIPT",
   "OOM",
+  "READONLY",
   "TOO_LARGE",
 ]);
+
+const TOKEN_MAY_HAVE_EXPIRED =
+  "UNCERTAIN the write may or may not have been applied, and its idempotency token may have expired";
 
 export class RemoteLink implements DatabaseLink {
   readonly scheduler: Scheduler = nodeScheduler;
@@ -65,6 +74,7 @@ export class RemoteLink implements DatabaseLink {
   readonly pause: DatabaseLink["pause"] = pause;
   /** It connects when it is first used. */
   readonly latest: RemoteLink | undefined;
+  readonly retryMs: number;
   readonly #target: ConnectionTarget;
   readonly #options: ConnectOptions;
   readonly #idle = new SessionPool<RemoteConnection>(
@@ -88,16 +98,21 @@ export class RemoteLink implements DatabaseLink {
   /** Routes commands by hash slot once the cluster is sharded. */
   readonly #router: SlotRouter;
   #isClosed = false;
-  /** The reason for the last connection failure, by address. */
-  readonly #failures = new Map<string, string>();
+  readonly #events: ConnectionEvents;
   /** The time until which a node with a full disk is avoided, by address. */
   readonly #fullUntilMs = new Map<string, number>();
 
-  constructor(target: ConnectionTarget, options: ConnectOptions) {
+  constructor(
+    target: ConnectionTarget,
+    options: ConnectOptions,
+    events: ConnectionEvents = new ConnectionEvents(options.onConnection),
+  ) {
+    this.retryMs = options.retryMs ?? RETRY_MS;
+    this.#events = events;
     this.#target = target;
     this.#options = options;
     if (options.read === "near")
-      this.latest = new RemoteLink(target, { ...options, read: "latest" });
+      this.latest = new RemoteLink(target, { ...options, read: "latest" }, events);
     this.#router = new SlotRouter(
       (address) => (address === null ? this.#open() : this.#openAt(address)),
       (wire) => this.#end(wire),
@@ -230,6 +245,7 @@ export class RemoteLink implements DatabaseLink {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#events.close();
     this.#idle.clear();
     const shared = [this.#shared, ...this.#redirected.values()].map((each) =>
       this.#closeGracefully(each),
@@ -311,10 +327,10 @@ export class RemoteLink implements DatabaseLink {
     try {
       wire = await RemoteConnection.open(address, this.#target, this.#options);
     } catch (error) {
-      if (error instanceof ConnectionError) this.#failures.set(name, reasonOf(error));
+      if (error instanceof ConnectionError) this.#events.recordFailure(name, reasonOf(error));
       throw error;
     }
-    this.#failures.delete(name);
+    void this.#events.observe(name, wire);
     for (const one of this.#all) if (!one.isUsable) this.#all.delete(one);
     if (this.#isClosed) wire.close();
     this.#all.add(wire);
@@ -389,7 +405,8 @@ export class RemoteLink implements DatabaseLink {
 
   /** Calls `run` until it succeeds, is not safe to retry, or `retryMs` has elapsed. */
   async #retry<T>(retry: RetryPolicy, run: () => Promise<T>): Promise<T> {
-    const { retryMs = RETRY_MS } = this.#options;
+    const { retryMs } = this;
+    const mayHaveExpired = retry === RetryPolicy.token ? tokenExpiryCheck(this.clock) : null;
     const limitMs =
       retry === RetryPolicy.token ? Math.min(retryMs, limits.tokenRetryMsMax) : retryMs;
     let isTimedOut = false;
@@ -402,6 +419,7 @@ export class RemoteLink implements DatabaseLink {
       for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
         if (this.#isClosed)
           throw this.#errorForCaller(new DbError("CLOSED", "the database is closed"), mayHaveRun);
+        if (mayHaveRun && mayHaveExpired?.() === true) throw errorFrom(TOKEN_MAY_HAVE_EXPIRED);
         try {
           return await run();
         } catch (error) {
@@ -447,7 +465,9 @@ export class RemoteLink implements DatabaseLink {
     if (!(error instanceof ConnectionError)) return error;
     if (error.rejection !== null) return error.rejection;
     if (!error.wasSent || retry === RetryPolicy.idempotent) {
-      const reasons = [...this.#failures].map(([address, reason]) => `${address} (${reason})`);
+      const reasons = [...this.#events.failures].map(
+        ([address, reason]) => `${address} (${reason})`,
+      );
       const text = ["no node can be reached", ...reasons.slice(0, 1)].join(": ");
       return new DbError("UNREACHABLE", [text, ...reasons.slice(1)].join(", "), {}, error.cause);
     }

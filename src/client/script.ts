@@ -78,6 +78,7 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
     ...scriptArgsOf(input),
   ];
   const run = async (input: NamedScriptValues): Promise<Result> => {
+    if (link.writeRetries !== undefined && !readOnly) return send(command(input), retry);
     const scriptArgs = scriptArgsOf(input);
     let reply: ReplyOrError;
     try {

@@ -28,6 +28,8 @@ export interface SubscribeOptions {
    * The maximum size of buffered messages in bytes. If the application reads too slowly, the oldest
    * messages are dropped. Default: 32 MiB.
    */
+  readonly maxBufferBytes?: number;
+  /** @deprecated Use {@link SubscribeOptions.maxBufferBytes}. */
   readonly bufferBytesMax?: number;
 }
 
@@ -59,11 +61,18 @@ export class Subscription implements AsyncIterableIterator<Message, undefined>, 
     options: SubscribeOptions,
     open: Set<Subscription>,
   ) {
-    warnOfUnknownOptions("db.subscribe", options, ["signal", "onGap", "bufferBytesMax"]);
+    warnOfUnknownOptions("db.subscribe", options, [
+      "signal",
+      "onGap",
+      "maxBufferBytes",
+      "bufferBytesMax",
+    ]);
     const names = namesOf(channels);
     this.#link = link;
     this.#options = options;
-    this.#queue = new MessageQueue(options.bufferBytesMax ?? BUFFER_BYTES_MAX);
+    this.#queue = new MessageQueue(
+      options.bufferBytesMax ?? options.maxBufferBytes ?? BUFFER_BYTES_MAX,
+    );
     this.#open = open;
     open.add(this);
     this.ready = new Promise((resolve, reject) => {

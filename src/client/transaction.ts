@@ -1,6 +1,6 @@
 // Optimistic transactions: reads WATCH their keys, writes are buffered until the commit, and the
 // whole transaction is retried if a watched key has changed.
-import { DbError } from "../base/errors.ts";
+import { codeOf, DbError } from "../base/errors.ts";
 import type { Random } from "../platform/random.ts";
 import {
   type Command,
@@ -9,6 +9,7 @@ import {
   type DatabaseLink,
   type LinkSession,
   RetryPolicy,
+  tokenExpiryCheck,
 } from "./link.ts";
 import { type SetArguments, setCommand } from "./set-command.ts";
 import {
@@ -18,6 +19,25 @@ import {
   valueOrThrow,
   type Word,
 } from "../resp/values.ts";
+import type { AtomicBatches } from "./atomic-batches.ts";
+import type { HashFields, HashShape } from "./collections.ts";
+import type { QueueOptions } from "./queue/queue.ts";
+import {
+  hashIn,
+  listIn,
+  membersIn,
+  queueIn,
+  sortedSetIn,
+  streamIn,
+  type TransactionHash,
+  type TransactionList,
+  type TransactionMembers,
+  type TransactionQueue,
+  type TransactionScope,
+  type TransactionSortedSet,
+  type TransactionStream,
+} from "./transaction-handles.ts";
+import { type BufferedJson, TransactionJson } from "./transaction-json.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
 
 /** Options of `Database.transaction`. */
@@ -27,12 +47,21 @@ export interface TransactionOptions {
   /**
    * Commits with an idempotency token. If a node or the network fails during the commit, the
    * library can then look up the outcome instead of failing with `UNCERTAIN`. The cluster stores a
-   * few hundred bytes per transaction for 15 minutes. Default: false.
+   * few hundred bytes per transaction for 15 minutes. Default: the `retryWrites` of `connect`.
    */
   readonly once?: boolean;
   /** Cancels the transaction before it commits. The call then rejects with the signal's reason. */
   readonly signal?: AbortSignal;
 }
+
+/** How the writes of a transaction run and reply. */
+export interface CommitMode {
+  /** Whether a failed write rolls back the others and is thrown, if the cluster supports that. */
+  readonly rollsBack?: boolean;
+  readonly asBytes?: boolean;
+}
+
+type CommitSteps = Map<unknown, () => Promise<void>>;
 
 const ATTEMPTS = 32;
 /**
@@ -48,6 +77,9 @@ const OUTAGE_MS_MAX = 10_000;
  * `MULTI ATOMIC`. The commit then uses a plain MULTI, without rollback.
  */
 const NO_ROLLBACK_CODES: ReadonlySet<string> = new Set(["ERR", "TRYAGAIN"]);
+/** The errors of an EXEC that did not run, which can mean that there is no memory for its token. */
+const NO_TOKEN_CODES: ReadonlySet<unknown> = new Set(["EXECABORT", "OOM"]);
+const discardErrors = new WeakSet<DbError>();
 
 /**
  * The handle that `Database.transaction` passes to its callback. Reads run immediately and watch
@@ -55,12 +87,21 @@ const NO_ROLLBACK_CODES: ReadonlySet<string> = new Set(["ERR", "TRYAGAIN"]);
  */
 export class Transaction {
   readonly #session: LinkSession;
+  readonly #scope: TransactionScope;
+  readonly #bufferedJson: BufferedJson[] = [];
   /** The writes that are buffered for the commit. */
   readonly writes: Command[] = [];
   /** The error of the last failed read. If it is set, the transaction does not commit. */
   failure: Error | null = null;
 
-  constructor(session: LinkSession) {
+  constructor(link: DatabaseLink, atomic: AtomicBatches, session: LinkSession, steps: CommitSteps) {
+    this.#scope = {
+      link,
+      atomic,
+      reader: { call: (command, _retry, asBytes) => this.#read([command[1]!], command, asBytes) },
+      write: (command) => void this.writes.push(command),
+      beforeCommit: (id, step) => void steps.set(id, step),
+    };
     this.#session = session;
   }
 
@@ -72,6 +113,28 @@ export class Transaction {
     return (await this.read([key], "GET", key)) as string | null;
   }
 
+  /** Like {@link get}, but resolves with the value as bytes. */
+  async getBytes(key: string): Promise<Buffer | null> {
+    return (await this.#read([key], ["GET", key], true)) as Buffer | null;
+  }
+
+  /** Reads and watches several keys. The result has null for each key without a string value. */
+  async mget(keys: readonly string[]): Promise<(string | null)[]> {
+    return keys.length === 0 ? [] : ((await this.read(keys, "MGET", ...keys)) as (string | null)[]);
+  }
+
+  /** Watches keys, and resolves with the number of them that exist. */
+  async exists(...keys: readonly string[]): Promise<number> {
+    return keys.length === 0 ? 0 : ((await this.read(keys, "EXISTS", ...keys)) as number);
+  }
+
+  /** Watches a key, and resolves with its TTL as `Database.ttl` does. */
+  async ttl(key: string): Promise<number | null> {
+    const ms = (await this.read([key], "PTTL", key)) as number;
+    if (ms === -2) return null;
+    return ms === -1 ? Infinity : ms;
+  }
+
   /**
    * Runs any read command, and resolves with its reply. The transaction is retried if one of `keys`
    * changes before the commit.
@@ -80,10 +143,14 @@ export class Transaction {
    * const all = await tx.read(["user:7"], "HGETALL", "user:7");
    */
   async read(keys: readonly string[], ...words: readonly Word[]): Promise<Reply> {
+    return (await this.#read(keys, words, false)) as Reply;
+  }
+
+  async #read(keys: readonly Word[], words: Command, asBytes: boolean): Promise<ReplyOrError> {
     try {
-      const [watched, reply] = await this.#session.callAll([["WATCH", ...keys], words], false);
+      const [watched, reply] = await this.#session.callAll([["WATCH", ...keys], words], asBytes);
       valueOrThrow(watched!);
-      return valueOrThrow(reply!) as Reply;
+      return valueOrThrow(reply!);
     } catch (error) {
       this.failure = error as Error;
       throw error;
@@ -100,6 +167,63 @@ export class Transaction {
     this.writes.push(["DEL", ...keys]);
   }
 
+  /** Buffers an `INCRBY` for the commit. */
+  incr(key: string, by = 1): void {
+    this.writes.push(["INCRBY", key, by]);
+  }
+
+  /** Buffers a new TTL in milliseconds for the commit. `Infinity` removes the TTL. */
+  expire(key: string, ttlMs: number): void {
+    this.writes.push(ttlMs === Infinity ? ["PERSIST", key] : ["PEXPIRE", key, Math.ceil(ttlMs)]);
+  }
+
+  /** Buffers an `MSET` for the commit. */
+  mset(values: Readonly<Record<string, string | number | Uint8Array>>): void {
+    const args = Object.entries(values).flat();
+    if (args.length > 0) this.writes.push(["MSET", ...args]);
+  }
+
+  /** Returns a handle for the hash at a key. */
+  hash<T extends HashShape<T> = HashFields>(key: string): TransactionHash<T> {
+    return hashIn(this.#scope, key);
+  }
+
+  /** Returns a handle for the list at a key. */
+  list(key: string): TransactionList {
+    return listIn(this.#scope, key);
+  }
+
+  /** Returns a handle for the set at a key. */
+  members(key: string): TransactionMembers {
+    return membersIn(this.#scope, key);
+  }
+
+  /** Returns a handle for the sorted set at a key. */
+  sortedSet(key: string): TransactionSortedSet {
+    return sortedSetIn(this.#scope, key);
+  }
+
+  /** Returns a handle for the stream at a key. */
+  stream(key: string): TransactionStream {
+    return streamIn(this.#scope, key);
+  }
+
+  /** Returns a handle for the JSON document at a key. */
+  json<T = unknown>(key: string): TransactionJson<T> {
+    return new TransactionJson(this.#scope, this.#bufferedJson, key);
+  }
+
+  /**
+   * Returns a handle that adds jobs to a queue. Of the options, only `prefix` has an effect.
+   *
+   * @example
+   * tx.json<Order>("order:7").set(order);
+   * tx.queue<{ id: number }>("shipping").add({ id: 7 });
+   */
+  queue<T = unknown>(name: string, options: QueueOptions = {}): TransactionQueue<T> {
+    return queueIn(this.#scope, name, options);
+  }
+
   /** Buffers any write command for the commit. */
   write(...words: readonly Word[]): void {
     this.writes.push(words);
@@ -109,11 +233,12 @@ export class Transaction {
 /** See `Database.transaction`. */
 export async function transact<T>(
   link: DatabaseLink,
+  atomic: AtomicBatches,
   run: (tx: Transaction) => Promise<T>,
   options: TransactionOptions,
 ): Promise<T> {
   warnOfUnknownOptions("db.transaction", options, ["attempts", "once", "signal"]);
-  const { result, replies } = await runWithReplies(link, run, options, true);
+  const { result, replies } = await runWithReplies(link, atomic, run, options, { rollsBack: true });
   // The replies contain errors only if the cluster does not support rollback.
   for (const reply of replies) valueOrThrow(reply);
   return result;
@@ -125,32 +250,36 @@ interface TransactionResult<T> {
   readonly replies: readonly ReplyOrError[];
 }
 
-/**
- * Like {@link transact}, but also returns the replies to the writes.
- *
- * @param rollsBack Whether a failed write rolls back the others, if the cluster supports that.
- */
+/** Like {@link transact}, but also returns the replies to the writes. */
 export async function runWithReplies<T>(
   link: DatabaseLink,
+  atomic: AtomicBatches,
   run: (tx: Transaction) => Promise<T>,
-  { attempts = ATTEMPTS, once = false, signal }: TransactionOptions,
-  rollsBack = false,
+  { attempts = ATTEMPTS, once, signal }: TransactionOptions,
+  mode: CommitMode,
 ): Promise<TransactionResult<T>> {
-  const endMs = link.clock.monotonicMs() + OUTAGE_MS_MAX;
+  const retries = link.writeRetries;
+  const endMs = link.clock.monotonicMs() + (retries?.retryMs ?? OUTAGE_MS_MAX);
+  let wasTokenRejected = false;
   let conflicts = 0;
   while (conflicts < attempts) {
     signal?.throwIfAborted();
     const session = await link.session();
-    const tx = new Transaction(session);
+    const steps: CommitSteps = new Map();
+    const tx = new Transaction(link, atomic, session, steps);
+    let hasToken = false;
     let isCommitting = false;
     try {
       const result = await run(tx);
+      if (steps.size > 0) await prepare(tx, steps);
       signal?.throwIfAborted();
       // Do not commit after a failed read, even if `run` caught the error and continued.
       if (tx.failure !== null) throw tx.failure;
       isCommitting = true;
-      const replies = await commitWrites(link, session, tx.writes, once, rollsBack);
+      hasToken = once ?? (!wasTokenRejected && retries?.covers(tx.writes) === true);
+      const replies = await commitWrites(link, session, tx.writes, hasToken, mode);
       session.release();
+      if (wasTokenRejected) retries?.pauseTokens();
       if (replies !== null) return { result, replies };
       conflicts++;
       // Add jitter, so that the conflicting transactions do not collide again.
@@ -158,6 +287,10 @@ export async function runWithReplies<T>(
       await link.pause(pauseMs * (0.5 + link.random.uint32() / 2 ** 32));
     } catch (error) {
       session.destroy();
+      if (hasToken && once === undefined && NO_TOKEN_CODES.has(codeOf(error))) {
+        wasTokenRejected = true;
+        continue;
+      }
       if (!mayRestart(error, tx, isCommitting) || link.clock.monotonicMs() >= endMs) throw error;
       await link.pause(OUTAGE_PAUSE_MS);
     }
@@ -168,6 +301,15 @@ export async function runWithReplies<T>(
       "later, or increase attempts",
     { attempts },
   );
+}
+
+/** Runs the steps that the buffered writes need. A failed step counts as a failed read. */
+async function prepare(tx: Transaction, steps: CommitSteps): Promise<void> {
+  try {
+    for (const step of steps.values()) if (tx.failure === null) await step();
+  } catch (error) {
+    tx.failure = error as Error;
+  }
 }
 
 /** Whether a transaction failed because of an outage, and has certainly written nothing. */
@@ -186,19 +328,23 @@ async function commitWrites(
   session: LinkSession,
   writes: readonly Command[],
   once: boolean,
-  rollsBack: boolean,
+  { rollsBack = false, asBytes = false }: CommitMode,
 ): Promise<readonly ReplyOrError[] | null> {
   if (writes.length === 0) {
     await session.callAll([["UNWATCH"]], false);
     return [];
   }
   const token = once ? `transaction ${randomToken(link.random)}` : null;
+  const mayHaveExpired = tokenExpiryCheck(link.clock);
   try {
-    return await commit(session, writes, token, rollsBack);
+    return await commit(session, writes, token, rollsBack, asBytes);
   } catch (error) {
     const mayHaveRun = error instanceof DbError && error.code === "UNCERTAIN";
     if (token === null || !mayHaveRun) throw error;
-    return outcomeOf(link, token);
+    const replies = await outcomeOf(link, token, asBytes);
+    // An expired token looks like one that was never used.
+    if (replies === null && mayHaveExpired()) throw error;
+    return replies;
   }
 }
 
@@ -217,10 +363,11 @@ export function randomToken(random: Random): string {
 async function outcomeOf(
   link: DatabaseLink,
   token: string,
+  asBytes: boolean,
 ): Promise<readonly ReplyOrError[] | null> {
   try {
     const probe = [["MULTI"], execOf(token)];
-    const replies = resultOf(await link.callAll(probe, false, RetryPolicy.token));
+    const replies = resultOf(await link.callAll(probe, asBytes, RetryPolicy.token));
     return replies?.length === 0 ? null : replies;
   } catch (error) {
     throw errorFrom(
@@ -243,13 +390,14 @@ export async function commit(
   commands: readonly Command[],
   token: string | null = null,
   rollsBack = false,
+  asBytes = false,
 ): Promise<readonly ReplyOrError[] | null> {
   let begun = await begin(session, rollsBack ? ["MULTI", "ATOMIC"] : ["MULTI"]);
   if (rollsBack && begun instanceof DbError && NO_ROLLBACK_CODES.has(begun.code)) {
     begun = await begin(session, ["MULTI"]);
   }
-  valueOrThrow(begun);
-  return resultOf(await session.callAll([...commands, execOf(token)], false));
+  throwIfDiscarded(begun);
+  return resultOf(await session.callAll([...commands, execOf(token)], asBytes));
 }
 
 /** MULTI is not pipelined, because if it were rejected, the commands would run individually. */
@@ -268,13 +416,23 @@ async function begin(session: Pick<LinkSession, "callAll">, multi: Command): Pro
   }
 }
 
+/** Whether an error is the rejection of MULTI or of a queued command, so that nothing has run. */
+export function wasDiscarded(error: unknown): boolean {
+  return error instanceof DbError && discardErrors.has(error);
+}
+
+function throwIfDiscarded(reply: ReplyOrError): void {
+  if (!(reply instanceof DbError)) return;
+  discardErrors.add(reply);
+  throw reply;
+}
+
 function execOf(token: string | null): Command {
   return token === null ? ["EXEC"] : ["KV.ONCE", token, "EXEC"];
 }
 
 function resultOf(replies: readonly ReplyOrError[]): readonly ReplyOrError[] | null {
   // The error of a rejected command is more specific than that of EXEC.
-  const rejected = replies.slice(0, -1).find((reply) => reply instanceof DbError);
-  if (rejected !== undefined) valueOrThrow(rejected);
+  replies.slice(0, -1).forEach(throwIfDiscarded);
   return valueOrThrow(replies.at(-1)!) as readonly ReplyOrError[] | null;
 }

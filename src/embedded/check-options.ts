@@ -32,8 +32,8 @@ const openChecks: OptionChecks<OpenOptions> = {
   compression: oneOf(...COMPRESSIONS),
   listen: typed("object", "an object, such as { port: 6379 }"),
   maxMemoryBytes: nonNegative,
-  memoryMax: (value) =>
-    bytesOf(value) === null ? 'a number of bytes, or a string such as "256mb"' : null,
+  memoryMax: memorySize,
+  maxMemory: memorySize,
   changefeedRetention: retention,
   logKeep: retention,
   waitMs: nonNegative,
@@ -65,8 +65,8 @@ export function requireOptions(options: OpenOptions): void {
 }
 
 /** Returns the memory limit in bytes from validated options, or 0 if none is set. */
-export function memoryMaxOf({ memoryMax, maxMemoryBytes = 0 }: OpenOptions): number {
-  return bytesOf(memoryMax) ?? maxMemoryBytes;
+export function memoryMaxOf({ maxMemory, memoryMax, maxMemoryBytes }: OpenOptions): number {
+  return bytesOf(memoryMax ?? maxMemoryBytes ?? maxMemory) ?? 0;
 }
 
 /** Returns null if the value is not a valid memory size. */
@@ -78,13 +78,7 @@ function bytesOf(value: unknown): number | null {
 
 function check<T extends object>(prefix: string, options: T, checks: OptionChecks<T>): void {
   const known = Object.keys(checks) as (keyof T & string)[];
-  // The deprecated name is accepted, but not suggested.
-  const suggested = known.filter((name) => name !== "logKeep");
-  warnOfUnknownOptions(
-    prefix === "" ? "open" : "listen",
-    { ...options, logKeep: undefined },
-    suggested,
-  );
+  warnOfUnknownOptions(prefix === "" ? "open" : "listen", options, known);
   for (const name of known) {
     const expected = options[name] === undefined ? null : checks[name](options[name]);
     if (expected !== null) throw new DbError("BAD_OPTION", `${prefix}${name} must be ${expected}`);
@@ -104,6 +98,10 @@ function typed(type: string, expected: string): OptionCheck {
 function setting(name: string, expected: string): OptionCheck {
   const { check: faultOf } = findParameter({ parameters }, name)!.startup!;
   return (value) => (typeof value === "string" && faultOf(value) === null ? null : expected);
+}
+
+function memorySize(value: unknown): string | null {
+  return bytesOf(value) === null ? 'a number of bytes, or a string such as "256mb"' : null;
 }
 
 function nonNegative(value: unknown): string | null {

@@ -48,8 +48,10 @@ export interface OpenOptions {
    * With the memory engine, writes that would exceed it fail with `OOM`, and 0 means no limit. With
    * the disk engine, it is the cache size, and 0 means a quarter of the host's memory.
    */
+  readonly maxMemory?: number | string;
+  /** @deprecated Use {@link OpenOptions.maxMemory}. */
   readonly memoryMax?: number | string;
-  /** The same as `memoryMax`, in bytes only. Do not pass both. */
+  /** @deprecated Use {@link OpenOptions.maxMemory}. */
   readonly maxMemoryBytes?: number;
   /**
    * The retention of the change feed (`db.changes`): a size and a duration such as `"1gb 24h"`, one

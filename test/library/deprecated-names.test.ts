@@ -20,6 +20,20 @@ test("queue.stats() and queue.figures() return the same statistics", async () =>
   expect(figures).toEqual(stats);
 });
 
+test.each([
+  ["maxMemory", "attempts", "maxBackoffMs", "delayMs"],
+  ["memoryMax", "tries", "backoffMsMax", "delay"],
+])("the options %s, %s, %s and %s apply", async (memory, attempts, backoff, delay) => {
+  await using db = await open(":memory:", { [memory]: "64mb" });
+  expect(await db.command("CONFIG", "GET", "maxmemory")).toEqual(["maxmemory", "67108864"]);
+  expect(() => db.queue("mail", { [backoff]: 1 })).toThrow(`${backoff} must be`);
+  const queue = db.queue("mail", { [attempts]: 2, backoffMs: 3_600_000 });
+  await queue.addAll([{ data: 1 }, { data: 2, [delay]: 3_600_000 }]);
+  await using _worker = queue.work((job) => job.fail("no", { [delay]: 0 }));
+  await expect.poll(() => queue.list("failed")).toMatchObject([{ data: 1, tries: 2 }]);
+  expect((await queue.stats()).delayed).toBe(1);
+});
+
 test.each(["changefeedRetention", "logKeep"])("the option %s enables the feed", async (name) => {
   await using db = await open(":memory:", { [name]: "64mb" });
   expect(await db.command("CONFIG", "GET", "log-keep")).toEqual(["log-keep", "64mb"]);
@@ -36,7 +50,7 @@ test("open() rejects both retention options together, and suggests only the new 
   const warned = once(process, "warning");
   await (await open(":memory:", { retention: "64mb" } as object)).close();
   const [{ message }] = await warned;
-  expect(message).toContain("memoryMax, changefeedRetention, waitMs");
+  expect(message).toContain("maxMemory, changefeedRetention, waitMs");
   expect(message).not.toContain("logKeep");
 });
 

@@ -19,6 +19,7 @@ const outputs: Readonly<Record<string, string>> = {
     "ann leads: true\nben leads: true\nann's stale write is accepted: false\n" +
     "the report is by ben\n",
   "leaderboard.mjs": "ben: 145\neve: 130\nann: 120\nann is number 3\n",
+  "orders.mjs": "2 of 3 orders are saved\n2 shipping jobs are waiting\n",
   "rate-limit.mjs": "5 of 8 requests pass\n",
   "stock.mjs": "2 of 3 orders are filled\n1 left\n",
 };

@@ -39,7 +39,7 @@ async function failJob(options): Promise<void> {
 test.each<[string, string, string, (options: object) => unknown]>([
   ["set", "ttl", '"ttlMs"', (o) => db.set("k", "v", o)],
   ["tx.set", "expire", '"ttlMs"', (o) => db.transaction(async (tx) => tx.set("k", "v", o))],
-  ["json.set", "ttlMs", "ifAbsent", (o) => db.json("doc").set(1, o)],
+  ["json.set", "ttl", '"ttlMs"', (o) => db.json("doc").set(1, o)],
   ["batch", "atomc", '"atomic"', (o) => db.batch([["PING"]], o)],
   ["transaction", "tries", '"attempts"', (o) => db.transaction(async () => {}, o)],
   ["script", "readonly", '"readOnly"', (o) => db.script("return 1", o)],
@@ -53,7 +53,7 @@ test.each<[string, string, string, (options: object) => unknown]>([
   ["changes", "form", '"from"', (o) => db.changes(o).return()],
   ["lock", "ttl", '"ttlMs"', async (o) => (await db.lock("a", o)).release()],
   ["limit", "duration", '"perMs"', (o) => db.limit("r", { ...o, count: 1, perMs: 1 })],
-  ["queue", "attempts", "option tries", (o) => db.queue("a", o)],
+  ["queue", "retries", '"attempts"', (o) => db.queue("a", o)],
   ["add", "jobId", "option key", (o) => queue.add(1, o)],
   ["addAll", "priority", "BullMQ", (o) => queue.addAll([{ ...o, data: 1 }])],
   ["list", "limit", '"count"', (o) => queue.list("failed", o)],

@@ -27,6 +27,29 @@ const names = [KvorumStore.name, sessionStore.name, kvorumDriver(db).name, DbErr
 console.log(isNew, text, names.join(" "));
 await far.close();
 await db.close();
+
+interface User { plan: "free" | "pro"; visits?: number }
+export async function typed(on: Database, field: string): Promise<unknown> {
+  const untyped: ReturnType<Database["hash"]> = on.hash("h");
+  const value: string | null = await on.hash("h").get(field);
+  const all: Map<string, string> = await untyped.all();
+  await on.hash("h").set({ [field]: 1, bytes: new Uint8Array(1) });
+  await untyped.incr(field);
+  await on.queue("q", { tries: 1, backoffMsMax: 1 }).add(1, { delay: 1 });
+  await on.json("j").set(1, "ifAbsent");
+  const plan: User["plan"] | null = await on.hash<User>("u").get("plan");
+  // @ts-expect-error
+  await on.hash<User>("u").incr("plan");
+  return on.transaction(async (tx) => {
+    tx.hash<User>("u").incr("visits");
+    tx.hash<User>("u").set({ visits: 1 });
+    // @ts-expect-error
+    tx.json<User>("u").at("plan").set("gold");
+    // @ts-expect-error
+    tx.queue<User>("q").add(1);
+    return [value, all, plan];
+  });
+}
 `;
 
 const COMMONJS_PROGRAM = `

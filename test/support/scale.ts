@@ -56,6 +56,8 @@ const TABLE = {
   // Real processes.
   alignedStarts: { full: 15, release: 500 },
   serverKills: { full: 5, release: 50 },
+  /** Leader kills under `retryWrites`, each during 1,000 increments. */
+  retriedWriteKills: { full: 2, release: 10 },
   leaderKills: { full: 3, release: 20 },
   leaseRounds: { full: 3, release: 6 },
   realPowerCuts: { full: 5, release: 50 },

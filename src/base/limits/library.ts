@@ -7,6 +7,8 @@ export type LibraryLimit =
   | "probeIntervalMsMin"
   | "probeIntervalMsMax"
   | "tokenRetryMsMax"
+  | "tokenPauseMs"
+  | "retriedBatchMax"
   | "idleSessionPoolSize"
   | "idleSessionMsMax"
   | "lockPollMs"
@@ -57,6 +59,19 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "Time for retrying a write with an idempotency token. A retry after `tokenMsMax` could be " +
       "applied twice.",
     whenExceeded: "The call fails with `UNCERTAIN`, regardless of `retryMs`.",
+  },
+  tokenPauseMs: {
+    value: 1_000,
+    unit: "ms",
+    description:
+      "Time for which `retryWrites` sends no idempotency tokens if their memory is full.",
+    whenExceeded: "The next write has a token again.",
+  },
+  retriedBatchMax: {
+    value: 1_000,
+    unit: "number",
+    description: "Commands of a batch that `retryWrites` sends as one transaction.",
+    whenExceeded: "The remaining commands follow when that transaction has its replies.",
   },
   idleSessionPoolSize: {
     value: 8,

@@ -104,8 +104,8 @@ export class TemporaryDatabase {
     progress.end();
     for (const line of notices) process.stderr.write(`${line}\n`);
     progress.show("loading", null);
-    const memoryMax = restored.engine === "disk" ? cacheBytes : 0;
-    const node = await openNode(options.directory, { fsync: "no", memoryMax });
+    const maxMemory = restored.engine === "disk" ? cacheBytes : 0;
+    const node = await openNode(options.directory, { fsync: "no", maxMemory });
     try {
       return await keepAlive(use(new TemporaryDatabase(restored, node)));
     } finally {

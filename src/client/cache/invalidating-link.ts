@@ -22,6 +22,7 @@ export class InvalidatingLink implements DatabaseLink {
   readonly clock: Clock;
   readonly random: Random;
   readonly latest: DatabaseLink | undefined;
+  readonly writeRetries: DatabaseLink["writeRetries"];
   readonly #link: DatabaseLink;
   readonly #reads: CachingReader;
 
@@ -30,6 +31,7 @@ export class InvalidatingLink implements DatabaseLink {
     this.clock = link.clock;
     this.random = link.random;
     this.latest = link.latest && new InvalidatingLink(link.latest, reads);
+    this.writeRetries = link.writeRetries;
     this.#link = link;
     this.#reads = reads;
   }

@@ -331,10 +331,10 @@ export class Claims<T> implements JobResultStore {
 
   async #fail(job: HeldJob<unknown>, reason: unknown, options: FailOptions): Promise<void> {
     const { tries, backoffMs, backoffMsMax } = this.#rules;
-    const { retry = true, delay } = options;
+    const { retry = true } = options;
     const text = reasonOf(reason);
     const backoff = Math.min(backoffMsMax, backoffMs * 2 ** Math.min(job.attempt - 1, 63));
-    const pauseMs = delay === undefined ? backoff : delayOf(delay);
+    const pauseMs = delayOf(options) ?? backoff;
     const args = [
       ...[retry ? "FAIL" : "FATAL", ...idArgs([job.id])],
       ...(retry ? ["DELAY", pauseMs] : ["RETRYCOUNT", job.countedAttempts]),

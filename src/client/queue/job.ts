@@ -7,6 +7,8 @@ export interface FailOptions {
   /** If false, the job fails permanently even if it has attempts left. Default: true. */
   readonly retry?: boolean;
   /** The delay before the next attempt, in milliseconds. Default: the queue's backoff. */
+  readonly delayMs?: number;
+  /** @deprecated Use {@link FailOptions.delayMs}. */
   readonly delay?: number;
 }
 
@@ -121,8 +123,8 @@ export class HeldJob<T> implements Job<T> {
   }
 
   fail(reason: unknown, options: FailOptions = {}): Promise<void> {
-    checkOptions("job.fail", options, ["retry", "delay"]);
-    if (options.delay !== undefined) delayOf(options.delay);
+    checkOptions("job.fail", options, ["retry", "delayMs", "delay"]);
+    delayOf(options);
     return (this.#ending ??= this.#store.fail(this, reason, options));
   }
 

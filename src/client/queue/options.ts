@@ -4,7 +4,7 @@ import { warnOfUnknownOptions } from "../known-options.ts";
 
 /** Options of BullMQ that have another name here. */
 const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
-  ["attempts", "the option tries of db.queue"],
+  ["attempts", "the option attempts of db.queue"],
   ["backoff", "the option backoffMs of db.queue"],
   ["jobId", "the option key of add"],
 ]);
@@ -34,6 +34,12 @@ export function wholeNumber(name: string, value: number, least: number): number 
 }
 
 /** A negative delay means now, so that `runAt - Date.now()` works. @throws DbError `BAD_CALL` */
-export function delayOf(delay: number): number {
-  return Number.isFinite(delay) && delay < 0 ? 0 : wholeNumber("delay", delay, 0);
+export function delayOf(options: {
+  readonly delayMs?: number;
+  readonly delay?: number;
+}): number | undefined {
+  const name = options.delay === undefined ? "delayMs" : "delay";
+  const ms = options[name];
+  if (ms === undefined) return undefined;
+  return Number.isFinite(ms) && ms < 0 ? 0 : wholeNumber(name, ms, 0);
 }

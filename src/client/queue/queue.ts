@@ -1,15 +1,7 @@
 // `db.queue`: the handle for a job queue, which is stored as a stream with one consumer group. See
 // docs/guides/queues.md.
-import { DbError } from "../../base/errors.ts";
-import { limits } from "../../base/limits/limits.ts";
 import type { FailedSelection } from "../../recipes/queue/failed-jobs.ts";
 import { tryParseJson } from "../../recipes/queue/job-notes.ts";
-import {
-  DATA_FIELD,
-  QUEUE_NAMES,
-  queueKeys,
-  WORKER_GROUP,
-} from "../../recipes/queue/queue-keys.ts";
 import {
   type JobState,
   type ListOptions,
@@ -19,10 +11,11 @@ import {
 } from "../../recipes/queue/stored-queue.ts";
 import type { AtomicBatches } from "../atomic-batches.ts";
 import { type Command, type DatabaseLink, RetryPolicy } from "../link.ts";
-import { valueOrThrow, type Word } from "../../resp/values.ts";
+import { valueOrThrow } from "../../resp/values.ts";
 import type { QueueRules } from "./claims.ts";
-import { type Job, jsonOf } from "./job.ts";
-import { checkOptions, delayOf, wholeNumber } from "./options.ts";
+import type { Job } from "./job.ts";
+import { checkOptions, wholeNumber } from "./options.ts";
+import { ADD_OPTIONS, QueueProducer } from "./producer.ts";
 import {
   type Jobs,
   QueueWorker,
@@ -47,6 +40,8 @@ export interface QueueOptions {
    */
   readonly prefix?: string;
   /** The number of attempts after which a job fails permanently. Default: 5. */
+  readonly attempts?: number;
+  /** @deprecated Use {@link QueueOptions.attempts}. */
   readonly tries?: number;
   /** The delay before the first retry, in milliseconds. It doubles each time. Default: 1,000. */
   readonly backoffMs?: number;
@@ -54,6 +49,8 @@ export interface QueueOptions {
    * The maximum delay before a retry, in milliseconds. Default: one hour, or `backoffMs` if that is
    * longer.
    */
+  readonly maxBackoffMs?: number;
+  /** @deprecated Use {@link QueueOptions.maxBackoffMs}. */
   readonly backoffMsMax?: number;
   /**
    * The visibility timeout in milliseconds. If a worker does not renew its claim on a job for this
@@ -65,9 +62,11 @@ export interface QueueOptions {
 /** Options of {@link Queue.add}. */
 export interface AddOptions {
   /** Delays the job by this many milliseconds. A negative delay counts as 0. Default: 0. */
+  readonly delayMs?: number;
+  /** @deprecated Use {@link AddOptions.delayMs}. */
   readonly delay?: number;
   /**
-   * Delays the job until a date, or a Unix time in milliseconds. Do not combine it with `delay`.
+   * Delays the job until a date, or a Unix time in milliseconds. Do not combine it with `delayMs`.
    */
   readonly at?: number | InstanceType<DateConstructor>;
   /**
@@ -129,25 +128,32 @@ export class Queue<T> {
   readonly #context: QueueContext;
   readonly #stored: StoredQueue;
   readonly #rules: QueueRules;
-  /** The key of the set that lists this queue. */
-  readonly #names: string;
-  #creating: Promise<void> | null = null;
+  readonly #producer: QueueProducer;
 
   constructor(context: QueueContext, name: string, options: QueueOptions) {
-    checkOptions("db.queue", options, ["prefix", "tries", "backoffMs", "backoffMsMax", "claimMs"]);
-    const { prefix = "" } = options;
+    this.#producer = new QueueProducer(context.link, context.atomic, name, options);
     this.name = name;
     this.#context = context;
     this.#link = context.link;
-    this.#stored = new StoredQueue(queueKeys(name, prefix), (commands, isRead) =>
+    this.#stored = new StoredQueue(this.#producer.keys, (commands, isRead) =>
       context.link.callAll(commands, true, isRead ? RetryPolicy.idempotent : RetryPolicy.ifNotRun),
     );
-    this.#names = prefix + QUEUE_NAMES;
-    const rule = (option: keyof QueueRules, least: number): number =>
-      wholeNumber(option, options[option] ?? Math.max(least, DEFAULT_RULES[option]), least);
+    const rule = (
+      own: keyof QueueRules,
+      least: number,
+      newer?: "attempts" | "maxBackoffMs",
+    ): number => {
+      const option = options[own] === undefined ? (newer ?? own) : own;
+      return wholeNumber(option, options[option] ?? Math.max(least, DEFAULT_RULES[own]), least);
+    };
     const backoffMs = rule("backoffMs", 0);
-    const backoffMsMax = rule("backoffMsMax", backoffMs);
-    this.#rules = { tries: rule("tries", 1), backoffMs, backoffMsMax, claimMs: rule("claimMs", 1) };
+    const backoffMsMax = rule("backoffMsMax", backoffMs, "maxBackoffMs");
+    this.#rules = {
+      tries: rule("tries", 1, "attempts"),
+      backoffMs,
+      backoffMsMax,
+      claimMs: rule("claimMs", 1),
+    };
   }
 
   /**
@@ -155,7 +161,7 @@ export class Queue<T> {
    * after a lost reply.
    *
    * @example
-   * await mail.add({ to: "ann" }, { delay: 60_000, key: `welcome:${user.id}` });
+   * await mail.add({ to: "ann" }, { delayMs: 60_000, key: `welcome:${user.id}` });
    * @throws DbError `BAD_CALL` for invalid data or options, or `UNCERTAIN` if the job may or may
    *   not have been added.
    */
@@ -165,19 +171,19 @@ export class Queue<T> {
    *
    * @example
    * const { id, isAdded } = await mail.add({ to: "ann" }, { key: "welcome:ann", detailed: true });
-   * @throws DbError `UNCERTAIN` if the reply is lost. The call is not retried, because a retry
-   *   could not tell whether the first attempt added the job.
+   * @throws DbError `UNCERTAIN` if the reply is lost, except with `retryWrites`. The key alone
+   *   does not reveal whether the first attempt added the job.
    */
   add(data: T, options: AddOptions & { readonly detailed: true }): Promise<AddResult>;
   async add(data: T, options: AddOptions & ResultOptions = {}): Promise<string | AddResult> {
-    checkOptions("add", options, ["delay", "at", "key", "detailed"]);
-    const command = this.#addCommand(data, options);
+    checkOptions("add", options, [...ADD_OPTIONS, "detailed"]);
+    const command = this.#producer.addCommand(data, options);
     if (options.detailed === true) return (await this.#addDetailed([command]))[0]!;
     const retry = options.key === undefined ? RetryPolicy.ifNotRun : RetryPolicy.token;
     for (;;) {
       const id = await this.#link.call(command, retry, false);
       if (id !== null) return id as string;
-      await this.#create();
+      await this.#producer.create();
     }
   }
 
@@ -190,10 +196,7 @@ export class Queue<T> {
     options: ResultOptions = {},
   ): Promise<string[] | AddResult[]> {
     checkOptions("addAll", options, ["detailed"]);
-    const commands = jobs.map((job) => {
-      checkOptions("a job in addAll", job, ["data", "delay", "at", "key"]);
-      return this.#addCommand(job.data, job);
-    });
+    const commands = this.#producer.addCommands(jobs);
     if (commands.length === 0) return [];
     if (options.detailed === true) return this.#addDetailed(commands);
     return (await this.#addAtomically(commands)) as string[];
@@ -219,7 +222,13 @@ export class Queue<T> {
   work(first: ((job: Job<T>) => unknown) | WorkOptions = {}, second: WorkOptions = {}): Jobs<T> {
     const { link, workers } = this.#context;
     const { keys } = this.#stored;
-    const workerContext = { link, workers, keys, rules: this.#rules, create: () => this.#create() };
+    const workerContext = {
+      link,
+      workers,
+      keys,
+      rules: this.#rules,
+      create: () => this.#producer.create(),
+    };
     return typeof first === "function"
       ? new QueueWorker(workerContext, first, second)
       : new QueueWorker<T>(workerContext, null, first);
@@ -310,7 +319,7 @@ export class Queue<T> {
     const { jobs, failed, state, progress } = this.#stored.keys;
     // Remove the name from the set of queues first, so that a queue that is recreated concurrently
     // stays listed.
-    await this.#updateNames("SREM");
+    await this.#producer.updateNames("SREM");
     await this.#link.call(["UNLINK", jobs, failed, state, progress], RetryPolicy.ifNotRun, false);
   }
 
@@ -336,54 +345,8 @@ export class Queue<T> {
     for (;;) {
       const replies = (await this.#context.atomic.run(commands)).map(valueOrThrow);
       if (!replies.includes(null)) return replies;
-      await this.#create();
+      await this.#producer.create();
     }
-  }
-
-  /**
-   * Builds XADD with NOMKSTREAM. A null reply reveals a missing queue without an extra round trip.
-   */
-  #addCommand(data: T, { delay, at, key }: AddOptions): Command {
-    const args: Word[] = ["XADD", this.#stored.keys.jobs, "NOMKSTREAM"];
-    if (key !== undefined) {
-      if (key === "") throw new DbError("BAD_CALL", "the key of a job must not be empty");
-      // Use the key as the producer ID, because a stream remembers only a few entries per producer.
-      args.push("IDMP", key, "job");
-    }
-    if (delay !== undefined && at !== undefined) {
-      throw new DbError("BAD_CALL", "a job can have either delay or at, but not both");
-    }
-    if (at !== undefined) args.push("AT", wholeNumber("at", Number(at), 0));
-    if (delay !== undefined && delayOf(delay) > 0) args.push("DELAY", delayOf(delay));
-    args.push("*", DATA_FIELD, jsonOf(data, "a job"));
-    return args;
-  }
-
-  #create(): Promise<void> {
-    return (this.#creating ??= this.#createKeys().finally(() => {
-      this.#creating = null;
-    }));
-  }
-
-  async #createKeys(): Promise<void> {
-    const { jobs } = this.#stored.keys;
-    // List the name first, so that a crash cannot leave an unlisted queue.
-    await this.#updateNames("SADD");
-    const seconds = Math.ceil(limits.queueKeyMs / 1000);
-    const replies = await this.#context.atomic.run([
-      ["XGROUP", "CREATE", jobs, WORKER_GROUP, 0, "MKSTREAM"],
-      ["XCFGSET", jobs, "IDMP-DURATION", seconds, "IDMP-MAXSIZE", limits.queueRetriedMax],
-    ]);
-    replies.filter((reply) => reply instanceof DbError).forEach(throwUnless("BUSYGROUP"));
-  }
-
-  /**
-   * Adds or removes the name in the set of queues. `NOPERM` is ignored, because the user may have
-   * access to only this queue.
-   */
-  async #updateNames(name: "SADD" | "SREM"): Promise<void> {
-    const command = [name, this.#names, this.name];
-    await this.#link.call(command, RetryPolicy.idempotent, false).catch(throwUnless("NOPERM"));
   }
 }
 
@@ -392,11 +355,5 @@ function listed<T>(job: StoredJob): ListedJob<T> {
     ...job,
     data: tryParseJson(job.text) as T | undefined,
     progress: tryParseJson(job.progress),
-  };
-}
-
-function throwUnless(code: string): (error: unknown) => void {
-  return (error) => {
-    if (!(error instanceof DbError) || error.code !== code) throw error;
   };
 }

@@ -20,7 +20,7 @@ export async function withScratchDatabase<T>(
   const listen = { port: 0, peerPort: 0, password, clusterSecret: randomUUID() };
   const database = await open(directory, {
     engine: "disk",
-    memoryMax: CACHE,
+    maxMemory: CACHE,
     fsync: "no",
     listen,
   });

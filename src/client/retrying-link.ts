@@ -1,0 +1,199 @@
+// A `DatabaseLink` decorator for `retryWrites`. It gives each write an idempotency token, so that
+// the write can be resent after a lost reply. It is imported lazily, because it loads the command
+// table.
+import { codeOf, DbError } from "../base/errors.ts";
+import { limits } from "../base/limits/limits.ts";
+import type { Clock, Scheduler } from "../platform/clock.ts";
+import type { Random } from "../platform/random.ts";
+import { type ChannelNames, errorFrom, type ReplyOrError } from "../resp/values.ts";
+import { AtomicBatches } from "./atomic-batches.ts";
+import type { InvalidationHandler, TrackedReads } from "./cache/tracked-reads.ts";
+import { kindOf } from "./command-keys.ts";
+import {
+  type Command,
+  type DatabaseLink,
+  isConnectionLost,
+  isTransientError,
+  type LinkSession,
+  type LinkSubscription,
+  RetryPolicy,
+  type WriteRetries,
+} from "./link.ts";
+import type { Message } from "./message.ts";
+import { randomToken, wasDiscarded } from "./transaction.ts";
+import { warnOnce } from "../platform/system/process-warning.ts";
+
+const NO_TOKEN_WARNING =
+  "The cluster had no memory for an idempotency token, so retryWrites sent a write without one. " +
+  "Such a write can fail with UNCERTAIN. Check used_memory_tokens in INFO.";
+
+export class RetryingLink implements DatabaseLink {
+  readonly scheduler: Scheduler;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly latest: DatabaseLink | undefined;
+  readonly writeRetries: WriteRetries;
+  readonly #link: DatabaseLink;
+  readonly #atomic = new AtomicBatches(this);
+  readonly #batches = new Set<Promise<unknown>>();
+  readonly #tokenPrefix: string;
+  #tokenCount = 0;
+  #pausedUntilMs = 0;
+
+  constructor(link: DatabaseLink, retryMs: number) {
+    this.scheduler = link.scheduler;
+    this.clock = link.clock;
+    this.random = link.random;
+    this.latest = link.latest && new RetryingLink(link.latest, retryMs);
+    this.#link = link;
+    this.#tokenPrefix = `${randomToken(link.random)}:`;
+    this.writeRetries = {
+      retryMs,
+      covers: (commands) => !this.#isPaused && commands.every((each) => kindOf(each) !== "other"),
+      pauseTokens: () => {
+        this.#pausedUntilMs = this.clock.monotonicMs() + limits.tokenPauseMs;
+        warnOnce("KVORUM_NO_TOKEN", "retryWrites", () => NO_TOKEN_WARNING);
+      },
+    };
+  }
+
+  /** @throws DbError `NOPERM` if the user may not use idempotency tokens. */
+  async requirePermission(): Promise<void> {
+    // The server checks the permission before it rejects PING for not being a write.
+    const probe = this.#withToken(["PING"]);
+    const [reply] = await this.#link.callAll([probe], false, RetryPolicy.idempotent);
+    if (reply instanceof DbError && reply.code === "NOPERM")
+      throw errorFrom("NOPERM retryWrites requires the ACL rule +kv.once", reply);
+  }
+
+  call(command: Command, retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
+    const kind = retry === RetryPolicy.ifNotRun ? kindOf(command) : "other";
+    if (kind === "read") return this.#link.call(command, RetryPolicy.idempotent, asBytes);
+    if (kind === "other" || this.#isPaused) return this.#link.call(command, retry, asBytes);
+    return this.#write(command, asBytes);
+  }
+
+  async callAll(
+    commands: readonly Command[],
+    asBytes: boolean,
+    retry: RetryPolicy = RetryPolicy.ifNotRun,
+  ): Promise<ReplyOrError[]> {
+    if (retry !== RetryPolicy.ifNotRun) return this.#link.callAll(commands, asBytes, retry);
+    const batch = this.#runParts(partsOf(commands), asBytes);
+    this.#batches.add(batch);
+    return batch.finally(() => this.#batches.delete(batch));
+  }
+
+  session(): Promise<LinkSession> {
+    return this.#link.session();
+  }
+
+  listen(names: ChannelNames, onMessage: (message: Message) => void): Promise<LinkSubscription> {
+    return this.#link.listen(names, onMessage);
+  }
+
+  track(onInvalidate: InvalidationHandler): TrackedReads {
+    return this.#link.track(onInvalidate);
+  }
+
+  keepAlive<T>(waiting: Promise<T>): Promise<T> {
+    return this.#link.keepAlive(waiting);
+  }
+
+  pause(ms: number): Promise<void> {
+    return this.#link.pause(ms);
+  }
+
+  async close(): Promise<void> {
+    if (this.#batches.size > 0) await Promise.allSettled(this.#batches);
+    await this.latest?.close();
+    await this.#link.close();
+  }
+
+  get #isPaused(): boolean {
+    return this.clock.monotonicMs() < this.#pausedUntilMs;
+  }
+
+  #withToken(command: Command): Command {
+    return ["KV.ONCE", this.#tokenPrefix + (this.#tokenCount++).toString(36), ...command];
+  }
+
+  async #write(command: Command, asBytes: boolean): Promise<ReplyOrError> {
+    try {
+      return await this.#link.call(this.#withToken(command), RetryPolicy.token, asBytes);
+    } catch (error) {
+      if (codeOf(error) === "UNCERTAIN") {
+        // The original message advises a retry with the token, which the caller does not have.
+        const text = "UNCERTAIN the retries failed, so the write may or may not have been applied";
+        throw errorFrom(text, error);
+      }
+      // The link reports OOM only if no earlier attempt can have run.
+      if (codeOf(error) !== "OOM" || (await this.#isOwnError(command))) throw error;
+    }
+    const reply = await this.#link.call(command, RetryPolicy.ifNotRun, asBytes);
+    this.writeRetries.pauseTokens();
+    return reply;
+  }
+
+  /**
+   * Whether `OOM` may have come from a script itself, which in release 0.4.0 can follow its writes.
+   * That is assumed unless the server also rejects an empty script with the same keys.
+   */
+  async #isOwnError(command: Command): Promise<boolean> {
+    if (kindOf(command) !== "script") return false;
+    const probe = this.#withToken(["EVAL", "return 0", ...command.slice(2)]);
+    const [reply] = await this.#link.callAll([probe], false, RetryPolicy.idempotent);
+    return !(reply instanceof DbError && reply.code === "OOM");
+  }
+
+  /** Runs each part after the previous one has its outcome, and stops at a lasting outage. */
+  async #runParts(parts: readonly Command[][], asBytes: boolean): Promise<ReplyOrError[]> {
+    const replies: ReplyOrError[] = [];
+    let unsent: DbError | null = null;
+    for (const part of parts) {
+      try {
+        replies.push(...(unsent ? part.map(() => unsent) : await this.#runPart(part, asBytes)));
+      } catch (error) {
+        if (!(error instanceof DbError)) throw error;
+        if (isConnectionLost(error) || isTransientError(error) || error.code === "CLOSED") {
+          if (replies.length === 0) throw error;
+          unsent = errorFrom("TRYAGAIN the batch stopped before this command was sent", error);
+        }
+        replies.push(...part.map(() => error));
+      }
+    }
+    return replies;
+  }
+
+  /**
+   * Runs writes as one transaction. In a resent pipeline, a read would see the writes after it, and
+   * a write that was rejected the first time would run after them.
+   */
+  async #runPart(part: readonly Command[], asBytes: boolean): Promise<readonly ReplyOrError[]> {
+    if (kindOf(part[0]!) === "other") return this.#link.callAll(part, asBytes);
+    if (part.length === 1) return [await this.call(part[0]!, RetryPolicy.ifNotRun, asBytes)];
+    if (part.every((command) => kindOf(command) === "read"))
+      return this.#link.callAll(part, asBytes, RetryPolicy.idempotent);
+    try {
+      return await this.#atomic.run(part, { asBytes });
+    } catch (error) {
+      if (!wasDiscarded(error) || isTransientError(error)) throw error;
+      // In a pipeline, an invalid or forbidden command does not stop the others.
+      const singles = part.map((command) => [command]);
+      return this.#runParts(singles, asBytes);
+    }
+  }
+}
+
+/** Splits a batch wherever it changes between data commands and others. */
+function partsOf(commands: readonly Command[]): Command[][] {
+  const parts: Command[][] = [];
+  let wasData: boolean | null = null;
+  for (const command of commands) {
+    const isData = kindOf(command) !== "other";
+    if (isData !== wasData || parts.at(-1)!.length === limits.retriedBatchMax) parts.push([]);
+    parts.at(-1)!.push(command);
+    wasData = isData;
+  }
+  return parts;
+}

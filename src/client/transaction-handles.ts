@@ -1,0 +1,167 @@
+// The typed handles of a transaction. Their reads are those of the database's handles, sent through
+// the transaction. Their writes are buffered until the commit, so they have no result.
+import type { Word } from "../resp/values.ts";
+import type { AtomicBatches } from "./atomic-batches.ts";
+import {
+  appendArguments,
+  type CollectionItem,
+  type HashFields,
+  type HashUpdate,
+  type NumericField,
+  HashMap,
+  List,
+  Members,
+  SortedSet,
+  Stream,
+} from "./collections.ts";
+import { type Command, type CommandSender, type DatabaseLink, latestOf } from "./link.ts";
+import { checkOptions } from "./queue/options.ts";
+import { ADD_OPTIONS, QueueProducer } from "./queue/producer.ts";
+import type { AddOptions, NewJob, QueueOptions } from "./queue/queue.ts";
+import { boundsOf, scoreArguments, type ScoreRange, scoreText } from "./score-range.ts";
+
+/** What a handle uses of its transaction. */
+export interface TransactionScope {
+  readonly link: DatabaseLink;
+  readonly atomic: AtomicBatches;
+  /** Runs a read, and watches its first argument. */
+  readonly reader: CommandSender;
+  write(command: Command): void;
+  /** Adds a step that runs after the callback. Of the steps with one `id`, only one runs. */
+  beforeCommit(id: unknown, step: () => Promise<void>): void;
+}
+
+/** A hash in a transaction. */
+export interface TransactionHash<T = HashFields> extends Pick<
+  HashMap<T>,
+  "key" | "get" | "has" | "all" | "size"
+> {
+  set(fields: HashUpdate<T>): void;
+  del(...fields: readonly (keyof T & string)[]): void;
+  incr(field: NumericField<T>, by?: number): void;
+}
+
+/** A list in a transaction. To learn what `pop` or `shift` removes, read it with `range`. */
+export interface TransactionList extends Pick<List, "key" | "range" | "size"> {
+  push(...items: readonly CollectionItem[]): void;
+  unshift(...items: readonly CollectionItem[]): void;
+  pop(): void;
+  shift(): void;
+}
+
+/** A set in a transaction. */
+export interface TransactionMembers extends Pick<Members, "key" | "has" | "all" | "size"> {
+  add(...items: readonly CollectionItem[]): void;
+  del(...items: readonly CollectionItem[]): void;
+}
+
+/** A sorted set in a transaction. */
+export interface TransactionSortedSet extends Pick<
+  SortedSet,
+  "key" | "score" | "rank" | "top" | "range" | "count" | "size"
+> {
+  add(scores: Readonly<Record<string, number>>): void;
+  incr(item: string, by?: number): void;
+  del(...items: readonly string[]): void;
+  delRange(range: ScoreRange): void;
+}
+
+/** A stream in a transaction. */
+export interface TransactionStream extends Pick<Stream, "key" | "range" | "size"> {
+  append(fields: Readonly<HashFields>, sizeMax?: number): void;
+}
+
+/** A queue in a transaction. Its jobs exist only if the transaction commits. */
+export interface TransactionQueue<T> {
+  readonly name: string;
+  /** Buffers a job for the commit. @throws DbError `BAD_CALL` for invalid data or options. */
+  add(data: T, options?: AddOptions): void;
+  /** Buffers several jobs for the commit. */
+  addAll(jobs: readonly NewJob<T>[]): void;
+}
+
+/** See `Transaction.hash`. */
+export function hashIn<T>(scope: TransactionScope, key: string): TransactionHash<T> {
+  return {
+    key,
+    ...methodsOf(new HashMap<T>(scope.link, key, scope.reader), ["get", "has", "all", "size"]),
+    set: (fields) => scope.write(["HSET", key, ...(Object.entries(fields).flat() as Word[])]),
+    del: (...fields) => scope.write(["HDEL", key, ...fields]),
+    incr: (field, by = 1) => scope.write(["HINCRBY", key, field, by]),
+  };
+}
+
+/** See `Transaction.list`. */
+export function listIn(scope: TransactionScope, key: string): TransactionList {
+  return {
+    key,
+    ...methodsOf(new List(scope.link, key, scope.reader), ["range", "size"]),
+    push: (...items) => scope.write(["RPUSH", key, ...items]),
+    unshift: (...items) => scope.write(["LPUSH", key, ...items]),
+    pop: () => scope.write(["RPOP", key]),
+    shift: () => scope.write(["LPOP", key]),
+  };
+}
+
+/** See `Transaction.members`. */
+export function membersIn(scope: TransactionScope, key: string): TransactionMembers {
+  return {
+    key,
+    ...methodsOf(new Members(scope.link, key, scope.reader), ["has", "all", "size"]),
+    add: (...items) => scope.write(["SADD", key, ...items]),
+    del: (...items) => scope.write(["SREM", key, ...items]),
+  };
+}
+
+/** See `Transaction.sortedSet`. */
+export function sortedSetIn(scope: TransactionScope, key: string): TransactionSortedSet {
+  const reads = new SortedSet(scope.link, key, scope.reader);
+  return {
+    key,
+    ...methodsOf(reads, ["score", "rank", "top", "range", "count", "size"]),
+    add: (scores) => scope.write(["ZADD", key, ...scoreArguments(scores)]),
+    incr: (item, by = 1) => scope.write(["ZINCRBY", key, scoreText(by), item]),
+    del: (...items) => scope.write(["ZREM", key, ...items]),
+    delRange: (range) => scope.write(["ZREMRANGEBYSCORE", key, ...boundsOf("delRange", range)]),
+  };
+}
+
+/** See `Transaction.stream`. */
+export function streamIn(scope: TransactionScope, key: string): TransactionStream {
+  return {
+    key,
+    ...methodsOf(new Stream(scope.link, key, scope.reader), ["range", "size"]),
+    append: (fields, sizeMax) => scope.write(["XADD", key, ...appendArguments(fields, sizeMax)]),
+  };
+}
+
+/** See `Transaction.queue`. */
+export function queueIn<T>(
+  scope: TransactionScope,
+  name: string,
+  options: QueueOptions,
+): TransactionQueue<T> {
+  const producer = new QueueProducer(latestOf(scope.link), scope.atomic, name, options);
+  // Watching the queue would conflict with all its producers and workers. If it is deleted just
+  // before the commit, XADD creates its stream, and the next worker creates the rest.
+  const write = (command: Command): void => {
+    scope.write(command);
+    scope.beforeCommit(producer.keys.jobs, () => producer.createIfMissing());
+  };
+  return {
+    name,
+    add(data, given = {}) {
+      checkOptions("add", given, ADD_OPTIONS);
+      write(producer.addCommand(data, given, true));
+    },
+    addAll: (jobs) => producer.addCommands(jobs, true).forEach(write),
+  };
+}
+
+function methodsOf<Handle, Name extends keyof Handle>(
+  handle: Handle,
+  names: readonly Name[],
+): Pick<Handle, Name> {
+  const bound = names.map((name) => [name, (handle[name] as () => unknown).bind(handle)]);
+  return Object.fromEntries(bound) as Pick<Handle, Name>;
+}
