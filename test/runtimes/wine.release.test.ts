@@ -1,6 +1,6 @@
 // Runs the installed package under Windows's Node.js in Wine. It needs `.ci/install --release`.
 import { spawnSync } from "node:child_process";
-import { cpSync } from "node:fs";
+import { cpSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { release } from "../../src/base/release.ts";
@@ -47,6 +47,9 @@ testOperations(runtime);
 
 test("npx runs the command through npm's batch file", async () => {
   await runtime.run(npm("npm"), "rebuild", "kvorum", "--ignore-scripts");
+  // The shell of Wine 8 stops at the deliberately invalid `goto` in every batch file of npm.
+  const shim = "node_modules/.bin/kvorum.cmd";
+  writeFileSync(join(directory, shim), runtime.read(shim).replace(/^endLocal .*%COMSPEC% & /m, ""));
   expect(await runtime.run(npm("npx"), "--no", "--", "kvorum", "--version")).toBe(`${release}\n`);
 });
 
