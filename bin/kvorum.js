@@ -7,9 +7,14 @@ import { fileURLToPath } from "node:url";
 const launcher = new URL("kvorum", import.meta.url);
 const { argv, env, execArgv, execPath, platform, versions } = process;
 const isNodeOnLinux = platform === "linux" && !("bun" in versions || "deno" in versions);
+// Node.js marks the low descriptors that it inherits as close-on-exec.
+const LOW_DESCRIPTOR = /\/(dev|proc\/\w+)\/fd\/([3-9]|[12]\d)$/;
+const needsDescriptors =
+  process.send !== undefined ||
+  [...argv, ...Object.values(env)].some((word) => LOW_DESCRIPTOR.test(word));
 
-// The new process would lose the channel to its parent, and the permission model forbids the call.
-if (isNodeOnLinux && process.send === undefined && process.permission === undefined) {
+// The permission model forbids the call.
+if (isNodeOnLinux && !needsDescriptors && process.permission === undefined) {
   const args = ["--max-semi-space-size=4", ...execArgv, fileURLToPath(launcher), ...argv.slice(2)];
   process.execve?.(execPath, [execPath, ...args], { MALLOC_MMAP_THRESHOLD_: "65536", ...env });
 }
