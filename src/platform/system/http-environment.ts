@@ -10,11 +10,24 @@ type Warn = (text: string) => void;
 
 /** A proxy would connect to its own host for these. */
 const LOOPBACK = ["localhost", "127.0.0.0/8", "::1", "0.0.0.0", "::"];
+const PRIVATE_DOMAINS = ["svc", "local", "internal", "lan", "home.arpa"];
+const PRIVATE_RANGES = [
+  "10.0.0.0/8",
+  "100.64.0.0/10",
+  "172.16.0.0/12",
+  "192.168.0.0/16",
+  "fc00::/7",
+];
 
 /** Returns the proxy for a URL, or null for a direct connection. */
 export function proxyOf(url: URL, environment: Environment, warn: Warn): URL | null {
   const read = (name: string): string =>
     (environment[name.toLowerCase()] || environment[name] || "").trim();
+  const isRequested =
+    read("NODE_USE_ENV_PROXY") === "1" || read("NODE_OPTIONS").includes("--use-env-proxy");
+  // Docker and many hosts set a proxy for every process. It could read the data and tokens of a
+  // request without TLS, and usually cannot reach a private host.
+  if (!isRequested && (url.protocol === "http:" || isPrivate(url))) return null;
   const variable = url.protocol === "https:" ? "HTTPS_PROXY" : "HTTP_PROXY";
   const text = read(variable);
   const exceptions = [...LOOPBACK, ...(read("NO_PROXY").match(/[^\s,]+/g) ?? [])];
@@ -29,6 +42,11 @@ export function proxyOf(url: URL, environment: Environment, warn: Warn): URL | n
 /** Returns a URL's host name or address, without brackets. */
 export function hostOf(url: URL): string {
   return url.hostname.replaceAll(/^\[|[\].]$/g, "");
+}
+
+function isPrivate(url: URL): boolean {
+  const isShortName = !/[.:]/.test(hostOf(url));
+  return isShortName || [...PRIVATE_DOMAINS, ...PRIVATE_RANGES].some((entry) => covers(entry, url));
 }
 
 /** An entry is `*`, a CIDR range, or an address or domain with an optional port. */

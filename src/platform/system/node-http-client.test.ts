@@ -47,15 +47,41 @@ test.each([
   ["[2001:db8::1]", "[2001:db8::1]:443", false],
 ])("%s with NO_PROXY=%s has a proxy: %s", (host, NO_PROXY, hasProxy) => {
   const environment = { https_proxy: "proxy.test:3128", HTTP_PROXY: "other.test", NO_PROXY };
-  const proxy = proxyOf(new URL(`https://${host}`), environment, noWarning);
-  expect(proxy?.origin).toBe(hasProxy ? "http://proxy.test:3128" : undefined);
+  for (const each of [environment, { ...environment, NODE_USE_ENV_PROXY: "1" }]) {
+    const proxy = proxyOf(new URL(`https://${host}`), each, noWarning);
+    expect(proxy?.origin).toBe(hasProxy ? "http://proxy.test:3128" : undefined);
+  }
+});
+
+test.each([
+  "http://s3.test",
+  "https://minio:9000",
+  "https://minio.storage.svc",
+  "https://minio.storage.svc.cluster.local.",
+  "https://s3.corp.internal",
+  "https://10.1.2.3",
+  "https://172.31.2.3",
+  "https://192.168.2.3",
+  "https://[fd00::1]",
+])("%s has a proxy only on request", (endpoint) => {
+  const proxyWith = (variables: object): string | undefined => {
+    const environment = { HTTP_PROXY: "proxy.test", HTTPS_PROXY: "proxy.test", ...variables };
+    return proxyOf(new URL(endpoint), environment, noWarning)?.host;
+  };
+  expect(proxyWith({})).toBeUndefined();
+  expect(proxyWith({ NODE_USE_ENV_PROXY: "1" })).toBe("proxy.test");
+  expect(proxyWith({ NODE_OPTIONS: "--use-env-proxy" })).toBe("proxy.test");
+  expect(proxyWith({ NODE_USE_ENV_PROXY: "1", NO_PROXY: "*" })).toBeUndefined();
 });
 
 test("unusable variables cause warnings without secrets", () => {
   const warnings: string[] = [];
   const warn = (text: string): void => void warnings.push(text);
-  const environment = { HTTP_PROXY: "socks5://a:secret@proxy.test", AWS_CA_BUNDLE: fileOf("none") };
-  expect(proxyOf(new URL("http://s3.test"), environment, warn)).toBeNull();
+  const environment = {
+    HTTPS_PROXY: "socks5://a:secret@proxy.test",
+    AWS_CA_BUNDLE: fileOf("none"),
+  };
+  expect(proxyOf(new URL("https://s3.test"), environment, warn)).toBeNull();
   expect(authoritiesOf(environment, warn)).toBeUndefined();
   expect(warnings).toEqual([expect.not.stringMatching("secret"), expect.stringMatching("ENOENT")]);
 });
