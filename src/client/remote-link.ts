@@ -63,7 +63,8 @@ const PRE_TOKEN_CHECK_CODES: ReadonlySet<string> = new Set([
 ]);
 
 const TOKEN_MAY_HAVE_EXPIRED =
-  "UNCERTAIN the write may or may not have been applied, and its idempotency token may have expired";
+  "UNCERTAIN the write may or may not have been applied, and its idempotency token may have " +
+  "expired";
 
 export class RemoteLink implements DatabaseLink {
   readonly scheduler: Scheduler = nodeScheduler;

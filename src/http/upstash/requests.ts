@@ -31,7 +31,7 @@ const pipelineSchema = z
   .min(1)
   .max(limits.httpBatchCommandsMax);
 
-/** Clients merge unrelated calls into a pipeline, so an invalid command must not fail the others. */
+/** Clients merge unrelated calls into a pipeline, so an invalid command must fail alone. */
 function commandOrProblem(args: unknown): HttpCommand | Problem {
   const result = commandSchema.safeParse(args);
   return result.success ? result.data : validationProblem(result.error, "command");

@@ -1,5 +1,7 @@
 // Uses the library without the optional and private interfaces that all tested runtimes have.
-const { latin1Slice, toString } = Object.getOwnPropertyDescriptors(Buffer.prototype);
+const [latin1Slice, toString] = ["latin1Slice", "toString"].map((name) =>
+  Object.getOwnPropertyDescriptor(Buffer.prototype, name),
+);
 delete Buffer.prototype.latin1Slice;
 // In Node.js 20, the public method itself needs the private one.
 Buffer.prototype.toString = function (...args) {
