@@ -32,6 +32,15 @@ export interface DirectiveRule {
 }
 
 const NEVER = /(?!)/;
+const NO_CONFIG_FILE = /^(?!.*\.(conf|toml)$)/;
+
+/** The directives that can supply each announce setting, in the order of preference. */
+export const ANNOUNCE_DIRECTIVES: Readonly<Record<string, string>> = {
+  announce: "replica-announce-ip slave-announce-ip cluster-announce-ip cluster-announce-hostname",
+  "announce-port":
+    "replica-announce-port slave-announce-port cluster-announce-tls-port cluster-announce-port",
+  "announce-peer-port": "cluster-announce-bus-port",
+};
 
 const copy: Translation = (setup, directive, text) => setup.set(directive.name, text, directive);
 /** In Redis, an empty value removes the value of an earlier line. */
@@ -180,6 +189,11 @@ export const directiveRules: readonly DirectiveRule[] = [
     text: "Sets the setting of the same name, up to the [largest value](limits.md).",
     translate: translateBulkLimit,
   },
+  ...Object.entries(ANNOUNCE_DIRECTIVES).map(([setting, names]) => ({
+    names,
+    text: `Sets \`${setting}\`, unless you set that directly.`,
+    translate: later,
+  })),
   renamed("lua-time-limit", "busy-reply-threshold"),
   renamed("commandlog-execution-slower-than", "slowlog-log-slower-than"),
   renamed("commandlog-slow-execution-max-len", "slowlog-max-len"),
@@ -236,6 +250,7 @@ export const directiveRules: readonly DirectiveRule[] = [
       "Kvorum cannot load modules. Only `rejson.so` and `libjson.so` are accepted, because " +
       "JSON is built in.",
     isList: true,
+    format: NO_CONFIG_FILE,
     rejectedUnless: /^(\S*[/\\])?(librejson|rejson|libjson)\.so( |$)/,
   },
   {
@@ -259,6 +274,7 @@ export const directiveRules: readonly DirectiveRule[] = [
     names: "tls-protocols",
     text: "Kvorum accepts TLS 1.2 and 1.3. To exclude TLS 1.2, use a TLS proxy.",
     isList: true,
+    format: NO_CONFIG_FILE,
     rejectedUnless: /^$|\bTLSv1\.2\b/i,
   },
   {
@@ -301,7 +317,7 @@ export const directiveRules: readonly DirectiveRule[] = [
       shutdown-on-sigterm ignore-warnings rdma-bind`,
     text: "Kvorum has no such setting.",
     isList: true,
-    format: /^(?!.*\.(conf|toml)$)/,
+    format: NO_CONFIG_FILE,
   },
   {
     names: `always-show-logo aof-rewrite-cpulist aof_rewrite_cpulist bgsave-cpulist
@@ -314,12 +330,9 @@ export const directiveRules: readonly DirectiveRule[] = [
       "manager](../operations/deployment.md).",
   },
   {
-    names: `cluster-announce-bus-port cluster-announce-client-ipv4 cluster-announce-client-ipv6
-      cluster-announce-client-port cluster-announce-client-tls-port
-      cluster-announce-hostname cluster-announce-human-nodename cluster-announce-ip
-      cluster-announce-port cluster-announce-tls-port replica-announce-ip
-      replica-announce-port replica-announced slave-announce-ip slave-announce-port`,
-    text: "Use `announce`.",
+    names: `cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port
+      cluster-announce-client-tls-port cluster-announce-human-nodename replica-announced`,
+    text: "Clients and other nodes all use the address of `announce`.",
   },
   {
     names: "cluster-port io-threads",

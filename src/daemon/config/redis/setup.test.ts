@@ -47,6 +47,13 @@ test.each([
   [`${TLS}\nport 6379`, "", { port: 6380, tls: { clients: { key: join(root, "k") } } }],
   [TLS, "--port 7000 --tls-auth-clients optional", { port: 7000, tls: { authClients: false } }],
   ["cluster-port 16379\nloglevel WARNING", "", { clusterPort: 0, logLevel: "warn" }],
+  ["slave-announce-ip h\ncluster-announce-ip i", "", { announce: "h" }],
+  ["replica-announce-ip h", "--cluster-announce-ip i", { announce: "i" }],
+  ['replica-announce-ip ""\nreplica-announce-port 0', "", { announce: "127.0.0.1" }],
+  ["replica-announce-port 1", "--announce h:2", { mappedPorts: { client: 2 } }],
+  ["cluster-announce-port 1\ncluster-announce-tls-port 2", "", { mappedPorts: { client: 1 } }],
+  [`${TLS}\ncluster-announce-tls-port 2`, "", { mappedPorts: { client: 2 } }],
+  ["cluster-announce-bus-port 3", "", { mappedPorts: { peer: 3 } }],
   ["enable-debug-command local", "", { debugCommands: false }],
   ["hz 1\nsave 1 1\nsave 2 2", "", { redis: { ignored: ["hz", "save"] } }],
   ["", "--user a on -@all -hset", { redis: { users: [{ rules: ["on", "-@all", "-hset"] }] } }],
@@ -104,6 +111,8 @@ test("Kvorum's own flags and TOML files keep their meaning", async () => {
 test("an ignored flag cannot swallow the file", async () => {
   const file = write("late.conf", "requirepass a");
   expect((await parse(["--hz", "1", file])).password).toBe("a");
+  await expect(parse(["--tls-protocols", "TLSv1.2", file])).rejects.toThrow("Invalid value");
+  await expect(parse(["--loadmodule", "rejson.so", file])).rejects.toThrow("Invalid value");
   await expect(parse(["--save", "", file])).rejects.toThrow("--save: Invalid value");
 });
 

@@ -9,11 +9,12 @@ import { isLoopback } from "../../../server/loopback.ts";
 import { CommandTable, dataCommands } from "../../../commands/table.ts";
 import { CommandEntry } from "../../../server/core/command-entry.ts";
 import { features, serverCommands } from "../../../server/server.ts";
+import { splitAddress } from "../addresses.ts";
 import { readText } from "../config-file.ts";
 import { badConfig, type GivenValue, namesOf, type ServerSetting } from "../setting.ts";
 import { serverSettings } from "../settings.ts";
 import { DEFAULT_REDIS_FILES, type RedisFiles } from "./data-files.ts";
-import { directiveNames, ruleOf } from "./directives.ts";
+import { ANNOUNCE_DIRECTIVES, directiveNames, ruleOf } from "./directives.ts";
 import { type Directive, includedFiles, parseAclFile, parseDirectives } from "./syntax.ts";
 
 const TLS_FILES = ["tls-cert-file", "tls-key-file", "tls-ca-cert-file"];
@@ -70,6 +71,7 @@ export class RedisSetup {
   finish(): RedisConfig {
     this.#resolvePort();
     this.#resolveTls();
+    this.#resolveAnnouncement();
     const users = this.#resolveUsers();
     if (this.#errors.length > 0) throw badConfig(this.#errors.join("\n"));
     this.#noteDifferences();
@@ -174,6 +176,20 @@ export class RedisSetup {
     for (const name of ["tls-cluster", "tls-replication"]) {
       if (!this.#has(name, "yes") || this.values.has("tls-ca-cert-file")) continue;
       this.#reject(this.#last.get(name)!, "Also set `tls-cert-file` and `tls-ca-cert-file`.");
+    }
+  }
+
+  #resolveAnnouncement(): void {
+    const hasTls = this.values.has("tls-cert-file");
+    const hasPort = splitAddress(String(this.values.get("announce")?.value))?.port !== undefined;
+    for (const [setting, names] of Object.entries(ANNOUNCE_DIRECTIVES)) {
+      const lines = names.split(" ").flatMap((name) => this.#last.get(name) ?? []);
+      for (const line of lines.toSorted((a, b) => Number(b.isFlag) - Number(a.isFlag))) {
+        const isSet = this.values.has(setting) || (setting === "announce-port" && hasPort);
+        const lacksTls = line.name === "cluster-announce-tls-port" && !hasTls;
+        if (isSet || lacksTls || /^0?$/.test(this.#textOf(line.name))) this.ignore(line);
+        else this.apply({ ...line, name: setting });
+      }
     }
   }
 
