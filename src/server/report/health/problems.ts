@@ -46,10 +46,11 @@ export function clusterProblems(facts: ClusterFacts, reported: readonly Problem[
     keys.add(keyOf(problem));
   }
   const impaired = impairedNodes(all);
+  const broken = impairedNodes(all.filter(({ code }) => code !== "node-lagging"));
   const withNeededNodes = (problem: Problem): Problem => {
     const member = facts.members.find(({ id }) => id === problem.nodes[0]);
     if (member === undefined || !RULES.get(problem.code)?.impairsVoter) return problem;
-    return { ...problem, neededNodes: nodesNeededFor(member, facts, impaired) };
+    return { ...problem, neededNodes: nodesNeededFor(member, facts, impaired, broken) };
   };
   return all
     .map(withNeededNodes)

@@ -12,6 +12,8 @@ test.each([
     return { id, isUp: true, isVoter: true, lagText, downMs: null, isEmpty: false };
   });
   const facts = { report: { voters: 3 } as StatusReport, members };
-  const found = behind.flatMap((id) => nodesNeededFor(members[id - 1]!, facts, new Set(behind)));
+  const found = behind.flatMap((id) =>
+    nodesNeededFor(members[id - 1]!, facts, new Set(behind), new Set()),
+  );
   expect(new Set(found)).toEqual(new Set(needed));
 });

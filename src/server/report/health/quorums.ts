@@ -52,11 +52,16 @@ export function toleranceText(facts: ClusterFacts, impaired: ReadonlySet<number>
   return `${state}: tolerates ${spare} more ${failures}`;
 }
 
-/** Returns the nodes that should keep running for as long as `member` is impaired. */
+/**
+ * Returns the nodes that should keep running for as long as `member` is impaired.
+ *
+ * @param broken Those of the impaired nodes that will not recover by catching up.
+ */
 export function nodesNeededFor(
   member: MemberFacts,
   facts: ClusterFacts,
   impaired: ReadonlySet<number>,
+  broken: ReadonlySet<number>,
 ): number[] {
   const sets = voterSetsOf(facts);
   // If a quorum is already lost, waiting would only delay the restart that may repair it.
@@ -72,8 +77,7 @@ export function nodesNeededFor(
       const working = up.filter((id) => !impaired.has(id));
       if (working.length >= quorum) return working.length === quorum ? working : [];
       // Any other voter that is only behind may be the first to complete the quorum.
-      const behind = facts.members.filter((each) => each !== member && each.lagText !== null);
-      return up.filter((id) => !impaired.has(id) || behind.some((each) => each.id === id));
+      return up.filter((id) => id !== member.id && !broken.has(id));
     });
   return [...new Set(needed)];
 }
