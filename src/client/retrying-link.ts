@@ -3,6 +3,7 @@
 // table.
 import { codeOf, DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
+import { OPTIONAL_TOKEN_PREFIX } from "../base/optional-token.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import { type ChannelNames, errorFrom, type ReplyOrError } from "../resp/values.ts";
@@ -46,7 +47,7 @@ export class RetryingLink implements DatabaseLink {
     this.random = link.random;
     this.latest = link.latest && new RetryingLink(link.latest, retryMs);
     this.#link = link;
-    this.#tokenPrefix = `${randomToken(link.random)}:`;
+    this.#tokenPrefix = `${OPTIONAL_TOKEN_PREFIX}${randomToken(link.random)}:`;
     this.writeRetries = {
       retryMs,
       covers: (commands) => !this.#isPaused && commands.every((each) => kindOf(each) !== "other"),

@@ -1,6 +1,7 @@
 // Optimistic transactions: reads WATCH their keys, writes are buffered until the commit, and the
 // whole transaction is retried if a watched key has changed.
 import { codeOf, DbError } from "../base/errors.ts";
+import { OPTIONAL_TOKEN_PREFIX } from "../base/optional-token.ts";
 import type { Random } from "../platform/random.ts";
 import {
   type Command,
@@ -277,7 +278,8 @@ export async function runWithReplies<T>(
       if (tx.failure !== null) throw tx.failure;
       isCommitting = true;
       hasToken = once ?? (!wasTokenRejected && retries?.covers(tx.writes) === true);
-      const replies = await commitWrites(link, session, tx.writes, hasToken, mode);
+      const prefix = once ? "transaction " : OPTIONAL_TOKEN_PREFIX;
+      const replies = await commitWrites(link, session, tx.writes, hasToken ? prefix : null, mode);
       session.release();
       if (wasTokenRejected) retries?.pauseTokens();
       if (replies !== null) return { result, replies };
@@ -327,14 +329,14 @@ async function commitWrites(
   link: DatabaseLink,
   session: LinkSession,
   writes: readonly Command[],
-  once: boolean,
+  tokenPrefix: string | null,
   { rollsBack = false, asBytes = false }: CommitMode,
 ): Promise<readonly ReplyOrError[] | null> {
   if (writes.length === 0) {
     await session.callAll([["UNWATCH"]], false);
     return [];
   }
-  const token = once ? `transaction ${randomToken(link.random)}` : null;
+  const token = tokenPrefix === null ? null : tokenPrefix + randomToken(link.random);
   const mayHaveExpired = tokenExpiryCheck(link.clock);
   try {
     return await commit(session, writes, token, rollsBack, asBytes);

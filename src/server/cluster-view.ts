@@ -131,8 +131,8 @@ export class ClusterView {
    * @param name The token's name in the Raft log.
    * @param ownerOf Returns the ID of the user that the write belongs to.
    */
-  tokenRejection(name: string, ownerOf: () => Uint8Array): string | null {
-    return this.#cluster.node.shardSet.tokens.rejectionOf(Buffer.from(name), ownerOf);
+  tokenRejection(name: string, ownerOf: () => Uint8Array, isOptional: boolean): string | null {
+    return this.#cluster.node.shardSet.tokens.rejectionOf(Buffer.from(name), ownerOf, isOptional);
   }
 
   /** Returns the statistics of the disk engine, or null with the memory engine. */

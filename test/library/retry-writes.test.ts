@@ -170,6 +170,21 @@ describe.each(layouts)("%s with %d shards", (release, shards) => {
       ).toEqual([1, 2]);
     });
 
+    test.runIf(command === undefined)("automatic tokens leave room for explicit ones", async () => {
+      await admin.command("CONFIG", "SET", "maxmemory", "64mb");
+      await admin.set("large", "x".repeat(1_000_000));
+      await using single = await connect(url, { retryWrites: true });
+      await using multi = await connect(url, { retryWrites: true });
+      for (let at = 0; at < 14; at++) {
+        await single.command("GETEX", "large");
+        await multi.transaction(async (tx) => tx.write("GETEX", "large"));
+      }
+      expect(await admin.once("payment", "INCR", "n")).toBe(1);
+      await multi.transaction(async (tx) => tx.incr("n"), { once: true });
+      expect(await admin.once("payment", "INCR", "n")).toBe(1);
+      expect(await admin.get("n")).toBe("2");
+    });
+
     test("writes continue when the memory for tokens is full", async () => {
       await admin.command("CONFIG", "SET", "maxmemory", "64mb");
       await admin.set("large", "x".repeat(1_000_000));

@@ -27,6 +27,8 @@ const USER_FRACTION = 3 / 4;
 const USER_LIMIT_ERROR =
   "OOM per-user memory limit for idempotency token replies reached. Stored replies expire " +
   "after 15 minutes. Retry later, or send the write without a token";
+/** The used fraction of the limit from which optional tokens are rejected. */
+const OPTIONAL_FRACTION = 1 / 2;
 /** The number of tokens per shard that are sampled to estimate a user's share. */
 const SAMPLES = 64;
 /** The number of checks for which an estimate is reused. */
@@ -55,15 +57,15 @@ export class TokenMemoryLimit {
    *
    * @param ownerOf Returns the user of the write, in the encoding that is stored with the token.
    */
-  rejectionOf(name: Uint8Array, ownerOf: () => Uint8Array): string | null {
+  rejectionOf(name: Uint8Array, ownerOf: () => Uint8Array, isOptional = false): string | null {
     const usedFraction = this.#usedFraction;
-    if (usedFraction < USER_FRACTION) return null;
+    if (usedFraction < (isOptional ? OPTIONAL_FRACTION : USER_FRACTION)) return null;
     const view = viewOf(name);
     for (const { replica } of this.#shards.values()) {
       const { keyspace } = replica.applier;
       if (keyspace.peek(SYSTEM_DATABASE, view, 0, name.length) !== 0) return null;
     }
-    if (usedFraction >= 1) return LIMIT_ERROR;
+    if (isOptional || usedFraction >= 1) return LIMIT_ERROR;
     return usedFraction * this.#shareOf(ownerOf()) >= USER_FRACTION ? USER_LIMIT_ERROR : null;
   }
 

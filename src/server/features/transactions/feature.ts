@@ -146,7 +146,7 @@ function runQueued(
     const rejection =
       (token === null ? null : server.standby?.writeRejection) ??
       (writes || token !== null ? writeErrorOf(session, transaction) : null) ??
-      (token === null ? null : tokenErrorOf(session, token));
+      (token === null ? null : tokenErrorOf(session, token, transaction.operations.length === 0));
     if (rejection !== null) {
       entry.rejectedCalls++;
       abortTransaction(session, rejection);

@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import type { DataCommand } from "../../../commands/command.ts";
 import { unknownCommand, wrongArity } from "../../../commands/errors.ts";
+import { OPTIONAL_TOKEN_PREFIX } from "../../../base/optional-token.ts";
 import { NO_SLOT } from "../../../base/slot.ts";
 import { firstSlotOfEncoded } from "../../../commands/internal/operation-keys.ts";
 import {
@@ -34,6 +35,7 @@ import { scriptedIf } from "../../../commands/internal/applied-commands.ts";
 import type { OpenTransaction } from "../../core/transaction-state.ts";
 import { execCommandOf } from "./atomic.ts";
 
+const OPTIONAL_PREFIX = Buffer.from(OPTIONAL_TOKEN_PREFIX);
 const NOT_A_WRITE =
   "ERR KV.ONCE supports only a command that writes data, or EXEC at the end of a transaction";
 
@@ -161,9 +163,18 @@ function wrapOnce(
   return { command, args: argsOf(["", name, Buffer.concat([stamp, slotBytes]), operation]) };
 }
 
-/** Returns the error if a write with this token cannot run now, and otherwise null. */
-export function tokenErrorOf(session: Session, token: Uint8Array): string | null {
-  return session.server.node.tokenRejection(nameOf(session, token), () => ownerOf(session));
+/**
+ * Returns the error if a write with this token cannot run now, and otherwise null.
+ *
+ * @param isQuery Whether the request only asks for an outcome, which always requires the token.
+ */
+export function tokenErrorOf(session: Session, token: Uint8Array, isQuery = false): string | null {
+  const isOptional = !isQuery && OPTIONAL_PREFIX.every((byte, at) => token[at] === byte);
+  return session.server.node.tokenRejection(
+    nameOf(session, token),
+    () => ownerOf(session),
+    isOptional,
+  );
 }
 
 function ownerOf(session: Session): Uint8Array {
