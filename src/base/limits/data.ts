@@ -47,6 +47,7 @@ export type DataLimit =
   | "fenceCounterMs"
   | "tokenBytesMax"
   | "tokenBytesMin"
+  | "optionalTokenPercentMax"
   | "tokenMsMax"
   | "tokenReplyBytesMax"
   | "fenceLeadMsMax"
@@ -345,6 +346,12 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Minimum memory for those replies if `maxmemory` is set. Otherwise they may use 25% of " +
       "`maxmemory`.",
     whenExceeded: "See `tokenBytesMax`.",
+  },
+  optionalTokenPercentMax: {
+    value: 50,
+    unit: "number",
+    description: "Percentage of the memory for idempotency tokens that `retryWrites` may fill.",
+    whenExceeded: "The library writes without tokens, and warns.",
   },
   tokenMsMax: {
     // All nodes must use the same value, so changing it requires a feature level.

@@ -27,8 +27,6 @@ const USER_FRACTION = 3 / 4;
 const USER_LIMIT_ERROR =
   "OOM per-user memory limit for idempotency token replies reached. Stored replies expire " +
   "after 15 minutes. Retry later, or send the write without a token";
-/** The used fraction of the limit from which optional tokens are rejected. */
-const OPTIONAL_FRACTION = 1 / 2;
 /** The number of tokens per shard that are sampled to estimate a user's share. */
 const SAMPLES = 64;
 /** The number of checks for which an estimate is reused. */
@@ -59,7 +57,8 @@ export class TokenMemoryLimit {
    */
   rejectionOf(name: Uint8Array, ownerOf: () => Uint8Array, isOptional = false): string | null {
     const usedFraction = this.#usedFraction;
-    if (usedFraction < (isOptional ? OPTIONAL_FRACTION : USER_FRACTION)) return null;
+    if (usedFraction < (isOptional ? limits.optionalTokenPercentMax / 100 : USER_FRACTION))
+      return null;
     const view = viewOf(name);
     for (const { replica } of this.#shards.values()) {
       const { keyspace } = replica.applier;
