@@ -163,7 +163,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EQUAL_STATES,
   },
   readBeforeNoop: {
-    ...byFault("leadership transfer", 1, {
+    ...byFault("leadership transfer", 3, {
       delayMs: { min: 0.05, max: 20 },
       diskMs: { min: 0.05, max: 30 },
       clients: 8,
@@ -282,7 +282,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   resentReadSeesLaterWrite: { seed: 33, short: true, workload: "equivalence", rule: SINGLE_NODE },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
-    seed: 1,
+    seed: 3,
     commands: 400,
     workload: "standby",
     fault: "snapshot",
@@ -312,7 +312,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
   sickNodeKeepsLeading: byScenario("sick node", 1, "one sick node causes no outage"),
-  clockSkewUnbounded: byScenario("wrong clock", 8, "clock skew affects only the node's shards"),
+  clockSkewUnbounded: byScenario("wrong clock", 11, "clock skew affects only the node's shards"),
   restoreDropsPendingTxn: {
     seed: 3,
     commands: 60,
