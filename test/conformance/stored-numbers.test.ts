@@ -39,7 +39,7 @@ const TABLES: readonly (readonly [name: string, table: object, pins: string])[] 
   ["ChannelScope", ChannelScope, "channel=0 pattern=1 sharded=2"],
   ["ReadPurpose", ReadPurpose, "values=0 presence=1 use=2"],
   ["LookupStatus", LookupStatus, "unknown=0 known=1 elsewhere=2"],
-  ["ScriptFlag", ScriptFlag, "onlyReads=r ignoresFullMemory=m isAtomic=a"],
+  ["ScriptFlag", ScriptFlag, "onlyReads=r ignoresFullMemory=m isAtomic=a isBySha=s"],
   [
     "TxnStatus",
     TxnStatus,
