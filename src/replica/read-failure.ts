@@ -16,7 +16,8 @@ export function failureFor(failure: Failure, bytes: Uint8Array, at = 0): Failure
   return failure.outcome === "unknown" && !mayWrite(bytes, at) ? READ_UNANSWERED : failure;
 }
 
-function mayWrite(bytes: Uint8Array, at: number): boolean {
+/** Whether the encoded operation at `at` can have an effect. */
+export function mayWrite(bytes: Uint8Array, at: number): boolean {
   const writes: boolean[] = [];
   // Every script counts as a write, because even a read-only one can publish a message.
   visitSteps(bytes, viewOf(bytes), at, ({ id, flags }) => {

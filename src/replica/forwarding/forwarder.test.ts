@@ -135,7 +135,9 @@ describe("Forwarder", () => {
       args.count = 2;
       args.offsets.fill(0, 0, 2);
       args.lengths.fill(bytes.length, 0, 2);
-      const [kind, id] = name.endsWith("r") ? [LOCAL, CommandId.get] : [LOGGED, CommandId.incr];
+      const kind = name.endsWith("r") ? LOCAL : LOGGED;
+      // The suffix q marks a quorum read.
+      const id = kind === LOCAL || name.endsWith("q") ? CommandId.get : CommandId.incr;
       batch.add(kind, id, 0, args, target(session!), sequence!);
     }
     forwarder.forward(batch, leader, term);
@@ -431,6 +433,13 @@ describe("Forwarder", () => {
       forwarder.resendAll(3, ++term);
       answer(3, "1.0", FULL);
       expect(target(1).replies).toEqual(["0-MISCONF disk full"]);
+    });
+
+    test("keeps its reason for a resent quorum read", () => {
+      forward(2, "1.0q");
+      forwarder.resendAll(3, ++term);
+      answer(3, "1.0", { kind: "refused", error: "BUSY too many replies" });
+      expect(target(1).replies).toEqual(["0-BUSY"]);
     });
 
     test("becomes uncertain if an earlier leader may have run the write", () => {

@@ -310,7 +310,12 @@ export class Forwarder {
 
   #endRejected(from: number, operation: OutstandingOperation, failure: Failure): void {
     const { isRead, attempts } = operation;
-    const mayHaveRun = !isRead && attempts > 1 && !injectedBugs.rejectionCoversAllAttempts;
+    // A quorum read is forwarded like a write, but its earlier attempts have had no effect.
+    const mayHaveRun =
+      !isRead &&
+      attempts > 1 &&
+      !operation.isQuorumRead &&
+      !injectedBugs.rejectionCoversAllAttempts;
     operation.attempts--;
     this.#discardHeldAfter(operation);
     this.#endAnswered(operation, 0);
