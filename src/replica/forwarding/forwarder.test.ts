@@ -259,6 +259,13 @@ describe("Forwarder", () => {
       expect(target(1).replies).toEqual(["0-TRYAGAIN", "1-UNCERTAIN"]);
     });
 
+    test("learns that the leader is busy after it was routed again", () => {
+      forward(2, "1.0r", "1.1");
+      forwarder.forward(forwarder.takeUnanswered()[0]!, 3, ++term);
+      answer(3, "1.0", { kind: "refused", error: "BUSY too many replies" });
+      expect(target(1).replies).toEqual(["0-BUSY"]);
+    });
+
     test("does not get the rejection of a write after it was routed again", () => {
       forward(2, "1.0r", "1.1");
       forwarder.forward(forwarder.takeUnanswered()[0]!, 3, ++term);

@@ -29,6 +29,8 @@ import {
   notExecuted,
   REJECTED_ON_RETRY,
 } from "../outcome.ts";
+import { mayWrite } from "../read-failure.ts";
+import { errorCodeOf } from "../../resp/error-replies.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 
 /**
@@ -310,12 +312,10 @@ export class Forwarder {
 
   #endRejected(from: number, operation: OutstandingOperation, failure: Failure): void {
     const { isRead, attempts } = operation;
-    // A quorum read is forwarded like a write, but its earlier attempts have had no effect.
+    // Earlier attempts of a logged read have had no effect. Other rejections concern only writes.
+    const isBusyRead = errorCodeOf(failure.error) === "BUSY" && !mayWrite(operation.bytes, 0);
     const mayHaveRun =
-      !isRead &&
-      attempts > 1 &&
-      !operation.isQuorumRead &&
-      !injectedBugs.rejectionCoversAllAttempts;
+      !isRead && attempts > 1 && !isBusyRead && !injectedBugs.rejectionCoversAllAttempts;
     operation.attempts--;
     this.#discardHeldAfter(operation);
     this.#endAnswered(operation, 0);

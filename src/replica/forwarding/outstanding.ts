@@ -7,8 +7,7 @@ import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { isClientSession } from "./writer-identities.ts";
 import type { Failure } from "../outcome.ts";
-import { failureFor, mayWrite } from "../read-failure.ts";
-import { LoggedReadTarget } from "./logged-read-target.ts";
+import { failureFor } from "../read-failure.ts";
 
 /**
  * Operations of at least this size may use the transport's bulk connection. To preserve the order,
@@ -154,11 +153,6 @@ export class OutstandingOperation implements ForwardedOperation {
     // The transport may still hold the bytes of the earlier attempt.
     this.bytes = Buffer.from(this.bytes);
     markOrderedRetry(this.bytes, 0);
-  }
-
-  /** Whether a logged operation only reads, and was not logged merely to keep its order. */
-  get isQuorumRead(): boolean {
-    return !(this.target instanceof LoggedReadTarget) && !mayWrite(this.bytes, 0);
   }
 
   /** Whether it may run after a later read whose reply arrives now. */
