@@ -38,14 +38,14 @@ export async function typed(on: Database, field: string): Promise<unknown> {
   await on.queue("q", { tries: 1, backoffMsMax: 1 }).add(1, { delay: 1 });
   await on.json("j").set(1, "ifAbsent");
   const plan: User["plan"] | null = await on.hash<User>("u").get("plan");
-  // @ts-expect-error
+  // @ts-expect-error The field is not a number.
   await on.hash<User>("u").incr("plan");
   return on.transaction(async (tx) => {
     tx.hash<User>("u").incr("visits");
     tx.hash<User>("u").set({ visits: 1 });
-    // @ts-expect-error
+    // @ts-expect-error The field does not allow this value.
     tx.json<User>("u").at("plan").set("gold");
-    // @ts-expect-error
+    // @ts-expect-error The job is not a user.
     tx.queue<User>("q").add(1);
     return [value, all, plan];
   });
