@@ -36,3 +36,17 @@ test("WAITAOF does not count a replica that has received a write but not synced 
   const replies = await site.run(site.clientAt(leader!).callAll(lines.map((it) => it.split(" "))));
   expect(replies.map(plain)).toEqual(["OK", "2", ["1", "1"], ["1", "2"]]);
 });
+
+test("WAITAOF on a node that syncs every write makes relaxed peers sync", async () => {
+  const site = await ChangeFeedFixture.withRetention(3, 1, "no", 1, { sync: "always" });
+  const { leader, machines } = site.fleet;
+  const relaxed = machines.find((each) => each !== leader)!;
+  relaxed.powerCut();
+  Object.assign(relaxed.knobs, { sync: "no" });
+  relaxed.start();
+  await site.advance(5_000);
+  slowDisk(900)(site.fleet, relaxed, 0);
+  const lines = ["SET a 1", "WAIT 2 200", "WAITAOF 1 2 200", "WAITAOF 1 2 0"];
+  const replies = await site.run(site.clientAt(leader!).callAll(lines.map((it) => it.split(" "))));
+  expect(replies.map(plain)).toEqual(["OK", "2", ["1", "1"], ["1", "2"]]);
+});

@@ -20,12 +20,14 @@ const FULL: HeartbeatData = {
   statelessShards: [],
   isOnDisk: false,
   sentinelPort: 0,
+  defersSyncs: false,
 };
 
 class Owner implements HeartbeatsOwner {
   readonly capacity = (): undefined => undefined;
   readonly isUnfit = (): boolean => false;
   isOnDisk = false;
+  defersSyncs = false;
   statelessShards = (): number[] => [];
   nowMs = 1_000_000;
   /** How far the wall clock has jumped. */
@@ -97,6 +99,7 @@ function setUp(offsets: readonly number[]): { owner: Owner; heartbeats: Heartbea
       statelessShards: [],
       isOnDisk: false,
       sentinelPort: 0,
+      defersSyncs: false,
     };
     heartbeats.onHeartbeat(index + 2, data);
   });

@@ -59,6 +59,8 @@ export interface HeartbeatData {
   readonly capacity: NodeCapacity | undefined;
   /** The port on which the sender answers as a Sentinel, or 0 if it does not. */
   readonly sentinelPort: number;
+  /** Whether the sender acknowledges entries before it has synced them. */
+  readonly defersSyncs: boolean;
 }
 
 /** What {@link Heartbeats} needs from the node. */
@@ -84,6 +86,7 @@ export interface HeartbeatsOwner {
   /** Whether `node` has a replica of `shard`, according to the local replica's configuration. */
   hasReplica(node: number, shard: number): boolean;
   readonly isOnDisk: boolean;
+  readonly defersSyncs: boolean;
   statelessShards(): readonly number[];
   capacity(): NodeCapacity | undefined;
   /** Whether the node is about to shut down. */
@@ -119,7 +122,10 @@ export interface NodeMemoryPressure {
   readonly maxMemoryBytes: number;
 }
 
-interface PeerHeartbeat extends Omit<HeartbeatData, "wallMs" | "isBusy" | "isOnDisk"> {
+interface PeerHeartbeat extends Omit<
+  HeartbeatData,
+  "wallMs" | "isBusy" | "isOnDisk" | "defersSyncs"
+> {
   readonly atMs: number;
   /** The estimate of the peer's clock minus this node's clock. */
   readonly offsetMs: number;
@@ -174,6 +180,8 @@ export class Heartbeats {
   readonly #clockSamples = new Map<number, readonly number[]>();
   /** The cache size of each peer with the disk engine. */
   readonly #peersOnDisk = new Map<number, number>();
+  /** The peers that have reported on their current connection that they sync every write. */
+  readonly #syncingPeers = new Set<number>();
   readonly #lagWatch = new LagWatch();
   readonly #stalls = new StallWatch();
 
@@ -202,6 +210,8 @@ export class Heartbeats {
     this.hasPeersOnDisk ||= data.isOnDisk;
     if (data.isOnDisk) this.#peersOnDisk.set(from, maxMemoryBytes);
     else this.#peersOnDisk.delete(from);
+    if (data.defersSyncs) this.#syncingPeers.delete(from);
+    else this.#syncingPeers.add(from);
     // Around long-running work, the peer's memory use differs from the local one by the effect of
     // that work, so the two are not comparable. The other fields of the announcement are therefore
     // ignored, as is a heartbeat that follows it immediately.
@@ -294,6 +304,13 @@ export class Heartbeats {
   /** Ends the grace period for a peer's long-running work, because its connection was lost. */
   onPeerDown(id: number): void {
     this.#busySinceMs.delete(id);
+    this.#syncingPeers.delete(id);
+  }
+
+  /** Whether a node is known to sync every write. A silent peer may have new settings. */
+  syncsEveryWrite(id: number): boolean {
+    if (id === this.#owner.nodeId) return !this.#owner.defersSyncs;
+    return this.#syncingPeers.has(id) && this.#recentOf(id) !== undefined;
   }
 
   /** Returns a peer's usage statistics, or undefined if it has not reported them recently. */
@@ -488,6 +505,7 @@ export class Heartbeats {
       isShuttingDown: owner.isShuttingDown(),
       statelessShards: owner.statelessShards(),
       isOnDisk: owner.isOnDisk,
+      defersSyncs: owner.defersSyncs,
       isBusy: this.#isBusy,
       // A node without peers skips the measurement.
       usage: this.#latest.size === 0 ? undefined : this.usage(),

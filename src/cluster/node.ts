@@ -206,6 +206,7 @@ export class KvorumNode {
       hasReplica: (node, shard) => this.shardSet.hasReplica(node, shard),
       nodeId: identity.nodeId,
       isOnDisk: options.engine === "disk",
+      defersSyncs: options.sync !== "always",
       statelessShards: () => this.corruption.statelessShards,
       capacity: () => this.shardSet.capacity.estimate,
       isShuttingDown: () => this.isEnding,

@@ -21,7 +21,7 @@ import { memberOf } from "../cluster/membership/member-list.ts";
 import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
 import { SourceReader } from "../replica/scripts/source-reader.ts";
 import type { ScriptLibrary } from "../lua/script-engine.ts";
-import { LEVEL_WORK_LIMITS, semanticsAt } from "../cluster/feature-level.ts";
+import { LEVEL_LEADER_QUERIES, LEVEL_WORK_LIMITS, semanticsAt } from "../cluster/feature-level.ts";
 import { ClusterSharding, type ShardingView } from "./cluster-sharding.ts";
 import { DataStats } from "./report/data-stats.ts";
 import { ClusterReporter, type ClusterReports } from "./report/cluster-report.ts";
@@ -252,6 +252,19 @@ export class ClusterView {
     wanted: readonly ReplicationProgress[],
   ): Promise<readonly ReplicationProgress[]> {
     return this.#cluster.node.peers.leaderQueries.progress(leader, wanted);
+  }
+
+  /** Whether all nodes are known to sync every write before they acknowledge it. */
+  allSyncEveryWrite(): boolean {
+    const { node } = this.#cluster;
+    return node.members().every((id) => node.heartbeats.syncsEveryWrite(id));
+  }
+
+  /** Whether no connected node is too old for `syncReplicas`. */
+  canSyncReplicas(): boolean {
+    const { node } = this.#cluster;
+    const versions = node.members().map((id) => node.versionOf(id));
+    return versions.every((version) => version === 0 || version >= LEVEL_LEADER_QUERIES);
   }
 
   /** Makes a node sync its log, and returns those of the given log indexes that it has. */

@@ -34,6 +34,7 @@ const MESSAGES: readonly PeerMessage[] = [
     isUpdateMissing: false,
     elections: [],
     sentinelPort: 0,
+    defersSyncs: false,
     isOnDisk: false,
   },
   {

@@ -102,6 +102,7 @@ describe.each<{ network: string; make: () => Harness }>([
       validUpdates: [],
       isUpdateMissing: false,
       sentinelPort: 26_379,
+      defersSyncs: false,
       elections: [],
     } as const;
     const sent = [

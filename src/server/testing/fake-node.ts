@@ -386,6 +386,14 @@ export class FakeNode implements NodeView, ClusterReports {
     return slot === 1 ? this.slotKeys.slice(0, count) : [];
   }
 
+  allSyncEveryWrite(): boolean {
+    return this.settings.fsync === "always";
+  }
+
+  canSyncReplicas(): boolean {
+    return true;
+  }
+
   async syncReplicas(): Promise<[]> {
     return [];
   }

@@ -1300,6 +1300,7 @@ export interface NodeHeartbeat {
   readonly sentinelPort: number;
   readonly vitals: NodeVitals | undefined;
   readonly health: NodeHealth | undefined;
+  readonly defersSyncs: boolean;
   readonly elections: readonly ElectionReport[];
 }
 
@@ -1327,6 +1328,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     sentinelPort: 0,
     vitals: undefined,
     health: undefined,
+    defersSyncs: false,
     elections: [],
   };
   let field: number;
@@ -1352,6 +1354,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 22) obj.sentinelPort = pbf.readVarint();
     else if (field === 23) obj.vitals = readNodeVitals(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 24) obj.health = readNodeHealth(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 25) obj.defersSyncs = pbf.readBoolean();
     else if (field === 30) obj.elections.push(readElectionReport(pbf, pbf.readVarint() + pbf.pos));
   }
   return obj;
@@ -1380,6 +1383,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.sentinelPort) pbf.writeVarintField(22, obj.sentinelPort);
   if (obj.vitals) pbf.writeMessage(23, writeNodeVitals, obj.vitals);
   if (obj.health) pbf.writeMessage(24, writeNodeHealth, obj.health);
+  if (obj.defersSyncs) pbf.writeBooleanField(25, obj.defersSyncs);
   if (obj.elections) for (const item of obj.elections) pbf.writeMessage(30, writeElectionReport, item);
 }
 

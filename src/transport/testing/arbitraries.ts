@@ -242,6 +242,7 @@ export const messagesByKind: {
     ),
     vitals: fc.option(vitals, { nil: undefined }),
     sentinelPort: fc.nat(65_535),
+    defersSyncs: fc.boolean(),
   }),
   joinRequest: fc.record({
     kind: fc.constant("joinRequest"),
