@@ -148,6 +148,7 @@ export const FAILPOINTS = [
   "batch.uncertain",
   "batch.leaderless",
   "batch.delayed",
+  "batch.awaitsClients",
   "batch.abandoned",
   "tick.proposed",
   "eviction.proposed",

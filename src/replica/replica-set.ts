@@ -348,7 +348,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     const nowMs = this.clock.monotonicMs();
     this.logTimes.ended(nowMs);
     this.#log!.onDurable();
-    for (const replica of this.#active) replica.onDurable(frame, nowMs);
+    for (const replica of this.#active) replica.onDurable(frame, nowMs, this.#active.length > 1);
     // During an iteration, the write was synchronous, and that iteration continues with the result.
     if (!this.#inIteration) this.#runIteration();
     while (this.#syncs.length > 0 && this.#syncs[0]!.frame <= frame)

@@ -314,10 +314,10 @@ export class Replica {
     if (needsClockEntry && this.proposer.proposeClockEntry()) this.#host.scheduleIteration(this);
   }
 
-  /** Called when the WAL is durable up to `frame`. */
-  onDurable(frame: number, nowMs: number): void {
+  /** Called when the WAL is durable up to `frame`. `isShared` if other replicas are active. */
+  onDurable(frame: number, nowMs: number, isShared = false): void {
     this.persister.onDurable(frame);
-    this.operations.proposed.noteDurable(this.raft.persistedIndex, nowMs);
+    this.operations.onDurable(this.raft.persistedIndex, nowMs, isShared);
   }
 
   /** Called on every tick of the node. `isResuming` is true shortly after a long pause. */

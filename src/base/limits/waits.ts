@@ -17,6 +17,7 @@ export type WaitLimit =
   | "txnStatusQueryMs"
   | "txnFinalizeRetryMs"
   | "txnBatchDelayMsMax"
+  | "commitDelayMsMax"
   | "writeThrottleMsMax"
   | "capacityWaitMsMax"
   | "moveFillPercentMax"
@@ -122,6 +123,13 @@ export const waitLimits: Record<WaitLimit, Limit> = {
       "results.",
     whenExceeded: "The coordinator shard resends the results.",
     simulatedRange: [500, 3_000],
+  },
+  commitDelayMsMax: {
+    value: 10,
+    unit: "ms",
+    description: "Time that writes wait on a slow disk for other clients, to share one sync.",
+    whenExceeded: "They are synced without those clients.",
+    simulatedRange: [1, 8],
   },
   txnBatchDelayMsMax: {
     value: 10,

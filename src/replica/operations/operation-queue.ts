@@ -6,6 +6,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
 import { Batch, type OperationPredicate, LOCAL, LOGGED } from "./batch.ts";
+import { CommitDelay } from "./commit-delay.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { type BatchObserver, StageHistograms } from "./stage-histograms.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -28,6 +29,7 @@ export class OperationQueue {
   /** The proposed batches, in the order of the Raft log. */
   readonly proposed: BatchQueue = new BatchQueue();
   readonly times: StageHistograms = new StageHistograms();
+  readonly commitDelay: CommitDelay;
   #reads: Batch | null = null;
   /**
    * Reads that this node could not serve after a loss of leadership, and that precede the proposed
@@ -46,6 +48,7 @@ export class OperationQueue {
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    this.commitDelay = new CommitDelay(clock);
   }
 
   /** The size of the unanswered operations. */
@@ -125,6 +128,7 @@ export class OperationQueue {
 
   #batchFor(epoch: number, isWrite: boolean, canRead: boolean, target: ReplyTarget): Batch {
     const { open } = this;
+    if (isWrite) this.commitDelay.onWrite();
     // A read whose session has no other unanswered operation need not wait for a long script.
     const mayOvertake = open.isLong && !isWrite && canRead && target.openOperations === 1;
     if (!mayOvertake && (this.#later.length > 0 || open.isFull)) return this.#laterBatch(epoch);
@@ -243,9 +247,17 @@ export class OperationQueue {
     batch.term = term;
     batch.index = index;
     batch.proposedMs = this.#clock.monotonicMs();
+    this.commitDelay.onProposed(batch.proposedMs);
     this.proposed.push(batch);
     failpoints.reached?.("batch.proposed");
     return batch;
+  }
+
+  /** Called when the local log is durable up to `index`. See `CommitDelay` for `isShared`. */
+  onDurable(index: number, nowMs: number, isShared: boolean): void {
+    this.proposed.noteDurable(index, nowMs);
+    const { last } = this.proposed;
+    if (last?.durableMs === nowMs) this.commitDelay.onSynced(nowMs - last.proposedMs, isShared);
   }
 
   /** Removes and returns the next batch of reads that must run before the oldest proposed batch. */
@@ -257,6 +269,7 @@ export class OperationQueue {
   takeProposed(): Batch {
     const batch = this.proposed.shift();
     batch.committedMs = this.#clock.monotonicMs();
+    this.commitDelay.onAnswered(batch, this.open.loggedCount + this.proposed.operations);
     return batch;
   }
 

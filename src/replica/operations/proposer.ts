@@ -378,8 +378,8 @@ export class Proposer {
 }
 
 /**
- * Returns how many milliseconds to delay the open batch, or 0 to propose it now (decision 0036 in
- * docs/decisions).
+ * Returns how many milliseconds to delay the open batch, or 0 to propose it now (decisions 0036 and
+ * 0062 in docs/decisions).
  *
  * Each entry costs every node messages, a disk write and event loop iterations, however small it
  * is. While the batch has fewer operations than are in flight, waiting pays off: more clients will
@@ -387,13 +387,14 @@ export class Proposer {
  * only steps of cross-shard transactions or slot migrations is delayed whatever its size.
  */
 export function batchDelayMsOf(
-  { open, proposed }: OperationQueue,
+  { open, proposed, commitDelay, isOneBatch }: OperationQueue,
   conf: ConfState,
   nowMs: number,
 ): number {
   const { last } = proposed;
-  if (last === null || hasOneVoter(conf)) return 0;
   if (open.loggedCount === 0 || open.isLong || open.sharesFrame) return 0;
+  const forClientsMs = isOneBatch ? commitDelay.remainingMs(last !== null, nowMs) : 0;
+  if (forClientsMs > 0 || last === null || hasOneVoter(conf)) return forClientsMs;
   const hasOnlySteps = open.crossShardSteps + open.slotSteps >= open.count;
   if (!hasOnlySteps && open.count >= proposed.operations) return 0;
   return Math.max(
