@@ -73,6 +73,9 @@ const LEVEL_UNIFORM_CHECKS = 13;
 /** From this level on, cross-shard transactions log commands instead of values. */
 export const LEVEL_COMMAND_TXNS = 14;
 
+/** From this level on, an idle shard has no clock entries and no Raft heartbeats of its own. */
+const LEVEL_IDLE_SHARDS = 14;
+
 /**
  * Returns the command semantics version for entries written at `level`. The work limits of entries
  * are set separately.
@@ -103,6 +106,7 @@ export type ClusterFeature =
   | "loggedReads"
   | "loggedJsonReads"
   | "commandTxns"
+  | "clockOnDemand"
   | "shardSplits"
   | "pagedCollections";
 
@@ -143,6 +147,8 @@ const MINIMUM_LEVELS: Readonly<Record<ClusterFeature, number>> = {
   loggedJsonReads: LEVEL_UNIFORM_CHECKS,
   /** Cross-shard transactions send commands to the shards that own their keys. */
   commandTxns: LEVEL_COMMAND_TXNS,
+  /** Stale reads count TTLs down without clock entries. */
+  clockOnDemand: LEVEL_IDLE_SHARDS,
 };
 
 /** A view of the feature level that is restricted to the features that one component depends on. */

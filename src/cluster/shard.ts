@@ -105,11 +105,12 @@ export class Shard implements ShardEndpoint {
     this.replica = this.#newReplica(loaded);
     this.replica.mayApply = (entry) =>
       node.splits.mayApply(this, entry) && node.corruption.mayApply(this, entry);
-    this.expirer = new Expirer(
-      this.replica,
+    this.expirer = new Expirer(this.replica, {
       scheduler,
-      replicas.identities.allocateForReplica("expirer", id),
-    );
+      sessionId: replicas.identities.allocateForReplica("expirer", id),
+      isSuspended: () => node.isExpirySuspended(),
+      maySleep: () => node.level.supports("clockOnDemand"),
+    });
     this.#releaser = new Releaser(this.replica, {
       scheduler,
       sessionId: replicas.identities.allocateForReplica("releaser", id),
@@ -178,7 +179,7 @@ export class Shard implements ShardEndpoint {
     if (!this.maintenance.isIdle || !this.replica.isIdle || !this.skipped.isIdle) return false;
     // Adoption can add delayed entries, and ticks are what frees detached slots.
     const { adoption, detached } = this.replica.applier.keyspace.store;
-    if (adoption !== null || detached !== null) return false;
+    if (adoption !== null || detached !== null || !this.expirer.isIdle) return false;
     if (this.valueMaintenance?.isIdle === false || !this.#releaser.isIdle) return false;
     return this.memory.isIdle && this.transfers.isIdle && this.forwarder.count === 0;
   }
@@ -194,7 +195,7 @@ export class Shard implements ShardEndpoint {
   /** Called on each tick of the node, unless the shard is idle. */
   tick(): void {
     this.transfers.tick();
-    if (!this.#node.isExpirySuspended()) this.expirer.run();
+    this.expirer.run();
     this.#releaser.run();
     this.maintenance.tick();
     this.skipped.tick();

@@ -40,7 +40,7 @@ const LAZY_FLUSH_MS = 5;
 const BLOCKING_WRITE_BYTES_MAX = 256 * 1024;
 /** A node rests, or a replica counts as idle, after this many ticks without anything due. */
 const TICKS_BEFORE_REST = 40;
-/** An idle replica with other members gets background work on one in this many ticks. */
+/** An idle replica with other members or TTLs gets background work on one in this many ticks. */
 const IDLE_TICK_INTERVAL = 10;
 /** The interval between the ticks of a resting node, which only check disk space and the like. */
 const REST_TICK_MS = 1_000;
@@ -258,7 +258,8 @@ export class ReplicaSet implements ReplicaHost, WalListener {
 
   #checkIdle(replica: Replica): void {
     if (!this.#environment.isIdle(replica)) this.#idleSince.delete(replica);
-    else if (replica.isAlone) {
+    // No event announces an expiration, so a replica with TTLs keeps some of its ticks.
+    else if (replica.isAlone && !replica.applier.holdsExpiries) {
       if (!replica.isActive && !replica.hasWork) this.#ticked.delete(replica);
     } else if (!this.#idleSince.has(replica)) this.#idleSince.set(replica, this.#ticks);
   }
@@ -268,9 +269,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     return this.#ticked.has(replica) && !this.isPostponed(replica);
   }
 
-  /**
-   * Whether a replica with other members is idle, and its background work waits for a later tick.
-   */
+  /** Whether a replica is idle, and its background work waits for a later tick. */
   isPostponed(replica: Replica): boolean {
     if (this.#ticks % IDLE_TICK_INTERVAL === 0) return false;
     return this.#ticks - (this.#idleSince.get(replica) ?? this.#ticks) >= TICKS_BEFORE_REST;

@@ -167,8 +167,7 @@ export class Replica {
     const { applier, clock, lease, raft } = this;
     if (!raft.hasOneVoter && !lease.isValid(this.#host.clock.monotonicMs())) return null;
     // The reads of one input batch share this time. Reading the clock for each would cost 2%.
-    this.#leaseTime.unixMs = applier.holdsExpiries ? clock.readMs() : applier.timeMs;
-    if (clock.needsClockEntry) this.#host.scheduleIteration(this);
+    this.#leaseTime.unixMs = applier.holdsExpiries ? clock.peekMs() : applier.timeMs;
     return this.#leaseTime;
   }
 
@@ -177,7 +176,7 @@ export class Replica {
     this.#host.scheduleIteration(this);
   }
 
-  /** Returns the time for stale reads, which is that of the last applied entry. */
+  /** Returns the time of the last applied entry. */
   localReadTime(): ReadTime {
     this.#appliedTime.unixMs = this.applier.timeMs;
     return this.#appliedTime;
@@ -186,12 +185,13 @@ export class Replica {
   /** Returns the context for an immediate read. The object is shared by all reads. */
   readContext(time: ReadTime, database: number): CommandContext {
     const { reading, keyspace } = this.applier;
+    if (time === this.#leaseTime && this.clock.onRead()) this.#host.scheduleIteration(this);
     reading.beginRead(database, time.unixMs, this.#host.workMax);
     keyspace.nowMs = time.unixMs;
     return reading;
   }
 
-  /** Returns the context for a stale read of the locally applied state. */
+  /** Returns the context for a read of the local state as of the last applied entry. */
   localContext(database: number): CommandContext {
     return this.readContext(this.localReadTime(), database);
   }
@@ -273,12 +273,12 @@ export class Replica {
 
   /** Whether nothing is in flight or due, other than Raft's heartbeats. */
   get isIdle(): boolean {
-    const { raft, operations, proposer, slotGate, clock, applier } = this;
+    const { raft, operations, proposer, slotGate, clock } = this;
     if (this.waitReason !== null || !this.isQuiescent) return false;
     if (raft.appliedIndex < raft.lastIndex || slotGate.bytes > 0 || operations.hasReads)
       return false;
     if (proposer.longScript !== null || !proposer.scripts.spare.isEmpty) return false;
-    return !clock.needsClockEntry && !applier.holdsExpiries;
+    return !clock.needsClockEntry;
   }
 
   /** Whether this is the serving leader of a shard without other members. */

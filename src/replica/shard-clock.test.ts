@@ -7,13 +7,19 @@ const START_MS = 1_000_000;
 
 describe("ShardClock", () => {
   let trueMs: number;
-  const applied = { appliedIndex: 0, timeMs: 0, upperBoundMs: 0, holdsExpiries: true };
+  const applied = {
+    appliedIndex: 0,
+    timeMs: 0,
+    upperBoundMs: 0,
+    holdsExpiries: true,
+    earliestExpiryMs: 0,
+  };
   let lastIndex: number;
 
   beforeEach(() => {
     trueMs = START_MS;
     lastIndex = 0;
-    Object.assign(applied, { appliedIndex: 0, timeMs: 0, upperBoundMs: 0 });
+    Object.assign(applied, { appliedIndex: 0, timeMs: 0, upperBoundMs: 0, earliestExpiryMs: 0 });
   });
 
   /** Returns the clock of a new leader whose local clock is off by `errorMs`. */
@@ -41,6 +47,30 @@ describe("ShardClock", () => {
   function apply(clock: ShardClock): void {
     onApplied(propose(clock));
   }
+
+  test("reads pass the upper bound, but not the earliest expiration", () => {
+    const clock = leader();
+    apply(clock);
+    applied.earliestExpiryMs = START_MS + 60_000;
+    trueMs += 30_000;
+    expect([clock.peekMs(), clock.staleMs(), clock.lags()]).toEqual([trueMs, trueMs, false]);
+    expect(clock.needsClockEntry).toBe(false);
+    // A less precise bound for the same state does not turn the time back.
+    applied.earliestExpiryMs = 0;
+    trueMs += 40_000;
+    expect([clock.readMs(), clock.staleMs()]).toEqual([START_MS + 59_999, START_MS + 59_999]);
+    expect(clock.needsClockEntry).toBe(true);
+  });
+
+  test("a new entry invalidates the known earliest expiration", () => {
+    const clock = leader();
+    applied.earliestExpiryMs = START_MS + 60_000;
+    expect(clock.isExpiryNear()).toBe(false);
+    apply(clock);
+    applied.earliestExpiryMs = START_MS + 5_000;
+    trueMs += 30_000;
+    expect(clock.readMs()).toBe(START_MS + 4_999);
+  });
 
   test("several changes of leader do not make delayed entries due early", () => {
     for (let changes = 0; changes < 10; changes++) apply(leader());

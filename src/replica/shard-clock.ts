@@ -1,5 +1,5 @@
 // The leader's shard clock, which determines when keys expire. It is never behind the applied
-// entries, and reads never use a time beyond the upper bound that those entries have replicated.
+// entries, and reads never see a key expire beyond the upper bound that those have replicated.
 import { failpoints } from "../base/failpoints.ts";
 import { injectedBugs } from "../base/injected-bugs.ts";
 import { type Clock, type ClockReading, readClock } from "../platform/clock.ts";
@@ -27,6 +27,8 @@ interface AppliedClockState {
   readonly upperBoundMs: number;
   /** Whether any key or element has a TTL. */
   readonly holdsExpiries: boolean;
+  /** No key or element expires before this time. It can be far too low. */
+  readonly earliestExpiryMs: number;
 }
 
 /**
@@ -40,6 +42,9 @@ interface AppliedClockState {
  * min(clock, upper bound), and the next leader starts at the upper bound. Its shard clock then runs
  * 10% slower until its local clock has caught up. The further ahead it is, the less headroom its
  * entries get, because otherwise each change of leader would add a second.
+ *
+ * Reads may pass the upper bound until just before the earliest expiration, because they find the
+ * same keys at all of these times. An idle shard therefore needs no entries.
  */
 export class ShardClock {
   readonly #clock: Clock;
@@ -61,6 +66,10 @@ export class ShardClock {
   #leaderSinceMs = 0;
   /** Reads are close to the upper bound, so an entry should be proposed to raise it. */
   needsClockEntry = false;
+  /** The last result of `peekMs` was close to the upper bound, and no entry is raising that. */
+  #isNearBound = false;
+  /** The latest time at which nothing is known to have expired, in the state at this index. */
+  readonly #unexpired = { index: -1, ms: 0 };
 
   /** @param state Returns the applied state. It is a function because a snapshot can replace it. */
   constructor(
@@ -85,6 +94,7 @@ export class ShardClock {
     this.#floorMs = Math.max(applied.timeMs, upperBoundMs, this.#floorMs);
     this.#upperBoundMs = 0;
     this.#lastIndex = 0;
+    this.#isNearBound = false;
     this.needsClockEntry = false;
     this.#isFrozen = false;
     this.#leaderSinceMs = this.#localMs();
@@ -116,20 +126,42 @@ export class ShardClock {
     return Math.floor(this.#clock.monotonicMs() + this.#offsetMs);
   }
 
-  /**
-   * Whether the shard clock is beyond the applied upper bound, so that reads would use an earlier
-   * time. If so, it requests an entry.
-   */
+  /** Returns `timeMs`, or an earlier time if a key of the applied state may expire by then. */
+  #beforeExpiry(timeMs: number): number {
+    const applied = this.#state();
+    const known = this.#unexpired;
+    if (known.index !== applied.appliedIndex) known.ms = 0;
+    known.index = applied.appliedIndex;
+    if (known.ms < timeMs) known.ms = Math.max(known.ms, applied.earliestExpiryMs - 1);
+    return Math.min(timeMs, known.ms);
+  }
+
+  /** Whether a key may expire within `ms`. The default is the time allowed for a clock entry. */
+  isExpiryNear(ms: number = HEADROOM_MS * HEADROOM_MARGIN): boolean {
+    const untilMs = this.nowMs() + ms;
+    return this.#beforeExpiry(untilMs) < untilMs;
+  }
+
+  /** Whether reads would use an earlier time than the shard clock. If so, it requests an entry. */
   lags(): boolean {
     const { holdsExpiries, upperBoundMs, timeMs } = this.#state();
-    const lags = holdsExpiries && this.nowMs() > Math.max(upperBoundMs, timeMs);
+    const lags =
+      holdsExpiries && this.nowMs() > Math.max(upperBoundMs, timeMs) && this.isExpiryNear(0);
     if (lags) this.needsClockEntry = true;
     return lags;
   }
 
-  /** Returns the time at which a read on the leader runs. */
+  /** Returns the time at which a read on the leader runs, and requests an entry if one is due. */
   readMs(): number {
+    const timeMs = this.peekMs();
+    this.onRead();
+    return timeMs;
+  }
+
+  /** Like {@link readMs}, but requests no entry. Call `onRead` if a read uses the result. */
+  peekMs(): number {
     const applied = this.#state();
+    this.#isNearBound = false;
     if (!applied.holdsExpiries) return this.nowMs();
     const isIdle = this.#lastIndex <= applied.appliedIndex && !this.#isFrozen;
     const nowMs = isIdle ? this.nowMs() : Math.max(this.#inFlightMs, applied.timeMs);
@@ -137,8 +169,28 @@ export class ShardClock {
     // No entry has more headroom than this, so most reads avoid a second call to the clock.
     if (nowMs <= upperBoundMs - HEADROOM_MS * HEADROOM_MARGIN) return nowMs;
     const isNear = nowMs > upperBoundMs - this.#headroomMs(nowMs) * HEADROOM_MARGIN;
-    if (isNear && this.#upperBoundMs <= applied.upperBoundMs) this.needsClockEntry = true;
-    return Math.min(nowMs, upperBoundMs);
+    this.#isNearBound = isNear && this.#upperBoundMs <= applied.upperBoundMs;
+    return nowMs <= upperBoundMs ? nowMs : Math.max(upperBoundMs, this.#beforeExpiry(nowMs));
+  }
+
+  /**
+   * Requests an entry if the last `peekMs` was close to the upper bound, so that the next leader
+   * reports no longer TTLs. Returns whether it did.
+   */
+  onRead(): boolean {
+    if (this.#isNearBound) this.needsClockEntry = true;
+    return this.#isNearBound;
+  }
+
+  /**
+   * Returns the time for stale reads on any replica. They find the keys that existed at the last
+   * applied entry, but TTLs keep counting down after its upper bound has passed.
+   */
+  staleMs(): number {
+    const { holdsExpiries, timeMs, upperBoundMs } = this.#state();
+    if (!holdsExpiries) return timeMs;
+    const nowMs = this.nowMs();
+    return nowMs <= upperBoundMs ? timeMs : Math.max(timeMs, this.#beforeExpiry(nowMs));
   }
 
   /**
@@ -151,6 +203,7 @@ export class ShardClock {
     header.timeMs = nowMs;
     header.upperBoundMs = nowMs + this.#headroomMs(nowMs);
     this.#upperBoundMs = header.upperBoundMs;
+    this.#isNearBound = false;
     this.needsClockEntry = false;
   }
 

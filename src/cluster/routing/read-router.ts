@@ -75,7 +75,7 @@ export class ReadRouter {
     }
     const shard = this.#localShardFor(command, args);
     if (shard === null || !servesStale(shard, ageMsMax, command, args)) return null;
-    return shard.replica.localContext(database);
+    return staleContextOf(shard, database);
   }
 
   isLong(command: DataCommand, database: number, args: Args): boolean {
@@ -122,7 +122,7 @@ export class ReadRouter {
       isIntact,
       contextFor: ({ command, database, args }) =>
         isIntact() && servesStale(shard, ageMsMax, command, args)
-          ? replica.localContext(database)
+          ? staleContextOf(shard, database)
           : null,
       submitToLeader: (read) => {
         this.#submit(read, false);
@@ -162,4 +162,8 @@ function servesStale(
     : slots.every((slot) => ownership.has(slot));
   // A locked slot may have changed in another shard, so it can be older than the rest of the data.
   return isOwned && ((isSingle && !isBounded) || !slotGate.blocksRead(command, args));
+}
+
+function staleContextOf({ replica }: LocalShard, database: number): CommandContext {
+  return replica.readContext({ unixMs: replica.clock.staleMs() }, database);
 }

@@ -187,7 +187,8 @@ export class SicknessWatch {
     const { wal, replicas, isLogFull, environment } = this.#node;
     const isSlow = (usec: number, symptom: "wal" | "read"): boolean =>
       usec >= 1000 * limits[RULES[symptom].limit];
-    if (all.some(({ walUsec }) => isSlow(walUsec, "wal")) && !wal.writing && !isLogFull) {
+    const isWanted = this.#needsIdleProbe || all.some(({ walUsec }) => isSlow(walUsec, "wal"));
+    if (isWanted && !wal.writing && !isLogFull) {
       wal.repeatHardState(SYSTEM_SHARD);
       void replicas.syncLog();
     }
@@ -195,6 +196,13 @@ export class SicknessWatch {
     this.#disk.lastRead?.probe().catch((error: unknown) => {
       environment.report("warn", "disk probe failed", { error: String(error) });
     });
+  }
+
+  /** A leader with TTLs will have to write on time, so it tests an idle disk every other second. */
+  get #needsIdleProbe(): boolean {
+    const leadsTtls = ({ serving, applier, raft }: Replica): boolean =>
+      serving && applier.holdsExpiries && !raft.hasOneVoter;
+    return this.vitals.isWalIdle && this.#node.replicas.all.some(leadsTtls);
   }
 
   #logChange(isSick: boolean): void {

@@ -109,6 +109,11 @@ export class Vitals {
     return 1000 * Math.floor(ms);
   }
 
+  /** Whether the WAL was not written in the second of the last sample. */
+  get isWalIdle(): boolean {
+    return this.#recent.wal.age > 0;
+  }
+
   /** The time that the next WAL write will probably take. A stall that has ended does not count. */
   get expectedWalMs(): number {
     const { samples } = this.#recent.wal;

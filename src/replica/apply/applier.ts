@@ -1,5 +1,6 @@
 // The replicated state machine of a shard. It applies Raft log entries to the keyspace, and runs
 // unlogged reads at their position between the writes.
+import { earliestExpiryMs } from "../../storage/expiry/due-keys.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -96,6 +97,10 @@ export class Applier {
     this.context = this.#runner.context;
     this.reading = this.#runner.reading;
     this.#batches = new BatchRunner(this.#runner, this.timer);
+  }
+
+  get earliestExpiryMs(): number {
+    return earliestExpiryMs(this.keyspace.store);
   }
 
   /** The highest time in an applied entry, in Unix ms. It is the only clock that writes see. */

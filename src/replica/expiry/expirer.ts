@@ -6,6 +6,7 @@ import { failpoints } from "../../base/failpoints.ts";
 import { EXPIRED_FIELDS_MAX, expireKeysCommand } from "../../commands/internal/expire-keys.ts";
 import { type Keyspace, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
+import { refineEarliestExpiry } from "../../storage/expiry/due-keys.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
@@ -18,6 +19,19 @@ const KEYS_INITIAL = 512;
  * The batch size doubles up to this (a few ms of work) under a backlog, to keep up with writers.
  */
 const KEYS_MAX = 2048;
+/** A shard gets every tick from this long before an expiration. An idle one gets one per second. */
+const WAKE_AHEAD_MS = 2_000;
+
+/** The dependencies of an {@link Expirer}. */
+export interface ExpirerOptions {
+  readonly scheduler: Scheduler;
+  /** The session ID for its writes, distinct from that of any client. */
+  readonly sessionId: number;
+  /** Returns true on a standby cluster, whose primary cluster removes the keys. */
+  readonly isSuspended: () => boolean;
+  /** Returns false while a member may need regular clock entries for its stale reads. */
+  readonly maySleep: () => boolean;
+}
 
 /** Captures the integer reply, which is the number of removed fields. */
 class FieldCount extends NullReplyWriter {
@@ -33,7 +47,7 @@ export class Expirer implements ReplyTarget {
   readonly protocol = 2;
   readonly sessionId: number;
   readonly #replica: Replica;
-  readonly #scheduler: Scheduler;
+  readonly #options: ExpirerOptions;
   readonly #reply = new FieldCount();
   readonly #args = new Args(KEYS_INITIAL + 1);
   #keysMax = KEYS_INITIAL;
@@ -52,11 +66,10 @@ export class Expirer implements ReplyTarget {
   expiredKeys = 0;
   expiredFields = 0;
 
-  /** @param sessionId The session ID for its writes, distinct from that of any client. */
-  constructor(replica: Replica, scheduler: Scheduler, sessionId: number) {
+  constructor(replica: Replica, options: ExpirerOptions) {
     this.#replica = replica;
-    this.#scheduler = scheduler;
-    this.sessionId = sessionId;
+    this.#options = options;
+    this.sessionId = options.sessionId;
   }
 
   get acknowledged(): number {
@@ -69,13 +82,22 @@ export class Expirer implements ReplyTarget {
     return this.#keysMax > KEYS_INITIAL && serving && applier.holdsExpiries;
   }
 
+  /** Whether nothing expires soon, so that occasional ticks are enough. */
+  get isIdle(): boolean {
+    const { applier, clock } = this.#replica;
+    if (!applier.holdsExpiries) return true;
+    return this.#options.maySleep() && !clock.isExpiryNear(WAKE_AHEAD_MS);
+  }
+
   /** Finds expired keys and proposes their removal, unless earlier removals are still in flight. */
   run(): void {
-    const replica = this.#replica;
-    if (!replica.serving || this.#inFlight > 0 || !replica.applier.holdsExpiries) return;
-    const { keyspace } = replica.applier;
+    const { applier, clock, serving } = this.#replica;
+    if (this.#inFlight > 0 || !applier.holdsExpiries) return;
+    if (!serving || this.#options.isSuspended()) return this.#followClock();
+    const { keyspace } = applier;
     const { ownership } = keyspace;
-    keyspace.nowMs = replica.clock.readMs();
+    const isAsleep = this.#options.maySleep() && !clock.isExpiryNear();
+    keyspace.nowMs = isAsleep ? clock.peekMs() : clock.readMs();
     const found = new Map<number, Ref[]>();
     let locked = 0;
     const hasMore = keyspace.expired(this.#keysMax, (database, ref) => {
@@ -106,6 +128,14 @@ export class Expirer implements ReplyTarget {
       if (others.length > 0) this.#propose(database, others);
       for (const ref of separate) this.#propose(database, [ref]);
     }
+  }
+
+  /** Without recent entries, the time of reads depends on knowing the earliest expiration. */
+  #followClock(): void {
+    const { applier, clock } = this.#replica;
+    const nowMs = clock.nowMs();
+    if (nowMs <= applier.upperBoundMs || !this.#options.maySleep() || this.isIdle) return;
+    if (refineEarliestExpiry(applier.keyspace.store, nowMs)) this.#scheduleScan();
   }
 
   #propose(database: number, refs: readonly Ref[]): void {
@@ -148,7 +178,7 @@ export class Expirer implements ReplyTarget {
   #scheduleScan(): void {
     if (this.#isScanScheduled) return;
     this.#isScanScheduled = true;
-    this.#scheduler.after(1, () => {
+    this.#options.scheduler.after(1, () => {
       this.#isScanScheduled = false;
       this.run();
     });
@@ -157,7 +187,7 @@ export class Expirer implements ReplyTarget {
   #continueIfDone(): void {
     if (!this.#hasMore || this.#inFlight > 0) return;
     this.#hasMore = false;
-    this.#scheduler.soon(() => this.run());
+    this.#options.scheduler.soon(() => this.run());
   }
 
   failReply(_sequence: number): void {

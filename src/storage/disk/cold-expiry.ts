@@ -22,6 +22,8 @@ export class ColdExpiry {
   readonly #leaves: LeafResidency;
   readonly #walk: LeafWalk;
   #hasMany = false;
+  /** The databases at the last step. `SWAPDB` can move one behind the position of the scan. */
+  #databases: Readonly<KeyspaceStore["databases"]> = [];
 
   constructor(store: KeyspaceStore, leaves: LeafResidency) {
     this.#store = store;
@@ -34,11 +36,15 @@ export class ColdExpiry {
    * immediately.
    */
   step(nowMs: number): boolean {
-    const { arena, residency, tableGrowth } = this.#store;
-    const { coldLeaves } = tableGrowth;
+    const { arena, databases, residency, tableGrowth } = this.#store;
+    const { coldLeaves, coldDue } = tableGrowth;
     const { reader } = residency!;
     if (coldLeaves === 0) return false;
     if (reader.cache.isFull || reader.inFlightCount >= FETCHED_MAX) return this.#hasMany;
+    if (databases.some((db, number) => db !== this.#databases[number])) {
+      this.#databases = [...databases];
+      coldDue.invalidateScan();
+    }
     const { scanCount } = this.#walk;
     let fetched = 0;
     const leaves = Math.min(LEAVES_MAX, Math.max(LEAVES_MIN, coldLeaves / STEPS_PER_SCAN));
@@ -47,10 +53,12 @@ export class ColdExpiry {
       const base = (leaf & 0xffff) << 2;
       if ((words[base]! & 0xff) !== PageKind.cold) return 1;
       const dueSeconds = dueSecondsOf(words, base);
+      coldDue.include(dueSeconds);
       if (dueSeconds === 0 || dueSeconds * 1000 > nowMs) return 1;
       void this.#leaves.fetch(db, slot, hash | 0);
       return ++fetched < FETCHED_MAX && !reader.cache.isFull ? 1 : Infinity;
     });
+    if (this.#walk.scanCount !== scanCount) coldDue.endScan();
     // Do not request an immediate step after the scan has wrapped around. Keys that are locked, or
     // that expire later in this second, may have been offloaded again and would be found forever.
     const isStoppedEarly = fetched === FETCHED_MAX || (fetched > 0 && reader.cache.isFull);

@@ -27,3 +27,19 @@ export function visitExpired(store: KeyspaceStore, limit: number, visit: DueKeyV
   // Load expired cold keys only when those in memory are done, so that memory does not grow.
   return hasMore || residency?.coldExpiry.step(nowMs) === true;
 }
+
+/** Returns a time before which no key or element expires, in memory or on disk. It may be 0. */
+export function earliestExpiryMs(store: KeyspaceStore): number {
+  if (store.adoption !== null || store.isTentative) return 0;
+  const { coldLeaves, coldDue } = store.tableGrowth;
+  return Math.min(store.expiry.earliestMs, coldLeaves === 0 ? Infinity : coldDue.earliestMs);
+}
+
+/**
+ * Makes {@link earliestExpiryMs} more precise, as {@link visitExpired} does, but loads nothing.
+ * Returns whether another call should follow immediately.
+ */
+export function refineEarliestExpiry({ expiry, residency }: KeyspaceStore, nowMs: number): boolean {
+  residency?.coldExpiry.step(0);
+  return expiry.advanceTo(nowMs);
+}

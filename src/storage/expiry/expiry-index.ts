@@ -129,6 +129,28 @@ export class ExpiryIndex {
   }
 
   /**
+   * A lower bound for all expiration times: the start of the first non-empty list. It becomes more
+   * precise when the base reaches that list.
+   */
+  get earliestMs(): number {
+    if (this.#heads[DUE_LIST] !== 0) return 0;
+    const baseTick = this.#baseHigh * TWO_24 + this.#baseLow;
+    let tick = Infinity;
+    for (let wheel = 0, width = 1; wheel < WHEELS; wheel++, width *= DIGIT_VALUES) {
+      const digit = this.#nextFilled(wheel, 0);
+      if (digit <= this.#baseDigit(wheel)) return 0;
+      if (digit === DIGIT_VALUES) continue;
+      tick = Math.min(tick, baseTick - (baseTick % (width * DIGIT_VALUES)) + digit * width);
+    }
+    return tick * TICK_MS;
+  }
+
+  /** Advances the base to `nowMs` or to the first expired record. Returns whether work remains. */
+  advanceTo(nowMs: number): boolean {
+    return !this.#collect(nowMs, 1) && this.#wanted > 0;
+  }
+
+  /**
    * Visits up to `limit` records in approximate order of expiration, starting with the due list.
    * Records within one list are unordered. Records whose time was extended are moved to their
    * correct list.

@@ -21,7 +21,13 @@ import { OWN_BUFFER_CLASS, PAGE_BYTES } from "../records/pages.ts";
 import { UNIT_BYTES } from "../records/segments.ts";
 import type { KeyspaceStore } from "../store.ts";
 import type { StoredDatabase } from "../tables/database.ts";
-import { countFileUsage, IMAGE_PENDING, imageIndexOf, setImageIndex } from "../tables/cold-page.ts";
+import {
+  countFileUsage,
+  dueSecondsOf,
+  IMAGE_PENDING,
+  imageIndexOf,
+  setImageIndex,
+} from "../tables/cold-page.ts";
 import {
   CLASS_SHIFT,
   DEPTH_MASK,
@@ -86,6 +92,7 @@ export class TableCopier {
     if (kind === PageKind.cold) {
       countFileUsage(words, base, arena.logUsage, 1);
       tableGrowth.coldLeaves++;
+      tableGrowth.coldDue.include(dueSecondsOf(words, base));
       db.keysWithExpiry += words[base + WORD_EXPIRING]!;
       return made;
     }

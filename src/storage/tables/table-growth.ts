@@ -1,6 +1,7 @@
 // Changes the structure of the extendible hash tables: creates, grows, splits, shrinks and merges
 // leaves, and resizes the directories above them. A cold leaf is a placeholder for records that are
 // only in the value log, in an entry called its image.
+import { ColdDue } from "../expiry/cold-due.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Arena } from "../records/arena.ts";
 import {
@@ -55,6 +56,7 @@ const IMAGE_WORDS = 5;
 export class TableGrowth {
   /** The number of cold leaves. */
   coldLeaves = 0;
+  readonly coldDue: ColdDue = new ColdDue();
   /** The hash and the reference of each entry of the page that is being laid out. */
   #scratch: Int32Array;
   readonly #words: Int32Array[];
@@ -217,6 +219,7 @@ export class TableGrowth {
     words[base + WORD_PREFIX] = prefix;
     fillColdPage(words, base, info, this.#arena.logUsage);
     this.coldLeaves++;
+    this.coldDue.include(info.dueSeconds);
     return page;
   }
 
