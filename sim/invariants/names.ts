@@ -67,6 +67,7 @@ export const INVARIANTS = [
   "keyspace notifications match the writes",
   "connections follow the protocol",
   "one sick node causes no outage",
+  "idle shards become quiescent and fail over",
 ] as const;
 
 /** The name of a rule. */

@@ -16,7 +16,6 @@ const PIPELINES: CounterWriterOptions = {
   thinkMs: 200,
 };
 const HOUR_MS = 3_600_000;
-const DAY_SECONDS = 86_400;
 /** A TTL that is longer than the scenario, and shorter than the clock error. */
 const TTL_SECONDS = 1_800;
 const LOSSES = 5;
@@ -33,8 +32,9 @@ function replyExpiryMs({ random }: ScenarioContext): number {
  * unresponsive.
  */
 async function begin(context: ScenarioContext): Promise<CounterWriters | null> {
-  // Keys with a TTL make the leaders write their time to the log.
-  if ((await context.expiringKeys(DAY_SECONDS)) === null) return null;
+  // Keys that expire after the stored replies make the leaders write that time to the log.
+  const seconds = Math.ceil((limits.sessionIdleMsMax + 2 * limits.sessionSweepMs) / 1000);
+  if ((await context.expiringKeys(seconds)) === null) return null;
   const writers = new CounterWriters(context, BUSY);
   for (let left = context.random.between(1, 6); left > 0; left--) await writers.untilAcknowledged();
   return writers;

@@ -16,6 +16,7 @@ import {
   oneNodeDown,
   wrongClock,
 } from "./expiry-faults.ts";
+import { idleShards } from "./idle-shards.ts";
 import { killedScript } from "./killed-script.ts";
 import { orderedReads } from "./ordered-reads.ts";
 import { ScenarioContext, type ScenarioRun } from "./scenario-context.ts";
@@ -52,6 +53,7 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "ordered reads", loweredLimits: [], run: orderedReads },
   { name: "killed script", loweredLimits: [], run: killedScript },
   { name: "sick node", loweredLimits: [], run: sickNode },
+  { name: "idle shards", loweredLimits: [], run: idleShards },
 ];
 
 /** Runs the scenario with the given name. Does nothing if the name is empty. */

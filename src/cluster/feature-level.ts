@@ -107,6 +107,7 @@ export type ClusterFeature =
   | "loggedJsonReads"
   | "commandTxns"
   | "clockOnDemand"
+  | "quiescence"
   | "shardSplits"
   | "pagedCollections";
 
@@ -149,6 +150,8 @@ const MINIMUM_LEVELS: Readonly<Record<ClusterFeature, number>> = {
   commandTxns: LEVEL_COMMAND_TXNS,
   /** Stale reads count TTLs down without clock entries. */
   clockOnDemand: LEVEL_IDLE_SHARDS,
+  /** One message between two nodes replaces the Raft heartbeats of their idle shards. */
+  quiescence: LEVEL_IDLE_SHARDS,
 };
 
 /** A view of the feature level that is restricted to the features that one component depends on. */

@@ -22,6 +22,7 @@ import { growsMemory } from "./resources/growing-operations.ts";
 import { ColdForwards } from "./maintenance/cold-forwards.ts";
 import type { AccessLease } from "./access-lease.ts";
 import { accessLeaseOf } from "./access-lease-inputs.ts";
+import { Quiescence } from "./quiescence.ts";
 import { HealthExchange } from "./health-exchange.ts";
 import { LeaderQueries } from "./routing/leader-queries.ts";
 import type { ForwardTimeListener } from "../replica/forwarding/forward-receiver.ts";
@@ -67,6 +68,7 @@ export class Peers {
   onForwardTimed: ForwardTimeListener | null = null;
   readonly elections: ElectionCauses;
   readonly #node: KvorumNode;
+  readonly #quiescence: Quiescence;
   readonly #coldForwards = new ColdForwards((from, forward) => this.#runForward(from, forward));
   readonly #isUp = (id: number): boolean => this.#node.transport?.isUp(id) ?? false;
   readonly #isBulkUp = (id: number): boolean => this.#node.transport?.isUp(id, "bulk") ?? false;
@@ -84,6 +86,7 @@ export class Peers {
     this.channels = new ChannelRelay(network, node.counterBase);
     this.accessLease = accessLeaseOf(node);
     this.leaderQueries = new LeaderQueries(node);
+    this.#quiescence = new Quiescence(node);
   }
 
   // ---- outgoing messages
@@ -200,69 +203,54 @@ export class Peers {
   onMessage(from: number, message: MemberMessage): void {
     switch (message.kind) {
       case "forward":
-        this.#onForward(from, message);
-        break;
+        return this.#onForward(from, message);
       case "forwardReply":
-        this.#onReply(from, message, responseOf(message));
-        break;
+        return this.#onReply(from, message, responseOf(message));
       case "forwardPart":
-        this.#onReply(from, message, { ...message, kind: "part", data: message.data ?? NO_BYTES });
-        break;
+        return this.#onReply(from, message, {
+          ...message,
+          kind: "part",
+          data: message.data ?? NO_BYTES,
+        });
       case "forwardsPending":
-        this.#node.remoteShards.onKeepalive(message.shard, from, message.sessions);
-        break;
+        return this.#node.remoteShards.onKeepalive(message.shard, from, message.sessions);
       case "forwardsCanceled":
-        this.#node.shards.get(message.shard)?.receiver.onCanceled(from, message.requests);
-        break;
+        return this.#node.shards.get(message.shard)?.receiver.onCanceled(from, message.requests);
       case "snapshotChunk":
-        this.#node.shards.get(message.shard)?.transfers.receiver.onChunk(from, message);
-        break;
+        return this.#node.shards.get(message.shard)?.transfers.receiver.onChunk(from, message);
       case "snapshotStatus":
-        this.#node.shards.get(message.shard)?.transfers.onStatus(from, message);
-        break;
+        return this.#node.shards.get(message.shard)?.transfers.onStatus(from, message);
       case "nodeHeartbeat":
-        this.#onHeartbeat(from, message);
-        break;
+        return this.#onHeartbeat(from, message);
       case "channelMessage":
-        this.channels.onChannelMessage(message);
-        break;
+        return this.channels.onChannelMessage(message);
       case "channelInterest":
-        this.channels.onInterest(from, message);
-        break;
+        return this.channels.onInterest(from, message);
       case "shardUpdate":
-        this.#node.remoteShards.onStatus(from, message);
-        break;
+        return this.#node.remoteShards.onStatus(from, message);
       case "shardWatch":
-        this.#node.keyRelay.onWatch(from, message);
-        break;
+        return this.#node.keyRelay.onWatch(from, message);
       case "keyUpdate":
-        this.#node.keyRelay.onUpdate(from, message);
-        break;
+        return this.#node.keyRelay.onUpdate(from, message);
       case "feedRequest":
-        this.#node.changeFeed.sources.remote.onRequest(from, message);
-        break;
+        return this.#node.changeFeed.sources.remote.onRequest(from, message);
       case "feedReply":
-        this.#node.changeFeed.sources.remote.onReply(from, message);
-        break;
+        return this.#node.changeFeed.sources.remote.onReply(from, message);
       case "repairRequest":
-        this.#node.corruption.onRequest(from, message);
-        break;
+        return this.#node.corruption.onRequest(from, message);
       case "repairReply":
-        this.#node.corruption.onReply(from, message);
-        break;
+        return this.#node.corruption.onReply(from, message);
       case "accessSync":
-        this.accessLease.onMessage(from, message);
-        break;
+        return this.accessLease.onMessage(from, message);
       case "leaderQuery":
       case "leaderQueryReply":
-        this.leaderQueries.onMessage(from, message);
-        break;
+        return this.leaderQueries.onMessage(from, message);
+      case "quiescentShards":
+        return this.#quiescence.onMessage(from, message);
       case "nodeLoad":
-        this.#node.loadStats.onLoad(from, message);
-        break;
+        return this.#node.loadStats.onLoad(from, message);
       case "channelInterestAck":
-        this.channels.onInterestAck(from, message.version);
-        break;
+        return this.channels.onInterestAck(from, message.version);
       default:
         message satisfies never;
     }
@@ -374,6 +362,7 @@ export class Peers {
     heartbeats.forEachBusy((id) => {
       for (const { replica } of shards.values()) replica.raft.reportBusy(id);
     });
+    this.#quiescence.tick();
     this.channels.tick();
     this.accessLease.tick();
   }

@@ -5,7 +5,7 @@ import { invariant } from "../base/invariant.ts";
 import { ENTRY_OVERHEAD_BYTES } from "./log.ts";
 import { maybeLeaveJoint } from "./membership-change.ts";
 import type { Progress } from "./progress.ts";
-import { appendAsLeader, beginRound, broadcastHeartbeat, maybeCommit } from "./replication.ts";
+import { appendAsLeader, maybeCommit, sendHeartbeats } from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
 import type { RaftState } from "./state.ts";
 import { maybeSendTimeoutNow } from "./transfer.ts";
@@ -41,11 +41,9 @@ export function tickLeader(raft: RaftState): void {
     maybeLeaveJoint(raft);
     checkQuorum(raft);
   }
-  if (raft.role !== Role.leader || raft.heartbeatElapsed < raft.config.heartbeatTicks) return;
-  raft.heartbeatElapsed = 0;
-  for (const progress of raft.members.peers) progress.advanced = false;
-  beginRound(raft);
-  broadcastHeartbeat(raft);
+  // A quiescent leader sends heartbeats only if the shell has missed a round.
+  const dueTicks = raft.config.heartbeatTicks + (raft.isQuiescent ? 1 : 0);
+  if (raft.role === Role.leader && raft.heartbeatElapsed >= dueTicks) sendHeartbeats(raft);
 }
 
 /** Steps down if no quorum has responded, because another leader may have been elected. */

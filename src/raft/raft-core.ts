@@ -15,6 +15,7 @@ import {
 import { entryBytes } from "./log.ts";
 import { loseState } from "./lost-state.ts";
 import { applyConf, maybeLeaveJoint, proposeConf } from "./membership-change.ts";
+import { acceptQuiescentRound, beginQuiescentRound, onQuiescentRound } from "./quiescence.ts";
 import { ReadyBuilder } from "./ready-builder.ts";
 import { requestReadIndex } from "./reads.ts";
 import {
@@ -261,6 +262,35 @@ export class Raft {
    */
   quorumRound(): number {
     return this.#state.role === Role.leader ? this.#state.members.quorumRound() : 0;
+  }
+
+  /** True on a leader whose heartbeat rounds the shell carries. */
+  get isQuiescent(): boolean {
+    return this.#state.isQuiescent;
+  }
+
+  /** The other members of the group. */
+  get peers(): readonly { readonly id: NodeId }[] {
+    return this.#state.members.peers;
+  }
+
+  /**
+   * Call this once per heartbeat interval, after `tick`, to allow quiescence. If this leader has
+   * had nothing to replicate for `idleTicksMin`, it starts a round without messages and returns its
+   * number. The caller then asks all peers to accept it. Otherwise, it returns 0.
+   */
+  beginQuiescentRound(idleTicksMin: number): number {
+    return beginQuiescentRound(this.#state, idleTicksMin);
+  }
+
+  /** Counts a quiescent round as a heartbeat. Returns false if this node needs an ordinary one. */
+  acceptQuiescentRound(leader: NodeId, term: Term): boolean {
+    return acceptQuiescentRound(this.#state, leader, term);
+  }
+
+  /** Reports a member's response to a quiescent round of the current term. */
+  reportQuiescentRound(from: NodeId, round: number, isAccepted: boolean): void {
+    onQuiescentRound(this.#state, from, round, isAccepted);
   }
 
   hasReady(): boolean {

@@ -247,6 +247,16 @@ export function neededIndex(raft: RaftState): Index {
   return needed;
 }
 
+/** Sends the periodic heartbeats in a new round, which ends quiescence. */
+export function sendHeartbeats(raft: RaftState): void {
+  if (raft.isQuiescent) failpoints.reached?.("quiescence.ended");
+  raft.isQuiescent = false;
+  raft.heartbeatElapsed = 0;
+  for (const progress of raft.members.peers) progress.advanced = false;
+  beginRound(raft);
+  broadcastHeartbeat(raft);
+}
+
 /** Sends a heartbeat with the current round to all other members. */
 export function broadcastHeartbeat(raft: RaftState): void {
   raft.announcedNeededIndex = neededIndex(raft);

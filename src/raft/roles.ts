@@ -79,6 +79,8 @@ function resetForTerm(raft: RaftState, term: Term): void {
   raft.termStart = 0;
   raft.pendingConfIndex = 0;
   raft.heartbeatElapsed = 0;
+  raft.isQuiescent = false;
+  raft.idle.index = 0;
   raft.entriesRequests = [];
   raft.snapshotRequests = [];
   dropReads(raft);

@@ -121,6 +121,10 @@ export class RaftState {
   appendsWanted = false;
   /** The current heartbeat round. It never decreases, even across terms. */
   round = 0;
+  /** On a leader, true while the shell carries the heartbeat rounds. See `quiescence.ts`. */
+  isQuiescent = false;
+  /** On a leader, the last index and the round when the idle period began, and its length. */
+  readonly idle: { index: Index; round: number; ticks: number } = { index: 0, round: 0, ticks: 0 };
   readsQueued: PendingRead[] = [];
   /** The reads whose heartbeat round has started, in ascending order of rounds. */
   readsInflight: PendingRead[] = [];

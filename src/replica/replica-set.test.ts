@@ -38,7 +38,7 @@ class CountingReplica {
     return this.work > 0;
   }
 
-  get isQuiescent(): boolean {
+  get isSettled(): boolean {
     return !this.waits;
   }
 

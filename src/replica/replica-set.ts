@@ -370,18 +370,18 @@ export class ReplicaSet implements ReplicaHost, WalListener {
       if (this.#isScheduled && wal.options.sync !== "always") this.#pass(wal);
       this.#environment.flushReplies();
     }
-    this.#deactivateQuiescent();
+    this.#deactivateSettled();
   }
 
-  /** Schedules another iteration if a replica has work, and deactivates the quiescent replicas. */
-  #deactivateQuiescent(): void {
+  /** Schedules another iteration if a replica has work, and deactivates the settled replicas. */
+  #deactivateSettled(): void {
     const active = this.#active;
     let kept = 0;
     for (let i = 0; i < active.length; i++) {
       const replica = active[i]!;
       const { hasWork } = replica;
       if (hasWork) this.#schedule();
-      if (hasWork || !replica.isQuiescent) active[kept++] = replica;
+      if (hasWork || !replica.isSettled) active[kept++] = replica;
       else replica.isActive = false;
     }
     active.length = kept;

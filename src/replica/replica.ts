@@ -266,7 +266,7 @@ export class Replica {
   }
 
   /** No WAL write, open batch or proposal is pending, so iterations can skip this replica. */
-  get isQuiescent(): boolean {
+  get isSettled(): boolean {
     const { open, proposed } = this.operations;
     return this.persister.isIdle && open.count === 0 && proposed.first === null;
   }
@@ -274,7 +274,7 @@ export class Replica {
   /** Whether nothing is in flight or due, other than Raft's heartbeats. */
   get isIdle(): boolean {
     const { raft, operations, proposer, slotGate, clock } = this;
-    if (this.waitReason !== null || !this.isQuiescent) return false;
+    if (this.waitReason !== null || !this.isSettled) return false;
     if (raft.appliedIndex < raft.lastIndex || slotGate.bytes > 0 || operations.hasReads)
       return false;
     if (proposer.longScript !== null || !proposer.scripts.spare.isEmpty) return false;

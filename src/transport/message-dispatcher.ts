@@ -114,6 +114,7 @@ function isMemberMessage<T extends PeerMessage>(message: T): message is T & Memb
     case "repairRequest":
     case "repairReply":
     case "accessSync":
+    case "quiescentShards":
     case "leaderQuery":
     case "leaderQueryReply":
       return true;

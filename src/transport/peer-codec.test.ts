@@ -70,8 +70,14 @@ describe("peer message codec", () => {
     );
   });
 
+  test("encodes quiescent shards as golden bytes", () => {
+    const fields = { request: 7, isReply: true, shards: [2, 300], terms: [1, 5] };
+    const bytes = encode({ kind: "quiescentShards", ...fields });
+    expect(Buffer.from(bytes).toString("hex")).toBe("080710011a0302ac0222020105");
+  });
+
   test("returns null for a frame type that is not a message", () => {
-    for (const type of [0, 1, 32, 99, 240, 243, 255])
+    for (const type of [0, 1, 33, 99, 240, 243, 255])
       expect(decode(type, encodeEmpty())).toBeNull();
   });
 

@@ -42,6 +42,7 @@ const RARE_CODECS: { readonly [Kind in RareMessage["kind"]]: MessageCodec<Messag
   feedRequest: [wire.readFeedRequest, wire.writeFeedRequest],
   feedReply: [wire.readFeedReply, wire.writeFeedReply],
   repairRequest: [wire.readRepairRequest, wire.writeRepairRequest],
+  quiescentShards: [wire.readQuiescentShards, wire.writeQuiescentShards],
   accessSync: [wire.readAccessSync, wire.writeAccessSync],
   repairReply: [wire.readRepairReply, wire.writeRepairReply],
   leaderQuery: [wire.readLeaderQuery, wire.writeLeaderQuery],

@@ -127,6 +127,7 @@ export type ChannelInterestAck = {
 } & wire.ChannelInterestAck;
 export type ShardWatch = { readonly kind: "shardWatch" } & wire.ShardWatch;
 export type KeyUpdate = { readonly kind: "keyUpdate" } & wire.KeyUpdate;
+export type QuiescentShards = { readonly kind: "quiescentShards" } & wire.QuiescentShards;
 export type AccessSync = { readonly kind: "accessSync" } & wire.AccessSync;
 export type LeaderQuery = { readonly kind: "leaderQuery" } & wire.LeaderQuery;
 export type LeaderQueryReply = { readonly kind: "leaderQueryReply" } & wire.LeaderQueryReply;
@@ -164,6 +165,7 @@ export type PeerMessage =
   | ShardWatch
   | NodeLoad
   | AccessSync
+  | QuiescentShards
   | LeaderQuery
   | LeaderQueryReply
   | FeedRequest

@@ -5,6 +5,7 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 export type PeerLimit =
   | "messageBytesMax"
   | "legacyMessageBytesMax"
+  | "quiescenceIdleMs"
   | "membersMax"
   | "confContextBytesMax"
   | "entryMessageBytesMax"
@@ -41,6 +42,13 @@ export const peerLimits: Record<PeerLimit, Limit> = {
       "Size of a message to a node of an older release, which disconnects if it gets a larger one.",
     whenExceeded:
       "The message is not sent to that node. Other limits keep messages below this size.",
+  },
+  quiescenceIdleMs: {
+    value: 2_000,
+    unit: "ms",
+    description: "Time without new log entries for which a shard sends its own Raft heartbeats.",
+    whenExceeded: "The shard becomes quiescent, and shares one heartbeat with other idle shards.",
+    simulatedRange: [50, 400],
   },
   membersMax: {
     // All nodes must use the same value, so changing it requires a feature level (see

@@ -132,6 +132,11 @@ export class LeaseGuard {
    */
   onMessage({ type, term }: Message, ownTerm: number): void {
     const isFromLeader = type === MessageType.append || type === MessageType.heartbeat;
-    if (isFromLeader && term === ownTerm) this.#leaderContactMs = this.#clock.monotonicMs();
+    if (isFromLeader && term === ownTerm) this.onLeaderContact(this.#clock.monotonicMs());
+  }
+
+  /** Records that this voter is about to acknowledge a round of the current leader. */
+  onLeaderContact(nowMs: number): void {
+    this.#leaderContactMs = nowMs;
   }
 }

@@ -40,6 +40,7 @@ export const FrameType = {
   accessSync: 29,
   leaderQuery: 30,
   leaderQueryReply: 31,
+  quiescentShards: 32,
   ping: 240,
   pong: 241,
   fragmentFirst: 242,
@@ -289,6 +290,40 @@ export function writeConfState(obj: ConfState, pbf: PbfWriter): void {
   if (obj.learners) pbf.writePackedVarint(3, obj.learners as number[]);
   if (obj.learnersNext) pbf.writePackedVarint(4, obj.learnersNext as number[]);
   if (obj.autoLeave) pbf.writeBooleanField(5, obj.autoLeave);
+}
+
+/** `QuiescentShards` in proto/kvorum.proto. */
+export interface QuiescentShards {
+  readonly request: number;
+  readonly isReply: boolean;
+  readonly shards: readonly number[];
+  readonly terms: readonly number[];
+}
+
+/** Decodes `QuiescentShards`. Missing fields are zero, empty or undefined. */
+export function readQuiescentShards(pbf: PbfReader, end?: number): QuiescentShards {
+  const obj: Filling<QuiescentShards> = {
+    request: 0,
+    isReply: false,
+    shards: [],
+    terms: [],
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.request = pbf.readVarint();
+    else if (field === 2) obj.isReply = pbf.readBoolean();
+    else if (field === 3) pbf.readPackedVarint(obj.shards);
+    else if (field === 4) pbf.readPackedVarint(obj.terms);
+  }
+  return obj;
+}
+
+/** Encodes `QuiescentShards`, omitting zero and empty fields. */
+export function writeQuiescentShards(obj: QuiescentShards, pbf: PbfWriter): void {
+  if (obj.request) pbf.writeVarintField(1, obj.request);
+  if (obj.isReply) pbf.writeBooleanField(2, obj.isReply);
+  if (obj.shards) pbf.writePackedVarint(3, obj.shards as number[]);
+  if (obj.terms) pbf.writePackedVarint(4, obj.terms as number[]);
 }
 
 /** `SnapshotChunk` in proto/kvorum.proto. */

@@ -327,6 +327,13 @@ export const messagesByKind: {
     index: uint53,
     count: uint53,
   }),
+  quiescentShards: fc.record({
+    kind: fc.constant("quiescentShards"),
+    request: uint53,
+    isReply: fc.boolean(),
+    shards: fc.array(uint53),
+    terms: fc.array(uint53),
+  }),
   accessSync: fc.record({
     kind: fc.constant("accessSync"),
     request: uint53,

@@ -1,0 +1,110 @@
+// Replaces the Raft heartbeats of all idle shards with one message to each peer and its reply. See
+// docs/internals/quiescence.md.
+import { failpoints } from "../base/failpoints.ts";
+import { limits } from "../base/limits/limits.ts";
+import { raftDefaults } from "../raft/raft-config.ts";
+import type { Replica } from "../replica/replica.ts";
+import type { ReplicaSet } from "../replica/replica-set.ts";
+import { SYSTEM_SHARD } from "../storage/ownership.ts";
+import type { QuiescentShards } from "../transport/peer-message.ts";
+import type { FeatureSupport } from "./feature-level.ts";
+import { TICK_MS } from "./node-environment.ts";
+
+/** A reply counts as lost after this many election timeouts. */
+const REPLY_TIMEOUTS = 4;
+
+/** What {@link Quiescence} needs from the node. */
+export interface QuiescenceOwner {
+  readonly replicas: ReplicaSet;
+  readonly level: FeatureSupport<"quiescence">;
+  readonly options: { readonly electionTicks: number };
+  readonly counterBase: number;
+  send(to: number, message: QuiescentShards): boolean;
+}
+
+interface Round {
+  readonly replica: Replica;
+  readonly term: number;
+  readonly round: number;
+}
+
+export class Quiescence {
+  readonly #node: QuiescenceOwner;
+  /** The unanswered rounds, by request and peer. The number of a request is that of its tick. */
+  readonly #requests = new Map<number, Map<number, Round[]>>();
+  #ticks: number;
+
+  constructor(node: QuiescenceOwner) {
+    this.#node = node;
+    this.#ticks = node.counterBase;
+  }
+
+  /** Called on each tick of the node, after the ticks of the replicas. */
+  tick(): void {
+    const { level, options } = this.#node;
+    const request = ++this.#ticks;
+    this.#requests.delete(request - REPLY_TIMEOUTS * options.electionTicks);
+    if (request % raftDefaults.heartbeatTicks !== 0 || !level.supports("quiescence")) return;
+    const byPeer = this.#beginRounds();
+    if (byPeer.size > 0) this.#requests.set(request, byPeer);
+    for (const [to, rounds] of byPeer) {
+      const shards = rounds.map(({ replica }) => replica.options.shard);
+      const terms = rounds.map(({ term }) => term);
+      this.#node.send(to, { kind: "quiescentShards", request, isReply: false, shards, terms });
+    }
+  }
+
+  #beginRounds(): Map<number, Round[]> {
+    const { replicas } = this.#node;
+    const nowMs = replicas.clock.monotonicMs();
+    const byPeer = new Map<number, Round[]>();
+    for (const replica of replicas.all) {
+      const { raft, options, serving, splitGate } = replica;
+      // A pending split advances in the iterations that heartbeats cause.
+      if (!serving || options.shard === SYSTEM_SHARD || splitGate.isActive) continue;
+      const round = raft.beginQuiescentRound(limits.quiescenceIdleMs / TICK_MS);
+      if (raft.hasReady()) replicas.scheduleIteration(replica);
+      if (round === 0) continue;
+      replica.lease.sent(round, nowMs);
+      const begun = { replica, term: raft.term, round };
+      for (const { id } of raft.peers) {
+        const rounds = byPeer.get(id);
+        if (rounds === undefined) byPeer.set(id, [begun]);
+        else rounds.push(begun);
+      }
+    }
+    return byPeer;
+  }
+
+  onMessage(from: number, message: QuiescentShards): void {
+    if (message.isReply) this.#onReply(from, message);
+    else this.#onRequest(from, message);
+  }
+
+  #onRequest(from: number, { kind, request, shards, terms }: QuiescentShards): void {
+    const { replicas } = this.#node;
+    const nowMs = replicas.clock.monotonicMs();
+    const rejected: number[] = [];
+    for (let at = 0; at < shards.length; at++) {
+      const replica = replicas.get(shards[at]!);
+      if (replica?.raft.acceptQuiescentRound(from, terms[at] ?? 0) === true)
+        replica.leaseGuard.onLeaderContact(nowMs);
+      else rejected.push(shards[at]!);
+    }
+    failpoints.reached?.(rejected.length === 0 ? "quiescence.accepted" : "quiescence.rejected");
+    this.#node.send(from, { kind, request, isReply: true, shards: rejected, terms: [] });
+  }
+
+  #onReply(from: number, { request, shards }: QuiescentShards): void {
+    const byPeer = this.#requests.get(request);
+    const rejected = new Set(shards);
+    for (const { replica, term, round } of byPeer?.get(from) ?? []) {
+      const { raft, lease, options } = replica;
+      if (raft.term !== term) continue;
+      raft.reportQuiescentRound(from, round, !rejected.has(options.shard));
+      lease.acknowledged(raft.quorumRound());
+      if (raft.hasReady()) this.#node.replicas.scheduleIteration(replica);
+    }
+    byPeer?.delete(from);
+  }
+}
