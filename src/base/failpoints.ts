@@ -245,6 +245,8 @@ export const FAILPOINTS = [
   "keys.offloaded",
   "keys.loaded",
   "snapshot.leaf.referenced",
+  "snapshot.base.saved",
+  "snapshot.delta.written",
   "values.synced",
   "values.removed",
 

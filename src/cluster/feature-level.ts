@@ -76,6 +76,9 @@ export const LEVEL_COMMAND_TXNS = 14;
 /** From this level on, an idle shard has no clock entries and no Raft heartbeats of its own. */
 const LEVEL_IDLE_SHARDS = 14;
 
+/** From this level on, a snapshot file can be a delta, which earlier releases cannot read. */
+const LEVEL_DELTA_SNAPSHOTS = 14;
+
 /**
  * Returns the command semantics version for entries written at `level`. The work limits of entries
  * are set separately.
@@ -109,6 +112,7 @@ export type ClusterFeature =
   | "clockOnDemand"
   | "quiescence"
   | "shardSplits"
+  | "deltaSnapshots"
   | "pagedCollections";
 
 /**
@@ -136,6 +140,8 @@ const MINIMUM_LEVELS: Readonly<Record<ClusterFeature, number>> = {
   shardSplits: LEVEL_SHARD_SPLITS,
   /** The disk engine writes pages, which prevents a rollback to an earlier release. */
   pagedCollections: LEVEL_SHARD_SPLITS,
+  /** The disk engine saves large snapshots as deltas. */
+  deltaSnapshots: LEVEL_DELTA_SNAPSHOTS,
   /** The transaction of a pipeline has a budget for the values that it fetches. */
   pipelineBudgets: LEVEL_UNIFORM_CHECKS,
   /** The system data records whether clients use keys of several slots together. */

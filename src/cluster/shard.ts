@@ -134,6 +134,7 @@ export class Shard implements ShardEndpoint {
     );
     this.snapshots.beforeSave = () => node.splits.beforeSave(this);
     this.snapshots.flushPages = () => this.valueMaintenance?.flushPages() ?? null;
+    this.snapshots.allowsDeltas = () => node.level.supports("deltaSnapshots");
     this.maintenance = new ShardMaintenance(node, this, bytesOf(initial.entries));
     this.transfers = this.#newTransfers(store);
     this.skipped = new SkippedEntries(node, this, store.directory, loaded.skips);

@@ -14,6 +14,8 @@ export type ReplicationLimit =
   | "transferBatchBytes"
   | "snapshotsMax"
   | "snapshotSectionBytesMax"
+  | "replayReadsMax"
+  | "deltaLeavesMin"
   | "snapshotUnsyncedBytesMax"
   | "sessionTableBytesMax"
   | "slotBytesMax"
@@ -131,6 +133,20 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description: "Size of a snapshot section. Bounds the memory needed to read a snapshot.",
     whenExceeded: "The data continues in a new section.",
     simulatedRange: [4 * MIB, 8 * MIB],
+  },
+  replayReadsMax: {
+    value: 64_000,
+    unit: "number",
+    description: "Uncached keys that a restart with the disk engine reads to replay the log.",
+    whenExceeded: "A snapshot starts at half of this number, and writes are throttled if it lags.",
+    simulatedRange: [200, 2_000],
+  },
+  deltaLeavesMin: {
+    value: 16_384,
+    unit: "number",
+    description: "Groups of about 14 keys that a shard has only on disk.",
+    whenExceeded: "Its snapshots are saved as deltas.",
+    simulatedRange: [1, 2],
   },
   snapshotUnsyncedBytesMax: {
     value: 64 * MIB,

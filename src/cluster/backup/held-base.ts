@@ -8,6 +8,8 @@ import {
   type ValueFiles,
 } from "../../storage/disk/value-files.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
+import { DeltaFile, type SnapshotBytes } from "../../replica/snapshots/delta-file.ts";
+import { isDelta, MAGIC_BYTES } from "../../replica/snapshots/snapshot-file.ts";
 import type { ShardOrigin } from "../data-dir/shard-list.ts";
 import { type HeldFiles, type HeldValueFile, SNAPSHOT_FILE } from "./backup-types.ts";
 import { tryAgainError } from "./cut.ts";
@@ -31,7 +33,7 @@ export class HeldBase {
   readonly #disk: Disk;
   readonly #shard: HeldBaseShard;
   /** The file is kept open, so that it stays readable if the replica deletes it. */
-  readonly #snapshot: DiskFile | null;
+  readonly #snapshot: SnapshotBytes | null;
   readonly #releaseValues: () => void;
   /** The reads in flight. No file is closed before they have finished. */
   readonly #reads = new Set<Promise<unknown>>();
@@ -40,7 +42,7 @@ export class HeldBase {
   private constructor(
     disk: Disk,
     shard: HeldBaseShard,
-    snapshot: DiskFile | null,
+    snapshot: SnapshotBytes | null,
     files: HeldFiles,
     releaseValues: () => void,
   ) {
@@ -69,10 +71,16 @@ export class HeldBase {
     // opening it.
     const early = shard.values?.hold();
     let held: HeldValueFiles | undefined;
-    let file: DiskFile | undefined;
+    let file: SnapshotBytes | undefined;
     try {
       file = await disk.open(newest.path, { mode: "read" });
       held = shard.values?.hold();
+      if (shard.values !== null) {
+        const magic = new Uint8Array(MAGIC_BYTES);
+        await file.read(magic, 0, MAGIC_BYTES, 0);
+        // A backup receives the full snapshot.
+        if (isDelta(magic)) file = await DeltaFile.open(disk, file);
+      }
       const snapshot = { index: newest.index, bytes: await file.size() };
       const values: HeldValueFile[] = [];
       for (const { number, file: each, bytes: neededBytes, settledBytes } of held?.files ?? []) {
@@ -85,7 +93,10 @@ export class HeldBase {
     } catch (error) {
       held?.release();
       await file?.close();
-      const isReplaced = codeOf(error) === "ENOENT" || shard.values?.isClosed === true;
+      const isBasePruned =
+        codeOf(error) === "SNAPSHOT_MISSING" && shard.snapshots.newest !== newest;
+      const isReplaced =
+        codeOf(error) === "ENOENT" || isBasePruned || shard.values?.isClosed === true;
       throw isReplaced ? tryAgainError("the snapshot was just replaced by a newer one") : error;
     } finally {
       early?.release();

@@ -1,7 +1,7 @@
 // Implements `kvorum check`: verifies all checksums in the data directory of a stopped node, and
 // that its files are consistent with each other. See docs/internals/corruption.md.
 import { viewOf } from "../../base/bytes.ts";
-import { DbError } from "../../base/errors.ts";
+import { codeOf, DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { decodeOperation, operationCommandId } from "../../commands/internal/operation.ts";
@@ -239,7 +239,12 @@ class DirectoryCheck {
         this.#snapshotFiles++;
         this.#onProgress(`reading ${file.path}`, null);
         const log = this.#values.logOf(name);
-        const keyspace = await this.#try(() => this.#load(store, file, identity, log), null);
+        const keyspace = await this.#load(store, file, identity, log).catch((error: unknown) => {
+          // A delta that a crash has left can outlive its base file.
+          const isLeftOver = codeOf(error) === "SNAPSHOT_MISSING" && !this.#isInUse(name, file);
+          if (!isLeftOver) this.#addError(error, "");
+          return null;
+        });
         if (keyspace === null) continue;
         checked.push({ file: file.path, index: file.index, keys: keyspace.stats().keys });
         intact.add(`${name}/${file.index}`);

@@ -7,11 +7,17 @@ import type { Replica } from "../../replica/replica.ts";
 /** The data that a write to an uncached key loads besides its value: the key's hash table leaf. */
 const LEAF_BYTES = 1024;
 
+/** A restart begins with an empty cache, so it also reads keys that the writes found in memory. */
+const REPLAY_READS_PER_READ = 2;
+
 /** The work that a state machine had done at some moment. */
 export interface ReplayMark {
   readonly applier: Applier;
   readonly writtenBytes: number;
   readonly movedBytes: number;
+  readonly operations: number;
+  readonly records: number;
+  readonly reads: number;
 }
 
 export class ReplayCost {
@@ -24,7 +30,14 @@ export class ReplayCost {
   /** Returns the work so far. */
   mark(): ReplayMark {
     const { applier } = this.#replica;
-    return { applier, writtenBytes: this.#writtenBytes, movedBytes: this.#movedBytes };
+    return {
+      applier,
+      writtenBytes: this.#writtenBytes,
+      movedBytes: this.#movedBytes,
+      operations: applier.appliedOperations,
+      records: applier.keyspace.store.writeCount,
+      reads: this.#reads,
+    };
   }
 
   /**
@@ -35,6 +48,20 @@ export class ReplayCost {
   bytesSince({ applier, writtenBytes, movedBytes }: ReplayMark): number {
     if (applier !== this.#replica.applier) return Math.min(this.#writtenBytes, this.#movedBytes);
     return Math.min(this.#writtenBytes - writtenBytes, this.#movedBytes - movedBytes);
+  }
+
+  /** Estimates how many keys a replay of the writes since a mark would read from disk. */
+  readsSince(mark: ReplayMark): number {
+    const now = this.mark();
+    const from = mark.applier === now.applier ? mark : { operations: 0, records: 0, reads: 0 };
+    // One operation can write many records, or read one without writing it.
+    const keys = Math.max(now.operations - from.operations, now.records - from.records);
+    return Math.min(keys, (now.reads - from.reads) * REPLAY_READS_PER_READ);
+  }
+
+  get #reads(): number {
+    const { residency } = this.#replica.applier.keyspace.store;
+    return residency === null ? 0 : residency.stats.fetched + residency.stats.awaited;
   }
 
   /** The bytes that the writes would have passed through the cache if no data had been cached. */

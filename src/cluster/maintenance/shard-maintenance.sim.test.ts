@@ -4,6 +4,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { noteDropped } from "../../base/dropped-memory.ts";
+import { changeLimits } from "../../base/limits/limits.ts";
 import { ShardedCluster } from "../testing/sharded-cluster.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 
@@ -125,15 +126,20 @@ test("triggers garbage collection only when all shards are quiet", async () => {
 });
 
 /** Overwrites keys with short values. Returns the most writes that a restart would replay. */
-async function longestReplay(cacheBytes: number): Promise<number> {
+async function longestReplay(
+  cacheBytes: number,
+  snapshotLogBytes = 1024 * 1024,
+  usesMset = false,
+): Promise<number> {
   const [keys, batch] = [8_000, 50];
   const cluster = new SimCluster(5);
-  const node = { engine: "disk", cacheBytes, snapshotLogBytes: 1024 * 1024 } as const;
+  const node = { engine: "disk", cacheBytes, snapshotLogBytes } as const;
   cluster.boot(1, { node });
   await cluster.untilLeader();
   const { snapshots, replica } = cluster.machine(1).node!.node.system;
   const writeFrom = (from: number, value: string): Promise<unknown> => {
     const numbers = Array.from({ length: batch }, (_, at) => ((from + at) * 7919) % keys);
+    if (usesMset) return cluster.run(1, "mset", ...numbers.flatMap((key) => [`key:${key}`, value]));
     return Promise.all(numbers.map((key) => cluster.run(1, "set", `key:${key}`, value)));
   };
   for (let from = 0; from < keys; from += batch) await writeFrom(from, "x".repeat(100));
@@ -152,3 +158,12 @@ test("saves snapshots early if writes go to uncached keys, to bound the replay",
   expect(await longestReplay(256 * 1024)).toBeLessThan(2_500);
   expect(await longestReplay(64 * 1024 * 1024)).toBe(8_000);
 });
+
+test.each([false, true])(
+  "bounds the reads of a replay with a small cache (MSET: %s)",
+  async (usesMset) => {
+    changeLimits({ replayReadsMax: 2_000 });
+    onTestFinished(() => changeLimits({}));
+    expect(await longestReplay(256 * 1024, 128 * 1024 * 1024, usesMset)).toBeLessThanOrEqual(2_000);
+  },
+);

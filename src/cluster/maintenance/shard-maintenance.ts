@@ -55,6 +55,17 @@ const REPLAY_BYTES_PER_SNAPSHOT_BYTE = 4;
 /** The write throttle rises between these multiples of the cost that makes a snapshot due. */
 const REPLAY_THROTTLE_FROM = 2;
 const REPLAY_THROTTLE_TO = 4;
+/** The fractions of `replayReadsMax` at which a snapshot is due, and between which the throttle rises. */
+const READS_DUE = 0.5;
+const READS_THROTTLE_FROM = 0.7;
+const READS_THROTTLE_TO = 0.95;
+/** Up to this many shards divide that limit, so that their snapshots do not become too frequent. */
+const READS_SHARES_MAX = 8;
+/**
+ * A very large shard may replay one read for this much of its snapshot, which takes less time than
+ * loading it. That bounds the time per write that snapshots spend on scanning the leaves.
+ */
+const SNAPSHOT_BYTES_PER_READ = 2048;
 /** The throttle stops at this strength, so that writes continue even if the disk is very slow. */
 const REPLAY_THROTTLE_MAX = 0.6;
 
@@ -161,6 +172,8 @@ export class ShardMaintenance {
   /** Starts any work that has become due after entries were applied. */
   afterApply(): void {
     this.isIdle = false;
+    // A snapshot that writes are waiting for must not pause.
+    if (this.replayThrottle > 0) this.#snapshots.expedite();
     this.#shard.memory.cache?.check();
     this.#scheduleCompaction();
     const bytes = this.#replica.persister.appendedBytes - this.#logBytesAtSnapshot;
@@ -173,9 +186,22 @@ export class ShardMaintenance {
 
   /** Returns the replay cost since a mark, as a fraction of the cost that makes a snapshot due. */
   #replayLoadSince(mark: ReplayMark): number {
+    if (this.#shard.values === null) return 0;
+    const shares = Math.min(this.#node.shards.size, READS_SHARES_MAX);
+    return Math.max(this.#bytesLoadSince(mark), this.#readsLoadSince(mark, shares) / READS_DUE);
+  }
+
+  /** Returns the disk reads of a replay, as a fraction of one of several shares of their limit. */
+  #readsLoadSince(mark: ReplayMark, shares: number): number {
+    const leastReads = this.#snapshots.view(0).lastBytes / SNAPSHOT_BYTES_PER_READ;
+    return this.#replayCost.readsSince(mark) / Math.max(limits.replayReadsMax / shares, leastReads);
+  }
+
+  /** Returns the bytes of a replay, as a fraction of those that make a snapshot due. */
+  #bytesLoadSince(mark: ReplayMark): number {
     const bytes = this.#replayCost.bytesSince(mark);
     const dueBytes = this.#dueBytes * REPLAY_FRACTION;
-    if (bytes <= dueBytes || !this.#snapshots.isIncremental) return 0;
+    if (bytes <= dueBytes) return 0;
     const { lastBytes } = this.#snapshots.view(0);
     return bytes / Math.max(dueBytes, lastBytes * REPLAY_BYTES_PER_SNAPSHOT_BYTE);
   }
@@ -183,8 +209,11 @@ export class ShardMaintenance {
   /** The strength of the write throttle that lets a running snapshot bound the replay cost. */
   get replayThrottle(): number {
     if (!this.#snapshots.saving) return 0;
-    const excess = this.#replayLoadSince(this.#savedMark) - REPLAY_THROTTLE_FROM;
-    return REPLAY_THROTTLE_MAX * Math.min(1, excess / (REPLAY_THROTTLE_TO - REPLAY_THROTTLE_FROM));
+    const bytes = this.#bytesLoadSince(this.#savedMark);
+    const reads = this.#readsLoadSince(this.#savedMark, 1);
+    const forBytes = (bytes - REPLAY_THROTTLE_FROM) / (REPLAY_THROTTLE_TO - REPLAY_THROTTLE_FROM);
+    const forReads = (reads - READS_THROTTLE_FROM) / (READS_THROTTLE_TO - READS_THROTTLE_FROM);
+    return REPLAY_THROTTLE_MAX * Math.min(1, Math.max(forBytes, forReads));
   }
 
   /**

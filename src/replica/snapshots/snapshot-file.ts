@@ -7,8 +7,16 @@ import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { ConfState } from "../../raft/types.ts";
 
-/** The kinds of sections. `leaves` occurs only in transfers between disk engines. */
-export const Section = { meta: 1, sessions: 2, keyspace: 3, end: 4, leaves: 5 } as const;
+/** The kinds of sections. `leaves` occurs only in transfers, and the last two only in deltas. */
+export const Section = {
+  meta: 1,
+  sessions: 2,
+  keyspace: 3,
+  end: 4,
+  leaves: 5,
+  base: 6,
+  edits: 7,
+} as const;
 
 const FORMAT_VERSION = 2;
 /**
@@ -18,6 +26,8 @@ const FORMAT_VERSION = 2;
  */
 const MULTI_SESSIONS_VERSION = 4;
 const NAME: Uint8Array = Uint8Array.from(Buffer.from("KVSNAP\x00", "latin1"));
+/** The signature of a delta. Its version also differs from the others in more than one bit. */
+export const DELTA_MAGIC: Uint8Array = Uint8Array.from([...NAME, 7]);
 /** The size of a section's header: kind, length and checksum. */
 export const SECTION_HEADER_BYTES = 12;
 
@@ -47,6 +57,11 @@ export const MAGIC_BYTES: number = NAME.length + 1;
  */
 export function magicOf(sessionSections: number): Uint8Array {
   return Uint8Array.from([...NAME, sessionSections > 1 ? MULTI_SESSIONS_VERSION : FORMAT_VERSION]);
+}
+
+/** Returns whether these first bytes of a file are those of a delta. */
+export function isDelta(bytes: Uint8Array): boolean {
+  return DELTA_MAGIC.every((byte, at) => bytes[at] === byte);
 }
 
 /** Writes the header of a section whose payload follows at `at + SECTION_HEADER_BYTES`. */
@@ -145,6 +160,7 @@ interface LongSection {
 /** Splits a byte stream into sections, and verifies their checksums. */
 export class SectionParser {
   readonly #sink: SectionSink;
+  readonly #isMagicChecked: boolean;
   /** The buffered start of an incomplete section. */
   #buffered: Uint8Array = new Uint8Array(0);
   #bufferedBytes = 0;
@@ -156,7 +172,9 @@ export class SectionParser {
   /** The end section has been read, and its section count was correct. */
   complete = false;
 
-  constructor(sink: SectionSink) {
+  /** @param isMagicChecked Whether the caller has identified the file by its signature. */
+  constructor(sink: SectionSink, isMagicChecked = false) {
+    this.#isMagicChecked = isMagicChecked;
     this.#sink = sink;
   }
 
@@ -237,8 +255,9 @@ export class SectionParser {
 
   /** Processes a complete section, the header of an oversized one, or the signature. */
   #process(bytes: Uint8Array, view: DataView, at: number, length: number): void {
-    if (!this.#started) checkMagic(bytes, at);
-    else if (view.getUint32(at + 4, true) === length - SECTION_HEADER_BYTES) {
+    if (!this.#started) {
+      if (!this.#isMagicChecked) checkMagic(bytes, at);
+    } else if (view.getUint32(at + 4, true) === length - SECTION_HEADER_BYTES) {
       this.#processSection(bytes, view, at, length - SECTION_HEADER_BYTES);
     } else {
       const header = Uint8Array.from(bytes.subarray(at, at + SECTION_HEADER_BYTES));

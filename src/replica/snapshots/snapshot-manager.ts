@@ -4,6 +4,7 @@ import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
+import { limits } from "../../base/limits/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { SnapshotLoader } from "../../storage/snapshots/snapshot-loader.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
@@ -19,7 +20,7 @@ import {
   type SnapshotMeta,
 } from "./snapshot-file.ts";
 import type { SnapshotPace } from "./snapshot-pace.ts";
-import type { SnapshotFile, SnapshotStore } from "./snapshot-store.ts";
+import type { SnapshotBase, SnapshotFile, SnapshotStore } from "./snapshot-store.ts";
 import { ReplicaSnapshotStream, StreamAborted } from "./snapshot-stream.ts";
 
 /** The WAL operations that snapshots need. */
@@ -140,6 +141,8 @@ export class SnapshotManager {
   beforeSave: () => Promise<void> | null = () => null;
   /** Writes the changed pages of large collections. Returns null if there can be none. */
   flushPages: () => Promise<void> | null = () => null;
+  /** Returns whether snapshots may be saved as deltas. */
+  allowsDeltas: () => boolean = () => false;
   readonly #replica: Replica;
   readonly #store: SnapshotStore;
   /**
@@ -172,6 +175,8 @@ export class SnapshotManager {
   #count = 0;
   /** No snapshot refers to a value log file with a higher number, unless it is being saved. */
   #savedFile = 0;
+  /** The number of cold leaves when the last base file was started. */
+  #baseLeaves = 0;
 
   constructor(
     replica: Replica,
@@ -197,9 +202,9 @@ export class SnapshotManager {
   get isIncremental(): boolean {
     if (this.#values === null) return false;
     const { keyspace } = this.#replica.applier;
-    return (
-      keyspace.store.nodes.handles.count > 0 || keyspace.stats().liveBytes >= this.#valuesBytesMin
-    );
+    const { arena, nodes } = keyspace.store;
+    const bytes = Math.max(keyspace.stats().liveBytes, arena.logUsage.bytes);
+    return nodes.handles.count > 0 || bytes >= this.#valuesBytesMin;
   }
 
   get saving(): boolean {
@@ -319,7 +324,8 @@ export class SnapshotManager {
 
   /** Makes an installed snapshot from the leader the newest one. */
   async adopt(file: SnapshotFile): Promise<void> {
-    await this.#makeNewest(file);
+    // A running save may be using any base file.
+    await this.#makeNewest(file, () => this.saving);
     failpoints.reached?.("install.adopted");
   }
 
@@ -345,7 +351,7 @@ export class SnapshotManager {
         saved = await this.#write(pace);
       }
       const { file, unused } = saved;
-      await this.#makeNewest(file);
+      await this.#makeNewest(file, (name) => name === file.base?.name);
       if (!this.#isClosed) await this.#values?.remove(unused);
       this.#lastSavedMs = this.#clock.wallMs();
       this.#lastDurationMs = this.#clock.monotonicMs() - this.#startedMs;
@@ -374,7 +380,10 @@ export class SnapshotManager {
     };
     this.#writing = stream;
     try {
-      return { file: await this.#store.save(stream, makeDurable, pace), unused };
+      return {
+        file: await this.#store.save(stream, makeDurable, pace, this.#chooseBase()),
+        unused,
+      };
     } catch (error) {
       if (error instanceof StreamAborted) return null;
       throw error;
@@ -383,21 +392,39 @@ export class SnapshotManager {
     }
   }
 
+  /** Returns the base file for the next snapshot, or null if it should be self-contained. */
+  #chooseBase(): SnapshotBase | "new" | null {
+    if (!this.allowsDeltas()) return null;
+    const { coldLeaves } = this.#replica.applier.keyspace.store.tableGrowth;
+    if (coldLeaves < limits.deltaLeavesMin) return null;
+    const base = this.#newest?.base;
+    // A failure may be due to the base. After a flush or a split, most of it would waste space.
+    const isUseful = base !== undefined && this.#lastOk && coldLeaves > this.#baseLeaves / 2;
+    // Each delta repeats the changes of the previous ones, so a new base eventually costs less.
+    if (isUseful && base.deltaBytes < this.#lastBytes) return base;
+    this.#baseLeaves = coldLeaves;
+    return "new";
+  }
+
   /** Appends a snapshot's metadata to the WAL, so that recovery starts from this snapshot. */
-  #makeNewest(file: SnapshotFile): Promise<void> {
+  #makeNewest(file: SnapshotFile, needsBase: (name: string) => boolean): Promise<void> {
     // The replica is closed, or a newer snapshot from the leader was installed during this save, so
     // that the WAL must not go back. Wait until the newer snapshot is recorded durably.
     if (file.index < this.#appendedIndex || this.#isClosed) return this.#activated;
     this.#appendedIndex = file.index;
     this.#log.appendSnapshotMetadata(this.#replica.options.shard, file.index, file.term);
     failpoints.reached?.("snapshot.metadata.appended");
-    const activating = this.#activate(file, this.#activated);
+    const activating = this.#activate(file, needsBase, this.#activated);
     const ignore = (): void => {};
     this.#activated = activating.then(ignore, ignore);
     return activating;
   }
 
-  async #activate(file: SnapshotFile, before: Promise<void>): Promise<void> {
+  async #activate(
+    file: SnapshotFile,
+    needsBase: (name: string) => boolean,
+    before: Promise<void>,
+  ): Promise<void> {
     const { shard } = this.#replica.options;
     if (!(await this.#log.sync())) {
       this.#isClosed = true;
@@ -409,6 +436,6 @@ export class SnapshotManager {
     this.#newest = file;
     this.#log.setFloor(shard, file.index);
     failpoints.reached?.("snapshot.floor.set");
-    await this.#store.prune(file.index);
+    await this.#store.prune(file.index, needsBase);
   }
 }

@@ -8,6 +8,16 @@ import { yieldToLoop, type Scheduler, sleep } from "../../platform/clock.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { makeDirectories, syncFile, writeAll } from "../../platform/disk-file.ts";
 import { readAhead } from "../../platform/read-ahead.ts";
+import { DeltaEncoder } from "./delta-encoder.ts";
+import {
+  BASE_NAME,
+  DeltaFile,
+  deltaHead,
+  emptyDelta,
+  openBase,
+  type SnapshotBytes,
+} from "./delta-file.ts";
+import { isDelta } from "./snapshot-file.ts";
 import type { SnapshotPace } from "./snapshot-pace.ts";
 import { newChunkBuffer, type ReplicaSnapshotStream } from "./snapshot-stream.ts";
 
@@ -22,9 +32,22 @@ export interface SnapshotFile {
   readonly path: string;
   readonly index: number;
   readonly term: number;
-  /** The size as written, or 0 if the file was found by listing the directory. */
+  /** The full size, even of a delta, or 0 if the file was found by listing the directory. */
   readonly bytes: number;
+  /** Set if the file has just been saved as a delta. */
+  readonly base?: SnapshotBase;
 }
+
+/** The file to which a delta refers. It is never replaced, unlike a snapshot file. */
+export interface SnapshotBase {
+  readonly name: string;
+  /** The total size of the deltas that have been written for it. */
+  readonly deltaBytes: number;
+}
+
+/** Writes a whole stream to a target, makes its values durable, and returns its size. */
+type Drain = (target: Pick<SnapshotWriter, "write">) => Promise<number>;
+type Written = Pick<SnapshotFile, "bytes" | "base">;
 
 /** Consumes the bytes of a snapshot. */
 export interface SnapshotTarget<T> {
@@ -68,8 +91,12 @@ export class SnapshotStore {
 
   /** Returns the complete snapshots, newest first. */
   async list(): Promise<SnapshotFile[]> {
+    return this.#filesOf(await this.#disk.list(this.directory));
+  }
+
+  #filesOf(names: readonly string[]): SnapshotFile[] {
     const files: SnapshotFile[] = [];
-    for (const name of await this.#disk.list(this.directory)) {
+    for (const name of names) {
       const match = NAME.exec(name);
       if (match === null) continue;
       const path = `${this.directory}/${name}`;
@@ -102,30 +129,42 @@ export class SnapshotStore {
    *   because the file may replace one that is in use, and must not lack its values after a power
    *   failure.
    * @param pace If null, the file is written as fast as the disk and other work allow.
+   * @param base The base for a delta, or null for a self-contained file.
    * @returns The file. Rejects with the disk's error. The stream is released in either case.
    */
   async save(
     stream: ReplicaSnapshotStream,
     makeDurable: () => Promise<void> = async () => {},
     pace: SnapshotPace | null = null,
+    base: SnapshotBase | "new" | null = null,
   ): Promise<SnapshotFile> {
-    let writer: SnapshotWriter | null = null;
-    // All chunks share this buffer, because each is written before the next is produced.
-    const buffer = newChunkBuffer();
-    try {
-      writer = await this.createWriter(stream.meta.index, stream.meta.term);
-      failpoints.reached?.("snapshot.save.started");
+    const { index, term } = stream.meta;
+    const drain: Drain = async (target) => {
+      // All chunks share this buffer, because each is written before the next is produced.
+      const buffer = newChunkBuffer();
+      let bytes = 0;
       for (;;) {
         await this.yieldToLoop();
-        while (pace?.isAhead(writer.bytesWritten) === true) await this.#pause();
+        while (pace?.isAhead(bytes) === true) await this.#pause();
         await stream.prepare();
         const chunk = stream.next(buffer);
         if (chunk === null) break;
-        await writer.write(chunk);
+        await target.write(chunk);
+        bytes += chunk.length;
         failpoints.reached?.("snapshot.chunk.written");
       }
       await makeDurable();
-      return await writer.finish();
+      return bytes;
+    };
+    let writer: SnapshotWriter | null = null;
+    try {
+      writer = await this.createWriter(index, term);
+      failpoints.reached?.("snapshot.save.started");
+      let written: Written;
+      if (base === null) written = { bytes: await drain(writer) };
+      else if (base === "new") written = await this.#writeBase(writer, drain, index, term);
+      else written = await this.#writeDelta(writer, drain, base);
+      return { ...(await writer.finish()), ...written };
     } catch (error) {
       await writer?.discard();
       throw error;
@@ -134,9 +173,56 @@ export class SnapshotStore {
     }
   }
 
+  /** Saves the snapshot as a new base file, and writes a delta without changes. */
+  async #writeBase(
+    delta: SnapshotWriter,
+    drain: Drain,
+    index: number,
+    term: number,
+  ): Promise<Written> {
+    const names = await this.#disk.list(this.directory);
+    const nameOf = (number: number): string => `${pad(index)}-${pad(term)}.${number}.base`;
+    let number = 1;
+    while (names.includes(nameOf(number))) number++;
+    const name = nameOf(number);
+    const writer = await this.#createWriter(name, index, term);
+    try {
+      const bytes = await drain(writer);
+      // This write comes first, so that a full disk leaves no base file behind.
+      await delta.write(emptyDelta(name, bytes));
+      await writer.finish();
+      failpoints.reached?.("snapshot.base.saved");
+      return { bytes, base: { name, deltaBytes: 0 } };
+    } catch (error) {
+      await writer.discard();
+      throw error;
+    }
+  }
+
+  async #writeDelta(
+    writer: SnapshotWriter,
+    drain: Drain,
+    { name, deltaBytes }: SnapshotBase,
+  ): Promise<Written> {
+    const file = await openBase(this.#disk, this.directory, name);
+    try {
+      await writer.write(deltaHead(name));
+      const encoder = new DeltaEncoder(file, (bytes) => writer.write(bytes));
+      const bytes = await drain(encoder);
+      await encoder.finish();
+      failpoints.reached?.("snapshot.delta.written");
+      return { bytes, base: { name, deltaBytes: deltaBytes + writer.bytesWritten } };
+    } finally {
+      await file.close();
+    }
+  }
+
   /** Starts a snapshot file whose contents the caller writes. */
-  async createWriter(index: number, term: number): Promise<SnapshotWriter> {
-    const name = `${pad(index)}-${pad(term)}.snap`;
+  createWriter(index: number, term: number): Promise<SnapshotWriter> {
+    return this.#createWriter(`${pad(index)}-${pad(term)}.snap`, index, term);
+  }
+
+  async #createWriter(name: string, index: number, term: number): Promise<SnapshotWriter> {
     // The name is unique, because a node can save a snapshot while it receives one with the same
     // index.
     const path = `${this.directory}/${name}.${++this.#writers}.tmp`;
@@ -146,24 +232,24 @@ export class SnapshotStore {
   }
 
   /**
-   * Passes all bytes of a snapshot to `target` in order, and yields between chunks.
+   * Passes all bytes of a snapshot to `target` in order, and yields between chunks. For a delta,
+   * these are the bytes of the full snapshot.
    *
    * @returns The result of `target.finish`.
    * @throws DbError from the target, with the file's path added.
    */
   async read<T>(snapshot: SnapshotFile, target: SnapshotTarget<T>): Promise<T> {
-    const file = await this.#disk.open(snapshot.path, { mode: "read" });
+    let file: SnapshotBytes = await this.#disk.open(snapshot.path, { mode: "read" });
     try {
-      const chunks = readAhead(file, 0, await file.size(), READ_BYTES, true);
-      for await (const chunk of chunks) {
-        target.add(chunk);
-        await target.betweenChunks?.();
+      if (!(await feedUnlessDelta(file, target))) {
+        file = await DeltaFile.open(this.#disk, file);
+        await feedUnlessDelta(file, target);
       }
       return target.finish();
     } catch (error) {
       if (!(error instanceof DbError)) throw error;
       const details = { ...error.facts, file: snapshot.path };
-      throw new DbError(error.code, `${error.message} (${snapshot.path})`, details, error.cause);
+      throw new DbError(error.code, `${error.message} (${file.path})`, details, error.cause);
     } finally {
       await file.close();
     }
@@ -171,7 +257,7 @@ export class SnapshotStore {
 
   /** Removes all snapshots. */
   async clear(): Promise<void> {
-    await this.#remove(await this.list());
+    await this.#remove(Infinity, () => false);
   }
 
   /** Removes the directory and all snapshots, when the shard's replica is deleted. */
@@ -185,19 +271,25 @@ export class SnapshotStore {
     }
   }
 
-  /** Removes snapshots older than the one at `index`. */
-  async prune(index: number): Promise<void> {
-    const older = (await this.list()).filter((file) => file.index < index);
-    await this.#remove(older);
+  /** Removes snapshots older than the one at `index`, and the base files that are not needed. */
+  async prune(index: number, needsBase: (name: string) => boolean): Promise<void> {
+    await this.#remove(index, needsBase);
     failpoints.reached?.("snapshot.old.pruned");
   }
 
-  async #remove(files: readonly SnapshotFile[]): Promise<void> {
-    for (const file of files) {
-      await this.#disk.remove(file.path);
+  async #remove(index: number, needsBase: (name: string) => boolean): Promise<void> {
+    const names = await this.#disk.list(this.directory);
+    const older = this.#filesOf(names).filter((file) => file.index < index);
+    const bases = names.filter((name) => BASE_NAME.test(name) && !needsBase(name));
+    const paths = [
+      ...older.map(({ path }) => path),
+      ...bases.map((name) => `${this.directory}/${name}`),
+    ];
+    for (const path of paths) {
+      await this.#disk.remove(path);
       failpoints.reached?.("snapshot.old.removed");
     }
-    if (files.length > 0) await this.#disk.syncDirectory(this.directory);
+    if (paths.length > 0) await this.#disk.syncDirectory(this.directory);
   }
 
   #pause(): Promise<void> {
@@ -284,6 +376,21 @@ export class SnapshotWriter {
     await this.#file.close();
     await this.#disk.remove(this.#file.path);
   }
+}
+
+/** Passes a file's bytes to a target. Returns false and passes nothing if they are a delta. */
+async function feedUnlessDelta<T>(
+  file: SnapshotBytes,
+  target: SnapshotTarget<T>,
+): Promise<boolean> {
+  let isFirst = true;
+  for await (const chunk of readAhead(file, 0, await file.size(), READ_BYTES, true)) {
+    if (isFirst && isDelta(chunk)) return false;
+    isFirst = false;
+    target.add(chunk);
+    await target.betweenChunks?.();
+  }
+  return true;
 }
 
 function pad(value: number): string {

@@ -38,9 +38,12 @@ import {
   hashEndOf,
   isColdLeaf,
   leafOf,
+  PageKind,
   WORD_COUNT,
   WORD_PREFIX,
 } from "../tables/table-page.ts";
+import { imageIndexOf } from "../tables/cold-page.ts";
+import { hasImage } from "../disk/leaf-batch.ts";
 import { LeafExporter } from "../disk/leaf-exporter.ts";
 import { KeyReadAhead } from "../disk/read-ahead.ts";
 import { SnapshotLeaves } from "../disk/snapshot-leaves.ts";
@@ -304,6 +307,7 @@ export class KeyspaceSnapshot {
         continue;
       }
       const leaf = leafOf(words, root, pin.hash | 0);
+      if (this.#leaves !== null && this.#tryWriteCold(leaf)) continue;
       const page = words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
       const end = hashEndOf(page, base);
@@ -324,6 +328,35 @@ export class KeyspaceSnapshot {
     }
     if (this.exporter?.isDrained === false) return false;
     return this.#beforeImages.length === 0 && this.#leaves?.isWriting !== true;
+  }
+
+  /**
+   * The fast path for most leaves of a large shard, which have been on disk since before the pin.
+   * Writes the reference and moves past the leaf, or returns false.
+   */
+  #tryWriteCold(leaf: number): boolean {
+    const pin = this.#pin;
+    const out = this.#out;
+    const words = this.#store.arena.words[leaf >>> 16]!;
+    const base = (leaf & 0xffff) << 2;
+    const prefix = words[base + WORD_PREFIX]!;
+    if ((words[base]! & 0xff) === PageKind.leaf || prefix >>> 0 !== pin.hash) return false;
+    if (!hasImage(this.#store, leaf) || imageIndexOf(words, base) > pin.index) return false;
+    const info = this.#store.residency!.leaves.coldInfoOf(leaf);
+    const bytes = leafItemBytes(info.fileUsage.length / 2);
+    if (bytes > out.freeBytes) return false;
+    const depth = (words[base]! >>> DEPTH_SHIFT) & DEPTH_MASK;
+    putLeaf(
+      out.view,
+      out.at,
+      { database: pin.numbers[pin.at]!, slot: pin.slot, depth, prefix },
+      info,
+    );
+    out.at += bytes;
+    this.#records += info.count;
+    pin.hash = hashEndOf(words, base);
+    failpoints.reached?.("snapshot.leaf.referenced");
+    return true;
   }
 
   /** Passes a leaf to the exporter, if there is one. The system database always stays in memory. */

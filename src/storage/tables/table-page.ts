@@ -104,7 +104,7 @@ export function isColdLeaf(words: readonly Int32Array[], leaf: number): boolean 
 /** Returns the exclusive end of a leaf's hash range, which is 2^32 for the last leaf. */
 export function hashEndOf(words: Int32Array, base: number): number {
   const depth = (words[base]! >>> DEPTH_SHIFT) & DEPTH_MASK;
-  return (words[base + WORD_PREFIX]! >>> 0) + 2 ** (32 - depth);
+  return (words[base + WORD_PREFIX]! >>> 0) + (-1 >>> depth) + 1;
 }
 
 /** Returns the number of entries in a whole table, including those of cold leaves. */
