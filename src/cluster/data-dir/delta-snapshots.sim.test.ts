@@ -9,6 +9,7 @@ import { ColdNode, valueOf } from "../testing/cold-node.ts";
 import { convertDirectory } from "./convert-directory.ts";
 
 const KEYS = 60;
+const VALUES = Array.from({ length: KEYS }, (_, at) => (at === 0 ? "changed" : valueOf(at)));
 let cold: ColdNode;
 
 function bases(): string[] {
@@ -21,9 +22,8 @@ async function restart(): Promise<void> {
   await cold.start();
 }
 
-function expectData(): void {
-  expect(cold.read("key:0")).toBe("changed");
-  for (let at = 1; at < KEYS; at++) expect(cold.read(`key:${at}`)).toBe(valueOf(at));
+function data(): string[] {
+  return VALUES.map((_, at) => cold.read(`key:${at}`));
 }
 
 beforeEach(async () => {
@@ -47,7 +47,7 @@ test("restarts from a small delta", async () => {
   expect(base!.deltaBytes).toBeGreaterThan(0);
   expect(base!.deltaBytes).toBeLessThan(bytes / 3);
   await restart();
-  expectData();
+  expect(data()).toEqual(VALUES);
 });
 
 test("writes a self-contained file while a rollback is possible", async () => {
@@ -69,7 +69,7 @@ test("restores swapped databases", async () => {
   await cold.save();
   await restart();
   await cold.run("swapdb", "0", "1");
-  expectData();
+  expect(data()).toEqual(VALUES);
 });
 
 test("serves the full snapshot to a backup, even after its base was replaced", async () => {
@@ -92,7 +92,7 @@ test("converts a delta for the memory engine", async () => {
   for (const engine of ["memory", "disk"] as const)
     await cold.cluster.world.settle(convertDirectory(host, "/data", engine));
   await restart();
-  expectData();
+  expect(data()).toEqual(VALUES);
 });
 
 test("reports a missing base", async () => {
@@ -107,7 +107,7 @@ test("writes a new base if the last one has been lost", async () => {
   await expect(cold.save()).rejects.toMatchObject({ code: "SNAPSHOT_MISSING" });
   await cold.save();
   await restart();
-  expectData();
+  expect(data()).toEqual(VALUES);
 });
 
 test.each(["snapshot.base.saved", "snapshot.delta.written", "snapshot.old.removed"])(
@@ -128,6 +128,6 @@ test.each(["snapshot.base.saved", "snapshot.delta.written", "snapshot.old.remove
     cold.node.level.set(14);
     await cold.save();
     expect(bases()).toHaveLength(1);
-    expectData();
+    expect(data()).toEqual(VALUES);
   },
 );
