@@ -1,33 +1,38 @@
-// Tests the command line of `npm run bench`: defaults, lists and invalid values.
+// Tests the command line of `npm run bench`, and the selection of scenarios.
 import { expect, test } from "vitest";
 import { readOptions } from "./options.ts";
+import { PUBLISHED_RESULTS } from "./report/results.ts";
+import { GROUPS, select } from "./scenarios/all.ts";
 
-test("defaults to all servers and three rounds of four seconds", () => {
-  expect(readOptions([])).toMatchObject({
-    rows: [],
-    servers: ["kvorum", "redis", "etcd"],
-    rounds: 3,
-    seconds: 4,
-    kills: 20,
-    json: null,
-    standIn: null,
-  });
+test("only a real run saves to the published file", () => {
+  const all = [[], ["--no-save"], ["--smoke"], ["--smoke", "--results", PUBLISHED_RESULTS]];
+  expect(all.map((args) => readOptions(args).results)).toEqual([
+    PUBLISHED_RESULTS,
+    null,
+    null,
+    null,
+  ]);
 });
 
-test("splits lists at commas", () => {
-  const args = ["--rows", "set-durable,churn", "--servers", "redis", "--seconds", "0.5"];
-  const expected = { rows: ["set-durable", "churn"], servers: ["redis"], seconds: 0.5 };
-  expect(readOptions(args)).toMatchObject(expected);
+test("selects each scenario once, in the order of the list", () => {
+  const { names } = readOptions(["scaling,get", "six-nodes"]);
+  expect(select(names).map(({ name }) => name)).toEqual(["get", "six-nodes", "nine-nodes"]);
+});
+
+test("scenarios and groups have different names", () => {
+  const groups = Object.keys(GROUPS);
+  const names = [...groups, ...select(groups).map(({ name }) => name)];
+  expect(names).toEqual([...new Set(names)]);
 });
 
 test.each([
-  { args: ["--rounds", "0"], says: "--rounds: 0 is not a whole number above 0" },
-  { args: ["--rounds", "1.5"], says: "--rounds: 1.5 is not a whole number above 0" },
-  { args: ["--seconds=-1"], says: "--seconds: -1 is not a number above 0" },
-  { args: ["--seconds", "soon"], says: "--seconds: soon is not a number above 0" },
-  { args: ["--seconds", "Infinity"], says: "--seconds: Infinity is not a number above 0" },
-  { args: ["--servers", "mysql"], says: "--servers: mysql is not one of kvorum, redis, etcd" },
+  { args: ["--rounds", "0"], says: "--rounds: 0" },
+  { args: ["--rounds", "1.5"], says: "--rounds: 1.5" },
+  { args: ["--rounds", "soon"], says: "--rounds: soon" },
+  { args: ["--peers", "mysql"], says: "--peers: mysql" },
+  { args: ["--build", "old"], says: "--build: old" },
   { args: ["--colour", "red"], says: "--colour" },
-])("rejects $args: $says", ({ args, says }) => {
-  expect(() => readOptions(args)).toThrow(says);
+  { args: ["sett"], says: "sett" },
+])("rejects $args", ({ args, says }) => {
+  expect(() => select(readOptions(args).names)).toThrow(says);
 });

@@ -1,103 +1,93 @@
 // Parses the command line of `npm run bench`.
+import { resolve } from "node:path";
 import { parseArgs } from "node:util";
-import type { Family } from "./servers/server.ts";
+import { PUBLISHED_RESULTS } from "./report/results.ts";
 
-const families: readonly Family[] = ["kvorum", "redis", "etcd"];
+const PEERS = ["redis", "valkey", "kvrocks", "etcd"];
 
-export interface BenchOptions {
-  /** Names of rows and groups of rows. If empty, all rows run except those marked `onRequest`. */
-  readonly rows: readonly string[];
-  readonly servers: readonly Family[];
-  readonly rounds: number;
-  /** Seconds of load per server and round. */
-  readonly seconds: number;
-  /** The number of times that the failover row kills the leader. */
-  readonly kills: number;
-  /** The duration of the churn row. */
-  readonly churnMinutes: number;
-  /** The file to which all results are written as JSON, or null. */
-  readonly json: string | null;
-  /** Whether to update the table in docs/reference/benchmarks.md. */
-  readonly isPage: boolean;
-  readonly isList: boolean;
-  readonly isHelp: boolean;
-  /** The parent of the data directory, or null for the system's temporary directory. */
-  readonly directory: string | null;
-  /**
-   * An undocumented option: a command to run instead of Kvorum, with `{port}` and `{dir}` replaced.
-   */
-  readonly standIn: string | null;
+export interface Options {
+  readonly action: "measure" | "page" | "list" | "help";
+  /** The names of scenarios and groups. */
+  readonly names: readonly string[];
+  readonly peers: readonly string[];
+  readonly builds: readonly { readonly name: string; readonly command: readonly string[] }[];
+  /** If undefined, each scenario uses its own number. */
+  readonly rounds: number | undefined;
+  readonly isSmoke: boolean;
+  /** The path of the result file, or null if nothing is saved. */
+  readonly results: string | null;
+  readonly directory: string | undefined;
 }
 
-export const helpText = `Usage: npm run bench -- [options]
+export const helpText = `Usage: npm run bench -- [SCENARIO or GROUP ...] [options]
 
-Runs the same load on Kvorum, Redis and etcd in turn, in interleaved rounds, and compares.
+Runs the same load on Kvorum and on other products, in alternating rounds. Without names, it runs
+the published scenarios. It needs Linux, a C compiler, and the output of \`npm run build\`.
 
-  --rows NAMES       rows to run, with commas between (default: all but those "only when named");
-                     the words a name begins with choose all such rows: types, types-p16
-  --list             print the rows with what they must reach, and end
-  --servers NAMES    kvorum, redis, etcd (default: those that are installed)
-  --rounds N         interleaved rounds (default 3)
-  --seconds N        seconds of load per server and round (default 4)
-  --kills N          kills of the leader in the failover row (default 20; 100 for a release)
-  --churn-minutes N  length of the churn row (default 10)
-  --dir FOLDER       where to put data: must be on a disk (default: the system's temporary folder)
-  --json FILE        write all figures there
-  --page             write the table of docs/reference/benchmarks.md as well
+  --list                print the scenarios and their groups
+  --peers NAMES         other products (default: redis,valkey,kvrocks,etcd; "" for none);
+                        REDIS_SERVER and KVROCKS select other executables
+  --build NAME=COMMAND  another build as a baseline, such as 0.4.0=../old/bin/kvorum; repeatable
+  --rounds N            rounds of each scenario (default: 9 for throughput and latency)
+  --dir DIRECTORY       where to store data (default: the system's temporary directory)
+  --results FILE        update this file instead of bench/results.json and the documentation
+  --no-save             only print the results
+  --smoke               check that the scenarios work, with tiny sizes and meaningless figures
+  --page                only generate the documentation from the result file
 
-REDIS_SERVER=valkey-server, or the path of another release, takes that one in Redis's place; the
-page has a table for each of both.
+Two long scenarios run alone and have their own options, which --help after the name prints:
 
-Ends with status 1 when a row failed or missed what it must reach.
-`;
+  scale-out             grows a loaded cluster from three nodes to six
+  large                 takes three nodes with several GB through failures and maintenance
+
+If a scenario fails, the others still run, and the exit code is 1.`;
+
+function parseBuild(text: string): Options["builds"][number] {
+  const [, name, command] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+  if (command === undefined) throw new RangeError(`--build: ${text} is not NAME=COMMAND`);
+  return { name: name!, command: command.split(" ") };
+}
 
 /** Parses the arguments. Throws a RangeError or TypeError if they are invalid. */
-export function readOptions(args: readonly string[]): BenchOptions {
+export function readOptions(args: readonly string[]): Options {
   const text = { type: "string" } as const;
   const flag = { type: "boolean", default: false } as const;
-  const { values } = parseArgs({
+  const { values, positionals } = parseArgs({
     args: [...args],
+    allowPositionals: true,
     options: {
-      rows: { ...text, default: "" },
-      servers: { ...text, default: families.join(",") },
-      rounds: { ...text, default: "3" },
-      seconds: { ...text, default: "4" },
-      kills: { ...text, default: "20" },
-      "churn-minutes": { ...text, default: "10" },
-      json: text,
+      peers: { ...text, default: PEERS.join() },
+      build: { ...text, multiple: true, default: [] },
+      rounds: text,
       dir: text,
-      "stand-in": text,
+      results: text,
+      "no-save": flag,
+      smoke: flag,
       page: flag,
       list: flag,
       help: flag,
     },
   });
+  const peers = splitNames(values.peers);
+  const unknown = peers.find((name) => !PEERS.includes(name));
+  if (unknown !== undefined)
+    throw new RangeError(`--peers: ${unknown} is not one of ${PEERS.join(", ")}`);
+  const results = resolve(values.results ?? PUBLISHED_RESULTS);
   return {
-    rows: splitNames(values.rows),
-    servers: splitNames(values.servers).map(familyNamed),
-    rounds: parsePositive("rounds", values.rounds, true),
-    seconds: parsePositive("seconds", values.seconds, false),
-    kills: parsePositive("kills", values.kills, true),
-    churnMinutes: parsePositive("churn-minutes", values["churn-minutes"], false),
-    json: values.json ?? null,
-    isPage: values.page,
-    isList: values.list,
-    isHelp: values.help,
-    directory: values.dir ?? null,
-    standIn: values["stand-in"] ?? null,
+    action: (["help", "list", "page"] as const).find((name) => values[name]) ?? "measure",
+    names: positionals.flatMap(splitNames),
+    peers,
+    builds: values.build.map(parseBuild),
+    rounds: values.rounds === undefined ? undefined : parsePositive("rounds", values.rounds, true),
+    isSmoke: values.smoke,
+    results: values["no-save"] || (values.smoke && results === PUBLISHED_RESULTS) ? null : results,
+    directory: values.dir,
   };
 }
 
 /** Splits a comma-separated list. */
 export function splitNames(list: string): string[] {
   return list.split(",").filter((name) => name !== "");
-}
-
-function familyNamed(name: string): Family {
-  const family = families.find((known) => known === name);
-  if (family === undefined)
-    throw new RangeError(`--servers: ${name} is not one of ${families.join(", ")}`);
-  return family;
 }
 
 /** Parses the value of a numeric option. Throws a RangeError unless it is greater than 0. */

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import {
-  cpuSeconds,
+  threadCpuSeconds,
   filesOpenedSynced,
   isOpenedSynced,
   runningPids,
@@ -21,7 +21,7 @@ describe("parseStat", () => {
   test.each(["(redis-server)", "(node (vitest 1))", "(a) S 1 1 1)"])(
     "parses a line with the name %s",
     (name) => {
-      const expected = { pid: 4711, parentPid: 42, ticks: 375, exitedChildTicks: 35 };
+      const expected = { pid: 4711, parentPid: 42, ticks: 375 };
       expect(parseStat(line(name))).toEqual(expected);
     },
   );
@@ -36,7 +36,6 @@ test("treeOf finds all descendants in any order, and no unrelated processes", ()
     pid,
     parentPid,
     ticks: 0,
-    exitedChildTicks: 0,
   });
   const all = [stat(9, 8), stat(8, 7), stat(7, 1), stat(6, 1), stat(5, 6)];
   expect(treeOf(all, [7]).map(({ pid }) => pid)).toEqual([9, 8, 7]);
@@ -64,10 +63,10 @@ describe("isOpenedSynced", () => {
 describe.runIf(process.platform === "linux")("the current process", () => {
   test("is in its own tree, accumulates CPU time and uses memory", () => {
     const roots = [process.pid];
-    const before = cpuSeconds(roots);
+    const before = threadCpuSeconds(roots);
     const spun = process.cpuUsage();
     while (process.cpuUsage(spun).user < 60_000);
-    expect(cpuSeconds(roots) - before).toBeGreaterThanOrEqual(0.04);
+    expect(threadCpuSeconds(roots) - before).toBeGreaterThanOrEqual(0.04);
     expect(runningPids(roots)).toContain(process.pid);
     expect(residentBytes(roots)).toBeGreaterThan(10e6);
   });

@@ -12,8 +12,6 @@ export interface ProcessStat {
   readonly parentPid: number;
   /** The user and system CPU ticks of all threads of the process. */
   readonly ticks: number;
-  /** The CPU ticks of child processes that have exited. */
-  readonly exitedChildTicks: number;
 }
 
 /**
@@ -25,13 +23,12 @@ export function parseStat(line: string): ProcessStat {
   // The name in parentheses may contain spaces and parentheses, so find the last closing one.
   const close = line.lastIndexOf(")");
   const fields = line.slice(close + 2).split(" ");
-  // `fields` starts at field 3 of proc(5). Fields 14 to 17 are utime, stime, cutime and cstime.
+  // `fields` starts at field 3 of proc(5). Fields 14 and 15 are utime and stime.
   const number = (field: number): number => Number(fields[field - 3]);
   const stat = {
     pid: Number.parseInt(line, 10),
     parentPid: number(4),
     ticks: number(14) + number(15),
-    exitedChildTicks: number(16) + number(17),
   };
   if (close < 0 || !Object.values(stat).every(Number.isSafeInteger)) {
     throw new RangeError(`not a /proc/PID/stat line: ${line}`);
@@ -68,23 +65,9 @@ export function runningPids(roots: readonly number[]): number[] {
   return treeOf(readProcesses(), roots).map(({ pid }) => pid);
 }
 
-/**
- * Returns the CPU seconds used so far by the process trees under `roots`, including all threads and
- * children that have exited. The resolution is 10 ms.
- */
-export function cpuSeconds(roots: readonly number[]): number {
-  const ticks = treeOf(readProcesses(), roots).map((stat) => stat.ticks + stat.exitedChildTicks);
-  return ticks.reduce((sum, count) => sum + count, 0) / TICKS_PER_SECOND;
-}
-
 /** Returns the CPU seconds used so far by a process's main thread, with a resolution of 10 ms. */
 export function mainThreadSeconds(pid: number): number {
   return parseStat(readFileSync(`/proc/${pid}/task/${pid}/stat`, "utf8")).ticks / TICKS_PER_SECOND;
-}
-
-/** Returns the CPU seconds of this process's exited children, with a resolution of 10 ms. */
-export function exitedChildrenCpuSeconds(): number {
-  return parseStat(readFileSync("/proc/self/stat", "utf8")).exitedChildTicks / TICKS_PER_SECOND;
 }
 
 /** Returns the total resident memory (VmRSS) of the process trees under `roots`. */
@@ -148,10 +131,7 @@ function nullIfMissing(read: () => string): string | null {
   }
 }
 
-/**
- * Returns the CPU seconds used so far by the running threads of some processes. Unlike
- * {@link cpuSeconds}, it has a resolution below a microsecond, but omits threads that have exited.
- */
+/** Returns the CPU seconds used so far by some processes, without threads that have exited. */
 export function threadCpuSeconds(pids: readonly number[]): number {
   const files = pids.flatMap((pid) =>
     readdirSync(`/proc/${pid}/task`).map((thread) => `/proc/${pid}/task/${thread}/schedstat`),

@@ -1,6 +1,6 @@
 // Tests medians, quantiles and paired ratios against known values.
 import { describe, expect, test } from "vitest";
-import { median, medianInterval, pairedRatio, pairedRatios, quantile } from "./stats.ts";
+import { median, medianInterval, pairedRatios, quantile } from "./stats.ts";
 
 describe("median", () => {
   test.each([
@@ -32,20 +32,8 @@ describe("quantile by nearest rank", () => {
   test("rejects an empty array", () => expect(() => quantile([], 0.5)).toThrow(RangeError));
 });
 
-describe("pairedRatio", () => {
-  test("is unaffected by a slowdown of both series", () => {
-    expect(pairedRatio([200, 20, 2], [100, 10, 1])).toBe(2);
-  });
-
-  test("is unaffected by one outlier round", () => {
-    expect(pairedRatio([100, 100, 1], [100, 100, 100])).toBe(1);
-  });
-
-  test("ignores a round that is missing from one series", () => {
-    expect(pairedRatios([2, 4, 6], [1, 1])).toEqual([2, 4]);
-  });
-
-  test("rejects an empty series", () => expect(() => pairedRatio([1], [])).toThrow(RangeError));
+test("pairs the rounds that both series have", () => {
+  expect(pairedRatios([200, 30, 6], [100, 10])).toEqual([2, 3]);
 });
 
 describe("medianInterval", () => {

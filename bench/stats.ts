@@ -23,20 +23,6 @@ export function median(values: readonly number[]): number {
   return (sorted[middle - 1]! + sorted[middle]!) / 2;
 }
 
-/**
- * Returns the median of the per-round ratios of two series that were measured in interleaved
- * rounds.
- *
- * A temporary slowdown of the host affects both halves of a round, so pairing removes most of the
- * drift that a ratio of two medians would keep. Rounds that are missing from either series are
- * ignored.
- *
- * @throws RangeError if the series have no round in common.
- */
-export function pairedRatio(subject: readonly number[], peer: readonly number[]): number {
-  return median(pairedRatios(subject, peer));
-}
-
 /** Returns the ratio of each round. Rounds that are missing from either series are ignored. */
 export function pairedRatios(subject: readonly number[], peer: readonly number[]): number[] {
   const rounds = Math.min(subject.length, peer.length);

@@ -1,5 +1,4 @@
-// A minimal etcd client over node:http2, for operations that are not timed: status requests,
-// preloading and verification.
+// A minimal etcd client over node:http2. A gRPC library would take more CPU time from the servers.
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from "node:http2";
 import { once } from "node:events";
 import {

@@ -2,15 +2,11 @@
 // exactly once, with value lengths that depend only on the seed.
 import { connect, type Socket } from "node:net";
 import { once } from "node:events";
-import { keyOf, randomSource, respCommand, valueOf } from "./keys.ts";
+import { keyOf, randomSource, respCommand, SCATTER_PRIME, valueOf } from "./keys.ts";
 import { ReplyScanner, type ReplyErrors } from "./reply-scanner.ts";
 
 const CONNECTIONS = 8;
 const PIPELINE_COMMANDS = 128;
-/**
- * A prime greater than any key count in use, so that stepping by it visits every key exactly once.
- */
-const SCATTER_PRIME = 15_485_863;
 
 /** A range of keys, and the command to run on each. */
 export interface FillSpec {

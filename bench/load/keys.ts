@@ -1,5 +1,6 @@
 // Generates the keys, values and encoded requests of the benchmarks. They are the same for every
 // server.
+import { createHash } from "node:crypto";
 
 /** The size of every key: `key:` and twelve digits, as in `redis-benchmark -r`. */
 export const KEY_BYTES = 16;
@@ -22,9 +23,14 @@ export function randomSource(seed: number): () => number {
   };
 }
 
-/** Returns a value of `length` printable bytes that starts with `salt`. */
+const NOISE_BYTES = 1 << 20;
+let noise: string | undefined;
+
+/** Returns `length` printable bytes that depend on `salt`, and have no repetition to compress. */
 export function valueOf(length: number, salt: number): string {
-  return String(salt).padEnd(length, "kvorum-").slice(0, length);
+  noise ??= createHash("shake128", { outputLength: NOISE_BYTES }).digest("base64");
+  const start = (salt * 7_919) % (noise.length - length);
+  return noise.slice(start, start + length);
 }
 
 /** Encodes a command as a RESP array of bulk strings. */
@@ -33,57 +39,29 @@ export function respCommand(...args: string[]): string {
   return `*${args.length}\r\n${parts.join("")}`;
 }
 
-/** Describes a pipeline: the commands that a client sends before it waits for the replies. */
-export interface PipelineShape {
-  /** `mixed` alternates GET and SET. */
-  readonly mix: "get" | "set" | "mixed";
-  /** The number of commands per pipeline, at least 1. */
-  readonly pipeline: number;
-  /** Whether each pipeline ends with `WAIT 1`, which waits for one Redis replica to acknowledge. */
-  readonly wait: boolean;
-  /** Keys are chosen uniformly from the first `keys` keys. It must be at least 1. */
-  readonly keys: number;
-  readonly valueBytes: number;
-}
-
-/** After this timeout, `WAIT` replies with too few replicas, which counts as an error. */
-const WAIT_TIMEOUT_MS = "5000";
+/** The exponent that YCSB uses. */
+const ZIPF_EXPONENT = 0.99;
+/** A prime greater than any key count in use, so that stepping by it visits every key once. */
+export const SCATTER_PRIME = 15_485_863;
 
 /**
- * Encoded pipelines in one buffer. Pipeline `i` spans the bytes from `ends[i - 1]` to `ends[i]`.
+ * Returns a function that maps 32 random bits to a key number with a Zipf distribution. The popular
+ * keys are scattered, so that they are not neighbors in a sorted store.
  */
-export interface EncodedPipelines {
-  readonly bytes: Buffer;
-  readonly ends: Uint32Array;
-}
-
-/**
- * Encodes `count` pipelines in advance, so that the generator only sends bytes while it measures.
- *
- * @remarks A SET takes about 140 bytes, so 200,000 commands take 28 MB.
- */
-export function encodePipelines(
-  shape: PipelineShape,
-  count: number,
-  seed: number,
-): EncodedPipelines {
-  const random = randomSource(seed);
-  const ends = new Uint32Array(count);
-  const parts: Buffer[] = [];
-  let end = 0;
-  for (let burst = 0; burst < count; burst++) {
-    let text = "";
-    for (let at = 0; at < shape.pipeline; at++) {
-      const key = keyOf(random() % shape.keys);
-      const isGet = shape.mix === "get" || (shape.mix === "mixed" && at % 2 === 0);
-      if (isGet) text += respCommand("GET", key);
-      else text += respCommand("SET", key, valueOf(shape.valueBytes, random()));
+export function zipf(keys: number): (random: number) => number {
+  let total = 0;
+  const sums = Float64Array.from(
+    { length: keys },
+    (_, rank) => (total += (rank + 1) ** -ZIPF_EXPONENT),
+  );
+  return (random) => {
+    const point = (random / 2 ** 32) * total;
+    let [low, high] = [0, keys - 1];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (sums[middle]! > point) high = middle;
+      else low = middle + 1;
     }
-    if (shape.wait) text += respCommand("WAIT", "1", WAIT_TIMEOUT_MS);
-    const bytes = Buffer.from(text, "latin1");
-    parts.push(bytes);
-    end += bytes.length;
-    ends[burst] = end;
-  }
-  return { bytes: Buffer.concat(parts), ends };
+    return (low * SCATTER_PRIME) % keys;
+  };
 }

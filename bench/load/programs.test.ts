@@ -1,54 +1,7 @@
-// Tests the code that talks to other programs: redis-benchmark's arguments and CSV output, etcd's
-// messages, and RESP replies.
+// Tests the code that talks to other programs: etcd's messages and RESP replies.
 import { describe, expect, test } from "vitest";
 import { putRequest, rangedKeys, keysRequest, memberStatus } from "./etcd-messages.ts";
-import { commandLine, parseCsv, roundUpToPipelines } from "./redis-benchmark.ts";
 import { parseReply, RespError } from "./resp-client.ts";
-
-describe("parseCsv", () => {
-  const head =
-    '"test","rps","avg_latency_ms","min_latency_ms","p50_latency_ms","p95_latency_ms",' +
-    '"p99_latency_ms","max_latency_ms"\n';
-
-  test("finds throughput and latencies by their column names", () => {
-    const text = `${head}"SET","98039.22","0.259","0.104","0.255","0.351","0.431","1.2"\n`;
-    const expected = { opsPerSecond: 98039.22, p50Ms: 0.255, p99Ms: 0.431, maxMs: 1.2 };
-    expect(parseCsv(text)).toEqual(expected);
-  });
-
-  test.each(["", head, '"SET","1"\n', `${head}"SET","1","2"\n`])("rejects %j", (text) => {
-    expect(() => parseCsv(text)).toThrow(RangeError);
-  });
-});
-
-describe("the command line of redis-benchmark", () => {
-  const load = { port: 7, range: 100, valueBytes: 16, clients: 50, pipeline: 16 };
-  const spec = { ...load, seconds: 4, roots: [] };
-  const options = [
-    ...["-h", "127.0.0.1", "-p", "7", "--csv", "-n", "320", "-r", "100", "-d", "16"],
-    ...["-c", "50", "-P", "16"],
-  ];
-
-  test.each<{ test: string | readonly string[]; ends: readonly string[] }>([
-    { test: "lpush", ends: ["-t", "lpush"] },
-    { test: ["HGET", "h", "element:__rand_int__"], ends: ["HGET", "h", "element:__rand_int__"] },
-    { test: ["XADD", "s", "*", "f", "v"], ends: ["XADD", "s", "*", "f", "v"] },
-  ])("ends with $test", ({ test: sent, ends }) => {
-    expect(commandLine({ ...spec, test: sent }, 320)).toEqual([...options, ...ends]);
-  });
-
-  test.each([
-    { requests: 1000, pipeline: 1, whole: 1000 },
-    { requests: 1000, pipeline: 16, whole: 1008 },
-    { requests: 1008, pipeline: 16, whole: 1008 },
-    { requests: 0.5, pipeline: 1, whole: 1 },
-  ])(
-    "rounds $requests requests in pipelines of $pipeline up to $whole",
-    ({ requests, pipeline, whole }) => {
-      expect(roundUpToPipelines(requests, pipeline)).toBe(whole);
-    },
-  );
-});
 
 describe("etcd message encoding", () => {
   test("encodes a put as a gRPC frame with key = 1 and value = 2", () => {

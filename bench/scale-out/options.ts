@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import { parseArgs } from "node:util";
 import { KEY_BYTES } from "../load/keys.ts";
 import { parsePositive } from "../options.ts";
-import { kvorumPath } from "../servers/kvorum.ts";
+import { kvorumPath } from "../../test/support/kvorum-server.ts";
 
 export interface ScaleOutOptions {
   readonly keys: number;
@@ -36,6 +36,10 @@ export const helpText: string = `Usage: npm run bench:scale-out -- [options]
 
 Grows a cluster from three nodes to six under a paced write load, and reports the cost. It needs
 Linux, the output of \`npm run build\`, and an otherwise idle machine.
+
+The cluster is balanced when nothing is left to move and each node stores 35 to 65% of the data. It
+is calm once it uses little more CPU time and I/O than the load needs. The traffic between nodes is
+that of the loopback interface, less that of the clients, so it includes other programs' traffic.
 
   --mb N           size of the keys and values in MB (default 500; below 17, nothing is spread)
   --value-bytes N  size of each value (default 1000, at least ${VALUE_BYTES_MIN})

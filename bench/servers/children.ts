@@ -11,7 +11,6 @@ import { runningPids } from "../proc.ts";
 const REAPER = join(dirname(fileURLToPath(import.meta.url)), "reaper.mjs");
 const TMPFS_MAGIC = 0x01021994;
 const LOG_TAIL_CHARS = 2000;
-const STOP_TIMEOUT_MS = 10_000;
 
 /** A started process and its log file. */
 export interface Child {
@@ -77,19 +76,6 @@ export class Children {
     return child;
   }
 
-  /** Sends SIGTERM to a child and waits up to `timeoutMs`. Then kills what remains of its group. */
-  async stop(child: Child, timeoutMs: number = STOP_TIMEOUT_MS): Promise<void> {
-    if (child.isAlive()) signal(child.pid, "SIGTERM");
-    let timer: NodeJS.Timeout | undefined;
-    const timeUp = new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, timeoutMs);
-    });
-    await Promise.race([child.exited, timeUp]);
-    // A pending timer would delay the exit of the benchmark.
-    clearTimeout(timer);
-    await this.kill(child);
-  }
-
   /** Kills a child and its whole process group with SIGKILL. */
   async kill(child: Child): Promise<void> {
     const tree = child.isAlive() ? runningPids([child.pid]) : [];
@@ -97,18 +83,6 @@ export class Children {
     await child.exited;
     this.#children.delete(child);
     this.#notifyReaper("group-ended", child.pid);
-  }
-
-  /** Runs `work`. If it throws, kills every child that was started while it ran. */
-  async killOnFailure<T>(work: () => Promise<T>): Promise<T> {
-    const before = new Set(this.#children);
-    try {
-      return await work();
-    } catch (error) {
-      const started = [...this.#children].filter((child) => !before.has(child));
-      await Promise.all(started.map((child) => this.kill(child)));
-      throw error;
-    }
   }
 
   /** Kills the remaining children, removes the directory, and lets the reaper exit. */

@@ -1,45 +1,38 @@
-// Runs Kvrocks for comparison with the disk engine, with the same memory budget and without fsync.
-import { mkdirSync, writeFileSync } from "node:fs";
+// Runs Kvrocks for comparison, with the same durability and memory budget as the disk engine.
+import { writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
-import { type Child, type Children, until } from "./children.ts";
+import { startPeer } from "./peer.ts";
 import { freePort } from "./ports.ts";
 import { respondsToPing } from "./resp-control.ts";
+import type { Contender } from "./server.ts";
 
-/**
- * The KVROCKS variable overrides the executable on the PATH. conda-forge has a `kvrocks` package.
- */
-const PROGRAM = process.env["KVROCKS"] ?? "kvrocks";
+/** This is enough to cache all data of the scenarios that run in memory. */
+const DEFAULT_CACHE_MB = 512;
+/** A worker blocks while it syncs, so writes share a sync only across workers. */
+const SYNCING_WORKERS = 8;
 
-/** A running Kvrocks server. */
-export interface KvrocksNode {
-  readonly port: number;
-  readonly roots: readonly number[];
-  readonly child: Child;
-  kill(): Promise<void>;
-}
-
-/** Starts Kvrocks, with half of the memory for its block cache and half for its write buffers. */
-export async function startKvrocks(
-  children: Children,
-  megabytes: number,
-  { program = PROGRAM, moreSettings = [] }: { program?: string; moreSettings?: string[] } = {},
-): Promise<KvrocksNode> {
-  const port = await freePort();
-  const directory = join(children.directory, `kvrocks-${port}`);
-  mkdirSync(directory);
-  const settings = [
-    `bind 127.0.0.1`,
-    `port ${port}`,
-    `dir ${directory}`,
-    `workers 1`,
-    `rocksdb.block_cache_size ${Math.ceil(megabytes / 2)}`,
-    `rocksdb.write_buffer_size ${Math.ceil(megabytes / 4)}`,
-    `rocksdb.max_write_buffer_number 2`,
-    ...moreSettings,
-  ];
-  const file = join(directory, "kvrocks.conf");
-  writeFileSync(file, `${settings.join("\n")}\n`);
-  const child = children.start(program, ["-c", file]);
-  await until("Kvrocks starts", [child], () => respondsToPing(port));
-  return { port, roots: [child.pid], child, kill: () => children.kill(child) };
-}
+/** Half of its memory is for the block cache, and half for write buffers. */
+export const kvrocks: Contender = {
+  name: "Kvrocks",
+  product: "kvrocks",
+  program: process.env["KVROCKS"] ?? "kvrocks",
+  async start(children, setup) {
+    const { fsync, cacheMb = DEFAULT_CACHE_MB } = setup;
+    const [port, directory] = [await freePort(), children.lab.freshDirectory("kvrocks")];
+    const settings = [
+      `bind 127.0.0.1`,
+      `port ${port}`,
+      `dir ${directory}`,
+      `workers ${fsync === "always" ? SYNCING_WORKERS : availableParallelism()}`,
+      `rocksdb.block_cache_size ${Math.ceil(cacheMb / 2)}`,
+      `rocksdb.write_buffer_size ${Math.ceil(cacheMb / 4)}`,
+      `rocksdb.max_write_buffer_number 2`,
+      `rocksdb.write_options.sync ${fsync === "always" ? "yes" : "no"}`,
+    ];
+    const file = join(directory, "kvrocks.conf");
+    writeFileSync(file, `${settings.join("\n")}\n`);
+    const findLeader = async (): Promise<number> => ((await respondsToPing(port)) ? port : 0);
+    return startPeer(children, this, setup, [{ port, args: ["-c", file] }], findLeader);
+  },
+};

@@ -1,7 +1,6 @@
-// Control requests that work on both Redis and Kvorum: readiness, role, INFO fields and existing
-// keys.
+// Control requests that work on both Redis and Kvorum: readiness, role, INFO fields and saving.
 import { RespClient, RespError, type Reply } from "../load/resp-client.ts";
-import { pause } from "./children.ts";
+import { until } from "./children.ts";
 
 /** Runs `use` with a temporary connection to `port`. */
 export async function withClient<T>(
@@ -60,35 +59,7 @@ function valuePart(line: string): string {
   return line.slice(line.indexOf(":") + 1);
 }
 
-/** Returns the numbers below `count` for which the key `prefix + number` exists. */
-export async function existingKeys(
-  port: number,
-  prefix: string,
-  count: number,
-): Promise<Set<number>> {
-  const found = new Set<number>();
-  await withClient(port, async (client) => {
-    const chunk = 1000;
-    for (let from = 0; from < count; from += chunk) {
-      const numbers = Array.from({ length: Math.min(chunk, count - from) }, (_, at) => from + at);
-      const replies = await Promise.all(numbers.map((at) => client.request("EXISTS", prefix + at)));
-      numbers.filter((_, at) => replies[at] === 1).forEach((number) => found.add(number));
-    }
-  });
-  return found;
-}
-
-/** Divides the slots of a Kvorum node or cluster evenly among `count` shards. */
-export async function reshard(port: number, count: number): Promise<void> {
-  await request(port, "KV.SHARD", "SPREAD", String(count));
-  await untilResharded(port);
-}
-
-/** Resolves when no slot migration is in progress. */
-export async function untilResharded(port: number): Promise<void> {
-  for (;;) {
-    const text = JSON.stringify(await request(port, "KV.SHARD", "LIST"));
-    if (!/"(coming|going)-slots",[1-9]/.test(text)) return;
-    await pause(50);
-  }
+/** Saves a snapshot. The server refuses while it is writing another, so this retries. */
+export function save(port: number): Promise<void> {
+  return until("a snapshot is saved", [], async () => (await request(port, "SAVE")) === "OK");
 }

@@ -1,81 +1,43 @@
-// The interfaces through which the benchmarks control a running Kvorum, Redis or etcd server.
-import type { Child, Children } from "./children.ts";
+// The interfaces through which the benchmarks start and control any product.
+import type { ProcessCluster } from "../../test/support/process-cluster.ts";
+import type { Children } from "./children.ts";
 
-/**
- * The server configurations. `relaxed` does not wait for the disk, `durable` syncs every write, and
- * `three` is three nodes that sync every write on a majority.
- */
-export const serverKinds = [
-  "kvorum-relaxed",
-  "kvorum-durable",
-  "kvorum-three",
-  "redis-relaxed",
-  "redis-durable",
-  "redis-three",
-  "etcd-three",
-] as const;
-export type ServerKind = (typeof serverKinds)[number];
-export type Family = "kvorum" | "redis" | "etcd";
+export type Product = "kvorum" | "redis" | "valkey" | "kvrocks" | "etcd";
 
-/** A server or cluster that has started and serves requests. */
-export interface RunningServer {
-  readonly kind: ServerKind;
-  readonly version: string;
-  /** The IDs of its top-level processes. CPU time and memory include their descendants. */
-  readonly roots: readonly number[];
-  /**
-   * Returns the port of the current leader, the Redis primary, or the only node. It is not cached.
-   */
+/** The configuration that a scenario needs. */
+export interface Setup {
+  readonly fsync: "no" | "always";
+  readonly hasSlowSyncs?: boolean;
+  /** The default is 1. For Redis, the further nodes are replicas. */
+  readonly nodes?: number;
+  /** The default is 1. Only Kvorum has shards. */
+  readonly shards?: number;
+  /** Selects Kvorum's disk engine, and limits its memory and that of Kvrocks. */
+  readonly cacheMb?: number;
+  /** Further flags for Kvorum. */
+  readonly flags?: readonly string[];
+}
+
+/** A server or cluster that serves requests. Nodes are addressed by their index in `ports`. */
+export interface Deployment {
+  readonly product: Product;
+  readonly ports: readonly number[];
+  /** The launcher, if the product is Kvorum. */
+  readonly cluster?: ProcessCluster;
+  pids(): readonly number[];
+  /** Waits until all nodes respond and there is a leader, and returns the leader's port. */
   leaderPort(): Promise<number>;
-  /**
-   * Returns the ways in which the server deviates from its configuration, such as by not syncing.
-   */
-  problems(): Promise<string[]>;
-  /** Stops the server with SIGTERM. */
-  stop(): Promise<void>;
+  /** Kills a node with SIGKILL. */
+  kill(node: number): Promise<void>;
+  /** Starts a killed node on its data, without waiting until it is ready. */
+  launch(node: number): void;
 }
 
-/** The context in which a server is started. */
-export interface StartContext {
-  readonly children: Children;
-  /** A command line to run instead of Kvorum, for testing the benchmark itself. */
-  readonly standIn: string | null;
-}
-
-/** A node that can be killed and restarted with its existing data. */
-export interface RestartableNode {
-  readonly roots: readonly number[];
-  /** The current process, which changes with each start. */
-  readonly child: Child;
-  readonly port: number;
-  /** Kills the node with SIGKILL. */
-  kill(): Promise<void>;
-  /** Restarts the node with the same data and port. Does not wait until it is ready. */
-  start(): void;
-}
-
-/** A write-only client for the failover benchmark. `write` throws unless it is acknowledged. */
-export interface Writer {
-  write(key: string): Promise<void>;
-  close(): void;
-}
-
-/** A three-node cluster whose nodes can be killed and restarted individually. */
-export interface FailoverCluster {
-  readonly family: Family;
-  readonly nodes: readonly RestartableNode[];
-  /** Returns the index of the leader in `nodes`. Throws if there is no leader. */
-  leader(): Promise<number>;
-  /** Returns whether all three nodes are up and the cluster has one leader. */
-  isHealthy(): Promise<boolean>;
-  /** Connects a writer to one node. `timeoutMs` limits each write. */
-  writer(node: number, timeoutMs: number): Promise<Writer>;
-  /** Returns the numbers below `count` for which the key `prefix + number` exists. */
-  existing(prefix: string, count: number): Promise<Set<number>>;
-  stop(): Promise<void>;
-}
-
-/** Returns the product that a server configuration belongs to. */
-export function familyOf(kind: ServerKind): Family {
-  return kind.split("-")[0] as Family;
+/** A product or a build of Kvorum. */
+export interface Contender {
+  readonly name: string;
+  readonly product: Product;
+  /** The executable, which prints its version with `--version`. */
+  readonly program: string;
+  start(children: Children, setup: Setup): Promise<Deployment>;
 }

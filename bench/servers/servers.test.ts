@@ -6,10 +6,9 @@ import { join } from "node:path";
 import { describe, expect, test, vi } from "vitest";
 import { typescriptArgs } from "../typescript.ts";
 import { Children, until } from "./children.ts";
-import { standInCommand } from "./kvorum.ts";
 import { freePort } from "./ports.ts";
 import { parseInfo } from "./resp-control.ts";
-import { familyOf } from "./server.ts";
+import { expectSlowSyncs } from "./slow-sync.ts";
 
 /**
  * Returns whether a process is running. A killed process may remain a zombie until init reaps it.
@@ -50,19 +49,6 @@ describe.runIf(process.platform === "linux")("Children", () => {
     await children.close();
   });
 
-  test("kills only the children that were started by failed work", async () => {
-    const children = new Children();
-    const other = children.start("sleep", ["1000"]);
-    let started = other;
-    const work = children.killOnFailure(async () => {
-      started = children.start("sleep", ["1000"]);
-      throw new Error("no leader");
-    });
-    await expect(work).rejects.toThrow("no leader");
-    expect([other.isAlive(), started.isAlive()]).toEqual([true, false]);
-    await children.close();
-  });
-
   test("until reports a process that exited, with the tail of its log", async () => {
     const children = new Children();
     const child = children.start("/bin/sh", ["-c", "echo bad flag; exit 1"]);
@@ -94,17 +80,6 @@ test("parses INFO lines whose values contain colons", () => {
   ]);
 });
 
-test("replaces every placeholder in a stand-in command", () => {
-  expect(standInCommand("node x.mjs {port} {dir} {port}", 7, "/d")).toEqual([
-    ...["node", "x.mjs", "7", "/d", "7"],
-  ]);
-  expect(standInCommand(null, 7, "/d")).toBeNull();
-});
-
-test("derives the product from a server kind", () => {
-  expect((["kvorum-three", "redis-durable", "etcd-three"] as const).map(familyOf)).toEqual([
-    "kvorum",
-    "redis",
-    "etcd",
-  ]);
+test("the check of slow syncs rejects a server that does not wait", async () => {
+  await expect(expectSlowSyncs("Redis", async () => {})).rejects.toThrow("delayed sync");
 });

@@ -1,5 +1,5 @@
 // Counts the work that change retention (`log-keep`) adds to pipelined writes.
-// `bench/changefeed.ts` measures the time.
+// The benchmark scenario `changefeed-retention-set` measures the time.
 import { afterEach, expect, test, vi } from "vitest";
 import { limits } from "../../src/base/limits/limits.ts";
 import { OperationRunner } from "../../src/replica/apply/operation-runner.ts";

@@ -10,7 +10,7 @@
 // - With `..` or unions, it modifies nested or duplicate matches in a different order.
 import { afterAll, expect, test } from "vitest";
 import { Children } from "../../bench/servers/children.ts";
-import { startKvrocks } from "../../bench/servers/kvrocks.ts";
+import { kvrocks } from "../../bench/servers/kvrocks.ts";
 import { RespClient, RespError } from "../../bench/load/resp-client.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { CommandTester } from "../../src/commands/testing/command-tester.ts";
@@ -127,9 +127,10 @@ async function compare(tester: CommandTester, client: RespClient): Promise<strin
 
 test.skipIf(program === null)(`matches Kvrocks on ${COMMANDS} random commands`, async () => {
   const children = new Children();
+  const peer = { ...kvrocks, program: program! };
   try {
     const client = await RespClient.open(
-      (await startKvrocks(children, 64, { program: program! })).port,
+      await (await peer.start(children, { fsync: "no", cacheMb: 64 })).leaderPort(),
     );
     const tester = new CommandTester();
     tester.reply.protocol = 2;
