@@ -180,8 +180,8 @@ export class Heartbeats {
   readonly #clockSamples = new Map<number, readonly number[]>();
   /** The cache size of each peer with the disk engine. */
   readonly #peersOnDisk = new Map<number, number>();
-  /** The peers that have reported on their current connection that they sync every write. */
-  readonly #syncingPeers = new Set<number>();
+  /** What each peer has reported on its current connection. */
+  readonly #defersSyncs = new Map<number, boolean>();
   readonly #lagWatch = new LagWatch();
   readonly #stalls = new StallWatch();
 
@@ -210,8 +210,7 @@ export class Heartbeats {
     this.hasPeersOnDisk ||= data.isOnDisk;
     if (data.isOnDisk) this.#peersOnDisk.set(from, maxMemoryBytes);
     else this.#peersOnDisk.delete(from);
-    if (data.defersSyncs) this.#syncingPeers.delete(from);
-    else this.#syncingPeers.add(from);
+    this.#defersSyncs.set(from, data.defersSyncs);
     // Around long-running work, the peer's memory use differs from the local one by the effect of
     // that work, so the two are not comparable. The other fields of the announcement are therefore
     // ignored, as is a heartbeat that follows it immediately.
@@ -304,13 +303,13 @@ export class Heartbeats {
   /** Ends the grace period for a peer's long-running work, because its connection was lost. */
   onPeerDown(id: number): void {
     this.#busySinceMs.delete(id);
-    this.#syncingPeers.delete(id);
+    this.#defersSyncs.delete(id);
   }
 
-  /** Whether a node is known to sync every write. A silent peer may have new settings. */
-  syncsEveryWrite(id: number): boolean {
-    if (id === this.#owner.nodeId) return !this.#owner.defersSyncs;
-    return this.#syncingPeers.has(id) && this.#recentOf(id) !== undefined;
+  /** Whether a node defers syncs. Undefined for a silent peer, which may have new settings. */
+  defersSyncs(id: number): boolean | undefined {
+    if (id === this.#owner.nodeId) return this.#owner.defersSyncs;
+    return this.#recentOf(id) && this.#defersSyncs.get(id);
   }
 
   /** Returns a peer's usage statistics, or undefined if it has not reported them recently. */

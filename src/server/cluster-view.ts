@@ -254,17 +254,17 @@ export class ClusterView {
     return this.#cluster.node.peers.leaderQueries.progress(leader, wanted);
   }
 
-  /** Whether all nodes are known to sync every write before they acknowledge it. */
-  allSyncEveryWrite(): boolean {
+  /**
+   * Returns how to learn that replicas have synced a write: from their acknowledgments, from
+   * `syncReplicas`, or not at all. Nodes of 0.4.0 neither report their mode nor answer the query, so
+   * their rule applies until the upgrade is complete.
+   */
+  syncEvidence(): "acknowledgment" | "query" | "none" {
     const { node } = this.#cluster;
-    return node.members().every((id) => node.heartbeats.syncsEveryWrite(id));
-  }
-
-  /** Whether no connected node is too old for `syncReplicas`. */
-  canSyncReplicas(): boolean {
-    const { node } = this.#cluster;
-    const versions = node.members().map((id) => node.versionOf(id));
-    return versions.every((version) => version === 0 || version >= LEVEL_LEADER_QUERIES);
+    const modes = node.members().map((id) => node.heartbeats.defersSyncs(id));
+    if (node.level.current < LEVEL_LEADER_QUERIES && modes.length > 1)
+      return this.#settings.fsync === "always" ? "acknowledgment" : "none";
+    return modes.every((defers) => defers === false) ? "acknowledgment" : "query";
   }
 
   /** Makes a node sync its log, and returns those of the given log indexes that it has. */

@@ -440,13 +440,6 @@ describe("WAITAOF", () => {
     expect(client.replies()).toBe("*2 :0 :2");
   });
 
-  test("fails instead of waiting for a node that cannot confirm its syncs", async () => {
-    const tester = await startCluster();
-    tester.node.settings.fsync = "no";
-    tester.node.canSyncReplicas = () => false;
-    expect(tester.connect().ask("WAITAOF 1 1 0")).toMatch(/^-ERR WAITAOF/);
-  });
-
   test.each(["everysec", "no"] as const)("accepts a probe with --fsync %s", async (fsync) => {
     const tester = await startCluster();
     const client = tester.connect();

@@ -386,12 +386,8 @@ export class FakeNode implements NodeView, ClusterReports {
     return slot === 1 ? this.slotKeys.slice(0, count) : [];
   }
 
-  allSyncEveryWrite(): boolean {
-    return this.settings.fsync === "always";
-  }
-
-  canSyncReplicas(): boolean {
-    return true;
+  syncEvidence(): "acknowledgment" | "query" | "none" {
+    return this.settings.fsync === "always" ? "acknowledgment" : "query";
   }
 
   async syncReplicas(): Promise<[]> {

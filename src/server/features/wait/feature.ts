@@ -14,8 +14,7 @@ import { SyncedWrites } from "./synced-writes.ts";
 const POLL_MS = 5;
 /** The interval between queries to other leaders grows to this during a long wait. */
 const QUERY_INTERVAL_MS = 100;
-const NOT_SYNCED =
-  "ERR WAITAOF requires a node that syncs every write (--fsync always) until all nodes are upgraded";
+const NOT_SYNCED = "ERR WAITAOF requires --fsync always until the cluster has feature level 14";
 
 function wait(session: Session, args: Args, reply: ReplyWriter): void {
   const wanted = integerArgument(args, 1);
@@ -31,20 +30,19 @@ function wait(session: Session, args: Args, reply: ReplyWriter): void {
 
 function waitForDisks(session: Session, args: Args, reply: ReplyWriter): void {
   const [local, others] = [integerArgument(args, 1), integerArgument(args, 2)];
-  const { node } = session.server;
-  const mustConfirm = !node.allSyncEveryWrite() && node.canSyncReplicas();
+  const evidence = session.server.node.syncEvidence();
   if (Number.isNaN(local) || Number.isNaN(others)) reply.error(NOT_AN_INTEGER);
   else if (local < 0 || local > 1) {
     reply.error("ERR value is out of range, value must between 0 and 1");
   } else if (others < 0) reply.error("ERR value is out of range, must be positive");
-  else if (!mustConfirm && node.settings.fsync !== "always") reply.error(NOT_SYNCED);
+  else if (evidence === "none") reply.error(NOT_SYNCED);
   else {
     const isEnough = (replicas: ReplicaCounts): boolean =>
       replicas.local >= local && replicas.others >= others;
     waitFor(
       session,
       args,
-      mustConfirm ? SyncedWrites : AwaitedWrites,
+      evidence === "query" ? SyncedWrites : AwaitedWrites,
       reply,
       isEnough,
       (replicas, late) => {
