@@ -267,8 +267,11 @@ export class KvorumNode {
     if (this.onRest === null || !replica.isAlone || replica.isActive || replica.hasWork)
       return false;
     if (!this.#isIdle(this.system) || this.#membership.awaitsTick) return false;
-    const isTicked = (shard: Shard): boolean => this.replicas.isTicked(shard.replica);
-    return [...this.shards.values()].every((shard) => shard === this.system || !isTicked(shard));
+    const isAtRest = (shard: Shard): boolean =>
+      shard.replica.applier.holdsExpiries
+        ? shard.replica.isAlone && this.#isIdle(shard)
+        : !this.replicas.isTicked(shard.replica);
+    return [...this.shards.values()].every((shard) => shard === this.system || isAtRest(shard));
   }
 
   #isIdle(shard: Shard): boolean {

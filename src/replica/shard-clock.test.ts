@@ -48,6 +48,13 @@ describe("ShardClock", () => {
     onApplied(propose(clock));
   }
 
+  test("a new leader needs an entry if a key is about to expire", () => {
+    apply(leader());
+    trueMs += 30_000;
+    applied.earliestExpiryMs = trueMs + 20;
+    expect(leader().lags()).toBe(true);
+  });
+
   test("reads pass the upper bound, but not the earliest expiration", () => {
     const clock = leader();
     apply(clock);

@@ -142,11 +142,11 @@ export class ShardClock {
     return this.#beforeExpiry(untilMs) < untilMs;
   }
 
-  /** Whether reads would use an earlier time than the shard clock. If so, it requests an entry. */
+  /** Whether reads would soon use an earlier time than the shard clock. If so, it requests an entry. */
   lags(): boolean {
     const { holdsExpiries, upperBoundMs, timeMs } = this.#state();
     const lags =
-      holdsExpiries && this.nowMs() > Math.max(upperBoundMs, timeMs) && this.isExpiryNear(0);
+      holdsExpiries && this.nowMs() > Math.max(upperBoundMs, timeMs) && this.isExpiryNear();
     if (lags) this.needsClockEntry = true;
     return lags;
   }

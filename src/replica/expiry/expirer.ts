@@ -19,7 +19,7 @@ const KEYS_INITIAL = 512;
  * The batch size doubles up to this (a few ms of work) under a backlog, to keep up with writers.
  */
 const KEYS_MAX = 2048;
-/** A shard gets every tick from this long before an expiration. An idle one gets one per second. */
+/** A shard gets every tick from this long before an expiration. */
 const WAKE_AHEAD_MS = 2_000;
 
 /** The dependencies of an {@link Expirer}. */
