@@ -282,10 +282,11 @@ function muteReplicas(machine: Machine, leader: Machine): (() => void)[] {
   const { nodeId } = nodeOf(leader).identity;
   return [...nodeOf(machine).shards.values()]
     .filter(({ replica }) => replica.raft.leader === nodeId)
-    .map(({ replica }) => {
-      const spy = vi.spyOn(replica, "onMessage").mockReturnValue();
-      return () => spy.mockRestore();
-    });
+    .flatMap(({ replica }) => [
+      vi.spyOn(replica, "onMessage").mockReturnValue(),
+      vi.spyOn(replica.raft, "acceptQuiescentRound").mockReturnValue(false),
+    ])
+    .map((spy) => () => spy.mockRestore());
 }
 
 function stopApplying(machine: Machine): void {

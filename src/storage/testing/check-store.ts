@@ -5,7 +5,8 @@ import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { SYSTEM_DATABASE } from "../keyspace.ts";
 import { isTxnLock } from "../ownership.ts";
 import type { StoredDatabase } from "../tables/database.ts";
-import { keyStringOf } from "../expiry/expiry-links.ts";
+import { dueSecondsOf } from "../tables/cold-page.ts";
+import { dueAt, keyStringOf } from "../expiry/expiry-links.ts";
 import { OWN_BUFFER_CLASS, PAGE_BYTES } from "../records/pages.ts";
 import {
   FLAG_BEFORE_IMAGE,
@@ -178,6 +179,11 @@ function checkLeaf(
   );
   invariant(words[base]! >>> 16 === database.id, "a page stores the ID of its database");
   invariant((words[base + WORD_SLOT]! & 0xffff) === slot, "a page stores its slot");
+  invariant(
+    !isCold ||
+      (dueSecondsOf(words, base) || Infinity) * 1000 >= store.tableGrowth.coldDue.earliestMs,
+    "no cold leaf expires before the earliest expiration",
+  );
   totals.pageBytes += pageBytes(store, leaf);
   if (isCold) {
     invariant(words[base + WORD_COUNT]! > 0, "a cold leaf has at least one record");
@@ -273,6 +279,10 @@ function checkRecord(
     return;
   }
   totals.linked++;
+  invariant(
+    dueAt(store, ref) >= store.expiry.earliestMs,
+    "no record expires before the earliest expiration",
+  );
   const next = words[base + WORD_NEXT]! >>> 0;
   const previous = words[base + WORD_PREVIOUS]! >>> 0;
   invariant(previous !== 0, "an expiring record is in the expiration index");
