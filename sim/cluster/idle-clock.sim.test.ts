@@ -33,6 +33,9 @@ test.each([{}, { onDisk: "all" as const }])(
 
     await until(30_000);
     const { lastIndex } = raft;
+    const logWrites = async () =>
+      Number(/log_writes:(\d+)/.exec(String(await site.sendTo(leader, "INFO", "everything")))![1]);
+    const writesBefore = await logWrites();
     await until(40_000);
     for (const machine of fleet.machines) {
       const client = site.clientAt(machine);
@@ -41,6 +44,8 @@ test.each([{}, { onDisk: "all" as const }])(
     }
     await until(45_000);
     expect(raft.lastIndex).toBe(lastIndex);
+    // Three such leaders must stay below two writes per second, including their disk probes.
+    expect((await logWrites()) - writesBefore).toBeLessThan(10);
 
     // The first read after a pause needs no commit.
     for (const machine of fleet.machines) if (machine !== leader) hungDisk()(fleet, machine, 5_000);

@@ -7,7 +7,7 @@ import { overrideFeatures } from "./testing/features.ts";
 import { MACHINES, ShardedCluster } from "./testing/sharded-cluster.ts";
 
 const SHARDS = [2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12];
-const PROBE_INTERVAL_MS = 2_000;
+const PROBE_INTERVAL_MS = 4_000;
 const SEEDS = [1, 2, ...repeats(3, 4, 5, 6, 7, 8)];
 
 /** Returns an idle cluster with a TTL in each shard, and a machine that leads some of them. */

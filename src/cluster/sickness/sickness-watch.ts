@@ -198,7 +198,7 @@ export class SicknessWatch {
     });
   }
 
-  /** A leader with TTLs will have to write on time, so it tests an idle disk every other second. */
+  /** A leader with TTLs will have to write on time, so it tests an idle disk regularly. */
   get #needsIdleProbe(): boolean {
     const leadsTtls = ({ serving, applier, raft }: Replica): boolean =>
       serving && applier.holdsExpiries && !raft.hasOneVoter;

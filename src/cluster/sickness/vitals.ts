@@ -13,6 +13,8 @@ const BUSY_CPU_SHARE = 0.3;
 const REPORTED_SAMPLES = 3;
 /** The latency of reads and file writes is forgotten after this many seconds without any. */
 const UNUSED_SECONDS_MAX = 60;
+/** A probe costs two writes, a frame and its seal. This allows one write in two seconds. */
+const WAL_IDLE_SECONDS = 3;
 
 /** The measurements of one second. */
 export interface VitalsSample {
@@ -109,9 +111,9 @@ export class Vitals {
     return 1000 * Math.floor(ms);
   }
 
-  /** Whether the WAL was not written in the second of the last sample. */
+  /** Whether the WAL was not written during the last few samples. */
   get isWalIdle(): boolean {
-    return this.#recent.wal.age > 0;
+    return this.#recent.wal.age >= WAL_IDLE_SECONDS;
   }
 
   /** The time that the next WAL write will probably take. A stall that has ended does not count. */
