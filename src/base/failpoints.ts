@@ -243,6 +243,8 @@ export const FAILPOINTS = [
   // Data is offloaded to disk, and value log files are synced and removed.
   "values.written",
   "keys.offloaded",
+  "keys.trimmed",
+  "keys.merging",
   "keys.loaded",
   "snapshot.leaf.referenced",
   "snapshot.base.saved",

@@ -92,6 +92,7 @@ export const LOG_MESSAGES = [
   "corrupt data: resyncing from another replica",
   "corrupt data: no replica can repair it, so commands that need it fail",
   "corrupt data: these keys lost their values; set or delete them",
+  "corrupt data: these cached keys were lost with their group",
   "corrupt data: keys discarded so that a new node can join",
   "cache may not fit into memory: lower --maxmemory or add memory",
   "cannot offload values to disk",

@@ -30,8 +30,9 @@ export interface KeyPrefetch {
    * Like `load`, but for commands that run later. Starts to read data that is only on disk.
    *
    * @param blind A bit mask of the commands, by index, that need their keys but not their values.
+   * @param removing A bit mask of the commands that may remove their keys.
    */
-  fetch(count: number, blind?: number): void;
+  fetch(count: number, blind?: number, removing?: number): void;
   /** Ends the group, and drops the references to the caller's buffers. */
   reset(): void;
 }

@@ -133,6 +133,7 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     offset: number,
     length: number,
     withValue = true,
+    mayRemove = false,
   ): Promise<void> | null {
     const { store } = this;
     if (store.residency === null) return null;
@@ -140,12 +141,12 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     const db = store.databases[database]!;
     const { residency } = store;
     if (store.rootOf(db, store.slot) === 0) return null;
-    if (!withValue) return residency.fetchKey(db, view, offset, length);
-    const pending = residency.fetch(db, view, offset, length);
+    if (!withValue) return residency.fetchKey(db, view, offset, length, mayRemove);
+    const pending = residency.fetch(db, view, offset, length, true, mayRemove);
     if (pending !== null || !residency.reader.hasCorruption) return pending;
     // `residency.fetch` may have just found corruption, and may have hashed other keys.
     store.hashKey(view, offset, length);
-    const corruption = residency.corruptionOf(db, view, offset, length);
+    const corruption = residency.corruptionOf(db, view, offset, length, mayRemove);
     if (corruption !== undefined) throw corruption;
     return null;
   }

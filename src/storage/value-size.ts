@@ -3,6 +3,7 @@ import { limits } from "../base/limits/limits.ts";
 import { plainValueBytes } from "./collections/tree-roots.ts";
 import { RecordType } from "./keyspace.ts";
 import type { KeyspaceStore } from "./store.ts";
+import { absentOf } from "./tables/cold-page.ts";
 
 /** The assumed size of the elements of a collection that is only on disk. */
 const ELEMENT_BYTES_MIN = 4;
@@ -36,9 +37,10 @@ export function valueSizeOf(
   const { keyHash, slot } = store;
   const id = (slot * databases.length + database) * 2 ** 32 + (keyHash >>> 0);
   const root = store.rootOf(db, slot);
-  const cold = root === 0 || loadsKey ? 0 : (residency?.leaves.find(db, slot, keyHash) ?? 0);
+  const cold =
+    root === 0 || loadsKey ? 0 : (residency?.leaves.findForKey(db, view, offset, length) ?? 0);
   if (cold !== 0) {
-    const { fileUsage } = residency!.leaves.coldInfoOf(cold);
+    const { fileUsage } = absentOf(arena.words, cold);
     const bytes = fileUsage.reduce((sum, each, at) => sum + (at % 2) * each, 0);
     return { id, bytes, count: 1, hasPages: false };
   }

@@ -27,6 +27,7 @@ import type { StoredPage } from "../../storage/collections/page-handles.ts";
 import { isPaged } from "../../storage/collections/tree-roots.ts";
 import { pageIn } from "../../storage/disk/page-entry.ts";
 import { PageWalk, recordsAt } from "../../storage/disk/page-walk.ts";
+import { hasImage } from "../../storage/disk/leaf-batch.ts";
 
 /** The number of keys in one batch. */
 const KEYS_MAX = 262_144;
@@ -241,7 +242,8 @@ class ShardCheck {
       await this.#readPages(leaves);
       const { residency } = this.#keyspace.store;
       for (const place of cold) {
-        residency!.leaves.offload(place.db, leafAt(this.#keyspace.store, place));
+        const leaf = leafAt(this.#keyspace.store, place);
+        if (hasImage(this.#keyspace.store, leaf)) residency!.leaves.offload(place.db, leaf);
       }
     }
     for (const byFile of [this.#corruptLeaves, this.#corruptValues, this.#corruptPages]) {

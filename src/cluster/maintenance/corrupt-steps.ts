@@ -38,7 +38,7 @@ import {
   unlessCorrupt,
 } from "../../storage/disk/value-log.ts";
 import { readChanges, writeChanges } from "../../storage/slots/txn-changes.ts";
-import { type DatabaseKey, writtenKeysOf } from "./written-keys.ts";
+import { type DatabaseKey, writtenKeysOf, loadIfRemoving } from "./written-keys.ts";
 
 /** The commands that treat each of their keys separately, and their arguments per key. */
 const ARGUMENTS_PER_KEY: ReadonlyMap<number, number> = new Map([
@@ -229,8 +229,10 @@ export class CorruptSteps implements StepFilter {
   #loadKeys(command: DataCommand, context: CommandContext, args: Args): void {
     if (hasSteps(command.id) || changesSlots(command.id)) return;
     const withValue = needsValues(this.#applier.context, command, args);
+    const { store } = this.#applier.keyspace;
     visitKeys(command.keys, args, (index) => {
       this.#load(context, context.database, args.bytesAt(index), withValue);
+      if (!this.#isInScratch(context)) loadIfRemoving(store, command, args, context.database);
       return true;
     });
     // Such a command could read the placeholder of an unreadable value.

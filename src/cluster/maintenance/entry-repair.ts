@@ -30,6 +30,8 @@ import type { ResyncRepair } from "./resync-repair.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { MemberMessage } from "../../transport/peer-handler.ts";
 import type { Identity } from "../data-dir/identity.ts";
+import { needsMerge } from "../../storage/disk/partial-leaf.ts";
+import { markLeafLost } from "../../storage/disk/lost-values.ts";
 
 /**
  * The interval between requests once the first attempts have failed. It is also the request
@@ -278,19 +280,42 @@ export class EntryRepair {
     if (this.#awaited !== null) this.#step(this.#awaited);
     if (this.#awaited !== null && this.isBeyondRepair(this.#awaited.corruptEntry.error))
       this.#resumeApplying();
+    const due: PendingRepair[] = [];
     let left = Math.min(REPAIRS_PER_TICK, this.#repairs.size);
     for (const [error, repair] of this.#repairs) {
       if (left-- === 0) break;
       this.#repairs.delete(error);
       this.#repairs.set(error, repair);
+      if (repair.isReported) due.push(repair);
       if (repair !== this.#awaited && this.#nowMs >= repair.dueMs) this.#step(repair);
     }
     if (this.#store.pins.count === 0 && !this.#shard.snapshots.saving) {
+      for (const repair of due) this.#resolvePartial(repair);
       for (const repair of this.#unrepairable) {
         if (this.#onlyReplica.discard(this.#store, repair.corruptEntry)) this.#end(repair);
       }
     }
     if (this.#isUnsaved || this.#onlyReplica.isUnsaved) this.#save();
+  }
+
+  /**
+   * No snapshot can be saved while a partial leaf has changes and a corrupt image. If the image is
+   * beyond repair, this salvages the leaf or, failing that, makes its cached keys corrupt too.
+   */
+  #resolvePartial(repair: PendingRepair): void {
+    const { corruptEntry } = repair;
+    const { db, error } = corruptEntry;
+    if (this.#repairs.get(error) !== repair || !isChecksumMismatch(error)) return;
+    const referrer = referrerOf(this.#store, corruptEntry);
+    if (referrer?.ref !== 0 || !needsMerge(this.#store, referrer.leaf)) return;
+    if (!this.isBeyondRepair(error) || this.#salvage(corruptEntry, null)) return;
+    const keys = formatKeys(markLeafLost(this.#store, db, referrer.leaf));
+    const text = "corrupt data: these cached keys were lost with their group";
+    this.#log("error", text, corruptEntry, { keys });
+    this.#isUnsaved = true;
+    this.#end(repair);
+    // This reports the leaf's new image as corrupt.
+    void this.#store.residency!.leaves.fetch(db, corruptEntry.slot, corruptEntry.hash | 0);
   }
 
   #step(repair: PendingRepair): void {

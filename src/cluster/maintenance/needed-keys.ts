@@ -33,6 +33,7 @@ import {
   readEntryHeader,
 } from "../../replica/apply/entry-header.ts";
 import { Args } from "../../resp/args.ts";
+import { mayRemoveKeys } from "../../commands/key-removal.ts";
 
 /** The operation at offset `at` of an entry needs corrupt data. */
 export interface CorruptUse {
@@ -59,11 +60,18 @@ export function loadEntryKeys(
 ): CorruptUse | null {
   const { store } = keyspace;
   const view = viewOf(data);
-  const load = (database: number, offset: number, length: number, withValue: boolean): true => {
+  const load = (
+    database: number,
+    offset: number,
+    length: number,
+    withValue: boolean,
+    mayRemove = false,
+  ): true => {
     const db = store.databases[database]!;
     store.hashKey(view, offset, length);
     const ref = store.table.find(store.rootOf(db, store.slot), store.keyHash, view, offset, length);
     if (ref === 0) return true;
+    if (mayRemove) store.residency?.leaves.loadForRemoval(db);
     onRecord?.(database, ref);
     if (withValue && store.arena.isCold(ref)) store.withValue(db, ref);
     return true;
@@ -73,8 +81,9 @@ export function loadEntryKeys(
     // `corruptionOfStep` has read the values that a step of a transaction needs.
     const isStep = command.id === CommandId.prepareTxn || command.id === CommandId.commitTxn;
     const withValue = !isStep && needsValues(context, command, args);
+    const mayRemove = mayRemoveKeys(command, args);
     visitKeys(command.keys, args, (at) =>
-      load(database, args.offset(at), args.length(at), withValue),
+      load(database, args.offset(at), args.length(at), withValue, mayRemove),
     );
     if (command.id !== CommandId.exec) return;
     visitWatched(args, (at, length) => load(watchedDatabase(data, at), at, length, true));

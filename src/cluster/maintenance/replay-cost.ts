@@ -61,7 +61,9 @@ export class ReplayCost {
 
   get #reads(): number {
     const { residency } = this.#replica.applier.keyspace.store;
-    return residency === null ? 0 : residency.stats.fetched + residency.stats.awaited;
+    if (residency === null) return 0;
+    // The merges of one snapshot must not make the next one due.
+    return residency.stats.fetched + residency.stats.awaited - residency.leaves.mergeCount;
   }
 
   /** The bytes that the writes would have passed through the cache if no data had been cached. */
@@ -74,6 +76,7 @@ export class ReplayCost {
   get #movedBytes(): number {
     const { offloader, store } = this.#replica.applier.keyspace;
     if (offloader === null) return 0;
-    return offloader.freedBytes + store.residency!.leaves.loadCount * LEAF_BYTES;
+    const { loadCount, mergeCount, mergedBytes } = store.residency!.leaves;
+    return offloader.freedBytes - mergedBytes + (loadCount - mergeCount) * LEAF_BYTES;
   }
 }

@@ -11,6 +11,7 @@ import type { Args } from "../../resp/args.ts";
 import type { LocalShard } from "./local-shard.ts";
 import type { SlotMap } from "./slot-map.ts";
 import { fetchPage } from "./cold-pages.ts";
+import { mayRemoveKeys } from "../../commands/key-removal.ts";
 
 /** The estimated memory for each key that a scan visits. */
 const SCANNED_KEY_BYTES = 128;
@@ -53,11 +54,12 @@ function fetchRound(
   args: Args,
 ): Promise<unknown> | null {
   const arrivals: Promise<void>[] = [];
+  const mayRemove = mayRemoveKeys(need, args);
   const fetchKey = (view: DataView, at: number, length: number): boolean => {
     const applier = applierOf(map, view, at, length);
     if (applier === undefined) return true;
     const withValue = needsValues(applier.context, need, args);
-    const arrival = applier.keyspace.fetch(database, view, at, length, withValue);
+    const arrival = applier.keyspace.fetch(database, view, at, length, withValue, mayRemove);
     if (arrival !== null) arrivals.push(arrival);
     return arrival === null;
   };

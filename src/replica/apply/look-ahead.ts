@@ -20,6 +20,7 @@ import { STORED_DATABASES } from "../../storage/keyspace.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
 import { emptyHeader, ENTRY_HEADER_BYTES, readEntryHeader } from "./entry-header.ts";
+import { isLikelyRemoving, mayRemoveKeys } from "../../commands/key-removal.ts";
 
 /**
  * Registers an operation's first argument, which is usually its key, for prefetching. Returns the
@@ -69,15 +70,21 @@ export function fetchAhead(
     for (let left = header.operations; left > 0; left -= PREFETCH_KEYS_MAX) {
       const count = Math.min(left, PREFETCH_KEYS_MAX);
       let blind = 0;
+      let removing = 0;
       for (let position = 0; position < count; position++) {
         if (context.observer === null && isBlindOperation(data, view, at)) blind |= 1 << position;
+        if (isRemovingAt(data, view, at)) removing |= 1 << position;
         if (isPartAt(data, view, at)) fetchPart(keyspace, context, data, at);
         at = expectKey(prefetch, position, data, view, at);
       }
-      prefetch.fetch(count, blind);
+      prefetch.fetch(count, blind, removing);
     }
   }
   prefetch.reset();
+}
+
+function isRemovingAt(data: Uint8Array, view: DataView, at: number): boolean {
+  return firstArgumentAt(data, at) <= data.length && isLikelyRemoving(operationCommandId(view, at));
 }
 
 function isPartAt(data: Uint8Array, view: DataView, at: number): boolean {
@@ -95,10 +102,18 @@ function fetchPart(
 ): void {
   visitSteps(data, viewOf(data), at, (command, args, database) => {
     const withValue = needsValues(context, command, args);
+    const mayRemove = mayRemoveKeys(command, args);
     visitKeys(command.keys, args, (index) => {
       // Corruption is handled before the entry is applied.
       void unlessCorrupt(() =>
-        keyspace.fetch(database, args.view, args.offset(index), args.length(index), withValue),
+        keyspace.fetch(
+          database,
+          args.view,
+          args.offset(index),
+          args.length(index),
+          withValue,
+          mayRemove,
+        ),
       );
       return !keyspace.store.residency!.reader.cache.isFull;
     });

@@ -48,7 +48,9 @@ export function loadChangedKeys(
   for (const { database, key } of keysChangedBy(store, decoded)) {
     const db = databases[database];
     const ref = db ? store.locate(db, key, viewOf(key), 0, key.length) : 0;
-    if (ref !== 0) onRecord?.(store.databases.indexOf(db!), ref);
+    if (ref === 0) continue;
+    if (decoded.removed.length > 0) store.residency?.leaves.loadForRemoval(db!);
+    onRecord?.(store.databases.indexOf(db!), ref);
   }
 }
 

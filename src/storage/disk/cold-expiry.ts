@@ -51,7 +51,7 @@ export class ColdExpiry {
     this.#walk.run(leaves, (db, leaf, slot, hash) => {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
-      if ((words[base]! & 0xff) !== PageKind.cold) return 1;
+      if ((words[base]! & 0xff) === PageKind.leaf) return 1;
       const dueSeconds = dueSecondsOf(words, base);
       coldDue.include(dueSeconds);
       if (dueSeconds === 0 || dueSeconds * 1000 > nowMs) return 1;

@@ -9,13 +9,14 @@ import { KeyspaceTester } from "../testing/keyspace-tester.ts";
 import { MemoryKeyspace } from "../memory-keyspace.ts";
 import { RecordType } from "../keyspace.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
-import { ColdKeyspace, coldKeyspaceFactory } from "../testing/cold-keyspace.ts";
+import { ColdKeyspace, coldKeyspaceFactory, PartialKeyspace } from "../testing/cold-keyspace.ts";
 import { LeafWalk } from "./leaf-walk.ts";
 import { bytesOf, load, push, save, SEEDS } from "../testing/cold-snapshots.ts";
 import { repeats } from "../../../test/support/scale.ts";
 
 describeKeyspace("memory engine, values in the value log", coldKeyspaceFactory());
 describeKeyspace("the same, compressed", coldKeyspaceFactory("lz4"));
+describeKeyspace("the same, in partial leaves", coldKeyspaceFactory("no", PartialKeyspace));
 
 const VALUE = "v".repeat(1000);
 
@@ -230,11 +231,11 @@ test("a later snapshot writes only what has changed", async () => {
   expect(loaded.digest(true)).toBe(keyspace.digest(true));
 });
 
-test.each([1, 2, ...repeats(3, 4)])(
+test.each([1, 2, 6, ...repeats(3, 4, 8)])(
   "a local snapshot has the state at its start despite random changes, seed %i",
   async (seed) => {
     const random = new SimRandom(seed);
-    const keyspace = new ColdKeyspace(SEEDS);
+    const keyspace = new (seed > 4 ? PartialKeyspace : ColdKeyspace)(SEEDS);
     keyspace.offloadsAutomatically = seed % 2 === 0;
     const tester = new KeyspaceTester(keyspace);
     const pushSome = (database: number, key: string): void => {

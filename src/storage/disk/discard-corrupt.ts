@@ -22,6 +22,9 @@ import {
   keyOf,
   unlessCorrupt,
 } from "./value-log.ts";
+import { absentOf } from "../tables/cold-page.ts";
+import { WORD_IMAGE_VERSION } from "../tables/table-page.ts";
+import { isCachedIn, replaceAbsent } from "./partial-leaf.ts";
 
 /** A location with a greater length may itself be corrupt, so it is not read. */
 const VALUE_BYTES_MAX = 64 * 1024 * 1024;
@@ -39,7 +42,6 @@ export interface DiscardedKeys {
 /** A key of a corrupt leaf that still matches its stored hash. */
 interface IntactKey {
   readonly key: Buffer;
-  readonly hash: number;
   readonly value: StringInImage;
 }
 
@@ -74,13 +76,12 @@ export function discardCorruptKeys(
     const more = discardCorruptKeys(store, corruption, bytes);
     return { count: 1 + more.count, keys: [key, ...more.keys], values: [value, ...more.values] };
   }
-  const { count, expiring } = residency!.leaves.coldInfoOf(leaf);
-  const empty = tableGrowth.replaceCold(db, leaf, new Int32Array(0), 0);
-  tableGrowth.dropImage(empty);
-  tableGrowth.shrink(db, slot, empty, 0);
+  const { count, expiring } = absentOf(arena.words, leaf);
+  const rows = intactKeysIn(store, slot, bytes, leaf);
+  const rest = replaceAbsent(store, db, leaf, []);
+  tableGrowth.shrink(db, slot, rest, residency!.leaves.keyCountOf(rest));
   db.keys -= count;
   db.keysWithExpiry -= expiring;
-  const rows = intactKeysIn(store, slot, bytes, count);
   const values = rows.map((row) => stringOf(store, row));
   return { count, keys: rows.map(({ key }) => key), values };
 }
@@ -115,48 +116,55 @@ export function salvageKeys(
   bytes: Uint8Array,
   wanted: Uint8Array | null,
 ): Buffer[] | null {
-  const { arena, pins, residency, tableGrowth } = store;
+  const { arena, pins } = store;
   const { db, slot, location } = corruption;
   // The keys' versions are unknown, and a snapshot or long read needs them to identify its records.
   if (store.isTentative || pins.count > 0) return null;
   const referrer = referrerOf(store, corruption);
   if (referrer?.ref !== 0) return null;
-  const { count, expiring, versionLow, versionHigh } = residency!.leaves.coldInfoOf(referrer.leaf);
-  const rows = intactKeysIn(store, slot, bytes, count);
-  const isWanted = wanted === null || rows.some(({ key }) => key.equals(wanted));
-  if (rows.length < count || !isWanted) return null;
-  const entries = rows.flatMap(({ key, hash }) => {
+  const { leaf } = referrer;
+  const { count, expiring } = absentOf(arena.words, leaf);
+  const [page, versionAt] = [
+    arena.words[leaf >>> 16]!,
+    ((leaf & 0xffff) << 2) + WORD_IMAGE_VERSION,
+  ];
+  const rows = intactKeysIn(store, slot, bytes, leaf);
+  const isWanted =
+    wanted === null ||
+    isCachedIn(arena, leaf, wanted) ||
+    rows.some(({ key }) => key.equals(wanted));
+  if (rows.length !== count || !isWanted) return null;
+  const refs = rows.map(({ key }) => {
     const ref = allocateRecord(arena, db.id, TYPE_COLD, key.length, 0, NO_EXPIRY, true);
     const [words, base] = [arena.words[ref >>> 16]!, (ref & 0xffff) << 2];
-    words[base + WORD_VERSION_LOW] = versionLow;
-    words[base + WORD_VERSION_HIGH] = versionHigh;
+    words[base + WORD_VERSION_LOW] = page[versionAt]!;
+    words[base + WORD_VERSION_HIGH] = page[versionAt + 1]!;
     arena.bytes[ref >>> 16]!.set(key, arena.keyOffset(ref));
     setLocation(arena, ref, { ...location, plainLength: location.length }, RecordType.string);
     arena.logUsage.add(arena, ref);
-    return [hash, ref];
+    return ref;
   });
-  tableGrowth.dropImage(
-    tableGrowth.replaceCold(db, referrer.leaf, Int32Array.from(entries), count),
-  );
+  replaceAbsent(store, db, leaf, refs);
   db.keysWithExpiry -= expiring;
   return rows.map(({ key }) => key);
 }
 
 /**
- * Returns the intact keys of a corrupt leaf. The hash stored with each key acts as its checksum.
+ * Returns the intact absent keys of a corrupt leaf. The hash stored with a key is its checksum.
  */
 function intactKeysIn(
   store: KeyspaceStore,
   slot: number,
   bytes: Uint8Array,
-  count: number,
+  leaf: number,
 ): IntactKey[] {
   const rows: IntactKey[] = [];
-  eachRowOf(bytes, count, (key, hash, value) => {
+  eachRowOf(bytes, store.residency!.leaves.keyCountOf(leaf), (key, hash, value) => {
     const view = viewOf(key);
     const isIntact =
       store.hashOf(view, 0, key.length) === hash && slotOf(view, 0, key.length) === slot;
-    if (isIntact) rows.push({ key: Buffer.from(key), hash, value });
+    if (isIntact && !isCachedIn(store.arena, leaf, key))
+      rows.push({ key: Buffer.from(key), value });
   });
   return rows;
 }

@@ -10,13 +10,13 @@ import { CHUNK_HEADER_BYTES, CHUNK_VERSION, writeChunkHeader } from "../snapshot
 import { RecordLoader } from "../snapshots/record-loader.ts";
 import { RecordWriter, STARTED } from "../snapshots/record-writer.ts";
 import type { KeyspaceStore } from "../store.ts";
-import { imageIndexOf, imageOf } from "../tables/cold-page.ts";
+import { imageIndexOf, imageOf, absentOf } from "../tables/cold-page.ts";
 import type { StoredDatabase } from "../tables/database.ts";
-import { hashEndOf, isColdLeaf, leafOf, WORD_COUNT, WORD_PREFIX } from "../tables/table-page.ts";
+import { hashEndOf, isWholeLeaf, leafOf, WORD_COUNT, WORD_PREFIX } from "../tables/table-page.ts";
 import type { CorruptEntry } from "./entry-reader.ts";
 import type { ReplacedRecords } from "./replaced-records.ts";
-import { eachEntry, hasLocation } from "./leaf-image.ts";
-import { leafAt, positionOfRecord } from "./leaf-walk.ts";
+import { eachEntry, hasLocation, cachedOf } from "./leaf-image.ts";
+import { leafAt } from "./leaf-walk.ts";
 import {
   findContents,
   findPage,
@@ -26,6 +26,8 @@ import {
 } from "./page-repair.ts";
 import { locationOf } from "./value-log-usage.ts";
 import { byLocation, isValueCorruption, keyOf } from "./value-log.ts";
+import { isCachedIn, replaceAbsent } from "./partial-leaf.ts";
+import { linkExpiry } from "../expiry/expiry-links.ts";
 
 /**
  * A repair request for the records in a hash range that are unchanged since a version. It does not
@@ -86,7 +88,7 @@ export function referrerOf(store: KeyspaceStore, corruption: CorruptEntry): Refe
 }
 
 function isInMemory({ arena }: KeyspaceStore, { leaf, ref }: Referrer): boolean {
-  return ref === 0 ? !isColdLeaf(arena.words, leaf) : !arena.isCold(ref);
+  return ref === 0 ? isWholeLeaf(arena.words, leaf) : !arena.isCold(ref);
 }
 
 /**
@@ -111,7 +113,7 @@ export function repairLocally(
   }
   const leaf = leafAt(store, corruption);
   const isOffloaded =
-    leaf !== 0 && isColdLeaf(arena.words, leaf) && referrerOf(store, corruption) === null;
+    leaf !== 0 && !isWholeLeaf(arena.words, leaf) && referrerOf(store, corruption)?.ref !== 0;
   if (isOffloaded) table.loadLeaf(leaf);
   const referrer = referrerOf(store, corruption);
   if (referrer === null) return "unused";
@@ -154,12 +156,14 @@ export function repairRequestFor(
     return { ...shared, hashFrom: hash, hashEnd: hash + 1, version, count: 1 };
   }
   const [words, base] = [arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2];
+  const version = Math.min(imageIndexOf(words, base), applied);
+  const changed = cachedOf(arena, leaf).filter((each) => arena.versionIndex(each) > version);
   return {
     ...shared,
     hashFrom: words[base + WORD_PREFIX]! >>> 0,
     hashEnd: hashEndOf(words, base),
-    version: Math.min(imageIndexOf(words, base), applied),
-    count: words[base + WORD_COUNT]!,
+    version,
+    count: words[base + WORD_COUNT]! - changed.length,
   };
 }
 
@@ -244,7 +248,7 @@ function unchangedRecords(store: KeyspaceStore, request: RepairRequest): Ref[] {
   const refs: Ref[] = [];
   for (let from = hashFrom; from < hashEnd && roots[slot] !== 0;) {
     let leaf = leafOf(arena.words, roots[slot]!, from | 0);
-    if (isColdLeaf(arena.words, leaf)) leaf = table.loadLeaf(leaf);
+    if (!isWholeLeaf(arena.words, leaf)) leaf = table.loadLeaf(leaf);
     from = hashEndOf(arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2);
     eachEntry(arena, leaf, (ref, hash) => {
       if (hash >>> 0 < hashFrom || hash >>> 0 >= hashEnd) return;
@@ -326,19 +330,14 @@ function installLeaf(
   cold: number,
   refs: readonly Ref[],
 ): readonly Ref[] {
-  const { arena, expiry, nowMs, residency, tableGrowth } = store;
-  if (refs.length !== residency!.leaves.keyCountOf(cold)) return [];
-  const rows = refs.map((ref) => ({ ref, hash: positionOfRecord(store, ref).hash >>> 0 }));
-  rows.sort((left, right) => {
-    return left.hash - right.hash || keyOf(arena, left.ref).compare(keyOf(arena, right.ref));
-  });
-  const entries = Int32Array.from(rows.flatMap(({ hash, ref }) => [hash, ref]));
-  for (const ref of refs) {
-    const expireAt = arena.expireAt(ref);
-    if (expireAt !== NO_EXPIRY) expiry.link(ref, expireAt, nowMs);
-  }
-  tableGrowth.dropImage(tableGrowth.replaceCold(db, cold, entries, refs.length));
-  return refs;
+  const { arena } = store;
+  const { count, expiring } = absentOf(arena.words, cold);
+  const absent = refs.filter((ref) => !isCachedIn(arena, cold, keyOf(arena, ref)));
+  if (absent.length !== count) return [];
+  db.keysWithExpiry -= expiring;
+  for (const ref of absent) linkExpiry(store, db, ref);
+  replaceAbsent(store, db, cold, absent);
+  return absent;
 }
 
 /** Installs the record for a corrupt value. The response may include other keys with its hash. */

@@ -5,7 +5,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { bufferPool } from "../../base/buffer-pool.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { TWO_32 } from "../records/record.ts";
-import { IMAGE_PENDING, imageOf } from "../tables/cold-page.ts";
+import { IMAGE_PENDING, imageOf, FLAG_DIVERGED } from "../tables/cold-page.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import type { KeyspaceStore } from "../store.ts";
 import {
@@ -132,12 +132,18 @@ export function isImageCurrent({ arena }: KeyspaceStore, leaf: number): boolean 
   return true;
 }
 
+/**
+ * A leaf that equals its image, so that the image may stand for it. The kind of a page does not
+ * show that, so only {@link hasImage} produces this type.
+ */
+export type SavedLeaf = number & { readonly equalsImage: true };
+
 /** Returns whether the value log has a current image of a leaf. */
-export function hasImage(store: KeyspaceStore, leaf: number): boolean {
+export function hasImage(store: KeyspaceStore, leaf: number): leaf is SavedLeaf {
   const words = store.arena.words[leaf >>> 16]!;
   const base = (leaf & 0xffff) << 2;
   const file = words[base + WORD_IMAGE_FILE]! >>> 0;
-  if (file === 0 || file === IMAGE_PENDING) return false;
+  if (file === 0 || file === IMAGE_PENDING || (words[base]! & FLAG_DIVERGED) !== 0) return false;
   if (injectedBugs.dirtyLeafNotWritten) return true;
   return (words[base]! & 0xff) === PageKind.cold || isImageCurrent(store, leaf);
 }

@@ -5,7 +5,7 @@ import { copyBytes, viewOf } from "../../base/bytes.ts";
 import type { Compression } from "../../base/compression.ts";
 import { NO_EXPIRY, RecordType, type Ref } from "../keyspace.ts";
 import { type Arena, unitsFor } from "../records/arena.ts";
-import type { ColdLeafInfo } from "../tables/cold-page.ts";
+import type { LeafSummary } from "../tables/cold-page.ts";
 import { locationFlagsOf } from "../collections/tree-roots.ts";
 import {
   DATABASE_MASK,
@@ -124,20 +124,22 @@ export function recordsOf(arena: Arena, leaf: number): LeafRecords {
   return { slot, depth, prefix: words[base + WORD_PREFIX]!, refs, hashes, locations: NOTHING };
 }
 
-/** The metadata that a table keeps in memory for a cold leaf, whose records are only on disk. */
-type LeafSummary = Pick<ColdLeafInfo, "count" | "expiring" | "dueSeconds" | "fileUsage">;
+const NO_RECORDS: LeafSummary = { count: 0, expiring: 0, dueSeconds: 0, fileUsage: NOTHING };
 
-/** Computes the summary of some records. */
+/** Computes the summary of some records, together with those that `others` describes. */
 export function summaryOf(
   arena: Arena,
   refs: readonly Ref[],
   locations: LeafRecords["locations"],
+  others: LeafSummary = NO_RECORDS,
 ): LeafSummary {
-  const fileUsage: number[] = [];
-  let expiring = 0;
-  let due = Infinity;
+  const fileUsage = others.fileUsage.slice();
+  let { expiring } = others;
+  let due = expiring === 0 ? Infinity : others.dueSeconds * 1000;
   for (let number = 0; number < refs.length; number++) {
     const ref = refs[number]!;
+    const head = arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
+    if ((head & (FLAG_TIME | FLAG_LOCATION)) === 0) continue;
     const expireAt = arena.expireAt(ref);
     if (expireAt !== NO_EXPIRY) {
       expiring++;
@@ -151,23 +153,18 @@ export function summaryOf(
     else fileUsage[at + 1]! += location.length;
   }
   const dueSeconds = expiring === 0 ? 0 : Math.max(1, Math.floor(due / 1000));
-  return { count: refs.length, expiring, dueSeconds, fileUsage };
+  return { count: others.count + refs.length, expiring, dueSeconds, fileUsage };
 }
 
-/** Computes the summary of a leaf in memory. */
-export function summaryOfLeaf(arena: Arena, leaf: number): LeafSummary {
-  const page = arena.words[leaf >>> 16]!;
-  const end = entriesEnd(page, leaf);
-  let flags = 0;
-  for (let at = entriesStart(leaf); at < end; at += 2) {
-    const ref = page[at + 1]! >>> 0;
-    if (ref !== 0) flags |= arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
+/** Returns the records that a leaf has in memory, in order. */
+export function cachedOf(arena: Arena, leaf: number): Ref[] {
+  const words = arena.words[leaf >>> 16]!;
+  const refs: Ref[] = [];
+  const end = entriesEnd(words, leaf);
+  for (let at = entriesStart(leaf) + 1; at < end; at += 2) {
+    if (words[at] !== 0) refs.push(words[at]! >>> 0);
   }
-  if ((flags & (FLAG_TIME | FLAG_LOCATION)) !== 0) {
-    return summaryOf(arena, recordsOf(arena, leaf).refs, NOTHING);
-  }
-  const count = page[((leaf & 0xffff) << 2) + WORD_COUNT]!;
-  return { count, expiring: 0, dueSeconds: 0, fileUsage: NOTHING };
+  return refs;
 }
 
 /** Returns the size of a record in an image, without its value if `isSeparate` is set. */

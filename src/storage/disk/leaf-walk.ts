@@ -8,7 +8,7 @@ import {
   DEPTH_MASK,
   DEPTH_SHIFT,
   hashEndOf,
-  isColdLeaf,
+  isWholeLeaf,
   leafOf,
   PAGE_DATABASE_SHIFT,
   PAGE_HEADER_WORDS,
@@ -16,6 +16,7 @@ import {
   WORD_COUNT,
   WORD_PREFIX,
   WORD_SLOT,
+  pageKindOf,
 } from "../tables/table-page.ts";
 
 /**
@@ -97,7 +98,7 @@ export function coldLeavesIn(
     while (hash < 2 ** 32 && keys > 0) {
       const leaf = leafOf(words, root, hash | 0);
       const [page, base] = [words[leaf >>> 16]!, (leaf & 0xffff) << 2];
-      if (isColdLeaf(words, leaf)) cold.push({ db, slot, hash });
+      if (!isWholeLeaf(words, leaf)) cold.push({ db, slot, hash });
       // The keys of the first leaf do not count, because they may precede the start position.
       if (!isFirst) keys -= page[base + WORD_COUNT]!;
       isFirst = false;
@@ -129,7 +130,7 @@ export class LeafWalk {
     this.#run(budget, visit, false);
   }
 
-  /** Like `run`, but visits only leaves in memory, which may be one in several hundred. */
+  /** Like `run`, but visits only whole and partial leaves, which may be one in several hundred. */
   runInMemory(budget: number, visit: LeafVisitor): void {
     this.#run(budget, visit, true);
   }
@@ -153,7 +154,8 @@ export class LeafWalk {
           if (hash === 2 ** 32) break;
           const leaf = leafOf(words, root, hash | 0);
           this.#hash = hashEndOf(words[leaf >>> 16]!, (leaf & 0xffff) << 2);
-          if (skipsCold && isColdLeaf(words, leaf)) left -= 1 / COLD_LEAVES_PER_STEP;
+          if (skipsCold && pageKindOf(words, leaf) === PageKind.cold)
+            left -= 1 / COLD_LEAVES_PER_STEP;
           else left -= visit(db, leaf, this.#slot, hash);
         }
       }
@@ -184,7 +186,8 @@ export class LeafWalk {
     const from = this.#hash >>> (32 - depth);
     const end = Math.min(1 << depth, from + Math.ceil(entriesMax));
     let at = from;
-    while (at < end && isColdLeaf(words, page[base + PAGE_HEADER_WORDS + at]! >>> 0)) at++;
+    while (at < end && pageKindOf(words, page[base + PAGE_HEADER_WORDS + at]!) === PageKind.cold)
+      at++;
     if (at > from) this.#hash = at * 2 ** (32 - depth);
     return at - from;
   }

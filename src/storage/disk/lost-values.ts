@@ -17,7 +17,11 @@ import {
   unlessCorrupt,
   type ValueLocation,
   type ValueLog,
+  keyOf,
 } from "./value-log.ts";
+import { needsMerge } from "./partial-leaf.ts";
+import { cachedOf } from "./leaf-image.ts";
+import { unlinkExpiry } from "../expiry/expiry-links.ts";
 
 /**
  * Replaces a key with one whose value is corrupt, as part of the current write. Returns false if
@@ -56,7 +60,29 @@ export function markValueLost(store: KeyspaceStore, database: number, key: Uint8
 export function markLeafOutdated(store: KeyspaceStore, db: StoredDatabase): void {
   const leaf = store.residency!.leaves.find(db, store.slot, store.keyHash);
   if (leaf === 0 || store.isTentative) return;
+  // The new version would make the changed records of a partial leaf seem to be in its image.
+  if (needsMerge(store, leaf)) store.tableGrowth.dropImage(leaf);
   setImageIndex(store.arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2, store.writeIndex);
+}
+
+/**
+ * Makes the cached keys of a partial leaf as corrupt as its image, and returns them. The leaf gets
+ * an invalid image, because the old one would bring back earlier values if it were restored. There
+ * must be no pins.
+ */
+export function markLeafLost(store: KeyspaceStore, db: StoredDatabase, leaf: number): Buffer[] {
+  const { arena, residency, tableGrowth, writeIndex } = store;
+  const refs = cachedOf(arena, leaf);
+  const keys = refs.map((ref) => Buffer.from(keyOf(arena, ref)));
+  for (const ref of refs) {
+    unlinkExpiry(store, db, ref);
+    // A cold leaf still counts its expiring keys.
+    if (arena.expireAt(ref) !== NO_EXPIRY) db.keysWithExpiry++;
+  }
+  tableGrowth.moveImage(leaf, appendInvalid(store));
+  setImageIndex(arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2, writeIndex);
+  residency!.leaves.drop(db, leaf, refs);
+  return keys;
 }
 
 function isLost({ arena }: KeyspaceStore, ref: Ref): boolean {

@@ -1,19 +1,20 @@
 // Offloads data that was not used since the previous scan to the value log, like the CLOCK
-// algorithm. It offloads batches of values, pages of large collections and whole hash table leaves
-// while the keyspace continues to change.
+// algorithm. It offloads batches of values, pages of large collections and the records of hash
+// table leaves while the keyspace continues to change.
 import { limits } from "../../base/limits/limits.ts";
 import type { Ref } from "../keyspace.ts";
 import { HANDLE_BYTES, PageFlag } from "../collections/page-handles.ts";
 import { entriesBytes } from "../collections/tree-roots.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { FLAG_LOCATION, FLAG_EXPIRING_ELEMENTS, FLAG_TREE, FLAG_USED } from "../records/record.ts";
+import type { Arena } from "../records/arena.ts";
 import { UNIT_BYTES } from "../records/segments.ts";
 import type { KeyspaceStore } from "../store.ts";
-import { entriesEnd, entriesStart } from "../tables/table-page.ts";
+import { entriesEnd, entriesStart, isWholeLeaf } from "../tables/table-page.ts";
 import { LeafBatch, hasImage } from "./leaf-batch.ts";
-import { hasLocation, fitsInImage } from "./leaf-image.ts";
-import { LeafWalk } from "./leaf-walk.ts";
-import { offloadLongValue } from "./long-entry.ts";
+import { hasLocation, fitsInImage, cachedOf } from "./leaf-image.ts";
+import { LeafWalk, leafAt, positionOfLeaf, type TablePosition } from "./leaf-walk.ts";
+import { offloadLongValue, attachLocation } from "./long-entry.ts";
 import { PageWalk } from "./page-walk.ts";
 import { PageWrites } from "./page-writes.ts";
 import type { Residency } from "./residency.ts";
@@ -25,9 +26,20 @@ import {
   ValueBatch,
   writeBatches,
 } from "./value-batch.ts";
+import { LeafMark, markOf, MERGES_MAX, savedAmong, setMark } from "./partial-leaf.ts";
 
 /** The memory size of a record whose value is on disk, including its share of the hash table. */
 const COLD_RECORD_BYTES = 72;
+
+/**
+ * The leaves that were loaded last stay whole, so that a write in flight does not need a second
+ * read. There is one for this many bytes of records in memory, up to a limit.
+ */
+const BYTES_PER_RECENT_LEAF = 8192;
+const RECENT_LEAVES_MAX = 4096;
+
+/** A record without these flags is stored entirely in the image of its leaf. */
+const SEPARATE_FLAGS = FLAG_LOCATION | FLAG_TREE | FLAG_EXPIRING_ELEMENTS;
 
 /** Specifies which data may be offloaded. */
 export interface OffloadOptions {
@@ -51,6 +63,8 @@ export interface OffloadPlan {
   readonly long: Ref;
   /** The selected pages. The short ones are among the batches. */
   readonly pages: PageWrites;
+  /** The partial leaves that must be loaded, because changed records in them are to be dropped. */
+  readonly merges: readonly TablePosition[];
   /** The memory that will be freed when all of the data has been offloaded. */
   readonly freedBytes: number;
 }
@@ -94,7 +108,7 @@ export class Offloader {
    * rejects with the disk's error, and the unwritten data stays in memory.
    */
   async offload(bytes: number, options: OffloadOptions = DEFAULT_OPTIONS): Promise<OffloadResult> {
-    const { batches, freedBytes, long, pages } = this.select(bytes, options);
+    const { batches, freedBytes, long, merges, pages } = this.select(bytes, options);
     let writtenBytes = long === 0 ? 0 : this.#residency.entryBytesOf(long);
     for (const { entries } of batches) writtenBytes += entries.length;
     // Start before the first `await`, because another command could move the record.
@@ -102,7 +116,32 @@ export class Offloader {
     const page = pages.writeLong();
     if (page !== null) writtenBytes += pages.bytes;
     await Promise.all([writeBatches(this.#residency.reader.log, batches), left, page]);
+    if (merges.length > 0) writtenBytes += await this.#merge(merges, options);
     return { freedBytes, writtenBytes };
+  }
+
+  /** Writes new images for partial leaves, and returns the number of bytes written. */
+  async #merge(positions: readonly TablePosition[], options: OffloadOptions): Promise<number> {
+    const { leaves, reader } = this.#residency;
+    await leaves.fetchAll(positions, "merge");
+    this.#store.freePending();
+    const selection = new OffloadSelection(this.#store, this.#pageWalk, options, true);
+    for (const position of positions) selection.addLoaded(leafAt(this.#store, position));
+    const { batches } = selection;
+    const bytes = batches.reduce((sum, { entries }) => sum + entries.length, 0);
+    await writeBatches(reader.log, batches);
+    return bytes;
+  }
+
+  /** Selects the unused records of the leaves that were loaded for other records. */
+  #selectLoaded(selection: OffloadSelection, isDone: () => boolean): void {
+    const { loaded } = this.#residency.leaves;
+    const recordBytes = this.#store.arena.liveUnits * UNIT_BYTES;
+    const recent = Math.min(RECENT_LEAVES_MAX, Math.floor(recordBytes / BYTES_PER_RECENT_LEAF));
+    let left = EXAMINED_RECORDS_MAX;
+    for (let count = loaded.length - recent; count > 0 && left > 0 && !isDone(); count--) {
+      left -= selection.addLoaded(loaded.shift());
+    }
   }
 
   /** Selects the data to offload. Data that is already in the value log is dropped immediately. */
@@ -114,6 +153,7 @@ export class Offloader {
     const pageWalk = this.#pageWalk;
     const selection = new OffloadSelection(store, pageWalk, options, this.#canOffloadKeys);
     const isDone = (): boolean => selection.isFull || selection.freedBytes >= bytes;
+    if (this.#canOffloadKeys) this.#selectLoaded(selection, isDone);
     const visitPage = (leaf: number): boolean => {
       selection.addPage(leaf);
       return !isDone();
@@ -134,9 +174,8 @@ export class Offloader {
       this.#hasOffloadedValues = this.#freedInScan > 0;
       this.#freedInScan = 0;
     }
-    const { batches, freedBytes, long, pages } = selection;
-    this.freedBytes += freedBytes;
-    return { batches, freedBytes, long, pages };
+    this.freedBytes += selection.freedBytes;
+    return selection.toPlan();
   }
 
   /**
@@ -169,7 +208,15 @@ class OffloadSelection {
   readonly #canOffloadKeys: boolean;
   readonly #values: Ref[] = [];
   readonly #leaves: number[] = [];
+  /** The values that are written so that their leaves can get images. They stay in memory. */
+  readonly #loadedValues: Ref[] = [];
+  readonly #merges: TablePosition[] = [];
+  /** The loaded leaves that are selected. The queue or the scan may reach them again. */
+  readonly #seen = new Set<number>();
   #entryBytes = 0;
+  /** The number and the combined flags of the records that `#unusedOf` has examined last. */
+  #examined = 0;
+  #flags = 0;
 
   constructor(
     store: KeyspaceStore,
@@ -189,7 +236,12 @@ class OffloadSelection {
 
   get isFull(): boolean {
     const isFull = this.#values.length >= BATCH_RECORDS || this.#entryBytes >= BATCH_BYTES;
-    return isFull || this.long !== 0 || this.pages.isFull;
+    return isFull || this.long !== 0 || this.pages.isFull || this.#merges.length >= MERGES_MAX;
+  }
+
+  toPlan(): OffloadPlan {
+    const { batches, freedBytes, long, pages } = this;
+    return { batches, freedBytes, long, merges: this.#merges, pages };
   }
 
   /** The batches that must be written to the value log. */
@@ -205,54 +257,170 @@ class OffloadSelection {
         }),
       );
     }
+    if (this.#loadedValues.length > 0) {
+      batches.push(
+        new ValueBatch(store, this.#loadedValues, (_db, ref, location) => {
+          if (!hasLocation(store.arena, ref)) attachLocation(store, ref, location);
+        }),
+      );
+    }
     if (this.#leaves.length > 0) {
       batches.push(
         new LeafBatch(store, this.#leaves, (db, leaf) => {
-          if (!this.#isKept(leaf)) residency.leaves.offload(db, leaf);
+          const isNeeded = this.#respectsUse && markOf(store.arena, leaf) === LeafMark.needed;
+          if (!isNeeded) residency.leaves.drop(db, leaf, this.#unusedOf(leaf));
         }),
       );
     }
     return batches;
   }
 
-  /** Examines a leaf that is in memory, and returns the number of records examined. */
-  add(db: StoredDatabase, leaf: number): number {
+  get #respectsUse(): boolean {
+    return (this.#retainFlags & FLAG_USED) !== 0;
+  }
+
+  /** Returns the records of a leaf that need not stay in memory. */
+  #unusedOf(leaf: number): Ref[] {
     const { arena, pins } = this.#store;
     const page = arena.words[leaf >>> 16]!;
     const end = entriesEnd(page, leaf);
-    /** The values that can be offloaded without their keys. */
-    let unused: Ref[] | null = null;
-    let isWhole = this.#canOffloadKeys;
-    let leafBytes = 0;
+    const unused: Ref[] = [];
+    const retainFlags = this.#retainFlags;
+    const mayBeHeld = pins.count > 0 || this.#kept.length > 0;
     let examined = 0;
+    let flags = 0;
     for (let at = entriesStart(leaf); at < end; at += 2) {
       const ref = page[at + 1]! >>> 0;
       if (ref === 0) continue;
+      const head = arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
       examined++;
-      if (this.#kept.length > 0 && this.#kept.includes(ref)) {
-        isWhole = false;
-        continue;
-      }
-      const words = arena.words[ref >>> 16]!;
-      const head = words[(ref & 0xffff) << 2]!;
-      if ((head & FLAG_USED) !== 0) words[(ref & 0xffff) << 2] = head & ~FLAG_USED;
-      const usesPages = (head & FLAG_TREE) !== 0 && this.#pageWalk.add(ref);
-      if (usesPages || (head & this.#retainFlags) !== 0 || pins.isBeingWritten(ref)) {
-        isWhole = false;
-        continue;
-      }
-      if (isWhole) leafBytes += bytesInMemory(this.#store, ref);
-      // A short value has no value log entry of its own, and is offloaded only with its leaf.
-      if ((head & (FLAG_LOCATION | FLAG_TREE)) === 0 || arena.isCold(ref)) continue;
-      if (hasLocation(arena, ref)) (unused ??= []).push(ref);
-      else if (!fitsInImage(arena, ref)) {
-        (unused ??= []).push(ref);
-        isWhole = false;
-      }
+      flags |= head;
+      if ((head & retainFlags) !== 0) continue;
+      if ((head & FLAG_TREE) !== 0 && this.#residency.pager.usesPages(ref)) continue;
+      if (!mayBeHeld || !(pins.isBeingWritten(ref) || this.#kept.includes(ref))) unused.push(ref);
     }
-    const isSelected = examined > 0 && isWhole && this.#selectLeaf(db, leaf, leafBytes);
-    if (!isSelected && unused !== null) this.#selectValues(db, unused);
-    return Math.max(1, examined);
+    this.#examined = examined;
+    this.#flags = flags;
+    return unused;
+  }
+
+  /** Returns the records of the leaf that was examined last which an image cannot contain yet. */
+  #unwrittenOf(leaf: number): Ref[] {
+    const { arena } = this.#store;
+    if ((this.#flags & SEPARATE_FLAGS) === 0) return [];
+    return cachedOf(arena, leaf).filter((ref) => !fitsInImage(arena, ref));
+  }
+
+  /**
+   * Examines a leaf, if any, that was loaded for single records. Its changes are written now, while
+   * that needs no read. Returns the number of records examined.
+   */
+  addLoaded(leaf: number): number {
+    const store = this.#store;
+    const { arena, ownership } = store;
+    if (leaf === 0 || !isWholeLeaf(arena.words, leaf)) return 1;
+    const mark = markOf(arena, leaf);
+    if (mark !== LeafMark.loaded && mark !== LeafMark.valuesWritten) return 1;
+    const { db, slot } = positionOfLeaf(store, leaf);
+    if (ownership.isLocked(slot) || this.#seen.has(leaf)) return 1;
+    const unused = this.#unusedOf(leaf);
+    if (unused.length === 0) return 1;
+    if (hasImage(store, leaf)) this.#drop(db, leaf, unused);
+    else if (this.#writes) this.#addChanged(db, leaf, unused);
+    return unused.length;
+  }
+
+  #addChanged(db: StoredDatabase, leaf: number, unused: readonly Ref[]): void {
+    const { arena } = this.#store;
+    const unwritten = this.#unwrittenOf(leaf);
+    if (!unwritten.every((ref) => this.#fitsInBatch(ref))) return;
+    if (unwritten.length > 0 && markOf(arena, leaf) === LeafMark.valuesWritten) {
+      // A value changes faster than the leaf can be written.
+      this.#drop(db, leaf, savedAmong(arena, leaf, unused));
+      return;
+    }
+    this.#seen.add(leaf);
+    if (unwritten.length === 0) this.#selectLeaf(leaf, unused);
+    else {
+      for (const ref of unwritten) this.#entryBytes += this.#residency.entryBytesOf(ref);
+      this.#loadedValues.push(...unwritten);
+      setMark(arena, leaf, LeafMark.valuesWritten);
+      this.#residency.leaves.loaded.push(leaf);
+    }
+  }
+
+  /** Returns whether a value can be written to the value log as one entry, in one step. */
+  #fitsInBatch(ref: Ref): boolean {
+    const { arena } = this.#store;
+    if (arena.hasExpiringElements(ref) || arena.hasDelayed(ref)) return false;
+    if (this.#residency.pager.usesPages(ref)) return false;
+    return this.#residency.entryBytesOf(ref) < limits.wholeValueEntryBytesMax;
+  }
+
+  /** Examines a whole or partial leaf for the scan, and returns the number of records examined. */
+  add(db: StoredDatabase, leaf: number): number {
+    const { arena } = this.#store;
+    const { freedBytes } = this;
+    if (this.#canOffloadKeys) this.addLoaded(leaf);
+    if (this.freedBytes > freedBytes || (this.#seen.size > 0 && this.#seen.has(leaf))) return 1;
+    const unused = this.#unusedOf(leaf);
+    const step = this.#stepFor(leaf, unused);
+    const hasSeparate = (this.#flags & SEPARATE_FLAGS) !== 0;
+    // The flags of use must still be there when the new image has been written.
+    if (step === "write") this.#selectLeaf(leaf, unused);
+    else if (step === "merge") {
+      this.#merges.push(positionOfLeaf(this.#store, leaf));
+      this.freedBytes += bytesOfAll(this.#store, unused);
+    } else {
+      if ((this.#flags & (FLAG_USED | FLAG_TREE)) !== 0) this.#age(leaf);
+      if (step === "drop") {
+        if (hasSeparate && unused.length < this.#residency.leaves.keyCountOf(leaf)) {
+          const withValues = unused.filter((ref) => hasOwnValue(arena, ref));
+          this.valueBytes += bytesOfAll(this.#store, withValues);
+        }
+        this.#drop(db, leaf, unused);
+      } else if (hasSeparate) this.#selectValues(db, unused);
+    }
+    return Math.max(1, this.#examined);
+  }
+
+  /** Decides how the unused records of a leaf leave memory, or that only their values do. */
+  #stepFor(leaf: number, unused: readonly Ref[]): "drop" | "write" | "merge" | "values" {
+    const { arena } = this.#store;
+    const isWhole = isWholeLeaf(arena.words, leaf);
+    if (isWhole) {
+      const mark = markOf(arena, leaf);
+      setMark(arena, leaf, this.#examined);
+      if (mark < 0 && this.#respectsUse) return "values";
+      // A leaf that gains or loses keys is needed whole, and one that is mostly used frees little.
+      const mayBePartial = mark === this.#examined && unused.length * 2 >= this.#examined;
+      if (unused.length < this.#examined && !mayBePartial) return "values";
+    }
+    if (!this.#canOffloadKeys || unused.length === 0) return "values";
+    const unwritten = this.#unwrittenOf(leaf);
+    if (isWhole && !unwritten.every((ref) => this.#fitsInBatch(ref))) return "values";
+    if (hasImage(this.#store, leaf) || savedAmong(arena, leaf, unused).length === unused.length)
+      return "drop";
+    if (!this.#writes || unwritten.length > 0) return "values";
+    if (isWhole) return "write";
+    return this.#residency.leaves.isLost(leaf) ? "values" : "merge";
+  }
+
+  /** Clears the flags of use in a leaf, and queues the pages of its records for the scan. */
+  #age(leaf: number): void {
+    const { words: memories } = this.#store.arena;
+    const page = memories[leaf >>> 16]!;
+    const end = entriesEnd(page, leaf);
+    for (let at = entriesStart(leaf); at < end; at += 2) {
+      const ref = page[at + 1]! >>> 0;
+      if (ref === 0 || (this.#kept.length > 0 && this.#kept.includes(ref))) continue;
+      const head = (memories[ref >>> 16]![(ref & 0xffff) << 2]! &= ~FLAG_USED);
+      if ((head & FLAG_TREE) !== 0) this.#pageWalk.add(ref);
+    }
+  }
+
+  #drop(db: StoredDatabase, leaf: number, refs: readonly Ref[]): void {
+    this.freedBytes += this.#residency.leaves.drop(db, leaf, refs);
   }
 
   /**
@@ -279,6 +447,7 @@ class OffloadSelection {
 
   #selectValues(db: StoredDatabase, unused: readonly Ref[]): void {
     for (const ref of unused) {
+      if (!hasOwnValue(this.#store.arena, ref)) continue;
       const bytes = bytesInMemory(this.#store, ref);
       if (hasLocation(this.#store.arena, ref)) this.#residency.offload(db, ref, null);
       else if (!this.#writes || !this.#selectValue(ref)) continue;
@@ -301,34 +470,26 @@ class OffloadSelection {
     return true;
   }
 
-  /** Selects a whole leaf. Returns false if it must stay in memory. */
-  #selectLeaf(db: StoredDatabase, leaf: number, bytes: number): boolean {
-    if (hasImage(this.#store, leaf)) this.#residency.leaves.offload(db, leaf);
-    else if (this.#writes) {
-      this.#leaves.push(leaf);
-      // The image contains everything except the values that are already in the value log.
-      this.#entryBytes += bytes;
-    } else return false;
+  /** Selects a whole leaf to get a new image, after which its unused records are dropped. */
+  #selectLeaf(leaf: number, unused: readonly Ref[]): void {
+    const bytes = bytesOfAll(this.#store, unused);
+    this.#leaves.push(leaf);
+    this.#entryBytes += (bytes / unused.length) * this.#residency.leaves.keyCountOf(leaf);
     this.freedBytes += bytes;
-    return true;
   }
+}
 
-  /**
-   * Returns whether a record of the leaf cannot be offloaded after all, for example because it was
-   * used during the write or is being written in pieces.
-   */
-  #isKept(leaf: number): boolean {
-    const { arena, pins } = this.#store;
-    const page = arena.words[leaf >>> 16]!;
-    const end = entriesEnd(page, leaf);
-    for (let at = entriesStart(leaf); at < end; at += 2) {
-      const ref = page[at + 1]! >>> 0;
-      if (ref === 0) continue;
-      const head = arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
-      if ((head & this.#retainFlags) !== 0 || pins.isBeingWritten(ref)) return true;
-    }
-    return false;
-  }
+/** Returns whether a value is in memory and can leave it without its key, unlike a short one. */
+function hasOwnValue(arena: Arena, ref: Ref): boolean {
+  const head = arena.words[ref >>> 16]![(ref & 0xffff) << 2]!;
+  if ((head & (FLAG_LOCATION | FLAG_TREE)) === 0 || arena.isCold(ref)) return false;
+  return hasLocation(arena, ref) || !fitsInImage(arena, ref);
+}
+
+function bytesOfAll(store: KeyspaceStore, refs: readonly Ref[]): number {
+  let bytes = 0;
+  for (let at = 0; at < refs.length; at++) bytes += bytesInMemory(store, refs[at]!);
+  return bytes;
 }
 
 function bytesInMemory({ arena }: KeyspaceStore, ref: Ref): number {

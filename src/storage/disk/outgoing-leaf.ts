@@ -5,11 +5,11 @@ import { limits } from "../../base/limits/limits.ts";
 import { isPaged } from "../collections/tree-roots.ts";
 import type { Ref } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
-import { imageIndexOf, readColdInfo } from "../tables/cold-page.ts";
+import { imageIndexOf } from "../tables/cold-page.ts";
 import {
   DEPTH_MASK,
   DEPTH_SHIFT,
-  isColdLeaf,
+  isWholeLeaf,
   PAGE_HEADER_WORDS,
   WORD_PREFIX,
 } from "../tables/table-page.ts";
@@ -25,6 +25,7 @@ import {
 } from "./leaf-image.ts";
 import type { TablePosition } from "./leaf-walk.ts";
 import type { EntryLocation, ValueLocation } from "./value-log.ts";
+import { hasImage } from "./leaf-batch.ts";
 
 /** The size of the header that precedes an image in the stream, and the offsets of its fields. */
 export const LEAF_HEADER_BYTES = 6;
@@ -78,8 +79,10 @@ export function captureLeaf(
   const words = arena.words[leaf >>> 16]!;
   const base = (leaf & 0xffff) << 2;
   const isWhole = words[base + WORD_PREFIX]! >>> 0 === position.hash;
-  if (isColdLeaf(arena.words, leaf)) {
-    const { image: location, count, fileUsage } = readColdInfo(words, base);
+  if (!isWholeLeaf(arena.words, leaf)) {
+    if (!hasImage(store, leaf))
+      return captureLeaf(store, store.table.loadLeaf(leaf), index, { position, database });
+    const { image: location, count, fileUsage } = store.residency!.leaves.coldInfoOf(leaf);
     const header = words.slice(base, base + PAGE_HEADER_WORDS);
     const stored = { location, header, needsFilter: !isWhole || imageIndexOf(words, base) > index };
     const depth = (words[base]! >>> DEPTH_SHIFT) & DEPTH_MASK;

@@ -94,7 +94,7 @@ export class Pager implements PageSource, PageAccess {
     store.hashKey(view, offset, length);
     const { keyHash, slot } = store;
     const root = store.rootOf(db, slot);
-    if (store.residency!.leaves.find(db, slot, keyHash) !== 0) return false;
+    if (store.residency!.leaves.findForKey(db, view, offset, length) !== 0) return false;
     const ref = store.table.find(root, keyHash, view, offset, length);
     return ref !== 0 && isPaged(store.arena, ref);
   }

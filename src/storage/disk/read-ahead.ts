@@ -5,11 +5,12 @@ import { SLOT_COUNT } from "../../base/slot.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import type { Pin } from "../snapshots/pins.ts";
 import type { KeyspaceStore } from "../store.ts";
-import { hashEndOf, isColdLeaf, leafOf, WORD_COUNT } from "../tables/table-page.ts";
+import { hashEndOf, isWholeLeaf, leafOf, WORD_COUNT } from "../tables/table-page.ts";
 import type { OwnedEntry } from "./entry-reader.ts";
 import { eachEntry } from "./leaf-image.ts";
 import { type TablePosition, LeafWalk } from "./leaf-walk.ts";
 import { locationOf } from "./value-log-usage.ts";
+import { MERGES_MAX, needsMerge } from "./partial-leaf.ts";
 
 /** The maximum number of records per batch, and the maximum size of their values. */
 const RECORDS_MAX = 8192;
@@ -58,6 +59,31 @@ export class KeyReadAhead {
     if (!this.#isLeading || this.#isAhead()) return false;
     this.#isLeading = false;
     return true;
+  }
+
+  /**
+   * Loads the leaf at the pin's position if it is partial and has changed. If that is asynchronous,
+   * it loads the next such leaves too, and the scan should wait for the result. It waits only once
+   * for each leaf, because the leaf may be corrupt.
+   */
+  mergeChanges(root: number): Promise<unknown> | null {
+    const store = this.#store;
+    const pin = this.#pin;
+    const { words } = store.arena;
+    if (!needsMerge(store, leafOf(words, root, pin.hash | 0))) return null;
+    const { leaves } = store.residency!;
+    const first = leaves.fetch(pin.databases[pin.at]!, pin.slot, pin.hash | 0, "merge");
+    if (first === null || this.#isAhead()) return null;
+    const changed: TablePosition[] = [];
+    let left = RECORDS_MAX;
+    this.#begin();
+    this.#eachLeaf((db, slot, hash, count) => {
+      if (needsMerge(store, leafOf(words, db.roots[slot]!, hash | 0)))
+        changed.push({ db, slot, hash });
+      left -= count;
+      return left > 0 && changed.length < MERGES_MAX;
+    });
+    return Promise.all([first, leaves.fetchAll(changed, "merge")]);
   }
 
   #begin(): void {
@@ -156,7 +182,7 @@ export async function preloadLeaves(
   while (walk.scanCount === 0 && freeBytes > 0) {
     const positions: TablePosition[] = [];
     walk.run(LEAVES_AT_ONCE, (db, leaf, slot, hash) => {
-      if (!isColdLeaf(store.arena.words, leaf)) return 0;
+      if (isWholeLeaf(store.arena.words, leaf)) return 0;
       positions.push({ db, slot, hash });
       return 1;
     });

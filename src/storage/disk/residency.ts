@@ -38,6 +38,9 @@ import {
   type ValueLocation,
 } from "./value-log.ts";
 import { positionOfRecord } from "./leaf-walk.ts";
+import { absentOf } from "../tables/cold-page.ts";
+import { isWholeLeaf, leafOf } from "../tables/table-page.ts";
+import { LeafMark, setMark } from "./partial-leaf.ts";
 
 export type { ValueLog };
 
@@ -108,26 +111,74 @@ export class Residency {
   }
 
   /**
-   * Loads the leaf and the value of the last hashed key without blocking the event loop. Returns
-   * null if they are in memory or known to be corrupt. Otherwise, resolves when the reads have
-   * ended.
+   * Loads the record of the last hashed key without blocking the event loop. Returns null if the
+   * data is in memory or known to be corrupt. Otherwise, resolves when the reads have ended.
+   *
+   * @param mayRemove Whether the key may be removed, which needs its whole leaf.
    */
-  fetch(db: StoredDatabase, view: DataView, offset: number, length: number): Promise<void> | null {
-    const { leaves } = this;
+  fetch(
+    db: StoredDatabase,
+    view: DataView,
+    offset: number,
+    length: number,
+    withValue: boolean,
+    mayRemove: boolean,
+  ): Promise<void> | null {
     const { keyHash: hash, slot } = this.#store;
-    const pending = leaves.fetch(db, slot, hash);
+    const isMissing = this.#missingLeaf(db, view, offset, length, mayRemove) !== 0;
+    const pending = isMissing
+      ? this.leaves.fetch(db, slot, hash, mayRemove ? "leaf" : "record")
+      : null;
     if (pending === null) {
-      // If the leaf is still cold, it is corrupt, and the command that needs it gets the error.
-      if (leaves.find(db, slot, hash) !== 0) return null;
-      return this.#fetchValue(db, view, offset, length);
+      const ref = this.#keep(db, view, offset, length, mayRemove);
+      return withValue ? this.#fetchValue(db, ref) : null;
     }
-    const key = Buffer.from(view.buffer, view.byteOffset + offset, length);
-    const copy = Buffer.from(key);
-    return this.#fetchAfterLeaf(pending, db, slot, hash, copy);
+    const key = Buffer.from(Buffer.from(view.buffer, view.byteOffset + offset, length));
+    return pending.then(() => {
+      if (!this.#store.contains(db)) return undefined;
+      [this.#store.slot, this.#store.keyHash] = [slot, hash];
+      const ref = this.#keep(db, viewOf(key), 0, key.length, mayRemove);
+      return (withValue ? this.#fetchValue(db, ref) : null) ?? undefined;
+    });
+  }
+
+  #missingLeaf(
+    db: StoredDatabase,
+    view: DataView,
+    offset: number,
+    length: number,
+    mayRemove: boolean,
+  ): number {
+    const { keyHash, slot } = this.#store;
+    return mayRemove
+      ? this.leaves.find(db, slot, keyHash)
+      : this.leaves.findForKey(db, view, offset, length);
   }
 
   /**
-   * Like `fetch`, but without the value, for a write that replaces or removes it.
+   * Marks what a command will need of the last hashed key as used. Returns its record, or 0 if the
+   * key does not exist, or its leaf is corrupt or has been offloaded again.
+   */
+  #keep(
+    db: StoredDatabase,
+    view: DataView,
+    offset: number,
+    length: number,
+    mayRemove: boolean,
+  ): Ref {
+    const { arena, keyHash, slot, table } = this.#store;
+    const root = db.roots[slot]!;
+    if (root === 0) return 0;
+    const leaf = leafOf(arena.words, root, keyHash);
+    const ref = table.findCached(leaf, keyHash, view, offset, length);
+    if (ref !== 0) arena.words[ref >>> 16]![(ref & 0xffff) << 2]! |= FLAG_USED;
+    if ((ref === 0 || mayRemove) && isWholeLeaf(arena.words, leaf))
+      setMark(arena, leaf, LeafMark.needed);
+    return ref;
+  }
+
+  /**
+   * Like `fetch` without the value, for a write that replaces or removes it.
    *
    * @throws DbError `VALUE_CORRUPT` if the key's leaf is known to be corrupt.
    */
@@ -136,40 +187,21 @@ export class Residency {
     view: DataView,
     offset: number,
     length: number,
+    mayRemove = false,
   ): Promise<void> | null {
     const { leaves, reader } = this;
-    const { keyHash: hash, slot } = this.#store;
-    const pending = leaves.fetch(db, slot, hash);
-    const cold = pending === null && reader.hasCorruption ? leaves.find(db, slot, hash) : 0;
+    const pending = this.fetch(db, view, offset, length, false, mayRemove);
+    if (pending !== null || !reader.hasCorruption) return pending;
+    const cold = this.#missingLeaf(db, view, offset, length, mayRemove);
     const corruption = cold === 0 ? undefined : reader.corruptionAt(leaves.locationOf(cold));
-    if (corruption === undefined) return pending;
+    if (corruption === undefined) return null;
     const key = new Uint8Array(view.buffer, view.byteOffset + offset, length);
     if (reader.onlyReplica?.salvage(corruption, key) === true) return null;
     throw corruption.error;
   }
 
-  async #fetchAfterLeaf(
-    pending: Promise<void>,
-    db: StoredDatabase,
-    slot: number,
-    hash: number,
-    key: Buffer,
-  ): Promise<void> {
-    await pending;
-    // The database was flushed, or the leaf is corrupt or has been offloaded again.
-    if (db.dropped || this.leaves.find(db, slot, hash) !== 0) return;
-    [this.#store.slot, this.#store.keyHash] = [slot, hash];
-    await this.#fetchValue(db, viewOf(key), 0, key.length);
-  }
-
-  #fetchValue(
-    db: StoredDatabase,
-    view: DataView,
-    offset: number,
-    length: number,
-  ): Promise<void> | null {
-    const { arena, keyHash: hash, slot, table } = this.#store;
-    const ref = table.find(db.roots[slot]!, hash, view, offset, length);
+  #fetchValue(db: StoredDatabase, ref: Ref): Promise<void> | null {
+    const { arena, keyHash: hash, slot } = this.#store;
     if (ref === 0 || !arena.isCold(ref)) return null;
     const location = locationOf(arena, ref);
     const isExpected = (entry: Buffer): boolean => isEntryOf(arena, ref, entry, 0);
@@ -199,9 +231,9 @@ export class Residency {
     withValue: boolean,
   ): number {
     const { arena, keyHash: hash, slot, table } = this.#store;
-    const cold = this.leaves.find(db, slot, hash);
+    const cold = this.leaves.findForKey(db, view, offset, length);
     if (cold !== 0) {
-      const { count, fileUsage: usage } = this.leaves.coldInfoOf(cold);
+      const { count, fileUsage: usage } = absentOf(arena.words, cold);
       const valueBytes = usage.reduce((sum, each, at) => sum + (at % 2) * each, 0);
       return this.leaves.bytesOf(cold) + (withValue ? valueBytes / count : 0);
     }
@@ -216,11 +248,12 @@ export class Residency {
     view: DataView,
     offset: number,
     length: number,
+    mayRemove: boolean,
   ): DbError | undefined {
     const { leaves, reader } = this;
     if (!reader.hasCorruption) return undefined;
     const { arena, keyHash: hash, slot, table } = this.#store;
-    const cold = leaves.find(db, slot, hash);
+    const cold = this.#missingLeaf(db, view, offset, length, mayRemove);
     if (cold !== 0) return reader.corruptionAt(leaves.locationOf(cold))?.error;
     const ref = table.find(db.roots[slot]!, hash, view, offset, length);
     return ref === 0 || !arena.isCold(ref)

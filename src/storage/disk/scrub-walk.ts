@@ -4,9 +4,9 @@ import { isPaged } from "../collections/tree-roots.ts";
 import { DATABASE_COUNT } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { IMAGE_PENDING, imageOf } from "../tables/cold-page.ts";
-import { hashEndOf, isColdLeaf, leafOf } from "../tables/table-page.ts";
+import { hashEndOf, isWholeLeaf, leafOf } from "../tables/table-page.ts";
 import type { OwnedEntry } from "./entry-reader.ts";
-import { eachEntry, eachLocationInImage, hasLocation } from "./leaf-image.ts";
+import { eachEntry, eachLocationInImage, hasLocation, recordsOf } from "./leaf-image.ts";
 import { PageWalk } from "./page-walk.ts";
 import { locationOf } from "./value-log-usage.ts";
 import { byLocation } from "./value-log.ts";
@@ -14,6 +14,11 @@ import { byLocation } from "./value-log.ts";
 /** The maximum number of leaves per step, and the maximum bytes per batch of reads. */
 const LEAVES_MAX = 128;
 const BYTES_MAX = 1024 * 1024;
+
+/** The image of a cold or partial leaf. Its rows for the `cached` hashes may be obsolete. */
+interface ColdImage extends OwnedEntry {
+  readonly cached: readonly number[];
+}
 
 export class ScrubWalk {
   readonly #store: KeyspaceStore;
@@ -32,7 +37,7 @@ export class ScrubWalk {
   /** Reads the entries of the next leaves, and resolves to their size. Returns null at the end. */
   step(): Promise<number> | null {
     if (this.#pageWalk.isActive) return this.#readPages();
-    const cold: OwnedEntry[] = [];
+    const cold: ColdImage[] = [];
     const others: OwnedEntry[] = [];
     let left = LEAVES_MAX;
     while (left > 0 && this.#database < DATABASE_COUNT) if (this.#collectLeaf(cold, others)) left--;
@@ -56,7 +61,7 @@ export class ScrubWalk {
   }
 
   /** Collects the entries of the next leaf. Returns false if it reached the end of a database. */
-  #collectLeaf(cold: OwnedEntry[], others: OwnedEntry[]): boolean {
+  #collectLeaf(cold: ColdImage[], others: OwnedEntry[]): boolean {
     const { arena, databases } = this.#store;
     const [db, slot, hash] = [databases[this.#database]!, this.#slot, this.#hash];
     const root = this.#store.rootOf(db, slot);
@@ -70,7 +75,9 @@ export class ScrubWalk {
     this.#hash = hashEndOf(words, base);
     const image = imageOf(words, base);
     if (image.file !== 0 && image.file !== IMAGE_PENDING) {
-      (isColdLeaf(arena.words, leaf) ? cold : others).push({ db, slot, hash, location: image });
+      const owned = { db, slot, hash, location: image };
+      if (isWholeLeaf(arena.words, leaf)) others.push(owned);
+      else cold.push({ ...owned, cached: recordsOf(arena, leaf).hashes });
     }
     eachEntry(arena, leaf, (ref, own) => {
       this.#pageWalk.add(ref);
@@ -80,16 +87,18 @@ export class ScrubWalk {
     return true;
   }
 
-  async #read(cold: OwnedEntry[], others: OwnedEntry[]): Promise<number> {
-    const imageBytes = await this.#readEach(cold, ({ db, slot }, image) => {
-      eachLocationInImage(image, (location, hash) => others.push({ db, slot, hash, location }));
+  async #read(cold: ColdImage[], others: OwnedEntry[]): Promise<number> {
+    const imageBytes = await this.#readEach(cold, ({ db, slot, cached }, image) => {
+      eachLocationInImage(image, (location, hash) => {
+        if (!cached.includes(hash)) others.push({ db, slot, hash, location });
+      });
     });
     return imageBytes + (await this.#readEach(others, () => {}));
   }
 
-  async #readEach(
-    owned: OwnedEntry[],
-    visit: (each: OwnedEntry, entry: Uint8Array) => void,
+  async #readEach<T extends OwnedEntry>(
+    owned: T[],
+    visit: (each: T, entry: Uint8Array) => void,
   ): Promise<number> {
     const { reader } = this.#store.residency!;
     owned.sort((left, right) => byLocation(left.location, right.location));

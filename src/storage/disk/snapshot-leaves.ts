@@ -161,9 +161,9 @@ export class SnapshotLeaves {
       return store.residency!.leaves.coldInfoOf(leaf);
     }
     if (!this.#writes || pin.numbers[pin.at] === SYSTEM_DATABASE) return null;
-    // If the leaf is only on disk, its image includes writes after the pin. Load it to compare the
+    // The image of a cold or partial leaf has too many or too few writes. Load it to compare the
     // records' versions.
-    const isCold = (words[base]! & 0xff) === PageKind.cold;
+    const isCold = (words[base]! & 0xff) !== PageKind.leaf;
     return this.#writeLeaf(db, isCold ? store.table.loadLeaf(leaf) : leaf);
   }
 

@@ -110,7 +110,7 @@ export class ValueBatch implements LogBatch {
     const { entries } = this;
     const [keyAt, keyLength] = [at + ENTRY_HEAD_BYTES, keyLengthOf(entries, at)];
     store.hashKey(view, keyAt, keyLength);
-    if (store.residency!.leaves.find(db, store.slot, store.keyHash) !== 0) return 0;
+    if (store.residency!.leaves.findForKey(db, view, keyAt, keyLength) !== 0) return 0;
     // The key may be in a detached slot, which `store.locate` would hide.
     const { keyHash, slot, table } = store;
     return table.locate(db.roots[slot]!, keyHash, entries, view, keyAt, keyLength);

@@ -9,7 +9,7 @@ import type { Ref } from "../keyspace.ts";
 import { hasValuesIn, imageOf } from "../tables/cold-page.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import type { KeyspaceStore } from "../store.ts";
-import { isColdLeaf, PageKind, WORD_IMAGE_FILE } from "../tables/table-page.ts";
+import { isWholeLeaf, PageKind, WORD_IMAGE_FILE } from "../tables/table-page.ts";
 import type { OwnedEntry } from "./entry-reader.ts";
 import { eachEntry, hasLocation } from "./leaf-image.ts";
 import { leafAt, type TablePosition, LeafWalk } from "./leaf-walk.ts";
@@ -129,13 +129,14 @@ export class ValueLogCollector {
     this.#walk.run(STEP_RECORDS_MAX, (db, leaf, slot, hash) => {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
-      if ((words[base]! & 0xff) !== PageKind.cold)
-        return this.#examineLeaf(db, slot, leaf, files, moving);
+      const kind = words[base]! & 0xff;
+      if (kind === PageKind.leaf) return this.#examineLeaf(db, slot, leaf, files, moving);
       if (hasValuesIn(words, base, files)) {
         cold.push({ db, slot, hash });
         freeBytes -= residency!.leaves.bytesOf(leaf);
         return freeBytes > 0 ? COLD_LEAF_COST : Infinity;
       }
+      if (kind === PageKind.partial) this.#examineLeaf(db, slot, leaf, files, moving);
       if (!files.has(words[base + WORD_IMAGE_FILE]! >>> 0)) return COLD_LEAF_COST;
       // The image itself stays valid, so it can be copied without loading the leaf.
       moving.push({ db, slot, hash, location: imageOf(words, base), isImage: true });
@@ -149,7 +150,7 @@ export class ValueLogCollector {
       stillCold = stillCold.filter((position) => {
         const leaf = leafAt(this.#store, position);
         if (leaf === 0) return false;
-        if (isColdLeaf(arena.words, leaf)) return true;
+        if (!isWholeLeaf(arena.words, leaf)) return true;
         this.#examineLeaf(position.db, position.slot, leaf, files, moving);
         return false;
       });
@@ -167,7 +168,8 @@ export class ValueLogCollector {
   ): number {
     const { arena, tableGrowth } = this.#store;
     const words = arena.words[leaf >>> 16]!;
-    let isChanged = files.has(imageOf(words, (leaf & 0xffff) << 2).file);
+    let isChanged =
+      isWholeLeaf(arena.words, leaf) && files.has(imageOf(words, (leaf & 0xffff) << 2).file);
     let examined = 1;
     eachEntry(arena, leaf, (ref, hash) => {
       examined++;
@@ -192,8 +194,7 @@ export class ValueLogCollector {
     if (leaf === 0) return;
     const now = imageOf(arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2);
     if (byLocation(now, from) !== 0) return;
-    tableGrowth.dropImage(leaf);
-    tableGrowth.setImage(leaf, to);
+    tableGrowth.moveImage(leaf, to);
   }
 
   /** Points a handle at the copy of its page, if it still refers to the original. */

@@ -2,6 +2,7 @@
 // skips keys that a split has given to another shard.
 import { DATABASE_COUNT, type Ref } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
+import { positionOfRecord, type TablePosition } from "../disk/leaf-walk.ts";
 
 /** Called for a key, with the database number that `SELECT` uses. */
 type DueKeyVisitor = (database: number, ref: Ref) => void;
@@ -19,11 +20,15 @@ export function visitSoonest(store: KeyspaceStore, limit: number, visit: DueKeyV
 export function visitExpired(store: KeyspaceStore, limit: number, visit: DueKeyVisitor): boolean {
   const { databases, detached, expiry, nowMs, residency } = store;
   const hidden: Ref[] = [];
+  const partial: TablePosition[] = [];
   const hasMore = expiry.expired(nowMs, limit, (database, ref) => {
     if (detached?.hidesRecord(database, ref) === true) hidden.push(ref);
-    else visit(databases.indexOf(database), ref);
+    else if (canRemove(store, ref, partial)) visit(databases.indexOf(database), ref);
   });
   for (const ref of hidden) expiry.unlink(ref);
+  for (const { db, slot, hash } of partial) {
+    if (!residency!.reader.cache.isFull) void residency!.leaves.fetch(db, slot, hash);
+  }
   // Load expired cold keys only when those in memory are done, so that memory does not grow.
   return hasMore || residency?.coldExpiry.step(nowMs) === true;
 }
@@ -42,4 +47,14 @@ export function earliestExpiryMs(store: KeyspaceStore): number {
 export function refineEarliestExpiry({ expiry, residency }: KeyspaceStore, nowMs: number): boolean {
   residency?.coldExpiry.step(0);
   return expiry.advanceTo(nowMs);
+}
+
+/** Adds a record's leaf to `partial` if a removal must load it. Returns false if it is lost. */
+function canRemove(store: KeyspaceStore, ref: Ref, partial: TablePosition[]): boolean {
+  if (store.tableGrowth.coldLeaves === 0) return true;
+  const { leaves } = store.residency!;
+  const position = positionOfRecord(store, ref);
+  const leaf = leaves.find(position.db, position.slot, position.hash);
+  if (leaf !== 0) partial.push(position);
+  return leaf === 0 || !leaves.isLost(leaf);
 }

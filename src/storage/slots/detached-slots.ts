@@ -13,7 +13,7 @@ import { TableCursor } from "../tables/table-cursor.ts";
 import {
   countEntries,
   hashEndOf,
-  isColdLeaf,
+  isWholeLeaf,
   leafOf,
   WORD_EXPIRING,
 } from "../tables/table-page.ts";
@@ -137,7 +137,7 @@ export class DetachedSlots {
     for (let hash = 0; hash < 2 ** 32; count++) {
       const leaf = leafOf(arena.words, db.roots[slot]!, hash | 0);
       const [words, base] = [arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2];
-      if (isColdLeaf(arena.words, leaf)) db.keysWithExpiry -= words[base + WORD_EXPIRING]!;
+      if (!isWholeLeaf(arena.words, leaf)) db.keysWithExpiry -= words[base + WORD_EXPIRING]!;
       hash = hashEndOf(words, base);
     }
     store.tableGrowth.free(db.roots[slot]!);

@@ -27,9 +27,10 @@ import {
 } from "../snapshots/format.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { PREFETCH_ENTRIES, TableCursor } from "../tables/table-cursor.ts";
-import { isColdLeaf } from "../tables/table-page.ts";
+import { isWholeLeaf } from "../tables/table-page.ts";
 import { eachLeafOfSlot } from "../disk/leaf-walk.ts";
 import { setUint53 } from "../../base/bytes.ts";
+import { absentOf } from "../tables/cold-page.ts";
 
 /** Called for a record that is in its table. It must not change any table. */
 type SlotRecordVisitor = (ref: Ref, number: number, db: StoredDatabase, slot: number) => void;
@@ -208,7 +209,7 @@ function unlinkLocked(store: KeyspaceStore, { slots }: SlotLock, count?: () => v
   });
 }
 
-/** Skips cold leaves. Their keys are not in the expiration index. */
+/** Skips the records that are only on disk. They are not in the expiration index. */
 function eachRecordInMemory(
   store: KeyspaceStore,
   slots: readonly number[],
@@ -250,7 +251,7 @@ function emptySlot(
   slot: number,
   count: () => void,
 ): void {
-  const { arena, pins, residency } = store;
+  const { arena, pins } = store;
   if (store.rootOf(db, slot) === 0) return;
   const cursor = pins.isSlotAhead(db, slot) ? store.cursor : new TableCursor(arena, null);
   for (let ref = cursor.seek(db.roots[slot]!, 0); ref !== 0; ref = cursor.next()) {
@@ -261,8 +262,8 @@ function emptySlot(
     if (pins.count === 0 || !pins.retain(db, slot, cursor.hash, ref)) arena.retire(ref);
   }
   eachLeafOfSlot(store, db, slot, (leaf) => {
-    if (!isColdLeaf(arena.words, leaf)) return;
-    const cold = residency!.leaves.coldInfoOf(leaf);
+    if (isWholeLeaf(arena.words, leaf)) return;
+    const cold = absentOf(arena.words, leaf);
     db.keys -= cold.count;
     db.keysWithExpiry -= cold.expiring;
   });

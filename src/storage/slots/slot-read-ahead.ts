@@ -9,7 +9,7 @@ import { byLocation } from "../disk/value-log.ts";
 import { locationOf } from "../disk/value-log-usage.ts";
 import { DATABASE_COUNT } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
-import { isColdLeaf } from "../tables/table-page.ts";
+import { isWholeLeaf } from "../tables/table-page.ts";
 
 /** The bytes that are read together, and then installed without yielding. */
 const BATCH_BYTES = 256 * 1024;
@@ -67,7 +67,7 @@ function coldEntriesOf(store: KeyspaceStore, slot: number, isValues: boolean): O
   for (let number = 0; number < DATABASE_COUNT; number++) {
     const db = databases[number]!;
     eachLeafOfSlot(store, db, slot, (leaf, hash) => {
-      if (isColdLeaf(arena.words, leaf)) {
+      if (!isWholeLeaf(arena.words, leaf)) {
         if (!isValues) found.push({ db, slot, hash, location: residency!.leaves.locationOf(leaf) });
       } else if (isValues) {
         eachEntry(arena, leaf, (ref, own) => {
@@ -134,7 +134,7 @@ function isStillCold(store: KeyspaceStore, owned: OwnedEntry): boolean {
   const { arena, residency } = store;
   const leaf = leafAt(store, owned);
   if (leaf === 0) return false;
-  if (isColdLeaf(arena.words, leaf))
+  if (!isWholeLeaf(arena.words, leaf))
     return byLocation(residency!.leaves.locationOf(leaf), owned.location) === 0;
   let isFound = false;
   eachEntry(arena, leaf, (ref, hash) => {

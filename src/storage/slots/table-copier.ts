@@ -89,12 +89,11 @@ export class TableCopier {
       words[base + WORD_IMAGE_FILE]! >>> 0,
       words[base + WORD_IMAGE_LENGTH]! >>> 0,
     );
-    if (kind === PageKind.cold) {
+    if (kind !== PageKind.leaf) {
       countFileUsage(words, base, arena.logUsage, 1);
       tableGrowth.coldLeaves++;
       tableGrowth.coldDue.include(dueSecondsOf(words, base));
       db.keysWithExpiry += words[base + WORD_EXPIRING]!;
-      return made;
     }
     for (let at = entriesStart(made) + 1, end = entriesEnd(words, made); at < end; at += 2) {
       if (words[at] !== 0) words[at] = this.#copyRecord(words[at]! >>> 0, db);

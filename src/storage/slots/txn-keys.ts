@@ -214,7 +214,13 @@ export class TxnKeys {
     );
     // The key was created and removed again. A WATCH on the missing key must detect that.
     if (ref === 0) store.noteRemoval();
-    else if (ref !== null) store.removeRecord(db, ref);
+    if (ref === 0 || ref === null) return;
+    const loadLeaf = (): Ref => {
+      store.residency?.leaves.loadForRemoval(db);
+      return ref;
+    };
+    if (unlessLeafIsLost(store, db, loadLeaf) === null) markValueLost(store, database, key);
+    else store.removeRecord(db, ref);
   }
 }
 

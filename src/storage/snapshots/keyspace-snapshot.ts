@@ -36,7 +36,7 @@ import {
   DEPTH_MASK,
   DEPTH_SHIFT,
   hashEndOf,
-  isColdLeaf,
+  isWholeLeaf,
   leafOf,
   PageKind,
   WORD_COUNT,
@@ -104,6 +104,9 @@ export class KeyspaceSnapshot {
   #hasFilledCache = false;
   readonly #out: RecordWriter;
   readonly #ahead: KeyReadAhead | null;
+  /** Loads changed partial leaves, and the reads for which the scan is waiting. */
+  readonly #merger: KeyReadAhead;
+  #merging: Promise<unknown> | null = null;
 
   /**
    * @param isLocal Whether the snapshot is only for this node, so it may refer to the value log.
@@ -130,6 +133,7 @@ export class KeyspaceSnapshot {
     this.#out.writesPages = isLocal || writesLeaves;
     this.exporter = writesLeaves && !isLocal ? new LeafExporter(store, this.#pin) : null;
     this.#ahead = isLocal || writesLeaves ? null : new KeyReadAhead(store, this.#pin, true);
+    this.#merger = new KeyReadAhead(store, this.#pin, false);
     this.#removals = store.removals.slice();
     this.#lastFlushIndex = store.lastFlushIndex;
     this.#keys = store.databases.map((database) => database.keys);
@@ -145,6 +149,9 @@ export class KeyspaceSnapshot {
    */
   prepare(): Promise<void> | null {
     if (this.#isEnded || this.#pin.isReleased) return null;
+    const merging = this.#merging;
+    this.#merging = null;
+    if (merging !== null) return Promise.all([merging, this.prepare()]).then(() => undefined);
     if (this.#leaves === null) {
       const { partial } = this.#pin;
       const isDue = partial !== 0 && this.exporter?.wantsLeaves !== false;
@@ -306,13 +313,15 @@ export class KeyspaceSnapshot {
         pin.nextSlot();
         continue;
       }
-      const leaf = leafOf(words, root, pin.hash | 0);
-      if (this.#leaves !== null && this.#tryWriteCold(leaf)) continue;
+      if (this.#leaves !== null && this.#tryWriteCold(leafOf(words, root, pin.hash | 0))) continue;
+      const { coldLeaves } = tableGrowth;
+      this.#merging = this.#merger.mergeChanges(root);
+      if (this.#merging !== null) return false;
+      const leaf = leafOf(words, pin.databases[pin.at]!.roots[pin.slot]!, pin.hash | 0);
       const page = words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
       const end = hashEndOf(page, base);
       steps -= 1 + page[base + WORD_COUNT]!;
-      const { coldLeaves } = tableGrowth;
       const outcome =
         this.#leaves === null ? this.#exportLeaf(leaf) : this.#writeLeaf(this.#leaves, leaf);
       if (outcome === NO_SPACE) return false;
@@ -398,7 +407,7 @@ export class KeyspaceSnapshot {
     const { arena, table } = this.#store;
     const db = pin.databases[pin.at]!;
     const leaf = leafOf(arena.words, pin.rootOf(db, pin.slot), pin.hash | 0);
-    const isCold = isColdLeaf(arena.words, leaf);
+    const isCold = !isWholeLeaf(arena.words, leaf);
     if (isCold) table.loadLeaf(leaf);
     let ref = this.#cursor.seek(pin.rootOf(db, pin.slot), pin.hash);
     let untouched = 0;

@@ -33,7 +33,7 @@ export class HashTable {
   /** Increases whenever a record is inserted, removed or replaced. */
   changes = 0;
   /**
-   * Synchronously loads a cold leaf, whose records are only on disk, and returns the loaded leaf.
+   * Synchronously loads the absent records of a cold or partial leaf, and returns the whole leaf.
    */
   loadLeaf: (cold: number) => number = neverCold;
 
@@ -55,18 +55,38 @@ export class HashTable {
     let at = bucketWord(words, (leaf & 0xffff) << 2, hash);
     for (;;) {
       const ref = words[at + 1]!;
-      if (ref === 0) {
-        if (!isCold(words, leaf)) return 0;
-        return this.find(this.loadLeaf(leaf), hash, view, offset, length);
-      }
+      if (ref === 0) break;
       const found = words[at]!;
       if (found === hash) {
         if (this.#hasKey(ref, view, offset, length)) return ref >>> 0;
-      } else if (found >>> 0 > hash >>> 0) {
-        return 0;
-      }
+      } else if (found >>> 0 > hash >>> 0) break;
       at += 2;
     }
+    if (!hasAbsent(words, leaf)) return 0;
+    return this.find(this.loadLeaf(leaf), hash, view, offset, length);
+  }
+
+  /** Returns the record of a key if its leaf has it in memory, and otherwise 0. */
+  findCached(leaf: number, hash: number, view: DataView, offset: number, length: number): number {
+    const words = this.#words[leaf >>> 16]!;
+    for (let at = bucketWord(words, (leaf & 0xffff) << 2, hash); words[at + 1] !== 0; at += 2) {
+      const ref = words[at + 1]!;
+      if (words[at] === hash && this.#hasKey(ref, view, offset, length)) return ref >>> 0;
+    }
+    return 0;
+  }
+
+  /** Like `TableGrowth.replaceCold`, but a located record of a partial leaf stays located. */
+  makeWhole(database: StoredDatabase, leaf: number, entries: Int32Array, count: number): number {
+    const words = this.#words[leaf >>> 16]!;
+    const { position } = this;
+    const isLocated =
+      this.leaf === leaf && position >= entriesStart(leaf) && position < entriesEnd(words, leaf);
+    const hash = isLocated ? words[position]! : 0;
+    const ref = isLocated ? words[position + 1]! : 0;
+    const made = this.#growth.replaceCold(database, leaf, entries, count);
+    if (ref !== 0) this.locateRef(made, hash, ref);
+    return made;
   }
 
   /** Like `find`, and also records the position at which the key is or would be inserted. */
@@ -98,7 +118,7 @@ export class HashTable {
       }
       at += 2;
     }
-    if (isCold(words, leaf)) {
+    if (hasAbsent(words, leaf)) {
       return this.locate(this.loadLeaf(leaf), hash, bytes, view, offset, length);
     }
     this.position = at;
@@ -115,7 +135,7 @@ export class HashTable {
     if (leaf !== leafOf(this.#words, root, hash)) return false;
     const words = this.#words[leaf >>> 16]!;
     // The page may have been rebuilt since, so verify the position against its current contents.
-    if (isCold(words, leaf) || position < entriesStart(leaf)) return false;
+    if (hasAbsent(words, leaf) || position < entriesStart(leaf)) return false;
     const next = position + 2;
     if (next >= entriesEnd(words, leaf) || words[position + 1] === 0) return false;
     if (words[next + 1] !== 0 || words[position]! >>> 0 >= hash >>> 0) return false;
@@ -179,12 +199,17 @@ export class HashTable {
     if (words[base + WORD_IMAGE_FILE] !== 0) this.#growth.dropImage(leaf);
   }
 
-  /** Removes the entry at the located position. */
+  /** Removes the entry at the located position. This loads its leaf if that is partial. */
   remove(database: StoredDatabase, slot: number): void {
     this.changes++;
     const leaf = this.leaf;
     const words = this.#words[leaf >>> 16]!;
     const base = (leaf & 0xffff) << 2;
+    if (words[base + WORD_IMAGE_FILE] !== 0) {
+      this.#growth.dropImage(hasAbsent(words, leaf) ? this.loadLeaf(leaf) : leaf);
+      this.remove(database, slot);
+      return;
+    }
     addToTotal(this.#words, database.roots[slot]!, leaf, -1);
     let hole = this.position;
     for (;;) {
@@ -196,7 +221,6 @@ export class HashTable {
     }
     words[hole] = 0;
     words[hole + 1] = 0;
-    if (words[base + WORD_IMAGE_FILE] !== 0) this.#growth.dropImage(leaf);
     const count = --words[base + WORD_COUNT]!;
     if (count < loadMin(words[base + WORD_CAPACITY]!))
       this.#growth.shrink(database, slot, leaf, count);
@@ -233,9 +257,9 @@ export class HashTable {
   }
 }
 
-/** Returns whether a leaf is cold. A cold leaf has no entries, so check this after a miss. */
-function isCold(words: Int32Array, leaf: number): boolean {
-  return (words[(leaf & 0xffff) << 2]! & 0xff) === PageKind.cold;
+/** Returns whether a leaf is cold or partial, so that a miss in it proves nothing. */
+function hasAbsent(words: Int32Array, leaf: number): boolean {
+  return (words[(leaf & 0xffff) << 2]! & 0xff) !== PageKind.leaf;
 }
 
 function neverCold(): never {

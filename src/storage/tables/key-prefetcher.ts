@@ -60,7 +60,7 @@ export class KeyPrefetcher implements KeyPrefetch {
     this.#touchRecords(count);
   }
 
-  fetch(count: number, blind = 0): void {
+  fetch(count: number, blind = 0, removing = 0): void {
     const store = this.#store;
     const { databases, residency } = store;
     if (residency === null) return;
@@ -69,9 +69,16 @@ export class KeyPrefetcher implements KeyPrefetch {
       if (this.#refs[index] === 0) continue;
       const db = databases[this.#databases[index]!]!;
       [store.slot, store.keyHash] = [this.#slots[index]!, this.#hashes[index]!];
-      if ((blind & (1 << index)) !== 0) void residency.leaves.fetch(db, store.slot, store.keyHash);
-      else
-        void residency.fetch(db, this.#views[index]!, this.#offsets[index]!, this.#lengths[index]!);
+      const withValue = (blind & (1 << index)) === 0;
+      const mayRemove = (removing & (1 << index)) !== 0;
+      void residency.fetch(
+        db,
+        this.#views[index]!,
+        this.#offsets[index]!,
+        this.#lengths[index]!,
+        withValue,
+        mayRemove,
+      );
     }
   }
 

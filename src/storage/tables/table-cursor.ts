@@ -30,7 +30,7 @@ export class TableCursor {
   #at = 0;
   #end = 0;
 
-  /** @param table Loads each leaf that is only on disk. If null, such leaves are skipped. */
+  /** @param table Loads each leaf that is not whole. If null, absent records are skipped. */
   constructor(arena: Arena, table: Pick<HashTable, "loadLeaf"> | null) {
     this.#arena = arena;
     this.#table = table;
@@ -80,7 +80,7 @@ export class TableCursor {
   #enter(root: number, hash: number): void {
     let leaf = leafOf(this.#arena.words, root, hash | 0);
     let words = this.#arena.words[leaf >>> 16]!;
-    if (this.#table !== null && (words[(leaf & 0xffff) << 2]! & 0xff) === PageKind.cold) {
+    if (this.#table !== null && (words[(leaf & 0xffff) << 2]! & 0xff) !== PageKind.leaf) {
       leaf = this.#table.loadLeaf(leaf);
       words = this.#arena.words[leaf >>> 16]!;
     }

@@ -11,6 +11,7 @@ import {
   fillColdPage,
   IMAGE_PENDING,
   imageOf,
+  FLAG_DIVERGED,
 } from "./cold-page.ts";
 import type { StoredDatabase } from "./database.ts";
 import {
@@ -54,7 +55,7 @@ const IMAGE_WORDS = 5;
  * copying a directory. Its changes invalidate the position that `HashTable.locate` has recorded.
  */
 export class TableGrowth {
-  /** The number of cold leaves. */
+  /** The number of cold and partial leaves. */
   coldLeaves = 0;
   readonly coldDue: ColdDue = new ColdDue();
   /** The hash and the reference of each entry of the page that is being laid out. */
@@ -204,25 +205,6 @@ export class TableGrowth {
     return page;
   }
 
-  /** Allocates the page of a cold leaf. */
-  #newCold(
-    database: StoredDatabase,
-    slot: number,
-    depth: number,
-    prefix: number,
-    info: ColdLeafInfo,
-  ): number {
-    const page = this.#newPage(coldPageBytes(info), slot);
-    const words = this.#words[page >>> 16]!;
-    const base = (page & 0xffff) << 2;
-    words[base] = PageKind.cold | (depth << DEPTH_SHIFT) | (database.id << PAGE_DATABASE_SHIFT);
-    words[base + WORD_PREFIX] = prefix;
-    fillColdPage(words, base, info, this.#arena.logUsage);
-    this.coldLeaves++;
-    this.coldDue.include(info.dueSeconds);
-    return page;
-  }
-
   /** Copies the image reference to another page that has the same entries. */
   #copyImageRef(from: number, to: number): void {
     const words = this.#words[from >>> 16]!;
@@ -243,10 +225,21 @@ export class TableGrowth {
     this.#countImage(leaf, 1);
   }
 
-  /** Records that a leaf no longer has a current image. */
-  dropImage(leaf: number): void {
+  /** Points a leaf at another location for its image. */
+  moveImage(leaf: number, to: EntryLocation): void {
     this.#countImage(leaf, -1);
-    this.#words[leaf >>> 16]![((leaf & 0xffff) << 2) + WORD_IMAGE_FILE] = 0;
+    this.setImage(leaf, to);
+  }
+
+  /** Records that a leaf's image is not current. A partial leaf keeps it for its absent records. */
+  dropImage(leaf: number): void {
+    const words = this.#words[leaf >>> 16]!;
+    const base = (leaf & 0xffff) << 2;
+    if ((words[base]! & 0xff) === PageKind.partial) words[base]! |= FLAG_DIVERGED;
+    else {
+      this.#countImage(leaf, -1);
+      words[base + WORD_IMAGE_FILE] = 0;
+    }
   }
 
   #countImage(leaf: number, sign: 1 | -1): void {
@@ -261,7 +254,7 @@ export class TableGrowth {
     const base = (page & 0xffff) << 2;
     const kind = words[base]! & 0xff;
     if (kind !== PageKind.directory) this.#countImage(page, -1);
-    if (kind === PageKind.cold) {
+    if (kind === PageKind.cold || kind === PageKind.partial) {
       countFileUsage(words, base, this.#arena.logUsage, -1);
       this.coldLeaves--;
     }
@@ -286,14 +279,28 @@ export class TableGrowth {
     this.#freePage(root);
   }
 
-  /** Replaces a leaf with a cold leaf for the same hash range. */
-  makeCold(database: StoredDatabase, leaf: number, info: ColdLeafInfo): void {
+  /** Replaces a leaf with a cold one, or with a partial one if there are `cached` entries. */
+  makeCold(
+    database: StoredDatabase,
+    leaf: number,
+    info: ColdLeafInfo,
+    cached: readonly number[] = [],
+  ): void {
     const words = this.#words[leaf >>> 16]!;
     const base = (leaf & 0xffff) << 2;
-    const [slot, depth] = [words[base + WORD_SLOT]! & 0xffff, this.#depthOf(leaf)];
-    addToTotal(this.#words, database.roots[slot]!, leaf, info.count - words[base + WORD_COUNT]!);
-    const cold = this.#newCold(database, slot, depth, words[base + WORD_PREFIX]!, info);
-    this.#linkLeaf(database, slot, cold);
+    const slot = words[base + WORD_SLOT]! & 0xffff;
+    const added = info.count + cached.length / 2 - words[base + WORD_COUNT]!;
+    addToTotal(this.#words, database.roots[slot]!, leaf, added);
+    const made = this.#newPage(coldPageBytes(info, cached), slot);
+    const target = this.#words[made >>> 16]!;
+    const to = (made & 0xffff) << 2;
+    const kind = cached.length === 0 ? PageKind.cold : PageKind.partial;
+    target[to] = kind | (this.#depthOf(leaf) << DEPTH_SHIFT) | (database.id << PAGE_DATABASE_SHIFT);
+    target[to + WORD_PREFIX] = words[base + WORD_PREFIX]!;
+    fillColdPage(target, to, info, cached, this.#arena.logUsage);
+    this.coldLeaves++;
+    this.coldDue.include(info.dueSeconds);
+    this.#linkLeaf(database, slot, made);
     this.#freePage(leaf);
   }
 
@@ -320,7 +327,8 @@ export class TableGrowth {
   }
 
   /**
-   * Replaces a cold leaf with a leaf that has `entries` (hash and reference pairs), and returns it.
+   * Replaces a cold or partial leaf with a whole one, and returns it. `entries` has hash and
+   * reference pairs, which must include the cached records.
    */
   replaceCold(database: StoredDatabase, cold: number, entries: Int32Array, count: number): number {
     const words = this.#words[cold >>> 16]!;
@@ -337,7 +345,7 @@ export class TableGrowth {
       words[base + WORD_PREFIX]!,
     );
     this.#fillLeaf(leaf, 0, count);
-    this.#copyImageRef(cold, leaf);
+    if ((words[base]! & FLAG_DIVERGED) === 0) this.#copyImageRef(cold, leaf);
     this.#linkLeaf(database, slot, leaf);
     this.#freePage(cold);
     return leaf;
@@ -509,7 +517,7 @@ export class TableGrowth {
     const total = words[base + WORD_COUNT]! + siblingWords[siblingBase + WORD_COUNT]!;
     const siblingDepth = (siblingWords[siblingBase]! >>> DEPTH_SHIFT) & DEPTH_MASK;
     if (siblingDepth !== depth || total > this.#mergedMax) return 0;
-    if ((siblingWords[siblingBase]! & 0xff) === PageKind.cold) return 0;
+    if ((siblingWords[siblingBase]! & 0xff) !== PageKind.leaf) return 0;
     const isHigh = (prefix & bit) !== 0;
     const middle = this.#gather(isHigh ? sibling : leaf, 0);
     this.#gather(isHigh ? leaf : sibling, middle);

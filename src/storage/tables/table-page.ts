@@ -3,9 +3,10 @@
 
 /**
  * The lowest byte of a page's first word. A `cold` page represents a leaf whose records are only in
- * the value log. See docs/internals/value-log.md.
+ * the value log. A `partial` page also has some of them in memory, and those may have changed since
+ * the image was written. See docs/internals/value-log.md.
  */
-export const PageKind = { free: 0, leaf: 1, directory: 2, cold: 3 } as const;
+export const PageKind = { free: 0, leaf: 1, directory: 2, cold: 3, partial: 4 } as const;
 
 /** The header word with the slot in bits 0 to 15, and the size class above them. */
 export const WORD_SLOT = 1;
@@ -31,8 +32,14 @@ export const WORD_IMAGE_OFFSET = 7;
 export const WORD_IMAGE_LENGTH = 8;
 /** The version that the image reflects, as two words like in a record. */
 export const WORD_IMAGE_VERSION = 9;
-/** The number of keys with an expiration time in a cold leaf. */
+/** The number of keys with an expiration time among those that are only in the image. */
 export const WORD_EXPIRING = 11;
+/**
+ * In a whole leaf, the same word has a `LeafMark`, or the entry count at the last offload scan.
+ *
+ * @alias
+ */
+export const WORD_MARK: number = WORD_EXPIRING;
 export const PAGE_HEADER_WORDS = 12;
 
 // An entry has two words: the hash and the reference, which is 0 for an empty entry.
@@ -96,9 +103,14 @@ export function entriesEnd(words: Int32Array, leaf: number): number {
   return entriesStart(leaf) + words[((leaf & 0xffff) << 2) + WORD_CAPACITY]! * 2;
 }
 
-/** Returns whether a leaf's records are only in the value log. */
-export function isColdLeaf(words: readonly Int32Array[], leaf: number): boolean {
-  return (words[leaf >>> 16]![(leaf & 0xffff) << 2]! & 0xff) === PageKind.cold;
+/** Returns whether all records of a leaf are in memory, so that it is neither cold nor partial. */
+export function isWholeLeaf(words: readonly Int32Array[], leaf: number): boolean {
+  return pageKindOf(words, leaf) === PageKind.leaf;
+}
+
+/** Returns the `PageKind` of a page. */
+export function pageKindOf(words: readonly Int32Array[], page: number): number {
+  return words[page >>> 16]![(page & 0xffff) << 2]! & 0xff;
 }
 
 /** Returns the exclusive end of a leaf's hash range, which is 2^32 for the last leaf. */

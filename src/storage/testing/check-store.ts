@@ -28,11 +28,11 @@ import {
   PageKind,
   WORD_CAPACITY,
   WORD_COUNT,
-  WORD_EXPIRING,
   WORD_PREFIX,
   WORD_SLOT,
 } from "../tables/table-page.ts";
 import { checkCollection } from "./check-trees.ts";
+import { absentOf } from "../tables/cold-page.ts";
 
 /** The totals found in the tables, for comparison with the keyspace's counters. */
 interface StoreTotals {
@@ -172,11 +172,8 @@ function checkLeaf(
 ): number {
   const words = store.arena.words[leaf >>> 16]!;
   const base = (leaf & 0xffff) << 2;
-  const isCold = (words[base]! & 0xff) === PageKind.cold;
-  invariant(
-    isCold || (words[base]! & 0xff) === PageKind.leaf,
-    "a leaf's page has the kind leaf or cold",
-  );
+  const kind = words[base]! & 0xff;
+  const absent = kind === PageKind.leaf ? null : absentOf(store.arena.words, leaf);
   invariant(words[base]! >>> 16 === database.id, "a page stores the ID of its database");
   invariant((words[base + WORD_SLOT]! & 0xffff) === slot, "a page stores its slot");
   invariant(
@@ -185,15 +182,16 @@ function checkLeaf(
     "no cold leaf expires before the earliest expiration",
   );
   totals.pageBytes += pageBytes(store, leaf);
-  if (isCold) {
-    invariant(words[base + WORD_COUNT]! > 0, "a cold leaf has at least one record");
-    totals.expiring += words[base + WORD_EXPIRING]!;
-    return words[base + WORD_COUNT]!;
+  if (absent !== null) {
+    const expected = absent.count === words[base + WORD_COUNT] ? PageKind.cold : PageKind.partial;
+    invariant(kind === expected, "a leaf with absent records is partial if it has others");
+    invariant(absent.count > 0, "a cold or partial leaf has at least one absent record");
+    totals.expiring += absent.expiring;
   }
   const start = base + PAGE_HEADER_WORDS;
   const end = start + words[base + WORD_CAPACITY]! * 2;
   invariant(words[end - 1] === 0, "the last position of a leaf is empty");
-  let count = 0;
+  let count = absent?.count ?? 0;
   let previous = 0;
   let lastGap = start - 2;
   for (let at = start; at < end; at += 2) {

@@ -8,10 +8,12 @@ import type { Ref } from "../keyspace.ts";
 import { dueSecondsOf } from "../tables/cold-page.ts";
 import type { MemoryKeyspaceOptions } from "../store.ts";
 import { MemoryKeyspace } from "../memory-keyspace.ts";
-import { PageKind } from "../tables/table-page.ts";
-import { LeafWalk } from "../disk/leaf-walk.ts";
+import { PageKind, isWholeLeaf } from "../tables/table-page.ts";
+import { LeafWalk, leafAt } from "../disk/leaf-walk.ts";
 import { type EntryLocation, isEntryValid, type ValueLog } from "../disk/value-log.ts";
 import { keyspaceFactoryOf } from "./memory-keyspace-factory.ts";
+import { cachedOf } from "../disk/leaf-image.ts";
+import { savedAmong } from "../disk/partial-leaf.ts";
 
 /** A value log in memory, in which each write gets its own file. */
 export class MemoryValueLog implements ValueLog {
@@ -115,7 +117,7 @@ export class ColdKeyspace extends MemoryKeyspace {
     new LeafWalk(this.store).run(Infinity, (_db, leaf) => {
       const words = arena.words[leaf >>> 16]!;
       const base = (leaf & 0xffff) << 2;
-      const isCold = (words[base]! & 0xff) === PageKind.cold;
+      const isCold = (words[base]! & 0xff) !== PageKind.leaf;
       if (isCold && dueSecondsOf(words, base) * 1000 <= this.nowMs) table.loadLeaf(leaf);
       return 1;
     });
@@ -124,12 +126,44 @@ export class ColdKeyspace extends MemoryKeyspace {
 
   offloadAll(): void {
     if (this.store.isTentative) return;
-    const cooler = this.offloader!;
     // The first scan clears the used flags. Later scans offload the values, and then the keys.
-    for (const end = cooler.scanCount + SCANS; cooler.scanCount < end;) {
-      for (const batch of cooler.select(Infinity).batches)
-        batch.onWritten(this.log.put(batch.entries));
+    // Before that, leaves that were loaded for single records get their changes written.
+    this.scan(SCANS + (this.store.residency!.leaves.loaded.length > 0 ? 2 : 0));
+  }
+
+  /** Runs the offloader for a number of scans, and for more if it has had to load leaves. */
+  scan(scans: number): void {
+    const { store } = this;
+    const offloader = this.offloader!;
+    for (let end = offloader.scanCount + scans; offloader.scanCount < end;) {
+      const { batches, merges } = offloader.select(Infinity);
+      for (const batch of batches) batch.onWritten(this.log.put(batch.entries));
+      for (const position of merges) store.table.loadLeaf(leafAt(store, position));
+      if (merges.length > 0) end = offloader.scanCount + scans;
     }
+  }
+}
+
+/** Keeps some records of each leaf when it offloads, so that operations meet partial leaves. */
+export class PartialKeyspace extends ColdKeyspace {
+  #round = 0;
+
+  override offloadAll(): void {
+    const { store } = this;
+    if (store.isTentative) return;
+    const { arena, residency, table } = store;
+    // Only some rounds write images. In the others, changed records stay in their partial leaves.
+    if (this.#round++ % 3 === 0) super.offloadAll();
+    store.freePending();
+    new LeafWalk(store).run(Infinity, (db, found, slot) => {
+      if (store.ownership.isLocked(slot) || residency!.leaves.keyCountOf(found) < 2) return 1;
+      const leaf = isWholeLeaf(arena.words, found) ? found : table.loadLeaf(found);
+      const some = cachedOf(arena, leaf).filter(
+        (ref, at) => (at + this.#round) % 4 === 0 && !store.pins.isBeingWritten(ref),
+      );
+      residency!.leaves.drop(db, leaf, savedAmong(arena, leaf, some));
+      return 1;
+    });
   }
 }
 
@@ -158,9 +192,12 @@ export class TaperingColdKeyspace extends ColdKeyspace {
 }
 
 /** Returns the factory of such keyspaces for the conformance suites. */
-export function coldKeyspaceFactory(compression: Compression = "no"): KeyspaceFactory {
+export function coldKeyspaceFactory(
+  compression: Compression = "no",
+  Kind: typeof ColdKeyspace = ColdKeyspace,
+): KeyspaceFactory {
   return keyspaceFactoryOf((seed) => {
-    const keyspace = new ColdKeyspace({ seed0: seed, seed1: 9 });
+    const keyspace = new Kind({ seed0: seed, seed1: 9 });
     keyspace.log.compression = compression;
     return keyspace;
   });
