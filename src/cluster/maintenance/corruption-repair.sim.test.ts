@@ -11,6 +11,7 @@ import type { EntryLocation } from "../../storage/disk/value-log.ts";
 import type { NodeOpenOptions } from "../node-environment.ts";
 import type { KvorumNode } from "../node.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
+import { cachedOf } from "../../storage/disk/leaf-image.ts";
 
 const DISK = { engine: "disk", cacheBytes: 1, segmentBytes: 64 * 1024 } as const;
 const KEYS = 60;
@@ -104,6 +105,29 @@ class Trio {
     flip();
     await this.cluster.world.advance(1);
     return flip;
+  }
+
+  /** Caches only the record of `{a}3` on node 1, corrupts its image, and changes the key. */
+  async changePartialLeaf(isLegible: boolean): Promise<void> {
+    const { cluster } = this;
+    await cluster.world.advance(3_000);
+    const { offloader, store } = this.node(1).system.replica.applier.keyspace;
+    const { leaves } = store.residency!;
+    offloader!.keepsKeys = true;
+    const [db, key] = [store.databases[0]!, Buffer.from(keyOf(3))];
+    const ref = store.locate(db, key, viewOf(key), 0, key.length);
+    const { leaf } = store.table;
+    const { file, offset } = leaves.locationOf(leaf);
+    leaves.drop(
+      db,
+      leaf,
+      cachedOf(store.arena, leaf).filter((each) => each !== ref),
+    );
+    const path = `/data/values/shard-1/${valueFileNameOf(file)}`;
+    for (let at = 0; at < (isLegible ? 1 : 40); at++)
+      cluster.world.host("n1").storage.flipBit(path, offset + at);
+    const reply = await cluster.run(1, "SET", keyOf(3), "new");
+    invariant(reply === "+OK\r\n" && !store.residency!.reader.hasCorruption, "no image is read");
   }
 
   /** Returns the nodes that have logged the message. */
@@ -416,5 +440,40 @@ describe("the only replica, when a node joins,", () => {
     await cluster.until("a state", () => cluster.machine(2).hasLogged("snapshot installed"));
     expect(lostAt(trio)).toEqual([]);
     await expectAllBut(trio, []);
+  });
+});
+
+describe("a corrupt image of a changed partial leaf", () => {
+  test("is repaired for a snapshot, and the change stays", async () => {
+    const trio = await Trio.start();
+    await trio.changePartialLeaf(false);
+    await trio.offloadAndSave([1]);
+    expect(trio.nodesThatLogged(REPAIRED)).toEqual([1]);
+    expect(await trio.cluster.run(1, "GET", keyOf(3))).toBe(bulk("new"));
+    await expectEqual(trio);
+  });
+
+  test("is repaired before the cached key is removed", async () => {
+    const trio = await Trio.start();
+    await trio.changePartialLeaf(false);
+    await trio.cluster.world.advance(3_000);
+    expect(await trio.cluster.run(2, "DEL", keyOf(3))).toBe(":1\r\n");
+    await expectEqual(trio);
+    expect(trio.nodesThatLogged(RESYNCING)).toEqual([]);
+  });
+
+  test.each([true, false])("lets the only replica save again (legible: %s)", async (isLegible) => {
+    const trio = await Trio.alone();
+    const { cluster } = trio;
+    await trio.changePartialLeaf(isLegible);
+    await expect(trio.offloadAndSave([1])).rejects.toThrow("corrupt");
+    await trio.offloadAndSave([1]);
+    cluster.kill(1);
+    cluster.boot(1, { node: DISK });
+    await cluster.untilLeader();
+    expect(await cluster.run(1, "GET", keyOf(3))).toMatch(
+      isLegible ? bulk("new") : /^-ERR.*corrupt/,
+    );
+    expect(await cluster.run(1, "DBSIZE")).toBe(`:${KEYS + 1}\r\n`);
   });
 });
