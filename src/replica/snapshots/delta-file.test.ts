@@ -1,6 +1,7 @@
 // Tests that a delta and its base restore the exact bytes of a snapshot, and pins the format.
 import { Buffer } from "node:buffer";
-import { beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, onTestFinished, test } from "vitest";
+import { failpoints } from "../../base/failpoints.ts";
 import { writeAll } from "../../platform/disk-file.ts";
 import { MemoryDisk } from "../../platform/system/memory-disk.ts";
 import { nodeScheduler } from "../../platform/system/node-scheduler.ts";
@@ -147,4 +148,17 @@ test("never replaces a base, and removes all of them with the snapshots", async 
   expect(await disk.list("/snapshots")).toHaveLength(3);
   await store.clear();
   expect(await disk.list("/snapshots")).toEqual([]);
+});
+
+test("failed saves do not accumulate base files", async () => {
+  const chunks = chunksOf(10, () => 1);
+  const saved = await save(chunks, "new");
+  onTestFinished(() => void (failpoints.reached = null));
+  failpoints.reached = (name) => {
+    if (name === "snapshot.base.saved") throw new RangeError(name);
+  };
+  for (let round = 0; round < 3; round++)
+    await expect(save(chunks, "new")).rejects.toThrow(RangeError);
+  expect((await disk.list("/snapshots")).filter((name) => name.endsWith(".base"))).toHaveLength(2);
+  await verify(saved);
 });

@@ -22,6 +22,8 @@ import type { SnapshotPace } from "./snapshot-pace.ts";
 import { newChunkBuffer, type ReplicaSnapshotStream } from "./snapshot-stream.ts";
 
 const READ_BYTES = 1024 * 1024;
+/** The start of a delta that includes the name of its base. */
+const HEAD_BYTES = 128;
 /** The interval at which a paused snapshot checks whether it may continue. */
 const PAUSE_MS = 1;
 
@@ -181,6 +183,7 @@ export class SnapshotStore {
     term: number,
   ): Promise<Written> {
     const names = await this.#disk.list(this.directory);
+    await this.#removeOrphanedBases(names);
     const nameOf = (number: number): string => `${pad(index)}-${pad(term)}.${number}.base`;
     let number = 1;
     while (names.includes(nameOf(number))) number++;
@@ -196,6 +199,31 @@ export class SnapshotStore {
     } catch (error) {
       await writer.discard();
       throw error;
+    }
+  }
+
+  /** A failed save can leave a base without its delta, and the next one may need the space. */
+  async #removeOrphanedBases(names: readonly string[]): Promise<void> {
+    const bases = names.filter((name) => BASE_NAME.test(name));
+    if (bases.length === 0) return;
+    const files = this.#filesOf(names);
+    const heads = await Promise.allSettled(files.map(({ path }) => this.#headOf(path)));
+    // An unreadable snapshot may need any base, and must not prevent the save that replaces it.
+    const orphans = bases.filter((name) =>
+      heads.every((head) => head.status === "fulfilled" && !head.value.includes(deltaHead(name))),
+    );
+    // A replaced delta must not return after a power failure.
+    if (orphans.length > 0) await this.#disk.syncDirectory(this.directory);
+    for (const name of orphans) await this.#disk.remove(`${this.directory}/${name}`);
+  }
+
+  async #headOf(path: string): Promise<Buffer> {
+    const file = await this.#disk.open(path, { mode: "read" });
+    try {
+      const head = Buffer.alloc(HEAD_BYTES);
+      return head.subarray(0, await file.read(head, 0, HEAD_BYTES, 0));
+    } finally {
+      await file.close();
     }
   }
 
