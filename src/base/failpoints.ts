@@ -247,6 +247,7 @@ export const FAILPOINTS = [
   "keys.merging",
   "keys.loaded",
   "snapshot.leaf.referenced",
+  "snapshot.coldLeaf.referenced",
   "snapshot.base.saved",
   "snapshot.delta.written",
   "values.synced",

@@ -91,7 +91,8 @@ export class Quiescence {
         replica.leaseGuard.onLeaderContact(nowMs);
       else rejected.push(shards[at]!);
     }
-    failpoints.reached?.(rejected.length === 0 ? "quiescence.accepted" : "quiescence.rejected");
+    if (rejected.length === 0) failpoints.reached?.("quiescence.accepted");
+    else failpoints.reached?.("quiescence.rejected");
     this.#node.send(from, { kind, request, isReply: true, shards: rejected, terms: [] });
   }
 

@@ -364,7 +364,7 @@ export class KeyspaceSnapshot {
     out.at += bytes;
     this.#records += info.count;
     pin.hash = hashEndOf(words, base);
-    failpoints.reached?.("snapshot.leaf.referenced");
+    failpoints.reached?.("snapshot.coldLeaf.referenced");
     return true;
   }
 

@@ -177,7 +177,7 @@ function checkLeaf(
   invariant(words[base]! >>> 16 === database.id, "a page stores the ID of its database");
   invariant((words[base + WORD_SLOT]! & 0xffff) === slot, "a page stores its slot");
   invariant(
-    !isCold ||
+    absent === null ||
       (dueSecondsOf(words, base) || Infinity) * 1000 >= store.tableGrowth.coldDue.earliestMs,
     "no cold leaf expires before the earliest expiration",
   );
