@@ -18,7 +18,8 @@ export interface Bar {
 
 function text(x: number, y: number, content: string, anchor: string, size = 13): string {
   const escaped = content.replaceAll("`", "").replaceAll("&", "&amp;").replaceAll("<", "&lt;");
-  return `<text x="${x.toFixed(0)}" y="${y}" text-anchor="${anchor}" font-size="${size}">${escaped}</text>`;
+  const position = `x="${x.toFixed(0)}" y="${y}" text-anchor="${anchor}"`;
+  return `<text ${position} font-size="${size}">${escaped}</text>`;
 }
 
 function box(from: number, to: number, y: number, height: number, color: string): string {
@@ -50,6 +51,7 @@ export function chartOf(title: string, bars: readonly Bar[]): string {
       text(WIDTH - 20, y + 17, ratio.toFixed(2), "end"),
     );
   }
-  const attributes = `width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif"`;
+  const size = `width="${WIDTH}" height="${height}" viewBox="0 0 ${WIDTH} ${height}"`;
+  const attributes = `${size} font-family="sans-serif"`;
   return `<svg xmlns="http://www.w3.org/2000/svg" ${attributes}>\n${parts.join("\n")}\n</svg>\n`;
 }

@@ -138,8 +138,10 @@ function summaryOf({ scenarios, environment }: Results): string {
     formatFigure(scenarios["restart"]?.samples[name]?.[SECONDS]);
   return `${ratios}
 
-On the local disk, a new server's first 100,000 durable \`SET\`s have a ratio of ${ratio("cold-set")}. A restart with a million keys takes
-${restart(CURRENT)} s, against ${restart("Redis")} s for Redis. Three nodes write ${ratio("three-set", "etcd")} times as fast as three nodes of etcd ${environment["etcd"]}.`;
+On the local disk, a new server's first 100,000 durable \`SET\`s have a ratio of
+${ratio("cold-set")}. A restart with a million keys takes
+${restart(CURRENT)} s, against ${restart("Redis")} s for Redis. Three nodes write
+${ratio("three-set", "etcd")} times as fast as three nodes of etcd ${environment["etcd"]}.`;
 }
 
 function blocksOf(results: Results): Record<string, string> {

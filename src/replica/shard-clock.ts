@@ -142,7 +142,7 @@ export class ShardClock {
     return this.#beforeExpiry(untilMs) < untilMs;
   }
 
-  /** Whether reads would soon use an earlier time than the shard clock. If so, it requests an entry. */
+  /** Whether reads would soon lag behind the shard clock. If so, it requests an entry. */
   lags(): boolean {
     const { holdsExpiries, upperBoundMs, timeMs } = this.#state();
     const lags =

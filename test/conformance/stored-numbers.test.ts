@@ -67,7 +67,7 @@ const TABLES: readonly (readonly [name: string, table: object, pins: string])[] 
     heartbeatResponse=8 snapshot=9 timeoutNow=10 readIndex=11 readIndexResponse=12`,
   ],
   ["Trailer", Trailer, "nothing=0 slots=1 slotsAndRanges=2"],
-  ["Section", Section, "meta=1 sessions=2 keyspace=3 end=4 leaves=5"],
+  ["Section", Section, "meta=1 sessions=2 keyspace=3 end=4 leaves=5 base=6 edits=7"],
   ["RecordType", RecordType, "none=0 string=1 list=2 set=3 zset=4 hash=5 stream=6 json=7"],
   [
     "ChunkItem",

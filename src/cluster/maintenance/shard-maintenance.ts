@@ -55,7 +55,7 @@ const REPLAY_BYTES_PER_SNAPSHOT_BYTE = 4;
 /** The write throttle rises between these multiples of the cost that makes a snapshot due. */
 const REPLAY_THROTTLE_FROM = 2;
 const REPLAY_THROTTLE_TO = 4;
-/** The fractions of `replayReadsMax` at which a snapshot is due, and between which the throttle rises. */
+/** The fractions of `replayReadsMax` at which a snapshot is due, and the throttle rises. */
 const READS_DUE = 0.5;
 const READS_THROTTLE_FROM = 0.7;
 const READS_THROTTLE_TO = 0.95;

@@ -1,6 +1,5 @@
 // Helpers for partial leaves, which cache some records of their image. A cached record takes
 // precedence over the image's record for its key. See docs/internals/value-log.md.
-import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { Ref } from "../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
 import type { KeyspaceStore } from "../store.ts";
@@ -52,7 +51,6 @@ export function savedAmong(arena: Arena, leaf: number, refs: readonly Ref[]): re
   const base = (leaf & 0xffff) << 2;
   const file = words[base + WORD_IMAGE_FILE]! >>> 0;
   if (file === 0 || file === IMAGE_PENDING || (words[base]! & FLAG_DIVERGED) !== 0) return [];
-  if (injectedBugs.dirtyLeafNotWritten) return refs;
   const low = words[base + WORD_IMAGE_VERSION]!;
   const high = words[base + WORD_IMAGE_VERSION + 1]!;
   return refs.filter((ref) => !isLater(arena, ref, low, high));

@@ -1,4 +1,4 @@
-// Finds and orders the items of a chunk without loading them, so that two snapshots can be compared.
+// Finds and orders the items of a chunk without loading them, to compare two snapshots.
 import { FIELD_BYTES } from "../records/record.ts";
 import {
   ChunkItem,
