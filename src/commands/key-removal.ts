@@ -18,7 +18,9 @@ const TIMED_WRITES: ReadonlyMap<string, (args: Args) => boolean> = new Map([
 
 /** By command ID, a test of whether arguments may remove a key. Absent if all of them may. */
 const RULES: ((args: Args) => boolean)[] = [];
+const WRITES = new Set<number | undefined>();
 for (const { id, name, flags } of dataCommands) {
+  if (flags.includes("write")) WRITES.add(id);
   const keeps = !flags.includes("write") || KEEPING_WRITES.includes(name);
   const rule = keeps ? never : TIMED_WRITES.get(name);
   if (rule !== undefined) RULES[id] = rule;
@@ -27,6 +29,11 @@ for (const { id, name, flags } of dataCommands) {
 /** Whether a command may remove one of its keys. */
 export function mayRemoveKeys({ id }: KeyRequirements, args: Args): boolean {
   return id !== undefined && (RULES[id]?.(args) ?? true);
+}
+
+/** Whether a command may change one of its keys. */
+export function mayChangeKeys({ id }: KeyRequirements): boolean {
+  return WRITES.has(id);
 }
 
 /** Like {@link mayRemoveKeys}, but for prefetching, which does not decode the arguments. */

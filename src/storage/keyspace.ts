@@ -202,6 +202,8 @@ export interface Keyspace {
     offset: number,
     length: number,
     withValue?: boolean,
+    mayRemove?: boolean,
+    mayChange?: boolean,
   ): Promise<void> | null;
 
   typeOf(ref: Ref): number;

@@ -134,6 +134,7 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     length: number,
     withValue = true,
     mayRemove = false,
+    mayChange = false,
   ): Promise<void> | null {
     const { store } = this;
     if (store.residency === null) return null;
@@ -141,12 +142,14 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     const db = store.databases[database]!;
     const { residency } = store;
     if (store.rootOf(db, store.slot) === 0) return null;
-    if (!withValue) return residency.fetchKey(db, view, offset, length, mayRemove);
-    const pending = residency.fetch(db, view, offset, length, true, mayRemove);
+    // A change to a cached record cannot be saved if the rest of its leaf is corrupt.
+    const needsLeaf = mayRemove || (mayChange && residency.reader.hasCorruption);
+    if (!withValue) return residency.fetchKey(db, view, offset, length, needsLeaf);
+    const pending = residency.fetch(db, view, offset, length, true, needsLeaf);
     if (pending !== null || !residency.reader.hasCorruption) return pending;
     // `residency.fetch` may have just found corruption, and may have hashed other keys.
     store.hashKey(view, offset, length);
-    const corruption = residency.corruptionOf(db, view, offset, length, mayRemove);
+    const corruption = residency.corruptionOf(db, view, offset, length, needsLeaf);
     if (corruption !== undefined) throw corruption;
     return null;
   }

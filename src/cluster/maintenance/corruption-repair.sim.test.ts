@@ -1,10 +1,13 @@
 // Tests the repair of corrupt value log entries in simulated clusters. Wherever it is found, a
 // corrupt entry affects only its own data.
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
-import { changeLimits } from "../../base/limits/limits.ts";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { injectBug } from "../../base/testing/inject-bug.ts";
+import { dataCommands } from "../../commands/table.ts";
+import { diskAbortOf } from "../../replica/scripts/script-run.ts";
+import { argsOfParts } from "../../resp/args-builder.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
 import { valueFileNameOf } from "../../storage/disk/value-files.ts";
 import type { EntryLocation } from "../../storage/disk/value-log.ts";
@@ -107,8 +110,8 @@ class Trio {
     return flip;
   }
 
-  /** Caches only the record of `{a}3` on node 1, corrupts its image, and changes the key. */
-  async changePartialLeaf(isLegible: boolean): Promise<void> {
+  /** Caches only the record of `{a}3` on node 1, and corrupts its image. */
+  async corruptPartialLeaf(isLegible: boolean): Promise<void> {
     const { cluster } = this;
     await cluster.world.advance(3_000);
     const { offloader, store } = this.node(1).system.replica.applier.keyspace;
@@ -126,7 +129,13 @@ class Trio {
     const path = `/data/values/shard-1/${valueFileNameOf(file)}`;
     for (let at = 0; at < (isLegible ? 1 : 40); at++)
       cluster.world.host("n1").storage.flipBit(path, offset + at);
-    const reply = await cluster.run(1, "SET", keyOf(3), "new");
+  }
+
+  /** Like `corruptPartialLeaf`, and then changes the key. */
+  async changePartialLeaf(isLegible: boolean): Promise<void> {
+    await this.corruptPartialLeaf(isLegible);
+    const { store } = this.node(1).system.replica.applier.keyspace;
+    const reply = await this.cluster.run(1, "SET", keyOf(3), "new");
     invariant(reply === "+OK\r\n" && !store.residency!.reader.hasCorruption, "no image is read");
   }
 
@@ -460,6 +469,48 @@ describe("a corrupt image of a changed partial leaf", () => {
     expect(await trio.cluster.run(2, "DEL", keyOf(3))).toBe(":1\r\n");
     await expectEqual(trio);
     expect(trio.nodesThatLogged(RESYNCING)).toEqual([]);
+  });
+
+  test.each(["set", "append"])("does not result from %s once it is known", async (name) => {
+    const trio = await Trio.alone();
+    const { cluster } = trio;
+    await trio.corruptPartialLeaf(false);
+    expect(await cluster.run(1, "DEL", keyOf(3))).toContain("corrupt");
+    const { router, system } = trio.node(1);
+    const command = dataCommands.find((each) => each.name === name)!;
+    const args = argsOfParts([Buffer.from(keyOf(3)), Buffer.from("new")]);
+    // Sessions and scripts make these calls before they accept a command.
+    expect(() => router.fetch(command, 0, args)).toThrow("corrupt");
+    const abort = diskAbortOf(system.replica.applier.keyspace, 0, command, args, true);
+    expect(abort?.end).toContain("corrupt");
+    await trio.offloadAndSave([1]);
+    expect(await cluster.run(1, "GET", keyOf(3))).toBe(bulk(valueOf(3)));
+  });
+
+  test("is given up only after a transaction has unlocked its slot, however late", async () => {
+    const trio = await Trio.alone();
+    await trio.changePartialLeaf(false);
+    const { ownership } = trio.node(1).system.replica.applier.keyspace.store;
+    const lock = vi.spyOn(ownership, "isLocked").mockReturnValue(true);
+    vi.spyOn(ownership, "isMigrating").mockReturnValue(false);
+    for (let turn = 0; turn < 2; turn++)
+      await expect(trio.offloadAndSave([1])).rejects.toThrow("corrupt");
+    lock.mockRestore();
+    await trio.offloadAndSave([1]);
+  });
+
+  test("is given up if a learner does not answer", async () => {
+    const trio = await Trio.alone();
+    const { cluster } = trio;
+    cluster.boot(2, { join: [1], node: DISK });
+    await cluster.world.advance(5_000);
+    expect(trio.node(1).system.replica.raft.conf.learners).toHaveLength(1);
+    cluster.kill(2);
+    await trio.changePartialLeaf(true);
+    await expect(trio.offloadAndSave([1])).rejects.toThrow("corrupt");
+    await cluster.world.advance(limits.learnerRepairWaitMsMax);
+    await trio.offloadAndSave([1]);
+    expect(await cluster.run(1, "GET", keyOf(3))).toBe(bulk("new"));
   });
 
   test.each([true, false])("lets the only replica save again (legible: %s)", async (isLegible) => {

@@ -61,7 +61,7 @@ interface PendingRepair {
   readonly requests: Map<number, PendingRequest>;
   readonly outcomes: Map<number, number>;
   dueMs: number;
-  /** When a Raft log entry first had to wait for the repair, or `Infinity`. */
+  /** When a Raft log entry or a changed leaf first had to wait for the repair, or `Infinity`. */
   awaitedSinceMs: number;
   /** Whether the failure to repair the entry has been logged. */
   isReported: boolean;
@@ -266,7 +266,7 @@ export class EntryRepair {
       return outcome === RepairOutcome.repairChanged || outcome === RepairOutcome.repairTooLarge;
     };
     const isLate = this.#nowMs - sinceMs >= limits.repairWaitMsMax;
-    return isLate ? conf.learners.some(isFinal) : conf.learners.every(isFinal);
+    return conf.learners.every(isFinal) || (isLate && conf.learners.some(isFinal));
   }
 
   /** Requests a snapshot, so that a restart need not replay the latest entries. */
@@ -304,10 +304,14 @@ export class EntryRepair {
    */
   #resolvePartial(repair: PendingRepair): void {
     const { corruptEntry } = repair;
-    const { db, error } = corruptEntry;
+    const { db, error, slot } = corruptEntry;
     if (this.#repairs.get(error) !== repair || !isChecksumMismatch(error)) return;
     const referrer = referrerOf(this.#store, corruptEntry);
     if (referrer?.ref !== 0 || !needsMerge(this.#store, referrer.leaf)) return;
+    repair.awaitedSinceMs = Math.min(repair.awaitedSinceMs, this.#nowMs);
+    // A transaction's part must find the data on which it was evaluated.
+    const { ownership } = this.#store;
+    if (ownership.isLocked(slot) && !ownership.isMigrating(slot)) return;
     if (!this.isBeyondRepair(error) || this.#salvage(corruptEntry, null)) return;
     const keys = formatKeys(markLeafLost(this.#store, db, referrer.leaf));
     const text = "corrupt data: these cached keys were lost with their group";
@@ -315,7 +319,7 @@ export class EntryRepair {
     this.#isUnsaved = true;
     this.#end(repair);
     // This reports the leaf's new image as corrupt.
-    void this.#store.residency!.leaves.fetch(db, corruptEntry.slot, corruptEntry.hash | 0);
+    void this.#store.residency!.leaves.fetch(db, slot, corruptEntry.hash | 0);
   }
 
   #step(repair: PendingRepair): void {

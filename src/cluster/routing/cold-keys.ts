@@ -11,7 +11,7 @@ import type { Args } from "../../resp/args.ts";
 import type { LocalShard } from "./local-shard.ts";
 import type { SlotMap } from "./slot-map.ts";
 import { fetchPage } from "./cold-pages.ts";
-import { mayRemoveKeys } from "../../commands/key-removal.ts";
+import { mayChangeKeys, mayRemoveKeys } from "../../commands/key-removal.ts";
 
 /** The estimated memory for each key that a scan visits. */
 const SCANNED_KEY_BYTES = 128;
@@ -55,11 +55,13 @@ function fetchRound(
 ): Promise<unknown> | null {
   const arrivals: Promise<void>[] = [];
   const mayRemove = mayRemoveKeys(need, args);
+  const mayChange = mayChangeKeys(need);
   const fetchKey = (view: DataView, at: number, length: number): boolean => {
     const applier = applierOf(map, view, at, length);
     if (applier === undefined) return true;
     const withValue = needsValues(applier.context, need, args);
-    const arrival = applier.keyspace.fetch(database, view, at, length, withValue, mayRemove);
+    const { keyspace } = applier;
+    const arrival = keyspace.fetch(database, view, at, length, withValue, mayRemove, mayChange);
     if (arrival !== null) arrivals.push(arrival);
     return arrival === null;
   };

@@ -2,6 +2,7 @@
 // rolled back afterward, and their effects are recorded.
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import { mayChangeKeys, mayRemoveKeys } from "../../commands/key-removal.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import {
   decodeOperation,
@@ -86,9 +87,11 @@ export function diskAbortOf(
 ): DiskAbort | null {
   if (!keyspace.hasColdValues) return null;
   const arrivals: Promise<void>[] = [];
+  const [mayRemove, mayChange] = [mayRemoveKeys(command, args), mayChangeKeys(command)];
   try {
     visitKeys(command.keys, args, (index) => {
-      const arrival = keyspace.fetch(database, args.view, args.offset(index), args.length(index));
+      const [at, length] = [args.offset(index), args.length(index)];
+      const arrival = keyspace.fetch(database, args.view, at, length, true, mayRemove, mayChange);
       if (arrival !== null) arrivals.push(arrival);
       return true;
     });

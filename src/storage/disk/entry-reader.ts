@@ -55,8 +55,8 @@ export class EntryReader {
    * Called once for each corrupt entry. Readers wait for the returned repair, unless it is null.
    */
   onCorrupt: (corruption: CorruptEntry) => Promise<void> | null = () => null;
-  /** The reads in flight, by file and offset. */
-  readonly #inFlight = new Map<string, Promise<void>>();
+  /** The reads in flight, by file and offset. `arrival` also waits for any repair. */
+  readonly #inFlight = new Map<string, { read: Promise<Buffer>; arrival: Promise<void> }>();
   /** The corrupt entries, by file and offset. */
   readonly #corrupt = new Map<string, CorruptEntry>();
   /** The repairs in progress, for which readers wait. */
@@ -104,7 +104,7 @@ export class EntryReader {
 
   /** Reads an entry synchronously if that is fast. Returns null if not, or if it is corrupt. */
   readIfFast(location: EntryLocation, isExpected: EntryCheck): Buffer | null {
-    if (this.hasCorruption && this.#corrupt.has(mapKeyOf(location))) return null;
+    if (this.isCorrupt(location)) return null;
     try {
       const entry = this.log.readIfFast(location);
       return entry !== null && isExpected(entry) ? entry : null;
@@ -136,7 +136,7 @@ export class EntryReader {
       this.#recordCorruption({ ...owned, error: this.#lastFailure.error });
     if (this.#corrupt.has(name)) return this.#repairs.get(name) ?? null;
     const before = this.#inFlight.get(name);
-    if (before !== undefined) return before;
+    if (before !== undefined) return before.arrival;
     const fail = (error: unknown): Promise<void> | undefined => {
       this.#inFlight.delete(name);
       this.inFlightBytes -= bytes;
@@ -151,11 +151,17 @@ export class EntryReader {
       onRead(entry);
       return undefined;
     };
-    const inFlight = this.log.read(location).then(end, fail);
-    this.#inFlight.set(name, inFlight);
+    const read = this.log.read(location);
+    const arrival = read.then(end, fail);
+    this.#inFlight.set(name, { read, arrival });
     this.inFlightBytes += bytes;
     this.cache.onLoad(bytes);
-    return inFlight;
+    return arrival;
+  }
+
+  /** Resolves when the reads that are now in flight have ended, without waiting for repairs. */
+  async untilRead(): Promise<void> {
+    await Promise.allSettled(Array.from(this.#inFlight.values(), ({ read }) => read));
   }
 
   /**
@@ -205,6 +211,11 @@ export class EntryReader {
   /** Whether any entry is known to be corrupt. */
   get hasCorruption(): boolean {
     return this.#corrupt.size > 0;
+  }
+
+  /** Returns whether an entry is known to be corrupt, even if it is being repaired. */
+  isCorrupt(location: EntryLocation): boolean {
+    return this.hasCorruption && this.#corrupt.has(mapKeyOf(location));
   }
 
   /** All entries that are known to be corrupt. */

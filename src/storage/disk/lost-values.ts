@@ -19,7 +19,7 @@ import {
   type ValueLog,
   keyOf,
 } from "./value-log.ts";
-import { needsMerge } from "./partial-leaf.ts";
+import { PageKind, pageKindOf } from "../tables/table-page.ts";
 import { cachedOf } from "./leaf-image.ts";
 import { unlinkExpiry } from "../expiry/expiry-links.ts";
 
@@ -60,8 +60,8 @@ export function markValueLost(store: KeyspaceStore, database: number, key: Uint8
 export function markLeafOutdated(store: KeyspaceStore, db: StoredDatabase): void {
   const leaf = store.residency!.leaves.find(db, store.slot, store.keyHash);
   if (leaf === 0 || store.isTentative) return;
-  // The new version would make the changed records of a partial leaf seem to be in its image.
-  if (needsMerge(store, leaf)) store.tableGrowth.dropImage(leaf);
+  // The new version would make changes up to the end of this entry seem to be in the image.
+  if (pageKindOf(store.arena.words, leaf) === PageKind.partial) store.tableGrowth.dropImage(leaf);
   setImageIndex(store.arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2, store.writeIndex);
 }
 

@@ -123,7 +123,8 @@ export class Offloader {
   /** Writes new images for partial leaves, and returns the number of bytes written. */
   async #merge(positions: readonly TablePosition[], options: OffloadOptions): Promise<number> {
     const { leaves, reader } = this.#residency;
-    await leaves.fetchAll(positions, "merge");
+    // Waiting for a repair would stop the offloading of all shards.
+    if (leaves.fetchAll(positions, "merge") !== null) await reader.untilRead();
     this.#store.freePending();
     const selection = new OffloadSelection(this.#store, this.#pageWalk, options, true);
     for (const position of positions) selection.addLoaded(leafAt(this.#store, position));
@@ -327,6 +328,7 @@ class OffloadSelection {
     if (unused.length === 0) return 1;
     if (hasImage(store, leaf)) this.#drop(db, leaf, unused);
     else if (this.#writes) this.#addChanged(db, leaf, unused);
+    else this.#drop(db, leaf, savedAmong(arena, leaf, unused));
     return unused.length;
   }
 
@@ -374,11 +376,12 @@ class OffloadSelection {
     } else {
       if ((this.#flags & (FLAG_USED | FLAG_TREE)) !== 0) this.#age(leaf);
       if (step === "drop") {
-        if (hasSeparate && unused.length < this.#residency.leaves.keyCountOf(leaf)) {
-          const withValues = unused.filter((ref) => hasOwnValue(arena, ref));
+        const saved = this.#writes ? unused : savedAmong(arena, leaf, unused);
+        if (hasSeparate && saved.length < this.#residency.leaves.keyCountOf(leaf)) {
+          const withValues = saved.filter((ref) => hasOwnValue(arena, ref));
           this.valueBytes += bytesOfAll(this.#store, withValues);
         }
-        this.#drop(db, leaf, unused);
+        this.#drop(db, leaf, saved);
       } else if (hasSeparate) this.#selectValues(db, unused);
     }
     return Math.max(1, this.#examined);
@@ -401,9 +404,11 @@ class OffloadSelection {
     if (isWhole && !unwritten.every((ref) => this.#fitsInBatch(ref))) return "values";
     if (hasImage(this.#store, leaf) || savedAmong(arena, leaf, unused).length === unused.length)
       return "drop";
-    if (!this.#writes || unwritten.length > 0) return "values";
+    if (!this.#writes) return savedAmong(arena, leaf, unused).length > 0 ? "drop" : "values";
+    if (unwritten.length > 0) return "values";
     if (isWhole) return "write";
-    return this.#residency.leaves.isLost(leaf) ? "values" : "merge";
+    const { leaves, reader } = this.#residency;
+    return reader.isCorrupt(leaves.locationOf(leaf)) ? "values" : "merge";
   }
 
   /** Clears the flags of use in a leaf, and queues the pages of its records for the scan. */

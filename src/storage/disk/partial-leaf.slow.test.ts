@@ -1,11 +1,12 @@
 // Tests that hot records stay cached without their leaves, and that every user of leaf images sees
 // the changes in partial leaves.
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { CommandTester } from "../../commands/testing/command-tester.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
+import { visitExpired } from "../expiry/due-keys.ts";
 import { MemoryKeyspace } from "../memory-keyspace.ts";
 import { splitKeyspace } from "../slots/split-keyspace.ts";
 import type { KeyHash } from "../tables/half-sip-hash.ts";
@@ -15,7 +16,8 @@ import { load, save, SEEDS, transfer } from "../testing/cold-snapshots.ts";
 import { KeyspaceTester } from "../testing/keyspace-tester.ts";
 import { discardCorruptKeys } from "./discard-corrupt.ts";
 import { cachedOf } from "./leaf-image.ts";
-import { LeafWalk, positionOfLeaf } from "./leaf-walk.ts";
+import { leafAt, LeafWalk, positionOfLeaf } from "./leaf-walk.ts";
+import { markValueLost } from "./lost-values.ts";
 import { needsMerge } from "./partial-leaf.ts";
 import { ValueLogCollector } from "./value-log-collector.ts";
 import { corruptValue, keyOf } from "./value-log.ts";
@@ -160,6 +162,82 @@ test("discarding a corrupt image keeps the cached records", () => {
   expect(lost.keys).toHaveLength(lost.count);
   expect(tester.keys(0)).toHaveLength(300 - lost.count);
   expect(tester.keys(0)).toEqual(expect.arrayContaining(cached));
+});
+
+test.each(["record", "leaf"] as const)(
+  "without writes, unchanged records are dropped again after a load for a %s",
+  async (purpose) => {
+    const { keyspace, changed, digest } = partlyChanged();
+    const { store } = keyspace;
+    const positions = changed.map((leaf) => positionOfLeaf(store, leaf));
+    await store.residency!.leaves.fetchAll(positions, purpose);
+    for (let step = 0; step < 8; step++)
+      await keyspace.offloader!.offload(Infinity, { includesUsed: false, writes: false });
+    const counts = positions.map((each) => cachedOf(store.arena, leafAt(store, each)).length);
+    expect(counts).toEqual(changed.map(() => 1));
+    expect(keyspace.digest()).toBe(digest);
+  },
+);
+
+function failReads({ log }: ColdKeyspace): { mockRestore(): void } {
+  return vi.spyOn(log, "readNow").mockImplementation((location) => {
+    throw corruptValue(location);
+  });
+}
+
+test("offloading does not wait for the repair of an image", async () => {
+  const { keyspace } = partlyChanged();
+  const { reader } = keyspace.store.residency!;
+  reader.onCorrupt = () => new Promise(() => {});
+  failReads(keyspace);
+  for (let step = 0; step < 8; step++) await keyspace.offloader!.offload(Infinity);
+  expect(reader.hasCorruption).toBe(true);
+  expect(keyspace.offloader!.select(Infinity).merges).toEqual([]);
+});
+
+test("expired keys of lost leaves let others expire, and follow after a repair", async () => {
+  const { keyspace } = partlyChanged();
+  const [{ store }, tester] = [keyspace, new KeyspaceTester(keyspace)];
+  const { leaves, reader } = store.residency!;
+  const fault = failReads(keyspace);
+  await leaves.fetchAll(
+    Array.from({ length: 256 }, (_, at) => ({
+      db: store.databases[0]!,
+      slot: SLOT,
+      hash: at << 24,
+    })),
+  );
+  tester.put(0, "other", "v", 6_000);
+  const expiredAt = (nowMs: number, limit: number): Set<string> => {
+    const keys = new Set<string>();
+    keyspace.nowMs = nowMs;
+    let hasMore = true;
+    for (let step = 0; step < 100 && hasMore; step++)
+      hasMore = visitExpired(store, limit, (_database, ref) => void keys.add(tester.keyOf(ref)));
+    expect(hasMore).toBe(false);
+    return keys;
+  };
+  expect([...expiredAt(7_000, 4)]).toEqual(["other"]);
+  checkStore(store);
+  fault.mockRestore();
+  for (const { location } of reader.corruptEntries) reader.forget(location);
+  expect(expiredAt(20_000, 1_000).size).toBe(store.expiry.count);
+});
+
+test("a change counts as unsaved after its entry has skipped a write to the same leaf", () => {
+  const keyspace = new ColdKeyspace(SEEDS);
+  const [{ store }, tester] = [keyspace, new KeyspaceTester(keyspace)];
+  for (const key of ["{t}1", "{t}2"]) tester.put(0, key, "old");
+  keyspace.offloadAll();
+  const db = store.databases[0]!;
+  const leaf = store.table.loadLeaf(db.roots[SLOT]!);
+  const refs = cachedOf(store.arena, leaf);
+  const [cached, absent] = refs.map((ref) => tester.keyOf(ref));
+  store.residency!.leaves.drop(db, leaf, refs.slice(1));
+  failReads(keyspace);
+  keyspace.writeIndex++;
+  for (const key of [absent!, cached!]) markValueLost(store, 0, Buffer.from(key));
+  expect(needsMerge(store, db.roots[SLOT]!)).toBe(true);
 });
 
 const collidingHash: KeyHash = (view, at, length) => view.getUint8(at + length - 1) << 28;

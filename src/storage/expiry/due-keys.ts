@@ -20,11 +20,14 @@ export function visitSoonest(store: KeyspaceStore, limit: number, visit: DueKeyV
 export function visitExpired(store: KeyspaceStore, limit: number, visit: DueKeyVisitor): boolean {
   const { databases, detached, expiry, nowMs, residency } = store;
   const hidden: Ref[] = [];
+  const lost: Ref[] = [];
   const partial: TablePosition[] = [];
   const hasMore = expiry.expired(nowMs, limit, (database, ref) => {
     if (detached?.hidesRecord(database, ref) === true) hidden.push(ref);
     else if (canRemove(store, ref, partial)) visit(databases.indexOf(database), ref);
+    else lost.push(ref);
   });
+  for (const ref of lost) expiry.defer(ref, nowMs);
   for (const ref of hidden) expiry.unlink(ref);
   for (const { db, slot, hash } of partial) {
     if (!residency!.reader.cache.isFull) void residency!.leaves.fetch(db, slot, hash);

@@ -14,7 +14,10 @@ const DIGIT_VALUES = 256;
  */
 const FIRST_LIST = 1;
 const LISTS = WHEELS * DIGIT_VALUES;
-const DUE_LIST = FIRST_LIST + LISTS;
+/** Expired records that cannot be removed yet. They return to the due list after `DEFER_MS`. */
+const DEFERRED_LIST = FIRST_LIST + LISTS;
+const DEFER_MS = 5_000;
+const DUE_LIST = DEFERRED_LIST + 1;
 /** The number of records that one call may examine in addition to those requested. */
 const STEPS_MIN = 4096;
 /** The most records that `pick` skips at the head of a list. It is a power of two minus one. */
@@ -45,6 +48,7 @@ export class ExpiryIndex {
   #baseLow = 0;
   /** The number of expired records that the current call still has to find. */
   #wanted = 0;
+  #deferredUntilMs = 0;
 
   /**
    * @param databases The databases by internal ID.
@@ -77,6 +81,12 @@ export class ExpiryIndex {
     words[base + WORD_PREVIOUS] = 0;
     words[base + WORD_NEXT] = 0;
     this.count--;
+  }
+
+  /** Hides an expired record from {@link expired} for a while, so that it does not block others. */
+  defer(ref: number, nowMs: number): void {
+    if (this.#heads[DEFERRED_LIST] === 0) this.#deferredUntilMs = nowMs + DEFER_MS;
+    this.#move(ref, DEFERRED_LIST);
   }
 
   /** Handles a changed expiration time. Neither time may be `NO_EXPIRY`. */
@@ -133,7 +143,7 @@ export class ExpiryIndex {
    * precise when the base reaches that list.
    */
   get earliestMs(): number {
-    if (this.#heads[DUE_LIST] !== 0) return 0;
+    if (this.#heads[DUE_LIST] !== 0 || this.#heads[DEFERRED_LIST] !== 0) return 0;
     const baseTick = this.#baseHigh * TWO_24 + this.#baseLow;
     let tick = Infinity;
     for (let wheel = 0, width = 1; wheel < WHEELS; wheel++, width *= DIGIT_VALUES) {
@@ -217,9 +227,7 @@ export class ExpiryIndex {
       const next = this.#nextOf(ref);
       const target = this.#listFor(this.#dueAt(ref));
       if (target > list) {
-        const words = this.#arena.words[ref >>> 16]!;
-        this.#detach(next, words[((ref & 0xffff) << 2) + WORD_PREVIOUS]! >>> 0);
-        this.#push(ref, target);
+        this.#move(ref, target);
       } else {
         left--;
       }
@@ -232,6 +240,8 @@ export class ExpiryIndex {
    * early because of its step budget or the limit.
    */
   #collect(nowMs: number, limit: number): boolean {
+    while (this.#heads[DEFERRED_LIST] !== 0 && nowMs >= this.#deferredUntilMs)
+      this.#move(this.#heads[DEFERRED_LIST]!, DUE_LIST);
     const nowTick = Math.floor(nowMs / TICK_MS);
     const nowHigh = Math.floor(nowTick / TWO_24);
     const nowLow = nowTick - nowHigh * TWO_24;
@@ -293,9 +303,7 @@ export class ExpiryIndex {
     const expireAt = this.#dueAt(ref);
     const target = expireAt <= nowMs ? DUE_LIST : this.#listFor(expireAt);
     if (target === list) return;
-    const words = this.#arena.words[ref >>> 16]!;
-    this.#detach(this.#nextOf(ref), words[((ref & 0xffff) << 2) + WORD_PREVIOUS]! >>> 0);
-    this.#push(ref, target);
+    this.#move(ref, target);
     if (target === DUE_LIST) this.#wanted--;
   }
 
@@ -365,6 +373,12 @@ export class ExpiryIndex {
     return FIRST_LIST + list;
   }
 
+  #move(ref: number, list: number): void {
+    const words = this.#arena.words[ref >>> 16]!;
+    this.#detach(this.#nextOf(ref), words[((ref & 0xffff) << 2) + WORD_PREVIOUS]! >>> 0);
+    this.#push(ref, list);
+  }
+
   #push(ref: number, list: number): void {
     const head = this.#heads[list]!;
     const words = this.#arena.words[ref >>> 16]!;
@@ -373,7 +387,7 @@ export class ExpiryIndex {
     words[base + WORD_PREVIOUS] = list;
     if (head !== 0) this.#arena.words[head >>> 16]![((head & 0xffff) << 2) + WORD_PREVIOUS] = ref;
     this.#heads[list] = ref;
-    if (head === 0 && list !== DUE_LIST) {
+    if (head === 0 && list < DEFERRED_LIST) {
       const bit = list - FIRST_LIST;
       this.#filled[bit >>> 5]! |= 1 << (bit & 31);
     }
@@ -388,7 +402,7 @@ export class ExpiryIndex {
       return;
     }
     this.#heads[previous] = next;
-    if (next === 0 && previous !== DUE_LIST) {
+    if (next === 0 && previous < DEFERRED_LIST) {
       const bit = previous - FIRST_LIST;
       this.#filled[bit >>> 5]! &= ~(1 << (bit & 31));
     }
