@@ -59,11 +59,12 @@ export class ReplayCost {
     return Math.min(keys, (now.reads - from.reads) * REPLAY_READS_PER_READ);
   }
 
+  /** Reads of values count only as bytes, because most are for commands that are not replayed. */
   get #reads(): number {
     const { residency } = this.#replica.applier.keyspace.store;
     if (residency === null) return 0;
     // The merges of one snapshot must not make the next one due.
-    return residency.stats.fetched + residency.stats.awaited - residency.leaves.mergeCount;
+    return residency.leaves.loadCount - residency.leaves.mergeCount;
   }
 
   /** The bytes that the writes would have passed through the cache if no data had been cached. */

@@ -30,6 +30,14 @@ const PLAIN_LENGTH_SHIFT = 5;
  * the old records that are retained for snapshots and long reads.
  */
 export class ValueLogUsage {
+  /**
+   * These objects make V8's hidden classes of locations accept any value. Otherwise, the first
+   * offset that is stored as a double changes the class, and reading locations becomes slow.
+   */
+  static readonly locationShapes: readonly object[] = [
+    { file: null, offset: null, length: null },
+    { file: null, offset: null, length: null, plainLength: null },
+  ];
   bytes = 0;
   /** The number of records in memory whose values are only on disk. */
   coldRecords = 0;
