@@ -132,8 +132,8 @@ const places = one("GEOADD k", many(placed));
 const string = one("SET k", () => "x".repeat(VALUE_BYTES));
 
 /**
- * Inputs that run without yielding and take longer. docs/reference/benchmarks.md lists their
- * durations.
+ * Inputs that run without yielding and take longer. docs/guides/bulk-operations.md describes
+ * them.
  */
 export const longBlockingInputs: readonly ExpensiveInput[] = [
   { what: "MSET", lines: keys },
