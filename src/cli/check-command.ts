@@ -61,7 +61,8 @@ function describe(report: CheckReport): string {
   }
   if (values.fileBytes > 0) {
     const bytes = `${bytesText(values.bytes)} in ${bytesText(values.fileBytes)} of files`;
-    lines.push(`values on disk: ${values.count}, ${bytes}`);
+    const note = "the count omits short values, which are stored with their keys";
+    lines.push(`values on disk: ${values.count}, ${bytes} (${note})`);
   }
   if (log.cut !== null) {
     const { file, offset, bytes, unsealed } = log.cut;
