@@ -72,7 +72,7 @@ type SimulatedBug = Exclude<
 /** The run that finds each bug. */
 export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> = {
   staleReadUsesFirstShard: {
-    seed: 4,
+    seed: 6,
     short: true,
     workload: "read modes",
     rule: "reads honor their mode",
@@ -84,7 +84,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "acknowledged users and scripts hold on every node",
   },
   lockWaitsForLaterReservation: {
-    seed: 6,
+    seed: 15,
     short: true,
     workload: "hot keys",
     rule: "the slot gate has no deadlock",
@@ -279,7 +279,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EQUAL_STATES,
     equivalents: [{ rule: SINGLE_NODE, reason: "A client can receive the wrong reply first." }],
   },
-  resentReadSeesLaterWrite: { seed: 33, short: true, workload: "equivalence", rule: SINGLE_NODE },
+  resentReadSeesLaterWrite: { seed: 36, short: true, workload: "equivalence", rule: SINGLE_NODE },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
     seed: 3,
