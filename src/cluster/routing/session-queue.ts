@@ -14,6 +14,8 @@ import type { PipelineKind, QueuedOperation } from "./queued-operation.ts";
  * not count toward the deadline, so a long pipeline that alternates between shards can finish.
  */
 const STALL_FRACTION = 0.8;
+/** A returned operation waits this many timeouts for a local replica that is catching up. */
+const CATCH_UP_TIMEOUTS = 3;
 const PIPELINE_COMMANDS_MAX = 100;
 /**
  * The maximum size of a pipeline, so that large values are not copied between shards needlessly.
@@ -47,6 +49,9 @@ interface RerouteLoop {
   readonly epoch: number;
   readonly sinceMs: number;
   lastMs: number;
+  /** The local replica's applied index, and when it was first seen. */
+  appliedIndex: number;
+  appliedMs: number;
 }
 
 /** The routing state of one session: its operations in flight, and those that wait to be sent. */
@@ -132,6 +137,7 @@ export class SessionQueue {
    * Records that an operation was returned because slots have left its shard. It is resent and
    * returned until this node applies the new epoch, which cannot happen while its WAL disk is full.
    *
+   * @param appliedIndex That of the shard's local replica, or 0 if there is none.
    * @returns Whether this has continued for too long, so that the operation must fail.
    */
   recordReroute(
@@ -139,15 +145,25 @@ export class SessionQueue {
     sequence: number,
     epoch: number,
     nowMs: number,
+    appliedIndex: number,
   ): boolean {
     const timeoutMs = waitTimeoutMs("route");
     const known = this.#rerouteLoop;
     const isSame = known?.epoch === epoch && nowMs - known.lastMs < timeoutMs;
     // After one timeout, fail the later operations too, or each of them would wait as long.
-    const isTimedOut = isSame && known.lastMs - known.sinceMs > timeoutMs;
-    if (isTimedOut || (isSame && known.sequence === sequence)) known.lastMs = nowMs;
-    else if (sequence === acknowledged)
-      this.#rerouteLoop = { sequence, epoch, sinceMs: nowMs, lastMs: nowMs };
+    const isTimedOut =
+      isSame &&
+      (known.lastMs - known.appliedMs > timeoutMs ||
+        known.lastMs - known.sinceMs > CATCH_UP_TIMEOUTS * timeoutMs);
+    if (isTimedOut) known.lastMs = nowMs;
+    else if (isSame && known.sequence === sequence) {
+      known.lastMs = nowMs;
+      if (appliedIndex > known.appliedIndex) known.appliedMs = nowMs;
+      known.appliedIndex = appliedIndex;
+    } else if (sequence === acknowledged) {
+      const times = { sinceMs: nowMs, lastMs: nowMs, appliedMs: nowMs };
+      this.#rerouteLoop = { sequence, epoch, appliedIndex, ...times };
+    }
     return isTimedOut;
   }
 

@@ -171,20 +171,12 @@ export class SessionQueues {
       }
       const bytes = Uint8Array.from(buffer.bytes.subarray(at, at + length));
       const { sinceMs, epoch } = batch;
-      const hasRerouteTimedOut = this.#queueOf(target, sequence).recordReroute(
-        target,
-        sequence,
-        epoch,
-        this.#now(),
-      );
       const isWrite = kind === LOGGED;
       const view = viewOf(bytes);
       const args = this.#returnedArgs;
       decodeOperation(bytes, view, 0, args);
       const command = appliedCommands.byId(operationCommandId(view, 0))!;
-      // The session's later operations in that shard were routed before the same migration, so they
-      // are returned too.
-      this.#requeue({
+      const operation = {
         isWrite,
         bytes,
         command,
@@ -194,8 +186,19 @@ export class SessionQueues {
         sequence,
         sinceMs,
         arrivedUnsharded: false,
-        hasRerouteTimedOut,
-      });
+        hasRerouteTimedOut: false,
+      };
+      const route = this.#host.route(operation);
+      operation.hasRerouteTimedOut = this.#queueOf(target, sequence).recordReroute(
+        target,
+        sequence,
+        epoch,
+        this.#now(),
+        typeof route === "string" ? 0 : (route.replica?.appliedIndex ?? 0),
+      );
+      // The session's later operations in that shard were routed before the same migration, so they
+      // are returned too.
+      this.#requeue(operation);
     });
     this.#host.onAnswered();
   }
