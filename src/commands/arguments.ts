@@ -9,6 +9,7 @@ import type { ReplyWriter } from "../resp/reply-writer.ts";
 import type { CommandContext, DataCommand, KeySpecification } from "./command.ts";
 import { WRONG_TYPE } from "./errors.ts";
 import { parseRoundedInteger, writeAscii } from "./integers.ts";
+import { Semantics } from "./semantics.ts";
 
 export const NO_KEYS: KeySpecification = { first: 0, last: 0, step: 0 };
 export const FIRST_KEY: KeySpecification = { first: 1, last: 1, step: 1 };
@@ -180,6 +181,28 @@ export function sameArguments(args: Args, left: number, right: number): boolean 
   const length = args.length(left);
   if (length !== args.length(right)) return false;
   return equalBytes(args.bytes, args.offset(left), args.bytes, args.offset(right), length);
+}
+
+/**
+ * Removes the key in argument `index`, so that the caller can store `count` elements there. WATCH
+ * does not count that as a removal in the key's slot, unless the result is empty.
+ */
+export function clearDestination(
+  context: CommandContext,
+  args: Args,
+  index: number,
+  count: number,
+): void {
+  const { keyspace, database, semantics } = context;
+  const isReplaced = count > 0 && semantics >= Semantics.txnMarkers;
+  keyspace.remove(
+    database,
+    args.bytes,
+    args.view,
+    args.offset(index),
+    args.length(index),
+    isReplaced,
+  );
 }
 
 /** Removes the key in argument `index`. Returns false if the key does not exist. */

@@ -27,7 +27,8 @@ export const Semantics = {
   uniformChecks: 8,
   /**
    * The change feed marks transactions, notifications mark migrations, a retry does not run after a
-   * later write of its session, and SCAN accepts WITHTYPE: feature level 14.
+   * later write of its session, SCAN accepts WITHTYPE, and replacing a destination is not a
+   * removal for WATCH: feature level 14.
    */
   txnMarkers: 9,
 } as const;

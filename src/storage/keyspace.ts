@@ -271,6 +271,8 @@ export interface Keyspace {
   /**
    * Removes a key, and returns whether it existed. An expired record is also removed, but the
    * result is false. The record stays readable until the next change.
+   *
+   * @param isReplaced Whether this write creates the key again. `lastRemovalIndex` then stays.
    */
   remove(
     database: number,
@@ -278,6 +280,7 @@ export interface Keyspace {
     view: DataView,
     offset: number,
     length: number,
+    isReplaced?: boolean,
   ): boolean;
   /**
    * Removes an expired key, or up to `limit` of its expired fields. Returns the number of expired

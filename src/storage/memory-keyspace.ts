@@ -377,13 +377,14 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
     view: DataView,
     offset: number,
     length: number,
+    isReplaced = false,
   ): boolean {
     const store = this.store;
     const db = store.databases[database]!;
     const ref = store.locate(db, bytes, view, offset, length);
     if (ref === 0) return false;
     const wasLive = !store.isExpired(ref);
-    store.removeRecord(db, ref);
+    store.removeRecord(db, ref, isReplaced);
     return wasLive;
   }
 

@@ -410,13 +410,13 @@ export class KeyspaceStore {
   }
 
   /** Removes the located record from its table, and frees its trees. */
-  removeRecord(db: StoredDatabase, ref: Ref): void {
+  removeRecord(db: StoredDatabase, ref: Ref, isReplaced = false): void {
     if (this.arena.isTree(ref)) this.freeTreesLater(ref);
-    this.detachRecord(db, ref);
+    this.detachRecord(db, ref, isReplaced);
   }
 
   /** Removes the located record from its table, without freeing its trees. */
-  detachRecord(db: StoredDatabase, ref: Ref): void {
+  detachRecord(db: StoredDatabase, ref: Ref, isReplaced = false): void {
     const slot = this.slot;
     if (!this.ownership.isAllWritable) this.#checkSlotWritable(db.id);
     if (this.signals.watchCount > 0) this.signals.signal(slot);
@@ -426,7 +426,7 @@ export class KeyspaceStore {
     unlinkExpiry(this, db, ref);
     if (this.isTentative) this.undo.push(UndoKind.remove, db, ref, 0, this.removals[slot]!);
     else this.releaseRecord(db, ref);
-    this.removals[slot] = this.writeIndex;
+    if (!isReplaced) this.removals[slot] = this.writeIndex;
   }
 
   /** Records that the current write may have removed a key of the located slot, for WATCH. */

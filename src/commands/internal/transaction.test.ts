@@ -127,6 +127,17 @@ describe("WATCH", () => {
     expect(survives(appears)).toBe(false);
   });
 
+  test.each(["sunionstore {k}d s", "zunionstore {k}d 1 s", "sort s store {k}d"])(
+    "ignores another key of the slot that %s replaces",
+    (line) => {
+      run("sadd", "s", "1");
+      run("set", "{k}d", "1");
+      expect(survives(() => run(...line.split(" ")))).toBe(true);
+      run("del", "s");
+      expect(survives(() => run(...line.split(" ")))).toBe(false);
+    },
+  );
+
   test("aborts if a key is deleted and re-created with the same value", () => {
     run("set", "k", "1");
     const again = (): void => {

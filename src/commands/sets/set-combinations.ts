@@ -1,7 +1,7 @@
 // Commands that combine sets: SINTER, SUNION, SDIFF, and their STORE and CARD variants.
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { integerArgument, removeKey } from "../arguments.ts";
+import { integerArgument, clearDestination } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { BAD_KEY_COUNT, SYNTAX_ERROR } from "../errors.ts";
@@ -219,7 +219,7 @@ function store(
   const sources = SetSources.find(context, args, 2, args.count - 2, false, reply);
   if (sources === null || rejectExcessiveWork(context, operation.work(sources), reply)) return;
   collect(context, sources, operation);
-  removeKey(context, args, 1);
+  clearDestination(context, args, 1, list.count);
   const set = openSetAt(context, 0, args, 1, 0);
   for (let index = 0; index < list.count; index++) {
     set.add(list.bytes, list.view, list.offsetOf(index), list.lengthOf(index));

@@ -4,7 +4,7 @@ import { RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { SortedSetValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { findKey, readKey, rejectWrongType, removeKey } from "../arguments.ts";
+import { findKey, readKey, rejectWrongType, clearDestination } from "../arguments.ts";
 import type { CommandContext, LongReadSpec } from "../command.ts";
 import { longLookups } from "../long-elements.ts";
 import type { ScoredMemberList } from "./scored-member-list.ts";
@@ -94,7 +94,7 @@ export function storeMembers(
   index: number,
   members: ScoredMemberList,
 ): void {
-  removeKey(context, args, index);
+  clearDestination(context, args, index, members.count);
   const { bytes, view, count } = members;
   if (count === 0) return;
   const set = openSortedSet(context, args, index, 0);

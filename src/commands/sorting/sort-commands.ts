@@ -5,7 +5,7 @@ import { RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { SetValue, SortedSetValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { FIRST_KEY, integerArgument, openValue, readKey, removeKey } from "../arguments.ts";
+import { FIRST_KEY, integerArgument, openValue, readKey, clearDestination } from "../arguments.ts";
 import type { CommandContext, DataCommand, IsInMemory } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR, TOO_LONG, WRONG_TYPE } from "../errors.ts";
@@ -220,7 +220,7 @@ function store(
   // Copy the results first, because the first write can invalidate their sources.
   const copy = copyOf(results);
   const view = viewOf(copy);
-  removeKey(context, args, index);
+  clearDestination(context, args, index, results.count);
   const list = openValue(context.keyspace.lists, context, args, index, 0);
   let from = 0;
   for (let place = 0; place < results.count; place++) {

@@ -168,6 +168,7 @@ export class RuleTester implements ShardedData {
     const { command, args } = call;
     const title = [command.name, ...argumentsOf(args, 1).map(textOf)].join(" ").slice(0, 200);
     const seen = this.#observations;
+    const { index } = this.reference;
     const expected = {
       title,
       reply: textOf(this.#apply(this.#single, call, seen)),
@@ -188,7 +189,7 @@ export class RuleTester implements ShardedData {
     if (this.#direct === call) return expected.reply;
     if (isError(reply)) assert(!this.writes.some((write) => isWrite(write.call)), title);
     else this.divided.add(command.name);
-    for (const write of this.writes) this.#compareKeys(write.shard, write.call, title);
+    for (const write of this.writes) this.#compareKeys(write.shard, write.call, title, index);
     return expected.reply;
   }
 
@@ -201,15 +202,23 @@ export class RuleTester implements ShardedData {
     assert.deepEqual(describe([this.#mirror], false), describe([this.#single], false));
   }
 
-  /** A dump also shows the order of the elements. */
-  #compareKeys(shard: number, { command, args, database }: ClientCall, title: string): void {
-    visitSlots(command, args, (_slot, at, length) => {
+  /** A dump also shows the order of the elements. WATCH depends on the removals after `index`. */
+  #compareKeys(
+    shard: number,
+    { command, args, database }: ClientCall,
+    title: string,
+    index: number,
+  ): void {
+    visitSlots(command, args, (slot, at, length) => {
       const key = textOf(args.bytes.subarray(at, at + length));
       const describe = (side: DirectKeyspace): string[] =>
         ["dump", "pexpiretime", "object encoding"].map((name) =>
           textOf(this.#apply(side, callOf(`${name} ${key}`, 2, database))),
         );
       assert.deepEqual([title, describe(this.#shards[shard]!)], [title, describe(this.#single)]);
+      const hasRemoval = ({ keyspace }: DirectKeyspace): boolean =>
+        keyspace.lastRemovalIndex(slot) > index;
+      assert.equal(hasRemoval(this.#shards[shard]!), hasRemoval(this.#single), `removal: ${title}`);
       return true;
     });
   }
