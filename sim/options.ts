@@ -111,7 +111,7 @@ Runs whole clusters in a deterministic simulation with injected faults, and chec
   --splits         split shards in every run (see docs/internals/shard-splits.md)
   --workload NAME  run only this workload, such as "long reply"
   --scenario NAME  end each run with this scenario, such as "hot key"
-  --limit N=VALUE  set a limit from docs/reference/limits.md; can be repeated
+  --limit N=VALUE  set a limit from src/base/limits/; can be repeated
   --trace          print every event; requires --seed
   --replay         run the seeds again in reverse order, and fail if a digest differs
   --bug [NAME]     search for a seed with which an injected bug (default: each bug) breaks its

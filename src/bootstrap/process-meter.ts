@@ -16,7 +16,7 @@ const VIEW_MS = 5;
 const CACHE_DIVISOR = 4;
 /**
  * A node with the disk engine needs `CACHE_FACTOR` times its cache size plus `OTHER_BYTES`. See
- * docs/operations/sizing.md#sizing.
+ * docs/operations/sizing.md#memory.
  */
 const CACHE_FACTOR = 2;
 const OTHER_BYTES = 256 * 1024 * 1024;

@@ -2,9 +2,10 @@
 import type { z } from "zod";
 import { Problem } from "./problem.ts";
 
-const DEPTH_MAX = 32;
+/** The maximum nesting depth of a body. */
+export const DEPTH_MAX = 32;
 /** The maximum number of values in a body. Parsing more would block the event loop. */
-const VALUES_MAX = 1_000_000;
+export const VALUES_MAX = 1_000_000;
 const COMMA = 0x2c;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;

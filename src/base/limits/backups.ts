@@ -49,6 +49,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
       "Data that a node sends to a backup in one reply, so that its clients are not delayed.",
     whenExceeded: "The backup sends another request. A single Raft log entry may be larger.",
     simulatedRange: [KIB, 16 * KIB],
+    isInternal: true,
   },
   backupLagMsMax: {
     value: 5_000,
@@ -56,6 +57,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     description: "Time that a backup waits for a lagging replica.",
     whenExceeded: "The backup reads from another replica.",
     simulatedRange: [200, 1_000],
+    isInternal: true,
   },
   backupOfflineMsMax: {
     value: HOUR_MS,
@@ -75,6 +77,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
       "time.",
     whenExceeded: "The backup takes a new base snapshot.",
     simulatedRange: [KIB, 64 * KIB],
+    isInternal: true,
   },
   backupBaseMsMax: {
     value: 24 * HOUR_MS,
@@ -84,6 +87,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
       "base.",
     whenExceeded: "The backup takes a new base snapshot.",
     simulatedRange: [2_000, 20_000],
+    isInternal: true,
   },
   backupRotationMsMax: {
     value: 60_000,
@@ -93,6 +97,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
       "complete.",
     whenExceeded: "The files are completed, and new files are started.",
     simulatedRange: [500, 5_000],
+    isInternal: true,
   },
   backupVerifyBytesMax: {
     value: 1024 * MIB,
@@ -107,6 +112,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     unit: "number",
     description: "Backup directories that the cluster keeps a record of in its system data.",
     whenExceeded: "The record of the directory with the oldest latest recovery point is dropped.",
+    isInternal: true,
   },
   s3FollowMs: {
     value: 10_000,
@@ -120,6 +126,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     description:
       "Size up to which `--follow` uploads a file of Raft log entries again to extend it.",
     whenExceeded: "A new recovery point is started.",
+    isInternal: true,
   },
   s3PartBytes: {
     value: 8 * MIB,
@@ -128,18 +135,21 @@ export const backupLimits: Record<BackupLimit, Limit> = {
       "Data in one upload request. Parts are larger for a file that would need over " +
       "9,900 of them.",
     whenExceeded: "The file is sent as a multipart upload.",
+    isInternal: true,
   },
   s3PartsInFlightMax: {
     value: 4,
     unit: "number",
     description: "Parts of a file that are uploaded at the same time.",
     whenExceeded: "The backup waits before it fetches more data.",
+    isInternal: true,
   },
   s3RangeBytes: {
     value: 4 * MIB,
     unit: "bytes",
     description: "Data in one download request.",
     whenExceeded: "The object is read in several ranges.",
+    isInternal: true,
   },
   s3ReplyBytesMax: {
     value: 16 * MIB,
@@ -152,12 +162,14 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     unit: "number",
     description: "Objects in one page of a bucket listing.",
     whenExceeded: "The next page is requested.",
+    isInternal: true,
   },
   s3ListingMsMax: {
     value: 600_000,
     unit: "ms",
     description: "Time for which a running backup reuses a bucket listing of more than one page.",
     whenExceeded: "The objects are listed again, which reveals any that others have deleted.",
+    isInternal: true,
   },
   s3PrefixBytesMax: {
     value: 512,
@@ -176,12 +188,14 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     unit: "bytes",
     description: "Sent data of one request that is assumed to wait in network buffers.",
     whenExceeded: "Further data does not extend the request's timeout.",
+    isInternal: true,
   },
   s3DrainBytesMin: {
     value: 32 * 1024,
     unit: "bytes",
     description: "Data that is assumed to leave those buffers each second.",
     whenExceeded: "On a slower connection, the remaining time counts towards `s3IdleMsMax`.",
+    isInternal: true,
   },
   s3RetryMsMax: {
     value: 60_000,
@@ -235,12 +249,14 @@ export const backupLimits: Record<BackupLimit, Limit> = {
       "Cache of an export or a restore by prefix with the disk engine, in addition to the " +
       "indexes of keys and pages.",
     whenExceeded: "Data is offloaded to the work directory.",
+    isInternal: true,
   },
   restorePartBytes: {
     value: MIB,
     unit: "bytes",
     description: "Part of a large list or stream that a restore by prefix sends at a time.",
     whenExceeded: "The next part is sent when the cluster has acknowledged this one.",
+    isInternal: true,
   },
   restoredTokenMs: {
     value: HOUR_MS,
@@ -262,6 +278,7 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     unit: "ms",
     description: "Delay before each full resync of a Redis replica that needs them repeatedly.",
     whenExceeded: "The delay starts at 1 second and doubles each time, up to this limit.",
+    isInternal: true,
   },
   redisReplicasOfflineMax: {
     value: 16,
@@ -275,5 +292,6 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     description:
       "Offsets from which a Redis replica can resume. At most one is recorded per second.",
     whenExceeded: "A replica that reconnects with an older offset needs a full resync.",
+    isInternal: true,
   },
 };

@@ -55,6 +55,7 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     whenExceeded:
       "The remaining channels are processed and confirmed in later event loop iterations.",
     simulatedRange: [50, 150],
+    isInternal: true,
   },
   prefixesPerClientMax: {
     value: 32 * KIB,
@@ -71,6 +72,7 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
       "messages.",
     whenExceeded: "The remaining names go into the next update.",
     simulatedRange: [64, 1 * KIB],
+    isInternal: true,
   },
   subscriptionWindowBytes: {
     value: 256 * KIB,
@@ -81,6 +83,7 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
       "The remaining names wait for an acknowledgment. Until then, the other node forwards all " +
       "messages.",
     simulatedRange: [64, 4 * KIB],
+    isInternal: true,
   },
   channelWaitTicksMax: {
     value: 20,
@@ -118,5 +121,6 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
       "Field names in one `hexpired` notification, when many fields of a hash expire together.",
     whenExceeded: "Several `hexpired` notifications are sent. A single field name may be longer.",
     simulatedRange: [1, 64],
+    isInternal: true,
   },
 };

@@ -69,6 +69,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     unit: "bytes",
     description: "Size of a key and its string in a snapshot. Bounds the memory needed to load it.",
     whenExceeded: "The snapshot is treated as corrupt.",
+    isInternal: true,
   },
   idempotentIdsMax: {
     value: 250_000,
@@ -83,6 +84,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description: "Expired idempotent IDs that one `XADD IDMP` removes. Bounds its execution time.",
     whenExceeded: "The next `XADD IDMP` removes more.",
     simulatedRange: [2, 8],
+    isInternal: true,
   },
   jsonBytesMax: {
     value: 64 * MIB,
@@ -106,6 +108,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Size of a JSON array or object that is stored as one piece and rewritten on each change.",
     whenExceeded: "Each child is stored separately. Clients see no difference.",
     simulatedRange: [8, 200],
+    isInternal: true,
   },
   jsonDepthMax: {
     value: 128,
@@ -143,6 +146,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     whenExceeded:
       "Further expressions are compiled for each value, which counts toward `command-work-max`.",
     simulatedRange: [1, 4],
+    isInternal: true,
   },
   jsonOutputBytesMax: {
     value: (of) => 4 * of("jsonBytesMax"),
@@ -157,12 +161,14 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description:
       "Size of a value that the disk engine offloads. A value is loaded with a single read.",
     whenExceeded: "The value stays in memory and is included in snapshots.",
+    isInternal: true,
   },
   wholeValueEntryBytesMax: {
     value: 1 * MIB,
     unit: "bytes",
     description: "Size of a value that is written to disk without yielding to other clients.",
     whenExceeded: "The value is written in chunks, with other work in between.",
+    isInternal: true,
   },
   pagedValueBytesMin: {
     value: 1 * MIB,
@@ -170,6 +176,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description: "Size of a collection that the disk engine reads and writes as a whole.",
     whenExceeded: "The collection is stored in pages. Its index of pages stays in memory.",
     simulatedRange: [512, 4 * KIB],
+    isInternal: true,
   },
   pageBytesMax: {
     value: 8 * KIB,
@@ -178,6 +185,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Size of a page of a collection. The pages of lists and streams are twice as large.",
     whenExceeded: "The page is split, unless it has only one element.",
     simulatedRange: [64, KIB],
+    isInternal: true,
   },
   pageWaitsMax: {
     value: 64,
@@ -185,6 +193,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description: "Pages that one command or Raft log entry waits for, one after the other.",
     whenExceeded: "Its other pages are read while it runs, which blocks the node.",
     simulatedRange: [1, 4],
+    isInternal: true,
   },
   dirtyPageBytesMax: {
     value: 4 * MIB,
@@ -192,6 +201,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description: "Pages of one tree that a Raft log entry changes and keeps in a full cache.",
     whenExceeded: "They are written to disk while the entry runs, which blocks the node.",
     simulatedRange: [64, 4 * KIB],
+    isInternal: true,
   },
   writeMemoryBytesMax: {
     value: 96 * MIB,
@@ -208,6 +218,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description: "Recently replaced pages whose locations a shard keeps, to repair other replicas.",
     whenExceeded: "The oldest are dropped. A corrupt replica that needs one gets a full resync.",
     simulatedRange: [1, 64],
+    isInternal: true,
   },
   hotValuesMax: {
     value: 4,
@@ -223,6 +234,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     unit: "ms",
     description: "Time for which such a value stays in memory after its last use.",
     whenExceeded: "The value is offloaded.",
+    isInternal: true,
   },
   valueFileBytesMax: {
     // File offsets have 32 bits, and the last value in a file may have the maximum size.
@@ -230,6 +242,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     unit: "bytes",
     description: "Size of a value log file, whose offsets have 32 bits.",
     whenExceeded: "Further values go into a new file.",
+    isInternal: true,
   },
   replacedRecordBytesMax: {
     value: 8 * MIB,
@@ -238,12 +251,14 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Memory for recently overwritten records, which a disk engine replica may need for a repair.",
     whenExceeded:
       "The oldest are dropped. A corrupt replica that lags further behind gets a full resync.",
+    isInternal: true,
   },
   repairBytesMax: {
     value: 64 * MIB,
     unit: "bytes",
     description: "Data that a node reads without yielding in order to repair another replica.",
     whenExceeded: "The corrupt replica gets a full resync from the leader.",
+    isInternal: true,
   },
   repairWaitMsMax: {
     value: 1_000,
@@ -281,12 +296,14 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Margin by which the disk engine's cache may exceed its limit, or 1/32 of the limit if " +
       "that is more.",
     whenExceeded: "Writes, and reads of values on disk, wait until enough data has been offloaded.",
+    isInternal: true,
   },
   unappliedLogBytesMax: {
     value: 32 * MIB,
     unit: "bytes",
     description: "Raft log entries that wait to be applied on a follower whose cache is full.",
     whenExceeded: "The follower stops accepting entries, and the leader resends them later.",
+    isInternal: true,
   },
   changeValueBytesMax: {
     value: 16 * MIB,
@@ -375,6 +392,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "KiB.",
     whenExceeded: "The remaining entries become visible in the next batch.",
     simulatedRange: [1, 8 * KIB],
+    isInternal: true,
   },
   releasedStreamsMax: {
     value: 512,
@@ -382,6 +400,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
     description: "Streams that a leader checks for due entries without yielding to other clients.",
     whenExceeded: "The remaining streams are checked in the next event loop iteration.",
     simulatedRange: [1, 4],
+    isInternal: true,
   },
   checkMemoryBytesMax: {
     value: 256 * MIB,
@@ -390,12 +409,14 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Memory that `kvorum check` uses for values, since a snapshot can be larger than memory.",
     whenExceeded: "Verified values are dropped from memory. Keys are kept.",
     simulatedRange: [64 * KIB, 1 * MIB],
+    isInternal: true,
   },
   frameBytesMax: {
     value: 4 * MIB,
     unit: "bytes",
     description: "Size of one write to the write-ahead log. Bounds its memory and latency.",
     whenExceeded: "The rest goes into the next frame. A larger entry is split across frames.",
+    isInternal: true,
   },
   stateBytesPerLogByte: {
     value: 2,
@@ -404,6 +425,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Ratio of data size to Raft log size. Trades snapshot writes against the log that is " +
       "loaded at startup.",
     whenExceeded: "A snapshot is saved when the log exceeds the data size divided by this number.",
+    isInternal: true,
   },
   fenceLeadMsMax: {
     value: 1_000,

@@ -27,6 +27,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     description: "Changes that a shard buffers in memory before it writes them to disk.",
     whenExceeded: "The changes are written to a file, from which consumers read them.",
     simulatedRange: [256, 8 * KIB],
+    isInternal: true,
   },
   feedFileBytesMax: {
     value: 16 * MIB,
@@ -35,6 +36,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     whenExceeded:
       "A new file is started. With a small `changefeed-retention`, this happens earlier.",
     simulatedRange: [KIB, 64 * KIB],
+    isInternal: true,
   },
   feedUnwrittenBytesMax: {
     value: (of) => 2 * of("messageBytesMax"),
@@ -42,6 +44,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     description: "Memory for changes that arrive faster than the disk can write them.",
     whenExceeded:
       "The node drops its retained changes for that shard, and consumers read from other nodes.",
+    isInternal: true,
   },
   feedRetentionPauseMs: {
     value: 10_000,
@@ -49,6 +52,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     description: "Time for which a node retains no changes after its disk was full or failed.",
     whenExceeded: "The node resumes retaining changes.",
     simulatedRange: [200, 2_000],
+    isInternal: true,
   },
   feedFetchBytes: {
     value: 128 * KIB,
@@ -57,6 +61,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
       "Changes that a consumer fetches per shard in one request, from up to four shards at a time.",
     whenExceeded: "The consumer sends another request. A single change may be larger.",
     simulatedRange: [64, 4 * KIB],
+    isInternal: true,
   },
   feedReplyBytes: {
     value: 2 * MIB,
@@ -64,6 +69,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     description:
       "Size of the reply to a `KV.CHANGES` that requests more than `feedSnapshotKeysMax` changes.",
     whenExceeded: "The consumer sends another request.",
+    isInternal: true,
   },
   feedSnapshotKeysMax: {
     value: 1_000,
@@ -72,6 +78,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
       "Keys per database that an initial snapshot scans without yielding to other clients.",
     whenExceeded: "The scan continues in a later event loop iteration.",
     simulatedRange: [1, 20],
+    isInternal: true,
   },
   feedIdleRefreshMs: {
     value: 5_000,
@@ -81,6 +88,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
       "does not expire.",
     whenExceeded: "The consumer receives a new position.",
     simulatedRange: [100, 1_000],
+    isInternal: true,
   },
   feedReplicaStalenessMsMax: {
     value: 3_000,
@@ -88,6 +96,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     description: "Staleness of a replica that consumers read changes from.",
     whenExceeded: "Consumers read from another replica.",
     simulatedRange: [300, 1_500],
+    isInternal: true,
   },
   feedStallMsMax: {
     value: 15_000,
@@ -120,6 +129,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
       "without files.",
     whenExceeded: "The oldest changes are deleted, and their consumer needs a new snapshot.",
     simulatedRange: [KIB, MIB],
+    isInternal: true,
   },
   removedShardsMax: {
     value: 256,

@@ -33,6 +33,7 @@ export const healthLimits: Record<HealthLimit, Limit> = {
     unit: "ms",
     description: "Time for which a node that is down is assumed to be restarting.",
     whenExceeded: "Only the nodes that share a quorum with it still delay their own restart.",
+    isInternal: true,
   },
   failingMsMin: {
     value: 3_000,
@@ -45,6 +46,7 @@ export const healthLimits: Record<HealthLimit, Limit> = {
     unit: "ms",
     description: "Time without a command that times out.",
     whenExceeded: "The series has ended.",
+    isInternal: true,
   },
   nearlyFullPercent: {
     value: 90,

@@ -76,6 +76,7 @@ export const httpLimits: Record<HttpLimit, Limit> = {
       "Commands of a `/v1/batch` request that are in flight together. Each may have a large " +
       "result.",
     whenExceeded: "The remaining commands run when these have completed.",
+    isInternal: true,
   },
   eventsPerKindMax: {
     value: 1_000,
@@ -88,12 +89,14 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     unit: "ms",
     description: "Time between two similar cluster events that are shown as one group.",
     whenExceeded: "The later event starts a new group.",
+    isInternal: true,
   },
   electionCauseMs: {
     value: 15_000,
     unit: "ms",
     description: "Time between a leader change and the report of its cause.",
     whenExceeded: "The event has the cause `unknown`.",
+    isInternal: true,
   },
   analysisKeysMax: {
     value: 10_000,
@@ -106,6 +109,7 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     unit: "number",
     description: "Keys that a memory analysis measures, or slots that it samples, in one step.",
     whenExceeded: "Other clients run before the next step.",
+    isInternal: true,
   },
   analysisMsMax: {
     value: 20_000,
@@ -136,6 +140,7 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     unit: "number",
     description: "Concurrent sessions of a memory analysis in a sharded cluster.",
     whenExceeded: "Further commands wait for earlier ones.",
+    isInternal: true,
   },
   httpSessionsMax: {
     value: 1_000,
@@ -144,24 +149,28 @@ export const httpLimits: Record<HttpLimit, Limit> = {
       "Sessions that are kept in memory for applications, and as many for operators. The " +
       "requests of one user share sessions.",
     whenExceeded: "An idle session is closed, and is created again when it is needed.",
+    isInternal: true,
   },
   httpSessionIdleMs: {
     value: 60_000,
     unit: "ms",
     description: "Time for which an unused session is kept in memory.",
     whenExceeded: "The session is closed.",
+    isInternal: true,
   },
   chartPointsMax: {
     value: 900,
     unit: "number",
     description: "Points in each time range of the charts. All ranges take 1.2 MiB per node.",
     whenExceeded: "The oldest point is dropped.",
+    isInternal: true,
   },
   timedRequestsPerSecond: {
     value: 1_000,
     unit: "number",
     description: "Requests or pipelines per second that a node times for the latency chart.",
     whenExceeded: "From the next second on, a sample of about this size is timed.",
+    isInternal: true,
   },
   httpNodeReplyMs: {
     value: 2_000,

@@ -45,12 +45,14 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     description:
       "Time that a call waits for a reply before the library checks whether the node is alive.",
     whenExceeded: "The library probes the node over a separate connection.",
+    isInternal: true,
   },
   probeIntervalMsMax: {
     value: (of) => 8 * of("probeIntervalMsMin"),
     unit: "ms",
     description: "Interval between those probes, which doubles while a call keeps waiting.",
     whenExceeded: "The interval stops growing.",
+    isInternal: true,
   },
   tokenRetryMsMax: {
     value: (of) => (2 * of("tokenMsMax")) / 3,
@@ -66,6 +68,7 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     description:
       "Time for which `retryWrites` sends no idempotency tokens if their memory is full.",
     whenExceeded: "The next write has a token again.",
+    isInternal: true,
   },
   retriedBatchMax: {
     value: 1_000,
@@ -78,12 +81,14 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     unit: "number",
     description: "Idle connections that are kept for reuse by transactions and blocking calls.",
     whenExceeded: "Further idle connections are closed after `idleSessionMsMax`.",
+    isInternal: true,
   },
   idleSessionMsMax: {
     value: 5_000,
     unit: "ms",
     description: "Idle time of a connection in excess of `idleSessionPoolSize`.",
     whenExceeded: "The connection is closed.",
+    isInternal: true,
   },
   lockPollMs: {
     value: 50,
@@ -91,12 +96,14 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     description:
       "Polling interval for a lock during an outage, or if the cluster does not support `KV.LOCK`.",
     whenExceeded: "The first waiter in the application checks the lock again.",
+    isInternal: true,
   },
   queueBatchMax: {
     value: 1_000,
     unit: "number",
     description: "Jobs that are fetched, acknowledged or retried with one command.",
     whenExceeded: "The remaining jobs go into the next command.",
+    isInternal: true,
   },
   queueBatchBytesMax: {
     value: 8 * MIB,
@@ -127,12 +134,14 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     description:
       "Time that a queue worker blocks, in case the keys of the queue or its pause were deleted.",
     whenExceeded: "The worker sends a new request.",
+    isInternal: true,
   },
   queueOutagePauseMs: {
     value: 250,
     unit: "ms",
     description: "Delay between the retries of a queue worker during an outage.",
     whenExceeded: "The worker retries.",
+    isInternal: true,
   },
   queueKeyMs: {
     value: 86_400_000,
@@ -168,6 +177,7 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     description:
       "Time for which an idle worker, which may have crashed, stays in the queue's consumer group.",
     whenExceeded: "The next worker that starts or stops removes the idle worker if it has no jobs.",
+    isInternal: true,
   },
   feedUnresponsiveMsMax: {
     value: (of) => of("feedStallMsMax") + of("feedIdleRefreshMs"),
@@ -175,6 +185,7 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     description:
       "Time that `db.changes` waits for a node that sends neither changes nor positions.",
     whenExceeded: "It continues at the next address.",
+    isInternal: true,
   },
   prefixStepKeys: {
     value: 500,
@@ -183,6 +194,7 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "Keys that a bulk operation on a prefix scans in one step, so that other clients are not " +
       "delayed.",
     whenExceeded: "The keys found so far are processed, and the next step continues the scan.",
+    isInternal: true,
   },
   prefixRequestMs: {
     value: 250,
@@ -191,6 +203,7 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "Duration of one HTTP request of a bulk operation, so that the caller can see progress and " +
       "cancel.",
     whenExceeded: "The response contains a cursor, with which the next request continues.",
+    isInternal: true,
   },
   consumerCheckpointMs: {
     value: 1_000,

@@ -21,6 +21,11 @@ export interface Limit {
    * absent if simulations do not vary the limit directly.
    */
   readonly simulatedRange?: readonly [number, number];
+  /**
+   * Marks a tuning value, which the reference page omits. Leave it out if users can reach the limit
+   * as an error, a refusal, or a visible timeout or cap.
+   */
+  readonly isInternal?: true;
 }
 
 export const KIB = 1024;

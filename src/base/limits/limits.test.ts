@@ -1,5 +1,9 @@
 // Tests derived and overridden limits, and generates the reference page docs/reference/limits.md.
 import { afterEach, expect, test } from "vitest";
+import { VOTERS_MAX } from "../../cluster/membership/membership-rules.ts";
+import { SHARDS_MAX } from "../../cluster/rebalance/shard-plan.ts";
+import { DEPTH_MAX, VALUES_MAX } from "../../http/json-body.ts";
+import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import { type Limit, limitText, type LimitUnit } from "./limit.ts";
 import { changeLimits, type LimitName, limitDefinitions, limits } from "./limits.ts";
 import { backupLimits } from "./backups.ts";
@@ -23,11 +27,14 @@ afterEach(() => changeLimits({}));
 
 const INTRODUCTION = `# Limits
 
-This page lists the built-in limits of Kvorum, including timeouts and batch sizes, and what happens
-when each one is exceeded. These limits are not configurable unless their description names a
-setting or option. For settings, see [Configuration](configuration.md).
+This page lists the limits that you can reach as an error, a refusal, a timeout or a cap. They are
+fixed unless their description names a [setting](configuration.md) or option. The page is generated
+from \`src/base/limits/\`, which also has the internal tuning values.
 
-The names are those in the source code. This page is generated from \`src/base/limits/\`.`;
+- A cluster has ${DATABASE_COUNT} databases and at most ${shown(SHARDS_MAX, "number")} shards,
+  each with up to ${VOTERS_MAX} voters.
+- The JSON body of an HTTP request can have ${DEPTH_MAX} levels of nesting and
+  ${shown(VALUES_MAX, "number")} values.`;
 
 const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
   "Requests and replies": requestLimits,
@@ -50,12 +57,15 @@ const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
 
 function shown(value: number, unit: LimitUnit): string {
   if (unit === "number") return value.toLocaleString("en-US");
-  if (unit === "ms") return value % 1000 === 0 ? `${value / 1000} s` : `${value} ms`;
-  return limitText(value);
+  if (unit === "bytes") return limitText(value);
+  const units = Object.entries({ days: 86_400_000, h: 3_600_000, min: 60_000 });
+  const [name, ms] = units.find(([, each]) => value > each && value % each === 0) ?? ["s", 1000];
+  return value % ms === 0 ? `${value / ms} ${name}` : `${value} ms`;
 }
 
 function tableOf(title: string, table: Readonly<Record<string, Limit>>): string {
-  const rows = Object.entries(table).map(([name, { unit, description, whenExceeded }]) => {
+  const listed = Object.entries(table).filter(([, { isInternal }]) => isInternal !== true);
+  const rows = listed.map(([name, { unit, description, whenExceeded }]) => {
     const value = shown(limits[name as LimitName], unit);
     return `| \`${name}\` | ${value} | ${description} | ${whenExceeded} |`;
   });
@@ -69,6 +79,9 @@ test("the reference page of limits is up to date", async () => {
   const tables = Object.entries(TABLES).map(([title, table]) => tableOf(title, table));
   const page = [INTRODUCTION, ...tables].join("\n\n") + "\n";
   await expect(page).toMatchFileSnapshot("../../../docs/reference/limits.md");
+  const internal = Object.entries(limitDefinitions).filter(([, limit]) => limit.isInternal);
+  const mentioned = internal.map(([name]) => name).filter((name) => page.includes(`\`${name}\``));
+  expect(mentioned, "omitted limits that a listed one refers to").toEqual([]);
 });
 
 test("no two limits have the same name", () => {

@@ -34,6 +34,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description: "Size of a message between nodes, which the receiver reassembles in memory.",
     whenExceeded: "The message is not sent. Other limits keep messages below this size.",
     simulatedRange: [1 * MIB, 2 * MIB],
+    isInternal: true,
   },
   legacyMessageBytesMax: {
     value: (of) => Math.min(80 * MIB, of("messageBytesMax")),
@@ -42,6 +43,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
       "Size of a message to a node of an older release, which disconnects if it gets a larger one.",
     whenExceeded:
       "The message is not sent to that node. Other limits keep messages below this size.",
+    isInternal: true,
   },
   quiescenceIdleMs: {
     value: 2_000,
@@ -49,6 +51,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description: "Time without new log entries for which a shard sends its own Raft heartbeats.",
     whenExceeded: "The shard becomes quiescent, and shares one heartbeat with other idle shards.",
     simulatedRange: [50, 400],
+    isInternal: true,
   },
   membersMax: {
     // All nodes must use the same value, so changing it requires a feature level (see
@@ -71,6 +74,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description:
       "Raft log entries in one message, so that replication does not delay other messages.",
     whenExceeded: "Further entries go into the next message. A single entry may be larger.",
+    isInternal: true,
   },
   controlQueueBytesMax: {
     value: 8 * MIB,
@@ -78,6 +82,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description: "Memory for small messages that are queued for a slow or unreachable node.",
     whenExceeded: "The message is dropped, and the sender retries when the queue has space.",
     simulatedRange: [64 * KIB, 1 * MIB],
+    isInternal: true,
   },
   bulkQueueBytesMax: {
     value: 32 * MIB,
@@ -85,6 +90,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description: "Memory for large messages that are queued for a slow or unreachable node.",
     whenExceeded: "The message waits at the sender until the queue has space.",
     simulatedRange: [256 * KIB, 4 * MIB],
+    isInternal: true,
   },
   replyChunkQueueBytesMax: {
     value: 4 * MIB,
@@ -92,6 +98,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description: "Queued chunks of large replies, so that they do not delay other messages.",
     whenExceeded: "The next chunk waits at the leader until earlier chunks have been sent.",
     simulatedRange: [1 * KIB, 256 * KIB],
+    isInternal: true,
   },
   loggedReadsMax: {
     value: 64,
@@ -100,6 +107,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
       "Consecutive forwarded reads of a pipeline that go through the Raft log with the next write.",
     whenExceeded: "The reads are not logged, and the write waits for their replies.",
     simulatedRange: [1, 4],
+    isInternal: true,
   },
   loggedReplyBytesMax: {
     value: 8 * KIB,
@@ -107,6 +115,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description: "Average size of the recent replies to the reads that a node forwards to a shard.",
     whenExceeded: "No reads are logged, and a pipelined write waits for the reads before it.",
     simulatedRange: [4, 256],
+    isInternal: true,
   },
   replyChunkBytes: {
     value: 256 * KIB,
@@ -116,6 +125,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
       "messages.",
     whenExceeded: "The reply is sent in chunks of this size.",
     simulatedRange: [1 * KIB, 64 * KIB],
+    isInternal: true,
   },
   pendingReplyBytesMax: {
     value: 1024 * MIB,
@@ -159,6 +169,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
       "Time that a node with a new address spends checking whether it is still running at the " +
       "old one.",
     whenExceeded: "The node assumes that it has moved, and starts.",
+    isInternal: true,
   },
   longWorkElements: {
     value: 32_768,
@@ -168,6 +179,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
       "runs.",
     whenExceeded: "The node first notifies the other nodes, so that they do not start an election.",
     simulatedRange: [20, 200],
+    isInternal: true,
   },
   longWorkBytes: {
     value: 2 * MIB,
@@ -175,6 +187,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description: "Size of the Raft log entries that a node writes or applies without notice.",
     whenExceeded: "The node first notifies the other nodes, so that they do not start an election.",
     simulatedRange: [16 * KIB, 256 * KIB],
+    isInternal: true,
   },
   longWorkMsMax: {
     value: 7_000,

@@ -54,6 +54,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "Ratio of data size to the Raft log kept for unavailable nodes. With more log, a snapshot " +
       "is faster.",
     whenExceeded: "See `catchUpLogBytesMin`.",
+    isInternal: true,
   },
   catchUpPauseMsMax: {
     value: 60_000,
@@ -62,6 +63,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "Time for which extra Raft log is kept for a node that became unavailable while catching up.",
     whenExceeded: "Only as much log is kept as for any other unavailable node.",
     simulatedRange: [1_000, 10_000],
+    isInternal: true,
   },
   transferStallMsMax: {
     value: 30_000,
@@ -73,6 +75,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "The transfer is aborted and restarted. A receiver that is busy with the data reports " +
       "progress.",
     simulatedRange: [1_500, 5_000],
+    isInternal: true,
   },
   transferSlowBytes: {
     value: 8 * MIB,
@@ -83,6 +86,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     whenExceeded:
       "A faster transfer runs alone. If all running transfers are slower, the next one starts too.",
     simulatedRange: [64 * KIB, 64 * MIB],
+    isInternal: true,
   },
   transferAddedLatencyMs: {
     value: 50,
@@ -92,6 +96,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "take without transfers if that is more.",
     whenExceeded: "The node slows the transfers that it sends and receives.",
     simulatedRange: [5, 100],
+    isInternal: true,
   },
   transferPacedBytesMin: {
     value: 8 * MIB,
@@ -101,6 +106,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "finish under any load.",
     whenExceeded: "The rate stays at this value, unless `transfer-rate-max` is lower.",
     simulatedRange: [2 * MIB, 16 * MIB],
+    isInternal: true,
   },
   transferWindowBytes: {
     value: 3 * MIB,
@@ -109,6 +115,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "Snapshot data in flight. Bounds the receiver's memory and the delay of other messages.",
     whenExceeded: "Further chunks are sent when the receiver has stored earlier ones.",
     simulatedRange: [256 * KIB, 1 * MIB],
+    isInternal: true,
   },
   transferBatchBytes: {
     value: 8 * MIB,
@@ -117,6 +124,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "Data that a transfer between disk engines reads in one batch, in the order of the files.",
     whenExceeded: "The data continues in the next batch. Two batches are in memory at a time.",
     simulatedRange: [1 * KIB, 256 * KIB],
+    isInternal: true,
   },
   snapshotsMax: {
     value: 4,
@@ -126,6 +134,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     whenExceeded:
       "The next node waits until a transfer finishes. A node's local snapshot does not count.",
     simulatedRange: [1, 2],
+    isInternal: true,
   },
   snapshotSectionBytesMax: {
     value: 64 * MIB,
@@ -133,6 +142,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description: "Size of a snapshot section. Bounds the memory needed to read a snapshot.",
     whenExceeded: "The data continues in a new section.",
     simulatedRange: [4 * MIB, 8 * MIB],
+    isInternal: true,
   },
   replayReadsMax: {
     value: 64_000,
@@ -140,6 +150,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description: "Uncached keys that a restart with the disk engine reads to replay the log.",
     whenExceeded: "A snapshot starts at half of this number, and writes are throttled if it lags.",
     simulatedRange: [200, 2_000],
+    isInternal: true,
   },
   deltaLeavesMin: {
     value: 16_384,
@@ -147,6 +158,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description: "Groups of about 14 keys that a shard has only on disk.",
     whenExceeded: "Its snapshots are saved as deltas.",
     simulatedRange: [1, 2],
+    isInternal: true,
   },
   snapshotUnsyncedBytesMax: {
     value: 64 * MIB,
@@ -155,6 +167,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "Snapshot data that is not synced to disk yet. It uses the page cache and delays log writes.",
     whenExceeded: "The snapshot pauses until the first half of that data is on disk.",
     simulatedRange: [16 * KIB, 256 * KIB],
+    isInternal: true,
   },
   sessionTableBytesMax: {
     value: (of) => of("snapshotSectionBytesMax") / 2,
@@ -179,6 +192,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description:
       "Total size of the small slots that migrate together. Bounds how long their writes wait.",
     whenExceeded: "The remaining slots migrate later.",
+    isInternal: true,
   },
   slotGroupSlotsMax: {
     value: 2_048,
@@ -186,6 +200,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description:
       "Slots that migrate together, including empty ones. Bounds how long their writes wait.",
     whenExceeded: "The remaining slots migrate later.",
+    isInternal: true,
   },
   outgoingSlotGroupsMax: {
     value: 4,
@@ -195,6 +210,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "writes.",
     whenExceeded: "The next target shard retries later.",
     simulatedRange: [1, 2],
+    isInternal: true,
   },
   migrationPauseMs: {
     value: 200,
@@ -204,6 +220,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "interrupted.",
     whenExceeded: "Migration resumes unless the node that runs the command requests another pause.",
     simulatedRange: [100, 400],
+    isInternal: true,
   },
   shardBytesMax: {
     value: 32 * 1024 * MIB,
@@ -229,6 +246,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "The record ages if clients send only other commands. It lasts for 168 such periods, or " +
       "24 for commands like `MGET`.",
     simulatedRange: [500, 10_000],
+    isInternal: true,
   },
   slotSetSlotsMax: {
     value: 256,
@@ -244,6 +262,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description: "Keys of one sampled operation that the balancer examines.",
     whenExceeded: "The other keys are ignored.",
     simulatedRange: [4, 32],
+    isInternal: true,
   },
   sketchItemsMax: {
     value: 1_024,
@@ -252,6 +271,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "Pairs of slots, key prefixes or cluster clients that a node tracks for the balancer.",
     whenExceeded: "Rare pairs and prefixes are forgotten, and further clients are ignored.",
     simulatedRange: [16, 256],
+    isInternal: true,
   },
   gatherWaitMsMax: {
     value: 10_000,
@@ -275,6 +295,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description: "Time before each attempt of a leader to propose a planned split.",
     whenExceeded: "The leader tries again until the split has taken effect.",
     simulatedRange: [1, 400],
+    isInternal: true,
   },
   splitLockWaitMsMax: {
     value: 100,
@@ -282,6 +303,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description: "Time that a split waits for locks on its slots, while new transactions wait too.",
     whenExceeded: "The transactions continue, and the split is attempted again.",
     simulatedRange: [20, 200],
+    isInternal: true,
   },
   splitSourceStallMsMax: {
     value: 5_000,
@@ -289,6 +311,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description: "Time that a new replica waits for a local split whose source applies no entries.",
     whenExceeded: "The replica receives a snapshot from the new shard's leader instead.",
     simulatedRange: [100, 5_000],
+    isInternal: true,
   },
   splitStepBytes: {
     value: 1 * MIB,
@@ -296,6 +319,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     description: "Data that a new shard copies from the memory of its source in one step.",
     whenExceeded: "Other work runs before the next step. A single slot is always copied whole.",
     simulatedRange: [1_024, 65_536],
+    isInternal: true,
   },
   migrationEntryBytesMax: {
     // The operation also has headers, and six bytes for each slot.
@@ -305,5 +329,6 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
       "Size of the data of a migrating slot group, which is one Raft log entry and one message.",
     whenExceeded:
       "The migration is aborted. It is retried later if the slots are small enough by then.",
+    isInternal: true,
   },
 };

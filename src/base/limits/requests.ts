@@ -107,6 +107,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "Size of a batch of commands in one Raft log entry, so that a large entry does not delay " +
       "them.",
     whenExceeded: "Further commands go into the next entry.",
+    isInternal: true,
   },
   eagerGatherBytesMax: {
     value: 8 * KIB,
@@ -116,6 +117,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     whenExceeded:
       "The command takes up to two more round trips, and copies only the sets that it needs.",
     simulatedRange: [1, 256],
+    isInternal: true,
   },
   txnPrepareBytesMax: {
     value: (of) => Math.min(16 * MIB, of("messageBytesMax") / 16),
@@ -131,6 +133,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "four times the size of its commands.",
     whenExceeded: "Its commands are sent to the data instead.",
     simulatedRange: [128, 8 * KIB],
+    isInternal: true,
   },
   pipelineBackoffMs: {
     value: 1_000,
@@ -138,6 +141,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description: "Time for which a connection's pipelines run one by one after one was too large.",
     whenExceeded: "Its next pipeline may run as a cross-shard transaction again.",
     simulatedRange: [10, 1_000],
+    isInternal: true,
   },
   pipelineBatchCommandsMax: {
     value: 1024,
@@ -145,6 +149,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description:
       "Commands in a batch of cross-shard pipelines. Bounds event loop time and slot lock time.",
     whenExceeded: "Pipelines of further connections go into the next batch.",
+    isInternal: true,
   },
   pipelineBatchBytesMax: {
     value: 256 * KIB,
@@ -152,6 +157,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description:
       "Size of a batch of cross-shard pipelines, so that it does not delay other messages.",
     whenExceeded: "Pipelines of further connections go into the next batch.",
+    isInternal: true,
   },
   pipelineBatchWaitMsMax: {
     value: 250,
@@ -159,6 +165,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description:
       "Time that a cross-shard write pipeline waits for the pipelines of other connections.",
     whenExceeded: "It is sent concurrently with them.",
+    isInternal: true,
   },
   transactionBytesMax: {
     // The largest request that a server accepts by default must fit.
@@ -204,12 +211,14 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description:
       "Traced requests that are waiting for a reply. Each is checked whenever replies are sent.",
     whenExceeded: "The oldest request gets no span and is counted as `dropped`.",
+    isInternal: true,
   },
   longReadsMax: {
     value: 2,
     unit: "number",
     description: "Concurrent long reads per shard. Each one makes writes slightly more expensive.",
     whenExceeded: "The next long read waits.",
+    isInternal: true,
   },
   longReadKeys: {
     value: 8192,
@@ -217,12 +226,14 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description: "Keys or elements in a read that runs at once, which takes a few milliseconds.",
     whenExceeded: "It is a long read: it runs in steps on a snapshot, between other commands.",
     simulatedRange: [4, 32],
+    isInternal: true,
   },
   longReadStepKeys: {
     value: (of) => of("longReadKeys") / 2,
     unit: "number",
     description: "Keys or elements in one step of a long read, which takes 1 to 4 ms.",
     whenExceeded: "The read continues in the next event loop iteration.",
+    isInternal: true,
   },
   inputBatchWorkMax: {
     value: 4096,
@@ -231,6 +242,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "Work for one connection without yielding. An argument and a microsecond each count as one.",
     whenExceeded: "Its next commands run in a later event loop iteration.",
     simulatedRange: [8, 256],
+    isInternal: true,
   },
   inputBatchReplyBytesMax: {
     value: 1 * MIB,
@@ -238,6 +250,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description: "Size of the replies that are written for one connection without yielding.",
     whenExceeded: "Its next commands run in a later event loop iteration.",
     simulatedRange: [256, 64 * KIB],
+    isInternal: true,
   },
   blockedInputBytesMax: {
     value: 256 * KIB,
@@ -245,6 +258,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description: "Input that is buffered while a client is blocked or paused.",
     whenExceeded: "The server stops reading from the connection until its commands continue.",
     simulatedRange: [64, 16 * KIB],
+    isInternal: true,
   },
   openReadArgumentsMax: {
     value: 16_384,
@@ -254,6 +268,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "iteration.",
     whenExceeded: "The connection's next command waits for their replies.",
     simulatedRange: [16, 512],
+    isInternal: true,
   },
   unreadReplyBytesMax: {
     value: 1 * MIB,
@@ -261,6 +276,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description: "Replies that a client may leave unread, unless its buffered input is larger.",
     whenExceeded: "The connection's next command waits until the client reads.",
     simulatedRange: [1 * KIB, 64 * KIB],
+    isInternal: true,
   },
   leasePercent: {
     value: 80,
@@ -270,6 +286,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "clock drift.",
     whenExceeded: "Reads wait until a quorum has confirmed the leader.",
     simulatedRange: [4, 40],
+    isInternal: true,
   },
   earlyReplyBytesMax: {
     value: 4 * KIB,
@@ -277,6 +294,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description: "Size of a stale read's reply that is buffered behind unanswered reads.",
     whenExceeded: "The connection's next command waits for those reads.",
     simulatedRange: [1, 256],
+    isInternal: true,
   },
   skippedArgumentBytesMax: {
     value: 512 * MIB,

@@ -41,6 +41,7 @@ export const scriptLimits: Record<ScriptLimit, Limit> = {
       "Size of a Raft log entry with scripts. Its last script can add up to " +
       "`scriptEffectsBytesMax`.",
     whenExceeded: "Further operations go into the next entry.",
+    isInternal: true,
   },
   scriptMessagesMax: {
     value: 65_536,
@@ -59,6 +60,7 @@ export const scriptLimits: Record<ScriptLimit, Limit> = {
       "for the script.",
     whenExceeded: "The node loads the remaining keys synchronously, and all other clients wait.",
     simulatedRange: [1, 4],
+    isInternal: true,
   },
   speculativeBytesMax: {
     value: 256 * KIB,
@@ -66,6 +68,7 @@ export const scriptLimits: Record<ScriptLimit, Limit> = {
     description: "Uncommitted writes that a leader runs speculatively before it runs a script.",
     whenExceeded: "The script waits until those writes are applied.",
     simulatedRange: [1, 128],
+    isInternal: true,
   },
   loadedScriptsBytesMax: {
     value: 16 * MIB,
@@ -87,18 +90,21 @@ export const scriptLimits: Record<ScriptLimit, Limit> = {
     unit: "number",
     description: "Compiled scripts that are cached in Lua memory.",
     whenExceeded: "The oldest script is dropped, and is compiled again when it is called.",
+    isInternal: true,
   },
   compiledScriptsBytesMax: {
     value: 4 * MIB,
     unit: "bytes",
     description: "Total source size of the compiled scripts that are cached in Lua memory.",
     whenExceeded: "The oldest script is dropped, and is compiled again when it is called.",
+    isInternal: true,
   },
   compiledLibrariesMax: {
     value: 200,
     unit: "number",
     description: "Compiled function libraries that are cached in Lua memory.",
     whenExceeded: "The oldest library is dropped, and is loaded again when it is called.",
+    isInternal: true,
   },
   librariesBytesMax: {
     value: 16 * MIB,

@@ -32,6 +32,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "Changes that a standby cluster applies in one batch. Bounds how long its readers wait.",
     whenExceeded: "The next transaction starts a new batch.",
     simulatedRange: [KIB, 16 * KIB],
+    isInternal: true,
   },
   standbyPinnedKeysMax: {
     value: 1_024,
@@ -51,6 +52,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     unit: "number",
     description: "Attempts of a standby to fetch frequently replaced values in a consistent state.",
     whenExceeded: "The standby reports the problem, and keeps trying.",
+    isInternal: true,
   },
   standbyWaitingBytesMax: {
     value: 32 * MIB,
@@ -60,6 +62,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "transaction.",
     whenExceeded: "The standby skips the later changes, and reads them again afterward.",
     simulatedRange: [4 * KIB, 256 * KIB],
+    isInternal: true,
   },
   standbyHeartbeatMs: {
     value: 500,
@@ -67,6 +70,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     description:
       "Interval at which a standby cluster updates its replication lag while the primary is idle.",
     whenExceeded: "The standby checks whether it has all changes, and records the result.",
+    isInternal: true,
   },
   standbyRetryMs: {
     value: 250,
@@ -75,6 +79,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "Delay before a standby cluster retries a primary that is unreachable or rejects its " +
       "requests.",
     whenExceeded: "The standby tries the next node.",
+    isInternal: true,
   },
   standbyResyncPauseMsMax: {
     value: 300_000,
@@ -90,6 +95,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     description:
       "Time for reads in progress on a standby cluster to end before a full resync starts.",
     whenExceeded: "The resync starts. A read that is still in progress may see incomplete data.",
+    isInternal: true,
   },
   valuePartArgumentsMax: {
     value: 1_024,
@@ -99,6 +105,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "cluster. Bounds the pages that the part changes.",
     whenExceeded: "The next part starts.",
     simulatedRange: [1, 200],
+    isInternal: true,
   },
   valueTransfersMax: {
     value: 4_096,
@@ -114,6 +121,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     description: "Time that a node waits for a standby to request the next part of a collection.",
     whenExceeded: "The node releases the collection, and the standby starts its transfer again.",
     simulatedRange: [2_000, 10_000],
+    isInternal: true,
   },
   catchUpMsMax: {
     value: 5_000,
@@ -143,6 +151,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
       "Delay before `kvorum import --follow` repeats a full copy or a comparison for the first " +
       "time.",
     whenExceeded: "Each further delay is four times as long as the previous one.",
+    isInternal: true,
   },
   importAttemptsMax: {
     value: 6,
@@ -158,6 +167,7 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     description:
       "Time that an import must follow its source without interruption to reset its attempt count.",
     whenExceeded: "Earlier full copies no longer count toward `importAttemptsMax`.",
+    isInternal: true,
   },
   importTemplateBytesMax: {
     value: 256 * MIB,

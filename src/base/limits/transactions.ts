@@ -24,6 +24,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     description: "Cross-shard operations on the same keys that are committed together.",
     whenExceeded: "Further requests join the next group.",
     simulatedRange: [1, 4],
+    isInternal: true,
   },
   txnGroupWaitMsMax: {
     value: 500,
@@ -32,6 +33,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
       "Time that a cross-shard operation waits to join a group, per transaction ahead of it.",
     whenExceeded: "It requests its locks, and waits for them like any other command.",
     simulatedRange: [4, 100],
+    isInternal: true,
   },
   txnAbandonedRequestsMax: {
     value: (of) => Math.max(3, of("txnGroupOperationsMax")),
@@ -39,6 +41,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     description:
       "Running transactions of one node on the same shards, whose clients have disconnected.",
     whenExceeded: "Further transactions wait, and are discarded if their clients disconnect too.",
+    isInternal: true,
   },
   txnExtensionsMax: {
     value: 4,
@@ -46,6 +49,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     description: "Times that a cross-shard script locks further keys that it has not declared.",
     whenExceeded: "It runs again with all slots locked.",
     simulatedRange: [1, 2],
+    isInternal: true,
   },
   txnLockedSlotsMax: {
     value: 8_192,
@@ -53,6 +57,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     description: "Hash slots that a cross-shard transaction locks individually.",
     whenExceeded: "It locks all slots.",
     simulatedRange: [32, 256],
+    isInternal: true,
   },
   txnAllLockedMsMax: {
     value: 5_000,
@@ -76,6 +81,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     description: "Runs of a cross-shard script that end at an unknown reply of another node.",
     whenExceeded: "It leaves its group, and then runs in a thread that waits for each reply.",
     simulatedRange: [2, 6],
+    isInternal: true,
   },
   txnProbeMsMax: {
     value: 2_000,
@@ -84,6 +90,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
       "Time that a long cross-shard script continues on guessed or unlocked data, unless it " +
       "had already run for longer.",
     whenExceeded: "It runs again if a guess was wrong, or if it needs further locks.",
+    isInternal: true,
   },
   txnScriptThreadsMax: {
     value: 4,
@@ -97,6 +104,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     description: "Size of the replies that a shard sends together for a cross-shard transaction.",
     whenExceeded: "The remaining replies take another request.",
     simulatedRange: [KIB, 64 * KIB],
+    isInternal: true,
   },
   txnRememberedBytesMax: {
     value: 1024 * MIB,

@@ -114,6 +114,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
       "checks on it.",
     whenExceeded: "The participant queries the status of the transaction.",
     simulatedRange: [100, 600],
+    isInternal: true,
   },
   txnFinalizeRetryMs: {
     value: 5_000,
@@ -123,6 +124,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
       "results.",
     whenExceeded: "The coordinator shard resends the results.",
     simulatedRange: [500, 3_000],
+    isInternal: true,
   },
   commitDelayMsMax: {
     value: 10,
@@ -130,6 +132,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     description: "Time that writes wait on a slow disk for other clients, to share one sync.",
     whenExceeded: "They are synced without those clients.",
     simulatedRange: [1, 8],
+    isInternal: true,
   },
   txnBatchDelayMsMax: {
     value: 10,
@@ -139,6 +142,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
       "batched.",
     whenExceeded: "They are proposed in a separate entry.",
     simulatedRange: [1, 8],
+    isInternal: true,
   },
   writeThrottleMsMax: {
     value: 500,
@@ -168,6 +172,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
       "Records of finished cross-shard transactions that a shard collects for one cleanup entry.",
     whenExceeded: "The records are deleted immediately instead of at the next periodic cleanup.",
     simulatedRange: [1, 8],
+    isInternal: true,
   },
   txnRetainedBytesMax: {
     value: 64 * KIB,
@@ -177,6 +182,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
       "cleanup.",
     whenExceeded: "The record is deleted as soon as the participants have received the results.",
     simulatedRange: [16, 256],
+    isInternal: true,
   },
   otherShardAheadMsMax: {
     value: 5_000,
@@ -185,6 +191,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
       "How far another shard can advance a shard's clock past its leader's, so that keys do not " +
       "expire early.",
     whenExceeded: "The shard clock does not advance any further.",
+    isInternal: true,
   },
   resendMsMax: {
     value: (of) => Math.floor(of("sessionIdleMsMax") / 3),
@@ -204,12 +211,14 @@ export const waitLimits: Record<WaitLimit, Limit> = {
       "retries.",
     whenExceeded: "The replies are discarded.",
     simulatedRange: [45_000, 60_000],
+    isInternal: true,
   },
   sessionSweepMs: {
     value: (of) => Math.ceil(of("sessionIdleMsMax") / 15),
     unit: "ms",
     description: "Interval between scans of the stored replies for idle clients. Bounds CPU time.",
     whenExceeded: "The next scan starts. Clients see no effect.",
+    isInternal: true,
   },
   repliesPerSessionMax: {
     value: 64 * KIB,
@@ -219,6 +228,7 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     whenExceeded:
       "The oldest reply is discarded. If that write is resent, it fails with `UNCERTAIN`.",
     simulatedRange: [4, 64],
+    isInternal: true,
   },
   longRepliesBytesMax: {
     value: 16 * MIB,
