@@ -80,7 +80,7 @@ export type SnapshotBytes = Pick<DiskFile, "path" | "size" | "read" | "close">;
 
 /**
  * Presents a delta and its base as the full snapshot. That includes the checksums of its sections,
- * so whoever parses it detects a corrupt or wrong base.
+ * so the parser detects a corrupt or wrong base.
  */
 export class DeltaFile implements SnapshotBytes {
   readonly path: string;

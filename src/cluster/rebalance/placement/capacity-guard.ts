@@ -84,6 +84,23 @@ export class CapacityGuard {
     return sick.find((id) => after.plannedBytesOf(id) > before.plannedBytesOf(id));
   }
 
+  /**
+   * Returns a node that cannot store the slots that `plan` would migrate to it, if any. Such a
+   * migration would never finish, and the balancer makes no other change until it has.
+   */
+  fullTargetOf(plan: ShardPlan): number | undefined {
+    if (!this.#hasCapacities || this.#isCache || isFullyReplicated(plan)) return undefined;
+    const layout = this.#layoutOf(plan);
+    const arriving = new Map<number, number>();
+    for (const { id } of plan.shards) {
+      for (const node of new Set(this.#node.loadStats.groupOf(id).members))
+        arriving.set(node, (arriving.get(node) ?? 0) + layout.addedBytesOf(id, node));
+    }
+    const isFull = ([node, bytes]: [number, number]): boolean =>
+      bytes > 0 && bytes > (this.#freeBytesOf(node, layout) ?? Infinity);
+    return [...arriving].find(isFull)?.[0];
+  }
+
   /** Returns a clause that warns an operator if the data of `plan` does not fit, or else null. */
   warningFor(plan: ShardPlan): string | null {
     if (!this.#hasCapacities) return null;

@@ -302,6 +302,8 @@ export class Balancer {
       return "replicas are being moved";
     if (recommendation.kind === "join" && !fitsInOneShard(view))
       return "the data is too large for one shard";
+    const full = this.guard.fullTargetOf(recommendation.plan);
+    if (full !== undefined) return `${recommendation.reason}, but node ${full} lacks the capacity`;
     if (recommendation.kind !== "even") return recommendation;
     const after = highestUsage(view, recommendation.plan);
     const nearsCapacity =

@@ -1,0 +1,37 @@
+// Tests that the capacity guard predicts the slot migrations that it would stop.
+import { expect, test } from "vitest";
+import { evictionDefaults } from "../../../replica/expiry/eviction-policy.ts";
+import type { ShardPlan } from "../shard-plan.ts";
+import { CapacityGuard } from "./capacity-guard.ts";
+
+/** Shards 2 and 3 are on the nodes with their numbers. The plan moves 500 bytes to shard 3. */
+const PLAN: ShardPlan = {
+  lastId: 3,
+  shards: [
+    { id: 2, voters: [], nodes: [2], slots: [[0, 4095]] },
+    { id: 3, voters: [], nodes: [3], slots: [[4096, 16383]] },
+  ],
+};
+
+test.each([
+  [8_500, undefined],
+  [8_501, 3],
+])("with %i of 10,000 bytes in use, the full target is %s", (heldBytes, full) => {
+  const guard = new CapacityGuard({
+    failureDomainOf: (id) => ({ host: `${id}`, zone: "" }),
+    heartbeats: { isDiskFull: () => false, isLogFull: () => false },
+    level: { supports: () => true },
+    loadStats: {
+      sizeOf: () => ({ bytes: 1_000, isSplitting: false }),
+      groupOf: (id) => ({ members: [id] }),
+      capacityOf: () => ({ bytes: 10_000, heldBytes, leftMs: 0, cores: 1 }),
+    },
+    router: { map: { ownerOf: (slot) => (slot < 8192 ? 2 : 3) } },
+    shardSet: { plan: PLAN, cache: null, capacity: { host: {} } },
+    sickness: { isUnfit: () => false, vitalsOf: () => undefined },
+    system: { memory: { settings: { ...evictionDefaults, maxMemoryBytes: 0 } } },
+    members: () => [2, 3],
+  });
+  expect(guard.fullTargetOf(PLAN)).toBe(full);
+  expect(guard.mayImport(3, 2)).toBe(full === undefined);
+});
