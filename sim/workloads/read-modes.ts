@@ -66,8 +66,8 @@ export class ReadModeWorkload implements Workload {
     this.#skewMs = skewMs;
   }
 
-  async prepare(client: WorkloadClient): Promise<void> {
-    await client.sendUntilOk(...this.#data.flatMap(({ setup }) => setup));
+  prepare(client: WorkloadClient): Promise<void> {
+    return this.#history.setUp(client, this.#data);
   }
 
   async step(client: WorkloadClient): Promise<number> {

@@ -31,6 +31,17 @@ export class VersionHistory {
   readonly #latest = new Map<VersionedData, number>();
   readonly #findings: Finding[] = [];
 
+  /** Creates the data, and records the time from which version 0 is known to exist. */
+  async setUp(client: WorkloadClient, all: readonly VersionedData[]): Promise<void> {
+    await client.sendUntilOk(...all.flatMap(({ setup }) => setup));
+    const when = { client: -1, invokedAt: client.nowMs(), returnedAt: client.nowMs() };
+    const action = { isWrite: false, ageMsMax: 0, text: "setup" };
+    for (const data of all)
+      this.#operations.set(data, [
+        { ...when, keys: [data.name], action, outcome: "ok", reply: [0, 0] },
+      ]);
+  }
+
   /** Generates a read or a write. */
   generate({ random }: WorkloadClient, data: VersionedData, isWrite: boolean): DataRequest {
     const request = isWrite ? data.write(random) : data.read(random, this.#latest.get(data) ?? 0);

@@ -113,6 +113,9 @@ export function counters(name: string, keys: readonly string[]): VersionedData {
   };
 }
 
+/** The setup creates version 0, so a missing key is one version older. */
+const BEFORE_SETUP: VersionRange = [-1, -1];
+
 /** A hash or a sorted set, in which the first, a middle and the last element hold the version. */
 export function scoredElements(key: string, type: "hash" | "zset"): VersionedData {
   const names = Array.from({ length: ELEMENTS }, (_, at) => `${at}${PADDING}`);
@@ -127,6 +130,7 @@ export function scoredElements(key: string, type: "hash" | "zset"): VersionedDat
     commands: [isHash ? ["HGETALL", key] : ["ZRANGE", key, "0", "-1", "WITHSCORES"]],
     versionOf([reply]) {
       const texts = itemsOf(reply).map(textOf);
+      if (texts.length === 0) return BEFORE_SETUP;
       if (texts.length !== 2 * ELEMENTS) return null;
       return versionIn(new Map(names.map((_, at) => [texts[2 * at]!, Number(texts[2 * at + 1])])));
     },
@@ -134,7 +138,9 @@ export function scoredElements(key: string, type: "hash" | "zset"): VersionedDat
   const lookups: VersionRequest = {
     commands: [[isHash ? "HMGET" : "ZMSCORE", key, ...names]],
     versionOf: ([reply]) =>
-      versionIn(new Map(numbersIn(reply!).map((value, at) => [names[at]!, value]))),
+      itemsOf(reply).every(({ kind }) => kind === "nil")
+        ? BEFORE_SETUP
+        : versionIn(new Map(numbersIn(reply!).map((value, at) => [names[at]!, value]))),
   };
   const write = transaction(
     changing.map((name) => (isHash ? ["HINCRBY", key, name, "1"] : ["ZINCRBY", key, "1", name])),
