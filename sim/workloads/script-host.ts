@@ -1,6 +1,7 @@
 // Scripts that use everything that the server offers them besides keys, and check the results
 // themselves. Each also increments a counter, between those calls, so that a script that moves to a
 // thread must have its write replayed.
+import { limits } from "../../src/base/limits/limits.ts";
 import { type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
 import { SHORT_SOURCE_BYTES } from "../../src/replica/scripts/source-reader.ts";
 import { type CounterOperation, checkCounters } from "../checkers/counters.ts";
@@ -40,11 +41,17 @@ const INVALID_LOADS = [
   ["SCRIPT", "LOAD", `${PADDING}return (`],
   ["FUNCTION", "LOAD", `#!lua name=invalid\n${PADDING}redis.register_function('invalid'`],
 ];
+/** Such a source and those of the other workloads. Below this limit, the size is rejected first. */
+const NEEDED_BYTES = PADDING.length + 4096;
 
 export class ScriptHostWorkload implements Workload {
   readonly name = "script host";
   readonly rule: InvariantName = "increments are applied exactly once";
-  readonly expectedErrors: readonly RegExp[] = [/^ERR Error compiling (script|function)/];
+  readonly expectedErrors: readonly RegExp[] = [
+    /^ERR Error compiling (script|function)/,
+    ...(limits.loadedScriptsBytesMax < NEEDED_BYTES ? [/^ERR loaded scripts are limited/] : []),
+    ...(limits.librariesBytesMax < NEEDED_BYTES ? [/^ERR function libraries are limited/] : []),
+  ];
   readonly #history: CounterOperation[] = [];
   readonly #finals = new Map<string, number>();
   readonly #findings: Finding[] = [];
