@@ -47,14 +47,17 @@ const NEEDED_BYTES = PADDING.length + 4096;
 export class ScriptHostWorkload implements Workload {
   readonly name = "script host";
   readonly rule: InvariantName = "increments are applied exactly once";
-  readonly expectedErrors: readonly RegExp[] = [
-    /^ERR Error compiling (script|function)/,
-    ...(limits.loadedScriptsBytesMax < NEEDED_BYTES ? [/^ERR loaded scripts are limited/] : []),
-    ...(limits.librariesBytesMax < NEEDED_BYTES ? [/^ERR function libraries are limited/] : []),
-  ];
   readonly #history: CounterOperation[] = [];
   readonly #finals = new Map<string, number>();
   readonly #findings: Finding[] = [];
+
+  get expectedErrors(): readonly RegExp[] {
+    return [
+      /^ERR Error compiling (script|function)/,
+      ...(limits.loadedScriptsBytesMax < NEEDED_BYTES ? [/^ERR loaded scripts are limited/] : []),
+      ...(limits.librariesBytesMax < NEEDED_BYTES ? [/^ERR function libraries are limited/] : []),
+    ];
+  }
 
   async step(client: WorkloadClient): Promise<number> {
     const { random } = client;
