@@ -1,5 +1,6 @@
 // Checks that a cluster becomes balanced and idle after its last change. All pending work on
 // members, replicas, slots and leaders must finish, and no work may repeat forever.
+import { limits } from "../../src/base/limits/limits.ts";
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { votersWanted } from "../../src/cluster/membership/membership-rules.ts";
 import {
@@ -106,7 +107,14 @@ export function pendingWorkOf(fleet: Fleet): string | null {
     );
     if (text !== null) return `shard ${planned.id} ${text}`;
   }
-  const imbalance = replicaImbalance(plan, zoneOf) ?? leaderImbalance(led, ids);
+  const fits = (shard: number, node: number): boolean => {
+    const { bytes = Infinity, heldBytes = 0 } =
+      nodes[ids.indexOf(node)]!.shardSet.capacity.estimate ?? {};
+    return (
+      heldBytes + led.get(shard)!.memory.storedBytes <= (bytes * limits.moveFillPercentMax) / 100
+    );
+  };
+  const imbalance = replicaImbalance(plan, zoneOf, fits) ?? leaderImbalance(led, ids);
   return (
     imbalance ??
     recommendationOf(systemLeader) ??
@@ -173,11 +181,12 @@ export function crowdedZone(voters: readonly number[], zoneOf: ZoneByNode): stri
 
 /**
  * Describes an imbalance of replicas, or returns null. It compares only nodes in the same zone,
- * because a replica can always move between those.
+ * because a replica can move between those whenever it fits.
  */
 export function replicaImbalance(
   { shards, weights }: Pick<ShardPlan, "shards" | "weights">,
   zoneOf: ZoneByNode,
+  fits: (shard: number, node: number) => boolean = () => true,
 ): string | null {
   const weightOf = new Map(weights);
   const placed = shards.filter(({ id }) => id !== SYSTEM_SHARD);
@@ -192,7 +201,9 @@ export function replicaImbalance(
     const held = heldBy(full);
     for (const [empty, other] of zoneOf) {
       const shouldMove = (shard: PlannedShard): boolean =>
-        !isPlannedAt(shard, empty) && isWorthMoving(sizeOf(shard), full, empty, loadOf);
+        !isPlannedAt(shard, empty) &&
+        fits(shard.id, empty) &&
+        isWorthMoving(sizeOf(shard), full, empty, loadOf);
       if (zone !== other || !held.some(shouldMove)) continue;
       const least = heldBy(empty).length;
       return `node ${full} has replicas of ${held.length} shards, and node ${empty} of ${least}`;
