@@ -14,6 +14,7 @@ import {
   type KeyCount,
   readKeyCount,
 } from "../../commands/internal/count-keys.ts";
+import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Args } from "../../resp/args.ts";
 import { replyOf } from "../../replica/outcome.ts";
@@ -47,15 +48,19 @@ const READ_ATTEMPTS_MAX = 3;
  * After this many disturbed attempts, the read locks all keys instead, unless there are too many.
  */
 const ATTEMPTS_BEFORE_LOCK = 2;
+/** If an attempt has waited this long for transactions, repeating it is slower than locking. */
+const SLOW_ATTEMPT_MS = 500;
 /** Returned if concurrent writes disturbed every attempt, so the read must run as a transaction. */
 export const NEEDS_LOCKS: Uint8Array = Buffer.from("+BUSY\r\n");
 
 export class AllKeysReader {
   readonly #port: LogPort;
   readonly #random: Random;
+  readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #slotSets: ScanSlotSets;
 
-  constructor(port: LogPort, random: Random) {
+  constructor(port: LogPort, random: Random, clock: Pick<Clock, "monotonicMs">) {
+    this.#clock = clock;
     this.#port = port;
     this.#random = random;
     this.#slotSets = new ScanSlotSets(random.uint32());
@@ -113,6 +118,7 @@ export class AllKeysReader {
   ): Promise<Uint8Array | null> {
     const countAll = (): Promise<Buffer[] | null> =>
       this.#queryAll(CommandId.countKeys, args, database, map, isGone);
+    const slowFromMs = this.#clock.monotonicMs() + SLOW_ATTEMPT_MS;
     let before = await countAll();
     for (let attempts = 1; ; attempts++) {
       const failed = before?.find((reply) => isError(reply));
@@ -128,7 +134,8 @@ export class AllKeysReader {
       const isKnown = !after.some(isError);
       const later = isKnown ? after.map(countOf) : [];
       if (isKnown && later.every((each, at) => isUndisturbed(counts[at]!, each))) return reply;
-      if (attempts >= ATTEMPTS_BEFORE_LOCK && sumOf(counts) <= limits.lockedKeysMax)
+      const isSlow = isKnown && this.#clock.monotonicMs() >= slowFromMs;
+      if ((isSlow || attempts >= ATTEMPTS_BEFORE_LOCK) && sumOf(counts) <= limits.lockedKeysMax)
         return NEEDS_LOCKS;
       if (attempts === READ_ATTEMPTS_MAX)
         return isKnown && areSlotsStable(counts, later) ? reply : null;

@@ -95,7 +95,7 @@ export class TxnGateway implements TxnIdAllocator {
     this.legacy = new LegacyTxns(port, finalizer, this);
     this.#keyReads = new CrossShardReader(port, host);
     this.#admission = new RequestAdmission(host.clock);
-    this.#allKeys = new AllKeysReader(port, host.random);
+    this.#allKeys = new AllKeysReader(port, host.random, host.clock);
   }
 
   open(): TxnHeader {
