@@ -1,11 +1,10 @@
 // Tests the commands and options of feature level 10 on a cluster. They are rejected while a member
 // runs an earlier release, and are served on any node after the upgrade.
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
-import { UPGRADE_REQUIRED, Semantics } from "../../src/commands/semantics.ts";
+import { LEVEL_OF, UPGRADE_REQUIRED } from "../../src/base/features.ts";
 import { dataCommands } from "../../src/commands/table.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { ClusterView } from "../../src/server/cluster-view.ts";
-import { LEVEL_QUEUES_AND_JSON } from "../../src/cluster/feature-level.ts";
 import type { Machine } from "./machine.ts";
 import { type PlainValue, plain, ClusterFixture } from "./testing/cluster-fixture.ts";
 
@@ -29,7 +28,7 @@ let follower: Machine;
 
 beforeAll(async () => {
   await loadScripts();
-  shown.mockReturnValue(LEVEL_QUEUES_AND_JSON - 1);
+  shown.mockReturnValue(LEVEL_OF.queuesAndLocks - 1);
   site = await ClusterFixture.of(3);
   follower = site.fleet.machines.find((machine) => machine !== site.fleet.leader)!;
 });
@@ -42,7 +41,7 @@ const ask = (line: string, at = follower): Promise<PlainValue> =>
 test("level 10 commands are rejected without effect until all nodes are upgraded", async () => {
   await ask("XGROUP CREATE s g $ MKSTREAM");
   const commands = dataCommands
-    .filter(({ semantics }) => semantics === Semantics.queuesAndLocks)
+    .filter(({ requires }) => requires !== undefined && LEVEL_OF[requires] === 10)
     .map(
       ({ name, arity }) =>
         name.replace("|", " ") + " 1".repeat(Math.abs(arity) - name.split("|").length),
@@ -59,7 +58,7 @@ test("level 10 commands are rejected without effect until all nodes are upgraded
   shown.mockRestore();
   const { machines } = site.fleet;
   await site.until(() =>
-    machines.every(({ server }) => server!.resp.level.has(LEVEL_QUEUES_AND_JSON)),
+    machines.every(({ server }) => server!.resp.level.supports("queuesAndLocks")),
   );
   for (const [line, reply] of LINES) expect([line, await ask(line)]).toEqual([line, reply]);
   expect(await ask(script)).toMatch(/^\d+$/);

@@ -7,7 +7,7 @@ import { isTxnLock } from "../../src/storage/ownership.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
-import { PROTOCOL_VERSION } from "../../src/transport/handshake-format.ts";
+import { LATEST_LEVEL } from "../../src/base/features.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { releaseOf } from "../../test/support/releases.ts";
 import { Fleet } from "../cluster/fleet.ts";
@@ -327,7 +327,7 @@ export class RollingUpgrade {
    */
   #remainingWork(): string | null {
     for (const { name, server } of this.#fleet.machines) {
-      if (server?.resp.level.current !== PROTOCOL_VERSION) return `${name} is not at the level`;
+      if (server?.resp.level.current !== LATEST_LEVEL) return `${name} is not at the level`;
       for (const { id, replica } of server.cluster.node.shards.values()) {
         const { keyspace } = replica.applier;
         const count = preparedTxns(keyspace).length + committedTxns(keyspace).length;

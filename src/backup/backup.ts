@@ -7,8 +7,7 @@ import type { Cut, ShardEnd } from "../cluster/backup/backup-types.ts";
 import { newClusterId } from "../cluster/data-dir/identity.ts";
 import { type Clock, type Scheduler, sleep, type Timer } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import { LEVEL_RECOVERY_AND_JSON_8, LEVEL_SHARD_SPLITS } from "../cluster/feature-level.ts";
-import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
+import { LATEST_LEVEL, LEVEL_OF } from "../base/features.ts";
 import { isNoSpace } from "../wal/segment-pool.ts";
 import { diskFullError } from "./fetch-base.ts";
 import { BackupDirectory } from "./backup-directory.ts";
@@ -341,7 +340,7 @@ export class Backup {
   }
 
   #requireCompatible({ previous }: RecoveryPointDraft, { level, timeMs }: Cut): void {
-    if (level > PROTOCOL_VERSION) {
+    if (level > LATEST_LEVEL) {
       throw new DbError(
         "BACKUP_NEWER",
         "the cluster runs a newer release: take the backup with the kvorum command of that release",
@@ -473,8 +472,8 @@ export class Backup {
  */
 function levelOf({ level, missingShards, shards }: Cut): number {
   const hasSplit = shards.some(({ splitFrom }) => splitFrom !== undefined);
-  const partial = missingShards === undefined ? 0 : LEVEL_RECOVERY_AND_JSON_8;
-  return Math.max(level, partial, hasSplit ? LEVEL_SHARD_SPLITS : 0);
+  const partial = missingShards === undefined ? 0 : LEVEL_OF.lostShards;
+  return Math.max(level, partial, hasSplit ? LEVEL_OF.shardSplits : 0);
 }
 
 /** Retries an attempt after transient errors, until it has made no progress for too long. */

@@ -1,7 +1,7 @@
 // Reconstructs the history of one key from a backup (`--history`). It replays the Raft logs of all
 // shards, and merges the changes that each one shows into a single order.
 import { DbError } from "../base/errors.ts";
-import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
+import { LATEST_LEVEL } from "../base/features.ts";
 import { asCorruption, type BackupDirectory } from "./backup-directory.ts";
 import { type KeyChange, KeyWatcher, type TxnKeyHistory, type TimeSpan } from "./key-watcher.ts";
 import { FirstStates } from "./first-states.ts";
@@ -132,7 +132,7 @@ async function runsOf(
       corruption.push(recoveryPoint);
       continue;
     }
-    if (recoveryPoint.level > PROTOCOL_VERSION) {
+    if (recoveryPoint.level > LATEST_LEVEL) {
       throw new DbError(
         "BACKUP_NEWER",
         "this backup is from a newer release: use that release to read it",

@@ -13,7 +13,7 @@ import {
 import { isTxnLock, SYSTEM_SHARD } from "../storage/ownership.ts";
 import type { Random } from "../platform/random.ts";
 import type { Applier } from "../replica/apply/applier.ts";
-import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
+import { LATEST_LEVEL } from "../base/features.ts";
 import type { BackupDirectory } from "./backup-directory.ts";
 import { bytesOf, distinct, filesOfBase, type RecoveryPoint } from "./recovery-point.ts";
 import { type NewClusterOptions, type CreatedCluster, NewCluster } from "./new-cluster.ts";
@@ -73,7 +73,7 @@ export async function chainsFor(
   const recoveryPoint = await (atMs === null
     ? newestRecoveryPoint(directory)
     : recoveryPointReaching(directory, atMs));
-  if (recoveryPoint.level > PROTOCOL_VERSION) {
+  if (recoveryPoint.level > LATEST_LEVEL) {
     throw new DbError(
       "BACKUP_NEWER",
       "this backup is from a newer release: use that release to restore it",

@@ -6,7 +6,7 @@ import {
   type AccessVersions,
   versionNameOf,
 } from "./access-lease.ts";
-import { LEVEL_ACCESS_LEASES } from "./feature-level.ts";
+import { levelSupports } from "../base/features.ts";
 import type { KvorumNode } from "./node.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
 
@@ -40,7 +40,7 @@ export function accessLeaseOf(node: KvorumNode): AccessLease {
         ({ id, nodes = [] }) => node.shards.get(id)?.replica.raft.conf.voters ?? nodes,
       ),
     send: (to, message) => {
-      if (node.versionOf(to) >= LEVEL_ACCESS_LEASES) node.send(to, message);
+      if (levelSupports(node.versionOf(to), "accessLeases")) node.send(to, message);
     },
   });
 }

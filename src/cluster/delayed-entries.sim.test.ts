@@ -4,7 +4,7 @@
 import { expect, onTestFinished, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
 import { changeLimits } from "../base/limits/limits.ts";
-import { LATEST_SEMANTICS } from "../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../base/features.ts";
 import { StreamCursor } from "../commands/streams/stream-cursor.ts";
 import { argsOf } from "../resp/args-builder.ts";
 import { reshardedPlan } from "./rebalance/shard-plan.ts";

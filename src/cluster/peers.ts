@@ -1,6 +1,7 @@
 // Connects the peer transport to the components of a node. It dispatches incoming messages and
 // connection events, and translates forwarded operations and their replies to and from the wire
 // format. See docs/internals/peer-format.md.
+import { levelSupports } from "../base/features.ts";
 import { ElectionCauses } from "./election-causes.ts";
 import { viewOf } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoints.ts";
@@ -27,12 +28,6 @@ import { HealthExchange } from "./health-exchange.ts";
 import { LeaderQueries } from "./routing/leader-queries.ts";
 import type { ForwardTimeListener } from "../replica/forwarding/forward-receiver.ts";
 
-/**
- * The first protocol version with replies in parts, and with reports about long-running operations.
- */
-const PARTS_VERSION = 7;
-/** The first protocol version that distinguishes a rejection from a command's error reply. */
-const OUTCOMES_VERSION = 8;
 /** The `flags` of a `Forward`. Earlier releases set and read only the first flag. */
 const FORWARD_READ = 0x100;
 const MAY_BE_RENEWED = 0x200;
@@ -129,7 +124,7 @@ export class Peers {
    */
   acceptsParts(id: number): boolean {
     const version = this.#node.versionOf(id);
-    return version === 0 || version >= PARTS_VERSION;
+    return version === 0 || levelSupports(version, "replyParts");
   }
 
   /**
@@ -151,12 +146,12 @@ export class Peers {
   }
 
   #supportsParts(id: number): boolean {
-    return this.#node.versionOf(id) >= PARTS_VERSION;
+    return levelSupports(this.#node.versionOf(id), "replyParts");
   }
 
   /** Whether a peer is connected and distinguishes rejections from replies. */
   supportsOutcomes(id: number): boolean {
-    return this.#node.versionOf(id) >= OUTCOMES_VERSION;
+    return levelSupports(this.#node.versionOf(id), "outcomes");
   }
 
   /**

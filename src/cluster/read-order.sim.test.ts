@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { injectBug } from "../base/testing/inject-bug.ts";
 import type { Replica } from "../replica/replica.ts";
-import { semanticsAt } from "./feature-level.ts";
+import { semanticsAt } from "../base/features.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const MACHINES = [1, 2, 3];

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
 import { slotOf } from "../base/slot.ts";
 import { loadScripts } from "../lua/loaded-engine.ts";
-import { semanticsAt } from "./feature-level.ts";
+import { semanticsAt } from "../base/features.ts";
 import { withoutShard, withSlotsAt } from "./rebalance/shard-plan.ts";
 import type { Shard } from "./shard.ts";
 import { MACHINES, ShardedCluster } from "./testing/sharded-cluster.ts";

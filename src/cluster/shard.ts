@@ -1,5 +1,6 @@
 // The local replica of one shard, together with the components that serve only that replica:
 // forwarding, expiration, memory limits, snapshots, snapshot transfers and maintenance.
+import { levelSupports } from "../base/features.ts";
 import { viewOf } from "../base/bytes.ts";
 import { invariant } from "../base/invariant.ts";
 import type { DataCommand } from "../commands/command.ts";
@@ -27,9 +28,6 @@ import { ValueLogMaintenance } from "./maintenance/value-log-maintenance.ts";
 import { isLeaderRequest } from "../commands/internal/leader-requests.ts";
 import { encodedOperation } from "../commands/internal/operation.ts";
 import type { KvorumNode } from "./node.ts";
-
-/** The first protocol version in which a replica can be sent leaf by leaf. */
-const LEAVES_VERSION = 12;
 
 export class Shard implements ShardEndpoint {
   readonly id: number;
@@ -307,7 +305,7 @@ export class Shard implements ShardEndpoint {
   #sendsLeavesTo(id: number): boolean {
     const node = this.#node;
     const isOnDisk = this.values !== null && node.heartbeats.isPeerOnDisk(id);
-    return isOnDisk && node.versionOf(id) >= LEAVES_VERSION;
+    return isOnDisk && levelSupports(node.versionOf(id), "leafTransfers");
   }
 
   #newTransfers(store: LoadedShard["store"]): SnapshotTransfers {

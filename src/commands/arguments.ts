@@ -9,7 +9,7 @@ import type { ReplyWriter } from "../resp/reply-writer.ts";
 import type { CommandContext, DataCommand, KeySpecification } from "./command.ts";
 import { WRONG_TYPE } from "./errors.ts";
 import { parseRoundedInteger, writeAscii } from "./integers.ts";
-import { Semantics } from "./semantics.ts";
+import { entrySupports } from "../base/features.ts";
 
 export const NO_KEYS: KeySpecification = { first: 0, last: 0, step: 0 };
 export const FIRST_KEY: KeySpecification = { first: 1, last: 1, step: 1 };
@@ -194,7 +194,7 @@ export function clearDestination(
   count: number,
 ): void {
   const { keyspace, database, semantics } = context;
-  const isReplaced = count > 0 && semantics >= Semantics.txnMarkers;
+  const isReplaced = count > 0 && entrySupports(semantics, "replacedDestinations");
   keyspace.remove(
     database,
     args.bytes,

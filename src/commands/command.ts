@@ -1,5 +1,6 @@
 // The types that define a command: its description, the function that applies it to the data, and
 // the context in which that function runs.
+import type { EntryFeature } from "../base/features.ts";
 import type { TxnId } from "./internal/txn-format.ts";
 import type { DbError } from "../base/errors.ts";
 import type { Keyspace, KeySpan } from "../storage/keyspace.ts";
@@ -57,7 +58,7 @@ export interface CommandContext {
   readonly workMax: number;
   /** Called before work that will make the node unresponsive for a long time. */
   readonly onLongWork?: (() => void) | null;
-  /** The command semantics version of the log entry. See `semantics.ts`. */
+  /** The command semantics version of the log entry. See `base/features.ts`. */
   readonly semantics: number;
   /** The semantics version that all members support. Present where a replica serves reads. */
   readonly cluster?: { readonly semantics: number } | null;
@@ -465,10 +466,10 @@ export interface DataCommand extends CommandDescription, OptionalRules {
   readonly id: number;
   readonly apply: (context: CommandContext, args: Args, reply: ReplyWriter) => void;
   /**
-   * The `Semantics` version that introduced the command, if older releases lack it. The command is
-   * rejected until the cluster has that version, because an unknown ID would stop an older member.
+   * The feature that introduced the command, if older releases lack it. The command is
+   * rejected until the cluster has that feature, because an unknown ID would stop an older member.
    */
-  readonly semantics?: number | undefined;
+  readonly requires?: EntryFeature | undefined;
   /**
    * Whether the run time depends on the size of values. If so, the run time is measured even if the
    * arguments are short. "counted" means that this applies only if a count follows the key.

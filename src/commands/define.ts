@@ -72,7 +72,7 @@ function commandFrom(group: string, row: RowFields): DataCommand {
     since: row.since,
     complexity,
     apply: row.apply,
-    semantics: row.semantics,
+    requires: row.requires,
     costsByValue: row.costsByValue,
     memoryNeeded: row.memoryNeeded,
     reportsElapsedTime: row.reportsElapsedTime,

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { changeLimits } from "../base/limits/limits.ts";
 import { stampedOnceCommand } from "./internal/once.ts";
 import * as errors from "./reworded-errors.ts";
-import { Semantics } from "./semantics.ts";
+import { SEMANTICS_OF } from "../base/features.ts";
 import { CommandTester, encodeStep } from "./testing/command-tester.ts";
 import { ErrorText, type Recorded } from "./testing/reply-recorder.ts";
 
@@ -135,7 +135,7 @@ function testerAt(semantics: number): CommandTester {
 }
 
 test.each(CASES)("%s has its old text only in old entries", (name, lines, oldText) => {
-  const [old, current] = [testerAt(Semantics.queuesAndLocks), testerAt(Semantics.redis8)];
+  const [old, current] = [testerAt(SEMANTICS_OF.queuesAndLocks), testerAt(SEMANTICS_OF.redis8)];
   const error = { ...errors }[name];
   const newText = typeof error === "string" ? error : error();
   for (const line of lines) {
@@ -146,10 +146,10 @@ test.each(CASES)("%s has its old text only in old entries", (name, lines, oldTex
 
 test.each([
   [
-    Semantics.queuesAndLocks,
+    SEMANTICS_OF.queuesAndLocks,
     "TOKENUSED this token belongs to another write, which has run: give each write its own",
   ],
-  [Semantics.redis8, errors.TOKEN_USED],
+  [SEMANTICS_OF.redis8, errors.TOKEN_USED],
 ])("a reused idempotency token has the text of semantics version %i", (semantics, text) => {
   const tester = testerAt(semantics);
   const write = (key: string): Recorded => {
@@ -166,21 +166,21 @@ test("every reworded error is covered above", () => {
 });
 
 test("RESTORE of a JSON document has the old text in an old entry", () => {
-  const tester = testerAt(Semantics.queuesAndLocks);
+  const tester = testerAt(SEMANTICS_OF.queuesAndLocks);
   const payload = tester.run("dump", "doc") as string;
   tester.context.workMax = 2;
   expect(tester.run("restore", "copy", 0, payload)).toEqual(new ErrorText(CASES[0]![2]));
 });
 
 test("a read outside the log has the new text", () => {
-  const tester = testerAt(Semantics.queuesAndLocks);
+  const tester = testerAt(SEMANTICS_OF.queuesAndLocks);
   // The tester advances the index before it runs a command, so this one runs with index 0.
   tester.context.index = -1;
   expect(run(tester, "kv.fence k 1")).toEqual(new ErrorText(errors.LOCK_LOST));
 });
 
 test("RESTORE of a JSON document is rejected if earlier steps have used up the work limit", () => {
-  const tester = testerAt(Semantics.redis8);
+  const tester = testerAt(SEMANTICS_OF.redis8);
   const payload = tester.run("dump", "doc") as string;
   const replies = tester.exec(
     [],

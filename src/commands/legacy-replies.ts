@@ -5,11 +5,11 @@ import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { CommandContext } from "./command.ts";
 import * as errors from "./reworded-errors.ts";
-import { isLegacyEntry } from "./semantics.ts";
+import { commandSupports } from "../base/features.ts";
 
 /** Returns `error`, or its legacy wording if the log entry is from before feature level 11. */
 export function errorFor(context: CommandContext, error: string): string {
-  if (!isLegacyEntry(context)) return error;
+  if (commandSupports(context, "redis8")) return error;
   return LEGACY_TEXTS.get(error) ?? legacyLimitText(error) ?? error;
 }
 

@@ -1,7 +1,7 @@
 // Tests options and replies that later releases of Redis and Valkey added, and how older log
 // entries treat them.
 import { beforeEach, expect, test } from "vitest";
-import { Semantics } from "./semantics.ts";
+import { SEMANTICS_OF } from "../base/features.ts";
 import { CommandTester } from "./testing/command-tester.ts";
 import { runLines } from "./testing/run-lines.ts";
 
@@ -23,7 +23,7 @@ test("AGGREGATE COUNT adds up weights, not scores", () => {
     ["ZSCORE z a", "2"],
   ]);
   expect(lines).toEqual([]);
-  tester.context.semantics = Semantics.hashInsertionOrder;
+  tester.context.semantics = SEMANTICS_OF.hashInsertionOrder;
   expect(runLines(tester, [["ZUNIONSTORE z 2 x y AGGREGATE COUNT", "-ERR syntax error"]])).toEqual(
     [],
   );
@@ -49,7 +49,7 @@ test("NX and XX of HSETEX apply to the key", () => {
     ["HSETEX h NX FIELDS 1 a 1", 1],
   ]);
   expect(anew).toEqual([]);
-  tester.context.semantics = Semantics.hashInsertionOrder;
+  tester.context.semantics = SEMANTICS_OF.hashInsertionOrder;
   expect(runLines(tester, [["HSETEX h XX FIELDS 1 a 1", "-ERR unknown argument: XX"]])).toEqual([]);
 });
 
@@ -57,7 +57,7 @@ test("XDELEX accepts only one option for the pending entries of groups", () => {
   const entry = ["XADD s 1-1 f v", "1-1"] as const;
   const both = "XDELEX s KEEPREF DELREF IDS 1 1-1";
   expect(runLines(tester, [entry, [both, "-ERR syntax error"]])).toEqual([]);
-  tester.context.semantics = Semantics.hashInsertionOrder;
+  tester.context.semantics = SEMANTICS_OF.hashInsertionOrder;
   expect(runLines(tester, [[both, [1]]])).toEqual([]);
 });
 
@@ -125,6 +125,6 @@ test("supports Valkey's GEOSEARCH BYPOLYGON", () => {
     [`GEOSEARCHSTORE h g ${polygon}`, 2],
   ]);
   expect(lines).toEqual([]);
-  tester.context.semantics = Semantics.exactlyOnceRetries;
+  tester.context.semantics = SEMANTICS_OF.exactlyOnceRetries;
   expect(runLines(tester, [[`GEOSEARCHSTORE h g ${polygon}`, "-ERR syntax error"]])).toEqual([]);
 });

@@ -1,7 +1,7 @@
 // Reads the entries and the other state of a stream in pages, from Redis or Kvorum of any release.
 import { SEQUENCE_STEP } from "../commands/streams/delayed-entries.ts";
 import { itemsOf, type ReplyValue, textOf } from "../resp/reply-reader.ts";
-import { LEVEL_QUEUES_AND_JSON } from "../cluster/feature-level.ts";
+import { levelSupports } from "../base/features.ts";
 import { fieldsOf, infoFieldsOf, numberOf } from "../client/replies.ts";
 import { bytesOf, type ServerLink } from "./server-link.ts";
 import { callIfSupported, type ValueElement } from "./pages.ts";
@@ -43,7 +43,7 @@ const queueSupport = new WeakMap<ServerLink, boolean>();
 export async function hasQueues(link: ServerLink): Promise<boolean> {
   if (!queueSupport.has(link)) {
     const level = infoFieldsOf(await link.call("INFO", "kvorum")).get("level");
-    queueSupport.set(link, Number(level) >= LEVEL_QUEUES_AND_JSON);
+    queueSupport.set(link, levelSupports(Number(level), "queuesAndLocks"));
   }
   return queueSupport.get(link)!;
 }

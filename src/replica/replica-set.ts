@@ -5,7 +5,7 @@ import { limits } from "../base/limits/limits.ts";
 import type { DbError } from "../base/errors.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { invariant } from "../base/invariant.ts";
-import { Semantics } from "../commands/semantics.ts";
+import { FIRST_SEMANTICS } from "../base/features.ts";
 import type { Clock, Scheduler, Timer } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import type { Threads } from "../platform/threads.ts";
@@ -104,7 +104,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   readonly incarnation: number;
   readonly restarted: boolean;
   readonly identities: WriterIdentities;
-  semantics: number = Semantics.first;
+  semantics: number = FIRST_SEMANTICS;
   readonly hlc: HybridClock;
   /** See `Raft.tick`. It is above 1 on a sick node and with a slow disk. */
   electionFactor = 1;

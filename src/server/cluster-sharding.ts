@@ -35,14 +35,7 @@ import {
   withSlotsAt,
 } from "../cluster/rebalance/shard-plan.ts";
 import { DATABASE_COUNT } from "../storage/keyspace.ts";
-import {
-  LEVEL_LEADER_COORDINATION,
-  LEVEL_SLOT_MIGRATION,
-  LEVEL_REPLICA_PLACEMENT,
-  LEVEL_RECOVERY_AND_JSON_8,
-  LEVEL_REPLICATION_FACTOR,
-  LEVEL_SHARD_SPLITS,
-} from "../cluster/feature-level.ts";
+import { type ClusterFeature, FIRST_LEVEL, levelSupports } from "../base/features.ts";
 import type {
   BalanceReport,
   CapacityReport,
@@ -174,7 +167,7 @@ export class ClusterSharding {
     // The setting has no effect until all members support it (see
     // docs/internals/feature-levels.md). Level 1 counts as supported, because a node that has just
     // started reports that level until it has read the actual one.
-    const isInForce = level.supports("replicationFactor") || this.#level === 1;
+    const isInForce = level.supports("replicationFactor") || this.#level === FIRST_LEVEL;
     return (isInForce ? sharding.replicationFactor : null) ?? shardSet.plan.copies ?? Infinity;
   }
 
@@ -281,9 +274,9 @@ export class ClusterSharding {
    * @throws DbError with the text of an error reply.
    */
   async change(request: ShardingRequest, isDryRun: boolean): Promise<string> {
-    if (request.kind === "split") this.#requireLevel(LEVEL_SHARD_SPLITS, "splitting a shard");
-    this.#requireLevel("nodeId" in request ? LEVEL_SLOT_MIGRATION : LEVEL_LEADER_COORDINATION);
-    if (request.kind === "copies") this.#requireLevel(LEVEL_REPLICATION_FACTOR);
+    if (request.kind === "split") this.#requireLevel("shardSplits", "splitting a shard");
+    this.#requireLevel("nodeId" in request ? "slotMigration" : "leaderCoordination");
+    if (request.kind === "copies") this.#requireLevel("replicationFactor");
     const { sharding, shardSet } = this.#cluster.node;
     let effect = "";
     const update = (plan: ShardPlan): ShardPlan | string => {
@@ -328,7 +321,7 @@ export class ClusterSharding {
    */
   async abandon(request: AbandonRequest, isDryRun: boolean): Promise<string> {
     const { node } = this.#cluster;
-    if (this.#level < LEVEL_RECOVERY_AND_JSON_8) {
+    if (!levelSupports(this.#level, "lostShards")) {
       const why =
         "abandoning a shard requires feature level 11. Restore from the data directories instead";
       throw new DbError("REFUSED", `ERR ${why}`);
@@ -365,17 +358,17 @@ export class ClusterSharding {
   }
 
   /**
-   * Throws if the cluster's feature level is below `level`. Older releases support only one shard,
+   * Throws if the cluster's feature level lacks `feature`. Older releases support only one shard,
    * or migrate slots with a different protocol.
    */
-  #requireLevel(level: number, subject: string = "sharding"): void {
-    if (this.#level >= level) return;
+  #requireLevel(feature: ClusterFeature, subject: string = "sharding"): void {
+    if (levelSupports(this.#level, feature)) return;
     const { membership, transport } = this.#cluster;
     const { nameOf } = this.#cluster.node;
     const others = membership.memberList.members.filter(({ id }) => id !== membership.self.id);
     const reasons = others.flatMap(({ id }) => {
       const version = transport.versionOf(id);
-      if (version >= level) return [];
+      if (levelSupports(version, feature)) return [];
       return [`${nameOf(id)} ${version === 0 ? "is unreachable" : "runs an older release"}`];
     });
     const why =
@@ -409,7 +402,8 @@ export class ClusterSharding {
     if (request.kind === "spread") {
       const spread = reshardedPlan(plan, request.count, voters);
       if (request.copies === undefined) return spread;
-      if (this.#level >= LEVEL_REPLICA_PLACEMENT) return { ...spread, copies: request.copies };
+      if (levelSupports(this.#level, "replicaPlacement"))
+        return { ...spread, copies: request.copies };
       return LEVEL_TOO_LOW;
     }
     const { id } = request;
@@ -426,7 +420,7 @@ export class ClusterSharding {
 
   #applyDrain({ kind, nodeId }: NodeDrainRequest, plan: ShardPlan): ShardPlan | string {
     const members = this.#cluster.node.members();
-    if (this.#level < LEVEL_REPLICA_PLACEMENT) return LEVEL_TOO_LOW;
+    if (!levelSupports(this.#level, "replicaPlacement")) return LEVEL_TOO_LOW;
     if (!members.includes(nodeId)) return `ERR node ${nodeId} is not a member of the cluster`;
     const others = (plan.drained ?? []).filter((id) => id !== nodeId && members.includes(id));
     if (kind === "refill") return { ...plan, drained: others };

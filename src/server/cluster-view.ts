@@ -18,10 +18,9 @@ import type {
 import type { DiskSpaceReport } from "./report/types.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { memberOf } from "../cluster/membership/member-list.ts";
-import { PROTOCOL_VERSION } from "../transport/handshake-format.ts";
+import { LATEST_LEVEL, semanticsAt } from "../base/features.ts";
 import { SourceReader } from "../replica/scripts/source-reader.ts";
 import type { ScriptLibrary } from "../lua/script-engine.ts";
-import { LEVEL_LEADER_QUERIES, LEVEL_WORK_LIMITS, semanticsAt } from "../cluster/feature-level.ts";
 import { ClusterSharding, type ShardingView } from "./cluster-sharding.ts";
 import { DataStats } from "./report/data-stats.ts";
 import { ClusterReporter, type ClusterReports } from "./report/cluster-report.ts";
@@ -110,7 +109,7 @@ export class ClusterView {
     const listedIds = membership.memberList.members.map(({ id }) => id);
     const ids = new Set([...listedIds, ...membersOf(node.system.replica.raft.conf)]);
     ids.delete(node.identity.nodeId);
-    return Math.min(PROTOCOL_VERSION, ...[...ids].map((id) => transport.versionOf(id)));
+    return Math.min(LATEST_LEVEL, ...[...ids].map((id) => transport.versionOf(id)));
   }
 
   /** Applies the cluster's feature level, and rejects peers that do not support it. */
@@ -262,7 +261,7 @@ export class ClusterView {
   syncEvidence(): "acknowledgment" | "query" | "none" {
     const { node } = this.#cluster;
     const modes = node.members().map((id) => node.heartbeats.defersSyncs(id));
-    if (node.level.current < LEVEL_LEADER_QUERIES && modes.length > 1)
+    if (!node.level.supports("leaderQueries") && modes.length > 1)
       return this.#settings.fsync === "always" ? "acknowledgment" : "none";
     return modes.every((defers) => defers === false) ? "acknowledgment" : "query";
   }
@@ -314,7 +313,7 @@ export class ClusterView {
     const { commandWorkMax } = this.#settings;
     const { level, replicas } = this.#cluster.node;
     // Nodes below this feature level cannot read entries that carry a work limit.
-    const isLimited = commandWorkMax > 0 && level.current >= LEVEL_WORK_LIMITS;
+    const isLimited = commandWorkMax > 0 && level.supports("limitedWork");
     replicas.workMax = isLimited ? commandWorkMax : Infinity;
     replicas.semantics = semanticsAt(level.current);
   }

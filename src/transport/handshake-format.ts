@@ -1,15 +1,8 @@
 // Encodes and decodes the records of the peer handshake: hello, proof and rejection. The layout is
 // in docs/internals/peer-format.md, and the state machine is in handshake.ts.
+import { FIRST_LEVEL, LATEST_LEVEL } from "../base/features.ts";
 import { getUint53, setUint53, viewOf } from "../base/bytes.ts";
 import { MAC_BYTES } from "../platform/authenticator.ts";
-
-/**
- * The highest and lowest protocol versions that this release supports. A version is a feature
- * level, which determines what the Raft log, snapshots and messages may contain. See
- * docs/internals/feature-levels.md.
- */
-export const PROTOCOL_VERSION = 14;
-export const PROTOCOL_VERSION_MIN = 1;
 
 export const NONCE_BYTES = 32;
 export const CLUSTER_ID_BYTES_MAX = 64;
@@ -130,7 +123,7 @@ export function helloLength(bytes: Uint8Array): number | "version" | "malformed"
   const view = viewOf(bytes);
   const version = view.getUint16(VERSION_AT, true);
   const versionMin = view.getUint16(VERSION_MIN_AT, true);
-  if (version < PROTOCOL_VERSION_MIN || versionMin > PROTOCOL_VERSION) return "version";
+  if (version < FIRST_LEVEL || versionMin > LATEST_LEVEL) return "version";
   const idLength = bytes[CLUSTER_LENGTH_AT]!;
   if (idLength > CLUSTER_ID_BYTES_MAX || bytes[RESERVED_AT] !== 0) return "malformed";
   return HELLO_HEADER_BYTES + idLength;

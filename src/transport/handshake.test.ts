@@ -3,12 +3,12 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { HandshakeOptions } from "./handshake.ts";
+import { LATEST_LEVEL } from "../base/features.ts";
 import {
   decodeHello,
   encodeHello,
   encodeProof,
   NONCE_BYTES,
-  PROTOCOL_VERSION,
   UNTRUSTED_BYTES_MAX,
   type Hello,
 } from "./handshake-format.ts";
@@ -186,12 +186,12 @@ describe("handshake", () => {
     near.receive(encodeHello({ ...HELLO, role: "acceptor", nodeId: 2, version: 1 }));
     expect(near.handshake).toMatchObject({ state: "refused", rejection: "version" });
     // The hello announces the raised minimum, so older nodes reject this node too.
-    expect(decodeHello(near.sent[0]!)).toMatchObject({ version: PROTOCOL_VERSION, versionMin: 2 });
+    expect(decodeHello(near.sent[0]!)).toMatchObject({ version: LATEST_LEVEL, versionMin: 2 });
   });
 
   test("accepts a newer peer that still supports this version", () => {
     const far = acceptor();
-    far.receive(encodeHello({ ...HELLO, version: PROTOCOL_VERSION + 1, versionMin: 1 }));
+    far.receive(encodeHello({ ...HELLO, version: LATEST_LEVEL + 1, versionMin: 1 }));
     expect(far.handshake.state).toBe("proof");
   });
 

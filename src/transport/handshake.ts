@@ -1,6 +1,7 @@
 // The state machine of the peer handshake, in which both sides prove that they have the cluster
 // secret before any frame is sent. It does no I/O itself.
 import type { Authenticator } from "../platform/authenticator.ts";
+import { FIRST_LEVEL, LATEST_LEVEL } from "../base/features.ts";
 import {
   decodeHello,
   decodeProof,
@@ -16,8 +17,6 @@ import {
   MAGIC,
   PROOF_BYTES,
   PROOF_TAG,
-  PROTOCOL_VERSION,
-  PROTOCOL_VERSION_MIN,
   REJECTION_BYTES,
   REJECTION_TAG,
   type RejectionReason,
@@ -206,7 +205,7 @@ export class Handshake {
   #makeHello(kind: LinkKind): Uint8Array {
     const { role, identity, nonce } = this.#options;
     return encodeHello({
-      version: PROTOCOL_VERSION,
+      version: LATEST_LEVEL,
       versionMin: versionMinOf(identity),
       role,
       kind,
@@ -247,7 +246,7 @@ export class Handshake {
   }
 }
 
-function versionMinOf({ versionMin = PROTOCOL_VERSION_MIN }: PeerIdentity): number {
+function versionMinOf({ versionMin = FIRST_LEVEL }: PeerIdentity): number {
   return versionMin;
 }
 

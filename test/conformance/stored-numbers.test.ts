@@ -10,7 +10,6 @@ import { LookupStatus } from "../../src/commands/internal/reply-lookup.ts";
 import { ScriptFlag } from "../../src/commands/internal/script.ts";
 import { TxnStatus } from "../../src/commands/internal/txn-format.ts";
 import { RdbKvorumType } from "../../src/commands/rdb/rdb-format.ts";
-import { Semantics } from "../../src/commands/semantics.ts";
 import {
   ClaimQueue,
   GroupSection,
@@ -48,13 +47,6 @@ const TABLES: readonly (readonly [name: string, table: object, pins: string])[] 
     outcomeUnknown=9`,
   ],
   ["RdbKvorumType", RdbKvorumType, "timedSet=200 timedSortedSet=201"],
-  [
-    "Semantics",
-    Semantics,
-    `
-    first=1 limitedWork=2 hashInsertionOrder=3 redis8Payloads=4 exactlyOnceRetries=5
-    queuesAndLocks=6 redis8=7 uniformChecks=8 txnMarkers=9`,
-  ],
   ["ClaimQueue", ClaimQueue, "released=0 delivered=1"],
   ["GroupSection", GroupSection, "number=0 consumers=1 consumerNames=2 end=3"],
   ["ProducerSection", ProducerSection, "metadata=0 byName=1 byProducer=2 byAge=3 end=4"],

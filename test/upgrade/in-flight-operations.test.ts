@@ -3,7 +3,7 @@
 // upgrade under the same load.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, test, vi } from "vitest";
-import { PROTOCOL_VERSION } from "../../src/transport/handshake-format.ts";
+import { LATEST_LEVEL } from "../../src/base/features.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { type ListedShard, shardsIn } from "../support/sharded-mode.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
@@ -170,7 +170,7 @@ test("operations in progress complete when nodes upgrade after SIGTERM or kill -
   }
   for (const place of [0, 1, 2]) {
     const isRaised = async (): Promise<boolean> =>
-      (await cluster.field(place, "level")) === `${PROTOCOL_VERSION}`;
+      (await cluster.field(place, "level")) === `${LATEST_LEVEL}`;
     await vi.waitUntil(isRaised, SOON);
   }
   await untilMigrated(cluster, 3);

@@ -2,7 +2,7 @@
 // is sharded before the upgrade or, if the release has no shards, after it and also under load.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, describe, expect, test } from "vitest";
-import { PROTOCOL_VERSION } from "../../src/transport/handshake-format.ts";
+import { LATEST_LEVEL } from "../../src/base/features.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -162,7 +162,7 @@ describe.each(SAMPLED_RELEASES)("from %s", (release) => {
     await restartWith(cluster, 1, kvorumPath);
     await restartWith(cluster, 2, kvorumPath);
     for (const place of [0, 1, 2]) {
-      while ((await cluster.field(place, "level")) !== `${PROTOCOL_VERSION}`) await pause(20);
+      while ((await cluster.field(place, "level")) !== `${LATEST_LEVEL}`) await pause(20);
     }
     await load.more(100);
     await load.stop();
@@ -175,7 +175,7 @@ describe.each(SAMPLED_RELEASES)("from %s", (release) => {
     await cluster.nodes[2]!.program.terminate();
     cluster.command = old!;
     const late = cluster.launch(2);
-    if (level === PROTOCOL_VERSION) {
+    if (level === LATEST_LEVEL) {
       await late.waitFor(/\bready\b/);
       await cluster.untilCaughtUp(2);
     } else await Promise.race([late.exited, pause(2_000)]);

@@ -1,6 +1,7 @@
 // Sends snapshots of one shard to followers that need entries that are no longer in the Raft log. A
 // transfer that has started continues after a leader change, because a snapshot contains only
 // committed state.
+import { levelSupports } from "../../base/features.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -15,10 +16,6 @@ import type { QueuedTransfer } from "./transfer-queue.ts";
 import type { TransferView } from "./transfer-view.ts";
 import type { TransfersOwner } from "./snapshot-transfers.ts";
 
-/**
- * The first protocol version in which a receiver accepts retransmitted chunks and can be queued.
- */
-const RESUMABLE_VERSION = 7;
 /** The minimum interval between "waiting" statuses to a queued follower. */
 const NOTIFY_INTERVAL_MS = 1_000;
 
@@ -107,7 +104,7 @@ export class SnapshotSender {
       progressMs: nowMs,
       retransmitMs: nowMs,
       notifiedMs: Number.NEGATIVE_INFINITY,
-      isResumable: this.#owner.versionOf(to) >= RESUMABLE_VERSION,
+      isResumable: levelSupports(this.#owner.versionOf(to), "resumableSnapshots"),
       kind: replica.raft.conf.voters.includes(to) ? "voter" : "learner",
       shard: replica.options.shard,
       // A new node can do nothing without the system shard, which is small once it has no slots.

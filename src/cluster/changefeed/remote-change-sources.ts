@@ -1,5 +1,6 @@
 // Carries the requests of `LocalChangeSource` between nodes: it sends requests for a shard's
 // changes or keys to other nodes, and serves their requests.
+import { levelSupports } from "../../base/features.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { sleep } from "../../platform/clock.ts";
 import { FeedRequestType } from "../../transport/generated/messages.ts";
@@ -18,10 +19,6 @@ import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { MemberMessage } from "../../transport/peer-handler.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 
-/** The first protocol version that supports change feed requests. */
-const FEED_VERSION = 9;
-/** The first protocol version that supports holds. */
-const HOLD_VERSION = 13;
 /** The delay before a reply is sent again if the connection is full or not established yet. */
 const SEND_RETRY_MS = 10;
 const NOTHING = new Uint8Array(0);
@@ -93,7 +90,7 @@ export class RemoteChangeSources {
 
   /** Tells a node which changes this node's consumers hold. Null means none. */
   hold(to: number, timeMs: number | null): void {
-    if (this.#node.versionOf(to) < HOLD_VERSION) return;
+    if (!levelSupports(this.#node.versionOf(to), "feedHolds")) return;
     const after = { timeMs: 0, count: 0 };
     const fields = requestOf({ shard: 0, after, filter: { database: null, prefix: NOTHING } });
     const hold = { timeMs: timeMs ?? 0 };
@@ -104,7 +101,7 @@ export class RemoteChangeSources {
     const node = this.#node;
     const request = ++this.#lastRequest;
     const isSent =
-      node.versionOf(to) >= FEED_VERSION &&
+      levelSupports(node.versionOf(to), "changeFeed") &&
       node.send(to, { kind: "feedRequest", request, ...fields });
     if (!isSent) return Promise.resolve(null);
     return new Promise((resolve) => {

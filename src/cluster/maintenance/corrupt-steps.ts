@@ -17,7 +17,7 @@ import {
 } from "../../commands/internal/operation-keys.ts";
 import { changesSlots } from "../../commands/internal/proposal-checks.ts";
 import { skipCommit } from "../../commands/internal/txn-commit.ts";
-import { Semantics } from "../../commands/semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import { visitKeys } from "../../commands/table.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
@@ -141,7 +141,7 @@ export class CorruptSteps implements StepFilter {
 
   addLostKeys(names: readonly Uint8Array[], changes: Uint8Array): Uint8Array {
     // Participants of an earlier release would reject the changes.
-    if (this.#applier.context.semantics < Semantics.uniformChecks) return changes;
+    if (!entrySupports(this.#applier.context.semantics, "lostKeys")) return changes;
     const lost = this.#scratchKeys.filter(
       ({ key, error }) => error !== null && names.some((name) => key.equals(name)),
     );

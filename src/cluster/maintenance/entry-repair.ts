@@ -19,7 +19,8 @@ import { isChecksumMismatch, unlessCorrupt } from "../../storage/disk/value-log.
 import { isSoleVoter, membersOf } from "../../raft/conf-change.ts";
 import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply } from "../../transport/peer-message.ts";
-import { appliedVersionOf, REPAIR_VERSION } from "./repair-reply.ts";
+import { levelSupports } from "../../base/features.ts";
+import { appliedVersionOf } from "./repair-reply.ts";
 import {
   formatKeys,
   OnlyReplica,
@@ -165,7 +166,7 @@ export class EntryRepair {
     if (this.#repairs.size === 0 || !this.#onlyReplica.shouldDiscard(this.#repairs.size)) return [];
     const mayYetHelp = ({ outcomes }: PendingRepair, id: number): boolean => {
       const version = this.#node.versionOf(id);
-      return version === 0 || (version >= REPAIR_VERSION && !outcomes.has(id));
+      return version === 0 || (levelSupports(version, "valueRepair") && !outcomes.has(id));
     };
     return [...this.#repairs.values()].filter((repair) => {
       return repair.isReported && !this.#others.some((id) => mayYetHelp(repair, id));
@@ -338,7 +339,10 @@ export class EntryRepair {
     if (!isLate) return;
     const helps = (id: number): boolean => {
       const [lastOutcome, version] = [outcomes.get(id), this.#node.versionOf(id)];
-      if (lastOutcome === RepairOutcome.repairTooLarge || (version > 0 && version < REPAIR_VERSION))
+      if (
+        lastOutcome === RepairOutcome.repairTooLarge ||
+        (version > 0 && !levelSupports(version, "valueRepair"))
+      )
         return true;
       // A resync helps with changed data only if a Raft log entry is waiting for the repair.
       // Otherwise, the write that changed the data on that node will be applied here too, and may
@@ -369,7 +373,7 @@ export class EntryRepair {
     for (const to of this.#others) {
       const before = repair.requests.get(to);
       if (before !== undefined && sentMs - before.sentMs < RETRY_MS) continue;
-      if (node.versionOf(to) < REPAIR_VERSION) continue;
+      if (!levelSupports(node.versionOf(to), "valueRepair")) continue;
       const request = node.corruption.nextRequest();
       if (!node.send(to, { kind: "repairRequest", request, shard, ...wanted })) continue;
       if (before !== undefined) this.#requests.delete(before.request);

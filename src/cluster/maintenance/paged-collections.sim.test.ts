@@ -11,7 +11,7 @@ import { checkStore } from "../../storage/testing/check-store.ts";
 import type { NodeOpenOptions } from "../node-environment.ts";
 import type { KvorumNode } from "../node.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
-import { LEVEL_SHARD_SPLITS } from "../feature-level.ts";
+import { LEVEL_OF } from "../../base/features.ts";
 
 const DISK = { engine: "disk", cacheBytes: 1, segmentBytes: 64 * 1024 } as const;
 const COUNT = 1_000;
@@ -50,7 +50,7 @@ class Nodes {
     await this.cluster.until("the node has started", () => machine.node !== null);
     // The server layer, which these nodes lack, would do this.
     const { level, system } = this.node(number);
-    level.set(LEVEL_SHARD_SPLITS);
+    level.set(LEVEL_OF.shardSplits);
     system.memory.attach(system.replica.applier.keyspace);
   }
 

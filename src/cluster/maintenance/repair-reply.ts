@@ -10,9 +10,6 @@ import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply, RepairRequest } from "../../transport/peer-message.ts";
 import type { Replica } from "../../replica/replica.ts";
 
-/** The first protocol version that supports repair requests. */
-export const REPAIR_VERSION = 9;
-
 const OUTCOMES = {
   behind: RepairOutcome.repairUnavailable,
   changed: RepairOutcome.repairChanged,

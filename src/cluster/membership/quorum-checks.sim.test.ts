@@ -2,7 +2,7 @@
 // reason and a remedy.
 import { describe, expect, test } from "vitest";
 import { invariant } from "../../base/invariant.ts";
-import { LEVEL_LEADER_COORDINATION } from "../feature-level.ts";
+import { LEVEL_OF } from "../../base/features.ts";
 import { ClusterSharding, type ShardingRequest } from "../../server/cluster-sharding.ts";
 import type { ClusterNode } from "../cluster-node.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
@@ -71,7 +71,7 @@ class QuorumCluster extends SimCluster {
 
   changeSharding(request: ShardingRequest): Promise<string> {
     const view = new ClusterSharding(this.systemLeader);
-    this.systemLeader.node.level.set(LEVEL_LEADER_COORDINATION);
+    this.systemLeader.node.level.set(LEVEL_OF.leaderCoordination);
     return this.world.settle(view.change(request, false));
   }
 }

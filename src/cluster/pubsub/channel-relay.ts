@@ -1,6 +1,7 @@
 // Relays Pub/Sub between nodes. It announces this node's subscriptions to the other nodes, tracks
 // theirs, and forwards each message to the nodes that have subscribers. The server delivers
 // messages to individual clients.
+import { levelSupports } from "../../base/features.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { globMatches } from "../../commands/glob.ts";
@@ -12,13 +13,6 @@ import { SubscriptionAnnouncer } from "./subscription-announcer.ts";
 export const ChannelScope = { channel: 0, pattern: 1, sharded: 2 } as const;
 export type ChannelScope = (typeof ChannelScope)[keyof typeof ChannelScope];
 
-/** The first protocol version that supports Pub/Sub. */
-const PROTOCOL_VERSION_MIN = 3;
-/**
- * From this protocol version on, a node forwards all messages to a peer until it has that peer's
- * complete subscription list, and it accepts large messages.
- */
-const PARTIAL_LIST_VERSION_MIN = 7;
 const NO_BYTES = new Uint8Array(0);
 
 /** The ID that stands for the local node in a {@link NodeSelection}. */
@@ -157,7 +151,7 @@ export class ChannelRelay {
   }
 
   #isReachable(id: number): boolean {
-    return this.#network.isUp(id) && this.#network.versionOf(id) >= PROTOCOL_VERSION_MIN;
+    return this.#network.isUp(id) && levelSupports(this.#network.versionOf(id), "pubSub");
   }
 
   // ---- Publishing
@@ -181,7 +175,7 @@ export class ChannelRelay {
 
   /** The maximum size of the channel name and the message together. */
   #bytesMaxOf(id: number): number {
-    const isLegacy = this.#network.versionOf(id) < PARTIAL_LIST_VERSION_MIN;
+    const isLegacy = !levelSupports(this.#network.versionOf(id), "longMessages");
     const most = isLegacy ? limits.legacyChannelMessageBytesMax : limits.channelMessageBytesMax;
     return most + limits.channelNameBytesMax;
   }
@@ -285,7 +279,7 @@ export class ChannelRelay {
     const network = this.#network;
     const announcer = new SubscriptionAnnouncer(this.#own, {
       send: (message) => network.send(id, message),
-      supportsPartialLists: () => network.versionOf(id) >= PARTIAL_LIST_VERSION_MIN,
+      supportsPartialLists: () => levelSupports(network.versionOf(id), "partialSubscriptions"),
       nextVersion: () => ++this.#version,
     });
     const theirs: Subscriptions = [new Map(), new Map(), new Map()];

@@ -10,7 +10,7 @@ import { RespWriter } from "../../resp/writer.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { ReplicationProgress } from "../../transport/generated/messages.ts";
 import type { LeaderQuery, LeaderQueryReply } from "../../transport/peer-message.ts";
-import { LEVEL_LEADER_QUERIES } from "../feature-level.ts";
+import { levelSupports } from "../../base/features.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const EMPTY_QUERY = {
@@ -148,7 +148,7 @@ export class LeaderQueries {
     const node = this.#node;
     const request = this.#nextRequest++;
     const isSent =
-      node.versionOf(to) >= LEVEL_LEADER_QUERIES &&
+      levelSupports(node.versionOf(to), "leaderQueries") &&
       node.send(to, { kind: "leaderQuery", request, ...EMPTY_QUERY, ...query });
     if (!isSent) return Promise.resolve(null);
     return new Promise((resolve) => {

@@ -1,6 +1,7 @@
 // Status updates (`ShardUpdate` in the peer schema), which a shard's leader sends to the nodes that
 // do not vote in the shard or have no replica of it. They contain the leader, the slots, the
 // members, statistics and the epoch, which increases when slots leave the shard.
+import { levelSupports } from "../../base/features.ts";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { isEmptyShard } from "../../commands/internal/txn-records.ts";
@@ -12,12 +13,6 @@ import type { ShardUpdate } from "../../transport/peer-message.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Replica } from "../../replica/replica.ts";
 
-/** The first version of the peer protocol that has status updates. */
-const PROTOCOL_VERSION_MIN = 6;
-/**
- * From this version on, nodes keep a status update, and heartbeats confirm that it is still valid.
- */
-const KEEPING_VERSION_MIN = 9;
 /** The interval at which a status update is resent to nodes that may not have it. */
 const RESEND_MS = 1_000;
 /**
@@ -241,8 +236,8 @@ export class ShardStatusSender {
     for (const id of sent.recipients) {
       if (sent.keptBy.has(id)) continue;
       const version = this.#node.versionOf(id);
-      const isSent = version >= PROTOCOL_VERSION_MIN && this.#node.send(id, sent.status);
-      if (isSent && version >= KEEPING_VERSION_MIN) sent.keptBy.add(id);
+      const isSent = levelSupports(version, "shardStatus") && this.#node.send(id, sent.status);
+      if (isSent && levelSupports(version, "keptShardStatus")) sent.keptBy.add(id);
     }
   }
 }

@@ -1,6 +1,7 @@
 // Turns individual features of a node on or off, so that a test can exercise one without the
 // others.
-import { type ClusterFeature, FeatureLevel } from "../feature-level.ts";
+import type { ClusterFeature } from "../../base/features.ts";
+import { FeatureLevel } from "../feature-level.ts";
 
 /** Overrides the result of `supports` for some features until the node's level is set again. */
 export function overrideFeatures(

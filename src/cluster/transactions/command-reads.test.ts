@@ -2,7 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { slotOfKey } from "../../base/slot.ts";
 import { execCommand } from "../../commands/internal/transaction.ts";
-import { LATEST_SEMANTICS } from "../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
 import { callOf } from "../../replica/cross-shard/rules/testing/rule-tester.ts";
 import { encodeCall } from "../../replica/cross-shard/sharded-data.ts";

@@ -13,7 +13,7 @@ import {
   wrongArity,
 } from "../errors.ts";
 import { IF_ANY, IF_GREATER, IF_LESS, IF_NONE } from "../keys/expiry.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 
 /** The latest expiration time of an element in Unix ms, as in Redis (the year 4199). */
 const ELEMENT_EXPIRY_MAX: number = 2 ** 46 - 1;
@@ -148,7 +148,8 @@ export function parseTimedOptions(
   reset();
   const { name, words, sets, parts } = form;
   const { ifAll, ifNone } = words;
-  const hasKeyCondition = form.hasKeyCondition === true && semantics >= Semantics.queuesAndLocks;
+  const hasKeyCondition =
+    form.hasKeyCondition === true && entrySupports(semantics, "queuesAndLocks");
   for (let index = 2; index < args.count; index++) {
     const unitMs = args.is(index, "EX") || args.is(index, "EXAT") ? 1000 : 1;
     const isRelative = args.is(index, "EX") || args.is(index, "PX");
@@ -163,8 +164,10 @@ export function parseTimedOptions(
       if (typeof expireAt === "string") return expireAt;
       options.hasExpiry = true;
       // Time 0 would be confused with `NO_EXPIRY`, so it becomes 1. Raft log entries from before
-      // `Semantics.queuesAndLocks` keep the 0, so that they replay unchanged.
-      options.expireAtMs = semantics >= Semantics.queuesAndLocks ? Math.max(1, expireAt) : expireAt;
+      // `queuesAndLocks` keep the 0, so that they replay unchanged.
+      options.expireAtMs = entrySupports(semantics, "queuesAndLocks")
+        ? Math.max(1, expireAt)
+        : expireAt;
     } else if (args.is(index, sets ? "KEEPTTL" : "PERSIST")) {
       if (options.hasExpiry) return manyExpiries(sets);
       options.hasExpiry = true;

@@ -5,7 +5,7 @@ import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { ColdKeyspace } from "../../storage/testing/cold-keyspace.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { same } from "../../storage/testing/same.ts";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester, type TestArgument } from "../testing/command-tester.ts";
 import { ErrorText, OK, RecordedSet } from "../testing/reply-recorder.ts";
 import { counts } from "../../../test/support/scale.ts";
@@ -179,7 +179,7 @@ test("a payload with member TTLs is rejected in entries of older feature levels"
   const tester = new CommandTester();
   tester.run("zaddex", "k", "ex", 9, "members", 1, 1, "a");
   const [own, old] = [tester.run("dump", "k"), tester.run("dump", "k", "for", "redis7")];
-  tester.context.semantics = Semantics.redis8Payloads;
+  tester.context.semantics = SEMANTICS_OF.redis8Payloads;
   expect(tester.run("restore", "x", 0, own as string)).toEqual(
     new ErrorText("ERR Bad data format"),
   );

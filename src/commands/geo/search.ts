@@ -6,7 +6,7 @@ import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { FIRST_KEY } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import { ScoredMemberList } from "../sorted-sets/scored-member-list.ts";
 import { readSortedSet, storeMembers } from "../sorted-sets/open-sorted-set.ts";
 import { expectWork, rejectExcessiveWork } from "../work.ts";
@@ -140,7 +140,7 @@ function searchHandler(form: SearchForm): DataCommand["apply"] {
   return (context: CommandContext, args: Args, reply: ReplyWriter): void => {
     const set = readSortedSet(context, args, form.keyAt, reply);
     if (set === undefined) return;
-    const isSupported = form.store === "none" || context.semantics >= Semantics.queuesAndLocks;
+    const isSupported = form.store === "none" || entrySupports(context.semantics, "queuesAndLocks");
     const hasPolygons = form.center === "options" && isSupported;
     const search = readSearch(args, { ...form, hasPolygons }, set);
     if (typeof search === "string") {

@@ -7,7 +7,6 @@ import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { integerArgument, NO_KEYS } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
-import { Semantics } from "../semantics.ts";
 import { dataCommands } from "../table.ts";
 
 /**
@@ -22,7 +21,7 @@ export const readyInCommand: DataCommand = internalCommand("generic", {
   keys: { ...NO_KEYS, countAt: 1 },
   summary:
     "Internal: returns the time at which a blocked command becomes ready, and the current time.",
-  semantics: Semantics.queuesAndLocks,
+  requires: "queuesAndLocks",
   reportsElapsedTime: true,
   apply: readyIn,
 });

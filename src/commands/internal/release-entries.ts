@@ -5,7 +5,6 @@ import { RecordType } from "../../storage/keyspace.ts";
 import { findKey, integerArgument } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
-import { Semantics } from "../semantics.ts";
 import { DelayedEntries } from "../streams/delayed-entries.ts";
 import { StreamCursor } from "../streams/stream-cursor.ts";
 
@@ -22,7 +21,7 @@ export const releaseEntriesCommand: DataCommand = internalCommand("stream", {
   arity: 4,
   flags: ["write"],
   keys: { first: 1, last: 1, step: 1 },
-  semantics: Semantics.queuesAndLocks,
+  requires: "queuesAndLocks",
   summary: "Internal: makes the delayed entries of a stream visible when they are due.",
   complexity: "O(log N) per entry",
   events: { kind: "changes", class: "t", name: "xadd" },

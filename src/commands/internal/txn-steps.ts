@@ -53,7 +53,7 @@ import {
   REJECTED_BIT,
   withAllNames,
 } from "./txn-format.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 
 /** The index of the first key among the arguments of {@link prepareTxnCommand}. */
 const FIRST_KEY = 3;
@@ -471,7 +471,7 @@ function applyAbort(context: CommandContext, args: Args, reply: ReplyWriter): vo
   // Stored replies expire, but transaction records do not. Entries from before feature level 8
   // ignore the record if the reply has expired.
   const outcomes =
-    isKnown || semantics >= Semantics.exactlyOnceRetries ? storedOutcomes(keyspace, txn) : [];
+    isKnown || entrySupports(semantics, "exactlyOnceRetries") ? storedOutcomes(keyspace, txn) : [];
   const changes = outcomes.find(({ shard }) => shard === participant)?.changes ?? new Uint8Array(0);
   replyBytes(reply, packStatusReply(nowMs, changes));
 }

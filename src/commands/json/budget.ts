@@ -4,7 +4,7 @@
 import { limits } from "../../base/limits/limits.ts";
 import type { CommandContext } from "../command.ts";
 import { TOO_MUCH_WORK, documentTooLarge, tooMuchJson } from "../reworded-errors.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports, LATEST_SEMANTICS } from "../../base/features.ts";
 import { expectWork } from "../work.ts";
 
 /** Aborts a JSON command before it has changed anything. The message is the error reply. */
@@ -23,8 +23,8 @@ const HASHED_LENGTH_MAX = 16_383;
  */
 export class JsonBudget {
   /**
-   * True if the command belongs to a Raft log entry from before `Semantics.redis8`, so it must
-   * behave and cost exactly as in release 0.3.0. JSON commands exist only from `queuesAndLocks` on,
+   * True if the command belongs to a Raft log entry from before `redis8`, so it must
+   * behave and cost exactly as in release 0.3.0. JSON commands exist only from `json` on,
    * so an even lower version means a read outside the log, which uses the latest behavior.
    */
   readonly isLegacy: boolean;
@@ -37,9 +37,10 @@ export class JsonBudget {
 
   /** @param context The context to charge, or null for unlimited work. */
   constructor(context: CommandContext | null) {
-    const semantics = context?.semantics ?? Semantics.redis8;
-    this.isLegacy = semantics >= Semantics.queuesAndLocks && semantics < Semantics.redis8;
-    this.isStrict = context?.semantics === Semantics.redis8;
+    const semantics = context?.semantics ?? LATEST_SEMANTICS;
+    this.isLegacy = entrySupports(semantics, "json") && !entrySupports(semantics, "redis8");
+    this.isStrict =
+      entrySupports(semantics, "redis8") && !entrySupports(semantics, "uniformChecks");
     this.#context = context;
   }
 

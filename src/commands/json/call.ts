@@ -12,7 +12,6 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand, type RequiredRules, type RowFields } from "../define.ts";
 import { NOT_AN_INTEGER, WRONG_TYPE, wrongArity } from "../errors.ts";
 import { errorFor } from "../legacy-replies.ts";
-import { Semantics } from "../semantics.ts";
 import { JsonBudget, JsonCommandError, tooLarge } from "./budget.ts";
 import { OpenDocument, type JsonSlot } from "./document.ts";
 import { type ParsedJson, parseJson } from "./parse.ts";
@@ -170,7 +169,7 @@ export function defineJsonCommands(rows: readonly (JsonRow & RequiredRules)[]): 
     defineCommand("json", {
       since: "8.0.0",
       complexity: "O(log N) per step of a simple path, plus O(M) for M values searched or returned",
-      semantics: Semantics.queuesAndLocks,
+      requires: "json",
       costsByValue: true,
       memory: ["collects"],
       ...row,

@@ -133,7 +133,7 @@ export class JsonSlot implements Piece {
     const container = this.#container;
     if (container?.isChanged) return container.text();
     const { budget, pieces } = this.document;
-    // Log entries from before `Semantics.redis8` bypass the cache, so that their cost is unchanged.
+    // Log entries from before `redis8` bypass the cache, so that their cost is unchanged.
     if (this.#text === null || budget.isLegacy) this.#text = pieces.textOf(this.content);
     return this.#text;
   }

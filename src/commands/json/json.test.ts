@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { ColdKeyspace } from "../../storage/testing/cold-keyspace.ts";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester, type TestArgument } from "../testing/command-tester.ts";
 import { ErrorText, type Recorded, SimpleText } from "../testing/reply-recorder.ts";
 import { packInteger, unpackInteger } from "./pieces.ts";
@@ -240,7 +240,7 @@ describe("JSON", () => {
     expect(payload.subarray(0, -8).toString("hex")).toBe("078145e25238df912c0305035b315d000a00");
     expect(run(tester, "restore", "other", 900, payload)).toBe("+OK");
     expect([run(tester, "json.get", "other"), run(tester, "pttl", "other")]).toEqual(["[1]", 900]);
-    tester.context.semantics = Semantics.exactlyOnceRetries;
+    tester.context.semantics = SEMANTICS_OF.exactlyOnceRetries;
     expect(run(tester, "restore", "third", 0, payload)).toMatch(/no values of type ReJSON-RL/);
   });
 

@@ -50,7 +50,7 @@ class Selection {
         break;
       case "indexes": {
         // In RedisJSON, an index before the start of an array selects its first element. In Raft
-        // log entries from before `Semantics.redis8`, it selects nothing.
+        // log entries from before `redis8`, it selects nothing.
         const lowest = this.#budget.isLegacy ? -Infinity : 0;
         for (const index of step.indexes) {
           this.#add(container.at(Math.max(lowest, absoluteIndex(index))), found);
@@ -137,7 +137,7 @@ class Selection {
     return false;
   }
 
-  /** Before `Semantics.redis8`, a comparison is false unless each operand has exactly one value. */
+  /** Before `redis8`, a comparison is false unless each operand has exactly one value. */
   #holdsForOneValue(condition: Comparison, slot: JsonSlot): boolean {
     const [left] = this.#textsOf(condition.left, slot);
     const [right] = this.#textsOf(condition.right, slot);

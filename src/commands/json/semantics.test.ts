@@ -1,16 +1,16 @@
-// Tests what `Semantics.redis8` changes in the JSON commands. Each case has the result of RedisJSON
+// Tests what `redis8` changes in the JSON commands. Each case has the result of RedisJSON
 // 8.8 and that of release 0.3.0. Legacy log entries must keep the result and the charged work of
 // 0.3.0.
 import { afterEach, describe, expect, it } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
-import { Semantics } from "../semantics.ts";
+import { FIRST_SEMANTICS, SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { ErrorText, SimpleText } from "../testing/reply-recorder.ts";
 import { encodeUtf8 } from "./text.ts";
 
 const ERROR = "an error";
-const BOTH = [Semantics.redis8, Semantics.queuesAndLocks];
+const BOTH = [SEMANTICS_OF.redis8, SEMANTICS_OF.queuesAndLocks];
 
 afterEach(() => changeLimits({}));
 
@@ -131,7 +131,7 @@ describe("filters", () => {
   });
 
   it("use the latest semantics in a read outside the log", () => {
-    expect(run(start(Semantics.first, "[{}]"), "get", "k", "$[?(@.a != 1)]")).toBe("[{}]");
+    expect(run(start(FIRST_SEMANTICS, "[{}]"), "get", "k", "$[?(@.a != 1)]")).toBe("[{}]");
   });
 });
 
@@ -169,7 +169,7 @@ describe("paths", () => {
     "$[0,'a']",
     "$[::-1]",
   ])("rejects the unsupported syntax %s", (path) => {
-    const reply = start(Semantics.redis8, DOCUMENT).run("json.get", "k", path);
+    const reply = start(SEMANTICS_OF.redis8, DOCUMENT).run("json.get", "k", path);
     expect((reply as ErrorText).error).toMatch(/^ERR bad path/);
   });
 
@@ -204,11 +204,11 @@ describe("input that release 0.3.0 accepted is rejected only in log entries of 0
       const tester = start(semantics, DOCUMENT);
       return [run(tester, name, ...words), run(tester, "get", words[0]!)];
     };
-    const legacy = outcomeAt(Semantics.queuesAndLocks);
+    const legacy = outcomeAt(SEMANTICS_OF.queuesAndLocks);
     expect(legacy[0]).toBe(reply);
-    expect(outcomeAt(Semantics.uniformChecks)).toEqual(legacy);
-    expect(outcomeAt(Semantics.first)).toEqual(legacy);
-    expect(outcomeAt(Semantics.redis8)[0]).toBe(ERROR);
+    expect(outcomeAt(SEMANTICS_OF.uniformChecks)).toEqual(legacy);
+    expect(outcomeAt(FIRST_SEMANTICS)).toEqual(legacy);
+    expect(outcomeAt(SEMANTICS_OF.redis8)[0]).toBe(ERROR);
   });
 });
 
@@ -231,7 +231,7 @@ describe("a legacy log entry is charged the same work as in release 0.3.0", () =
   ])("case %#", (line, work) => {
     const [name = "", ...words] = line.split(" ");
     const refusals = [work - 1, work].map((workMax) => {
-      const tester = start(Semantics.queuesAndLocks, DOCUMENT);
+      const tester = start(SEMANTICS_OF.queuesAndLocks, DOCUMENT);
       tester.context.workMax = workMax;
       return run(tester, name, ...words) === ERROR;
     });

@@ -189,7 +189,7 @@ interface Triple {
 
 /**
  * As in RedisJSON, all paths are resolved before the first write, and a value whose location does
- * not exist is skipped. Before `Semantics.redis8`, each path sees the preceding writes, and a
+ * not exist is skipped. Before `redis8`, each path sees the preceding writes, and a
  * missing location is an error.
  */
 function setMany(call: JsonCall): JsonCommandReply {

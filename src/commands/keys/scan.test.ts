@@ -2,7 +2,7 @@
 // options are rejected.
 import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester, type TestArgument } from "../testing/command-tester.ts";
 import { type CommandCase, runLines } from "../testing/run-lines.ts";
 
@@ -58,7 +58,7 @@ describe("SCAN", () => {
   });
 
   test("WITHTYPE is a syntax error in an entry that an earlier release may apply", () => {
-    tester.context.semantics = Semantics.redis8;
+    tester.context.semantics = SEMANTICS_OF.redis8;
     const error = tester.run("scan", 0, "OTHER");
     expect(tester.run("scan", 0, "WITHTYPE")).toEqual(error);
     expect(tester.run("scan", 0, "WITHTYPE", "COUNT", "x")).toEqual(error);

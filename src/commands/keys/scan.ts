@@ -9,7 +9,7 @@ import { defineCommands } from "../define.ts";
 import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { globMatches, isMatchAll } from "../glob.ts";
 import { SCAN_WORK_MAX, longKeys, patternWorkOf } from "../long-reads.ts";
-import { LATEST_SEMANTICS, Semantics } from "../semantics.ts";
+import { entrySupports, LATEST_SEMANTICS } from "../../base/features.ts";
 import { TYPE_NAMES } from "./keys.ts";
 import { HASH_RANGE, decodeScanCursor } from "../../base/scan-cursor.ts";
 
@@ -197,7 +197,8 @@ function spanOf(args: Args): KeySpan | null {
  * store a different reply for an entry, and would take types for keys when it merges pages.
  */
 function supportsWithType({ index, semantics, cluster }: CommandContext): boolean {
-  return (index > 0 ? semantics : (cluster?.semantics ?? LATEST_SEMANTICS)) >= Semantics.txnMarkers;
+  const version = index > 0 ? semantics : (cluster?.semantics ?? LATEST_SEMANTICS);
+  return entrySupports(version, "scanWithType");
 }
 
 function scan(context: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -15,7 +15,6 @@ import { parseTimeout, timeoutMsOf } from "../blocking-timeout.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { type DataRow, defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { Semantics } from "../semantics.ts";
 import { MemberList } from "../sets/member-list.ts";
 import { rejectExcessiveWork } from "../work.ts";
 import { rejectInvalidTimeout } from "./move.ts";
@@ -39,7 +38,7 @@ const shared = {
   since: "8.10.0",
   complexity: "O(N) for N elements moved",
   costsByValue: true,
-  semantics: Semantics.queuesAndLocks,
+  requires: "queuesAndLocks",
   events: "movesElement",
   feed: "movesElements",
   replay: "unchanged",

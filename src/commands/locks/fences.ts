@@ -8,7 +8,7 @@ import { slotOfKey } from "../../base/slot.ts";
 import { NO_EXPIRY, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import type { CommandContext } from "../command.ts";
 import { pointerOf, putPointer, TAG_BYTES } from "../internal/slot-tokens.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 
 const PREFIX = Buffer.from("fence:");
 const FENCE_BYTES = 8;
@@ -124,7 +124,7 @@ export function skipLostFences(
 }
 
 /**
- * Records the new token of a lock. From `Semantics.redis8` on, a token that a counter has put far
+ * Records the new token of a lock. From `redis8` on, a token that a counter has put far
  * ahead is recorded for its lock only, because other users' locks share the slot. If that list is
  * full (`fencesAheadBytesMax`), the token is not recorded and survives only in the counter key.
  */
@@ -136,7 +136,7 @@ export function recordFence(
   fence: number,
 ): void {
   const sharedMax = Math.max(last + 1, context.nowMs + limits.fenceLeadMsMax);
-  if (fence <= sharedMax || context.semantics < Semantics.redis8) {
+  if (fence <= sharedMax || !entrySupports(context.semantics, "redis8")) {
     writeFences(context, slot, { last: fence, ahead: ahead.filter((lock) => lock.fence > fence) });
     return;
   }

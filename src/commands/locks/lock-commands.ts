@@ -22,7 +22,6 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { parseSafeInteger } from "../integers.ts";
 import { errorFor } from "../legacy-replies.ts";
 import { BAD_COUNTER, BAD_WAIT, LOCK_LOST } from "../reworded-errors.ts";
-import { Semantics } from "../semantics.ts";
 import { lastFenceOf, readFences, recordFence } from "./fences.ts";
 
 const BAD_LEASE = "ERR the lease must be a number of milliseconds above 0";
@@ -50,7 +49,7 @@ const waits: BlockingSpec = {
   endsOnWrongType: true,
 };
 
-const common = { since: "0.3.0", semantics: Semantics.queuesAndLocks };
+const common = { since: "0.3.0", requires: "queuesAndLocks" } as const;
 
 export const lockCommands: readonly DataCommand[] = defineCommands("string", [
   {

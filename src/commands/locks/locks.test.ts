@@ -4,7 +4,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { same } from "../../storage/testing/same.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { argsOf, CommandTester, blockingSpecOf } from "../testing/command-tester.ts";
 import { ErrorText } from "../testing/reply-recorder.ts";
 import { readFences } from "./fences.ts";
@@ -119,10 +119,10 @@ test("a lock is no longer stored separately once the clock has passed its token"
 
 test("in log entries of release 0.3.0, the highest counter raises its whole slot", () => {
   const tester = new CommandTester();
-  tester.context.semantics = Semantics.queuesAndLocks;
+  tester.context.semantics = SEMANTICS_OF.queuesAndLocks;
   tester.run("set", "{a}count", 2 ** 52);
   tester.run("kv.lock", "{a}", "ann", 100, "COUNTER", "{a}count");
-  tester.context.semantics = Semantics.redis8;
+  tester.context.semantics = SEMANTICS_OF.redis8;
   for (const step of [2, 3]) {
     expect(tester.run("kv.lock", "{a}b", "ann", 1, "COUNTER", "{a}c")).toBe(2 ** 52 + step);
     tester.advance(1);

@@ -1,7 +1,7 @@
 // Tests CL.THROTTLE with examples, and against a token bucket that is refilled every millisecond.
 import { expect, test } from "vitest";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { ErrorText } from "../testing/reply-recorder.ts";
 import { counts } from "../../../test/support/scale.ts";
@@ -67,14 +67,14 @@ test("a clock that is slightly behind does not let another request pass", () => 
 
 test("log entries of release 0.3.0 keep the debt of a lower limit", () => {
   const tester = new CommandTester();
-  tester.context.semantics = Semantics.queuesAndLocks;
+  tester.context.semantics = SEMANTICS_OF.queuesAndLocks;
   tester.run("cl.throttle", "k", 9, 10, 3600, 5);
   expect(tester.run("cl.throttle", "k", 99, 10_000, 3600)).toEqual([1, 100, 0, 1765, 1800]);
 });
 
 test("log entries of release 0.3.0 store fractions, which another count rounds up", () => {
   const tester = new CommandTester();
-  tester.context.semantics = Semantics.queuesAndLocks;
+  tester.context.semantics = SEMANTICS_OF.queuesAndLocks;
   expect(tester.run("cl.throttle", "k", 2, 3, 1000, "MS")).toEqual([0, 3, 2, -1, 334]);
   expect(tester.run("get", "k")).toBe("1700000000333333333+1/3");
   expect(tester.run("cl.throttle", "k", 2, 3, 1000, 2, "ms")).toEqual([0, 3, 0, -1, 1000]);

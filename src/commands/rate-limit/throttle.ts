@@ -12,7 +12,7 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { parseSafeInteger } from "../integers.ts";
 import { errorFor } from "../legacy-replies.ts";
 import { NO_LIMIT, TOO_SLOW } from "../reworded-errors.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 
 export const throttleCommand: DataCommand = defineCommand("string", {
   name: "cl.throttle",
@@ -25,7 +25,7 @@ export const throttleCommand: DataCommand = defineCommand("string", {
     "remains.",
   syntax: "key max-burst:integer count:integer period:integer [quantity:integer] [MS]",
   since: "0.3.0",
-  semantics: Semantics.queuesAndLocks,
+  requires: "queuesAndLocks",
   events: { kind: "sets", ttl: true },
   feed: "stores",
   replay: "unchanged",
@@ -75,7 +75,7 @@ function throttle(context: CommandContext, args: Args, reply: ReplyWriter): void
     reply.error(errorFor(context, NO_LIMIT));
     return;
   }
-  const isCurrent = context.semantics >= Semantics.redis8;
+  const isCurrent = entrySupports(context.semantics, "redis8");
   const stored = paidAt > now ? paidAt - now : 0n;
   const before = isCurrent ? withinLimit(stored, request) : stored;
   const excess = before + cost - tolerance;

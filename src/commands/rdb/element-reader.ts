@@ -2,7 +2,7 @@
 // encoding.
 import { NO_EXPIRY, RecordType } from "../../storage/keyspace.ts";
 import { parseRoundedInteger } from "../integers.ts";
-import { LATEST_SEMANTICS, Semantics } from "../semantics.ts";
+import { entrySupports, LATEST_SEMANTICS } from "../../base/features.ts";
 import { parseDouble } from "../sorting/parse-double.ts";
 import { ByteRange } from "./byte-range.ts";
 import { ListpackReader } from "./listpack-reader.ts";
@@ -83,7 +83,8 @@ export class ElementReader {
     const form = rdbEncoding(rdb.byte(), version);
     this.#form = form ?? UNKNOWN;
     const isTemplate = form?.isTemplate === true;
-    this.#isCorrupt = form === undefined || (isTemplate && this.#semantics < Semantics.redis8);
+    this.#isCorrupt =
+      form === undefined || (isTemplate && !entrySupports(this.#semantics, "redis8"));
     this.#isInPackedString = false;
     this.#count = 0;
     this.expireAt = NO_EXPIRY;

@@ -3,7 +3,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { TOO_MUCH_WORK } from "../reworded-errors.ts";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { bytesOf, joined, payloadOf } from "../testing/payloads.ts";
 import { ErrorText, OK } from "../testing/reply-recorder.ts";
@@ -141,7 +141,7 @@ test("the error for an unknown encoding gives its number and a workaround", () =
 });
 
 test("log entries from before feature level 11 accept only encoding 3", () => {
-  tester.context.semantics = Semantics.queuesAndLocks;
+  tester.context.semantics = SEMANTICS_OF.queuesAndLocks;
   for (const payload of [saved(0, "0201"), saved(2, "05 03'[1]' 0200"), cbor("f6")]) {
     expect(restored(payload)).toBe(`${BAD_FORMAT}: Kvorum has no values of type ReJSON-RL`);
   }

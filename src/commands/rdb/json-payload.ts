@@ -11,7 +11,7 @@ import type { CommandContext } from "../command.ts";
 import { JsonBudget, JsonCommandError, tooLarge } from "../json/budget.ts";
 import { OpenDocument } from "../json/document.ts";
 import { parseJson } from "../json/parse.ts";
-import { LATEST_SEMANTICS, Semantics } from "../semantics.ts";
+import { entrySupports, LATEST_SEMANTICS } from "../../base/features.ts";
 import { expectWork } from "../work.ts";
 import { ByteRange } from "./byte-range.ts";
 import { textOfCbor } from "./json-cbor.ts";
@@ -38,12 +38,12 @@ function encodingOf(payload: Uint8Array): number | null {
 }
 
 /**
- * Whether a payload contains a JSON document. Raft log entries from before `Semantics.redis8`
+ * Whether a payload contains a JSON document. Raft log entries from before `redis8`
  * recognize only encoding 3, and those from before `queuesAndLocks` recognize none.
  */
 export function isJsonPayload(payload: Uint8Array, semantics: number = LATEST_SEMANTICS): boolean {
-  if (semantics >= Semantics.redis8) return encodingOf(payload) !== null;
-  return semantics >= Semantics.queuesAndLocks && encodingOf(payload) === Encoding.text;
+  if (entrySupports(semantics, "redis8")) return encodingOf(payload) !== null;
+  return entrySupports(semantics, "json") && encodingOf(payload) === Encoding.text;
 }
 
 /** Writes the RDB type and value of the document whose key is in argument 1. */
@@ -82,7 +82,7 @@ export function jsonTextOf(
   const reader = readerOf(payload);
   const text = decode(reader, encodingOf(payload), budget);
   const isAtEnd = reader.number() === ModuleOpcode.end && !reader.isCorrupt;
-  if (!isAtEnd || (semantics >= Semantics.redis8 && reader.remaining > 0))
+  if (!isAtEnd || (entrySupports(semantics, "redis8") && reader.remaining > 0))
     throw new CorruptDocument();
   if (text.length > limits.jsonBytesMax) throw tooLarge();
   return text;

@@ -1,6 +1,6 @@
 // Reads Redis's listpack encoding: the total size, the element count, the elements, and an end tag.
 // Each element is followed by its own size (the back length).
-import { LATEST_SEMANTICS, Semantics } from "../semantics.ts";
+import { entrySupports, LATEST_SEMANTICS } from "../../base/features.ts";
 import type { ByteRange } from "./byte-range.ts";
 import {
   backLengthBytes,
@@ -24,7 +24,7 @@ export class ListpackReader extends PackedStringReader {
 
   constructor(semantics: number = LATEST_SEMANTICS) {
     super();
-    this.#acceptsPadding = semantics >= Semantics.redis8;
+    this.#acceptsPadding = entrySupports(semantics, "redis8");
   }
 
   protected begin(size: number): boolean {

@@ -1,7 +1,7 @@
 // Tests RESTORE of payloads from Redis 8.6, Redis 8.8 and Valkey 9.1, and DUMP FOR, which targets
 // other servers.
 import { beforeEach, describe, expect, test } from "vitest";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { bytesOf, joined, payloadOf } from "../testing/payloads.ts";
 import { failure, runLines } from "../testing/run-lines.ts";
@@ -84,7 +84,7 @@ test.each(PAYLOADS)("RESTORE accepts a payload from %s", (_name, hex, query, exp
     ]),
   ).toEqual([]);
   // Log entries that an earlier release wrote keep the semantics of that release.
-  tester.context.semantics = Semantics.hashInsertionOrder;
+  tester.context.semantics = SEMANTICS_OF.hashInsertionOrder;
   expect(tester.run("restore", "old", 0, payload)).toEqual(BAD_FOOTER);
 });
 

@@ -1,7 +1,7 @@
 // The versions, type bytes and encodings of values in the RDB files and DUMP payloads of Redis and
 // Valkey. The only supported module type is JSON (see json-payload.ts).
 import { RecordType } from "../../storage/keyspace.ts";
-import { LATEST_SEMANTICS, Semantics } from "../semantics.ts";
+import { entrySupports, LATEST_SEMANTICS } from "../../base/features.ts";
 import { RDB_CHECKSUM_BYTES } from "./rdb-file-format.ts";
 
 /** The version that DUMP writes if possible, which is the newest that Redis 7.0 reads. */
@@ -187,15 +187,15 @@ export function isRdbStream(
   if (!Object.values<number | undefined>(RdbStreamType).includes(type)) return false;
   if (type! < RdbStreamType.redis86) return true;
   if (version === RDB_VERSION_VALKEY) return false;
-  // From `Semantics.redis8` on, the version is ignored: Redis checks only the type, and migration
+  // From `redis8` on, the version is ignored: Redis checks only the type, and migration
   // tools write a constant old version.
-  return semantics >= Semantics.redis8 || version > RDB_VERSION_REDIS8;
+  return entrySupports(semantics, "redis8") || version > RDB_VERSION_REDIS8;
 }
 
 /** Whether RESTORE accepts payloads of this RDB version. */
 export function isRdbVersionSupported(version: number, semantics: number): boolean {
-  if (semantics < Semantics.redis8Payloads) return version <= RDB_VERSION_REDIS8;
-  const versionMax = semantics >= Semantics.redis8 ? RDB_VERSION_READ_MAX : RDB_VERSION_MAX;
+  if (!entrySupports(semantics, "redis8Payloads")) return version <= RDB_VERSION_REDIS8;
+  const versionMax = entrySupports(semantics, "redis8") ? RDB_VERSION_READ_MAX : RDB_VERSION_MAX;
   return version <= versionMax || version === RDB_VERSION_VALKEY;
 }
 

@@ -1,7 +1,7 @@
-// Tests the payloads that RESTORE accepts from `Semantics.redis8` (feature level 11) on, and the
+// Tests the payloads that RESTORE accepts from `redis8` (feature level 11) on, and the
 // listpack entries on which Redis releases disagree.
 import { beforeEach, describe, expect, test } from "vitest";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { bytesOf, joined, listpackOf, payloadOf, stringOf } from "../testing/payloads.ts";
 import { failure } from "../testing/run-lines.ts";
@@ -22,9 +22,9 @@ beforeEach(() => {
  */
 function restoreNowAndBefore(payload: Uint8Array): unknown[] {
   const now = tester.run("restore", "k", 0, payload, "REPLACE");
-  tester.context.semantics = Semantics.queuesAndLocks;
+  tester.context.semantics = SEMANTICS_OF.queuesAndLocks;
   const before = tester.run("restore", "before", 0, payload);
-  tester.context.semantics = Semantics.redis8;
+  tester.context.semantics = SEMANTICS_OF.redis8;
   return [now, before];
 }
 

@@ -10,7 +10,7 @@ import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { EXPIRY_MS_MAX, resolveExpiry } from "../keys/expiry.ts";
 import { errorFor } from "../legacy-replies.ts";
-import { UPGRADE_REQUIRED, LATEST_SEMANTICS, Semantics } from "../semantics.ts";
+import { entrySupports, LATEST_SEMANTICS, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { MemberList } from "../sets/member-list.ts";
 import { sortIndexes } from "../sorting/merge-sort.ts";
 import { crc64 } from "./crc64.ts";
@@ -182,9 +182,9 @@ function valueError(
   args: Args,
   reader: ElementReader,
 ): string | null {
-  if (hasDelayed(args) && semantics < Semantics.queuesAndLocks) return UPGRADE_REQUIRED;
+  if (hasDelayed(args) && !entrySupports(semantics, "queuesAndLocks")) return UPGRADE_REQUIRED;
   if (isStream(args, semantics)) return readStream(args, null, semantics) ? null : BAD_FORMAT;
-  if (semantics >= Semantics.redis8Payloads) {
+  if (entrySupports(semantics, "redis8Payloads")) {
     const { buffer, byteOffset } = args.bytes;
     const length = args.length(PAYLOAD) - FOOTER_BYTES;
     const value = new DataView(buffer, byteOffset + args.offset(PAYLOAD), length);
@@ -192,7 +192,7 @@ function valueError(
     if (foreign !== null) return `${BAD_FORMAT}: Kvorum has no values of type ${foreign}`;
   }
   const type = args.bytes[args.offset(PAYLOAD)];
-  if (semantics < Semantics.queuesAndLocks && isKvorumRdbType(type)) return BAD_FORMAT;
+  if (!entrySupports(semantics, "queuesAndLocks") && isKvorumRdbType(type)) return BAD_FORMAT;
   openElements(args, reader);
   const { record, isDistinct } = reader;
   const hasNames = record !== RecordType.string && record !== RecordType.list && !isDistinct;

@@ -2,7 +2,7 @@
 import type { Args } from "../../resp/args.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import type { CommandContext } from "../command.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import { ConsumerGroup, RELEASED } from "../streams/consumer-group.ts";
 import { DelayedEntries } from "../streams/delayed-entries.ts";
 import type { Int64 } from "../streams/int64.ts";
@@ -27,14 +27,14 @@ export class StreamBuilder implements StreamVisitor {
   readonly #pending = new PendingEntries(this.#group);
   readonly #producers = new Producers(this.#stream);
   /**
-   * False for Raft log entries from before `Semantics.queuesAndLocks`. They drop the state of
+   * False for Raft log entries from before `queuesAndLocks`. They drop the state of
    * idempotent producers, and give released entries to `UNNAMED_CONSUMER`.
    */
   readonly #keepsExtendedState: boolean;
 
   /** Creates an empty stream at the key in argument `index`, which must not exist. */
   constructor(context: CommandContext, args: Args, index: number) {
-    this.#keepsExtendedState = context.semantics >= Semantics.queuesAndLocks;
+    this.#keepsExtendedState = entrySupports(context.semantics, "queuesAndLocks");
     this.#stream.open(context, args, index, 0);
     this.#stream.value.createEmpty();
   }

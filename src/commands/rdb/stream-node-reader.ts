@@ -3,7 +3,7 @@
 import { copyBytes } from "../../base/bytes.ts";
 import { Args } from "../../resp/args.ts";
 import { OperationBuffer } from "../internal/operation.ts";
-import { LATEST_SEMANTICS } from "../semantics.ts";
+import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { Int64 } from "../streams/int64.ts";
 import { StreamId } from "../streams/stream-id.ts";
 import { ByteRange } from "./byte-range.ts";

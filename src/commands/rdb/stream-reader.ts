@@ -3,7 +3,7 @@
 import { limits } from "../../base/limits/limits.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { Args } from "../../resp/args.ts";
-import { LATEST_SEMANTICS } from "../semantics.ts";
+import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { NEVER } from "../streams/consumer-group.ts";
 import { Int64 } from "../streams/int64.ts";
 import { DURATION, MAX_SIZE, ProducerMetadata, type IdempotentId } from "../streams/producers.ts";

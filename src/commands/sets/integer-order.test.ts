@@ -1,6 +1,6 @@
 // Tests the order in which commands return small sets of integers.
 import { expect, test } from "vitest";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { RecordedSet } from "../testing/reply-recorder.ts";
 
@@ -73,7 +73,7 @@ test("SORT stores equal weights in ascending order, except in old log entries", 
   const tester = testerWith(members);
   tester.run("sort", "s", "BY", "missing_*", "ALPHA", "STORE", "new");
   expect(runLine(tester, "lrange new 0 -1")).toEqual(members);
-  tester.context.semantics = Semantics.queuesAndLocks;
+  tester.context.semantics = SEMANTICS_OF.queuesAndLocks;
   tester.run("sort", "s", "BY", "missing_*", "ALPHA", "STORE", "old");
   expect(runLine(tester, "lrange old 0 -1")).toEqual(runLine(tester, "smembers s"));
   expect(runLine(tester, "lrange old 0 -1")).not.toEqual(members);

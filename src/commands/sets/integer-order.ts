@@ -11,7 +11,7 @@ import {
   writeAscii,
   writeInteger,
 } from "../integers.ts";
-import { isLegacyEntry } from "../semantics.ts";
+import { commandSupports } from "../../base/features.ts";
 import { MemberList } from "./member-list.ts";
 import { replyMember } from "./open-set.ts";
 
@@ -24,7 +24,7 @@ const textView = viewOf(text);
 const members = new MemberList();
 
 function isSortCandidate(context: CommandContext, count: number): boolean {
-  return count > 1 && count <= INTEGER_SET_COUNT_MAX && !isLegacyEntry(context);
+  return count > 1 && count <= INTEGER_SET_COUNT_MAX && commandSupports(context, "redis8");
 }
 
 /** Whether a set may be a small set of integers. It reads at most the first member. */
@@ -36,7 +36,7 @@ export function mayBeAscending(set: SetValue): boolean {
 /**
  * Returns the members of a small set of integers in ascending order, valid until the next call.
  * Returns null for other sets, for sets with fewer than two members, and in Raft log entries from
- * before `Semantics.redis8`. It stops reading at the first member that is not an integer.
+ * before `redis8`. It stops reading at the first member that is not an integer.
  */
 export function ascendingMembers(context: CommandContext, set: SetValue): MemberList | null {
   if (!isSortCandidate(context, set.count)) return null;

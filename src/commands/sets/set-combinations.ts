@@ -5,7 +5,6 @@ import { integerArgument, clearDestination } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { BAD_KEY_COUNT, SYNTAX_ERROR } from "../errors.ts";
-import { Semantics } from "../semantics.ts";
 import { rejectExcessiveWork } from "../work.ts";
 import { replyList, sortIntegers } from "./integer-order.ts";
 import { MemberList } from "./member-list.ts";
@@ -76,7 +75,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     since: "8.10.0",
     complexity: "O(N) for N members in all sets",
     costsByValue: true,
-    semantics: Semantics.queuesAndLocks,
+    requires: "queuesAndLocks",
     memory: ["collects", "reportsCopies"],
     crossShard: { gathers: ["set"] },
     apply: (context, args, reply) => count(context, args, UNION, reply),
@@ -92,7 +91,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     since: "8.10.0",
     complexity: "O(N) for N members in all sets",
     costsByValue: true,
-    semantics: Semantics.queuesAndLocks,
+    requires: "queuesAndLocks",
     memory: ["collects", "reportsCopies"],
     crossShard: { gathers: ["set"], subsetOf: "first" },
     apply: (context, args, reply) => count(context, args, DIFFERENCE, reply),

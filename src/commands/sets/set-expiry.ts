@@ -6,7 +6,6 @@ import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { EXPIRY_SYNTAX } from "../keys/expiry.ts";
-import { Semantics } from "../semantics.ts";
 import { MEMBER_KEYWORDS, parseTimedOptions } from "../element-expiry/element-options.ts";
 import {
   changeExpiry,
@@ -27,7 +26,7 @@ export const EXPIRING_SETS: ExpiringFamily<SetValue> = {
   nameAt: 0,
   row: {
     since: "8.12.0",
-    semantics: Semantics.queuesAndLocks,
+    requires: "queuesAndLocks",
     complexity: "O(N) for N members given",
   },
 };

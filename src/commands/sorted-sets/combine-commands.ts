@@ -6,7 +6,7 @@ import { integerArgument, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from "../errors.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import { type ScoreAggregate, combine, type CombineOperation, isSourceType } from "./combine.ts";
 import type { ScoredMemberList } from "./scored-member-list.ts";
 import { storeMembers } from "./open-sorted-set.ts";
@@ -157,7 +157,7 @@ function combineHandler(
     }
     // AGGREGATE COUNT was an error before command semantics version 4, so it must fail in older log
     // entries.
-    const isSupported = output !== "store" || context.semantics >= Semantics.redis8Payloads;
+    const isSupported = output !== "store" || entrySupports(context.semantics, "redis8Payloads");
     if (options.aggregate === "count" && !isSupported) {
       reply.error(SYNTAX_ERROR);
       return;

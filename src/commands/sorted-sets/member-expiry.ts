@@ -8,7 +8,6 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_A_FLOAT } from "../errors.ts";
 import { EXPIRY_SYNTAX } from "../keys/expiry.ts";
-import { Semantics } from "../semantics.ts";
 import { MEMBER_KEYWORDS, parseTimedOptions } from "../element-expiry/element-options.ts";
 import {
   changeExpiry,
@@ -29,7 +28,7 @@ export const EXPIRING_SORTED_SETS: ExpiringFamily<SortedSetValue> = {
   nameAt: 1,
   row: {
     since: "0.3.0",
-    semantics: Semantics.queuesAndLocks,
+    requires: "queuesAndLocks",
     complexity: "O(log N) per member, with N members in the set",
   },
 };

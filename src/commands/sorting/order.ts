@@ -64,7 +64,7 @@ export function sortedByNumber(
 
 /** Looks up the weight of each element with the BY pattern. */
 function weightsOf(elements: RangeList, by: SortPattern): RangeList {
-  const weights = new RangeList(elements.isLegacyEntry);
+  const weights = new RangeList(elements.losesMissingValues);
   by.prefetch?.(elements);
   for (let index = 0; index < elements.count; index++) {
     if (by.findFor(elements, index)) weights.add(by.bytes, by.view, by.offset, by.length);

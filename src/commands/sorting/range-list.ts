@@ -27,10 +27,10 @@ export class RangeList {
    * Up to release 0.3.0, a missing value at index 64, 128, 256 and so on counted as an empty
    * string. Log entries of those releases must still give the same result.
    */
-  readonly isLegacyEntry: boolean;
+  readonly losesMissingValues: boolean;
 
-  constructor(isLegacyEntry: boolean) {
-    this.isLegacyEntry = isLegacyEntry;
+  constructor(losesMissingValues: boolean) {
+    this.losesMissingValues = losesMissingValues;
   }
 
   add(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
@@ -43,7 +43,7 @@ export class RangeList {
 
   /** Appends a marker for a missing value. */
   addMissing(): void {
-    if (this.isLegacyEntry && this.count === this.#lengths.length) {
+    if (this.losesMissingValues && this.count === this.#lengths.length) {
       this.add(NO_BYTES, viewOf(NO_BYTES), 0, 0);
       return;
     }

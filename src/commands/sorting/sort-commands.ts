@@ -9,7 +9,7 @@ import { FIRST_KEY, integerArgument, openValue, readKey, clearDestination } from
 import type { CommandContext, DataCommand, IsInMemory } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR, TOO_LONG, WRONG_TYPE } from "../errors.ts";
-import { isLegacyEntry } from "../semantics.ts";
+import { commandSupports } from "../../base/features.ts";
 import { ascendingMembers } from "../sets/integer-order.ts";
 import { expectWork } from "../work.ts";
 import { indexesBelow } from "./merge-sort.ts";
@@ -180,7 +180,7 @@ function resultsOf(
   gets: readonly SortPattern[],
 ): RangeList | string {
   if (wanted.length * gets.length > COUNT_MAX) return TOO_MANY;
-  const results = new RangeList(elements.isLegacyEntry);
+  const results = new RangeList(elements.losesMissingValues);
   for (const get of gets) get.prefetch?.(elements, wanted);
   for (let at = 0; at < wanted.length; at++) {
     const place = wanted[at]!;
@@ -262,7 +262,7 @@ function elementsOf(
   ref: Ref,
   countMax: number,
 ): RangeList | null {
-  const elements = new RangeList(isLegacyEntry(context));
+  const elements = new RangeList(!commandSupports(context, "redis8"));
   if (ref === 0) return elements;
   const { keyspace } = context;
   const type = keyspace.typeOf(ref);

@@ -8,7 +8,7 @@ import { applyObserved, findKey, rejectWrongType } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
 import { errorFor } from "../legacy-replies.ts";
 import { DEAD_LETTER_IS_SOURCE, NO_ID_FREE } from "../reworded-errors.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import { RELEASED } from "./consumer-group.ts";
 import { SEQUENCE_STEP } from "./delayed-entries.ts";
 import { deleteCommands } from "./delete-commands.ts";
@@ -23,12 +23,12 @@ const XADD = entryCommands.find(({ name }) => name === "xadd")!;
 const XACKDEL = deleteCommands.find(({ name }) => name === "xackdel")!;
 const WORD_MAX = 0xffff_ffff;
 /**
- * The first sequence number for dead letters in a millisecond, from `Semantics.redis8` on. Ordinary
+ * The first sequence number for dead letters in a millisecond, from `redis8` on. Ordinary
  * entries count up from 0, and delayed ones from a multiple of `SEQUENCE_STEP`, so an ID identifies
  * either an entry or a dead letter.
  */
 const FIRST_SEQUENCE = SEQUENCE_STEP / 2;
-/** Replicas store this text, so changing it requires a new version in `Semantics`. */
+/** Replicas store this text, so changing it requires a new semantics version. */
 const ABANDONED = "its worker died or stopped responding during the attempt";
 
 // Scratch objects, valid only within one call.
@@ -112,7 +112,7 @@ export function moveToDeadLetters(
       : collected.letters.length < collected.countMax;
   // The entry then stays pending, so that it is not lost.
   if (!hasFreeId) return;
-  const isCurrent = context.semantics >= Semantics.redis8;
+  const isCurrent = entrySupports(context.semantics, "redis8");
   const [text, group] = [idText(id), args.bytesAt(groupIndex)];
   if (stream.seek(id)) {
     stream.readFieldValues(fieldValues);
@@ -138,7 +138,7 @@ export function hasFreeDeadLetterId(context: CommandContext, args: Args, index: 
 
 /** Adds a dead letter with the ID that {@link hasFreeDeadLetterId} has just found. */
 export function addDeadLetter(context: CommandContext, key: Uint8Array, letter: DeadLetter): void {
-  const isRaised = context.semantics >= Semantics.redis8 && freeId.sequence < FIRST_SEQUENCE;
+  const isRaised = entrySupports(context.semantics, "redis8") && freeId.sequence < FIRST_SEQUENCE;
   if (isRaised) freeId.seqLow = FIRST_SEQUENCE;
   const args = argsOf(["XADD", key, isRaised ? idText(freeId) : "*", ...letter]);
   applyObserved(XADD, context, args, noReply);

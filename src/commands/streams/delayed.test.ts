@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { beginTentative, rollbackTentative } from "../../storage/tentative-writes.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { crc64 } from "../rdb/crc64.ts";
-import { UPGRADE_REQUIRED, Semantics } from "../semantics.ts";
+import { SEMANTICS_OF, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { CommandTester, type TestArgument } from "../testing/command-tester.ts";
 import { ErrorText, type Recorded, type RecordedMap } from "../testing/reply-recorder.ts";
 
@@ -196,14 +196,14 @@ test("announcing the release of an entry that is already visible changes nothing
   expect(errorOf("xadd", "s", second, "f", "other")).toMatch(tooSmall);
   const ordinary = tester.run("xadd", "s", "*", "f", "v") as string;
   expect(errorOf("xadd", "s", ordinary, "f", "v")).toMatch(tooSmall);
-  Object.assign(tester.context, { semantics: Semantics.redis8 - 1 });
+  Object.assign(tester.context, { semantics: SEMANTICS_OF.redis8 - 1 });
   expect(errorOf("xadd", "s", second, "f", "b")).toMatch(tooSmall);
 });
 
 test("rejects delayed entries while the cluster has members of an earlier release", () => {
   addDelayed(10);
   const payload = dump("s");
-  Object.assign(tester.context, { semantics: Semantics.queuesAndLocks - 1 });
+  Object.assign(tester.context, { semantics: SEMANTICS_OF.queuesAndLocks - 1 });
   expect(errorOf("xadd", "t", "DELAY", 5, "*", "f", "v")).toBe(UPGRADE_REQUIRED);
   expect(errorOf("restore", "t", 0, payload)).toBe(UPGRADE_REQUIRED);
 });

@@ -6,7 +6,7 @@ import { findKey, integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
 import { isIdArgument } from "./id-text.ts";
 import { GroupReferences, type ReferencePolicy, policyAt } from "./group-references.ts";
@@ -75,9 +75,9 @@ function parse({ semantics }: CommandContext, args: Args, from: number): string 
   for (let index = from; index < args.count; index++) {
     const named = policyAt(args, index);
     if (named !== undefined) {
-      // In Raft log entries from before `Semantics.redis8Payloads`, the last of several policies
+      // In Raft log entries from before `redis8Payloads`, the last of several policies
       // wins.
-      if (isPolicyGiven && semantics >= Semantics.redis8Payloads) return SYNTAX_ERROR;
+      if (isPolicyGiven && entrySupports(semantics, "redis8Payloads")) return SYNTAX_ERROR;
       isPolicyGiven = true;
       policy = named;
     } else if (!args.is(index, "IDS") || index + 1 === args.count) return SYNTAX_ERROR;
@@ -148,7 +148,7 @@ function finish(context: CommandContext, args: Args): void {
 function removeEntry({ semantics }: CommandContext): number {
   if (policy === "DELREF") references.remove(id);
   // Redis checks the groups first, even for a missing entry. Older Raft log entries must not.
-  if (semantics < Semantics.queuesAndLocks && !stream.seek(id)) return NOT_FOUND;
+  if (!entrySupports(semantics, "queuesAndLocks") && !stream.seek(id)) return NOT_FOUND;
   if (policy === "ACKED" && references.has(id)) return STILL_REFERENCED;
   if (!stream.seek(id)) return NOT_FOUND;
   stream.removeEntry();

@@ -13,7 +13,7 @@ import {
   NO_ID_FREE,
   PASSES_DELAYED,
 } from "../reworded-errors.ts";
-import { UPGRADE_REQUIRED, Semantics } from "../semantics.ts";
+import { entrySupports, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { contentIid } from "./content-iid.ts";
 import { DelayedEntries, isDelayedId } from "./delayed-entries.ts";
 import { idArgument, IdForm, replyId } from "./id-text.ts";
@@ -131,12 +131,16 @@ const ids = new IdList();
 const entriesAdded = new Int64();
 
 /**
- * Like `options.parse`, but rejects the options that need `Semantics.queuesAndLocks` until the
+ * Like `options.parse`, but rejects the options that need `queuesAndLocks` until the
  * cluster has been upgraded to it. Returns -1 after an error reply.
  */
 function parse(context: CommandContext, args: Args, forAdd: boolean, reply: ReplyWriter): number {
   const index = options.parse(args, forAdd, reply, context);
-  if (index === -1 || !options.hasExtendedOption || context.semantics >= Semantics.queuesAndLocks) {
+  if (
+    index === -1 ||
+    !options.hasExtendedOption ||
+    entrySupports(context.semantics, "queuesAndLocks")
+  ) {
     return index;
   }
   reply.error(UPGRADE_REQUIRED);
@@ -213,7 +217,7 @@ function countDuplicate(idempotentId: IdempotentId, nowMs: number): boolean {
  * A server that applies another's change feed receives such commands. Sets `id`.
  */
 function isReleasedAlready({ semantics }: CommandContext, args: Args, from: number): boolean {
-  if (options.idForm !== IdForm.whole || semantics < Semantics.redis8) return false;
+  if (options.idForm !== IdForm.whole || !entrySupports(semantics, "redis8")) return false;
   if (options.delayMs !== -1 || options.hasStrategy || !isDelayedId(options.id)) return false;
   id.copy(options.id);
   return id.compare(stream.lastId) <= 0 && stream.seek(id) && stream.hasFieldValues(args, from);

@@ -2,7 +2,7 @@
 // expected replies are those of redis-server.
 import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { type CommandCase, runLines } from "../testing/run-lines.ts";
 import { NIL_ARRAY, type Recorded, RecordedMap } from "../testing/reply-recorder.ts";
@@ -693,8 +693,8 @@ describe("entries-read and lag of a group", () => {
   });
 
   test.each([
-    [Semantics.queuesAndLocks, 5],
-    [Semantics.queuesAndLocks - 1, 2],
+    [SEMANTICS_OF.queuesAndLocks, 5],
+    [SEMANTICS_OF.queuesAndLocks - 1, 2],
   ])(
     "trimmed unread entries count as read, except in legacy log entries: %d",
     (semantics, read) => {

@@ -2,7 +2,7 @@
 // acknowledged. It is indexed by ID, by consumer, and by time in two claim queues. See
 // docs/internals/stream-format.md.
 import type { CommandContext } from "../command.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import type { ConsumerGroup } from "./consumer-group.ts";
 import { readMs, RELEASED, writeMs } from "./consumer-group.ts";
 import { Int64 } from "./int64.ts";
@@ -83,7 +83,8 @@ export class PendingEntries {
   countDelivery({ semantics }: CommandContext): void {
     // XNACK FATAL sets the maximum count, so it must not wrap around. Raft log entries with older
     // semantics must still wrap when they are replayed.
-    if (!this.deliveries.isMax || semantics < Semantics.queuesAndLocks) this.deliveries.add(1);
+    if (!this.deliveries.isMax || !entrySupports(semantics, "queuesAndLocks"))
+      this.deliveries.add(1);
   }
 
   /** The time since the loaded entry was delivered, as Redis computes it. */

@@ -6,7 +6,6 @@ import { findKey, integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { Semantics } from "../semantics.ts";
 import { expectWork } from "../work.ts";
 import { idArgument } from "./id-text.ts";
 import { DURATION, MAX_SIZE, Producers } from "./producers.ts";
@@ -25,7 +24,7 @@ export const producerCommands: readonly DataCommand[] = defineCommands("stream",
     since: "8.6.0",
     complexity: "O(N) for N idempotent IDs dropped",
     costsByValue: true,
-    semantics: Semantics.queuesAndLocks,
+    requires: "queuesAndLocks",
     events: "none",
     feed: "sameCommand",
     replay: "unchanged",
@@ -45,7 +44,7 @@ export const producerCommands: readonly DataCommand[] = defineCommands("stream",
     syntax: "key pid iid stream-id",
     since: "8.6.2",
     complexity: "O(log N) for N entries and idempotent IDs",
-    semantics: Semantics.queuesAndLocks,
+    requires: "queuesAndLocks",
     events: "none",
     feed: "sameCommand",
     replay: "unchanged",
@@ -63,7 +62,7 @@ export const producerCommands: readonly DataCommand[] = defineCommands("stream",
     syntax: "key id [id ...]",
     since: "0.4.0",
     complexity: "O(M log N) for M IDs given and N entries and idempotent IDs",
-    semantics: Semantics.redis8,
+    requires: "redis8",
     events: "none",
     feed: "sameCommand",
     replay: "unchanged",

@@ -3,7 +3,7 @@
 // with Redis 8.8.
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
-import { UPGRADE_REQUIRED, Semantics } from "../semantics.ts";
+import { SEMANTICS_OF, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { argsOf, CommandTester } from "../testing/command-tester.ts";
 import { runLines } from "../testing/run-lines.ts";
 import type { RecordedMap } from "../testing/reply-recorder.ts";
@@ -133,7 +133,7 @@ test("XDELAYED ends its reply with the entry that reaches MAXSIZE", () => {
   expect(list("MAXSIZE", 2500, "COUNT", 2)).toEqual(all.slice(0, 2));
   expect([list("MAXSIZE", 1e6), list()]).toEqual([all, all]);
   expect(JSON.stringify(list("MAXSIZE", 0))).toContain("positive integer");
-  tester.context.semantics = Semantics.queuesAndLocks;
+  tester.context.semantics = SEMANTICS_OF.queuesAndLocks;
   expect(JSON.stringify(list("MAXSIZE", 1))).toContain("syntax error");
 });
 
@@ -149,7 +149,7 @@ test("DUMP uses the newest stream type only if the stream needs it", () => {
 test("legacy log entries do not support producers", () => {
   send("p", "1");
   const payload = dumped("s");
-  tester.context.semantics = Semantics.exactlyOnceRetries;
+  tester.context.semantics = SEMANTICS_OF.exactlyOnceRetries;
   const lines = runLines(tester, [
     ["XADD s IDMP p 2 * f v", `-${UPGRADE_REQUIRED}`],
     ["XTRIM s MAXLEN 0 KEEPREF", `-${UPGRADE_REQUIRED}`],

@@ -2,7 +2,7 @@
 // entry is added only once. An IID is live for a set duration from the time in its entry's ID, and
 // is dropped later. See docs/internals/stream-format.md.
 import { limits } from "../../base/limits/limits.ts";
-import { Semantics } from "../semantics.ts";
+import { entrySupports, FIRST_SEMANTICS, SEMANTICS_OF } from "../../base/features.ts";
 import { Int64 } from "./int64.ts";
 import {
   idAt,
@@ -99,7 +99,7 @@ export class Producers {
     metadata.duplicates.read(view, valueOffset + DUPLICATES_AT);
     metadata.pauses.length = 0;
     // A read outside the Raft log has the first version, which is older than producers.
-    if (semantics !== Semantics.first && semantics < Semantics.uniformChecks) return;
+    if (semantics !== FIRST_SEMANTICS && !entrySupports(semantics, "producerPauses")) return;
     for (let at = METADATA_BYTES; at < value.valueLength; at += PAUSE_BYTES) {
       const startMs = view.getFloat64(valueOffset + at);
       metadata.pauses.push({
@@ -133,7 +133,7 @@ export class Producers {
   /** Records a pause if any IID is live at its start, and drops those before the window. */
   pauseWindow(pause: WindowPause): void {
     if (!this.exist) return;
-    this.readMetadata(Semantics.uniformChecks);
+    this.readMetadata(SEMANTICS_OF.producerPauses);
     if (this.iidCount(pause.startMs) === 0) return;
     const { pauses } = this.metadata;
     const sinceMs = this.#firstLiveId(pause.startMs).ms;

@@ -10,7 +10,7 @@ import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { longElements } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
-import { isLegacyEntry, Semantics } from "../semantics.ts";
+import { commandSupports } from "../../base/features.ts";
 import { DelayedEntries } from "./delayed-entries.ts";
 import { intervalArgument } from "./id-text.ts";
 import { replyEntries } from "./read-options.ts";
@@ -59,7 +59,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("stream", [
       "two IDs.",
     syntax: "key [start end [COUNT count:integer] [MAXSIZE maxsize:integer]]",
     since: "0.3.0",
-    semantics: Semantics.queuesAndLocks,
+    requires: "queuesAndLocks",
     complexity: "O(log N + M), with N entries in the stream and M returned",
     costsByValue: true,
     apply: xdelayed,
@@ -151,7 +151,7 @@ function xdelayed(context: CommandContext, args: Args, reply: ReplyWriter): void
     reply.error(SYNTAX_ERROR);
     return;
   }
-  const hasSize = !isLegacyEntry(context);
+  const hasSize = commandSupports(context, "redis8");
   const countMax = args.count === 2 ? 0 : rangeArguments(args, false, reply, hasSize);
   if (Number.isNaN(countMax)) return;
   if (!openStream(stream, context, args, 1, readKey(context, args, 1), reply)) return;

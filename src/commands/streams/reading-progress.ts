@@ -1,6 +1,6 @@
 // Computes a consumer group's `entries-read` and `lag` by the rules of Redis. Either can be unknown
 // after entries have been deleted.
-import { Semantics } from "../semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import type { ConsumerGroup } from "./consumer-group.ts";
 import { Int64 } from "./int64.ts";
 import { StreamId } from "./stream-id.ts";
@@ -19,10 +19,9 @@ export function recordRead(group: ConsumerGroup, id: StreamId, semantics: number
   const { entriesRead, lastId, stream } = group;
   // Commands logged before feature level 10 (`queuesAndLocks`) use the rule of Redis 7.0, which
   // ignores stream entries that were removed before the group read them.
-  const hasMissed =
-    semantics >= Semantics.queuesAndLocks
-      ? lastId.compare(firstId) < 0 || hasGapFrom(stream, lastId)
-      : hasGapFrom(stream, id);
+  const hasMissed = entrySupports(semantics, "queuesAndLocks")
+    ? lastId.compare(firstId) < 0 || hasGapFrom(stream, lastId)
+    : hasGapFrom(stream, id);
   if (!entriesRead.isMinusOne && !hasMissed) entriesRead.add(1);
   else if (!stream.entriesAdded.isZero) countUpTo(stream, id, entriesRead);
   lastId.copy(id);

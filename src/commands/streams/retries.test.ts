@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { findKey } from "../arguments.ts";
 import { writeRdbValue } from "../rdb/dump.ts";
 import { PayloadWriter } from "../rdb/payload-writer.ts";
-import { UPGRADE_REQUIRED, Semantics } from "../semantics.ts";
+import { SEMANTICS_OF, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { visitKeys } from "../table.ts";
 import { argsOf, CommandTester } from "../testing/command-tester.ts";
 import { type CommandCase, runLines } from "../testing/run-lines.ts";
@@ -128,7 +128,7 @@ describe("compatibility with Redis 8.8", () => {
 });
 
 test("CLAIM is rejected without changes before feature level 10", () => {
-  tester.context.semantics = Semantics.exactlyOnceRetries;
+  tester.context.semantics = SEMANTICS_OF.exactlyOnceRetries;
   const before = tester.keyspace.digest();
   check([`${CLAIM} STREAMS s >`, `-${UPGRADE_REQUIRED}`]);
   expect(tester.keyspace.digest()).toBe(before);
@@ -226,7 +226,7 @@ describe("dead letters", () => {
   });
 
   test("in legacy log entries keep their original IDs and have no reason", () => {
-    tester.context.semantics = Semantics.queuesAndLocks;
+    tester.context.semantics = SEMANTICS_OF.queuesAndLocks;
     tester.advance(1000);
     run(`${CLAIM} TRIES 1 DEADLETTER dead COUNT 1 STREAMS s >`);
     const fields = ["n", "1", "kv.id", "1-0", "kv.group", "g", "kv.tries", "1"];

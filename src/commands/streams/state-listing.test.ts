@@ -1,6 +1,6 @@
 // Tests the PRODUCERS and RELEASED listings of XINFO STREAM.
 import { beforeEach, expect, test } from "vitest";
-import { Semantics } from "../semantics.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester, type TestArgument } from "../testing/command-tester.ts";
 import type { ErrorText, Recorded } from "../testing/reply-recorder.ts";
 
@@ -50,6 +50,6 @@ test("rejects bad arguments, and listings in log entries of an earlier feature l
   expect(errorOf("RELEASED", "g", "many")).toMatch(/positive/);
   expect(errorOf("RELEASED", "none", 1)).toMatch(/^NOGROUP/);
   expect(errorOf("RELEASED", "g", 1, "cursor")).toMatch(/Invalid stream ID/);
-  Object.assign(tester.context, { semantics: Semantics.redis8 - 1, index: 5 });
+  Object.assign(tester.context, { semantics: SEMANTICS_OF.redis8 - 1, index: 5 });
   expect(errorOf("PRODUCERS", 1)).toMatch(/unknown subcommand/);
 });

@@ -5,7 +5,7 @@ import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { integerArgument } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
-import { isLegacyEntry } from "../semantics.ts";
+import { commandSupports } from "../../base/features.ts";
 import { expectWork } from "../work.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
 import { idArgument, replyId } from "./id-text.ts";
@@ -32,8 +32,8 @@ export function replyListing(
   stream: StreamCursor,
   reply: ReplyWriter,
 ): boolean {
-  // Raft log entries from before `Semantics.redis8` must still fail with a syntax error.
-  if (isLegacyEntry(context)) return false;
+  // Raft log entries from before `redis8` must still fail with a syntax error.
+  if (!commandSupports(context, "redis8")) return false;
   const rest = args.count - FIRST;
   if (args.is(LISTING, "PRODUCERS") && (rest === 1 || rest === 2)) {
     replyProducers(context, args, stream, reply);

@@ -46,7 +46,7 @@ export class TrimOptions {
   /** Undefined if no policy was given, which means KEEPREF. */
   policy: ReferencePolicy | undefined;
   /**
-   * Whether DELAY, AT, IDMP, IDMPAUTO or a policy was given. They need `Semantics.queuesAndLocks`.
+   * Whether DELAY, AT, IDMP, IDMPAUTO or a policy was given. They need `queuesAndLocks`.
    */
   hasExtendedOption = false;
   /** XADD's NOMKSTREAM option. */

@@ -8,7 +8,6 @@ import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER } from "../errors.ts";
 import { errorFor } from "../legacy-replies.ts";
 import { BAD_PAUSE, SECOND_PAUSE } from "../reworded-errors.ts";
-import { Semantics } from "../semantics.ts";
 import { ConsumerGroup, RELEASED } from "./consumer-group.ts";
 import { moveToDeadLetters, rejectBadDeadLetterKey } from "./dead-letters.ts";
 import { idArgument } from "./id-text.ts";
@@ -36,7 +35,7 @@ export const xnackCommand: DataCommand = defineCommand("stream", {
     "[TRIES tries:integer DEADLETTER destination:key] [REASON text]",
   since: "8.8.0",
   complexity: "O(M log N) for M IDs and N entries",
-  semantics: Semantics.queuesAndLocks,
+  requires: "queuesAndLocks",
   events: "invalidatesKey",
   feed: "alreadyRecorded",
   replay: "unchanged",

@@ -6,7 +6,7 @@ import { findKey, NO_KEYS, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import type { Ref } from "../../storage/keyspace.ts";
-import { UPGRADE_REQUIRED, Semantics } from "../semantics.ts";
+import { entrySupports, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { ClaimableEntries } from "./claimable.ts";
 import { ConsumerGroup } from "./consumer-group.ts";
 import { moveToDeadLetters, rejectBadDeadLetterKey } from "./dead-letters.ts";
@@ -80,7 +80,7 @@ const NEW_ENTRY_INFO = { idleMs: 0, deliveries: new Int64() };
 function xreadgroup(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!options.parse(args, true, context.nowMs, reply, context)) return;
   if (options.claimMs >= 0) {
-    if (context.semantics < Semantics.queuesAndLocks) {
+    if (!entrySupports(context.semantics, "queuesAndLocks")) {
       reply.error(UPGRADE_REQUIRED);
       return;
     }
@@ -198,7 +198,7 @@ function wasSeenRecently(
   { semantics, nowMs }: Pick<CommandContext, "semantics" | "nowMs">,
   args: Args,
 ): boolean {
-  if (options.blockMs === -1 || semantics < Semantics.queuesAndLocks) return false;
+  if (options.blockMs === -1 || !entrySupports(semantics, "queuesAndLocks")) return false;
   if (!group.findConsumer(args, options.groupIndex + 1)) return false;
   return nowMs - group.consumer.seenMs < SEEN_PRECISION_MS;
 }

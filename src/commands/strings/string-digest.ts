@@ -8,7 +8,6 @@ import { findKey, readKey, rejectWrongType, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { wrongArity } from "../errors.ts";
-import { Semantics } from "../semantics.ts";
 import { matchOption, OPTION_IFDEQ, OPTION_IFDNE, OPTION_IFEQ } from "./string-options.ts";
 import { xxh3 } from "./xxh3.ts";
 
@@ -57,7 +56,7 @@ export const stringDigestCommands: readonly DataCommand[] = defineCommands("stri
     syntax: "key value",
     since: "9.0.0",
     complexity: "O(N) for N bytes in the value",
-    semantics: Semantics.queuesAndLocks,
+    requires: "queuesAndLocks",
     events: { kind: "stores", class: "g", name: "del" },
     feed: "removes",
     replay: "unchanged",

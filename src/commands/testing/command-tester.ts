@@ -9,7 +9,7 @@ import { applyObserved } from "../arguments.ts";
 import { appliedCommands } from "../internal/applied-commands.ts";
 import type { CommandContext, CommandObserver, DataCommand, BlockingSpec } from "../command.ts";
 import { wrongArity } from "../errors.ts";
-import { LATEST_SEMANTICS } from "../semantics.ts";
+import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { decodeOperation, encodeOperation, OperationBuffer } from "../internal/operation.ts";
 import { addToWatchList, execCommand, type WatchedVersion } from "../internal/transaction.ts";
 import { WATCH_VERSION_BYTES, watchVersionsCommand } from "../internal/watch-versions.ts";

@@ -1,7 +1,6 @@
 // Endpoints that run arbitrary commands: a single command, a pipeline, or a transaction.
 import * as z from "zod";
 import { limits } from "../../base/limits/limits.ts";
-import { Semantics } from "../../commands/semantics.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import { commandSchema, jsonReply, replySchema, argOf, argSchema } from "../json-values.ts";
@@ -57,7 +56,7 @@ export async function executeCommand(
   args: HttpCommand,
   consistency: ReadConsistency,
 ): Promise<ReplyValue> {
-  const isCodeReliable = call.context.server.level.semantics >= Semantics.uniformChecks;
+  const isCodeReliable = call.context.server.level.supports("uniformChecks");
   const reply = await runCommand(call, database, withToken(call, args), consistency);
   if (commandKindOf(call, args) === "read") call.context.unsent.markReadOnly(call.request);
   if (isScript(args) && reply.kind === "error" && causeOf(reply) === undefined)

@@ -10,7 +10,7 @@ import type {
   WriteOrigin,
 } from "../../commands/command.ts";
 import { SystemChanges } from "../../commands/internal/system.ts";
-import { Semantics } from "../../commands/semantics.ts";
+import { entrySupports, FIRST_SEMANTICS } from "../../base/features.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
 import type { ChangeRecorder } from "../changefeed/change-recorder.ts";
@@ -30,7 +30,7 @@ export class ApplyContext implements CommandContext {
   work = 0;
   workMax: number = Infinity;
   onLongWork: (() => void) | null = null;
-  semantics: number = Semantics.first;
+  semantics: number = FIRST_SEMANTICS;
   cluster: { readonly semantics: number } | null = null;
   observer: CommandObserver | null = null;
   recorder: ChangeRecorder | null = null;
@@ -93,7 +93,7 @@ export class ApplyContext implements CommandContext {
     this.nowMs = keyspace.nowMs = pinned.timeMs;
     this.workMax = pinned.workMax;
     this.semantics = pinned.semantics;
-    keyspace.keepsFieldOrder = pinned.semantics >= Semantics.hashInsertionOrder;
+    keyspace.keepsFieldOrder = entrySupports(pinned.semantics, "hashInsertionOrder");
     try {
       run();
     } finally {

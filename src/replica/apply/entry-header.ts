@@ -3,7 +3,7 @@
 import { WIDE_ZERO } from "../../base/zero.ts";
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
-import { LATEST_SEMANTICS, Semantics } from "../../commands/semantics.ts";
+import { FIRST_SEMANTICS, LATEST_SEMANTICS, SEMANTICS_OF } from "../../base/features.ts";
 
 /** The offset of the first operation in an entry. */
 export const ENTRY_HEADER_BYTES = 32;
@@ -36,7 +36,7 @@ export interface EntryHeader {
    * no limit, as in the entries of feature level 1 (docs/internals/feature-levels.md).
    */
   workMax: number;
-  /** The command semantics version, one of `Semantics`. */
+  /** The command semantics version. See `base/features.ts`. */
   semantics: number;
 }
 
@@ -50,7 +50,7 @@ export function emptyHeader(): EntryHeader {
     seed1: WIDE_ZERO,
     seed2: WIDE_ZERO,
     workMax: Infinity,
-    semantics: Semantics.first,
+    semantics: FIRST_SEMANTICS,
   };
 }
 
@@ -71,7 +71,7 @@ export function writeEntryHeader(view: DataView, header: EntryHeader): void {
   const isLimited = header.workMax !== Infinity;
   const units = header.workMax / WORK_UNIT_ELEMENTS;
   invariant(!isLimited || Number.isInteger(units), "the work limit is a whole number of units");
-  const least = isLimited ? Semantics.limitedWork : Semantics.first;
+  const least = isLimited ? SEMANTICS_OF.limitedWork : FIRST_SEMANTICS;
   view.setUint8(1, Math.max(header.semantics, least));
   view.setUint16(2, isLimited ? units : 0, true);
   view.setUint32(4, header.operations, true);

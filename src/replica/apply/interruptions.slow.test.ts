@@ -8,7 +8,7 @@ import { leaderRequests } from "../../commands/internal/leader-requests.ts";
 import { visitSlotsOfEncoded } from "../../commands/internal/operation-keys.ts";
 import { operationCommandId } from "../../commands/internal/operation.ts";
 import { isScripted } from "../../commands/internal/script.ts";
-import { LATEST_SEMANTICS } from "../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { sampleData } from "../../commands/testing/sample-commands.ts";
 import { loadScripts, scriptEngine } from "../../lua/loaded-engine.ts";
 import { RespWriter } from "../../resp/writer.ts";

@@ -31,7 +31,7 @@ import type { NullReplyWriter, ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { ApplyContext } from "./apply-context.ts";
 import { OVERTAKEN_ERROR, type SessionTable } from "./session-table.ts";
-import { Semantics } from "../../commands/semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import type { EntryHeader } from "./entry-header.ts";
 
@@ -90,9 +90,9 @@ export class OperationRunner implements NonKeyspaceState {
     context.index = index;
     context.position = 0;
     context.localSession = null;
-    context.keyspace.keepsFieldOrder = header.semantics >= Semantics.hashInsertionOrder;
-    this.sessions.isStrict = header.semantics >= Semantics.exactlyOnceRetries;
-    this.sessions.keepsRejections = header.semantics >= Semantics.txnMarkers;
+    context.keyspace.keepsFieldOrder = entrySupports(header.semantics, "hashInsertionOrder");
+    this.sessions.isStrict = entrySupports(header.semantics, "exactlyOnceRetries");
+    this.sessions.keepsRejections = entrySupports(header.semantics, "orderedRetries");
     if (header.hlcMs > this.hlcMs) this.hlcMs = header.hlcMs;
     this.advanceClock(header.timeMs);
   }
@@ -226,7 +226,7 @@ export class OperationRunner implements NonKeyspaceState {
     this.isOvertaken =
       isOrderedRetry(data, at) &&
       lookup.kind === "new" &&
-      context.semantics >= Semantics.txnMarkers &&
+      entrySupports(context.semantics, "orderedRetries") &&
       this.sessions.hasLaterReply(session, sequence);
     if (lookup.kind === "forgotten") {
       this.isReplyDiscarded = true;

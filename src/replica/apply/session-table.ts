@@ -64,11 +64,11 @@ export class SessionTable {
   /** No session can expire before this time. It is a local cache, and is not replicated. */
   #noExpiryUntilMs = 0;
   /**
-   * True for entries with `Semantics.exactlyOnceRetries` or later, for which discarding a session's
+   * True for entries with `exactlyOnceRetries` or later, for which discarding a session's
    * oldest reply does not let a retry run again. Older entries must replay as they first did.
    */
   isStrict = false;
-  /** True for entries with `Semantics.txnMarkers` or later. See `#substituteFor`. */
+  /** True for entries with `orderedRetries` or later. See `#substituteFor`. */
   keepsRejections = false;
   readonly #base: SessionTable | null;
 

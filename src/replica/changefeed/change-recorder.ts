@@ -10,7 +10,7 @@ import type {
 import type { TxnId } from "../../commands/internal/txn-format.ts";
 import { isPart, visitPartWrites } from "../../commands/internal/txn-part.ts";
 import { unpackOutcomes } from "../../commands/internal/txn-records.ts";
-import { Semantics } from "../../commands/semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import type { ConsumerGroup } from "../../commands/streams/consumer-group.ts";
 import type { IdList } from "../../commands/streams/stream-id.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
@@ -113,7 +113,7 @@ export class ChangeRecorder implements WriteRecorder {
 
   #mark(event: number, { owner, number }: TxnId, partCount?: number): void {
     // A marker has a position, on which replicas of earlier releases would disagree.
-    if (this.#changes.context.semantics < Semantics.txnMarkers) return;
+    if (!entrySupports(this.#changes.context.semantics, "txnMarkers")) return;
     const out = this.#changes.open(event, NO_KEY, 0);
     out.text(`${Math.abs(owner)}.${number}`);
     if (partCount !== undefined) out.text(`${partCount}`);

@@ -8,7 +8,7 @@ import {
   type OperationOrigin,
   readOrigin,
 } from "../../commands/internal/operation.ts";
-import { Semantics } from "../../commands/semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import type { Applier } from "../apply/applier.ts";
 import { OVERTAKEN_ERROR, REPLY_DISCARDED } from "../apply/session-table.ts";
 import { Batch } from "../operations/batch.ts";
@@ -40,7 +40,7 @@ function replyTo(
     const operation = bytes.subarray(at, at + operationLength(view, at));
     return Buffer.from(`-${failureFor(REPLY_DISCARDED, operation).error}\r\n`);
   }
-  if (stored !== null || context.semantics < Semantics.txnMarkers) return stored;
+  if (stored !== null || !entrySupports(context.semantics, "orderedRetries")) return stored;
   return sessions.hasLaterReply(origin.session, origin.sequence) ? OVERTAKEN_REPLY : null;
 }
 

@@ -7,7 +7,7 @@ import type { CommandContext, DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { sourceLockOf } from "../../commands/internal/migration-steps.ts";
 import { maySplitOff, readSplit } from "../../commands/internal/split-shard.ts";
-import { Semantics } from "../../commands/semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
 import type { KeyEvent } from "./key-events.ts";
@@ -39,7 +39,7 @@ export function markersOf(
   args: Args,
 ): readonly KeyEvent[] {
   // An earlier release would publish a marker.
-  if (semantics < Semantics.txnMarkers) return NO_MARKERS;
+  if (!entrySupports(semantics, "migrationMarkers")) return NO_MARKERS;
   if (id === CommandId.splitShard) {
     const created = readSplit(args).targets.filter(({ shard }) => !maySplitOff(keyspace, shard));
     return created.map(({ shard }) => splitMarker(shard));

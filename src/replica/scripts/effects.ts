@@ -13,7 +13,7 @@ import {
   OperationBuffer,
 } from "../../commands/internal/operation.ts";
 import { firstSlotOfEncoded } from "../../commands/internal/operation-keys.ts";
-import { Semantics } from "../../commands/semantics.ts";
+import { entrySupports } from "../../base/features.ts";
 import type { Args } from "../../resp/args.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import type { ScriptMessage } from "./script-services.ts";
@@ -103,7 +103,8 @@ export class Effects {
 
   /** A retry of the operation looks for its reply at its first key, which it may not write. */
   setReplySlot({ bytes, view }: OperationBuffer, at: number, { semantics }: CommandContext): void {
-    if (semantics >= Semantics.txnMarkers) this.#replySlot = firstSlotOfEncoded(bytes, view, at);
+    if (entrySupports(semantics, "orderedRetries"))
+      this.#replySlot = firstSlotOfEncoded(bytes, view, at);
   }
 
   /** The size of the writes and messages. */

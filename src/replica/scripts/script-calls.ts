@@ -7,7 +7,7 @@ import { matchesArity } from "../../commands/arguments.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { BAD_DATABASE } from "../../commands/errors.ts";
 import { packUndeclared } from "../../commands/internal/txn-format.ts";
-import { Semantics, UPGRADE_REQUIRED } from "../../commands/semantics.ts";
+import { entrySupports, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { CommandTable, dataCommands } from "../../commands/table.ts";
 import type { ScriptHost } from "../../lua/script-engine.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -151,7 +151,7 @@ export abstract class ScriptCalls implements ScriptHost {
     const isMisleading =
       this.hasEffects &&
       NOT_APPLIED_CODES.has(errorCodeOf(error)) &&
-      this.semantics >= Semantics.uniformChecks;
+      entrySupports(this.semantics, "uniformChecks");
     return isMisleading ? `ERR ${error} (the script's earlier writes were applied)` : error;
   }
 
@@ -179,7 +179,7 @@ export abstract class ScriptCalls implements ScriptHost {
   }
 
   hasExactIntegers(): boolean {
-    return this.semantics >= Semantics.uniformChecks;
+    return entrySupports(this.semantics, "uniformChecks");
   }
 
   log(logLevel: number, text: string): void {
@@ -220,7 +220,8 @@ export abstract class ScriptCalls implements ScriptHost {
     const isWrite = (traits & Trait.writes) !== 0;
     if (!matchesArity(command.arity, args.count)) return WRONG_COUNT;
     if ((traits & Trait.isForbidden) !== 0) return NOT_ALLOWED;
-    if ((command.semantics ?? 0) > this.semantics) return UPGRADE_REQUIRED;
+    if (command.requires !== undefined && !entrySupports(this.semantics, command.requires))
+      return UPGRADE_REQUIRED;
     if (isWrite && this.options.isReadOnly) return READ_ONLY;
     const missing = this.#missingPermission(args);
     if (missing !== null) return PERMISSION_ERRORS[missing];

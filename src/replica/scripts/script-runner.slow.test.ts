@@ -36,7 +36,7 @@ import { CommandId } from "../../commands/ids.ts";
 import { decisionArguments } from "../../commands/internal/txn-decision.ts";
 import { lockArguments } from "../../commands/internal/txn-lock.ts";
 import { packPart, partArguments } from "../../commands/internal/txn-part.ts";
-import { LATEST_SEMANTICS } from "../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../base/features.ts";
 import {
   argsOf,
   encodeStep,

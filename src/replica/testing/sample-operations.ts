@@ -22,7 +22,7 @@ import { coordinatorTxnId, NO_FLAGS, packNames } from "../../commands/internal/t
 import { lockArguments } from "../../commands/internal/txn-lock.ts";
 import { packPart, partArguments } from "../../commands/internal/txn-part.ts";
 import * as txn from "../../commands/internal/txn-steps.ts";
-import { LATEST_SEMANTICS } from "../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { argsOf, CommandTester, type TestArgument } from "../../commands/testing/command-tester.ts";
 import { SAMPLE_CALLS } from "../../commands/testing/sample-commands.ts";
 import { Args } from "../../resp/args.ts";

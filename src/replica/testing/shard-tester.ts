@@ -5,7 +5,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { type OperationOrigin, OperationBuffer } from "../../commands/internal/operation.ts";
 import { encodeOperation, encodeWithOrigin } from "../../commands/internal/operation.ts";
-import { LATEST_SEMANTICS } from "../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { argsOf, type TestArgument } from "../../commands/testing/command-tester.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";

@@ -2,7 +2,7 @@
 // the leader: what is rejected, what is made to fit, and how much the cache then holds.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
-import { LEVEL_SHARD_SPLITS } from "../../cluster/feature-level.ts";
+import { LEVEL_OF } from "../../base/features.ts";
 import { SimClient, SimCluster } from "../../cluster/testing/sim-cluster.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 
@@ -34,7 +34,7 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
         node: number === onDisk ? DISK : {},
       });
       await cluster.until("the node has started", () => machine.node !== null);
-      machine.node!.node.level.set(LEVEL_SHARD_SPLITS);
+      machine.node!.node.level.set(LEVEL_OF.shardSplits);
       shardOf(number).memory.attach(shardOf(number).replica.applier.keyspace);
     }
     await cluster.untilVoters(3);

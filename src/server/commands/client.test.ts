@@ -1,6 +1,6 @@
 // Tests CLIENT and its subcommands over fake connections.
 import { describe, expect, test } from "vitest";
-import { LEVEL_SCRIPTS } from "../../cluster/feature-level.ts";
+import { LEVEL_OF } from "../../base/features.ts";
 import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { ServerTester, type TestClient } from "../testing/server-tester.ts";
 
@@ -324,7 +324,7 @@ describe("CLIENT PAUSE", () => {
     const { tester, clients } = await startWith(2);
     const [first, second] = clients as [TestClient, TestClient];
     tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
-    tester.node.levelNow = LEVEL_SCRIPTS;
+    tester.node.levelNow = LEVEL_OF.scripts;
     const raised = tester.server.level.whenRaised();
     await tester.replyOf(first, "SET level 1");
     await raised;

@@ -5,7 +5,6 @@ import { failpoints } from "../../base/failpoints.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { type AccessKind, type AccessLease, versionNameOf } from "../../cluster/access-lease.ts";
-import { LEVEL_ACCESS_LEASES } from "../../cluster/feature-level.ts";
 import type { KvorumNode } from "../../cluster/node.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { waitFailure, type WaitReason, waitTimeoutMs } from "../../replica/outcome.ts";
@@ -106,7 +105,7 @@ export class AccessGate {
   #isOutdated(withScripts: boolean): boolean {
     if (this.#node.accessLease.isCurrent(withScripts)) return false;
     const { level, removalError } = this.#server;
-    return level.has(LEVEL_ACCESS_LEASES) && removalError === null;
+    return level.supports("accessLeases") && removalError === null;
   }
 
   #startWaiting(): void {
@@ -130,7 +129,7 @@ export class AccessGate {
   async tryAnnounce(kind: AccessKind): Promise<boolean> {
     const { level, systemData } = this.#server;
     const node = this.#node;
-    if (node.system.replica.isAlone || !level.has(LEVEL_ACCESS_LEASES)) return true;
+    if (node.system.replica.isAlone || !level.supports("accessLeases")) return true;
     if (injectedBugs.scriptChangeNotAnnounced && kind === "scripts") return true;
     const name = versionNameOf(kind);
     const version = systemData.get(name);

@@ -2,7 +2,7 @@
 // authentication, permissions, the state of the node, redirection and the feature level (see
 // docs/internals/feature-levels.md).
 import { unknownCommand, unknownSubcommand, wrongArity } from "../../commands/errors.ts";
-import { UPGRADE_REQUIRED } from "../../commands/semantics.ts";
+import { UPGRADE_REQUIRED } from "../../base/features.ts";
 import type { Args } from "../../resp/args.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "./command-entry.ts";
 import { redirectionOf } from "./redirection.ts";
@@ -57,7 +57,7 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
     if (rejection !== null) return reject(session, entry, args, rejection);
   }
   if (server.hasCommandHooks && !partsAdmit(session, entry, args)) return Dispatch.retry;
-  if (entry.semantics > 0 && needsHigherLevel(session, entry)) {
+  if (needsHigherLevel(session, entry)) {
     return reject(session, entry, args, UPGRADE_REQUIRED);
   }
   session.lastEntry = entry;
@@ -71,7 +71,7 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
 
 /** Whether the command needs a higher feature level, because some members may not support it. */
 export function needsHigherLevel({ server }: Session, entry: CommandEntry): boolean {
-  return entry.semantics > server.level.semantics;
+  return entry.requires !== null && !server.level.supports(entry.requires);
 }
 
 function partsAdmit(session: Session, entry: CommandEntry, args: Args): boolean {

@@ -2,7 +2,7 @@
 // cluster that was already in use.
 import { beforeEach, expect, test, vi } from "vitest";
 import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
-import { LEVEL_SLOT_MIGRATION } from "../../cluster/feature-level.ts";
+import { LEVEL_OF } from "../../base/features.ts";
 import { FakeSharding } from "../testing/fake-sharding.ts";
 import { ServerTester } from "../testing/server-tester.ts";
 
@@ -28,24 +28,24 @@ async function raiseTo(level: number): Promise<void> {
 }
 
 test("a new cluster can migrate slots immediately", async () => {
-  await raiseTo(LEVEL_SLOT_MIGRATION);
+  await raiseTo(LEVEL_OF.slotMigration);
   expect(sharding.movesFromMs).toBe(0);
 });
 
 test("an idle cluster rises to the level that its members support", async () => {
-  await raiseTo(LEVEL_SLOT_MIGRATION);
+  await raiseTo(LEVEL_OF.slotMigration);
   tester.server.cron.start();
   const change = vi.spyOn(tester.server.systemData, "update");
-  tester.node.levelNow = LEVEL_SLOT_MIGRATION + 1;
+  tester.node.levelNow = LEVEL_OF.slotMigration + 1;
   tester.advance(1_000);
   expect(change).toHaveBeenCalledWith("level", expect.any(Function));
 });
 
 test("slot migration waits until earlier idempotency tokens have expired", async () => {
-  await raiseTo(LEVEL_SLOT_MIGRATION - 1);
+  await raiseTo(LEVEL_OF.slotMigration - 1);
   expect(sharding.movesFromMs).toBe(Infinity);
   await tester.replyOf(tester.connect(), "KV.ONCE one INCR paid");
-  tester.node.levelNow = LEVEL_SLOT_MIGRATION;
+  tester.node.levelNow = LEVEL_OF.slotMigration;
   tester.advance(MINUTE_MS);
   const raised = tester.server.level.whenRaised();
   // Between the steps of raising the level, the start time is still undecided.

@@ -2,12 +2,12 @@
 // snapshots and messages. It rises only when every member supports the higher level. See
 // docs/internals/feature-levels.md.
 import {
-  LEVEL_SLOT_MIGRATION,
-  semanticsAt,
-  LEVEL_REPLICATION_FACTOR,
-} from "../../cluster/feature-level.ts";
+  type ClusterFeature,
+  FIRST_LEVEL,
+  LATEST_LEVEL,
+  levelSupports,
+} from "../../base/features.ts";
 import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
-import { PROTOCOL_VERSION } from "../../transport/handshake-format.ts";
 import type { RespServer } from "./resp-server.ts";
 import { decodeSettings, encodeSettings, SETTINGS_NAME } from "./settings-format.ts";
 
@@ -22,7 +22,7 @@ const CHECK_INTERVAL_MS = 100;
 /**
  * The name in the system data of the Unix time, in ms, from which slots may migrate.
  *
- * Below `LEVEL_SLOT_MIGRATION`, idempotency tokens and stored replies do not record their slot, so
+ * Without `slotMigration`, idempotency tokens and stored replies do not record their slot, so
  * they cannot migrate with it. A cluster that was in use below that level therefore waits until
  * they have expired. The value is `UNDECIDED` while the level is being raised. If the value is
  * absent, slots may migrate as soon as the level is reached.
@@ -42,7 +42,7 @@ const USED_ENTRIES = 1_000;
  */
 export class ClusterLevel {
   readonly #server: RespServer;
-  #level = 1;
+  #level = FIRST_LEVEL;
   /** The attempt to raise the level that is in progress, or null. */
   #raising: Promise<void> | null = null;
   #lastCheckMs = Number.NEGATIVE_INFINITY;
@@ -55,17 +55,8 @@ export class ClusterLevel {
     return this.#level;
   }
 
-  /**
-   * The command semantics version of the current level, which selects the available commands and
-   * their behavior.
-   */
-  get semantics(): number {
-    return semanticsAt(this.#level);
-  }
-
-  /** Whether the cluster has reached `level`, so that its formats may be written. */
-  has(level: number): boolean {
-    return this.#level >= level;
+  supports(feature: ClusterFeature): boolean {
+    return levelSupports(this.#level, feature);
   }
 
   /** Loads the level from the system data and passes it to the node. */
@@ -73,7 +64,7 @@ export class ClusterLevel {
     const { systemData, node, report } = this.#server;
     const level = Number(systemData.get(KEY) ?? 1);
     const migrationStartMs = Number(systemData.get(MIGRATION_START_KEY) ?? 0);
-    const isKnown = level >= LEVEL_SLOT_MIGRATION && !Number.isNaN(migrationStartMs);
+    const isKnown = levelSupports(level, "slotMigration") && !Number.isNaN(migrationStartMs);
     node.sharding.allowMigrationsFrom(isKnown ? migrationStartMs : Infinity);
     if (level === this.#level) return;
     this.#level = level;
@@ -88,8 +79,7 @@ export class ClusterLevel {
   maybeRaise(): void {
     const { node, clock, systemData } = this.#server;
     if (this.#raising !== null) return;
-    if (this.#level >= PROTOCOL_VERSION && systemData.get(MIGRATION_START_KEY) !== UNDECIDED)
-      return;
+    if (this.#level >= LATEST_LEVEL && systemData.get(MIGRATION_START_KEY) !== UNDECIDED) return;
     const nowMs = clock.monotonicMs();
     if (
       nowMs - this.#lastCheckMs < CHECK_INTERVAL_MS ||
@@ -110,18 +100,18 @@ export class ClusterLevel {
     const { systemData } = this.#server;
     if (supportedLevel > this.#level) {
       const needsMigrationDelay =
-        !this.has(LEVEL_SLOT_MIGRATION) &&
-        supportedLevel >= LEVEL_SLOT_MIGRATION &&
+        !this.supports("slotMigration") &&
+        levelSupports(supportedLevel, "slotMigration") &&
         this.#wasUsed();
       if (needsMigrationDelay) await systemData.set(MIGRATION_START_KEY, UNDECIDED);
-      if (!this.has(LEVEL_REPLICATION_FACTOR) && supportedLevel >= LEVEL_REPLICATION_FACTOR)
+      if (!this.supports("replicationFactor") && levelSupports(supportedLevel, "replicationFactor"))
         await this.#preserveReplicationFactor();
       await systemData.update(
         KEY,
         (current) => `${Math.max(supportedLevel, Number(current ?? 1))}`,
       );
     }
-    if (!this.has(LEVEL_SLOT_MIGRATION) || systemData.get(MIGRATION_START_KEY) !== UNDECIDED)
+    if (!this.supports("slotMigration") || systemData.get(MIGRATION_START_KEY) !== UNDECIDED)
       return;
     await systemData.set(MIGRATION_START_KEY, `${this.#server.nowMs() + TOKEN_RETENTION_MS}`);
   }

@@ -1,5 +1,6 @@
 // The rows of the server's command table. Each row precomputes the properties of a command that
 // dispatch needs, as plain fields.
+import type { EntryFeature } from "../../base/features.ts";
 import { WIDE_ZERO } from "../../base/zero.ts";
 import type { CommandDescription, DataCommand, KeyRequirements } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -84,11 +85,8 @@ export class CommandEntry {
   readonly operation: NonNullable<SessionCommand["operation"]> | null;
   readonly name: string;
   readonly isWrite: boolean;
-  /**
-   * The command semantics version that the cluster must have reached (see
-   * docs/internals/feature-levels.md), or 0 if the command is always available.
-   */
-  readonly semantics: number;
+  /** The feature that the cluster must support before the command may run. */
+  readonly requires: EntryFeature | null;
   /**
    * Whether the command goes through the Raft log: a write, or a read that reports elapsed time.
    */
@@ -172,7 +170,7 @@ export class CommandEntry {
     const flags = new Set(command.flags);
     this.operation = this.session?.operation ?? null;
     this.isWrite = flags.has("write") || this.operation !== null;
-    this.semantics = this.data?.semantics ?? 0;
+    this.requires = this.data?.requires ?? null;
     this.isLogged = this.isWrite || this.data?.reportsElapsedTime === true;
     this.deniesOutOfMemory = flags.has("denyoom");
     this.allowsUnauthenticated = flags.has("no_auth");

@@ -1,6 +1,5 @@
 // The size limits of Pub/Sub messages, which apply to both clients and scripts.
 import { limits } from "../../base/limits/limits.ts";
-import { LEVEL_LONG_MESSAGES } from "../../cluster/feature-level.ts";
 import type { RespServer } from "./resp-server.ts";
 
 /** Returns the error for a channel name that exceeds the limit. */
@@ -15,7 +14,7 @@ export function messageErrorOf(
   data: Uint8Array,
 ): string | null {
   if (channel.length > limits.channelNameBytesMax) return nameTooLong();
-  const bytesMax = level.has(LEVEL_LONG_MESSAGES)
+  const bytesMax = level.supports("longMessages")
     ? limits.channelMessageBytesMax
     : limits.legacyChannelMessageBytesMax;
   if (data.length <= bytesMax) return null;

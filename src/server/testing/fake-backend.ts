@@ -9,7 +9,7 @@ import type {
   ReadTime,
 } from "../../commands/command.ts";
 import { SystemChanges } from "../../commands/internal/system.ts";
-import { LATEST_SEMANTICS } from "../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { KeySignals } from "../../storage/key-signals.ts";
 import type { KeyPrefetch } from "../../storage/key-prefetch.ts";
 import type { Keyspace } from "../../storage/keyspace.ts";

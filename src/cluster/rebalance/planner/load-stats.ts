@@ -1,5 +1,6 @@
 // Collects the load statistics that the balancer uses. Each busy node sends its statistics to all
 // others, so that any node can compute the balancer's recommendation.
+import { levelSupports } from "../../../base/features.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
 import type { KeyUse, NodeCapacity } from "../../../transport/generated/messages.ts";
@@ -26,8 +27,6 @@ const FRESH_MS = 10_000;
 const BUSY_WINDOW_MS = 10_000;
 /** A node below this utilization usually sends nothing, and other nodes treat it as idle. */
 const SEND_PERMILLE_MIN = 50;
-/** The first version of the peer protocol that has the `nodeLoad` message. */
-const PROTOCOL_VERSION_MIN = 6;
 
 interface ReceivedLoad {
   readonly atMs: number;
@@ -114,7 +113,9 @@ export class LoadStats {
     const { identity } = this.#node;
     const others = this.#node
       .members()
-      .filter((id) => id !== identity.nodeId && this.#node.versionOf(id) >= PROTOCOL_VERSION_MIN);
+      .filter(
+        (id) => id !== identity.nodeId && levelSupports(this.#node.versionOf(id), "loadReports"),
+      );
     if (others.length === 0) return;
     const { commands, crossSlotCommands, slots } = this.loads.rates();
     const message: NodeLoad = {

@@ -25,7 +25,7 @@ import {
 import { lockTxnCommand, slotsAddedBy } from "../../../commands/internal/txn-lock.ts";
 import { PartResult, runPartCommand } from "../../../commands/internal/txn-part.ts";
 import { preparedTxn } from "../../../commands/internal/txn-records.ts";
-import { LATEST_SEMANTICS } from "../../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../../base/features.ts";
 import { encodeStep, type TestArgument } from "../../../commands/testing/command-tester.ts";
 import { type Clock, type Scheduler, sleep } from "../../../platform/clock.ts";
 import type { Threads } from "../../../platform/threads.ts";

@@ -38,7 +38,7 @@ import {
   type TxnRequest,
 } from "../../../commands/internal/leader-requests.ts";
 import { type Outcome, uncertainFailure } from "../../../replica/outcome.ts";
-import { LATEST_SEMANTICS } from "../../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../../base/features.ts";
 import { EmptyShard } from "../../../replica/cross-shard/empty-shard.ts";
 import { TxnCoordinator } from "../txn-coordinator.ts";
 import { TxnRecovery, TxnFinalizer } from "../txn-finalizer.ts";

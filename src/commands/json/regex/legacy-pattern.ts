@@ -1,5 +1,5 @@
 // The regular expression engine of release 0.3.0, for Raft log entries from before
-// `Semantics.redis8`. Its results, errors and charged work must not change. Later entries use
+// `redis8`. Its results, errors and charged work must not change. Later entries use
 // matcher.ts.
 /* oxlint-disable no-accumulating-spread -- each choice wraps those before it */
 import { limits } from "../../../base/limits/limits.ts";

@@ -2,7 +2,7 @@
 import { viewOf } from "../../../base/bytes.ts";
 import { invariant } from "../../../base/invariant.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
-import { LATEST_SEMANTICS } from "../../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../../base/features.ts";
 import { argsOf, type TestArgument } from "../../../commands/testing/command-tester.ts";
 import {
   ErrorText,

@@ -23,7 +23,6 @@ import {
   type SessionCommandRow,
   argumentText,
 } from "../../commands/family.ts";
-import { LEVEL_HYBRID_TIMESTAMPS } from "../../../cluster/feature-level.ts";
 import type { Feature, FeaturePart } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -118,7 +117,7 @@ function cut(session: Session, args: Args, reply: ReplyWriter): void {
     return;
   }
   replyWith(session, () => {
-    if (!level.has(LEVEL_HYBRID_TIMESTAMPS)) throw new DbError("REFUSED", LEVEL_TOO_LOW);
+    if (!level.supports("hybridTimestamps")) throw new DbError("REFUSED", LEVEL_TOO_LOW);
     return makeCut(clusterOf(session), level.current, isPartial ? without : undefined);
   });
 }

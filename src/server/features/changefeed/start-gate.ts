@@ -3,7 +3,7 @@
 // timestamp, so the change feed could not record them.
 import { limits } from "../../../base/limits/limits.ts";
 import type { Timer } from "../../../platform/clock.ts";
-import { LEVEL_HYBRID_TIMESTAMPS } from "../../../cluster/feature-level.ts";
+import { FIRST_LEVEL, levelSupports } from "../../../base/features.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -26,7 +26,7 @@ export class StartGate implements FeaturePart {
   admit(session: Session, entry: CommandEntry): boolean {
     const { level, scheduler, systemData } = this.#server;
     const mayWrite = entry.isWrite || entry.operation !== null || entry.name === "exec";
-    if (!mayWrite && entry.semantics <= level.semantics) return true;
+    if (!mayWrite && (entry.requires === null || level.supports(entry.requires))) return true;
     if (!systemData.isLoaded || !this.#expectsLevel) return true;
     this.#held.add(session);
     session.holds.hold();
@@ -49,11 +49,12 @@ export class StartGate implements FeaturePart {
   /** Whether the leader is about to set a level that has timestamps. */
   get #expectsLevel(): boolean {
     const { level, node } = this.#server;
-    if (level.has(LEVEL_HYBRID_TIMESTAMPS)) return false;
+    if (level.supports("hybridTimestamps")) return false;
     const supportedLevel = node.commonLevel();
     // A member that has not connected yet counts as level 0.
     return (
-      supportedLevel >= LEVEL_HYBRID_TIMESTAMPS || (supportedLevel === 0 && level.current === 1)
+      levelSupports(supportedLevel, "hybridTimestamps") ||
+      (supportedLevel === 0 && level.current === FIRST_LEVEL)
     );
   }
 

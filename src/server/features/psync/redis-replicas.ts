@@ -8,7 +8,6 @@ import { startOf } from "../../../cluster/changefeed/position.ts";
 import type { KvorumNode } from "../../../cluster/node.ts";
 import { FOOTER_BYTES } from "../../../commands/rdb/rdb-format.ts";
 import type { RdbHeader } from "../../../commands/rdb/rdb-writer.ts";
-import { LEVEL_HYBRID_TIMESTAMPS } from "../../../cluster/feature-level.ts";
 import type { ClientListFields, FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
@@ -264,7 +263,7 @@ export class RedisReplicas implements FeaturePart {
     use: (cut: PinnedCut) => Promise<Result>,
   ): Promise<Result> {
     const { level, systemData } = this.#server;
-    if (!level.has(LEVEL_HYBRID_TIMESTAMPS))
+    if (!level.supports("hybridTimestamps"))
       throw tryAgainError(
         "this command requires a higher feature level. Finish upgrading all nodes first",
       );

@@ -19,7 +19,7 @@ import {
   RdbStreamType,
 } from "../../../commands/rdb/rdb-format.ts";
 import { restoreCommand } from "../../../commands/rdb/restore.ts";
-import { LATEST_SEMANTICS } from "../../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../../base/features.ts";
 import { CommandTable, dataCommands } from "../../../commands/table.ts";
 import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
 import { ApplyContext } from "../../../replica/apply/apply-context.ts";

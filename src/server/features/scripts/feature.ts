@@ -3,7 +3,6 @@
 import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import { LEVEL_KEY_LOCKING_FLAG } from "../../../cluster/feature-level.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import { ScriptFlag } from "../../../commands/internal/script.ts";
 import type { Args } from "../../../resp/args.ts";
@@ -50,7 +49,7 @@ function evaluate(
     // The leader compiles the script, and may run a release that would reject this flag.
     const hidesFlag =
       declaredFlags?.includes(KEY_LOCKING) === true &&
-      !session.server.level.has(LEVEL_KEY_LOCKING_FLAG);
+      !session.server.level.supports("keyLockingFlag");
     const sent = hidesFlag ? withoutKeyLocking(source) : source;
     const templates = isBySha && !hidesFlag ? store.templates : null;
     // A wrapped operation may identify a write for its token, and a retry may use EVAL instead.

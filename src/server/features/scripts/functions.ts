@@ -4,7 +4,7 @@ import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { globMatches } from "../../../commands/glob.ts";
 import { yieldToLoop } from "../../../platform/clock.ts";
-import { UPGRADE_REQUIRED } from "../../../commands/semantics.ts";
+import { type ClusterFeature, UPGRADE_REQUIRED } from "../../../base/features.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import type { ScriptLibrary } from "../../../lua/script-engine.ts";
@@ -20,7 +20,6 @@ import {
   writeMap,
 } from "../../commands/family.ts";
 import { runAdminOperation } from "../../core/deferred-replies.ts";
-import { LEVEL_KEY_LOCKING_FLAG, LEVEL_QUEUES_AND_JSON } from "../../../cluster/feature-level.ts";
 import type { Session } from "../../core/session.ts";
 import { readLibraries } from "./library-payload.ts";
 import { LibraryStore, RESTORE_POLICIES, tooManyLibraries } from "./library-store.ts";
@@ -58,9 +57,9 @@ async function libraryOf({ server }: Session, source: Uint8Array): Promise<Scrip
   if (typeof library === "string") throw new DbError("REFUSED", library);
   // Below the feature level of a flag (see docs/internals/feature-levels.md), some nodes may not
   // support it. They would list the library's functions, but fail to call them.
-  const isTooNew = (flag: string, level: number): boolean =>
-    !server.level.has(level) && library.functions.some(({ flags }) => flags.includes(flag));
-  if (isTooNew(ATOMIC, LEVEL_QUEUES_AND_JSON) || isTooNew(KEY_LOCKING, LEVEL_KEY_LOCKING_FLAG))
+  const isTooNew = (flag: string, feature: ClusterFeature): boolean =>
+    !server.level.supports(feature) && library.functions.some(({ flags }) => flags.includes(flag));
+  if (isTooNew(ATOMIC, "atomicTxns") || isTooNew(KEY_LOCKING, "keyLockingFlag"))
     throw new DbError("REFUSED", UPGRADE_REQUIRED);
   return library;
 }

@@ -10,7 +10,7 @@ import {
   RDB_VERSION_WRITTEN,
 } from "../../../commands/rdb/rdb-format.ts";
 import { RdbReader } from "../../../commands/rdb/rdb-reader.ts";
-import { Semantics } from "../../../commands/semantics.ts";
+import { SEMANTICS_OF } from "../../../base/features.ts";
 
 /** The RDB opcode that precedes each library. */
 const LIBRARY_OPCODE = 0xf5;
@@ -37,7 +37,7 @@ export function dumpLibraries(sources: readonly Uint8Array[]): Uint8Array {
 export function readLibraries(payload: Uint8Array): Uint8Array[] | "damaged" | "too long" {
   const view = viewOf(payload);
   const end = payload.length - FOOTER_BYTES;
-  if (end < 0 || !isRdbVersionSupported(view.getUint16(end, true), Semantics.redis8)) {
+  if (end < 0 || !isRdbVersionSupported(view.getUint16(end, true), SEMANTICS_OF.redis8)) {
     return "damaged";
   }
   const bytesMax = limits.librariesBytesMax;

@@ -2,10 +2,9 @@
 import { integerArgument } from "../../../commands/arguments.ts";
 import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
 import { scriptCommand, ScriptFlag } from "../../../commands/internal/script.ts";
-import { UPGRADE_REQUIRED } from "../../../commands/semantics.ts";
+import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import type { Args } from "../../../resp/args.ts";
 import { ArgsBuilder } from "../../../resp/args-builder.ts";
-import { LEVEL_SCRIPTS, LEVEL_QUEUES_AND_JSON } from "../../../cluster/feature-level.ts";
 import type { SessionOperation } from "../../core/command-entry.ts";
 import { runAdminOperation } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
@@ -63,11 +62,11 @@ export function scriptOperation(
   name = "",
   templates: ScriptTemplates | null = null,
 ): SessionOperation | string {
-  if (!server.level.has(LEVEL_SCRIPTS)) return LEVEL_TOO_LOW;
+  if (!server.level.supports("scripts")) return LEVEL_TOO_LOW;
   // Below feature level 10 (see docs/internals/feature-levels.md), the leader may run a release
   // that would ignore the flag.
   const declaresAtomic = flags.includes(ScriptFlag.isAtomic);
-  if (declaresAtomic && !server.level.has(LEVEL_QUEUES_AND_JSON)) return UPGRADE_REQUIRED;
+  if (declaresAtomic && !server.level.supports("atomicTxns")) return UPGRADE_REQUIRED;
   const keys = integerArgument(args, 2);
   if (Number.isNaN(keys)) return name === "" ? NOT_AN_INTEGER : BAD_KEY_COUNT;
   if (keys > args.count - 3) return TOO_MANY_KEYS;

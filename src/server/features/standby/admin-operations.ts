@@ -5,7 +5,6 @@ import { limits } from "../../../base/limits/limits.ts";
 import { DATABASE_COUNT } from "../../../storage/keyspace.ts";
 import { sleep } from "../../../platform/clock.ts";
 import { textOf } from "../../../resp/reply-reader.ts";
-import { LEVEL_HYBRID_TIMESTAMPS } from "../../../cluster/feature-level.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { LocalClient, OWNER } from "../../local-client.ts";
 import type { Promotion } from "../../report/types.ts";
@@ -54,7 +53,7 @@ async function updateState(
  * addresses and resumes replication that has stopped.
  */
 export async function startStandby(server: RespServer, source: PrimaryConfig): Promise<void> {
-  if (!server.level.has(LEVEL_HYBRID_TIMESTAMPS)) {
+  if (!server.level.supports("hybridTimestamps")) {
     throw rejection(
       "some nodes run an older release or are unreachable. Finish upgrading all nodes first",
     );

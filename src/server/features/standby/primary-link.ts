@@ -4,7 +4,6 @@ import { codeOf, DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { RENEW_PART } from "../../../cluster/changefeed/value-parts.ts";
-import { LEVEL_COMMAND_TXNS, LEVEL_VALUE_PARTS } from "../../../cluster/feature-level.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { errorCodeOf } from "../../../resp/error-replies.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../../resp/reply-reader.ts";
@@ -212,7 +211,7 @@ export class PrimaryLink {
   ): Promise<FeedEvent[]> {
     const options = ["COPY", "ALLDBS", "COUNT", `${EVENTS_MAX}`];
     // A reader of an earlier release would ignore `join`, and apply parts twice.
-    const mayJoin = join !== undefined || this.#server.level.has(LEVEL_COMMAND_TXNS);
+    const mayJoin = join !== undefined || this.#server.level.supports("txnMarkers");
     if (mayJoin && this.#offersMarkers) options.push(MARKERS);
     if (waits) options.push("BLOCK", `${limits.standbyHeartbeatMs}`);
     // Check on every read, because the feed silently omits keys that the user may no longer read.
@@ -275,7 +274,7 @@ export class PrimaryLink {
 
   /** A reader of an earlier release would not delete a temporary key after an interruption. */
   get allowsStaging(): boolean {
-    return this.#server.level.has(LEVEL_VALUE_PARTS);
+    return this.#server.level.supports("valueParts");
   }
 
   closeSiblings(): void {

@@ -4,7 +4,6 @@ import { DbError } from "../../../base/errors.ts";
 import { slotOfKey } from "../../../base/slot.ts";
 import { commitNoOp, tryAgainError, whenApplied } from "../../../cluster/backup/cut.ts";
 import type { PartQuery } from "../../../cluster/changefeed/value-parts.ts";
-import { LEVEL_VALUE_PARTS } from "../../../cluster/feature-level.ts";
 import type { KvorumNode } from "../../../cluster/node.ts";
 import { integerArgument } from "../../../commands/arguments.ts";
 import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
@@ -38,7 +37,7 @@ export class ValueTransfers implements FeaturePart {
     if (!mayReadAllBy(session, ["KV.FOLLOW", "PART"]))
       return reply.error("NOPERM this command requires the permission to read all keys");
     const node = this.#node;
-    if (node === null || !session.server.level.has(LEVEL_VALUE_PARTS)) return reply.array(0);
+    if (node === null || !session.server.level.supports("valueParts")) return reply.array(0);
     const key = Buffer.from(args.bytesAt(3));
     replyLater(session, async () => {
       if (part === 1) await this.#begin(node, session, database, key);

@@ -5,23 +5,22 @@ import { commit } from "../../../client/transaction.ts";
 import type { Command } from "../../../client/link.ts";
 import { errorFrom, type ReplyOrError } from "../../../resp/values.ts";
 import { wrongArity } from "../../../commands/errors.ts";
-import { UPGRADE_REQUIRED } from "../../../commands/semantics.ts";
+import { LEVEL_OF, UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
-import { LEVEL_QUEUES_AND_JSON } from "../../../cluster/feature-level.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
 test("ATOMIC is rejected below its feature level, and opens no transaction", async () => {
   const tester = await ServerTester.start();
   tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
-  tester.node.levelNow = LEVEL_QUEUES_AND_JSON - 1;
+  tester.node.levelNow = LEVEL_OF.atomicTxns - 1;
   const client = tester.connect();
   const { level } = tester.server;
   // The fake backend makes progress only while a client waits for a reply.
-  for (let left = 100; left > 0 && level.current < LEVEL_QUEUES_AND_JSON - 1; left--) {
+  for (let left = 100; left > 0 && level.current < LEVEL_OF.atomicTxns - 1; left--) {
     level.maybeRaise();
     await tester.replyOf(client, "SET other 1");
   }
-  expect(level.current).toBe(LEVEL_QUEUES_AND_JSON - 1);
+  expect(level.current).toBe(LEVEL_OF.atomicTxns - 1);
   const script = String.raw`EVAL "#!lua flags=atomic\nreturn 1" 0`;
   for (const line of ["MULTI ATOMIC", "CLIENT ATOMIC ON", script]) {
     expect(await tester.replyOf(client, line)).toBe(`-${UPGRADE_REQUIRED}`);

@@ -4,11 +4,10 @@ import type { DataCommand } from "../../../commands/command.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import { atomicExecCommand, scriptedIf } from "../../../commands/internal/applied-commands.ts";
 import { execCommand } from "../../../commands/internal/transaction.ts";
-import { UPGRADE_REQUIRED } from "../../../commands/semantics.ts";
+import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { subcommands } from "../../commands/family.ts";
-import { LEVEL_QUEUES_AND_JSON } from "../../../cluster/feature-level.ts";
 import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
 import type { OpenTransaction } from "../../core/transaction-state.ts";
@@ -38,7 +37,7 @@ export function rollbackErrorOf(entry: CommandEntry): string | null {
  * docs/internals/feature-levels.md), and otherwise null.
  */
 export function atomicLevelErrorOf({ server }: Session): string | null {
-  return server.level.has(LEVEL_QUEUES_AND_JSON) ? null : UPGRADE_REQUIRED;
+  return server.level.supports("atomicTxns") ? null : UPGRADE_REQUIRED;
 }
 
 /**

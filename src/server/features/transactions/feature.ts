@@ -16,7 +16,6 @@ import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { abortTransaction, isOnceExec, permissionErrorOf } from "../../core/admission.ts";
 import { argsFrom } from "../../../resp/args-builder.ts";
 import { auditSubmitted } from "../../core/audit.ts";
-import { LEVEL_CHECKED_TOKENS } from "../../../cluster/feature-level.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import { family } from "../../commands/family.ts";
 import { Dispatch, type Feature } from "../../core/feature.ts";
@@ -186,7 +185,7 @@ function execute(session: Session, transaction: OpenTransaction, token: Uint8Arr
   const database = session.state.database;
   const isData = transaction.entries.every(({ data, operation }) => data !== null || operation);
   const isChecked = transaction.user === session.state.user;
-  const keepsProtocol = token === null || session.server.level.has(LEVEL_CHECKED_TOKENS);
+  const keepsProtocol = token === null || session.server.level.supports("checkedTokens");
   const protocol = keepsProtocol ? session.protocol : 2;
   if (!isData && needsOutcome(transaction)) {
     executeAndWait(session, transaction, watched, token, protocol);

@@ -4,15 +4,15 @@ import { expect, test } from "vitest";
 import { slotOfKey } from "../../../base/slot.ts";
 import { exportTokens } from "../../../commands/internal/slot-tokens.ts";
 import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
-import { LEVEL_SLOT_MIGRATION } from "../../../cluster/feature-level.ts";
+import { LEVEL_OF } from "../../../base/features.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
 const KEY = Buffer.from("paid");
 const SLOT = slotOfKey(KEY);
 
 test.each([
-  { level: LEVEL_SLOT_MIGRATION - 1, found: 0 },
-  { level: LEVEL_SLOT_MIGRATION, found: 2 },
+  { level: LEVEL_OF.slotMigration - 1, found: 0 },
+  { level: LEVEL_OF.slotMigration, found: 2 },
 ])("at level $level, $found of two tokens are found by their slot", async ({ level, found }) => {
   const tester = await ServerTester.start();
   const keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });

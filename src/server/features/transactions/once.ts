@@ -23,10 +23,9 @@ import {
 import { isScripted } from "../../../commands/internal/script.ts";
 import type { Args } from "../../../resp/args.ts";
 import { argsFrom, argsOf } from "../../../resp/args-builder.ts";
-import { UPGRADE_REQUIRED } from "../../../commands/semantics.ts";
+import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { needsHigherLevel, permissionErrorOf } from "../../core/admission.ts";
 import { auditSubmitted } from "../../core/audit.ts";
-import { LEVEL_CHECKED_TOKENS, LEVEL_SLOT_MIGRATION } from "../../../cluster/feature-level.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import { Dispatch, type FinalDispatch } from "../../core/feature.ts";
 import { awaitValues } from "../../core/reads.ts";
@@ -144,7 +143,7 @@ function wrapOnce(
   const { server, state, protocol } = session;
   const { requestFingerprint } = state;
   const name = nameOf(session, token);
-  if (!server.level.has(LEVEL_CHECKED_TOKENS)) {
+  if (!server.level.supports("checkedTokens")) {
     return { command: onceCommand, args: argsOf(["", name, operation]) };
   }
   const write = requestFingerprint ?? fingerprint;
@@ -155,7 +154,7 @@ function wrapOnce(
   if (write.length > 0) stamp.set(digestPrefix(write, DIGEST_BYTES), OWNER_BYTES);
   stamp[OWNER_BYTES + DIGEST_BYTES] = protocol;
   const slot = operation.length === 0 ? NO_SLOT : firstSlotOfEncoded(operation, viewOf(operation));
-  const recordsSlot = slot !== NO_SLOT && server.level.has(LEVEL_SLOT_MIGRATION);
+  const recordsSlot = slot !== NO_SLOT && server.level.supports("slotMigration");
   const slotBytes = new Uint8Array(recordsSlot ? STAMP_SLOT_BYTES : 0);
   if (recordsSlot) viewOf(slotBytes).setUint16(0, slot, true);
   const isScript = operation.length > 0 && isScripted(operationCommandId(viewOf(operation), 0));

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { applyObserved, matchesArity } from "../../../../commands/arguments.ts";
 import { appliedCommands } from "../../../../commands/internal/applied-commands.ts";
 import { usesUndeclaredKeys, visitSlots } from "../../../../commands/internal/operation-keys.ts";
-import { LATEST_SEMANTICS } from "../../../../commands/semantics.ts";
+import { LATEST_SEMANTICS } from "../../../../base/features.ts";
 import { SimWorld } from "../../../../platform/simulated/sim-world.ts";
 import { argsOf, argumentsOf } from "../../../../resp/args-builder.ts";
 import { RespWriter } from "../../../../resp/writer.ts";

@@ -1,0 +1,141 @@
+// The table of features that earlier releases lack. It tells what the cluster's feature level, a
+// peer's protocol version and a log entry's semantics version support.
+// docs/internals/feature-levels.md describes the features.
+
+/**
+ * What each level adds, and the first release that has it. A level that changes how commands are
+ * applied also has a semantics version, which log entries store. Released numbers never change.
+ */
+export const LEVELS = [
+  { level: 1, release: "0.1.0", semantics: 1, features: [] },
+  { level: 2, release: "0.2.0", semantics: 2, features: ["limitedWork", "checkedTokens"] },
+  { level: 3, release: "0.2.0", features: ["scripts", "pubSub"] },
+  { level: 4, release: "0.2.0", semantics: 3, features: ["hashInsertionOrder"] },
+  { level: 5, release: "0.2.0", features: ["slotMigration"] },
+  { level: 6, release: "0.2.0", features: ["replicaPlacement", "shardStatus", "loadReports"] },
+  {
+    level: 7,
+    release: "0.3.0",
+    semantics: 4,
+    features: [
+      "longOperations",
+      "longMessages",
+      "replyParts",
+      "partialSubscriptions",
+      "resumableSnapshots",
+      "sessionEnds",
+      "redis8Payloads",
+    ],
+  },
+  {
+    level: 8,
+    release: "0.3.0",
+    semantics: 5,
+    features: ["leaderCoordination", "outcomes", "exactlyOnceRetries"],
+  },
+  {
+    level: 9,
+    release: "0.3.0",
+    features: [
+      "hybridTimestamps",
+      "changeFeed",
+      "valueRepair",
+      "keptShardStatus",
+      "successors",
+      "readPipelines",
+      "replicationFactor",
+    ],
+  },
+  { level: 10, release: "0.3.0", semantics: 6, features: ["queuesAndLocks", "json", "atomicTxns"] },
+  { level: 11, release: "0.4.0", semantics: 7, features: ["redis8", "loggedReads", "lostShards"] },
+  {
+    level: 12,
+    release: "0.4.0",
+    features: ["shardSplits", "pagedCollections", "leafTransfers", "keyLockingFlag"],
+  },
+  {
+    level: 13,
+    release: "0.5.0",
+    semantics: 8,
+    features: [
+      "uniformChecks",
+      "loggedJsonReads",
+      "accessLeases",
+      "pipelineBudgets",
+      "crossSlotHistory",
+      "valueParts",
+      "feedHolds",
+      "producerPauses",
+      "lostKeys",
+    ],
+  },
+  {
+    level: 14,
+    release: "0.5.0",
+    semantics: 9,
+    features: [
+      "commandTxns",
+      "txnMarkers",
+      "migrationMarkers",
+      "orderedRetries",
+      "scanWithType",
+      "replacedDestinations",
+      "colocation",
+      "deltaSnapshots",
+      "leaderQueries",
+      "clockOnDemand",
+      "quiescence",
+    ],
+  },
+] as const;
+
+type Level = (typeof LEVELS)[number];
+export type ClusterFeature = Level["features"][number];
+/** A feature whose level has a semantics version, so that a log entry tells whether it applies. */
+export type EntryFeature = Extract<Level, { semantics: number }>["features"][number];
+
+const WITH_SEMANTICS = LEVELS.filter((row) => "semantics" in row);
+
+/** The first level that has each feature. */
+export const LEVEL_OF = Object.fromEntries(
+  LEVELS.flatMap(({ features, level }) => features.map((name) => [name, level])),
+) as Readonly<Record<ClusterFeature, number>>;
+
+/** The first semantics version that has each feature. */
+export const SEMANTICS_OF = Object.fromEntries(
+  WITH_SEMANTICS.flatMap(({ features, semantics }) => features.map((name) => [name, semantics])),
+) as Readonly<Record<EntryFeature, number>>;
+
+export const FIRST_LEVEL: number = LEVELS[0].level;
+export const LATEST_LEVEL: number = LEVELS.at(-1)!.level;
+export const FIRST_SEMANTICS: number = LEVELS[0].semantics;
+export const LATEST_SEMANTICS: number = semanticsAt(LATEST_LEVEL);
+
+/** The error for a command or option that members with an older release could not apply. */
+export const UPGRADE_REQUIRED =
+  "TRYAGAIN this needs all nodes of the cluster on this release: finish the upgrade first";
+
+/** Whether a level has a feature. A peer's version is its highest level, or 0 if unknown. */
+export function levelSupports(level: number, feature: ClusterFeature): boolean {
+  return level >= LEVEL_OF[feature];
+}
+
+/** Whether a log entry with this semantics version has a feature. */
+export function entrySupports(semantics: number, feature: EntryFeature): boolean {
+  return semantics >= SEMANTICS_OF[feature];
+}
+
+/** Like `entrySupports`, but a read outside the log has every feature. */
+export function commandSupports(
+  { index, semantics }: { readonly index: number; readonly semantics: number },
+  feature: EntryFeature,
+): boolean {
+  return index > 0 ? entrySupports(semantics, feature) : true;
+}
+
+/** Returns the semantics version of the entries that are written at `level`. */
+export function semanticsAt(level: number): number {
+  // An entry gets the version of `limitedWork` only if its header has a limit.
+  if (!levelSupports(level, "hashInsertionOrder")) return FIRST_SEMANTICS;
+  return WITH_SEMANTICS.findLast((row) => row.level <= level)!.semantics;
+}
