@@ -468,7 +468,7 @@ export class Backup {
 
 /**
  * Returns the feature level of a recovery point. Earlier releases would ignore its missing shards
- * and its splits, so a level above theirs makes them reject it.
+ * and its splits, so a level above theirs makes them reject it. COMPAT(beside 0.3.0)
  */
 function levelOf({ level, missingShards, shards }: Cut): number {
   const hasSplit = shards.some(({ splitFrom }) => splitFrom !== undefined);

@@ -56,6 +56,7 @@ export class SourceNode {
       return (await this.#json("CUT", "PARTIAL", ...without)) as Cut;
     } catch (error) {
       if (!(error instanceof DbError) || error.facts["reply"] !== "ERR") throw error;
+      // COMPAT(beside 0.3.0)
       const text = `a partial backup requires a node newer than release 0.3.0: ${error.message}`;
       throw new DbError("REFUSED", text);
     }

@@ -139,6 +139,7 @@ export class RetryingLink implements DatabaseLink {
   /**
    * Whether `OOM` may have come from a script itself, which in release 0.4.0 can follow its writes.
    * That is assumed unless the server also rejects an empty script with the same keys.
+   * COMPAT(beside 0.4.0)
    */
   async #isOwnError(command: Command): Promise<boolean> {
     if (kindOf(command) !== "script") return false;

@@ -75,7 +75,7 @@ const OUTAGE_PAUSE_MS = 100;
 const OUTAGE_MS_MAX = 10_000;
 /**
  * The errors with which a server before release 0.3.0, or a cluster that includes one, rejects
- * `MULTI ATOMIC`. The commit then uses a plain MULTI, without rollback.
+ * `MULTI ATOMIC`. The commit then uses a plain MULTI, without rollback. COMPAT(beside 0.2.0)
  */
 const NO_ROLLBACK_CODES: ReadonlySet<string> = new Set(["ERR", "TRYAGAIN"]);
 /** The errors of an EXEC that did not run, which can mean that there is no memory for its token. */

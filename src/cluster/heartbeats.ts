@@ -274,7 +274,7 @@ export class Heartbeats {
     if (memoryPressurePermille === 0 || !this.#owner.isServing()) return Infinity;
     // Earlier releases report only the used fraction, so the limit must be estimated from the local
     // data size. The fraction is slightly out of date, so the estimate is too low right after data
-    // was deleted, and would be far too low on a node that is lagging.
+    // was deleted, and would be far too low on a node that is lagging. COMPAT(beside 0.2.0)
     return maxMemoryBytes || (this.#owner.dataBytes() * 1000) / memoryPressurePermille;
   }
 

@@ -1,6 +1,6 @@
 // The wording of some errors before feature level 11 (docs/internals/feature-levels.md). Never edit
 // these texts. Every replica computes the reply of a write and may store it for retries, so a log
-// entry must produce the same bytes in every release, or replicas would diverge.
+// entry must produce the same bytes in every release, or replicas would diverge. COMPAT(data 0.3.0)
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { CommandContext } from "./command.ts";

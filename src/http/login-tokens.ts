@@ -27,6 +27,7 @@ const PUBLIC_KEY_PREFIX = "login-key:";
 const KEY_ID_BYTES = 6;
 /** The system data prefix of revoked tokens, with one record per user. */
 const REVOKED_PREFIX = "ended-logins:";
+// COMPAT(data 0.1.0)
 /** The prefix under which the first release stored each revoked token with its expiration. */
 const LEGACY_REVOKED_PREFIX = "ended-login:";
 /** The length of the signature prefix that identifies a token. */

@@ -48,6 +48,7 @@ export async function hasQueues(link: ServerLink): Promise<boolean> {
   return queueSupport.get(link)!;
 }
 
+// COMPAT(beside 0.3.0)
 /** Whether the server lists producer names and retry delays. Redis and Kvorum 0.3.0 do not. */
 export async function listsState(link: ServerLink, key: Buffer): Promise<boolean> {
   if (!(await hasQueues(link))) return false;

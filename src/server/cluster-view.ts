@@ -256,7 +256,7 @@ export class ClusterView {
   /**
    * Returns how to learn that replicas have synced a write: from their acknowledgments, from
    * `syncReplicas`, or not at all. Nodes of 0.4.0 neither report their mode nor answer the query,
-   * so their rule applies until the upgrade is complete.
+   * so their rule applies until the upgrade is complete. COMPAT(beside 0.4.0)
    */
   syncEvidence(): "acknowledgment" | "query" | "none" {
     const { node } = this.#cluster;

@@ -71,7 +71,7 @@ export interface ResultPart {
   readonly shard: number;
   /**
    * The number of the participant's lock. Null in the log format before feature level 8 (release
-   * 0.3.0), which does not record it.
+   * 0.3.0), which does not record it. COMPAT(data 0.2.0)
    */
   readonly lockNumber: number | null;
   /** The index of the participant's last lock step. Null if the results are values. */

@@ -33,6 +33,7 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     description: "Size of a Pub/Sub message, which is sent between nodes whole.",
     whenExceeded: "`PUBLISH` is rejected with an error that states the limit.",
   },
+  // COMPAT(beside 0.2.0)
   legacyChannelMessageBytesMax: {
     value: (of) => Math.min(of("channelMessageBytesMax"), of("legacyOperationBytesMax")),
     unit: "bytes",

@@ -36,6 +36,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     simulatedRange: [1 * MIB, 2 * MIB],
     isInternal: true,
   },
+  // COMPAT(beside 0.2.0)
   legacyMessageBytesMax: {
     value: (of) => Math.min(80 * MIB, of("messageBytesMax")),
     unit: "bytes",
@@ -135,6 +136,7 @@ export const peerLimits: Record<PeerLimit, Limit> = {
       "Further large reads through that node fail and can be retried. The first one never fails.",
     simulatedRange: [64 * KIB, 1 * MIB],
   },
+  // COMPAT(beside 0.2.0)
   legacyReplyBytesMax: {
     value: (of) => of("legacyMessageBytesMax") - KIB,
     unit: "bytes",

@@ -94,6 +94,7 @@ export const requestLimits: Record<RequestLimit, Limit> = {
       "Size of one replicated command. The Raft log and messages between nodes carry it whole.",
     whenExceeded: "The command is rejected with an error that states the limit.",
   },
+  // COMPAT(beside 0.2.0)
   legacyOperationBytesMax: {
     value: (of) => of("legacyMessageBytesMax") - of("scriptedEntryBytesMax") - HEADERS_BYTES,
     unit: "bytes",

@@ -14,6 +14,7 @@ import { filesOf, type RecoveryPoint } from "../../backup/recovery-point.ts";
 import { recoveryPointOrError } from "../../backup/restore-chain.ts";
 import { DbError } from "../../base/errors.ts";
 
+// COMPAT(data 0.3.0)
 /** Stores the number and time of the last processed recovery point. Release 0.3.0 wrote no time. */
 const PROGRESS_FILE = ".after";
 const PAUSE_MS_FIRST = 1000;

@@ -12,7 +12,7 @@ export async function readMemberSettings(
 ): Promise<JoinSettings> {
   if (joinSettings !== undefined) return joinSettings;
   // Releases up to 0.4.0 do not report them. Without access to the parameters either, a client
-  // certificate suggests that the member requires one.
+  // certificate suggests that the member requires one. COMPAT(beside 0.4.0)
   const reply = await client.call("CONFIG", "GET", "tls-auth-clients*");
   const fields = reply.kind === "error" ? [] : [...fieldsOf(reply)];
   if (fields.length === 0) return cert === undefined ? {} : { "tls-auth-clients": "yes" };

@@ -178,6 +178,7 @@ async function add(serverFlags: readonly string[], flags: AddFlags): Promise<voi
   });
   const peers = members.flatMap(({ host, peerPort }) => (host === "" ? [] : `${host}:${peerPort}`));
   // Older nodes do not report their peer TLS mode. Usually it is the same as for clients.
+  // COMPAT(beside 0.2.0)
   const tls = peerTls ?? (addressOf(flags).tls === null ? "none" : "shared");
   const command = joinCommand(peers, tls, diskBytes !== null, settings);
   const text =

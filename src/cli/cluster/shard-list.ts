@@ -54,7 +54,7 @@ export async function readShards(client: RespClient): Promise<ShardList> {
       goingSlots: number("going-slots"),
       largeSlots: numbers("large-slots"),
       leaves: number("leaves") === 1,
-      // Earlier releases do not send this field.
+      // Earlier releases do not send this field. COMPAT(beside 0.3.0)
       splittingFrom: number("splitting-from") || 0,
     };
   });

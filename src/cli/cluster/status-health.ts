@@ -17,6 +17,7 @@ import type { QueriedNode } from "./cluster-status.ts";
 
 type QueriedNodes = readonly QueriedNode[];
 
+// COMPAT(beside 0.2.0)
 /** The tolerated lag in entries, for older releases that report only log indexes. */
 const LAG_ENTRIES = 100;
 

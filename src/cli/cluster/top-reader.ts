@@ -14,7 +14,7 @@ import { bucketsOfMetrics } from "../../server/report/legacy-reports.ts";
 /** The timeout per node, so that a hung node does not block the display. */
 const QUERY_MS_MAX = 1_000;
 
-/** Makes fields optional that older releases do not report. */
+/** Makes fields optional that older releases do not report. COMPAT(beside 0.4.0) */
 type WithOptional<T, Name extends keyof T> = Omit<T, Name> & Partial<Pick<T, Name>>;
 
 /** The cluster report, as any release may return it. */

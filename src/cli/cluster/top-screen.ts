@@ -143,7 +143,7 @@ function nodeRows({ cluster, stats, starts }: TopSample): string[][] {
       String(found.keys),
       bytesText(found.memory.residentBytes),
       // The column fits only one value: the lag in bytes, or in seconds from one second on. Older
-      // nodes report neither.
+      // nodes report neither. COMPAT(beside 0.2.0)
       typeof lagBytes === "number" && typeof lagMs === "number"
         ? lagText(lagMs < 1000 ? lagBytes : 0, lagMs)
         : "-",

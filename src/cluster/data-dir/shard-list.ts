@@ -45,7 +45,7 @@ export function markDropped(record: ShardOrigin, lastIndex: number): ShardOrigin
 
 /**
  * The dropped indexes have a separate checksum, because earlier releases compute the main checksum
- * from only the fields that they support.
+ * from only the fields that they support. COMPAT(beside 0.2.0)
  */
 function indexChecksumOf(shards: readonly ShardOrigin[]): number | undefined {
   const indexes = shards.map(({ droppedIndex }) => droppedIndex);

@@ -109,7 +109,7 @@ export class MemberListCache {
   }
 }
 
-/** The start of a file from the first release, which has no checksum. */
+/** The start of a file from the first release, which has no checksum. COMPAT(data 0.1.0) */
 const LEGACY_PREFIX = '{"format":';
 
 /**

@@ -186,7 +186,7 @@ export function withoutEndedShard(plan: ShardPlan, id: number, hlcMs: number): S
 
 /**
  * Higher than any slot version that earlier releases assigned. Below feature level 8, the version
- * counts a slot's migrations.
+ * counts a slot's migrations. COMPAT(data 0.2.0)
  */
 const FIRST_SLOT_VERSION = 2 ** 24;
 

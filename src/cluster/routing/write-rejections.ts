@@ -195,7 +195,7 @@ export class WriteRejections {
     const other = heartbeats.fullest(replica.options.shard);
     const fullest = other !== null && other.permille > own.permille ? other : own;
     if (fullest.permille < FULL_PERMILLE_MIN) return "";
-    // Nodes of earlier releases do not report their limit.
+    // Nodes of earlier releases do not report their limit. COMPAT(beside 0.2.0)
     const limit = fullest.maxMemoryBytes === 0 ? "" : ` (${bytesText(fullest.maxMemoryBytes)})`;
     return ` Cause: ${nameOf(fullest.nodeId)} has reached its maxmemory${limit}`;
   }

@@ -62,7 +62,7 @@ export function isUndisturbed(before: KeyCount, after: KeyCount): boolean {
  * Whether no slot was migrating between two rounds of counts. Each round has one count per shard.
  */
 export function areSlotsStable(before: readonly KeyCount[], after: readonly KeyCount[]): boolean {
-  // Nodes with an older release do not report their slots.
+  // Nodes with an older release do not report their slots. COMPAT(beside 0.2.0)
   if (before.some((each) => each.slots === 0 && each.epoch === 0)) return true;
   const slots = before.reduce((sum, each) => sum + each.slots, 0);
   if (slots !== SLOT_COUNT) return false;

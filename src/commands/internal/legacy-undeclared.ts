@@ -1,6 +1,6 @@
 // Compatibility with leaders of releases before feature level 7, which report a script's undeclared
 // keys in an `ASTRAY` error instead of its reply. Use this only for such leaders. Others use
-// `packUndeclared`.
+// `packUndeclared`. COMPAT(beside 0.2.0)
 import { viewOf } from "../../base/bytes.ts";
 import { CommandId } from "../ids.ts";
 import { readCommitReply } from "./txn-commit.ts";

@@ -194,6 +194,7 @@ function mayArrive(keyspace: Keyspace, arrivals: readonly SlotArrival[]): boolea
   return acceptsSlots(keyspace) && arrivals.every(isNew);
 }
 
+// COMPAT(data 0.2.0)
 /** Imports slots below feature level 8, where the source sends them without a request. */
 function importLegacy(context: CommandContext, args: Args): boolean | typeof MIGRATION_LATER {
   const { keyspace } = context;
@@ -263,7 +264,7 @@ export function importOffsets(args: Args): StepOffsets {
 
 /**
  * The source's last step below feature level 8, after the target has the slots. It is rejected if
- * the migration is not in progress.
+ * the migration is not in progress. COMPAT(data 0.2.0)
  */
 export const releaseSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
@@ -286,7 +287,7 @@ export const releaseSlotsCommand: DataCommand = internalCommand("server", {
 
 /**
  * The target's abort step below feature level 8. It guarantees that this migration never delivers
- * the slots, and is rejected if it already has.
+ * the slots, and is rejected if it already has. COMPAT(data 0.2.0)
  */
 export const abortMigrationCommand: DataCommand = internalCommand("server", {
   ...common,
@@ -306,7 +307,7 @@ export const abortMigrationCommand: DataCommand = internalCommand("server", {
 
 /**
  * The source's step below feature level 8 after the target has aborted. The slots stay with the
- * source.
+ * source. COMPAT(data 0.2.0)
  */
 export const unlockSlotsCommand: DataCommand = internalCommand("server", {
   ...common,

@@ -20,7 +20,7 @@ const OUTCOME_HEAD_BYTES = 8;
 const TIME_BYTES = 8;
 /**
  * A participant's record has the lock, the time and the coordinator shard. From feature level 8
- * (docs/internals/feature-levels.md), it also has the unique lock number.
+ * (docs/internals/feature-levels.md), it also has the unique lock number. COMPAT(data 0.2.0)
  */
 const LEGACY_PREPARED_BYTES = 20;
 const PREPARED_BYTES = 28;

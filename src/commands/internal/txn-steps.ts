@@ -99,7 +99,7 @@ export const finalizeTxnCommand: DataCommand = internalCommand("server", {
 
 /**
  * A participant's status query to the coordinator below feature level 8. It aborts the transaction
- * unless it has committed.
+ * unless it has committed. COMPAT(data 0.2.0)
  */
 export const abortTxnCommand: DataCommand = internalCommand("server", {
   ...common,
@@ -322,6 +322,7 @@ function applyPrepare(context: CommandContext, args: Args, reply: ReplyWriter): 
     return;
   }
   // Below feature level 8, steps are deduplicated through the table of stored replies.
+  // COMPAT(data 0.2.0)
   const { sessions } = stateOf(context);
   const { owner, number, below } = txn;
   const isFinished = sessions.replyTo(owner, number, below, context.nowMs) !== null;

@@ -26,8 +26,10 @@ export class JsonBudget {
    * True if the command belongs to a Raft log entry from before `redis8`, so it must
    * behave and cost exactly as in release 0.3.0. JSON commands exist only from `json` on,
    * so an even lower version means a read outside the log, which uses the latest behavior.
+   * COMPAT(data 0.3.0)
    */
   readonly isLegacy: boolean;
+  // COMPAT(data 0.4.0)
   /** True in a log entry of release 0.4.0, which rejects some input that all others accept. */
   readonly isStrict: boolean;
   readonly #context: CommandContext | null;

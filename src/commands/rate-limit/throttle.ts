@@ -38,6 +38,7 @@ export const throttleCommand: DataCommand = defineCommand("string", {
 const BAD_RATE = "ERR count and period must be above 0, max-burst and quantity 0 or more";
 
 const NS_PER_MS = 1_000_000n;
+// COMPAT(data 0.3.0)
 /** Unix nanoseconds, as redis-cell stores them. Release 0.3.0 could add a fraction: `17+1/3`. */
 const STATE = /^(\d{1,22})(?:\+(\d{1,16})\/([1-9]\d{0,15}))?$/;
 const STATE_BYTES_MAX = 56;

@@ -211,6 +211,7 @@ export class StreamReader implements RdbStreamMetadata {
   /**
    * Reads a deduplication setting. 0 means the default, and larger values are clamped instead of
    * rejected, because earlier releases ignored these settings and their import writes zeros.
+   * COMPAT(data 0.2.0)
    */
   #readSetting({ usual, max }: { usual: number; max: number }): number {
     return Math.min(this.#rdb.number() || usual, max);

@@ -133,7 +133,7 @@ export function plainQueryOf(range: SortedSetRange): RangeQuery {
 /**
  * Like {@link locateQuery}, but emulates Redis's listpack scan for lexicographic ranges in small
  * sets. Log entries of feature level 1, which have no work limit, do not use the emulation, because
- * they must select the same members as on nodes of release 0.1.0.
+ * they must select the same members as on nodes of release 0.1.0. COMPAT(data 0.1.0)
  */
 export function locateLikeRedis(
   { workMax }: CommandContext,

@@ -25,7 +25,7 @@ export class RangeList {
 
   /**
    * Up to release 0.3.0, a missing value at index 64, 128, 256 and so on counted as an empty
-   * string. Log entries of those releases must still give the same result.
+   * string. Log entries of those releases must still give the same result. COMPAT(data 0.3.0)
    */
   readonly losesMissingValues: boolean;
 

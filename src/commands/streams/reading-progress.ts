@@ -56,7 +56,7 @@ export function findLag(group: ConsumerGroup, lag: Int64): boolean {
   if (lag.isMinusOne) return false;
   lag.subtractFrom(stream.entriesAdded);
   // Earlier releases did not add entries that were trimmed unread to `entriesRead`, which inflates
-  // the lag. Cap it at the number of entries that remain.
+  // the lag. Cap it at the number of entries that remain. COMPAT(data 0.3.0)
   if (isContiguous && stream.entriesAdded.signed > stream.length) {
     const left = entriesAfter(stream, lastId);
     if (lag.signed > left) lag.setNumber(left);

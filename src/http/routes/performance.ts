@@ -96,7 +96,7 @@ const nodeInfo = z.object({ commandstats: texts.default({}) });
 async function commandsOf(other: NodeHttpClient): Promise<NodeResult<NodeCommands>> {
   const outcome = await other.json("/v1/cluster/commands?node=self", nodeCommands);
   if ("value" in outcome || outcome.status !== 404) return outcome;
-  // Earlier releases lack this endpoint.
+  // Earlier releases lack this endpoint. COMPAT(beside 0.2.0)
   const info = await other.json("/v1/info", nodeInfo);
   if (!("value" in info)) return info;
   return { value: { commands: countsOfInfo(info.value.commandstats), isOlder: true } };

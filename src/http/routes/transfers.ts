@@ -35,6 +35,7 @@ const list = route({
   run: async (call) => {
     const own = { transfers: [...call.context.server.node.report.transfers()] };
     // Earlier releases lack this endpoint, but report their transfers in their state.
+    // COMPAT(beside 0.3.0)
     const { results, covered } = await gather(call, own, (other) =>
       other.json("/v1/state", nodeTransfers),
     );

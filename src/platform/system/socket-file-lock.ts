@@ -51,6 +51,7 @@ export async function isSocketFileLocked(directory: string): Promise<boolean> {
   return state === "live" || isTruncatedLockLive(directory);
 }
 
+// COMPAT(beside 0.4.0)
 /** Outside Linux, releases up to 0.4.0 listen on the full path, which Node.js 20 truncates. */
 async function isTruncatedLockLive(directory: string): Promise<boolean> {
   if (process.platform === "linux") return false;

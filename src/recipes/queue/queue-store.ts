@@ -59,7 +59,7 @@ export class QueueStore {
     const [entries] = await this.read([[...range, ...batchOf(count)]]).catch((error: unknown) => {
       if (codeOf(error) !== "ERR") throw error;
       // Before feature level 11 (release 0.4.0), XDELAYED has no MAXSIZE, so only a single entry is
-      // certain to fit into a reply.
+      // certain to fit into a reply. COMPAT(beside 0.3.0)
       return this.read([[...range, "COUNT", 1]]);
     });
     return entries as QueueEntries;

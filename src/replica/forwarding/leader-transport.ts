@@ -62,6 +62,7 @@ export interface LeaderTransport {
 
 /**
  * Whether a legacy leader's reply is a rejection. An earlier leader may still have run the write.
+ * COMPAT(beside 0.2.0)
  */
 export function isLegacyRejection(reply: Uint8Array): boolean {
   return REJECTION_PREFIXES.some((start) => start.equals(reply.subarray(0, start.length)));

@@ -67,6 +67,7 @@ class LongResponse {
 
   /**
    * Returns the reply as one message for a legacy release, or an error if it is too large for that.
+   * COMPAT(beside 0.2.0)
    */
   #whole(): Uint8Array {
     const { length, chunks, isRead } = this;

@@ -1,6 +1,6 @@
 // Below feature level 14, the scripts of a cross-shard transaction run inside its commit, on copies
 // of its keys in the scratch keyspace. The rest of that protocol is in
-// `cluster/transactions/legacy`.
+// `cluster/transactions/legacy`. COMPAT(beside 0.4.0)
 import type { CommandContext } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { visitSlotsOfEncoded } from "../../commands/internal/operation-keys.ts";

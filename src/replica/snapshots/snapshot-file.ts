@@ -144,7 +144,7 @@ export interface SectionSink {
   /**
    * Receives, in chunks, an oversized sessions section that an earlier release wrote. Each chunk is
    * valid only during the call. The checksum is verified only at the end, so the sink may have
-   * consumed corrupt data by the time the parser throws.
+   * consumed corrupt data by the time the parser throws. COMPAT(data 0.2.0)
    */
   onChunk?(chunk: Uint8Array, isLast: boolean): void;
 }

@@ -22,6 +22,7 @@ export class OverBudget extends Error {
   /**
    * @param hasToken The rejection does not use up an idempotency token, so an earlier attempt may
    *   still be applied. The library of 0.4.0 assumes that only for the codes that it knows.
+   * COMPAT(beside 0.4.0)
    */
   constructor(budgetBytes: number, hasToken = false) {
     super(

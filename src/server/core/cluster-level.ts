@@ -25,7 +25,7 @@ const CHECK_INTERVAL_MS = 100;
  * Without `slotMigration`, idempotency tokens and stored replies do not record their slot, so
  * they cannot migrate with it. A cluster that was in use below that level therefore waits until
  * they have expired. The value is `UNDECIDED` while the level is being raised. If the value is
- * absent, slots may migrate as soon as the level is reached.
+ * absent, slots may migrate as soon as the level is reached. COMPAT(data 0.1.0)
  */
 const MIGRATION_START_KEY = "moves-from";
 const UNDECIDED = "undecided";
@@ -119,6 +119,7 @@ export class ClusterLevel {
   /**
    * Stores the effective replication factor of a cluster that predates that setting (level 9), so
    * that it does not change until the operator sets another. The stored name "copies" is fixed.
+   * COMPAT(data 0.2.0)
    */
   async #preserveReplicationFactor(): Promise<void> {
     const { node, systemData } = this.#server;

@@ -188,6 +188,7 @@ export class SystemData extends RawReplyTarget {
     const text = Buffer.from(bytes).toString("latin1").trimEnd();
     if (text.startsWith(":")) this.#takePending(sequence)?.resolve(Number(text.slice(1)));
     // A leader of an earlier release sends only the error text, so the outcome is unknown.
+    // COMPAT(beside 0.2.0)
     else this.#takePending(sequence)?.reject(new DbError("UNCERTAIN", text.slice(1)));
   }
 

@@ -22,7 +22,7 @@ interface NumberedInfoLine {
   readonly number: (name: string) => number;
 }
 
-/** Builds a node's status report from its INFO fields. */
+/** Builds a node's status report from its INFO fields. COMPAT(beside 0.2.0) */
 export function statusOfInfo(fields: ReadonlyMap<string, string>): StatusReport {
   const number = (name: string): number => Number(fields.get(name) ?? 0);
   const expirations = linesOf(fields, "certificate_").map((line) => line.number("end") * 1000);
@@ -101,6 +101,7 @@ export type ReportedPeerAddress = Pick<NodeReport, "host" | "peerPort">;
 
 /**
  * Extracts the peer addresses from CLUSTER NODES, whose lines are `NAME HOST:PORT@PEERPORT ...`.
+ * COMPAT(beside 0.2.0)
  */
 export function peersOfNodes(text: string): ReportedPeerAddress[] {
   return text
@@ -112,6 +113,7 @@ export function peersOfNodes(text: string): ReportedPeerAddress[] {
     });
 }
 
+// COMPAT(beside 0.2.0)
 /** Extracts command counts from the `commandstats` section of INFO, which has no histograms. */
 export function countsOfInfo(section: Readonly<Record<string, string>>): CommandCounts[] {
   return Object.entries(section).map(([field, text]) => {

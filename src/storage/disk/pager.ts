@@ -77,6 +77,7 @@ export class Pager implements PageSource, PageAccess {
   usesPages(ref: Ref): boolean {
     const { arena } = this.#store;
     // An entry that an earlier release has written serves until the value changes.
+    // COMPAT(data 0.3.0)
     if (!arena.isTree(ref) || hasLocation(arena, ref)) return false;
     if (isPaged(arena, ref)) return true;
     // A record with expiring or delayed elements stays in memory, so only its pages can leave.

@@ -13,7 +13,7 @@ export const CHUNK_MAGIC = 0x4843564b;
 export const CHUNK_VERSION = 4;
 /**
  * The version in which the fields of all hashes are in hash order. It is written below feature
- * level 4 (see docs/internals/feature-levels.md).
+ * level 4 (see docs/internals/feature-levels.md). COMPAT(data 0.1.0)
  */
 export const CHUNK_VERSION_BY_HASH = 2;
 /** The size of the header that precedes a chunk's items. */

@@ -1,6 +1,6 @@
 // Finishes slot migrations that were started before the cluster reached feature level 8. In that
 // protocol, the source shard drives all steps, and its slot lock is the only record. See
-// docs/internals/slot-migration.md.
+// docs/internals/slot-migration.md. COMPAT(data 0.2.0)
 import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { preparedTxns } from "../../../commands/internal/txn-records.ts";

@@ -278,6 +278,7 @@ export function isDistributed(plan: ShardPlan): boolean {
 /** The obstacle, as a clause, for a layout that {@link hasUnknownOrigin}. */
 export const UNKNOWN_ORIGIN = "an operator may have chosen the layout under an earlier release";
 
+// COMPAT(data 0.4.0)
 /** Earlier releases recorded an operator's choice only until the data was distributed. */
 export function hasUnknownOrigin(plan: ShardPlan): boolean {
   const { isOwn, isOriginKnown, chosen } = plan;

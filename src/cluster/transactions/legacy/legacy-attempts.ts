@@ -1,5 +1,5 @@
 // Below feature level 14, a transaction copies the values of its keys. If it finds that it needs
-// further keys, it has no effect, and the gateway starts over with them.
+// further keys, it has no effect, and the gateway starts over with them. COMPAT(beside 0.4.0)
 import type { TxnRequest } from "../../../commands/internal/leader-requests.ts";
 import { readUndeclared, TxnStatus } from "../../../commands/internal/txn-format.ts";
 import { notExecuted, type Outcome } from "../../../replica/outcome.ts";

@@ -1,6 +1,6 @@
 // Runs cross-shard transactions until the cluster reaches feature level 8. In that protocol, the
 // client's node (the gateway) drives all steps, and the shards deduplicate them with their table of
-// replies. See docs/internals/cross-shard-transactions.md.
+// replies. See docs/internals/cross-shard-transactions.md. COMPAT(beside 0.2.0)
 import { Fifo } from "../../../base/fifo.ts";
 import {
   commitArguments,

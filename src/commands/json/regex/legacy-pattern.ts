@@ -26,7 +26,7 @@ const SINGLE_CHARACTER = /\[\^?(?:\\.|[^\\\]])+\]|\\x[\dA-Fa-f]{2}|\\u[\dA-Fa-f]
 const PUNCTUATION_ESCAPE = /\\([^\dA-Za-z])/gsu;
 const INVALID_ATOM = /^(?:[*+?{[\\]|\\[\dbBk])$/;
 
-/** A compiled regular expression with the semantics of release 0.3.0. */
+/** A compiled regular expression with the semantics of release 0.3.0. COMPAT(data 0.3.0) */
 export class LegacyPattern {
   readonly #source: string;
   readonly #flags: string;

@@ -299,6 +299,7 @@ export class PrimaryLink {
     };
     const first = await request();
     // The rules of a user from an earlier release may list only the commands of that release.
+    // COMPAT(data 0.4.0)
     if (first.kind === "error" && ["ERR", "NOPERM"].includes(errorCodeOf(first.text))) return null;
     const [version, expiry, more] = itemsOf(this.#valueOf(first)).map(textOf);
     if (version === undefined) return null;

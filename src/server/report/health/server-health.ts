@@ -53,7 +53,7 @@ export function problemsOf(server: RespServer, report: StatusReport): Problem[] 
     if (isSelf) return ownProblems(server);
     if (!members[at]!.isUp) return [];
     const sent = server.node.report.problemsOf(id).map((problem) => received(id, problem));
-    // Earlier releases send this fact, but no problems.
+    // Earlier releases send this fact, but no problems. COMPAT(beside 0.4.0)
     return isLogFull
       ? sent.concat(nodeProblems({ nodeId: id, nowMs: server.clock.wallMs(), isLogFull }))
       : sent;
