@@ -186,10 +186,9 @@ const ROWS: readonly Row[] = [
     async cause(scene) {
       const primary = await follow(scene);
       const { resp } = scene.leader.server!;
-      const { standby } = resp;
-      resp.standby = null;
+      const standby = Object.assign(resp.standby!, { isStandby: false });
       await scene.site.command("SET list string");
-      resp.standby = standby;
+      Object.assign(standby, { isStandby: true });
       await primary.command("RPUSH list x");
       return () => scene.site.command("KV.FOLLOW PROMOTE FORCE");
     },

@@ -40,10 +40,9 @@ async function stoppedStandby(shards: number, commandTxns = true) {
   overrideFeatures(cluster.node.level, { commandTxns });
   /** Makes the data of the two clusters differ, or agree again. */
   const tamper = async (...command: string[]): Promise<void> => {
-    const service = resp.standby;
-    resp.standby = null;
+    const service = Object.assign(resp.standby!, { isStandby: false });
     await standby.send(...command);
-    resp.standby = service;
+    Object.assign(service, { isStandby: true });
   };
   await tamper("SET", "list", "string");
   await write("MULTI", "INCR a", "RPUSH list x", "INCR b", "EXEC");

@@ -15,7 +15,7 @@ export function openTracer(
 ): void {
   const { traceEndpoint, traceSample } = config;
   if (traceEndpoint === "") return;
-  if (server.tracing === null) {
+  if (server.services.tracing === null) {
     throw new DbError(
       "BAD_CONFIG",
       "this server does not support tracing. Remove --trace-endpoint",
@@ -43,5 +43,5 @@ export function openTracer(
       "kvorum.node": nodeId,
     },
   );
-  server.tracing.start(exporter, nodeRandom, traceSample);
+  server.services.tracing.start(exporter, nodeRandom, traceSample);
 }

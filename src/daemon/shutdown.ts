@@ -57,7 +57,7 @@ export async function shutDownNode(
   await sentinel?.close();
   await web?.close(DRAIN_MS);
   await drain(server, DRAIN_MS);
-  await Promise.race([server.tracing?.exporter?.flush(), pause(TRACE_FLUSH_MS)]);
+  await Promise.race([server.services.tracing?.exporter?.flush(), pause(TRACE_FLUSH_MS)]);
   await server.close();
   await cluster.close();
   logger.info({}, "stopped");

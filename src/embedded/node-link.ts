@@ -111,7 +111,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
    */
   get isQuiet(): boolean {
     const open = [...this.#sessions].filter((client) => !client.isIdle);
-    return this.#calls.isEmpty && open.length <= this.#server.blockedCount;
+    return this.#calls.isEmpty && open.length <= this.#server.parts.blockedCount;
   }
 
   /**
@@ -155,7 +155,8 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   call(command: Command, _retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
     const entry = this.#direct.get(command[0] as string);
     if (this.#closedError !== null) return Promise.reject(this.#closedError);
-    if (entry === undefined || this.#server.areWritesPaused || this.#server.standby !== null) {
+    const { services, standby } = this.#server;
+    if (entry === undefined || services.pause?.holdsWrites === true || standby !== null) {
       return this.#callShared(command, asBytes);
     }
     if (command.length < entry.argumentsMin || command.length > entry.argumentsMax) {
@@ -173,7 +174,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
       return this.#callShared(command, asBytes);
     }
     entry.calls++;
-    if (entry.hasRelatedKeys) this.#server.crossSlotUse?.checkCommand(entry, args);
+    if (entry.hasRelatedKeys) services.crossSlotUse?.checkCommand(entry, args);
     const time = entry.isLogged ? null : this.#backend.leaseReadTime();
     const context = time === null ? null : this.#backend.readContext(time, DATABASE, data, args);
     if (context !== null) {

@@ -118,7 +118,7 @@ export class HttpServer {
     const { port, server } = this.#options;
     const deadline = server.scheduler.after(limitMs, () => port.closeConnections());
     const completed = port.release();
-    server.unblockAll();
+    server.parts.unblockAll();
     await completed;
     deadline.cancel();
     await this.#app.close();

@@ -61,7 +61,8 @@ export async function runWrite(
   args: HttpCommand,
 ): Promise<ReplyValue> {
   const { sessionPool, server } = call.context;
-  const mayWait = server.areWritesPaused || !server.node.report.allShardsHaveLeaders();
+  const mayWait =
+    server.services.pause?.holdsWrites === true || !server.node.report.allShardsHaveLeaders();
   if (mayWait) return runDedicated(call, database, args);
   return callTraced(call, sessionPool.writer(call.user, database, call.protocol), args);
 }
@@ -123,7 +124,7 @@ export function callTraced(
 ): Promise<ReplyValue> {
   requireWithinLimits(call, args);
   const { traceparent } = call.request.headers;
-  const exporter = call.context.server.tracing?.exporter ?? null;
+  const exporter = call.context.server.services.tracing?.exporter ?? null;
   if (exporter === null || typeof traceparent !== "string") {
     return client.send(args);
   }

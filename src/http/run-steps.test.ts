@@ -12,7 +12,7 @@ test.each([
   const client = tester.connect();
   await tester.replyOf(client, "MSET a1 1 a2 2");
   let writes = 0;
-  tester.server.writeAdmission.errorForCommand = () =>
+  tester.server.batch.writeAdmission.errorForCommand = () =>
     writes++ < accepted ? null : "MISCONF full";
   const body = JSON.stringify({ action: "delete", prefix: "a" });
   expect((await http.request("/v1/prefix", { method: "POST", body })).status).toBe(status);

@@ -8,6 +8,7 @@ import {
   isNearCapacity,
   distributedPlan,
 } from "../cluster/rebalance/planner/size-recommendations.ts";
+import type { CrossSlotKind } from "../cluster/rebalance/planner/cross-slot-history.ts";
 import { isDistributed } from "../cluster/rebalance/planner/load-recommendations.ts";
 import { crossShardRatioOf } from "../cluster/rebalance/colocation/key-use-stats.ts";
 import { slotOwnersIn } from "../cluster/rebalance/planner/choose-splits.ts";
@@ -350,6 +351,14 @@ export class ClusterSharding {
    */
   allowMigrationsFrom(atMs: number): void {
     this.#cluster.node.sharding.migratesFromMs = atMs;
+  }
+
+  isUnsharded(): boolean {
+    return this.#cluster.node.balancer.isUnsharded;
+  }
+
+  recordCrossSlotUse(kind: CrossSlotKind, command: string): void {
+    this.#cluster.node.balancer.crossSlotUse[kind].record(command);
   }
 
   /** Returns the ID of the owning shard for each slot. */

@@ -25,7 +25,7 @@ export async function drain(server: RespServer, limitMs: number): Promise<void> 
     if (isKvorumLibrary(session.state)) server.users.rejectForShutdown(session);
     else session.holds.hold();
   }
-  server.unblockAll();
+  server.parts.unblockAll();
   await closing;
   // The Kvorum library disconnects when it receives the rejection. If the server closed first, a
   // command in flight would get no reply, and its caller would have to treat it as a write with an

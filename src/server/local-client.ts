@@ -37,7 +37,7 @@ class LocalConnection implements Connection {
   }
 
   get bufferedBytes(): number {
-    return this.#client.unreadBytes();
+    return this.#client.unreadBytes?.() ?? 0;
   }
 
   write(bytes: Uint8Array): boolean {
@@ -159,16 +159,16 @@ export class LocalClient {
   #nextReplySequence = 0;
   readonly #causes = new Map<number, ErrorCause>();
   /** Called for each push message from the server. */
-  onPush: (message: ReplyValue) => void = () => {};
+  onPush: ((message: ReplyValue) => void) | null = null;
   /**
    * Returns the number of received bytes that the consumer has not read yet. The output buffer
    * limits apply to this number.
    */
-  unreadBytes: () => number = () => 0;
+  unreadBytes: (() => number) | null = null;
   /** The total size of all replies and push messages so far. */
   receivedBytes = 0;
   /** Called when either side closes the session. */
-  onEnd: () => void = () => {};
+  onEnd: (() => void) | null = null;
 
   /**
    * Opens a session.
@@ -302,7 +302,7 @@ export class LocalClient {
         this.#waiters.shift()?.resolve(reply);
       } else {
         if (isConfirmation(reply.items[0])) this.#confirm(reply);
-        this.onPush(reply);
+        this.onPush?.(reply);
       }
     }
   }
@@ -318,7 +318,7 @@ export class LocalClient {
   onClosed(): void {
     const error = disconnected();
     for (const waiter of this.#waiters.takeAll()) waiter.reject(error);
-    this.onEnd();
+    this.onEnd?.();
   }
 }
 

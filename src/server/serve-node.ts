@@ -6,7 +6,6 @@ import { ClusterView, type ViewOptions } from "./cluster-view.ts";
 import { RespServer } from "./core/resp-server.ts";
 import type { RespServerOptions, ServerEnvironment } from "./core/server-options.ts";
 import { features } from "./server.ts";
-import { AccessGate } from "./core/access-gate.ts";
 import { forwardTimeListenerOf } from "./core/slow-commands.ts";
 
 /** The platform services that the server of a node needs. */
@@ -24,7 +23,8 @@ export function serveNode(
 ): RespServer {
   const { node, membership } = cluster;
   const { clock, scheduler, network, random, report, connect } = platform;
-  const server = new RespServer(
+  const { accessLease } = node.peers;
+  const server = RespServer.create(
     {
       clock,
       scheduler,
@@ -35,6 +35,7 @@ export function serveNode(
       channels: node.peers.channels,
       backend: node.router,
       node: new ClusterView(cluster, view),
+      gatedNode: { accessLease, heartbeats: node.heartbeats, system: node.system },
       identities: node.replicas.identities,
     },
     options,
@@ -43,12 +44,6 @@ export function serveNode(
   );
   for (const { attach } of features) attach?.(server, cluster);
   node.peers.onForwardTimed = forwardTimeListenerOf(server);
-  const { accessLease } = node.peers;
-  server.access = new AccessGate(server, {
-    accessLease,
-    heartbeats: node.heartbeats,
-    system: node.system,
-  });
   membership.removal.onChange = () => server.setRemoval(node.router.rejections.removalError);
   membership.removal.onChange();
   node.attachServer({

@@ -76,20 +76,20 @@ test.each([
   const { server, backend } = tester;
   backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
   const client = tester.connect();
-  expect(server.activeParts).toHaveLength(0);
+  expect(server.parts.active).toHaveLength(0);
   expect(await tester.replyOf(client, on)).toBe("+OK");
-  expect(server.activeParts).toHaveLength(1);
+  expect(server.parts.active).toHaveLength(1);
   await tester.replyOf(client, off);
   server.onApplied();
-  expect(server.activeParts).toHaveLength(0);
-  expect(server.hasCommandHooks).toBe(false);
+  expect(server.parts.active).toHaveLength(0);
+  expect(server.parts.hasCommandHooks).toBe(false);
 });
 
 test("the blocking feature is active only while a client is blocked", async () => {
   const tester = await ServerTester.start();
   tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
   tester.connect().command("BLPOP", "list", "1");
-  expect(tester.server.activeParts).toHaveLength(1);
+  expect(tester.server.parts.active).toHaveLength(1);
   tester.advance(1000);
-  expect(tester.server.activeParts).toHaveLength(0);
+  expect(tester.server.parts.active).toHaveLength(0);
 });

@@ -11,8 +11,8 @@ type TrackedCommand = readonly (string | Uint8Array)[];
 /** A connection that can receive RESP3 push messages. */
 export interface PushClient {
   readonly open: boolean;
-  onPush: (push: ReplyValue) => void;
-  onEnd: () => void;
+  onPush: ((push: ReplyValue) => void) | null;
+  onEnd: (() => void) | null;
   send(args: TrackedCommand): Promise<ReplyValue>;
   close(): void;
 }

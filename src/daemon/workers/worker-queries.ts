@@ -62,7 +62,7 @@ export function joinWorkers(server: RespServer): Promise<void> {
   const send = (message: FromWorker, onSent = (): void => {}): void =>
     void process.send!(message, onSent);
   const notify = (update: WorkerUpdate): void => {
-    for (const part of server.parts) part.onWorkerUpdate?.(update);
+    for (const part of server.parts.all) part.onWorkerUpdate?.(update);
   };
   server.workers = {
     request(question, onResponses) {

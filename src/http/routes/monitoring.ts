@@ -52,7 +52,7 @@ export async function localHotKeys(call: HttpCall, count: number): Promise<NodeH
   // Run the command to check permissions. It does not exist if key accesses are not counted, so
   // `keyCounts` is set if it succeeds.
   throwIfError(await runCommand(call, 0, ["HOTKEYS", "GET", "1"]));
-  const { keys, ...rest } = call.context.server.keyCounts!.top(count);
+  const { keys, ...rest } = call.context.server.services.keyCounts!.top(count);
   const named = keys.map(({ database, key, accesses, perSecond }) => {
     return { database, key: jsonBytes(Buffer.from(key, "latin1")), accesses, perSecond };
   });

@@ -57,7 +57,7 @@ export function clientLine(session: Session): string {
 }
 
 function featureFieldsOf(session: Session): ClientListFields[] {
-  return session.server.parts.map((part) => part.describe?.(session) ?? {});
+  return session.server.parts.all.map((part) => part.describe?.(session) ?? {});
 }
 
 function seconds(ms: number): number {

@@ -166,7 +166,7 @@ function noTouch(session: Session, args: Args, reply: ReplyWriter): void {
     return;
   }
   session.state.noTouch = mode === "on";
-  session.server.loadReadOptions(session);
+  session.server.batch.loadReadOptions(session);
   reply.ok();
 }
 

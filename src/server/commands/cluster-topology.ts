@@ -10,7 +10,7 @@ function topologyFor(session: Session): readonly Master[] {
   session.state.hasRequestedTopology = true;
   // Tools such as `kvorum status` send CLUSTER SHARDS too, but without a library name.
   if (session.lastEntry?.name !== "cluster|shards" || session.state.libraryName !== "")
-    session.server.keyCounts?.onSlotMapRequest(session);
+    session.server.services.keyCounts?.onSlotMapRequest(session);
   return mastersOf(session.server.node);
 }
 

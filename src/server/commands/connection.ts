@@ -139,7 +139,7 @@ function reset(session: Session, _args: Args, reply: ReplyWriter): void {
 
 function quit(session: Session, _args: Args, reply: ReplyWriter): void {
   session.isEnding = true;
-  for (const part of session.server.parts) part.onQuit?.(session);
+  for (const part of session.server.parts.all) part.onQuit?.(session);
   reply.ok();
 }
 

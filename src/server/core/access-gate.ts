@@ -6,10 +6,11 @@ import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { type AccessKind, type AccessLease, versionNameOf } from "../../cluster/access-lease.ts";
 import type { KvorumNode } from "../../cluster/node.ts";
-import type { Timer } from "../../platform/clock.ts";
+import type { Scheduler, Timer } from "../../platform/clock.ts";
 import { waitFailure, type WaitReason, waitTimeoutMs } from "../../replica/outcome.ts";
 import type { CommandEntry } from "./command-entry.ts";
-import type { RespServer } from "./resp-server.ts";
+import type { ClusterLevel } from "./cluster-level.ts";
+import type { SystemData } from "./system-data.ts";
 import type { Session } from "./session.ts";
 
 /** Waits are counted in steps, so that a stall of this node does not use them up. */
@@ -30,7 +31,16 @@ const UNCONFIRMED =
   "until they reconnect. See kvorum status";
 
 /** The parts of the node that the gate uses. */
-type GatedNode = Pick<KvorumNode, "heartbeats" | "system"> & { readonly accessLease: AccessLease };
+export type GatedNode = Pick<KvorumNode, "heartbeats" | "system"> & {
+  readonly accessLease: AccessLease;
+};
+
+interface GateDependencies {
+  readonly scheduler: Scheduler;
+  readonly systemData: SystemData;
+  readonly level: ClusterLevel;
+  readonly isRemoved: () => boolean;
+}
 
 interface HeldCommand {
   readonly usesScripts: boolean;
@@ -42,7 +52,7 @@ interface HeldCommand {
 export class AccessGate {
   /** Whether the commands of the current input batch must pass {@link check}. */
   isClosed = false;
-  readonly #server: RespServer;
+  readonly #dependencies: GateDependencies;
   readonly #held = new Map<Session, HeldCommand>();
   readonly #logins: (() => void)[] = [];
   readonly #node: GatedNode;
@@ -50,8 +60,8 @@ export class AccessGate {
   /** How long commands have waited since this node was last current. */
   #closedMs = 0;
 
-  constructor(server: RespServer, node: GatedNode) {
-    this.#server = server;
+  constructor(dependencies: GateDependencies, node: GatedNode) {
+    this.#dependencies = dependencies;
     this.#node = node;
     node.accessLease.use(() => this.#release());
   }
@@ -65,7 +75,7 @@ export class AccessGate {
   check(session: Session, entry: CommandEntry): boolean | string {
     const { holds, state } = session;
     const usesScripts = entry.description.group === "scripting" && !UNSTORED.has(entry.name);
-    if (!usesScripts && state.user === this.#server.users.owner) return true;
+    if (!usesScripts && state.user === session.server.users.owner) return true;
     const needsQuorum = needsQuorumFor(session, entry);
     if (needsQuorum && holds.accessError !== null) return holds.accessError;
     if (!this.#isOutdated(usesScripts) || PROBES.has(entry.name)) return true;
@@ -104,13 +114,13 @@ export class AccessGate {
 
   #isOutdated(withScripts: boolean): boolean {
     if (this.#node.accessLease.isCurrent(withScripts)) return false;
-    const { level, removalError } = this.#server;
-    return level.supports("accessLeases") && removalError === null;
+    const { level, isRemoved } = this.#dependencies;
+    return level.supports("accessLeases") && !isRemoved();
   }
 
   #startWaiting(): void {
     if (this.#timer !== null) return;
-    const { scheduler } = this.#server;
+    const { scheduler } = this.#dependencies;
     this.#timer = scheduler.after(STEP_MS, () => this.#step());
     scheduler.soon(() => this.#node.accessLease.renew());
   }
@@ -127,7 +137,7 @@ export class AccessGate {
 
   /** Like {@link announce}, but resolves with whether it has succeeded. */
   async tryAnnounce(kind: AccessKind): Promise<boolean> {
-    const { level, systemData } = this.#server;
+    const { level, systemData } = this.#dependencies;
     const node = this.#node;
     if (node.system.replica.isAlone || !level.supports("accessLeases")) return true;
     if (injectedBugs.scriptChangeNotAnnounced && kind === "scripts") return true;
@@ -157,7 +167,6 @@ export class AccessGate {
   /** Resumes the sessions whose commands can run or have waited long enough. */
   #release(): void {
     const { system } = this.#node;
-    const { replies } = this.#server;
     if (!this.#isOutdated(true)) this.#closedMs = 0;
     if (!this.#isOutdated(false) || this.#hasGivenUp) {
       for (const resolve of this.#logins.splice(0)) resolve();
@@ -175,14 +184,14 @@ export class AccessGate {
       }
       this.#held.delete(session);
       session.holds.awaitsAccess = false;
-      replies.resumeSoon(session);
-      replies.scheduleFlush();
+      session.server.replies.resumeSoon(session);
+      session.server.replies.scheduleFlush();
     }
   }
 
   #fail(session: Session, reason: WaitReason): void {
     const failure = waitFailure(reason, false);
-    this.#server.cron.evidence.onFailure(failure);
+    session.server.cron.evidence.onFailure(failure);
     session.holds.accessError = failure.error;
   }
 }

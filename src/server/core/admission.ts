@@ -34,7 +34,7 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
   const { server, state } = session;
   const named = server.commands.lookup(args.bytes, args.offsets[0]!, args.lengths[0]!);
   if (named === undefined) return rejectUnknown(session, args);
-  const entry = named.isContainer && args.count > 1 ? server.findSubcommand(named, args) : named;
+  const entry = named.isContainer && args.count > 1 ? subcommandOf(server, named, args) : named;
   if (entry === undefined) return reject(session, named, args, unknownSubcommand(named.name, args));
   if (args.count < entry.argumentsMin || args.count > entry.argumentsMax) {
     return reject(session, entry, args, wrongArity(entry.name));
@@ -52,21 +52,31 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
     if (rejection !== null) return reject(session, entry, args, rejection, state.authenticated);
     if (state.observer !== null) state.observer(entry, args);
   }
-  if (server.standby !== null) {
-    const rejection = server.standby.rejectionOf(session, entry);
+  const { standby, parts } = server;
+  if (standby !== null) {
+    const rejection = standby.rejectionOf(session, entry);
     if (rejection !== null) return reject(session, entry, args, rejection);
   }
-  if (server.hasCommandHooks && !partsAdmit(session, entry, args)) return Dispatch.retry;
+  if (parts.hasCommandHooks && !partsAdmit(session, entry, args)) return Dispatch.retry;
   if (needsHigherLevel(session, entry)) {
     return reject(session, entry, args, UPGRADE_REQUIRED);
   }
   session.lastEntry = entry;
-  if (entry.firstKey > 0 && server.mayRedirect) {
+  if (entry.firstKey > 0 && server.batch.mayRedirect) {
     const redirection = redirectionOf(session, entry, args);
     if (redirection !== null) return reject(session, entry, args, redirection);
   }
-  if (server.hasCommandHooks) for (const part of server.activeParts) part.beforeCommand?.(session);
+  if (parts.hasCommandHooks) for (const part of parts.active) part.beforeCommand?.(session);
   return entry;
+}
+
+/** Looks up the subcommand that is the first argument of a container command. */
+export function subcommandOf(
+  { commands }: Session["server"],
+  { name }: CommandEntry,
+  args: Args,
+): CommandEntry | undefined {
+  return commands.lookupSubcommand(name, args.bytes, args.offset(1), args.length(1));
 }
 
 /** Whether the command needs a higher feature level, because some members may not support it. */
@@ -75,7 +85,7 @@ export function needsHigherLevel({ server }: Session, entry: CommandEntry): bool
 }
 
 function partsAdmit(session: Session, entry: CommandEntry, args: Args): boolean {
-  for (const part of session.server.activeParts) {
+  for (const part of session.server.parts.active) {
     if (part.admit?.(session, entry, args) === false) return false;
   }
   return true;
@@ -99,7 +109,7 @@ export function permissionErrorOf(
     const allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
     return `ERR Can't execute '${entry.name}': only ${allowed} are allowed in this context`;
   }
-  for (const check of server.permissionChecks) {
+  for (const check of server.parts.permissionChecks) {
     const rejection = check(session, entry, args, when);
     if (rejection !== null) return rejection;
   }

@@ -34,7 +34,7 @@ test("a new cluster can migrate slots immediately", async () => {
 
 test("an idle cluster rises to the level that its members support", async () => {
   await raiseTo(LEVEL_OF.slotMigration);
-  tester.server.cron.start();
+  tester.server.cron.start(tester.server);
   const change = vi.spyOn(tester.server.systemData, "update");
   tester.node.levelNow = LEVEL_OF.slotMigration + 1;
   tester.advance(1_000);

@@ -8,8 +8,9 @@ import {
   levelSupports,
 } from "../../base/features.ts";
 import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
-import type { RespServer } from "./resp-server.ts";
+import type { ServerEnvironment } from "./server-options.ts";
 import { decodeSettings, encodeSettings, SETTINGS_NAME } from "./settings-format.ts";
+import type { SystemData } from "./system-data.ts";
 
 /**
  * The name of the level in the system data (the map that all nodes share). If it is absent, the
@@ -37,18 +38,23 @@ const TOKEN_RETENTION_MS = 15 * 60_000;
  */
 const USED_ENTRIES = 1_000;
 
+interface Dependencies extends Pick<ServerEnvironment, "node" | "backend" | "clock" | "report"> {
+  readonly systemData: SystemData;
+  readonly onFailure: (cause: unknown) => void;
+}
+
 /**
  * This node's view of the feature level. On the system shard's leader, it also raises the level.
  */
 export class ClusterLevel {
-  readonly #server: RespServer;
+  readonly #dependencies: Dependencies;
   #level = FIRST_LEVEL;
   /** The attempt to raise the level that is in progress, or null. */
   #raising: Promise<void> | null = null;
   #lastCheckMs = Number.NEGATIVE_INFINITY;
 
-  constructor(server: RespServer) {
-    this.#server = server;
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies;
   }
 
   get current(): number {
@@ -61,7 +67,7 @@ export class ClusterLevel {
 
   /** Loads the level from the system data and passes it to the node. */
   reload(): void {
-    const { systemData, node, report } = this.#server;
+    const { systemData, node, report } = this.#dependencies;
     const level = Number(systemData.get(KEY) ?? 1);
     const migrationStartMs = Number(systemData.get(MIGRATION_START_KEY) ?? 0);
     const isKnown = levelSupports(level, "slotMigration") && !Number.isNaN(migrationStartMs);
@@ -77,7 +83,7 @@ export class ClusterLevel {
    * member that is down prevents this.
    */
   maybeRaise(): void {
-    const { node, clock, systemData } = this.#server;
+    const { node, clock, systemData } = this.#dependencies;
     if (this.#raising !== null) return;
     if (this.#level >= LATEST_LEVEL && systemData.get(MIGRATION_START_KEY) !== UNDECIDED) return;
     const nowMs = clock.monotonicMs();
@@ -90,14 +96,14 @@ export class ClusterLevel {
     this.#lastCheckMs = nowMs;
     this.#raising = this.#raise(node.commonLevel())
       // The current or next leader retries later.
-      .catch((error: unknown) => this.#server.reportFailure("raising the feature level", error))
+      .catch(this.#dependencies.onFailure)
       .finally(() => {
         this.#raising = null;
       });
   }
 
   async #raise(supportedLevel: number): Promise<void> {
-    const { systemData } = this.#server;
+    const { systemData, clock } = this.#dependencies;
     if (supportedLevel > this.#level) {
       const needsMigrationDelay =
         !this.supports("slotMigration") &&
@@ -113,7 +119,7 @@ export class ClusterLevel {
     }
     if (!this.supports("slotMigration") || systemData.get(MIGRATION_START_KEY) !== UNDECIDED)
       return;
-    await systemData.set(MIGRATION_START_KEY, `${this.#server.nowMs() + TOKEN_RETENTION_MS}`);
+    await systemData.set(MIGRATION_START_KEY, `${clock.wallMs() + TOKEN_RETENTION_MS}`);
   }
 
   /**
@@ -122,7 +128,7 @@ export class ClusterLevel {
    * COMPAT(data 0.2.0)
    */
   async #preserveReplicationFactor(): Promise<void> {
-    const { node, systemData } = this.#server;
+    const { node, systemData } = this.#dependencies;
     const replicationFactor = node.sharding.legacyReplicationFactor();
     if (replicationFactor === null || (systemData.get(KEY) === null && !this.#wasUsed())) return;
     const setting = [
@@ -136,7 +142,7 @@ export class ClusterLevel {
 
   /** Whether there may be idempotency tokens or stored replies that do not record their slot. */
   #wasUsed(): boolean {
-    const { node, backend } = this.#server;
+    const { node, backend } = this.#dependencies;
     if (node.report.progress().lastIndex > USED_ENTRIES) return true;
     if (node.keyspace().databases.some(({ keys }) => keys > 0)) return true;
     // One key contains the system data. All others are idempotency tokens.
@@ -149,7 +155,7 @@ export class ClusterLevel {
    * later ones.
    */
   async whenRaised(): Promise<void> {
-    this.#server.systemData.refresh();
+    this.#dependencies.systemData.refresh();
     this.maybeRaise();
     await this.#raising;
   }

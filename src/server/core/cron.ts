@@ -1,7 +1,7 @@
 // The server's periodic work. Once a second, it measures traffic, closes idle connections and calls
 // the `onSecond` hooks of features.
 import { LatencyHistogram } from "../../telemetry/latency-histogram.ts";
-import type { Timer } from "../../platform/clock.ts";
+import type { Clock, Timer } from "../../platform/clock.ts";
 import { Evidence } from "../report/health/evidence.ts";
 import { ClientTraffic } from "./client-traffic.ts";
 import type { RespServer } from "./resp-server.ts";
@@ -44,19 +44,17 @@ export class ServerCron {
   readonly stalls: LatencyHistogram = new LatencyHistogram();
   readonly evidence: Evidence;
   readonly traffic: ClientTraffic = new ClientTraffic();
-  readonly #server: RespServer;
   readonly #stalled = new StalledSessions();
   #timer: Timer | null = null;
 
-  constructor(server: RespServer) {
-    this.#server = server;
-    this.evidence = new Evidence(server.clock);
+  constructor(clock: Clock) {
+    this.evidence = new Evidence(clock);
   }
 
   /** Starts the timer, unless it is already running. */
-  start(): void {
+  start(server: RespServer): void {
     if (this.#timer !== null) return;
-    this.#scheduleTick(trafficCountersOf(this.#server));
+    this.#scheduleTick(server, trafficCountersOf(server));
   }
 
   /** Stops the timer. {@link start} restarts it. */
@@ -65,22 +63,22 @@ export class ServerCron {
     this.#timer = null;
   }
 
-  #scheduleTick(before: TrafficCounters): void {
-    this.#timer = this.#server.scheduler.after(PERIOD_MS, () => {
-      const now = trafficCountersOf(this.#server);
-      this.#scheduleTick(now);
+  #scheduleTick(server: RespServer, before: TrafficCounters): void {
+    this.#timer = server.scheduler.after(PERIOD_MS, () => {
+      const now = trafficCountersOf(server);
+      this.#scheduleTick(server, now);
       this.#measure(before, now);
-      this.traffic.endInterval(this.#server, Math.round(now.atMs - before.atMs));
-      const { node, parts, systemData, level } = this.#server;
+      this.traffic.endInterval(server, Math.round(now.atMs - before.atMs));
+      const { node, parts, systemData, level } = server;
       const stalls = node.takeStalls();
       this.stalls.record(stalls.loopMs * 1000);
-      this.#closeIdle();
-      this.#stalled.check(this.#server);
+      this.#closeIdle(server);
+      this.#stalled.check(server);
       systemData.refresh();
       // The level is otherwise checked only when entries are applied, but the last member may have
       // been upgraded while the cluster is idle.
       level.maybeRaise();
-      for (const part of parts) part.onSecond?.(stalls);
+      for (const part of parts.all) part.onSecond?.(stalls);
     });
   }
 
@@ -98,11 +96,11 @@ export class ServerCron {
     );
   }
 
-  #closeIdle(): void {
-    const { idleMsMax } = this.#server.options;
+  #closeIdle(server: RespServer): void {
+    const { idleMsMax } = server.options;
     if (idleMsMax === 0) return;
-    const since = this.#server.clock.monotonicMs() - idleMsMax;
-    for (const session of [...this.#server.sessions.values()]) {
+    const since = server.clock.monotonicMs() - idleMsMax;
+    for (const session of [...server.sessions.values()]) {
       const { lastInteractionMs, receivesPushes } = session.state;
       if (session.openOperations > 0 || receivesPushes || lastInteractionMs > since) continue;
       session.closeFor("idle");

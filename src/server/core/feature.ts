@@ -1,6 +1,7 @@
 // The plug-in interface of the server. A feature is everything that one directory of `features/`
 // adds: commands, parameters, metrics, and stateful *parts* with hooks. The core calls features
 // only through these types. See docs/internals/sessions.md.
+import { invariant } from "../../base/invariant.ts";
 import type { ClusterNode } from "../../cluster/cluster-node.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Metric } from "../../telemetry/metrics-text.ts";
@@ -10,6 +11,7 @@ import type { InfoField } from "../info/section.ts";
 import type { NodeView } from "../node-view.ts";
 import type { CommandEntry, SessionCommand } from "./command-entry.ts";
 import type { RespServer } from "./resp-server.ts";
+import { Services } from "./services.ts";
 import type { Session } from "./session.ts";
 import type { WorkerUpdate, WorkerTask } from "./workers.ts";
 import type { CommandTable } from "../../commands/table.ts";
@@ -51,6 +53,10 @@ export interface Feature {
    * constructor can look up only parts that were created before it.
    */
   readonly parts?: readonly PartClass[];
+  /** Those of the parts that other code finds by name, because it may not import their classes. */
+  readonly services?: {
+    readonly [Name in keyof Services]?: PartClass<FeaturePart & Services[Name]>;
+  };
   readonly commands?: readonly (DataCommand | SessionCommand)[];
   /** Subcommands that the feature adds to a container that it does not own, such as CLIENT. */
   readonly commandsAfter?: InsertAfter<readonly SessionCommand[]>;
@@ -115,7 +121,7 @@ export interface FeaturePart {
   onSecond?(stalls: ReturnType<NodeView["takeStalls"]>): void;
   /**
    * Called for a slow command. The threshold is the lowest of all parts, so it may be below this
-   * part's own. See `RespServer.setSlowThreshold`.
+   * part's own. See `PartRegistry.setSlowThreshold`.
    */
   onSlow?(client: SlowClient, entry: CommandEntry, usec: number, args: Args): void;
   /** Samples a command that has just run. Returns the number of commands until the next sample. */
@@ -131,7 +137,7 @@ export interface FeaturePart {
   /** Returns this part's fields of the session's line in CLIENT LIST. */
   describe?(session: Session): ClientListFields;
 
-  // ---- Frequent hooks, called only while the part is enabled with `RespServer.setPartEnabled`
+  // ---- Frequent hooks, called only while the part is enabled with `PartRegistry.setEnabled`
 
   /** Called after the node has applied log entries. */
   onApplied?(): void;
@@ -159,6 +165,96 @@ export interface FeaturePart {
   /** Called after a command has been run, submitted or rejected. */
   afterCommand?(session: Session, args: Args): void;
   afterInputBatch?(session: Session): void;
+}
+
+/** A sampling interval that means "never", but is still a small integer (Smi) for V8. */
+const UNSAMPLED_MAX = 2 ** 29;
+
+/** The parts of one server's features. It finds them by class or by service, and calls hooks. */
+export class PartRegistry {
+  readonly features: readonly Feature[];
+  readonly services: Services = new Services();
+  /** All parts, in the order of the features. */
+  all: readonly FeaturePart[] = [];
+  /** The parts that are enabled with `setEnabled`. */
+  active: readonly FeaturePart[] = [];
+  /** Whether an enabled part has per-command hooks. */
+  hasCommandHooks = false;
+  /** The number of commands until `onSample` is called next. */
+  untilSample = 1;
+  /** The run time, in microseconds, from which a command is passed to `onSlow`. */
+  slowUsec: number = Infinity;
+  /**
+   * The `checkPermissions` and `runSpecial` hooks, collected so that dispatch skips features
+   * without them.
+   */
+  readonly permissionChecks: readonly NonNullable<Feature["checkPermissions"]>[];
+  readonly specialHandlers: readonly NonNullable<Feature["runSpecial"]>[];
+  readonly #byClass = new Map<PartClass, FeaturePart>();
+  readonly #slowUsecs = new Map<FeaturePart, number>();
+
+  constructor(features: readonly Feature[]) {
+    this.features = features;
+    this.permissionChecks = features.flatMap(({ checkPermissions }) => checkPermissions ?? []);
+    this.specialHandlers = features.flatMap(({ runSpecial }) => runSpecial ?? []);
+  }
+
+  createAll(server: RespServer): void {
+    for (const { parts = [], services = {} } of this.features) {
+      for (const Part of parts) this.all = [...this.#byClass.set(Part, new Part(server)).values()];
+      for (const [name, Part] of Object.entries<PartClass>(services))
+        Object.assign(this.services, { [name]: this.get(Part) });
+    }
+  }
+
+  get<Instance extends FeaturePart>(partClass: PartClass<Instance>): Instance {
+    const part = this.#byClass.get(partClass);
+    invariant(part !== undefined, "a requested part belongs to one of the server's features");
+    return part as Instance;
+  }
+
+  /** Enables or disables a part's frequent hooks. A disabled part adds no cost to commands. */
+  setEnabled(part: FeaturePart, isOn: boolean): void {
+    const before = this.active;
+    if (before.includes(part) === isOn) return;
+    this.active = this.all.filter((each) => (each === part ? isOn : before.includes(each)));
+    this.hasCommandHooks = this.active.some(
+      (each) => each.admit !== undefined || each.beforeCommand !== undefined,
+    );
+  }
+
+  /** Sets a part's threshold for `onSlow`, in microseconds. Pass `Infinity` for none. */
+  setSlowThreshold(part: FeaturePart, usec: number): void {
+    this.slowUsec = Math.min(...this.#slowUsecs.set(part, usec).values());
+  }
+
+  /** Pushes pending keyspace notifications and invalidations to clients. */
+  deliverNotifications(): void {
+    for (const part of this.active) part.deliverNotifications?.();
+  }
+
+  /** Answers all blocked clients with an error, because this node will receive no more data. */
+  unblockAll(error?: string): void {
+    for (const part of this.all) part.unblockAll?.(error);
+  }
+
+  /** The number of clients that are blocked in a command or paused. */
+  get blockedCount(): number {
+    return this.all.reduce((sum, { blockedCount = 0 }) => sum + blockedCount, 0);
+  }
+
+  /** Reports to the enabled parts that a client's buffers have grown by `bytes`. */
+  noteBuffersGrew(bytes: number): void {
+    if (this.active.length === 0) return;
+    for (const part of this.active) part.onBuffersGrew?.(bytes);
+  }
+
+  /** Passes the command that has just run to the `onSample` hooks, and resets `untilSample`. */
+  sample(session: Session, args: Args): void {
+    let count = UNSAMPLED_MAX;
+    for (const part of this.all) count = Math.min(count, part.onSample?.(session, args) ?? count);
+    this.untilSample = count;
+  }
 }
 
 /** The fields that a part adds to CLIENT LIST. The `flags` of all parts are concatenated. */

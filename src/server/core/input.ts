@@ -17,8 +17,78 @@ import type { Session } from "./session.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { bufferPool } from "../../base/buffer-pool.ts";
 import type { Scheduler } from "../../platform/clock.ts";
+import type { ReadTime } from "../../commands/command.ts";
+import { WriteAdmission } from "./admission.ts";
+import type { Backend } from "./backend.ts";
+import { ReadAhead } from "./reads.ts";
+import { RepeatedCommands } from "./repeated-commands.ts";
 
 const STAR = 0x2a;
+
+/** The state of the current input batch. One instance serves all sessions, one at a time. */
+export class InputBatch {
+  readonly parser: CommandParser = new CommandParser(defaultLimits);
+  readonly args: Args = new Args();
+  readonly readAhead: ReadAhead = new ReadAhead();
+  readonly repeated: RepeatedCommands = new RepeatedCommands();
+  /** The sessions whose input batch has yielded. */
+  readonly yieldedSessions: YieldedSessions;
+  /** The work done so far, in approximate microseconds. Each argument counts as one. */
+  work = 0;
+  /**
+   * The end time of the previous command if it was a timed read, and otherwise 0. The next timed
+   * read uses it as its start time.
+   */
+  timedUntilMs = 0;
+  /** The time of the reads in the current input batch, or null if they may not run immediately. */
+  readTime: ReadTime | null = null;
+  hasColdValues = false;
+  /** Whether redirections may be needed, because another node may be a leader. */
+  mayRedirect = false;
+  readonly writeAdmission: WriteAdmission;
+
+  constructor(backend: Backend, scheduler: Scheduler) {
+    this.writeAdmission = new WriteAdmission(backend);
+    this.yieldedSessions = new YieldedSessions(scheduler);
+  }
+
+  /** Starts an input batch, and caches the conditions that apply to all its commands. */
+  start(session: Session): void {
+    const { node, parts, systemData, access, replies } = session.server;
+    node.wake();
+    this.work = 0;
+    if (parts.hasCommandHooks) {
+      for (const part of parts.active) {
+        if (part.beforeInputBatch?.(session) === true) this.work = Infinity;
+      }
+    }
+    this.timedUntilMs = 0;
+    systemData.refresh();
+    access?.startBatch(session);
+    this.loadReadOptions(session);
+    this.writeAdmission.reset();
+    replies.writeFor(session);
+  }
+
+  /** Caches how a session's reads run. Call it again if a command changes one of its options. */
+  loadReadOptions({ server: { backend }, state }: Session): void {
+    const { consistency } = state.readConsistency;
+    if (consistency === "linearizable") this.readTime = backend.leaseReadTime();
+    else this.readTime = consistency === "quorum" ? null : backend.localReadTime();
+    this.hasColdValues = this.readTime !== null && backend.hasColdValues;
+    backend.setNoTouch(state.noTouch);
+    this.mayRedirect = this.readTime === null || backend.isSharded;
+  }
+
+  /** Ends an input batch and queues its replies. */
+  finish(session: Session): void {
+    const { parts, replies } = session.server;
+    this.readAhead.reset();
+    if (parts.hasCommandHooks) for (const part of parts.active) part.afterInputBatch?.(session);
+    replies.endInputBatch(session);
+    session.output.endWhenDone();
+  }
+}
 
 /** Parses and runs the input of one session, and buffers the input that cannot run yet. */
 export class SessionInput {
@@ -59,7 +129,7 @@ export class SessionInput {
     else holds.stopReadingIfFull();
     if (holds.awaitsDrain && session.output.mayGrow) session.onDrain();
     // Yield, because an unpaused socket may be read many times in one event loop iteration.
-    if (this.#pending?.shouldYield(length)) server.yieldedSessions.add(session);
+    if (this.#pending?.shouldYield(length)) server.batch.yieldedSessions.add(session);
   }
 
   /** Discards the buffered input. */
@@ -70,7 +140,7 @@ export class SessionInput {
   /** Sets the limits of the session's current parser according to its authentication state. */
   updateParserLimits(): void {
     const { server, state } = this.#session;
-    const parser = this.#pending?.parser ?? server.parser;
+    const parser = this.#pending?.parser ?? server.batch.parser;
     if (state.isEmbedded) parser.limits = embeddedLimits();
     else parser.limits = state.authenticated ? server.options.limits : unauthenticatedLimits;
   }
@@ -79,14 +149,14 @@ export class SessionInput {
   #consume(bytes: Uint8Array, view: DataView, end: number): void {
     const session = this.#session;
     const { server } = session;
-    const { parser } = server;
+    const { parser } = server.batch;
     this.updateParserLimits();
-    const at = this.#run(parser, bytes, view, 0, end, server.args);
+    const at = this.#run(parser, bytes, view, 0, end, server.batch.args);
     if (at < end && !session.closed) {
       parser.reset();
       this.#pending = new PendingInput(bytes, at, end);
     }
-    server.finishInputBatch(session);
+    server.batch.finish(session);
   }
 
   /** Runs the buffered commands. */
@@ -101,7 +171,7 @@ export class SessionInput {
     const { bytes, view, start, end, args } = pending;
     if (pending.consumeUpTo(this.#run(parser, bytes, view, start, end, args))) this.#pending = null;
     if (!session.holds.paused || this.#pending === null) session.holds.accessError = null;
-    session.server.finishInputBatch(session);
+    session.server.batch.finish(session);
   }
 
   /**
@@ -118,8 +188,9 @@ export class SessionInput {
   ): number {
     const session = this.#session;
     const { holds, server } = session;
-    server.startInputBatch(session);
-    const ahead = server.readAhead;
+    const { batch, parts } = server;
+    batch.start(session);
+    const ahead = batch.readAhead;
     let at = this.#skip(bytes, from, end);
     while (at < end) {
       args.setMemory(bytes, view);
@@ -141,9 +212,9 @@ export class SessionInput {
           if (holds.awaitsValues) ahead.prefetchKeys(session, bytes, view, next, end);
           return at;
         }
-        if (--server.untilSample === 0) server.sample(session, args);
-        if (server.hasCommandHooks) {
-          for (const part of server.activeParts) part.afterCommand?.(session, args);
+        if (--parts.untilSample === 0) parts.sample(session, args);
+        if (parts.hasCommandHooks) {
+          for (const part of parts.active) part.afterCommand?.(session, args);
         }
         if (session.isEnding || session.closed) return end;
       }
@@ -151,18 +222,18 @@ export class SessionInput {
       at = next;
       if (holds.paused) return at;
       ahead.next(session, bytes, view, at, end);
-      server.work += args.count;
+      batch.work += args.count;
       // The fast path needs a RESP array. An inline request has its arguments in another buffer,
       // and an empty request has none.
       if (at < end && args.count > 0 && bytes[start] === STAR && server.access?.isClosed !== true) {
-        const workMax = this.#workMax - server.work;
-        at = server.repeated.run(session, parser, args, start, at, end, workMax);
+        const workMax = this.#workMax - batch.work;
+        at = batch.repeated.run(session, parser, args, start, at, end, workMax);
       }
-      if (server.work > this.#workMax || server.writer.length > server.replies.batchBytesMax) {
-        server.finishInputBatch(session);
+      if (batch.work > this.#workMax || server.writer.length > server.replies.batchBytesMax) {
+        batch.finish(session);
         // Yield even if no input is left, because the socket may have more data, which would be
         // read in the same event loop iteration.
-        server.yieldedSessions.add(session);
+        batch.yieldedSessions.add(session);
         return at;
       }
     }
@@ -402,7 +473,7 @@ class PendingInput {
  * The queue of sessions whose input batch has yielded. One session continues per event loop
  * iteration, so that clients with little input do not wait for all of them.
  */
-export class YieldedSessions {
+class YieldedSessions {
   readonly #scheduler: Scheduler;
   readonly #waiting = new Set<Session>();
   readonly #next = (): void => {

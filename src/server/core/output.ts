@@ -152,7 +152,7 @@ export class SessionOutput {
     const flows = server.replies.isTransient(bytes)
       ? this.#writeTransient(bytes)
       : connection.write(bytes);
-    if (!flows) server.noteBuffersGrew(bytes.length);
+    if (!flows) server.parts.noteBuffersGrew(bytes.length);
     return flows;
   }
 

@@ -29,7 +29,7 @@ export function readNow(
   const { server } = session;
   const { writer } = server;
   entry.calls++;
-  server.readAhead.request();
+  server.batch.readAhead.request();
   const { length: from, errors } = writer;
   try {
     if (entry.isFast) runFast(server, entry, context, args);
@@ -56,7 +56,7 @@ function runFast(
   const { clock, writer } = server;
   const { isDue } = entry.sampling;
   const startMs = isDue ? clock.monotonicMs() : 0;
-  server.timedUntilMs = 0;
+  server.batch.timedUntilMs = 0;
   entry.data!.apply(context, args, writer);
   if (isDue) entry.recordTime((clock.monotonicMs() - startMs) * 1000, entry.sampling.countTimed(1));
   else entry.sampling.countUntimed(1);
@@ -71,16 +71,16 @@ function runTimed(
 ): void {
   const { server } = session;
   const { clock, writer } = server;
-  const startMs = server.timedUntilMs || clock.monotonicMs();
+  const startMs = server.batch.timedUntilMs || clock.monotonicMs();
   invariant(entry.data !== null, "a timed read is a data command");
   const errorsBefore = writer.errors;
   entry.data.apply(context, args, writer);
   if (writer.errors !== errorsBefore) entry.failedCalls++;
   const endMs = clock.monotonicMs();
   const usec = (endMs - startMs) * 1000;
-  server.work += Math.ceil(usec);
+  server.batch.work += Math.ceil(usec);
   session.recordTime(entry, usec, args);
-  server.timedUntilMs = endMs;
+  server.batch.timedUntilMs = endMs;
 }
 
 /**
@@ -107,12 +107,12 @@ export function readContextOf(
   args: Args,
   mode: ReadConsistency = readModeOf(session),
 ): CommandContext | null {
-  const { backend, readTime } = session.server;
+  const { backend, batch } = session.server;
   const { database, readConsistency } = session.state;
   if (mode.consistency === "stale")
     return backend.staleContext(mode.ageMsMax, database, command, args);
   // In a stale session, the time of the batch is no proof of a lease.
-  const time = readConsistency.consistency === "stale" ? backend.leaseReadTime() : readTime;
+  const time = readConsistency.consistency === "stale" ? backend.leaseReadTime() : batch.readTime;
   return time === null ? null : backend.readContext(time, database, command, args);
 }
 

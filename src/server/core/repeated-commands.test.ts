@@ -7,7 +7,7 @@ import { encodeCommand, ServerTester } from "../testing/server-tester.ts";
 async function acceptedOf(words: readonly string[]): Promise<{ normal: number; fast: number }> {
   const tester = await ServerTester.start();
   // A new server samples every command, and sampled commands take the normal path.
-  tester.server.untilSample = 1000;
+  tester.server.parts.untilSample = 1000;
   let fast = 0;
   Object.assign(tester.backend, {
     batchOf: () => (tester.backend.open.length > 0 ? { add: () => fast++ } : null),

@@ -29,7 +29,7 @@ export class RepeatedCommands {
    * Runs the commands that follow the one that has just run, as long as they have the same header.
    *
    * @param args The arguments of that command. It starts at `start`, and the next one at `from`.
-   * @param workMax The approximate limit on what the commands may add to the server's `work`.
+   * @param workMax The approximate limit on what the commands may add to the input batch's `work`.
    * @returns The offset of the first command that was not run.
    */
   run(
@@ -79,7 +79,7 @@ export class RepeatedCommands {
     const args = this.#args;
     const { server, order, state } = session;
     const { backend } = server;
-    if (state.writtenSlots.isTracking || server.readAhead.remaining > 0) return from;
+    if (state.writtenSlots.isTracking || server.batch.readAhead.remaining > 0) return from;
     const batch = backend.batchOf(session, order.last);
     if (batch === null) return from;
     const { id } = entry.data!;
@@ -89,7 +89,7 @@ export class RepeatedCommands {
     const countMax = Math.min(
       order.untilBackpressureCheck,
       openMax,
-      server.untilSample - 1,
+      server.parts.untilSample - 1,
       workMax / args.count,
     );
     let at = from;
@@ -103,18 +103,19 @@ export class RepeatedCommands {
     }
     order.issued += count;
     entry.calls += count;
-    server.untilSample -= count;
-    server.work += count * args.count;
+    server.parts.untilSample -= count;
+    server.batch.work += count * args.count;
     return at;
   }
 
   #read(session: Session, entry: CommandEntry, from: number, workMax: number): number {
     const args = this.#args;
     const { server, order } = session;
-    const { readAhead, readTime, writer } = server;
+    const { batch, writer } = server;
+    const { readAhead, readTime } = batch;
     if (readTime === null || !order.canReplyDirectly) return from;
-    const workEnd = server.work + workMax;
-    const countMax = server.untilSample - 1;
+    const workEnd = batch.work + workMax;
+    const countMax = server.parts.untilSample - 1;
     let at = from;
     let count = 0;
     while (count < countMax && this.#hasSameHeader(at)) {
@@ -127,11 +128,11 @@ export class RepeatedCommands {
       count++;
       at = next;
       readAhead.next(session, args.bytes, args.view, at, this.#end);
-      server.work += args.count;
-      if (session.isEnding || server.work > workEnd || writer.length > server.replies.batchBytesMax)
+      batch.work += args.count;
+      if (session.isEnding || batch.work > workEnd || writer.length > server.replies.batchBytesMax)
         break;
     }
-    server.untilSample -= count;
+    server.parts.untilSample -= count;
     return at;
   }
 }
@@ -143,8 +144,8 @@ function canSkipAdmission({ server, state }: Session): boolean {
     state.transaction === null &&
     server.removalError === null &&
     (server.standby === null || server.standby.readRejection === null) &&
-    !server.mayRedirect &&
-    !server.hasColdValues &&
-    !server.hasCommandHooks
+    !server.batch.mayRedirect &&
+    !server.batch.hasColdValues &&
+    !server.parts.hasCommandHooks
   );
 }

@@ -25,7 +25,7 @@ export class ReplyOrder {
   #parked: Map<number, Uint8Array> | null = null;
   /** The sequence number that was passed to `watch`. */
   #watched = NONE;
-  #onWatched: (errorCode: string) => void = () => {};
+  #onWatched: ((errorCode: string) => void) | null = null;
   /** The offset in the writer of the reply that is being written. */
   replyStart = 0;
 
@@ -113,7 +113,7 @@ export class ReplyOrder {
   end(sequence: number, writer: RespWriter): boolean {
     if (sequence === this.#watched) {
       this.#watched = NONE;
-      this.#onWatched(errorCodeIn(writer.bytes.subarray(this.replyStart, writer.length)));
+      this.#onWatched?.(errorCodeIn(writer.bytes.subarray(this.replyStart, writer.length)));
     }
     if (sequence === this.#skipped) {
       this.#skipped = NONE;

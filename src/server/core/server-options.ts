@@ -9,6 +9,7 @@ import type { WriterIdentities } from "../../replica/forwarding/writer-identitie
 import { defaultLimits, type RequestLimits } from "../../resp/parser.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { NodeView } from "../node-view.ts";
+import type { GatedNode } from "./access-gate.ts";
 import type { Backend } from "./backend.ts";
 import type { ClientIds } from "./session-list.ts";
 
@@ -45,6 +46,8 @@ export interface ServerEnvironment {
   readonly random: Random;
   readonly backend: Backend;
   readonly node: NodeView;
+  /** Null in a server without a cluster node. */
+  readonly gatedNode: GatedNode | null;
   readonly report: ServerReport;
   readonly channels: ChannelRelay;
   /**

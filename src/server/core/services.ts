@@ -1,5 +1,4 @@
-// The services that features provide to each other, to the HTTP API and to the CLI. Each is a field
-// of the server, which is null if the feature is absent.
+// The services that features provide to each other, to the HTTP API and to the CLI.
 import type { ChannelScope } from "../../cluster/pubsub/channel-relay.ts";
 import type { SpanExporter } from "../../telemetry/span-exporter.ts";
 import type { Random } from "../../platform/random.ts";
@@ -9,7 +8,24 @@ import type { ScriptCallObserver } from "../../commands/internal/script.ts";
 import type { Args } from "../../resp/args.ts";
 import type { OpenTransaction, WatchedKeys } from "./transaction-state.ts";
 import type { Session } from "./session.ts";
-import type { AccessGate } from "./access-gate.ts";
+import type { FeaturePart } from "./feature.ts";
+import { NO_USERS, type Users } from "./users.ts";
+
+/** The parts that `Feature.services` names. The initial value remains if a feature is absent. */
+export class Services {
+  readonly users: Users = NO_USERS;
+  readonly publisher: Publisher | null = null;
+  readonly libraries: FunctionLibraryService | null = null;
+  readonly tracing: Tracing | null = null;
+  readonly keyCounts: HotKeyService | null = null;
+  readonly crossSlotUse: CrossSlotService | null = null;
+  readonly feed: ChangeFeedService | null = null;
+  readonly redisReplicas: RedisReplicaService | null = null;
+  readonly standby: StandbyService | null = null;
+  readonly blockedClients: Pick<FeaturePart, "blockedCount" | "unblockAll"> | null = null;
+  /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
+  readonly pause: { readonly holdsWrites: boolean } | null = null;
+}
 
 /** Delivers Pub/Sub messages to subscribers. */
 export interface Publisher {
@@ -46,6 +62,8 @@ export interface Tracing {
 
 /** The state of a standby cluster, which replicates its data from a primary cluster. */
 export interface StandbyService {
+  /** Whether this cluster is a standby now. The other members apply only then. */
+  readonly isStandby: boolean;
   /** The error reply for writes. */
   readonly writeRejection: string;
   /** The error reply for reads while the data is incomplete. Otherwise null. */
@@ -56,19 +74,16 @@ export interface StandbyService {
 }
 
 /** What other features need from the change feed. */
-export interface ChangeFeedService {
+interface ChangeFeedService {
   report(): FeedReport;
   /** Renews the hold on the changes that the standby on this connection has yet to read. */
   onStandbyActive(session: Session): void;
 }
 
 /** Reports the Redis or Valkey servers that replicate from this node. */
-export interface RedisReplicaService {
+interface RedisReplicaService {
   report(): RedisReplicaReport[];
 }
-
-/** Keeps commands from running with outdated users or scripts. */
-export type AccessService = Readonly<AccessGate>;
 
 /** Counts key accesses, to find hot keys. */
 export interface HotKeyService {

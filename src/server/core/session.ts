@@ -25,7 +25,7 @@ import {
   submitStale,
 } from "./reads.ts";
 import { InputHolds, SessionInput } from "./input.ts";
-import { ReplyOrder } from "./reply-order.ts";
+import { BACKPRESSURE_CHECK_INTERVAL, ReplyOrder } from "./reply-order.ts";
 import { SessionOutput } from "./output.ts";
 import {
   type ReadConsistency,
@@ -36,6 +36,9 @@ import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import { auditSubmitted, auditCommand } from "./audit.ts";
 import { clientArgsOf, timedEntryOf } from "./slow-commands.ts";
 import type { SessionUser } from "./users.ts";
+
+/** An operation larger than this always triggers a backpressure check. */
+const LARGE_OPERATION_BYTES = 16 * 1024;
 
 /** A client session. It is also the reply target of the operations that it submits. */
 export class Session implements ConnectionHandler, ReplyTarget {
@@ -110,14 +113,17 @@ export class Session implements ConnectionHandler, ReplyTarget {
     if (this.#closed || this.isEnding) return;
     this.state.lastInteractionMs = this.server.clock.monotonicMs();
     this.state.inputBytes += length;
-    this.server.noteRead(length);
+    const { stats, parts } = this.server;
+    stats.reads++;
+    stats.inputBytes += length;
+    parts.noteBuffersGrew(length);
     const isTimed = this.meter?.beforeRead() === true;
     this.#input.receive(bytes, view, length);
     if (isTimed) this.meter?.afterTimedRead();
   }
 
   onDrain(): void {
-    for (const part of this.server.parts) part.onDrained?.(this);
+    for (const part of this.server.parts.all) part.onDrained?.(this);
     if (!this.holds.awaitsDrain) return;
     this.holds.awaitsDrain = false;
     this.resume();
@@ -131,7 +137,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     this.#inputEnded = true;
     this.#inputEndedMs = this.server.clock.monotonicMs();
     if (this.holds.held || !this.holds.paused) this.#endInput();
-    else for (const part of this.server.parts) part.onInputEnded?.(this);
+    else for (const part of this.server.parts.all) part.onInputEnded?.(this);
   }
 
   isAbandoned(_sequence: number, waitedMs: number): boolean {
@@ -181,7 +187,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
    */
   reset(): void {
     const { state } = this;
-    for (const part of this.server.parts) part.onReset?.(this);
+    for (const part of this.server.parts.all) part.onReset?.(this);
     state.transaction = null;
     state.watched = null;
     state.database = 0;
@@ -201,7 +207,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   /** Sets the read consistency, starting with the session's next command. */
   setReadConsistency(readConsistency: ReadConsistency): void {
     this.state.readConsistency = readConsistency;
-    this.server.loadReadOptions(this);
+    this.server.batch.loadReadOptions(this);
   }
 
   /**
@@ -226,7 +232,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     if (args.count >= limits.longWorkElements) this.server.backend.announceLongWork();
     const entry = admit(this, args);
     if (typeof entry === "number") return entry;
-    if (this.server.hasColdValues && entry.need !== null) {
+    if (this.server.batch.hasColdValues && entry.need !== null) {
       const result = awaitValues(this, entry.need, args);
       if (result !== Dispatch.proceed) return result;
     }
@@ -252,7 +258,9 @@ export class Session implements ConnectionHandler, ReplyTarget {
     }
     if (!entry.isLogged && readModeOf(this).consistency === "stale")
       return submitStale(this, entry, args);
-    const rejection = entry.isWrite ? server.writeAdmission.errorForCommand(entry, args) : null;
+    const rejection = entry.isWrite
+      ? server.batch.writeAdmission.errorForCommand(entry, args)
+      : null;
     if (rejection !== null) {
       entry.rejectedCalls++;
       this.replyError(rejection);
@@ -284,8 +292,19 @@ export class Session implements ConnectionHandler, ReplyTarget {
     // If the operation was answered immediately, no later reply would resume the input.
     if (order.open === 0) return;
     holds.noteOpen(readArguments, order.open === 1);
-    if (order.open >= server.backend.openMax || server.isOverloaded(order.last, commands, args))
-      holds.pause();
+    if (order.open >= server.backend.openMax || this.#isOverloaded(commands, args)) holds.pause();
+  }
+
+  /**
+   * Whether the unanswered operations of all sessions exceed the byte limit. To save time, this is
+   * checked only for large operations and for a sample of the others.
+   */
+  #isOverloaded(commands: number, args: Args): boolean {
+    const sequence = this.order.last;
+    if (sequence % BACKPRESSURE_CHECK_INTERVAL >= commands && args.span <= LARGE_OPERATION_BYTES)
+      return false;
+    const { backend, options } = this.server;
+    return backend.pendingBytes > Math.min(options.pendingBytesMax, backend.pendingBytesMax);
   }
 
   #executeSession(entry: CommandEntry, args: Args): FinalDispatch {
@@ -312,8 +331,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
     else {
       if (entry.isAudited) auditCommand(this, entry, hasFailed);
       const usec = (clock.monotonicMs() - startMs) * 1000;
-      server.timedUntilMs = 0;
-      server.work += Math.ceil(usec);
+      server.batch.timedUntilMs = 0;
+      server.batch.work += Math.ceil(usec);
       this.recordTime(entry, usec, args);
     }
     if (!this.#closed && !this.holds.deferred) this.closeReply(sequence);
@@ -323,9 +342,9 @@ export class Session implements ConnectionHandler, ReplyTarget {
   /** Records the run time of a command that may be slow, and calls the `onSlow` hooks if it was. */
   recordTime(entry: CommandEntry, usec: number, args: Args): void {
     entry.recordTime(usec);
-    if (usec < this.server.slowUsec) return;
+    if (usec < this.server.parts.slowUsec) return;
     const client = { address: this.connection.remote, name: this.state.name };
-    for (const part of this.server.parts) part.onSlow?.(client, entry, usec, args);
+    for (const part of this.server.parts.all) part.onSlow?.(client, entry, usec, args);
   }
 
   /** Like {@link replyError}, but also marks an open transaction as failed, so that EXEC aborts. */
@@ -444,7 +463,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   ): void {
     const entry = timedEntryOf(this.server, command, args);
     if (entry === undefined) return;
-    if (sampledRuns > 0 || usec < this.server.slowUsec)
+    if (sampledRuns > 0 || usec < this.server.parts.slowUsec)
       entry.recordTime(usec, Math.max(1, sampledRuns));
     else this.recordTime(entry, usec, clientArgsOf(command, args, source));
   }
@@ -463,7 +482,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
  * @returns `Dispatch.proceed` if the command runs like any other with these arguments.
  */
 function runSpecial(session: Session, entry: CommandEntry, args: Args): DispatchResult {
-  session.server.crossSlotUse?.checkCommand(entry, args);
+  session.server.services.crossSlotUse?.checkCommand(entry, args);
   if (entry.operation !== null) {
     const operation = entry.operation(session, args, true);
     entry.calls++;
@@ -479,7 +498,7 @@ function runSpecial(session: Session, entry: CommandEntry, args: Args): Dispatch
   }
   if (entry.mayBeLong)
     return isLong(session, entry, args) ? submitLong(session, entry, args) : Dispatch.proceed;
-  for (const run of session.server.specialHandlers) {
+  for (const run of session.server.parts.specialHandlers) {
     const result = run(session, entry, args);
     if (result !== Dispatch.proceed) return result;
   }

@@ -17,11 +17,11 @@ export function forwardTimeListenerOf(server: RespServer): ForwardTimeListener {
     const entry = timedEntryOf(server, command, args);
     if (entry === undefined) return;
     entry.recordTime(usec, Math.max(1, sampledRuns));
-    if (sampledRuns > 0 || usec < server.slowUsec) return;
+    if (sampledRuns > 0 || usec < server.parts.slowUsec) return;
     const sender = server.node.report.nodes().find(({ id }) => id === from);
     const client = { address: `${sender?.host ?? "?"}:${sender?.port ?? 0}`, name: `node-${from}` };
     const shown = clientArgsOf(command, args);
-    for (const part of server.parts) part.onSlow?.(client, entry, usec, shown);
+    for (const part of server.parts.all) part.onSlow?.(client, entry, usec, shown);
   };
 }
 

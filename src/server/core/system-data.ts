@@ -38,11 +38,8 @@ interface PendingChange {
  * server.systemData.get("example:color"); // on every node, shortly afterward
  */
 export class SystemData extends RawReplyTarget {
-  /**
-   * Called after a refresh, with the names whose values were changed or deleted. The set may be
-   * empty.
-   */
-  onChange: (names: ReadonlySet<string>) => void = () => {};
+  /** Called after a refresh, with the names, if any, whose values were changed or deleted. */
+  readonly #onChange: (names: ReadonlySet<string>) => void;
   readonly #backend: Backend;
   /** The submitted changes that have no reply yet, by sequence number. */
   readonly #open = new Map<number, PendingChange>();
@@ -53,9 +50,10 @@ export class SystemData extends RawReplyTarget {
   #nextSequence = 0;
 
   /** @param sessionId A dedicated identity by which retried writes are deduplicated. */
-  constructor(backend: Backend, sessionId: number) {
+  constructor(backend: Backend, sessionId: number, onChange: (names: ReadonlySet<string>) => void) {
     super(2, sessionId);
     this.#backend = backend;
+    this.#onChange = onChange;
   }
 
   /** False until this node has caught up with its log after startup. */
@@ -135,7 +133,7 @@ export class SystemData extends RawReplyTarget {
     if (systemIndex === this.#seenIndex) return;
     const seenIndex = this.#seenIndex;
     this.#seenIndex = systemIndex;
-    this.onChange(systemIndex > 0 ? this.#read(seenIndex) : new Set());
+    this.#onChange(systemIndex > 0 ? this.#read(seenIndex) : new Set());
     const reached = this.#awaitingApply.filter(({ index }) => index <= systemIndex);
     for (const one of reached) {
       this.#awaitingApply.splice(this.#awaitingApply.indexOf(one), 1);

@@ -24,7 +24,7 @@ export interface WorkerTask<Result> {
 
 /** Runs the task that another worker has requested, and returns its result. */
 export function handleWorkerRequest(server: RespServer, { kind, words }: WorkerRequest): unknown {
-  const task = server.features
+  const task = server.parts.features
     .flatMap(({ tasks = [] }) => tasks)
     .find((each) => each.kind === kind);
   invariant(task !== undefined, "all workers have the same features");

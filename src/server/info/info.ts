@@ -138,7 +138,7 @@ export const infoTask: WorkerTask<ReadonlyMap<string, readonly InfoField[]>> = {
 };
 
 function withFeatures(server: RespServer, fields: readonly InfoField[]): InfoField[] {
-  return withInsertedRows(fields, server.features, ([name], { infoAfter }) =>
+  return withInsertedRows(fields, server.parts.features, ([name], { infoAfter }) =>
     infoAfter?.[name]?.(server),
   );
 }

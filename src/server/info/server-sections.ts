@@ -83,7 +83,7 @@ function clientFields(server: RespServer): InfoField[] {
     ["maxclients", server.options.clientsMax],
     ["client_recent_max_input_buffer", queryMax],
     ["client_recent_max_output_buffer", unsentMax],
-    ["blocked_clients", server.blockedCount],
+    ["blocked_clients", server.parts.blockedCount],
     ["kvorum_pending_bytes", server.backend.pendingBytes],
   ];
 }

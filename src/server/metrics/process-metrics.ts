@@ -102,7 +102,7 @@ const clientRows: readonly Metric<RespServer>[] = [
     name: "kvorum_connections_blocked",
     type: "gauge",
     help: "Clients that are waiting in a blocking command or for `CLIENT PAUSE` to end.",
-    read: ({ blockedCount }, samples) => samples.add(blockedCount),
+    read: ({ parts }, samples) => samples.add(parts.blockedCount),
   },
   {
     name: "kvorum_connections_received_total",

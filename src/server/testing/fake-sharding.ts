@@ -14,6 +14,7 @@ type BalanceAdvice = Omit<BalanceReport, "balance">;
 
 /** Implements {@link ShardingView} with plain fields. */
 export class FakeSharding implements ShardingView {
+  readonly crossSlotUses: Set<string> = new Set();
   now: ShardingReport = {
     movesFromMs: 0,
     copies: 3,
@@ -83,6 +84,14 @@ export class FakeSharding implements ShardingView {
 
   async abandon({ id, keepsLocal }: AbandonRequest, isTrial: boolean): Promise<string> {
     return `abandon ${id}, keepsLocal ${keepsLocal}, isTrial ${isTrial}`;
+  }
+
+  isUnsharded(): boolean {
+    return true;
+  }
+
+  recordCrossSlotUse(kind: string, command: string): void {
+    this.crossSlotUses.add(`${kind} ${command}`);
   }
 
   allowMigrationsFrom(atMs: number): void {

@@ -95,7 +95,7 @@ export class ServerTester {
   private constructor(options: Partial<RespServerOptions>, featureList: readonly Feature[]) {
     const process = this.world.host("server").start();
     this.options = { ...defaultServerOptions, ...options };
-    this.server = new RespServer(
+    this.server = RespServer.create(
       {
         clock: process.clock,
         scheduler: process.scheduler,
@@ -103,6 +103,7 @@ export class ServerTester {
         random: process.random,
         backend: this.backend,
         node: this.node,
+        gatedNode: null,
         identities: new WriterIdentities(1),
         channels: new ChannelRelay(NO_PEERS, 0),
         report: (level, message, fields) => {

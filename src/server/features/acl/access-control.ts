@@ -67,7 +67,7 @@ export class AccessControl implements FeaturePart, Users {
   readonly owner: AclUser;
   isConfiguring = false;
   /** Lets `configure` continue when the system data is loaded. */
-  #onLoaded: () => void = () => {};
+  #onLoaded: (() => void) | null = null;
   readonly #server: RespServer;
   readonly #users = new Map<string, AclUser>();
   /** Whether the users have been loaded from the system data. */
@@ -83,7 +83,6 @@ export class AccessControl implements FeaturePart, Users {
     this.owner = this.#withRules("this process", ["on", ...ALL_PERMISSIONS]);
     this.#password = server.options.password;
     this.#reloadUser(DEFAULT_USER);
-    server.users = this;
   }
 
   /** All users, sorted by name. */
@@ -313,7 +312,7 @@ export class AccessControl implements FeaturePart, Users {
   onSystemData(changed: ReadonlySet<string>): void {
     const { systemData, options } = this.#server;
     if (this.isConfiguring) {
-      if (systemData.isLoaded) this.#onLoaded();
+      if (systemData.isLoaded) this.#onLoaded?.();
       return;
     }
     const names = new Set<string>();
@@ -338,7 +337,7 @@ export class AccessControl implements FeaturePart, Users {
       const isGone = user === undefined || user.incarnation !== userOf(session).incarnation;
       if (isGone || (state.authenticated && !user.isOn)) this.#disconnect(session);
       else state.setUser(user, state.authenticated || this.isOpen);
-      for (const part of this.#server.parts) part.onPermissionsChanged?.(session);
+      for (const part of this.#server.parts.all) part.onPermissionsChanged?.(session);
     }
   }
 

@@ -1,6 +1,6 @@
 // Tests the ACL commands: users, Redis's rule syntax, and the effect of changes on sessions.
 import { setImmediate as turn } from "node:timers/promises";
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test, vi } from "vitest";
 import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
 import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
 import { AccessControl } from "./access-control.ts";
@@ -131,18 +131,12 @@ describe("ACL SETUSER", () => {
 
 test("changing a user does not affect other users", async () => {
   expect(await change("SETUSER", "other", "on", ">pw", "+@all", "~*", "&*")).toBe("+OK");
-  const { systemData } = tester.server;
   const access = tester.server.get(AccessControl);
   await logIn("+@read", "~*");
   const [u, other] = [access.find("u"), access.find("other")];
-  const { onChange } = systemData;
-  const changed: string[] = [];
-  systemData.onChange = (names) => {
-    changed.push(...names);
-    onChange(names);
-  };
+  const onSystemData = vi.spyOn(access, "onSystemData");
   expect(await change("SETUSER", "other", "off")).toBe("+OK");
-  expect(changed).toEqual(["user:other"]);
+  expect(onSystemData.mock.calls.flatMap(([names]) => Array.from(names))).toEqual(["user:other"]);
   expect(access.find("u")).toBe(u);
   expect([other!.isOn, access.find("other")!.isOn]).toEqual([true, false]);
 });

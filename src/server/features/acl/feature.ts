@@ -391,7 +391,7 @@ function checkPermissions(
   const { reason, object, error } = rejection;
   const isInMulti = when === "queued" || session.state.transaction !== null;
   if (reason === "key" && !isInMulti) {
-    const { features } = session.server;
+    const { features } = session.server.parts;
     if (features.some(({ checksOwnKeys }) => checksOwnKeys?.(entry, args) === true)) return null;
   }
   const denial = { reason, object, username: user.name };
@@ -407,6 +407,7 @@ function checkPermissions(
 
 export const aclFeature: Feature = {
   parts: [AccessControl],
+  services: { users: AccessControl },
   commands: [...authCommands, ...acl],
   parameters: [password, logLength].map(hostWide),
   tasks: [logTask, resetTask],

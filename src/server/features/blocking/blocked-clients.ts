@@ -64,7 +64,6 @@ export class BlockedClients implements FeaturePart {
   constructor(server: RespServer) {
     const { identities } = server.environment;
     this.#server = server;
-    server.blockedClients = this;
     const settle = (waiter: BlockedClient, reply: Uint8Array): void => this.#settle(waiter, reply);
     this.#attempts = [
       new Attempts(2, identities.allocate("waitingClientsResp2"), settle),
@@ -133,7 +132,7 @@ export class BlockedClients implements FeaturePart {
       alarm,
     );
     this.#bySession.set(session, waiter);
-    this.#server.setPartEnabled(this, true);
+    this.#server.parts.setEnabled(this, true);
     holds.blocked = true;
     session.meter?.stopTiming();
     holds.keepReading();
@@ -521,7 +520,7 @@ export class BlockedClients implements FeaturePart {
     waiter.alarm.clear();
     waiter.session.holds.blocked = false;
     this.#bySession.delete(waiter.session);
-    this.#server.setPartEnabled(this, this.#bySession.size > 0);
+    this.#server.parts.setEnabled(this, this.#bySession.size > 0);
     const { signals } = this.#server.backend;
     for (const slot of waiter.slots) {
       const waiters = this.#bySlot.get(slot)!;

@@ -17,7 +17,7 @@ function runSpecial(session: Session, entry: CommandEntry, args: Args): Dispatch
   const waits = entry.data?.waits;
   if (waits === undefined || !(waits.timeoutMs(args) >= 0)) return Dispatch.proceed;
   // Let the normal path reply to a write that will be rejected.
-  if (entry.isWrite && server.writeAdmission.errorFor(entry.deniesOutOfMemory) !== null) {
+  if (entry.isWrite && server.batch.writeAdmission.errorFor(entry.deniesOutOfMemory) !== null) {
     return Dispatch.proceed;
   }
   return server.get(BlockedClients).begin(session, entry, args);
@@ -68,6 +68,7 @@ const commands = subcommands("client", "connection", [
 
 export const blockingFeature: Feature = {
   parts: [BlockedClients],
+  services: { blockedClients: BlockedClients },
   commandsAfter: { "client|setname": commands },
   tasks: [task],
   runSpecial,

@@ -104,6 +104,7 @@ const commands = family("generic", [
 
 export const changeFeedFeature: Feature = {
   parts: [FeedRetention, FeedReaders, StartGate],
+  services: { feed: FeedRetention },
   commands,
   parameters: [...retentionParameters, releaseParameter],
   runSpecial: runOnFeed,

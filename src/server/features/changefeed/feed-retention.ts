@@ -37,7 +37,6 @@ export class FeedRetention implements FeaturePart {
 
   constructor(server: RespServer) {
     this.#server = server;
-    server.feed = this;
   }
 
   report(): FeedReport {
@@ -57,7 +56,7 @@ export class FeedRetention implements FeaturePart {
 
   attach(retained: RetainedChanges): void {
     this.#retained = retained;
-    this.#server.setPartEnabled(this, true);
+    this.#server.parts.setEnabled(this, true);
     this.set(this.setting);
   }
 
@@ -69,7 +68,7 @@ export class FeedRetention implements FeaturePart {
 
   onApplied(): void {
     if (this.#server.backend.systemIndex < 0) return;
-    this.#server.setPartEnabled(this, false);
+    this.#server.parts.setEnabled(this, false);
     this.#isSettingLoaded = true;
     this.set(this.setting);
   }

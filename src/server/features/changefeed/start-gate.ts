@@ -20,7 +20,7 @@ export class StartGate implements FeaturePart {
 
   /** Closes the gate. Call it before the node starts. */
   close(): void {
-    this.#server.setPartEnabled(this, true);
+    this.#server.parts.setEnabled(this, true);
   }
 
   admit(session: Session, entry: CommandEntry): boolean {
@@ -60,7 +60,7 @@ export class StartGate implements FeaturePart {
 
   #open(): void {
     this.#timer?.cancel();
-    this.#server.setPartEnabled(this, false);
+    this.#server.parts.setEnabled(this, false);
     if (this.#held.size === 0) return;
     for (const session of this.#held) session.holds.release();
     this.#held.clear();

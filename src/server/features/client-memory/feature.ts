@@ -24,7 +24,7 @@ function bufferBytesOf(session: Session): number {
   const { connection, queryBufferBytes, server, state } = session;
   const queuedBytes = (state.transaction?.operations.length ?? 0) + (state.watched?.bytes ?? 0);
   const ownBytes = queryBufferBytes + connection.bufferedBytes + queuedBytes;
-  return server.parts.reduce((sum, part) => sum + (part.bytesOf?.(session) ?? 0), ownBytes);
+  return server.parts.all.reduce((sum, part) => sum + (part.bytesOf?.(session) ?? 0), ownBytes);
 }
 
 /** Tracks and enforces the total memory use of a server's clients. */
@@ -56,7 +56,7 @@ class ClientMemory implements FeaturePart {
 
   setLimit(limit: ClientMemoryLimit): void {
     this.limit = limit;
-    this.#server.setPartEnabled(this, limit.bytes > 0 || limit.percent > 0);
+    this.#server.parts.setEnabled(this, limit.bytes > 0 || limit.percent > 0);
     this.#checkSoon();
   }
 

@@ -1,16 +1,13 @@
 // Tests which commands count as a use of several hash slots.
 import { expect, test } from "vitest";
 import { ServerTester } from "../../testing/server-tester.ts";
-import { CrossSlotDetector } from "./cross-slot-detector.ts";
 
 async function usesOf(lines: string): Promise<string[]> {
   const tester = await ServerTester.start();
   tester.backend.leads = false;
-  const uses = new Set<string>();
-  tester.server.get(CrossSlotDetector).onUse = (kind, command) => uses.add(`${kind} ${command}`);
   const client = tester.connect();
   for (const line of lines.split(";")) client.command(...line.split(" "));
-  return [...uses];
+  return [...tester.node.sharding.crossSlotUses];
 }
 
 test.each([

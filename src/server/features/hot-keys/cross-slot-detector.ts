@@ -1,7 +1,6 @@
 // Tells the balancer that clients use keys of several slots together. Transactions, scripts and
 // commands such as `LMOVE` are all checked, because samples would miss a job queue next to a busy
 // cache. Commands such as `MGET` count only if they are frequent. Pipelines do not count.
-import type { CrossSlotKind } from "../../../cluster/rebalance/planner/cross-slot-history.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
@@ -17,8 +16,6 @@ const BULK_FRACTION_MIN = 0.05;
 const WINDOW_SECONDS = 60;
 
 export class CrossSlotDetector implements FeaturePart, CrossSlotService {
-  onUse: ((kind: CrossSlotKind, command: string) => void) | null = null;
-  isUnsharded: () => boolean = () => true;
   readonly #server: RespServer;
   /** One report per second is enough, so further commands in that second are not checked. */
   #hasReported = false;
@@ -26,12 +23,11 @@ export class CrossSlotDetector implements FeaturePart, CrossSlotService {
 
   constructor(server: RespServer) {
     this.#server = server;
-    server.crossSlotUse = this;
   }
 
   /** Whether a use of related keys would be reported. It matters only with one shard. */
   get isChecking(): boolean {
-    return !this.#hasReported && this.isUnsharded();
+    return !this.#hasReported && this.#server.node.sharding.isUnsharded();
   }
 
   checkCommand(outer: CommandEntry, line: Args): void {
@@ -48,7 +44,7 @@ export class CrossSlotDetector implements FeaturePart, CrossSlotService {
   /** Reports a use of related keys in several slots. */
   report(command: string): void {
     this.#hasReported = true;
-    this.onUse?.("related", command);
+    this.#server.node.sharding.recordCrossSlotUse("related", command);
   }
 
   /** Counts a sampled command with keys, which represents `weight` commands. */
@@ -59,7 +55,7 @@ export class CrossSlotDetector implements FeaturePart, CrossSlotService {
     window.bulkCommands += weight;
     const isFrequent = window.bulkCommands > window.commands * BULK_FRACTION_MIN;
     if (++window.bulkSamples >= BULK_SAMPLES_MIN && isFrequent)
-      this.onUse?.("bulk", entry.name.toUpperCase());
+      this.#server.node.sharding.recordCrossSlotUse("bulk", entry.name.toUpperCase());
   }
 
   onSecond(): void {

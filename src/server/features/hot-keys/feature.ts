@@ -67,10 +67,8 @@ const commands = container(
 
 export const hotKeysFeature: Feature = {
   parts: [HotKeys, CrossSlotDetector],
+  services: { keyCounts: HotKeys, crossSlotUse: CrossSlotDetector },
   attach(server, { node }) {
-    server.get(CrossSlotDetector).onUse = (kind, command) =>
-      node.balancer.crossSlotUse[kind].record(command);
-    server.get(CrossSlotDetector).isUnsharded = () => node.balancer.isUnsharded;
     server.get(HotKeys).loadStats = node.loadStats;
   },
   commands,

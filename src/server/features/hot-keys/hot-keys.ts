@@ -67,7 +67,6 @@ export class HotKeys implements FeaturePart, HotKeyService {
 
   constructor(server: RespServer) {
     this.#server = server;
-    server.keyCounts = this;
   }
 
   onSample(session: Session, line: Args): number {
@@ -142,7 +141,7 @@ export class HotKeys implements FeaturePart, HotKeyService {
 
   #countSlots(sample: SlotSample): void {
     const { session, slot, weight } = sample;
-    const { backend, work } = session.server;
+    const { backend, batch } = session.server;
     const before = this.#before;
     if (before === null) {
       this.#before = sample;
@@ -151,7 +150,7 @@ export class HotKeys implements FeaturePart, HotKeyService {
     this.#before = null;
     // `work` is reset whenever a session's input starts to run, so a value above 0 means that this
     // command was pipelined with the previous one.
-    const follows = before.session === session && work > 0 && slot !== before.slot;
+    const follows = before.session === session && batch.work > 0 && slot !== before.slot;
     const isMultiSlot = before.isMultiSlot || (follows && !this.#routing.includes(session));
     if (before.slot !== NO_SLOT) backend.recordSlotAccess(before.slot, isMultiSlot, before.weight);
     if (slot !== NO_SLOT) backend.recordSlotAccess(slot, isMultiSlot, weight);

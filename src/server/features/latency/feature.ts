@@ -31,7 +31,7 @@ class Latency extends LatencyMonitor implements FeaturePart {
 
   setThreshold(ms: number): void {
     this.thresholdMs = ms;
-    this.#server.setSlowThreshold(this, ms === 0 ? Infinity : ms * 1000);
+    this.#server.parts.setSlowThreshold(this, ms === 0 ? Infinity : ms * 1000);
   }
 
   onSlow(_client: SlowClient, _entry: CommandEntry, usec: number): void {

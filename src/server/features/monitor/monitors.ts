@@ -78,7 +78,7 @@ export class Monitors implements FeaturePart {
   #updateEnabled(): void {
     const isOn = this.sessions.size > 0 || this.#isWatchedElsewhere;
     if (!isOn) this.#running = null;
-    this.#server.setPartEnabled(this, isOn);
+    this.#server.parts.setEnabled(this, isOn);
   }
 
   describe({ state }: Session): ClientListFields {

@@ -20,7 +20,7 @@ class Notifications implements FeaturePart {
     this.#server = server;
     // Events of reads need a scheduled delivery, because no applied entry triggers one.
     this.#events = new KeyEvents(server.scheduler, () =>
-      server.scheduler.soon(() => server.deliverNotifications()),
+      server.scheduler.soon(() => server.parts.deliverNotifications()),
     );
   }
 
@@ -33,7 +33,7 @@ class Notifications implements FeaturePart {
   setClasses(classes: number): void {
     this.#events.classes = classes;
     this.#server.keyObservers.setEvents(this.#isEnabled ? this.#events : null);
-    if (this.#isEnabled) this.#server.setPartEnabled(this, true);
+    if (this.#isEnabled) this.#server.parts.setEnabled(this, true);
   }
 
   get #isEnabled(): boolean {
@@ -42,10 +42,10 @@ class Notifications implements FeaturePart {
 
   deliverNotifications(): void {
     // Disable the part only here, so that no stale event remains when notifications are re-enabled.
-    if (!this.#isEnabled) this.#server.setPartEnabled(this, false);
+    if (!this.#isEnabled) this.#server.parts.setEnabled(this, false);
     const events = this.#events.take();
     if (events.length === 0) return;
-    const { publisher } = this.#server;
+    const { publisher } = this.#server.services;
     for (const event of events) {
       publishKeyEvent(event, this.#events.classes, (channel, data) =>
         publisher?.notify(channel, data, event.isLocal),

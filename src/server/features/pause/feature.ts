@@ -26,6 +26,7 @@ const PAUSE_MS_MAX = 2 ** 31 - 1;
  * it longer or stricter.
  */
 export class ClientPause implements FeaturePart {
+  holdsWrites = false;
   #holdsAll = false;
   #endsAtMs = 0;
   #timer: Timer | null = null;
@@ -74,8 +75,8 @@ export class ClientPause implements FeaturePart {
   }
 
   #holdWrites(isOn: boolean): void {
-    this.#server.areWritesPaused = isOn;
-    this.#server.setPartEnabled(this, isOn);
+    this.holdsWrites = isOn;
+    this.#server.parts.setEnabled(this, isOn);
   }
 
   /** Pauses a session that sends a write. */
@@ -167,6 +168,7 @@ function unpause(session: Session, args: Args, reply: ReplyWriter): void {
 
 export const pauseFeature: Feature = {
   parts: [ClientPause],
+  services: { pause: ClientPause },
   commandsAfter: {
     "client|no-touch": subcommands("client", "connection", [
       {

@@ -168,6 +168,7 @@ const commands = family("server", [
 
 export const psyncFeature: Feature = {
   parts: [RedisReplicas],
+  services: { redisReplicas: RedisReplicas },
   commands,
   infoAfter: { repl_backlog_histlen: infoFields },
   attach: (server, { node }) => {

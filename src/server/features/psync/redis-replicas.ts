@@ -55,7 +55,6 @@ export class RedisReplicas implements FeaturePart {
 
   constructor(server: RespServer) {
     this.#server = server;
-    server.redisReplicas = this;
   }
 
   /** Reports the replicas, but not the clients that only fetch an RDB file. */
@@ -221,7 +220,7 @@ export class RedisReplicas implements FeaturePart {
     node: KvorumNode,
     before?: ReplicationHistory,
   ): Promise<HistoryWriter> {
-    const { backend, clock, random, libraries } = this.#server;
+    const { backend, clock, random, services } = this.#server;
     const handshake = this.handshakeOf(link.session);
     await link.pause(this.#backoff.next(this.addressOf(link), clock.monotonicMs()));
     // If `changefeed-retention` was just enabled, changes are retained from this point on.
@@ -243,7 +242,7 @@ export class RedisReplicas implements FeaturePart {
         randomId(random),
         translator,
         from,
-        libraries?.version ?? 0,
+        services.libraries?.version ?? 0,
       );
       link.accept(`FULLRESYNC ${history.id} 0`);
       link.history = history;
@@ -282,8 +281,8 @@ export class RedisReplicas implements FeaturePart {
   }
 
   #headOf({ timeMs }: PinnedCut, version: number): RdbHeader {
-    const { node, libraries } = this.#server;
+    const { node, services } = this.#server;
     const release = node.identity.version;
-    return { version, timeMs, release, libraries: libraries?.dump() ?? NO_LIBRARIES };
+    return { version, timeMs, release, libraries: services.libraries?.dump() ?? NO_LIBRARIES };
   }
 }

@@ -44,7 +44,7 @@ export class ReplicationLink {
   #respond: ReturnType<typeof deferReply> | null;
   #isDrained = true;
   #wroteMs = 0;
-  #wake: () => void = () => {};
+  #wake: (() => void) | null = null;
 
   constructor(session: Session, isReplica: boolean) {
     this.session = session;
@@ -127,17 +127,17 @@ export class ReplicationLink {
 
   onAcknowledged(offset: number): void {
     this.acknowledged = offset;
-    this.#wake();
+    this.#wake?.();
   }
 
   onClosed(): void {
     for (const { resolve } of this.offsetQueries.splice(0)) resolve(null);
-    this.#wake();
+    this.#wake?.();
   }
 
   onDrained(): void {
     this.#isDrained = true;
-    this.#wake();
+    this.#wake?.();
   }
 
   /** The time since the client last showed any activity. */

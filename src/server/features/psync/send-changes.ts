@@ -70,7 +70,7 @@ async function nextOf(reader: ChangeReader, waitMs: number): Promise<FeedEvent[]
 
 /** Sends the function libraries if they have changed. They are not keys, so the feed omits them. */
 function sendLibraries({ session }: ReplicationLink, writer: HistoryWriter): void {
-  const { libraries } = session.server;
+  const { libraries } = session.server.services;
   const { history } = writer;
   if (libraries === null || libraries.version === history.librariesVersion) return;
   if (!writer.isAtEnd) return;

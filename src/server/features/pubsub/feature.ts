@@ -225,6 +225,7 @@ const pubsub = container(
 
 export const pubSubFeature: Feature = {
   parts: [PubSub],
+  services: { publisher: PubSub },
   commands: [...topLevelCommands, ...pubsub],
   infoAfter: {
     keyspace_misses: (server) => [

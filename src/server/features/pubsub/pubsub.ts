@@ -45,7 +45,6 @@ export class PubSub implements FeaturePart, Publisher {
 
   constructor(server: RespServer) {
     this.#server = server;
-    server.publisher = this;
     this.relay = server.environment.channels;
     this.relay.onMessage = (scope, channel, data) => {
       this.#deliver(scope, textOf(channel), channel, data);
@@ -83,7 +82,7 @@ export class PubSub implements FeaturePart, Publisher {
   /** Sends a message to the subscribers on all nodes, and returns their number. */
   publish(scope: ChannelScope, channel: Uint8Array, data: Uint8Array): number {
     // Notifications of the publisher's earlier writes must precede the message.
-    this.#server.deliverNotifications();
+    this.#server.parts.deliverNotifications();
     const name = textOf(channel);
     const count = this.#deliver(scope, name, channel, data);
     return count + this.relay.publish(scope, name, channel, data);
@@ -160,7 +159,7 @@ export class PubSub implements FeaturePart, Publisher {
     const subscriber = this.of(session) ?? new Subscriber();
     this.#bySession.set(session, subscriber);
     state.isSubscribed = true;
-    this.#server.noteBuffersGrew(subscriber.add(scope, name));
+    this.#server.parts.noteBuffersGrew(subscriber.add(scope, name));
     this.#subscribedSessions.add(session);
     const subscribers = this.#subscribersOf(scope, name);
     subscribers.pending--;

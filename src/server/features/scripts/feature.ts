@@ -230,6 +230,7 @@ const scriptTime = shared(
 
 export const scriptsFeature: Feature = {
   parts: [ScriptStore, LibraryStore],
+  services: { libraries: LibraryStore },
   commands: [...evals, ...script, ...functionCommands],
   parameters: [scriptTime, oldNameOf(scriptTime, "lua-time-limit")],
   infoAfter: {

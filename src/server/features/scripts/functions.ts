@@ -74,7 +74,9 @@ function load(session: Session, args: Args, reply: ReplyWriter): void {
     return;
   }
   const isTooLong = args.length(last) > limits.librariesBytesMax;
-  const rejection = isTooLong ? tooManyLibraries() : session.server.writeAdmission.errorFor(true);
+  const rejection = isTooLong
+    ? tooManyLibraries()
+    : session.server.batch.writeAdmission.errorFor(true);
   if (rejection !== null) {
     reply.error(rejection);
     return;
@@ -133,9 +135,9 @@ function restore(session: Session, args: Args, reply: ReplyWriter): void {
     reply.error(sources === "damaged" ? BAD_PAYLOAD : tooManyLibraries());
     return;
   }
-  const { scheduler, writeAdmission } = session.server;
+  const { scheduler, batch } = session.server;
   const libraries = session.server.get(LibraryStore);
-  const rejection = writeAdmission.errorFor(true);
+  const rejection = batch.writeAdmission.errorFor(true);
   if (rejection !== null) {
     reply.error(rejection);
     return;

@@ -49,7 +49,6 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
 
   constructor(server: RespServer) {
     this.#server = server;
-    server.libraries = this;
   }
 
   /** All libraries, sorted by name. */

@@ -84,15 +84,15 @@ export class ServerScripts implements ScriptServices {
   }
 
   observeScript(script: Args): ScriptCallObserver | null {
-    return this.#server.keyCounts?.observeScript(script) ?? null;
+    return this.#server.services.keyCounts?.observeScript(script) ?? null;
   }
 
   countSubscribers({ isSharded, channel }: ScriptMessage): number {
-    return this.#server.publisher?.countSubscribers(scopeOf(isSharded), channel) ?? 0;
+    return this.#server.services.publisher?.countSubscribers(scopeOf(isSharded), channel) ?? 0;
   }
 
   publish({ isSharded, channel, data }: ScriptMessage): void {
-    this.#server.publisher?.publish(scopeOf(isSharded), channel, data);
+    this.#server.services.publisher?.publish(scopeOf(isSharded), channel, data);
     this.#server.replies.scheduleFlush();
   }
 

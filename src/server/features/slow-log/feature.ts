@@ -52,7 +52,7 @@ export class SlowLog implements FeaturePart {
 
   set thresholdUsec(usec: number) {
     this.#thresholdUsec = usec;
-    this.#server.setSlowThreshold(this, usec < 0 ? Infinity : usec);
+    this.#server.parts.setSlowThreshold(this, usec < 0 ? Infinity : usec);
   }
 
   /** Sets the maximum number of entries, and drops the oldest ones beyond it. */

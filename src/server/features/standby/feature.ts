@@ -62,7 +62,7 @@ function end(session: Session, args: Args, reply: ReplyWriter): void {
 
 function describeSource(session: Session, _args: Args, reply: ReplyWriter): void {
   const { server } = session;
-  server.feed?.onStandbyActive(session);
+  server.services.feed?.onStandbyActive(session);
   writeTexts(
     primaryInfoFor(session, server.get(StandbyNode).restrictedSessions.has(session)),
     reply,
@@ -70,7 +70,7 @@ function describeSource(session: Session, _args: Args, reply: ReplyWriter): void
 }
 
 function readPart(session: Session, args: Args, reply: ReplyWriter): void {
-  session.server.feed?.onStandbyActive(session);
+  session.server.services.feed?.onStandbyActive(session);
   session.server.get(ValueTransfers).read(session, args, reply);
 }
 
@@ -156,6 +156,7 @@ function gauge(
 
 export const standbyFeature: Feature = {
   parts: [StandbyNode, ValueTransfers],
+  services: { standby: StandbyNode },
   commands,
   infoAfter: { repl_backlog_histlen: infoFields },
   metricsAfter: {

@@ -26,6 +26,7 @@ const STOPPED =
   "kvorum cluster follow, or run kvorum cluster promote --force";
 
 export class StandbyNode implements FeaturePart, StandbyService {
+  isStandby = false;
   writeRejection = "";
   readRejection: string | null = null;
   /** The locally applied standby state. Null if the cluster has never been a standby. */
@@ -74,20 +75,20 @@ export class StandbyNode implements FeaturePart, StandbyService {
   onSystemData(names: ReadonlySet<string>): void {
     if (!names.has(STANDBY_STATE_KEY)) return;
     const server = this.#server;
-    const [before, wasStandby] = [this.standbyState, server.standby !== null];
+    const [before, wasStandby] = [this.standbyState, this.isStandby];
     const standbyState = (this.standbyState = new StandbyStateStore(server.systemData).state);
-    server.standby = standbyState === null || standbyState.stage === "promoted" ? null : this;
+    this.isStandby = standbyState !== null && standbyState.stage !== "promoted";
     if (standbyState === null) return;
     const follows = `this cluster is a standby of ${standbyState.name}`;
     const advice = "Write to the primary cluster, or run kvorum cluster promote";
     this.writeRejection = `READONLY ${follows}. ${advice}`;
     const why = standbyState.stage === "stopped" ? STOPPED : COPYING;
     this.readRejection = rejectsReads(standbyState) ? `LOADING ${follows} and ${why}` : null;
-    if (server.standby !== null) {
+    if (this.isStandby) {
       // A blocked pop would otherwise consume an element that was replicated from the primary.
-      if (!wasStandby) server.blockedClients?.unblockAll?.(this.writeRejection);
+      if (!wasStandby) server.services.blockedClients?.unblockAll?.(this.writeRejection);
       else if (this.readRejection !== null && before?.isLoading === false) {
-        server.blockedClients?.unblockAll?.(this.readRejection);
+        server.services.blockedClients?.unblockAll?.(this.readRejection);
       }
     }
     this.#log(wasStandby ? before : null, standbyState);

@@ -22,7 +22,7 @@ function trace(session: Session, args: Args, reply: ReplyWriter): void {
     tracer.parents.set(session, parent);
     // Make the session yield after this command, because the tracer considers only the first
     // command of each run of input.
-    server.work = Infinity;
+    server.batch.work = Infinity;
   }
   reply.simple("OK");
 }
@@ -41,6 +41,7 @@ const commands = family("connection", [
 
 export const tracingFeature: Feature = {
   parts: [Tracer],
+  services: { tracing: Tracer },
   commands,
   metricsAfter: {
     kvorum_command_run_seconds: [

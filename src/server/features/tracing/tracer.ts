@@ -74,7 +74,6 @@ export class Tracer implements FeaturePart, Tracing {
   constructor(server: RespServer) {
     this.#server = server;
     this.#random = server.random;
-    server.tracing = this;
   }
 
   start(exporter: SpanExporter, random: Random, sampleRatio: number): void {
@@ -83,7 +82,7 @@ export class Tracer implements FeaturePart, Tracing {
     this.#sampleRatio = sampleRatio;
     this.#untilSample = this.#nextSampleGap();
     this.#server.replies.onSent = () => this.#onSent();
-    this.#server.setPartEnabled(this, true);
+    this.#server.parts.setEnabled(this, true);
   }
 
   /** Returns whether the first command of this input batch is traced. */

@@ -75,7 +75,7 @@ export class Tracking implements ChangeListener, FeaturePart {
   /** Observes applied commands only while at least one client is tracking. */
   #setEnabled(isOn: boolean): void {
     this.#server.keyObservers.setListener(isOn ? this : null);
-    this.#server.setPartEnabled(this, isOn);
+    this.#server.parts.setEnabled(this, isOn);
   }
 
   /** Enables tracking for a client, or changes its options. */

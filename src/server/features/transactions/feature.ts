@@ -73,7 +73,7 @@ function queueInTransaction(session: Session, entry: CommandEntry, args: Args): 
   }
   const { operations, starts } = transaction;
   if (entry.isWrite) {
-    const rejection = session.server.writeAdmission.errorForCommand(entry, args);
+    const rejection = session.server.batch.writeAdmission.errorForCommand(entry, args);
     if (rejection !== null) {
       session.reject(rejection);
       return true;
@@ -139,8 +139,8 @@ function runQueued(
 ): void {
   const { entries, failed, writes } = transaction;
   if (!failed) {
-    session.server.crossSlotUse?.checkTransaction(transaction, session.state.watched);
-    session.server.keyCounts?.observeTransaction(transaction, session.state.watched);
+    session.server.services.crossSlotUse?.checkTransaction(transaction, session.state.watched);
+    session.server.services.keyCounts?.observeTransaction(transaction, session.state.watched);
     const { server } = session;
     const rejection =
       (token === null ? null : server.standby?.writeRejection) ??
@@ -247,7 +247,7 @@ function submitExec(
   const readsNow = !isLogged && order.canReplyDirectly;
   const context = readsNow ? readContextOf(session, execCommand, args, mode) : null;
   const sequence = order.issued++;
-  server.work += args.count;
+  server.batch.work += args.count;
   if (context !== null) {
     order.answered++;
     const from = server.writer.length;

@@ -70,15 +70,15 @@ export function submitOnce(session: Session, entry: CommandEntry, args: Args): F
     permissionErrorOf(session, wrapped, inner, "comes") ??
     (needsHigherLevel(session, wrapped) ? UPGRADE_REQUIRED : null) ??
     // Only a plain flush may use the reserve of a full log.
-    server.writeAdmission.errorFor(false) ??
-    server.writeAdmission.errorForCommand(wrapped, inner) ??
+    server.batch.writeAdmission.errorFor(false) ??
+    server.batch.writeAdmission.errorForCommand(wrapped, inner) ??
     // Stored replies have their own memory limit.
     tokenErrorOf(session, token);
   if (rejection !== null) {
     wrapped.rejectedCalls++;
     return fail(session, rejection);
   }
-  if (server.hasColdValues && need !== null) {
+  if (server.batch.hasColdValues && need !== null) {
     const result = awaitValues(session, need, inner);
     if (result !== Dispatch.proceed) return result;
   }

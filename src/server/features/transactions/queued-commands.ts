@@ -54,7 +54,9 @@ export function writeErrorOf(
   { server }: Session,
   { entries, operations, starts }: OpenTransaction,
 ): string | null {
-  const rejection = server.writeAdmission.errorFor(entries.some((each) => each.deniesOutOfMemory));
+  const rejection = server.batch.writeAdmission.errorFor(
+    entries.some((each) => each.deniesOutOfMemory),
+  );
   if (rejection !== null || !entries.some(({ data }) => data?.memoryNeeded)) return rejection;
   const args = new Args();
   return server.backend.writeRejection(true, () =>

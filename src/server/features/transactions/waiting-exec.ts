@@ -80,6 +80,6 @@ export class WaitingExec extends SessionRequest {
     state.database = selected;
     this.finish((reply) => reply.raw(replaceElements(bytes, replies)));
     // Invalidations of the keys that the transaction has read were waiting for this reply.
-    this.session.server.deliverNotifications();
+    this.session.server.parts.deliverNotifications();
   }
 }
