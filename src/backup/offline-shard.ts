@@ -1,7 +1,7 @@
 // The state of one shard, loaded outside a server so that a restore can read and change it.
 import { defaultNodeOptions } from "../cluster/node-environment.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
-import { MemoryKeyspace } from "../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../storage/shard-keyspace.ts";
 import { ValueFiles } from "../storage/disk/value-files.ts";
 import { NO_CACHE_LIMIT } from "../storage/disk/value-log.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
@@ -52,7 +52,7 @@ export class OfflineShard {
     this.#cacheBytes = cacheBytes;
     this.values = values;
     const valueLog = values === null ? {} : { valueLog: values };
-    const keyspace = new MemoryKeyspace({ seed0, seed1, shard, ...valueLog });
+    const keyspace = new ShardKeyspace({ seed0, seed1, shard, ...valueLog });
     values?.addUser(keyspace.store.arena.logUsage);
     this.applier = new Applier(keyspace, appliedCommands);
     if (keyspace.store.residency === null) return;

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { injectBug } from "../base/testing/inject-bug.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
-import { MemoryKeyspace } from "../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../storage/shard-keyspace.ts";
 import { type Message, MessageType } from "../raft/types.ts";
 import { Args } from "../resp/args.ts";
 import { NullReplyWriter } from "../resp/reply-writer.ts";
@@ -63,7 +63,7 @@ function connection(): { operations: OperationQueue; target: Target; add: (word:
 }
 
 function newApplier(): Applier {
-  return new Applier(new MemoryKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
+  return new Applier(new ShardKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
 }
 
 describe("injected bugs", () => {

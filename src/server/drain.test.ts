@@ -1,6 +1,6 @@
 // Tests how a server drains its clients before shutdown.
 import { beforeEach, describe, expect, test } from "vitest";
-import { MemoryKeyspace } from "../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../storage/shard-keyspace.ts";
 import { drain } from "./drain.ts";
 import { ServerTester, type TestClient } from "./testing/server-tester.ts";
 
@@ -49,7 +49,7 @@ describe("drain", () => {
   });
 
   test("disconnects a blocked Redis client, and tells the Kvorum library to retry", async () => {
-    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     const library = tester.connect();
     library.command("CLIENT", "SETINFO", "LIB-NAME", "kvorum");
     for (const each of [client, library]) each.command("BRPOP", "jobs", "0");

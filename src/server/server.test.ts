@@ -2,7 +2,7 @@
 // optional, and the hooks of inactive features are not called.
 import { readdirSync } from "node:fs";
 import { expect, test } from "vitest";
-import { MemoryKeyspace } from "../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../storage/shard-keyspace.ts";
 import type { Feature } from "./core/feature.ts";
 import { LocalClient, OWNER } from "./local-client.ts";
 import { serverMetrics } from "./metrics/metrics.ts";
@@ -21,7 +21,7 @@ test.each(readdirSync(new URL("features", import.meta.url)))(
     const listed = await without(directory);
     expect(listed).toHaveLength(features.length - 1);
     const tester = await ServerTester.start({}, listed);
-    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     const client = tester.connect();
     expect(await tester.replyOf(client, "SET greeting hello")).toBe("+OK");
     tester.advance(1000);
@@ -74,7 +74,7 @@ test.each([
 ])("$on activates a feature, which can be deactivated again", async ({ on, off }) => {
   const tester = await ServerTester.start();
   const { server, backend } = tester;
-  backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const client = tester.connect();
   expect(server.parts.active).toHaveLength(0);
   expect(await tester.replyOf(client, on)).toBe("+OK");
@@ -87,7 +87,7 @@ test.each([
 
 test("the blocking feature is active only while a client is blocked", async () => {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   tester.connect().command("BLPOP", "list", "1");
   expect(tester.server.parts.active).toHaveLength(1);
   tester.advance(1000);

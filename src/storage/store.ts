@@ -54,8 +54,8 @@ import { LOGGED_BYTES_MIN } from "./disk/value-log-usage.ts";
 import { Residency, type ValueLog } from "./disk/residency.ts";
 import type { DetachedSlots, SlotAdoption } from "./slots/split-keyspace.ts";
 
-/** The options for creating a `MemoryKeyspace`. */
-export interface MemoryKeyspaceOptions {
+/** The options for creating a `ShardKeyspace`. */
+export interface ShardKeyspaceOptions {
   /**
    * The two 32-bit halves of the cluster's secret hash seed, which is the same on every replica.
    */
@@ -146,7 +146,7 @@ export class KeyspaceStore {
   /** A record that was removed from its table and stays readable until the next change, or 0. */
   #pendingFree = 0;
 
-  constructor(options: MemoryKeyspaceOptions) {
+  constructor(options: ShardKeyspaceOptions) {
     const { seed0, seed1, hash = halfSipHash13, shard = SYSTEM_SHARD } = options;
     this.signals = options.signals ?? new KeySignals();
     this.ownership = new Ownership(shard);

@@ -10,7 +10,7 @@ import { LeafCursor } from "../../../src/storage/collections/leaf-cursor.ts";
 import { valueFileNameOf } from "../../../src/storage/disk/value-files.ts";
 import { locationOf } from "../../../src/storage/disk/value-log-usage.ts";
 import { leafAt } from "../../../src/storage/disk/leaf-walk.ts";
-import type { MemoryKeyspace } from "../../../src/storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../../src/storage/shard-keyspace.ts";
 import { imageOf } from "../../../src/storage/tables/cold-page.ts";
 import { ChangeFeedFixture } from "./change-feed-fixture.ts";
 import { plain, type PlainValue } from "./cluster-fixture.ts";
@@ -87,7 +87,7 @@ export function corrupterOf(
 /** Returns a function that corrupts the image of a key's hash table leaf, or only its checksum. */
 export function leafCorrupterOf(
   key: string,
-  keyspace?: MemoryKeyspace,
+  keyspace?: ShardKeyspace,
   keepsKeys = false,
 ): () => void {
   const bytes = Buffer.from(key);

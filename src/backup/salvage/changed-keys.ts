@@ -3,7 +3,7 @@ import { usesUndeclaredKeys, visitSlots } from "../../commands/internal/operatio
 import { runPartCommand } from "../../commands/internal/txn-part.ts";
 import type { Args } from "../../resp/args.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { readChanges } from "../../storage/slots/txn-changes.ts";
 
 /** The keys that a transaction has in one shard. */
@@ -32,7 +32,7 @@ export function changedKeys(changes: Uint8Array): KeyNames {
   const keys = [...removed, ...lost]
     .filter(({ database }) => database < DATABASE_COUNT)
     .map(({ key }) => key);
-  const scratch = new MemoryKeyspace({ seed0: 0, seed1: 0 });
+  const scratch = new ShardKeyspace({ seed0: 0, seed1: 0 });
   scratch.txnKeys.applyChanges(changes);
   for (let database = 0; database < DATABASE_COUNT; database++) {
     if (scratch.size(database) === 0) continue;

@@ -19,7 +19,7 @@ import {
 import { completeTxn } from "../../commands/internal/txn-pending.ts";
 import { systemSetCommand } from "../../commands/internal/system.ts";
 import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { SYSTEM_SHARD, isTxnLock } from "../../storage/ownership.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import type { Args } from "../../resp/args.ts";
@@ -116,7 +116,7 @@ export class ShardRepair implements CommandObserver, RestoreRepair {
     for (const commitRecord of committedTxns(keyspace)) deleteCommitted(keyspace, commitRecord);
   }
 
-  #assignSlots(keyspace: MemoryKeyspace): void {
+  #assignSlots(keyspace: ShardKeyspace): void {
     const { plan, sources } = this.#decisions;
     const { slotMigrator } = keyspace;
     const { ownership } = keyspace.store;

@@ -6,11 +6,11 @@ import type { CommandArg } from "../../import/server-link.ts";
 import { pinCommands } from "../../replica/changefeed/value-commands.ts";
 import { findLive } from "../../replica/changefeed/whole-value.ts";
 import { RecordType } from "../../storage/keyspace.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 
 /** Writes the value to the temporary key. Returns false if it is not a large list or stream. */
 export async function copySequence(
-  keyspace: MemoryKeyspace,
+  keyspace: ShardKeyspace,
   database: number,
   { key, target, staging, endPage }: PagedCopy,
 ): Promise<boolean> {

@@ -14,7 +14,7 @@ import { fenceKeyOf, systemNamesFor } from "../../commands/locks/fences.ts";
 import { Applier } from "../../replica/apply/applier.ts";
 import type { Args } from "../../resp/args.ts";
 import { DATABASE_COUNT, type Ref } from "../../storage/keyspace.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { tryAgainError } from "./cut.ts";
 
 export class PendingParts {
@@ -65,7 +65,7 @@ export class PendingParts {
    * Runs the parts without their keys, which shows the whole values that they store. Their replies
    * are expected to differ.
    */
-  preview(empty: MemoryKeyspace): MemoryKeyspace {
+  preview(empty: ShardKeyspace): ShardKeyspace {
     const { context } = new Applier(empty, appliedCommands);
     for (const args of this.#steps) runWrites(context, args);
     return empty;
@@ -76,7 +76,7 @@ export class PendingParts {
    *
    * @throws DbError `REFUSED` if a part does not have the result that it had in the shard.
    */
-  run(keyspace: MemoryKeyspace): [database: number, ref: Ref][] {
+  run(keyspace: ShardKeyspace): [database: number, ref: Ref][] {
     const { context } = new Applier(keyspace, appliedCommands);
     if (!this.#steps.every((args) => runWrites(context, args)))
       throw tryAgainError("a cross-shard transaction was in progress");

@@ -19,7 +19,7 @@ import { runAllSteps, type WriteSteps } from "../../commands/rdb/payload-writer.
 import { DATABASE_COUNT, type Keyspace, type Ref } from "../../storage/keyspace.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import { isValueCorruption, NO_CACHE_LIMIT } from "../../storage/disk/value-log.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { readChanges } from "../../storage/slots/txn-changes.ts";
 import { SnapshotRecordReader } from "../../storage/snapshots/snapshot-record-reader.ts";
 import type { KeyspaceSnapshot } from "../../storage/snapshots/keyspace-snapshot.ts";
@@ -91,7 +91,7 @@ export class PinnedCut {
    * the cut. `#pendingNames` has the names of these keys, and of the keys that the transactions
    * deleted.
    */
-  readonly #pendingResults: MemoryKeyspace;
+  readonly #pendingResults: ShardKeyspace;
   readonly #pendingNames = new Set<string>();
   /** By shard, the committed parts that the walk must run. */
   readonly #pendingParts = new Map<number, PendingParts>();
@@ -152,7 +152,7 @@ export class PinnedCut {
   /** Loads each record into `keyspace`. The pages of a large collection stay in the value log. */
   async #walkShard(
     state: PinnedShardState | null,
-    keyspace: MemoryKeyspace,
+    keyspace: ShardKeyspace,
     visit: CutVisitor,
     pause: () => Promise<void>,
   ): Promise<void> {
@@ -282,7 +282,7 @@ export class PinnedCut {
   }
 
   /** Runs a shard's pending parts after its other keys have been visited. */
-  #runParts(parts: PendingParts, keyspace: MemoryKeyspace): [database: number, ref: Ref][] {
+  #runParts(parts: PendingParts, keyspace: ShardKeyspace): [database: number, ref: Ref][] {
     const records = parts.run(keyspace);
     const { hasTimedFields, hasTimedMembers } = expiringElementsIn(keyspace);
     // The caller has already chosen a file format.
@@ -355,7 +355,7 @@ function stateOf(shard: PinnedCutShard, applier: Applier): PinnedShardState {
 
 function expiringElementsIn({
   store,
-}: MemoryKeyspace): Pick<PinnedCut, "hasTimedFields" | "hasTimedMembers"> {
+}: ShardKeyspace): Pick<PinnedCut, "hasTimedFields" | "hasTimedMembers"> {
   return {
     hasTimedFields: store.databases.some(({ expiringHashes }) => expiringHashes > 0),
     hasTimedMembers: store.databases.some(({ expiringSets }) => expiringSets > 0),
@@ -366,10 +366,10 @@ function expiringElementsIn({
 function emptyKeyspace(
   { identity }: PinnedCutOwner,
   valueLog: ValueFiles | null = null,
-): MemoryKeyspace {
+): ShardKeyspace {
   const [seed0, seed1] = identity.hashSeed;
-  if (valueLog === null) return new MemoryKeyspace({ seed0, seed1 });
-  const keyspace = new MemoryKeyspace({ seed0, seed1, valueLog });
+  if (valueLog === null) return new ShardKeyspace({ seed0, seed1 });
+  const keyspace = new ShardKeyspace({ seed0, seed1, valueLog });
   // Nothing offloads this keyspace, so it must not cache the pages that it reads.
   keyspace.store.residency!.reader.cache = { ...NO_CACHE_LIMIT, isFull: true };
   return keyspace;

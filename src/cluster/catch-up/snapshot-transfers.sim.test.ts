@@ -4,7 +4,7 @@ import { setImmediate as pause } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { Role, type SnapshotMetadata } from "../../raft/types.ts";
 import { Applier } from "../../replica/apply/applier.ts";
 import { encodeEnd, magicOf, type SnapshotMeta } from "../../replica/snapshots/snapshot-file.ts";
@@ -188,7 +188,7 @@ class Receiver {
   }
 
   #newApplier(): Applier {
-    const applier = new Applier(new MemoryKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
+    const applier = new Applier(new ShardKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
     this.appliers.push(applier);
     return applier;
   }

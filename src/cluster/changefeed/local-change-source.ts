@@ -5,7 +5,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { openTxns } from "../../commands/internal/txn-records.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import { isTxnLock, type SlotOwnership, ALL_SLOTS_TXN_LOCK } from "../../storage/ownership.ts";
 import { yieldToLoop } from "../../platform/clock.ts";
@@ -165,14 +165,14 @@ interface CursorKey {
 }
 
 /** Returns a key's cursor, which is its rank in the order of an initial snapshot. */
-export function cursorOfKey({ store }: MemoryKeyspace, key: Uint8Array): number {
+export function cursorOfKey({ store }: ShardKeyspace, key: Uint8Array): number {
   const view = viewOf(key);
   return keyCursor(slotOf(view, 0, key.length), store.hashOf(view, 0, key.length));
 }
 
 /** Returns, in cursor order, all matching keys from `cursor` up to the returned `end`. */
 function findKeys(
-  keyspace: MemoryKeyspace,
+  keyspace: ShardKeyspace,
   { database: wanted, prefix }: ChangeFilter,
   cursor: number,
 ): { readonly keys: CursorKey[]; readonly end: number } {

@@ -5,7 +5,7 @@ import { codeOf, DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { decodeOperation, operationCommandId } from "../../commands/internal/operation.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
@@ -293,9 +293,9 @@ class DirectoryCheck {
     file: SnapshotFile,
     identity: Identity | null,
     log: ReadOnlyValueLog,
-  ): Promise<MemoryKeyspace> {
+  ): Promise<ShardKeyspace> {
     const [seed0, seed1] = identity?.hashSeed ?? [1, 2];
-    const keyspace = new MemoryKeyspace({ seed0, seed1, valueLog: log });
+    const keyspace = new ShardKeyspace({ seed0, seed1, valueLog: log });
     // Keys that are loaded for the check must stay in memory, because the read-only value log
     // cannot store them.
     keyspace.offloader!.keepsKeys = true;

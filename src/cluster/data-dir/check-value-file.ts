@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { codeOf } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Ref } from "../../storage/keyspace.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
 import { isEntryOf, isEntryValid, keyOf } from "../../storage/disk/value-log.ts";
 import type { DiskFile } from "../../platform/disk.ts";
@@ -20,7 +20,7 @@ const KEY_TEXT_MAX = 100;
  * offset of its value.
  */
 export class ValueFileCheck {
-  readonly #keyspace: MemoryKeyspace;
+  readonly #keyspace: ShardKeyspace;
   readonly #file: DiskFile;
   readonly #records: Uint32Array;
   readonly #corrupt: CorruptEntryList;
@@ -28,7 +28,7 @@ export class ValueFileCheck {
   #buffer = Buffer.alloc(0);
 
   constructor(
-    keyspace: MemoryKeyspace,
+    keyspace: ShardKeyspace,
     file: DiskFile,
     records: Uint32Array,
     corrupt: CorruptEntryList,
@@ -156,7 +156,7 @@ export class CorruptEntryList {
 }
 
 /** Describes a key as `key "a"`, followed by its database unless that is 0. */
-export function nameOfKey({ store }: MemoryKeyspace, ref: Ref): string {
+export function nameOfKey({ store }: ShardKeyspace, ref: Ref): string {
   const { arena, byId, databases } = store;
   const database = databases.indexOf(byId[arena.databaseOf(ref)]!);
   const key = keyOf(arena, ref).toString("utf8");

@@ -3,7 +3,7 @@ import { Buffer } from "node:buffer";
 import { beforeAll, beforeEach, expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { ENTRY_HEAD_BYTES } from "../../storage/disk/value-log.ts";
 import type { CheckProgress } from "./check-directory.ts";
 import { ValuesCheck } from "./check-values.ts";
@@ -119,7 +119,7 @@ test("drops values that the snapshot itself contains, and does not look for them
   const onCorruption = (message: string): void => expect.fail(message);
   const values = new ValuesCheck(disk, "/none", { onCorruption, onProgress: () => {} });
   const log = values.logOf("shard-1");
-  const keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2, valueLog: log });
+  const keyspace = new ShardKeyspace({ seed0: 1, seed1: 2, valueLog: log });
   keyspace.offloader!.keepsKeys = true;
   const value = Buffer.alloc(1000);
   for (let at = 0; at < 100; at++) {

@@ -4,7 +4,7 @@
 import { codeOf } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Ref } from "../../storage/keyspace.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { eachEntry, hasLocation } from "../../storage/disk/leaf-image.ts";
 import { leafAt, type TablePosition, LeafWalk } from "../../storage/disk/leaf-walk.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
@@ -178,7 +178,7 @@ export class ValuesCheck {
   }
 
   /** Reads and verifies all offloaded keys of a shard, and all values that its keys refer to. */
-  async read(keyspace: MemoryKeyspace, log: ReadOnlyValueLog): Promise<void> {
+  async read(keyspace: ShardKeyspace, log: ReadOnlyValueLog): Promise<void> {
     const { bytes } = keyspace.store.arena.logUsage;
     const check = new ShardCheck(keyspace, log, this.#observer, bytes);
     this.#count += await check.run();
@@ -203,7 +203,7 @@ export class ValuesCheck {
 
 /** Checks the keys and values of one shard. */
 class ShardCheck {
-  readonly #keyspace: MemoryKeyspace;
+  readonly #keyspace: ShardKeyspace;
   readonly #log: ReadOnlyValueLog;
   readonly #observer: ValuesObserver;
   readonly #allBytes: number;
@@ -215,7 +215,7 @@ class ShardCheck {
   #count = 0;
 
   constructor(
-    keyspace: MemoryKeyspace,
+    keyspace: ShardKeyspace,
     log: ReadOnlyValueLog,
     observer: ValuesObserver,
     allBytes: number,
@@ -379,6 +379,6 @@ class ShardCheck {
   }
 }
 
-function keyCountOf({ store }: MemoryKeyspace, leaf: number): number {
+function keyCountOf({ store }: ShardKeyspace, leaf: number): number {
   return store.residency!.leaves.keyCountOf(leaf);
 }

@@ -5,7 +5,7 @@ import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
 import { keyOf, unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { ValueFiles } from "../../storage/disk/value-files.ts";
@@ -182,7 +182,7 @@ class SnapshotConversion {
     );
     try {
       const [seed0, seed1] = this.#identity.hashSeed;
-      const keyspace = new MemoryKeyspace({ seed0, seed1, shard, valueLog: values });
+      const keyspace = new ShardKeyspace({ seed0, seed1, shard, valueLog: values });
       const { logUsage } = keyspace.store.arena;
       values.addUser(logUsage);
       const applier = new Applier(keyspace, appliedCommands);
@@ -221,7 +221,7 @@ class SnapshotConversion {
 }
 
 /** Calls `read`, and adds the affected key and advice to a `VALUE_CORRUPT` error. */
-function withKeyInError<T>(keyspace: MemoryKeyspace, read: () => T): T {
+function withKeyInError<T>(keyspace: ShardKeyspace, read: () => T): T {
   try {
     return read();
   } catch (error) {
@@ -241,7 +241,7 @@ function withKeyInError<T>(keyspace: MemoryKeyspace, read: () => T): T {
 /**
  * Describes the key whose value is at a location in the value log. Returns null if none is found.
  */
-function keyAt(keyspace: MemoryKeyspace, file: number, offset: number): string | null {
+function keyAt(keyspace: ShardKeyspace, file: number, offset: number): string | null {
   const { arena } = keyspace.store;
   let found: string | null = null;
   for (let database = 0; database < DATABASE_COUNT; database++) {

@@ -14,7 +14,7 @@ import { SnapshotInstaller } from "../../replica/snapshots/snapshot-manager.ts";
 import { preloadLeaves } from "../../storage/disk/read-ahead.ts";
 import { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { KeySignals } from "../../storage/key-signals.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 import type { Identity } from "./identity.ts";
@@ -192,7 +192,7 @@ export function newApplier(
 ): Applier {
   const [seed0, seed1] = identity.hashSeed;
   const valueLog = values === null ? {} : { valueLog: values };
-  const keyspace = new MemoryKeyspace({ seed0, seed1, shard, signals, ...valueLog });
+  const keyspace = new ShardKeyspace({ seed0, seed1, shard, signals, ...valueLog });
   values?.addUser(keyspace.store.arena.logUsage);
   const applier = new Applier(keyspace, appliedCommands);
   applier.timer.clock = environment.clock;

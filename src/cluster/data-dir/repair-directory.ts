@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer";
 import { codeOf, DbError } from "../../base/errors.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { CorruptEntry } from "../../storage/disk/entry-reader.ts";
 import { type DiscardedKeys, discardCorruptKeys } from "../../storage/disk/discard-corrupt.ts";
 import { ScrubWalk } from "../../storage/disk/scrub-walk.ts";
@@ -78,7 +78,7 @@ async function repairShard(
   const shardDir = `${directory}/values/shard-${shard}`;
   const values = await ValueFiles.open(environment, shardDir, defaultNodeOptions.segmentBytes);
   try {
-    const keyspace = new MemoryKeyspace({ seed0, seed1, shard, valueLog: values });
+    const keyspace = new ShardKeyspace({ seed0, seed1, shard, valueLog: values });
     const { store } = keyspace;
     values.addUser(store.arena.logUsage);
     const applier = new Applier(keyspace, appliedCommands);
@@ -104,7 +104,7 @@ async function repairShard(
 }
 
 async function findCorruption(
-  { store }: MemoryKeyspace,
+  { store }: ShardKeyspace,
   onProgress: (done: number) => void,
 ): Promise<CorruptEntry[]> {
   for (let slot = 0; slot < SLOT_COUNT; slot++) {

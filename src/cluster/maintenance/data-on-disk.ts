@@ -1,6 +1,6 @@
 // Estimates how much of a shard's data is in the value log, for `maxdisk`. It counts live entries,
 // not the size of the files.
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 
 export class DataOnDisk {
   /**
@@ -14,7 +14,7 @@ export class DataOnDisk {
    * database refers to, such as keys that were evicted during the snapshot. That space will be
    * freed anyway, so counting it would cause needless evictions.
    */
-  bytesOf(keyspace: MemoryKeyspace): number {
+  bytesOf(keyspace: ShardKeyspace): number {
     const { keys, heldBytes, freesSoon } = keyspace.stats();
     const { bytes } = keyspace.store.arena.logUsage;
     const perKey = this.#bytesPerKey;

@@ -21,7 +21,7 @@ import { lockOfPart } from "../../commands/internal/txn-part.ts";
 import { preparedTxn } from "../../commands/internal/txn-records.ts";
 import { changesFor } from "../../commands/internal/txn-steps.ts";
 import { loadChangedKeys, loadPinnedMigratingSlots } from "../../storage/disk/changed-keys.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { isTxnLock } from "../../storage/ownership.ts";
 import { visitKeys } from "../../commands/table.ts";
 import type { Ref } from "../../storage/keyspace.ts";
@@ -106,7 +106,7 @@ export function loadEntryKeys(
 
 /** A part that has already run needs no data, so it must not wait for a repair. */
 function isObsoletePart(
-  keyspace: MemoryKeyspace,
+  keyspace: ShardKeyspace,
   data: Uint8Array,
   view: DataView,
   at: number,
@@ -119,7 +119,7 @@ function isObsoletePart(
 
 /** A finalize step has no key arguments. Its keys are in the changes that it carries. */
 function loadFinalizedKeys(
-  keyspace: MemoryKeyspace,
+  keyspace: ShardKeyspace,
   args: Args,
   onRecord: RecordVisitor | null,
 ): void {
@@ -147,7 +147,7 @@ export function watchesSlot(data: Uint8Array, slots: ReadonlyMap<number, unknown
 }
 
 /** Whether a normal entry may drop migrated slots while a pin needs a corrupt leaf of theirs. */
-export function mayDropPinnedCorruption({ store }: MemoryKeyspace, data: Uint8Array): boolean {
+export function mayDropPinnedCorruption({ store }: ShardKeyspace, data: Uint8Array): boolean {
   if (store.pins.count === 0 || !store.ownership.hasLocks) return false;
   const view = viewOf(data);
   readEntryHeader(view, header);

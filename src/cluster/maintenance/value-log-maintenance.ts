@@ -1,7 +1,7 @@
 // Coordinates the value log maintenance of one replica with the disk engine: prefetching for new
 // entries, garbage collection, and the repair of corruption. See docs/internals/value-log.md.
 import { DbError } from "../../base/errors.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import { fetchAhead } from "../../replica/apply/look-ahead.ts";
 import type { RepairReply } from "../../transport/peer-message.ts";
@@ -75,7 +75,7 @@ export class ValueLogMaintenance {
   }
 
   /** Switches to the replica's current keyspace, at startup or after a snapshot was installed. */
-  attach({ store }: MemoryKeyspace): void {
+  attach({ store }: ShardKeyspace): void {
     this.#resync.isTorn = false;
     this.#neededPages = null;
     this.#lostSlots.clear();

@@ -5,7 +5,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import type { KeyspaceStats } from "../../storage/keyspace.ts";
 import { AccessClocks } from "../../storage/records/access-clocks.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { Clock } from "../../platform/clock.ts";
 import {
   evictionDefaults,
@@ -155,7 +155,7 @@ export class MemoryLimit {
   /**
    * Connects a keyspace to the cache, and to the access clocks if the eviction policy needs them.
    */
-  attach(keyspace: MemoryKeyspace): void {
+  attach(keyspace: ShardKeyspace): void {
     keyspace.access = this.#accessKind === null ? null : this.access;
     const { residency } = keyspace.store;
     if (this.cache !== null) residency!.reader.cache = this.cache;

@@ -16,7 +16,7 @@ import {
   type ReadPurposeCode,
   validatedAtMs,
 } from "../../commands/internal/read-keys.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
@@ -155,7 +155,7 @@ export class CrossShardReader {
     const { empty, random, workMax, reading } = this.#host;
     const [seed0, seed1] = empty.hashSeed;
     const startMs = this.#host.clock.monotonicMs();
-    this.#scratch ??= new ScratchKeyspace(new MemoryKeyspace({ seed0, seed1 }));
+    this.#scratch ??= new ScratchKeyspace(new ShardKeyspace({ seed0, seed1 }));
     const scratch = this.#scratch;
     let reply: Uint8Array;
     try {

@@ -1,7 +1,7 @@
 // Tests expiring members against a model: plain sets from which the test removes each member when
 // it expires.
 import { describe, expect, test } from "vitest";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { ColdKeyspace } from "../../storage/testing/cold-keyspace.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { same } from "../../storage/testing/same.ts";
@@ -29,14 +29,14 @@ zrangestore out $k $i $i, sort $k alpha desc, geopos $k $m, exists $k`,
 
 class ModelRun {
   readonly real: CommandTester;
-  readonly #model = new CommandTester(new MemoryKeyspace(SEEDS));
+  readonly #model = new CommandTester(new ShardKeyspace(SEEDS));
   readonly #times = { a: new Map<string, number>(), b: new Map<string, number>() };
   readonly #letter: "s" | "z";
   readonly #names: number;
   readonly #lines: string[];
   #random = 7;
 
-  constructor(keyspace: MemoryKeyspace, letter: "s" | "z", names: number) {
+  constructor(keyspace: ShardKeyspace, letter: "s" | "z", names: number) {
     this.real = new CommandTester(keyspace);
     this.#letter = letter;
     this.#names = names;
@@ -151,9 +151,9 @@ class ModelRun {
 
 describe.each(["s", "z"] as const)("commands that begin with %s", (letter) => {
   test.each([
-    ["small values", 16, MemoryKeyspace],
+    ["small values", 16, ShardKeyspace],
     ["values that become trees", 64, ColdKeyspace],
-    ["trees", 240, MemoryKeyspace],
+    ["trees", 240, ShardKeyspace],
   ])("do not see the expired members of %s", (_, names, Engine) => {
     const play = new ModelRun(new Engine(SEEDS), letter, names);
     for (let step = 1; step <= COMMANDS; step++) {

@@ -1,7 +1,7 @@
 // Tests the order of hash fields. Small hashes keep insertion order through all operations on the
 // key, and large hashes are in hash order.
 import { beforeEach, describe, expect, test } from "vitest";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { SnapshotLoader } from "../../storage/snapshots/snapshot-loader.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import type { Recorded } from "../testing/reply-recorder.ts";
@@ -71,7 +71,7 @@ describe("the fields of a small hash", () => {
 
 test("a snapshot preserves the field order and the ordering rule of each hash", () => {
   for (const count of [5, 40, 512, 600]) set(`h${count}`, names(count));
-  const loaded = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  const loaded = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const loader = new SnapshotLoader(loaded);
   const stream = tester.keyspace.pin();
   const chunk = new Uint8Array(8192);

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import * as fc from "fast-check";
 import { expect, onTestFinished, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
-import { memoryKeyspaceFactory } from "../../storage/testing/memory-keyspace-factory.ts";
+import { shardKeyspaceFactory } from "../../storage/testing/shard-keyspace-factory.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { TOO_LONG } from "../errors.ts";
 import { CommandTester } from "../testing/command-tester.ts";
@@ -72,7 +72,7 @@ function expectCopied(tester: CommandTester): void {
 /** Checks that the keyspace survives a round trip through a snapshot. */
 function expectSaved({ keyspace }: CommandTester): void {
   checkStore(keyspace.store);
-  const loader = memoryKeyspaceFactory().newLoader(7);
+  const loader = shardKeyspaceFactory().newLoader(7);
   const chunks = keyspace.pin();
   const room = Buffer.alloc(4096);
   for (let length = chunks.next(room); length > 0; length = chunks.next(room)) {

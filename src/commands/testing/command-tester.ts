@@ -2,7 +2,7 @@
 // comes from the Raft log.
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { TaperingColdKeyspace } from "../../storage/testing/cold-keyspace.ts";
 import { Args } from "../../resp/args.ts";
 import { applyObserved } from "../arguments.ts";
@@ -34,13 +34,13 @@ const SEEDS = { seed0: 1, seed1: 2 };
  * first runs as a dry run that is interrupted.
  */
 const IS_ON_DISK = process.env["KVORUM_TEST_ENGINE"] === "disk";
-const Engine = IS_ON_DISK ? TaperingColdKeyspace : MemoryKeyspace;
+const Engine = IS_ON_DISK ? TaperingColdKeyspace : ShardKeyspace;
 /** The numbers of cursor moves after which successive commands are interrupted. */
 const INTERRUPTED_AFTER = [1, 2, 3, 5, 0, 4, 8];
 
 /** The data of one shard, with its own clock and log index. */
 export class CommandTester {
-  readonly keyspace: MemoryKeyspace;
+  readonly keyspace: ShardKeyspace;
   readonly context: CommandContext & {
     workMax: number;
     semantics: number;
@@ -52,10 +52,10 @@ export class CommandTester {
 
   /** A tester that never uses the disk engine, for tests that count bytes of memory. */
   static inMemory(): CommandTester {
-    return new CommandTester(new MemoryKeyspace(SEEDS));
+    return new CommandTester(new ShardKeyspace(SEEDS));
   }
 
-  constructor(keyspace: MemoryKeyspace = new Engine(SEEDS)) {
+  constructor(keyspace: ShardKeyspace = new Engine(SEEDS)) {
     this.keyspace = keyspace;
     this.context = {
       keyspace,

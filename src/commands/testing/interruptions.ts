@@ -1,7 +1,7 @@
 // Interrupts a command at a cursor move, as a page that is not in memory does. A command that keeps
 // scratch state between calls must not be affected by what the interrupted call left in it.
 import { CollectionCursor } from "../../storage/collections/collection.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 
 const MOVES = ["seek", "seekIndex", "first", "last", "seekEnd", "next", "previous"] as const;
 const INTERRUPTION = new Error("the command was interrupted");
@@ -25,7 +25,7 @@ function install(): void {
 }
 
 /** Runs a command for at most `moves` cursor moves, and rolls its changes back. */
-export function runInterrupted(keyspace: MemoryKeyspace, moves: number, run: () => void): void {
+export function runInterrupted(keyspace: ShardKeyspace, moves: number, run: () => void): void {
   if (!isInstalled) install();
   const { access } = keyspace;
   if (access !== null) access.muted = true;

@@ -2,7 +2,7 @@
 import { Command } from "commander";
 import { describe, expect, test } from "vitest";
 import { SettingSources } from "../../http/setting-sources.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { findParameter } from "../../server/config/parameters.ts";
 import { decodeSettings, SETTINGS_NAME } from "../../server/core/settings-format.ts";
 import { parameters } from "../../server/server.ts";
@@ -49,7 +49,7 @@ async function fromFile(pairs: Pairs): Promise<GivenSettingValues> {
 
 async function startServer(): Promise<ServerTester> {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   return tester;
 }
 

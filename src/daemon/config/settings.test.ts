@@ -2,7 +2,7 @@
 // table. To update that page, run `npx vitest run src/daemon/config -u`.
 import { expect, test } from "vitest";
 import { findParameter } from "../../server/config/parameters.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { parameters } from "../../server/server.ts";
 import { ServerTester } from "../../server/testing/server-tester.ts";
 import { parseConfig } from "./config-file.ts";
@@ -79,7 +79,7 @@ test("ignores the password variable of `kvorum cluster follow`", async () => {
 
 test("runtime settings can be changed, and their defaults match the server's", async () => {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const session = tester.connect();
   for (const { parameter, defaultValue, group } of serverSettings) {
     if (parameter === undefined) continue;

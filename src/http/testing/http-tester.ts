@@ -1,7 +1,7 @@
 // Runs the HTTP API on a server whose clock, database and node are controlled by the test.
 import { setImmediate as turn } from "node:timers/promises";
 import type { ClusterNode } from "../../cluster/cluster-node.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { NodeNetwork } from "../../platform/system/node-network.ts";
 import { AccessControl } from "../../server/features/acl/access-control.ts";
 import { ServerTester } from "../../server/testing/server-tester.ts";
@@ -37,7 +37,7 @@ export class HttpTester {
   static async start(given: HttpTesterOptions = {}): Promise<HttpTester> {
     const { password = "", credentials = null, isMutual = false } = given;
     const tester = await ServerTester.start({ password });
-    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     const port = await HttpPort.open({
       bind: ["127.0.0.1"],
       port: 0,

@@ -11,7 +11,7 @@ import {
   validatedAtMs,
 } from "../../commands/internal/read-keys.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { encodeWithOrigin, OperationBuffer } from "../../commands/internal/operation.ts";
 import { Args } from "../../resp/args.ts";
@@ -76,7 +76,7 @@ function bulkOf(replies: Uint8Array): Uint8Array | null {
 }
 
 function newApplier(): Applier {
-  return new Applier(new MemoryKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
+  return new Applier(new ShardKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
 }
 
 describe("Applier", () => {

@@ -9,7 +9,7 @@ import type { SlotDelivery } from "../../commands/internal/migration-steps.ts";
 import type { CommandTable } from "../../commands/table.ts";
 import { PREFETCH_KEYS_MAX } from "../../storage/key-prefetch.ts";
 import type { SlotLock } from "../../storage/ownership.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { decodeConf } from "../../raft/conf-codec.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
 import { endReservedWrites } from "../../storage/reserved-versions.ts";
@@ -47,7 +47,7 @@ export interface ChangeSink {
 
 /** Applies entries in order. It is deterministic: the state depends only on the entries. */
 export class Applier {
-  readonly keyspace: MemoryKeyspace;
+  readonly keyspace: ShardKeyspace;
   readonly sessions: SessionTable = new SessionTable();
   readonly context: ApplyContext;
   /**
@@ -89,7 +89,7 @@ export class Applier {
   readonly #header = emptyHeader();
   readonly #noReply = new NullReplyWriter();
 
-  constructor(keyspace: MemoryKeyspace, commands: CommandTable<DataCommand>) {
+  constructor(keyspace: ShardKeyspace, commands: CommandTable<DataCommand>) {
     this.keyspace = keyspace;
     this.timer = new OperationTimer(commands);
     this.#runner = new OperationRunner(keyspace, this.sessions, commands);

@@ -11,13 +11,13 @@ import type {
 } from "../../commands/command.ts";
 import { SystemChanges } from "../../commands/internal/system.ts";
 import { entrySupports, FIRST_SEMANTICS } from "../../base/features.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
 import type { ChangeRecorder } from "../changefeed/change-recorder.ts";
 
 /** Provides time and random numbers to commands. For writes, both depend only on the entry. */
 export class ApplyContext implements CommandContext {
-  readonly keyspace: MemoryKeyspace;
+  readonly keyspace: ShardKeyspace;
   database = 0;
   nowMs: number = WIDE_ZERO;
   index = 0;
@@ -50,7 +50,7 @@ export class ApplyContext implements CommandContext {
   #state1 = 0x13198a2f;
 
   /** @param systemChanges For a read context, the instance of the corresponding write context. */
-  constructor(keyspace: MemoryKeyspace, systemChanges: SystemChanges = new SystemChanges()) {
+  constructor(keyspace: ShardKeyspace, systemChanges: SystemChanges = new SystemChanges()) {
     this.keyspace = keyspace;
     this.systemChanges = systemChanges;
   }

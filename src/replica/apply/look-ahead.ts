@@ -14,7 +14,7 @@ import { CommandId } from "../../commands/ids.ts";
 import { visitSteps } from "../../commands/internal/operation-keys.ts";
 import { visitKeys } from "../../commands/table.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { type KeyPrefetch, PREFETCH_KEYS_MAX } from "../../storage/key-prefetch.ts";
 import { STORED_DATABASES } from "../../storage/keyspace.ts";
 import { viewOf } from "../../base/bytes.ts";
@@ -57,7 +57,7 @@ const header = emptyHeader();
  * loads only the key.
  */
 export function fetchAhead(
-  keyspace: MemoryKeyspace,
+  keyspace: ShardKeyspace,
   context: CommandContext,
   entries: readonly Entry[],
 ): void {
@@ -95,7 +95,7 @@ function isPartAt(data: Uint8Array, view: DataView, at: number): boolean {
 
 /** Only the replica that has evaluated the commands of a part has loaded their keys. */
 function fetchPart(
-  keyspace: MemoryKeyspace,
+  keyspace: ShardKeyspace,
   context: CommandContext,
   data: Uint8Array,
   at: number,

@@ -32,7 +32,7 @@ import { RespWriter } from "../../resp/writer.ts";
 import { ApplyContext } from "./apply-context.ts";
 import { OVERTAKEN_ERROR, type SessionTable } from "./session-table.ts";
 import { entrySupports } from "../../base/features.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { EntryHeader } from "./entry-header.ts";
 
 /** Runs single operations. Its callers iterate over entries and route the replies. */
@@ -70,7 +70,7 @@ export class OperationRunner implements NonKeyspaceState {
   readonly #commands: CommandTable<DataCommand>;
 
   constructor(
-    keyspace: MemoryKeyspace,
+    keyspace: ShardKeyspace,
     sessions: SessionTable,
     commands: CommandTable<DataCommand>,
   ) {

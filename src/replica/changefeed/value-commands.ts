@@ -4,7 +4,7 @@ import { viewOf } from "../../base/bytes.ts";
 import type { TypedCollection } from "../../storage/collections/typed-collection.ts";
 import type { ValuePool } from "../../storage/collections/value-pool.ts";
 import { RecordType } from "../../storage/keyspace.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { type RebuildCommand, streamCommands } from "./stream-commands.ts";
 import type { LiveKey } from "./whole-value.ts";
 
@@ -27,7 +27,7 @@ export interface ValueCommands {
  * Returns null for a string, a JSON document, and a collection that is stored in its record. For
  * a set or sorted set, the keyspace's clock must be 0, so that no member is hidden.
  */
-export function pinCommands(keyspace: MemoryKeyspace, found: LiveKey): ValueCommands | null {
+export function pinCommands(keyspace: ShardKeyspace, found: LiveKey): ValueCommands | null {
   const { database, key, ref } = found;
   if (!keyspace.store.arena.isTree(ref)) return null;
   const type = keyspace.typeOf(ref);

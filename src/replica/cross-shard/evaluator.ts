@@ -20,7 +20,7 @@ import { preparedTxn } from "../../commands/internal/txn-records.ts";
 import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { Applier } from "../apply/applier.ts";
 import { ApplyContext } from "../apply/apply-context.ts";
 import { diskAbortOf } from "../scripts/script-run.ts";
@@ -100,7 +100,7 @@ export class Evaluator {
   readonly #restore: () => void;
   readonly #missed = new MissedKeys();
 
-  constructor(keyspace: MemoryKeyspace, pinned: PinnedValues, budgetBytes: number) {
+  constructor(keyspace: ShardKeyspace, pinned: PinnedValues, budgetBytes: number) {
     const { store, signals, access } = keyspace;
     const { writeIndex, writePosition } = store;
     const [watchCount, wasMuted] = [signals.watchCount, access?.muted === true];

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { AccessClocks } from "../../storage/records/access-clocks.ts";
 import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { KeyspaceTester } from "../../storage/testing/keyspace-tester.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { EvictionPool } from "./eviction-pool.ts";
@@ -20,7 +20,7 @@ const KEY_BYTES = 48 + 10;
  * expires later, and was used more recently and more often.
  */
 class EvictionFixture {
-  readonly keyspace = new MemoryKeyspace({ seed0: 3, seed1: 4 });
+  readonly keyspace = new ShardKeyspace({ seed0: 3, seed1: 4 });
   readonly access = new AccessClocks(5);
   readonly tester = new KeyspaceTester(this.keyspace);
   readonly victims = new VictimSelector(new SimRandom(6), this.access);
@@ -100,7 +100,7 @@ test.each([
 ] as const)(
   "$policy: after many evictions, the only old keys are those in use",
   ({ policy, kind }) => {
-    const keyspace = new MemoryKeyspace({ seed0: 5, seed1: 6 });
+    const keyspace = new ShardKeyspace({ seed0: 5, seed1: 6 });
     const tester = new KeyspaceTester(keyspace);
     const access = new AccessClocks(7);
     const victims = new VictimSelector(new SimRandom(8), access);
@@ -146,7 +146,7 @@ test("noeviction chooses nothing", () => {
 
 test("chooses nothing from an empty keyspace", () => {
   const victims = new VictimSelector(new SimRandom(1), new AccessClocks(1));
-  const keyspace = new MemoryKeyspace({ seed0: 1, seed1: 1 });
+  const keyspace = new ShardKeyspace({ seed0: 1, seed1: 1 });
   for (const policy of EVICTION_POLICIES) {
     expect(victims.choose(keyspace, evictionRules[policy], 5, 1000)).toEqual([]);
   }

@@ -2,7 +2,7 @@
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import type { Ref } from "../../storage/keyspace.ts";
 import type { AccessClocks } from "../../storage/records/access-clocks.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
 import type { Random } from "../../platform/random.ts";
 import { EvictionPool } from "./eviction-pool.ts";
@@ -46,7 +46,7 @@ export class VictimSelector {
    *
    * @param samples The number of keys sampled for each chosen key.
    */
-  choose(keyspace: MemoryKeyspace, rule: EvictionRule, samples: number, bytes: number): Victim[] {
+  choose(keyspace: ShardKeyspace, rule: EvictionRule, samples: number, bytes: number): Victim[] {
     if (rule.from === "none") return [];
     // The expiration index does not cover keys that have been offloaded to disk.
     const isIndexed = rule.by === "expiry" && !keyspace.hasColdValues;
@@ -57,7 +57,7 @@ export class VictimSelector {
   }
 
   /** Takes the keys that expire soonest from the expiration index, without sampling. */
-  #chooseSoonest(keyspace: MemoryKeyspace, samples: number, bytes: number): Victim[] {
+  #chooseSoonest(keyspace: ShardKeyspace, samples: number, bytes: number): Victim[] {
     const { keys, liveBytes } = keyspace.stats();
     const wanted = Math.ceil((bytes * keys) / liveBytes);
     const found: Victim[] = [];
@@ -71,7 +71,7 @@ export class VictimSelector {
   }
 
   #chooseBest(
-    keyspace: MemoryKeyspace,
+    keyspace: ShardKeyspace,
     rule: EvictionRule,
     samples: number,
     bytes: number,
@@ -101,7 +101,7 @@ export class VictimSelector {
     return chosen;
   }
 
-  #rankOf(keyspace: MemoryKeyspace, { by }: EvictionRule, ref: Ref): number {
+  #rankOf(keyspace: ShardKeyspace, { by }: EvictionRule, ref: Ref): number {
     if (by === "recency") return this.#access.idleMs(keyspace.hashOf(ref));
     if (by === "frequency") return COUNTER_MAX - this.#access.frequency(keyspace.hashOf(ref));
     if (by === "expiry") return -keyspace.expireAtOf(ref);
@@ -111,12 +111,12 @@ export class VictimSelector {
 
 /** Tracks the bytes that still need to be freed, and the limits of one batch of evictions. */
 class EvictionBudget {
-  readonly #keyspace: MemoryKeyspace;
+  readonly #keyspace: ShardKeyspace;
   #bytes: number;
   #keys: number;
   #keyBytes = KEY_BYTES_MAX;
 
-  constructor(keyspace: MemoryKeyspace, bytes: number) {
+  constructor(keyspace: ShardKeyspace, bytes: number) {
     this.#keyspace = keyspace;
     this.#bytes = bytes;
     this.#keys = keyspace.hasColdValues ? COLD_KEYS_MAX : KEYS_MAX;

@@ -16,7 +16,7 @@ import { argsOf, CommandTester } from "../../commands/testing/command-tester.ts"
 import { Args } from "../../resp/args.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
 import { LongReads, type LongReadsHost } from "./long-reads.ts";
-import type { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { ColdKeyspace } from "../../storage/testing/cold-keyspace.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 
@@ -67,7 +67,7 @@ class FakeLeader implements LongReadsHost {
   readonly #soon: (() => void)[] = [];
   readonly reads: LongReads;
 
-  constructor(keyspace?: MemoryKeyspace) {
+  constructor(keyspace?: ShardKeyspace) {
     this.applier = new CommandTester(keyspace);
     for (let key = 0; key < KEYS; key++) this.applier.run("set", `k${key}`, "v");
     const scheduler = {

@@ -1,7 +1,7 @@
 // Tests that a script gets Redis's error message if its user lacks a permission.
 import { expect, test } from "vitest";
 import { MicrosecondClock } from "../../base/microsecond-clock.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { nodeRandom } from "../../platform/system/node-random.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { RespWriter } from "../../resp/writer.ts";
@@ -19,7 +19,7 @@ test.each([
   ({ missing, line, message }) => {
     const services = { ...noServices, missingPermission: () => missing };
     const clock = { monotonicMs: () => 0, wallMs: () => 0 };
-    const context = new ApplyContext(new MemoryKeyspace({ seed0: 1, seed1: 2 }));
+    const context = new ApplyContext(new ShardKeyspace({ seed0: 1, seed1: 2 }));
     const rights = {
       user: "ann",
       isReadOnly: false,

@@ -9,7 +9,7 @@ import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { changesSlots, timeCarriedBy } from "../../commands/internal/proposal-checks.ts";
 import { lockOfPart, runPartCommand, runWrites } from "../../commands/internal/txn-part.ts";
 import { deletePrepared } from "../../commands/internal/txn-records.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { stateOf } from "../../commands/internal/txn-steps.ts";
 import { releaseBytes } from "../../commands/internal/steps.ts";
 import { CommandTable } from "../../commands/table.ts";
@@ -55,7 +55,7 @@ const tentativePart: DataCommand = {
     const { keyspace } = context;
     const prepared = lockOfPart(keyspace, args);
     if (prepared === null) return;
-    invariant(keyspace instanceof MemoryKeyspace, "a dry run uses the keyspace of its shard");
+    invariant(keyspace instanceof ShardKeyspace, "a dry run uses the keyspace of its shard");
     stateOf(context).advanceClock(timeCarriedBy(runPartCommand.id, args));
     deletePrepared(keyspace, prepared);
     keyspace.store.ignoresLocks = true;

@@ -7,7 +7,7 @@ import { DbError } from "../../base/errors.ts";
 import { corrupt } from "../../base/testing/corrupt.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { CommandTester } from "../../commands/testing/command-tester.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { Applier } from "../apply/applier.ts";
 import {
@@ -61,7 +61,7 @@ function piecesOf(applier: Applier): Buffer[] {
 }
 
 function madeState(): Applier {
-  const tester = new CommandTester(new MemoryKeyspace({ seed0: 1, seed1: 2 }));
+  const tester = new CommandTester(new ShardKeyspace({ seed0: 1, seed1: 2 }));
   fill(tester);
   const applier = new Applier(tester.keyspace, appliedCommands);
   for (let at = 0; at < 9; at++) {
@@ -73,7 +73,7 @@ function madeState(): Applier {
 
 /** Loads a snapshot from chunks. Returns the error code, or the digest of the loaded state. */
 function outcome(pieces: readonly Uint8Array[]): string {
-  const applier = new Applier(new MemoryKeyspace({ seed0: 3, seed1: 4 }), appliedCommands);
+  const applier = new Applier(new ShardKeyspace({ seed0: 3, seed1: 4 }), appliedCommands);
   const installer = new SnapshotInstaller(applier);
   try {
     for (const piece of pieces) installer.add(piece);

@@ -4,7 +4,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { Applier } from "../apply/applier.ts";
 import { readSessions } from "../apply/session-format.ts";
 import type { SessionTable } from "../apply/session-table.ts";
@@ -31,7 +31,7 @@ const META: SnapshotMeta = {
 };
 
 function emptyState(): Applier {
-  return new Applier(new MemoryKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
+  return new Applier(new ShardKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
 }
 
 /** Adds `count` sessions with one reply each, and one session with `count` replies. */

@@ -8,7 +8,7 @@ import { encodeOperation, encodeWithOrigin } from "../../commands/internal/opera
 import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { argsOf, type TestArgument } from "../../commands/testing/command-tester.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { scriptEngine } from "../../lua/loaded-engine.ts";
@@ -59,7 +59,7 @@ export class ShardTester {
   }
 
   #newApplier(): Applier {
-    const keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2, shard: this.shard });
+    const keyspace = new ShardKeyspace({ seed0: 1, seed1: 2, shard: this.shard });
     return new Applier(keyspace, appliedCommands);
   }
 

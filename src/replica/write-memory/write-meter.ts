@@ -10,7 +10,7 @@ import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import { PACKED_BYTES_MAX } from "../../storage/collections/collection.ts";
 import type { LeafObserver } from "../../storage/collections/tree-nodes.ts";
 import type { Tree } from "../../storage/collections/tree.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 import { MemoryCost } from "./memory-cost.ts";
 import { hasTrait } from "./memory-traits.ts";
@@ -57,7 +57,7 @@ export class WriteMeter implements LeafObserver {
    */
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
     const { keyspace, database } = context;
-    invariant(keyspace instanceof MemoryKeyspace, "a measured command runs on a store");
+    invariant(keyspace instanceof ShardKeyspace, "a measured command runs on a store");
     const store = (this.#store = keyspace.store);
     this.#writeCount = store.writeCount;
     this.#failedBytes = failedBytesOf(store);

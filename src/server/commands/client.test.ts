@@ -1,7 +1,7 @@
 // Tests CLIENT and its subcommands over fake connections.
 import { describe, expect, test } from "vitest";
 import { LEVEL_OF } from "../../base/features.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { ServerTester, type TestClient } from "../testing/server-tester.ts";
 
 const BAD_NAME = "-ERR Client names cannot contain spaces, newlines or special characters.";
@@ -310,7 +310,7 @@ describe("CLIENT PAUSE", () => {
     expect(second.replies()).toBe("$1 a +PONG");
     third.send("EXEC\r\n");
     const reader = tester.connect();
-    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     reader.send("MULTI\r\nGET a\r\nEXEC\r\n");
     expect(reader.replies()).toBe("+OK +QUEUED *1 $-1");
     expect(tester.backend.open).toEqual([]);
@@ -323,7 +323,7 @@ describe("CLIENT PAUSE", () => {
   test("WRITE delays only scripts that may write", async () => {
     const { tester, clients } = await startWith(2);
     const [first, second] = clients as [TestClient, TestClient];
-    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     tester.node.levelNow = LEVEL_OF.scripts;
     const raised = tester.server.level.whenRaised();
     await tester.replyOf(first, "SET level 1");

@@ -1,7 +1,7 @@
 // Tests CONFIG: values, errors, atomicity, and that changed settings take effect.
 import { COMMAND_WORK_MAX } from "../../commands/work.ts";
 import { describe, expect, test } from "vitest";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { evictionDefaults } from "../../replica/expiry/eviction-policy.ts";
 import { readInteger, readMemory } from "../config/values.ts";
 import { parameters } from "../server.ts";
@@ -14,7 +14,7 @@ const INTEGER = "argument couldn't be parsed into an integer";
 /** Starts a server with a keyspace, so that it can apply cluster-wide settings. */
 async function start(): Promise<ServerTester> {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   return tester;
 }
 

@@ -1,8 +1,8 @@
 // Tests when slot migration becomes possible: immediately in a new cluster, and after a delay in a
 // cluster that was already in use.
 import { beforeEach, expect, test, vi } from "vitest";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
 import { LEVEL_OF } from "../../base/features.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { FakeSharding } from "../testing/fake-sharding.ts";
 import { ServerTester } from "../testing/server-tester.ts";
 
@@ -15,7 +15,7 @@ beforeEach(async () => {
   tester = await ServerTester.start();
   sharding = new FakeSharding();
   tester.node.sharding = sharding;
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
 });
 
 async function raiseTo(level: number): Promise<void> {

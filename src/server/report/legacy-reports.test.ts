@@ -14,7 +14,7 @@ import { bucketsOfMetrics, peersOfNodes, STATUS_SECTIONS, statusOfInfo } from ".
 import { stageBuckets } from "./state-report.ts";
 import type { ClusterReport } from "./types.ts";
 import { type ReplyValue, textOf } from "../../resp/reply-reader.ts";
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 
 async function infoOf(tester: ServerTester, ...sections: string[]): Promise<Map<string, string>> {
   const client = new LocalClient(tester.server, { remote: "127.0.0.1:1", user: null });
@@ -58,7 +58,7 @@ test("the INFO lines agree with INFO report", async () => {
 
 test("INFO cluster-report matches CLUSTER NODES and requires the same permission", async () => {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   tester.node.memberList = [fakeMember(1), fakeMember(2, { host: "fd00::2", peerPort: 9 })];
   const client = new LocalClient(tester.server, { remote: "127.0.0.1:1", user: null });
   const ask = (line: string): Promise<ReplyValue> => {

@@ -1,5 +1,5 @@
 // A test helper that simulates the restart of a server whose log contains users.
-import { MemoryKeyspace } from "../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { ServerTester } from "./server-tester.ts";
 
 /** The server after its restart. */
@@ -22,7 +22,7 @@ export async function restartWithUsers(
   password = "",
 ): Promise<RestartedServer> {
   const before = await ServerTester.start({ password: passwordBefore });
-  before.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  before.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const admin = before.connect();
   if (passwordBefore !== "") admin.ask(`AUTH ${passwordBefore}`);
   for (const user of users) {

@@ -5,15 +5,15 @@ import { NO_EXPIRY } from "../keyspace.ts";
 import { checkStore } from "../testing/check-store.ts";
 import { bytesOf } from "../testing/value-reader.ts";
 import { halfSipHash13 } from "../tables/half-sip-hash.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
 
 type KeyArgs = readonly [number, Uint8Array, DataView, number, number];
 
-const make = (): MemoryKeyspace => new MemoryKeyspace({ seed0: 5, seed1: 9 });
+const make = (): ShardKeyspace => new ShardKeyspace({ seed0: 5, seed1: 9 });
 
 /** Adds a member whose name contains its score. */
-function add(keyspace: MemoryKeyspace, score: number): void {
+function add(keyspace: ShardKeyspace, score: number): void {
   const key = bytesOf("scores");
   const member = bytesOf(`member of ${score}`);
   const zset = keyspace.sortedSets.get(0);
@@ -85,7 +85,7 @@ test.each([
 ])(
   "large values with long and expiring elements survive a snapshot; distinct hashes: $name",
   ({ hash }) => {
-    const keyspace = new MemoryKeyspace({ seed0: 5, seed1: 9, hash });
+    const keyspace = new ShardKeyspace({ seed0: 5, seed1: 9, hash });
     const [scores, fields] = [bytesOf("scores"), bytesOf("fields")];
     const keyArgs = [scores, fields].map(
       ({ bytes, view, length }) => [0, bytes, view, 0, length] as const,
@@ -101,7 +101,7 @@ test.each([
       const args = [name.bytes, name.view, 0, name.length] as const;
       map.put(...args, ...args, number % 3 === 0 ? 1e12 + number : NO_EXPIRY);
     }
-    const loaded = new MemoryKeyspace({ seed0: 5, seed1: 9, hash });
+    const loaded = new ShardKeyspace({ seed0: 5, seed1: 9, hash });
     const loader = new SnapshotLoader(loaded);
     const stream = keyspace.pin();
     const target = Buffer.alloc(4096);

@@ -1,7 +1,7 @@
 // Tests the rejection of snapshots in which a large collection has elements out of order.
 import { expect, test } from "vitest";
 import { CommandTester } from "../../commands/testing/command-tester.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
 
 const COUNT = 600;
@@ -13,7 +13,7 @@ const nameOf = (number: number): string => `name:${1000 + number}`;
 
 /** Returns the snapshot chunks of a keyspace with one collection. */
 function chunksOf(words: (number: number) => [string, ...string[]]): Buffer[] {
-  const keyspace = new MemoryKeyspace(SEEDS);
+  const keyspace = new ShardKeyspace(SEEDS);
   const tester = new CommandTester(keyspace);
   for (let number = 0; number < COUNT; number++) tester.run(...words(number));
   const stream = keyspace.pin();
@@ -27,7 +27,7 @@ function chunksOf(words: (number: number) => [string, ...string[]]): Buffer[] {
 }
 
 function load(chunks: readonly Buffer[]): void {
-  const loader = new SnapshotLoader(new MemoryKeyspace(SEEDS));
+  const loader = new SnapshotLoader(new ShardKeyspace(SEEDS));
   for (const chunk of chunks) loader.add(chunk);
   loader.finish();
 }

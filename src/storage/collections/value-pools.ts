@@ -9,7 +9,7 @@ import { SortedSetCollection } from "./sorted-set-collection.ts";
 import { StreamCollection } from "./stream-collection.ts";
 import type { TreeNodes } from "./tree-nodes.ts";
 
-/** The base class of `MemoryKeyspace` that provides its collection pools. */
+/** The base class of `ShardKeyspace` that provides its collection pools. */
 export class ValuePools {
   readonly hashes: ValuePool<HashCollection>;
   readonly lists: ValuePool<ListCollection>;

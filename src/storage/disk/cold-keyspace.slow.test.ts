@@ -6,7 +6,7 @@ import { checkStore } from "../testing/check-store.ts";
 import { describeKeyspace } from "../testing/describe-keyspace.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { KeyspaceTester } from "../testing/keyspace-tester.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { RecordType } from "../keyspace.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
 import { ColdKeyspace, coldKeyspaceFactory, PartialKeyspace } from "../testing/cold-keyspace.ts";
@@ -146,7 +146,7 @@ test("finds keys that expire while they are cold", async () => {
   keyspace.nowMs = 54_999;
   const found = new Set<string>();
   const look = (): void => {
-    MemoryKeyspace.prototype.expired.call(keyspace, 100, (_, ref) => {
+    ShardKeyspace.prototype.expired.call(keyspace, 100, (_, ref) => {
       found.add(tester.keyOf(ref));
     });
   };

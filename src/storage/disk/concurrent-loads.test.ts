@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { KeyspaceTester } from "../testing/keyspace-tester.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { ColdKeyspace } from "../testing/cold-keyspace.ts";
 
 const KEYS = ["a", "b", "c"];
@@ -12,12 +12,12 @@ const bytes = Buffer.from(KEYS.join(""));
 const view = viewOf(bytes);
 
 /** Moves or copies the value of one key to another key in database 0. */
-function transfer(keyspace: MemoryKeyspace, from: number, to: number, moves: boolean): void {
+function transfer(keyspace: ShardKeyspace, from: number, to: number, moves: boolean): void {
   keyspace.find(0, view, from, 1);
   keyspace.transfer(0, bytes, view, from, 1, 0, bytes, view, to, 1, moves);
 }
 
-test.each<{ name: string; change: (keyspace: MemoryKeyspace, tester: KeyspaceTester) => void }>([
+test.each<{ name: string; change: (keyspace: ShardKeyspace, tester: KeyspaceTester) => void }>([
   { name: "nothing changes", change: () => {} },
   { name: "a key is removed", change: (_, tester) => tester.remove(0, "a") },
   { name: "a key is overwritten", change: (_, tester) => tester.put(0, "a", "new") },
@@ -41,7 +41,7 @@ test.each<{ name: string; change: (keyspace: MemoryKeyspace, tester: KeyspaceTes
     },
   },
 ])("the state is correct if values are being loaded and $name", async ({ change }) => {
-  const [cold, plain] = [new ColdKeyspace(SEEDS), new MemoryKeyspace(SEEDS)];
+  const [cold, plain] = [new ColdKeyspace(SEEDS), new ShardKeyspace(SEEDS)];
   for (const keyspace of [cold, plain]) {
     const tester = new KeyspaceTester(keyspace);
     for (const key of KEYS) tester.put(0, key, key.repeat(500));

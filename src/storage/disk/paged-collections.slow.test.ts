@@ -4,7 +4,7 @@ import { afterEach, assert, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { CommandTester } from "../../commands/testing/command-tester.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import type { KeyspaceSnapshot } from "../snapshots/keyspace-snapshot.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
 import { checkStore } from "../testing/check-store.ts";
@@ -39,7 +39,7 @@ const RARE_COMMANDS = ["copy K K replace", "rename K K", "del K", "dump K", "pex
 
 class Pair {
   readonly disk = new ColdKeyspace(SEEDS);
-  readonly testers = [new CommandTester(this.disk), new CommandTester(new MemoryKeyspace(SEEDS))];
+  readonly testers = [new CommandTester(this.disk), new CommandTester(new ShardKeyspace(SEEDS))];
 
   constructor(readonly random: SimRandom) {
     this.disk.offloadsAutomatically = false;
@@ -100,7 +100,7 @@ class Pair {
   }
 }
 
-async function loadPlain(snapshot: KeyspaceSnapshot, target: MemoryKeyspace): Promise<string> {
+async function loadPlain(snapshot: KeyspaceSnapshot, target: ShardKeyspace): Promise<string> {
   const loader = new SnapshotLoader(target);
   for (const buffer = Buffer.alloc(4096); ; await loader.offloadPartial()) {
     await snapshot.prepare();
@@ -126,7 +126,7 @@ test.each(RUNS)("seed %i with pages of %i bytes", async (seed, pageBytesMax, com
     for (let step = 0; step < 400; step++) await pair.step();
     const [pinned, snapshot] = [pair.digest, disk.pin()];
     for (let step = 0; step < 200; step++) await pair.step();
-    const target = round % 2 === 0 ? new ColdKeyspace(SEEDS) : new MemoryKeyspace(SEEDS);
+    const target = round % 2 === 0 ? new ColdKeyspace(SEEDS) : new ShardKeyspace(SEEDS);
     expect(await loadPlain(snapshot, target)).toBe(pinned);
     pagesMax = Math.max(pagesMax, nodes.handles.count);
 

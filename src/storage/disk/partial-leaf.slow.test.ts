@@ -7,7 +7,7 @@ import { slotOfKey } from "../../base/slot.ts";
 import { CommandTester } from "../../commands/testing/command-tester.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { visitExpired } from "../expiry/due-keys.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { splitKeyspace } from "../slots/split-keyspace.ts";
 import type { KeyHash } from "../tables/half-sip-hash.ts";
 import { checkStore } from "../testing/check-store.ts";
@@ -58,7 +58,7 @@ test.each<[string, number, (key: string) => Command]>([
 function partlyChanged(): { keyspace: ColdKeyspace; digest: string; changed: number[] } {
   const keyspace = new PartialKeyspace(SEEDS);
   keyspace.offloadsAutomatically = false;
-  const model = new MemoryKeyspace(SEEDS);
+  const model = new ShardKeyspace(SEEDS);
   const put = (key: string, number: number): void => {
     for (const each of [keyspace, model]) {
       each.writeIndex++;
@@ -246,7 +246,7 @@ test.each([{}, { hash: collidingHash }])(
   "random commands give the results of the memory engine, %o",
   async (options) => {
     const keyspace = new PartialKeyspace({ ...SEEDS, ...options });
-    const testers = [keyspace, new MemoryKeyspace({ ...SEEDS, ...options })].map(
+    const testers = [keyspace, new ShardKeyspace({ ...SEEDS, ...options })].map(
       (each) => new CommandTester(each),
     );
     const random = new SimRandom(2);

@@ -5,14 +5,14 @@ import { invariant } from "../../base/invariant.ts";
 import { NO_EXPIRY } from "../keyspace.ts";
 import { checkStore } from "../testing/check-store.ts";
 import { KeyspaceTester } from "../testing/keyspace-tester.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
 
 const KEYS = 20_000;
 
 /** Overwrites random keys with values of random length, and records the lengths. */
 class Churn {
-  readonly keyspace = new MemoryKeyspace({ seed0: 3, seed1: 4 });
+  readonly keyspace = new ShardKeyspace({ seed0: 3, seed1: 4 });
   readonly tester = new KeyspaceTester(this.keyspace);
   readonly lengths = new Map<number, number>();
   #random = 11;
@@ -73,7 +73,7 @@ describe("the cleaner", () => {
       if (round % 16 === 0) churn.keyspace.cleanStep(0.2);
     }
     checkStore(churn.keyspace.store);
-    const loaded = new MemoryKeyspace({ seed0: 3, seed1: 4 });
+    const loaded = new ShardKeyspace({ seed0: 3, seed1: 4 });
     const loader = new SnapshotLoader(loaded);
     const target = new Uint8Array(65_536);
     for (let length = stream.next(target); length > 0; length = stream.next(target)) {
@@ -105,7 +105,7 @@ describe("the cleaner", () => {
   });
 
   test("compacts the pages of tables that lost most of their keys", () => {
-    const keyspace = new MemoryKeyspace({ seed0: 3, seed1: 4 });
+    const keyspace = new ShardKeyspace({ seed0: 3, seed1: 4 });
     const tester = new KeyspaceTester(keyspace);
     const count = 400_000;
     for (let key = 0; key < count; key++) tester.put(0, `k${key}`, "");
@@ -138,7 +138,7 @@ describe("the cleaner", () => {
   test.each([100, 20_000, 100_000])(
     "terminates while a snapshot retains old values of %i bytes",
     (length) => {
-      const keyspace = new MemoryKeyspace({ seed0: 3, seed1: 4 });
+      const keyspace = new ShardKeyspace({ seed0: 3, seed1: 4 });
       const tester = new KeyspaceTester(keyspace);
       const count = Math.ceil(12_000_000 / length);
       const fill = (): void => {
@@ -158,7 +158,7 @@ describe("the cleaner", () => {
   );
 
   test("terminates while a snapshot retains one value among dead records", () => {
-    const keyspace = new MemoryKeyspace({ seed0: 3, seed1: 4 });
+    const keyspace = new ShardKeyspace({ seed0: 3, seed1: 4 });
     const tester = new KeyspaceTester(keyspace);
     tester.put(0, "kept", "old");
     for (let key = 0; key < 900; key++) tester.put(0, `k${key}`, "v".repeat(1000));
@@ -179,7 +179,7 @@ describe("the cleaner", () => {
   });
 
   test("finds nothing to do in a small keyspace", () => {
-    const keyspace = new MemoryKeyspace({ seed0: 3, seed1: 4 });
+    const keyspace = new ShardKeyspace({ seed0: 3, seed1: 4 });
     const tester = new KeyspaceTester(keyspace);
     for (let key = 0; key < 100; key++) tester.put(0, `k${key}`, "v".repeat(key));
     for (let key = 0; key < 50; key++) tester.remove(0, `k${key}`);

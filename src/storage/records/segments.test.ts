@@ -3,7 +3,7 @@ import { afterEach, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { checkStore } from "../testing/check-store.ts";
 import { KeyspaceTester } from "../testing/keyspace-tester.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { SegmentKind, Segments } from "./segments.ts";
 
 const NUMBERS = 80;
@@ -36,7 +36,7 @@ test("stripe numbers freed by shared segments serve large buffers, and vice vers
 
 test("large values share segments when stripe numbers are scarce", () => {
   changeLimits({ memoryBlocksMax: NUMBERS });
-  const keyspace = new MemoryKeyspace({ seed0: 3, seed1: 4 });
+  const keyspace = new ShardKeyspace({ seed0: 3, seed1: 4 });
   const tester = new KeyspaceTester(keyspace);
   keyspace.writeIndex = 1;
   const valueOf = (at: number, round: number): string =>

@@ -11,7 +11,7 @@ import type { TxnKeyNames, UndeclaredKeys } from "../txn-key-names.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { type RemovedKey, type DatabaseChange, writeChanges } from "./txn-changes.ts";
 import { RecordChunkBuilder } from "./txn-keys.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
 import { RecordWriter } from "../snapshots/record-writer.ts";
 
@@ -25,7 +25,7 @@ const TWO_32 = 2 ** 32;
 const NOTHING = new Uint8Array(0);
 
 /** A keyspace that records accesses to keys that were not declared for the transaction. */
-class DeclaredKeyspace extends MemoryKeyspace {
+class DeclaredKeyspace extends ShardKeyspace {
   /** The slots and hashes of the declared keys, encoded as by `slotAndHash`. */
   readonly declared = new Set<number>();
   readonly databaseChanges: DatabaseChange[] = [];
@@ -96,7 +96,7 @@ class DeclaredKeyLoader extends RecordLoader {
  * and then collects the changes for each shard.
  */
 export class ScratchKeyspace {
-  readonly #template: MemoryKeyspace;
+  readonly #template: ShardKeyspace;
   #keyspace: DeclaredKeyspace;
   #loader: DeclaredKeyLoader;
   #writer: RecordWriter;
@@ -105,7 +105,7 @@ export class ScratchKeyspace {
   #used = 0;
 
   /** @param template A keyspace of the same cluster, whose hash function is used. */
-  constructor(template: MemoryKeyspace) {
+  constructor(template: ShardKeyspace) {
     this.#template = template;
     this.#keyspace = this.#make();
     this.#loader = new DeclaredKeyLoader(this.#keyspace.store);
@@ -121,7 +121,7 @@ export class ScratchKeyspace {
     return made;
   }
 
-  get keyspace(): MemoryKeyspace {
+  get keyspace(): ShardKeyspace {
     return this.#keyspace;
   }
 

@@ -5,7 +5,7 @@ import { changeLimits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { CommandTester } from "../../commands/testing/command-tester.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import type { KeyspaceSnapshot } from "../snapshots/keyspace-snapshot.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
 import { checkStore } from "../testing/check-store.ts";
@@ -52,14 +52,14 @@ class SplitKeyspaces {
 
   constructor(isCold: boolean) {
     this.testers = [1, 2, 3].map((shard) => {
-      if (!isCold) return new CommandTester(new MemoryKeyspace({ ...SEEDS, shard }));
+      if (!isCold) return new CommandTester(new ShardKeyspace({ ...SEEDS, shard }));
       const keyspace = new ColdKeyspace({ ...SEEDS, shard }, this.log);
       keyspace.offloadsAutomatically = false;
       return new CommandTester(keyspace);
     });
   }
 
-  get source(): MemoryKeyspace {
+  get source(): ShardKeyspace {
     return this.testers[0]!.keyspace;
   }
 
@@ -96,7 +96,7 @@ class SplitKeyspaces {
 }
 
 async function digestOfSnapshot(snapshot: KeyspaceSnapshot): Promise<string> {
-  const loaded = new MemoryKeyspace(SEEDS);
+  const loaded = new ShardKeyspace(SEEDS);
   const loader = new SnapshotLoader(loaded);
   for (;;) {
     await snapshot.prepare();
@@ -233,7 +233,7 @@ describe.each([
 });
 
 test("a split without slots keeps the epoch, which a snapshot would not restore", () => {
-  const source = new MemoryKeyspace(SEEDS);
+  const source = new ShardKeyspace(SEEDS);
   splitKeyspace(source.store, [{ shard: 2, slots: [], target: null }], 7);
   expect(source.ownership).toMatchObject({ isInitial: true, epoch: 0 });
   splitKeyspace(source.store, [{ shard: 3, slots: [1], target: null }], 8);

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { corruptValue } from "../disk/value-log.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { checkStore } from "../testing/check-store.ts";
 import { ColdKeyspace } from "../testing/cold-keyspace.ts";
 import { KeyspaceTester } from "../testing/keyspace-tester.ts";
@@ -11,7 +11,7 @@ import { writeChanges } from "./txn-changes.ts";
 const SEEDS = { seed0: 1, seed1: 2 };
 
 test("only a replica without peers leaves out the keys of corrupt leaves", () => {
-  const [source, target] = [new MemoryKeyspace(SEEDS), new ColdKeyspace(SEEDS)];
+  const [source, target] = [new ShardKeyspace(SEEDS), new ColdKeyspace(SEEDS)];
   for (const key of "ab") new KeyspaceTester(source).put(0, key, "new");
   const tester = new KeyspaceTester(target);
   for (const key of "ac") tester.put(0, key, "old");

@@ -6,7 +6,7 @@ import { DbError } from "../../base/errors.ts";
 import { NO_EXPIRY, RecordType } from "../keyspace.ts";
 import { KeyspaceTester } from "../testing/keyspace-tester.ts";
 import { bytesOf } from "../testing/value-reader.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { CHUNK_VERSION, writeChunkHeader } from "./format.ts";
 import { SnapshotLoader } from "./snapshot-loader.ts";
 import { counts, seedFor } from "../../../test/support/scale.ts";
@@ -17,8 +17,8 @@ const EXPIRY = 0x1_8bcf_e568;
 const HEADER = 16;
 
 /** Returns a state with a removal, a string, and a hash with an expiration time. */
-function sample(): MemoryKeyspace {
-  const keyspace = new MemoryKeyspace(OPTIONS);
+function sample(): ShardKeyspace {
+  const keyspace = new ShardKeyspace(OPTIONS);
   const tester = new KeyspaceTester(keyspace);
   keyspace.nowMs = 1;
   keyspace.writeIndex = 0x1_0000_0002;
@@ -31,8 +31,8 @@ function sample(): MemoryKeyspace {
 }
 
 /** Returns a state with a packed hash and a tree hash, both with expiring fields. */
-function timed(): MemoryKeyspace {
-  const keyspace = new MemoryKeyspace(OPTIONS);
+function timed(): ShardKeyspace {
+  const keyspace = new ShardKeyspace(OPTIONS);
   keyspace.writeIndex = 1;
   const hash = keyspace.hashes.get(0);
   for (const [name, count] of [
@@ -51,7 +51,7 @@ function timed(): MemoryKeyspace {
   return keyspace;
 }
 
-function chunksOf(keyspace: MemoryKeyspace, chunkBytes: number): Buffer[] {
+function chunksOf(keyspace: ShardKeyspace, chunkBytes: number): Buffer[] {
   const chunks: Buffer[] = [];
   const stream = keyspace.pin();
   for (;;) {
@@ -62,8 +62,8 @@ function chunksOf(keyspace: MemoryKeyspace, chunkBytes: number): Buffer[] {
   }
 }
 
-function load(chunks: readonly Uint8Array[]): MemoryKeyspace {
-  const keyspace = new MemoryKeyspace(OPTIONS);
+function load(chunks: readonly Uint8Array[]): ShardKeyspace {
+  const keyspace = new ShardKeyspace(OPTIONS);
   const loader = new SnapshotLoader(keyspace);
   for (const chunk of chunks) loader.add(chunk);
   loader.finish();
@@ -137,7 +137,7 @@ describe("snapshot chunks", () => {
   });
 
   test("encode a long value as a start item and part items", () => {
-    const keyspace = new MemoryKeyspace(OPTIONS);
+    const keyspace = new ShardKeyspace(OPTIONS);
     new KeyspaceTester(keyspace).put(0, "k", "v".repeat(2000));
     const chunks = chunksOf(keyspace, 1024);
     expect(chunks.length).toBe(3);
@@ -149,7 +149,7 @@ describe("snapshot chunks", () => {
 });
 
 test("a collection may be larger than the maximum string size", () => {
-  const keyspace = new MemoryKeyspace(OPTIONS);
+  const keyspace = new ShardKeyspace(OPTIONS);
   const [key, element] = [bytesOf("k"), Buffer.alloc(1024 * 1024, "e")];
   const list = keyspace.lists.get(0);
   list.open(0, key.bytes, key.view, 0, key.length, 0);
@@ -157,7 +157,7 @@ test("a collection may be larger than the maximum string size", () => {
     list.seekEnd();
     list.insert(element, viewOf(element), 0, element.length);
   }
-  const loaded = new MemoryKeyspace(OPTIONS);
+  const loaded = new ShardKeyspace(OPTIONS);
   const loader = new SnapshotLoader(loaded);
   const [stream, room] = [keyspace.pin(), Buffer.alloc(1024 * 1024)];
   for (let length = stream.next(room); length > 0; length = stream.next(room)) {
@@ -202,7 +202,7 @@ describe("a corrupt snapshot", () => {
 });
 
 describe("a malicious snapshot", () => {
-  const big = new MemoryKeyspace(OPTIONS);
+  const big = new ShardKeyspace(OPTIONS);
   new KeyspaceTester(big).put(3, "k", "v".repeat(3000), 5);
   const originals = [sample(), big, timed()].flatMap((each) => chunksOf(each, 8192));
 
@@ -234,7 +234,7 @@ describe("a malicious snapshot", () => {
   });
 
   test("is rejected if it has a duplicate key", () => {
-    const keyspace = new MemoryKeyspace(OPTIONS);
+    const keyspace = new ShardKeyspace(OPTIONS);
     const tester = new KeyspaceTester(keyspace);
     tester.put(0, "{t}a", "v");
     tester.put(0, "{t}b", "v");

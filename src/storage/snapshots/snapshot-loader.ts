@@ -21,7 +21,7 @@ import {
   SLOTS_HEADER_BYTES,
   fileCountOfLeaf,
 } from "./format.ts";
-import type { MemoryKeyspace } from "../memory-keyspace.ts";
+import type { ShardKeyspace } from "../shard-keyspace.ts";
 import { readImage } from "../disk/leaf-image.ts";
 import { wordAt } from "../disk/value-log.ts";
 import type { ColdLeafInfo } from "../tables/cold-page.ts";
@@ -41,7 +41,7 @@ export class SnapshotLoader extends RecordLoader {
   #isEnded = false;
 
   /** @param keyspace An empty keyspace, which must not otherwise be used until `finish`. */
-  constructor(keyspace: MemoryKeyspace) {
+  constructor(keyspace: ShardKeyspace) {
     super(keyspace.store);
     for (const database of this.store.databases) {
       invariant(database.keys === 0, "a snapshot is loaded into an empty keyspace");

@@ -1,6 +1,6 @@
 // Passes each record of a snapshot to a visitor, and keeps only those that it selects.
 import type { Ref } from "../keyspace.ts";
-import type { MemoryKeyspace } from "../memory-keyspace.ts";
+import type { ShardKeyspace } from "../shard-keyspace.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { SnapshotLoader } from "./snapshot-loader.ts";
 
@@ -15,12 +15,12 @@ export type SnapshotRecordVisitor = (database: number, ref: Ref) => "free" | "ke
 
 /** Accepts chunks like a `SnapshotLoader`, but `finish` must not be called. */
 export class SnapshotRecordReader extends SnapshotLoader {
-  readonly #keyspace: MemoryKeyspace;
+  readonly #keyspace: ShardKeyspace;
   readonly #visit: SnapshotRecordVisitor;
   readonly #kept: Ref[] = [];
 
   /** @param keyspace An empty keyspace that provides the memory. */
-  constructor(keyspace: MemoryKeyspace, visit: SnapshotRecordVisitor) {
+  constructor(keyspace: ShardKeyspace, visit: SnapshotRecordVisitor) {
     super(keyspace);
     this.#keyspace = keyspace;
     this.#visit = visit;

@@ -7,20 +7,20 @@ import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { checkStore } from "../testing/check-store.ts";
 import { KeyspaceTester } from "../testing/keyspace-tester.ts";
 import { AccessClocks } from "../records/access-clocks.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 
 const NOW_MS = 1_700_000_000_000;
 const HOUR_MS = 3_600_000;
 
-function make(): { keyspace: MemoryKeyspace; tester: KeyspaceTester } {
-  const keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+function make(): { keyspace: ShardKeyspace; tester: KeyspaceTester } {
+  const keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   keyspace.nowMs = NOW_MS;
   return { keyspace, tester: new KeyspaceTester(keyspace) };
 }
 
 /** Takes many samples, and returns how often each key occurred. */
 function sampled(
-  keyspace: MemoryKeyspace,
+  keyspace: ShardKeyspace,
   tester: KeyspaceTester,
   count: number,
   expiring: boolean,
@@ -103,7 +103,7 @@ describe("sample", () => {
 });
 
 describe("soonest", () => {
-  function soonest(keyspace: MemoryKeyspace, tester: KeyspaceTester, limit: number): string[] {
+  function soonest(keyspace: ShardKeyspace, tester: KeyspaceTester, limit: number): string[] {
     const names: string[] = [];
     keyspace.soonest(limit, (database, ref) => names.push(`${database}:${tester.keyOf(ref)}`));
     return names;

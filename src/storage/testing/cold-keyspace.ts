@@ -6,12 +6,12 @@ import { invariant } from "../../base/invariant.ts";
 import type { KeyspaceFactory } from "./keyspace-factory.ts";
 import type { Ref } from "../keyspace.ts";
 import { dueSecondsOf } from "../tables/cold-page.ts";
-import type { MemoryKeyspaceOptions } from "../store.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import type { ShardKeyspaceOptions } from "../store.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { PageKind, isWholeLeaf } from "../tables/table-page.ts";
 import { LeafWalk, leafAt } from "../disk/leaf-walk.ts";
 import { type EntryLocation, isEntryValid, type ValueLog } from "../disk/value-log.ts";
-import { keyspaceFactoryOf } from "./memory-keyspace-factory.ts";
+import { keyspaceFactoryOf } from "./shard-keyspace-factory.ts";
 import { cachedOf } from "../disk/leaf-image.ts";
 import { savedAmong } from "../disk/partial-leaf.ts";
 
@@ -92,12 +92,12 @@ const OFFLOAD_EVERY = 13;
 
 const SCANS = 4;
 
-export class ColdKeyspace extends MemoryKeyspace {
+export class ColdKeyspace extends ShardKeyspace {
   readonly log: MemoryValueLog;
   /** If false, data is offloaded only by {@link offloadAll}. */
   offloadsAutomatically = true;
 
-  constructor(options: MemoryKeyspaceOptions, log: MemoryValueLog = new MemoryValueLog()) {
+  constructor(options: ShardKeyspaceOptions, log: MemoryValueLog = new MemoryValueLog()) {
     super({ ...options, valueLog: log });
     this.log = log;
   }

@@ -10,7 +10,7 @@ import { completeTxn, pendingTxns, txnName } from "../../../commands/internal/tx
 import { preparedTxns, committedTxns } from "../../../commands/internal/txn-records.ts";
 import type { SlotDelivery } from "../../../commands/internal/migration-steps.ts";
 import { DATABASE_COUNT } from "../../../storage/keyspace.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { isTxnLock } from "../../../storage/ownership.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import { EntryType } from "../../../raft/types.ts";
@@ -92,7 +92,7 @@ export class SurvivingReplica {
     const { residency } = source.keyspace.store;
     const valueLog = residency === null ? {} : { valueLog: residency.reader.log };
     const target = new Applier(
-      new MemoryKeyspace({ seed0, seed1, shard, ...valueLog }),
+      new ShardKeyspace({ seed0, seed1, shard, ...valueLog }),
       appliedCommands,
     );
     target.context.onLongWork = source.context.onLongWork;

@@ -1,7 +1,7 @@
 // A fuzzer that runs random stream commands while snapshots are in progress and tentative writes
 // are rolled back. The state must equal that of a reference keyspace with neither, and every
 // snapshot must load correctly.
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { SnapshotLoader } from "../../../storage/snapshots/snapshot-loader.ts";
 import type { KeyspaceSnapshot } from "../../../storage/snapshots/keyspace-snapshot.ts";
 import { checkStore } from "../../../storage/testing/check-store.ts";
@@ -189,7 +189,7 @@ export class StreamFuzzer {
       return;
     }
     this.#pins.shift();
-    const loaded = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    const loaded = new ShardKeyspace({ seed0: 1, seed1: 2 });
     const loader = new SnapshotLoader(loaded);
     for (const part of pin.written) loader.add(part);
     loader.finish();

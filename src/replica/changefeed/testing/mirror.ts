@@ -12,7 +12,7 @@ import {
   ReplyRecorder,
 } from "../../../commands/testing/reply-recorder.ts";
 import { DATABASE_COUNT, RecordType } from "../../../storage/keyspace.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { same } from "../../../storage/testing/same.ts";
 import { ApplyContext } from "../../apply/apply-context.ts";
 import type { ShardTester } from "../../testing/shard-tester.ts";
@@ -61,11 +61,11 @@ export function record(shard: ShardTester, onEntry: (changes: RecordedChange[]) 
 
 /** Runs commands directly on a keyspace, without a Raft log. */
 export class DirectKeyspace {
-  readonly keyspace: MemoryKeyspace;
+  readonly keyspace: ShardKeyspace;
   readonly context: ApplyContext;
   readonly #reply = new ReplyRecorder();
 
-  constructor(keyspace: MemoryKeyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 })) {
+  constructor(keyspace: ShardKeyspace = new ShardKeyspace({ seed0: 1, seed1: 2 })) {
     this.keyspace = keyspace;
     this.context = new ApplyContext(keyspace);
     this.context.semantics = LATEST_SEMANTICS;

@@ -4,7 +4,7 @@ import { viewOf } from "../../../base/bytes.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { RespWriter } from "../../../resp/writer.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { KEPT_BYTES_MAX } from "../../../storage/slots/scratch-keyspace.ts";
 import { ApplyContext } from "../../apply/apply-context.ts";
 import { missObserver } from "../evaluator.ts";
@@ -25,7 +25,7 @@ export class Scratch {
 
   constructor([seed0, seed1]: ShardedData["hashSeed"]) {
     this.hashSeed = [seed0, seed1];
-    this.context = new ApplyContext(new MemoryKeyspace({ seed0, seed1 }));
+    this.context = new ApplyContext(new ShardKeyspace({ seed0, seed1 }));
   }
 
   /** Runs a command, and returns its reply. */

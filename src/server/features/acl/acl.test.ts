@@ -1,7 +1,7 @@
 // Tests the ACL commands: users, Redis's rule syntax, and the effect of changes on sessions.
 import { setImmediate as turn } from "node:timers/promises";
 import { beforeEach, describe, expect, test, vi } from "vitest";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
 import { AccessControl } from "./access-control.ts";
 
@@ -11,7 +11,7 @@ let tester: ServerTester;
 let admin: TestClient;
 beforeEach(async () => {
   tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   admin = tester.connect();
 });
 

@@ -1,6 +1,6 @@
 // Tests `maxmemory-clients`: the largest clients are evicted first, and NO-EVICT clients never.
 import { describe, expect, test } from "vitest";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
 
 const KIB = 1024;
@@ -58,7 +58,7 @@ describe("maxmemory-clients", () => {
   test("watched keys count toward the limit", async () => {
     const tester = await ServerTester.start();
     const client = tester.connect();
-    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     for (let at = 0; at < 200; at++) {
       expect(await tester.replyOf(client, `WATCH ${at}${"k".repeat(KIB)}`)).toBe("+OK");
     }

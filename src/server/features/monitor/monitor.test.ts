@@ -1,12 +1,12 @@
 // Tests which commands MONITOR shows, in what format, and to which clients.
 import { expect, test } from "vitest";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
 import { Monitors } from "./monitors.ts";
 
 async function start(): Promise<{ tester: ServerTester; monitor: TestClient; client: TestClient }> {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const [monitor, client] = [tester.connect(), tester.connect()];
   expect(monitor.ask("MONITOR")).toBe("+OK");
   return { tester, monitor, client };

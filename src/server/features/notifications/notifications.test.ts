@@ -1,11 +1,11 @@
 // Tests keyspace notifications from the perspective of one server's clients.
 import { expect, test } from "vitest";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
 async function start(classes: string): Promise<ServerTester> {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const line = `CONFIG SET notify-keyspace-events "${classes}"`;
   expect(await tester.replyOf(tester.connect(), line)).toBe("+OK");
   return tester;

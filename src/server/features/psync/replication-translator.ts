@@ -21,7 +21,7 @@ import {
 import { restoreCommand } from "../../../commands/rdb/restore.ts";
 import { LATEST_SEMANTICS } from "../../../base/features.ts";
 import { CommandTable, dataCommands } from "../../../commands/table.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ApplyContext } from "../../../replica/apply/apply-context.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { NullReplyWriter } from "../../../resp/reply-writer.ts";
@@ -202,9 +202,7 @@ export class ReplicationTranslator {
   #convertPayload(payload: Uint8Array): Uint8Array {
     if (payload.length >= limits.longWorkBytes) this.#onLongWork?.();
     // The context's clock stays at 0, so nothing expires during the conversion.
-    const context = (this.#context ??= new ApplyContext(
-      new MemoryKeyspace({ seed0: 0, seed1: 0 }),
-    ));
+    const context = (this.#context ??= new ApplyContext(new ShardKeyspace({ seed0: 0, seed1: 0 })));
     const { keyspace } = context;
     const args = argsOf(["", "key", "0", payload]);
     context.semantics = LATEST_SEMANTICS;

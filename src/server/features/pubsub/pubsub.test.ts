@@ -2,7 +2,7 @@
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { changeLimits } from "../../../base/limits/limits.ts";
 import { ChannelScope } from "../../../cluster/pubsub/channel-relay.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 import { PubSub } from "./pubsub.ts";
 
@@ -57,7 +57,7 @@ describe("very many channels", () => {
     ["loses access to later channels", "ACL SETUSER ann resetchannels &a &b &c"],
   ])("leave no subscription if their client %s midway", async (_, line) => {
     const tester = await start();
-    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     const [listener, operator] = [tester.connect(), tester.connect()];
     await tester.replyOf(operator, "ACL SETUSER ann on nopass +@all allchannels");
     listener.ask("AUTH ann any");
@@ -90,7 +90,7 @@ describe("very many channels", () => {
 
 test("a reply after a confirmation under REPLY SKIP goes to the right client", async () => {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const [asker, other] = [tester.connect(), tester.connect()];
   await tester.replyOf(asker, "SET key secret");
   const replies = asker.ask("CLIENT REPLY SKIP\r\nUNSUBSCRIBE x\r\nGET key");
@@ -278,7 +278,7 @@ describe("a subscriber", () => {
 describe("permissions", () => {
   test("apply to channels, and patterns must match exactly", async () => {
     const tester = await ServerTester.start();
-    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     const admin = tester.connect();
     const rules = "on >p resetchannels &news:* +@all ~*";
     expect(await tester.replyOf(admin, `ACL SETUSER ann ${rules}`)).toBe("+OK");
@@ -297,7 +297,7 @@ describe("permissions", () => {
 describe("a transaction", () => {
   test("publishes only after it has committed", async () => {
     const tester = await ServerTester.start();
-    tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+    tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
     const [listener, sender] = [tester.connect(), tester.connect()];
     listener.ask("SUBSCRIBE a");
     sender.ask("MULTI");

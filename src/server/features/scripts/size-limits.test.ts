@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { changeLimits } from "../../../base/limits/limits.ts";
 import { PayloadWriter } from "../../../commands/rdb/payload-writer.ts";
 import { ENCODED, ENCODED_LZF } from "../../../commands/rdb/rdb-format.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 import { dumpLibraries, readLibraries } from "./library-payload.ts";
 import { LibraryStore } from "./library-store.ts";
@@ -20,7 +20,7 @@ let tester: ServerTester;
 beforeEach(async () => {
   changeLimits({ loadedScriptsBytesMax: BYTES_MAX, librariesBytesMax: BYTES_MAX });
   tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   await call("SCRIPT", "LOAD", "return");
 });
 

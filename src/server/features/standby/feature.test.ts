@@ -1,7 +1,7 @@
 // Tests the parts of KV.FOLLOW that need no real cluster. The other tests are in test/standby/.
 import { expect, onTestFinished, test } from "vitest";
 import { changeLimits } from "../../../base/limits/limits.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { textOf } from "../../../resp/reply-reader.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { LocalClient } from "../../local-client.ts";
@@ -19,7 +19,7 @@ test("a cluster with members of an earlier release cannot become a standby", asy
 
 test("access to all keys must come from the selector that allows KV.CHANGES", async () => {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const [admin, client] = [tester.connect(), tester.connect()];
   const change = (rules: string) => tester.replyOf(admin, `ACL SETUSER u ${rules}`);
   const rules = "+@read +multi +exec +select";

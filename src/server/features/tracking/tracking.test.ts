@@ -1,6 +1,6 @@
 // Tests client-side caching from the perspective of one server's clients.
 import { describe, expect, test } from "vitest";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import type { FakeBackend } from "../../testing/fake-backend.ts";
 import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
 
@@ -16,7 +16,7 @@ interface Fixture {
 async function start(options = ""): Promise<Fixture> {
   const tester = await ServerTester.start();
   const { backend } = tester;
-  backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const [reader, writer] = [tester.connect(), tester.connect()];
   reader.ask("HELLO 3");
   expect(reader.ask(`CLIENT TRACKING ON ${options}`)).toBe("+OK");

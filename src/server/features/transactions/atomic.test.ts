@@ -6,12 +6,12 @@ import type { Command } from "../../../client/link.ts";
 import { errorFrom, type ReplyOrError } from "../../../resp/values.ts";
 import { wrongArity } from "../../../commands/errors.ts";
 import { LEVEL_OF, UPGRADE_REQUIRED } from "../../../base/features.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
 test("ATOMIC is rejected below its feature level, and opens no transaction", async () => {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   tester.node.levelNow = LEVEL_OF.atomicTxns - 1;
   const client = tester.connect();
   const { level } = tester.server;

@@ -1,13 +1,13 @@
 // Tests that a pipeline of transactions is paused like a pipeline of single commands.
 import { describe, expect, test } from "vitest";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester, type TestClient } from "../../testing/server-tester.ts";
 
 const TRANSACTIONS = 100;
 
 /** Completes all operations, and checks that the client has a reply to every transaction. */
 function expectAllAnswered(tester: ServerTester, client: TestClient): void {
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   while (tester.backend.open.length > 0) tester.answer();
   expect(client.replies().match(/\*2 /g)).toHaveLength(TRANSACTIONS);
 }

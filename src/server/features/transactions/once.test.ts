@@ -3,8 +3,8 @@
 import { expect, test } from "vitest";
 import { slotOfKey } from "../../../base/slot.ts";
 import { exportTokens } from "../../../commands/internal/slot-tokens.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
 import { LEVEL_OF } from "../../../base/features.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
 const KEY = Buffer.from("paid");
@@ -15,7 +15,7 @@ test.each([
   { level: LEVEL_OF.slotMigration, found: 2 },
 ])("at level $level, $found of two tokens are found by their slot", async ({ level, found }) => {
   const tester = await ServerTester.start();
-  const keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  const keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   tester.backend.keyspace = keyspace;
   tester.node.levelNow = level;
   const client = tester.connect();
@@ -34,7 +34,7 @@ test.each([
 
 test("tokens are rejected if there is no memory for their replies", async () => {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const client = tester.connect();
   tester.node.tokenError = "OOM no room for replies";
   expect(await tester.replyOf(client, "KV.ONCE one INCR paid")).toBe("-OOM no room for replies");

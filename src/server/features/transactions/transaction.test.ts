@@ -4,7 +4,7 @@ import { DbError } from "../../../base/errors.ts";
 import { changeLimits, limits } from "../../../base/limits/limits.ts";
 import { joined, payloadOf } from "../../../commands/testing/payloads.ts";
 import { CORRUPT_VALUE_ERROR } from "../../../storage/disk/value-log.ts";
-import { MemoryKeyspace } from "../../../storage/memory-keyspace.ts";
+import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
 const MIB = 1024 * 1024;
@@ -47,7 +47,7 @@ test("the largest value allowed by default fits in a transaction", () => {
  */
 async function withData(): Promise<(...lines: readonly string[]) => Promise<string>> {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const client = tester.connect();
   return async (...lines) => {
     const replies: string[] = [];
@@ -78,7 +78,7 @@ test("detects a change between two WATCH commands for the same key", async () =>
 
 test("a client that kills itself in a transaction gets the reply first", async () => {
   const tester = await ServerTester.start();
-  tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 });
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const client = tester.connect();
   client.send("MULTI\r\nCLIENT KILL TYPE normal SKIPME no\r\n");
   client.ask("INCR n");
@@ -115,7 +115,7 @@ test("the largest transaction with the most watched keys fits in one operation",
 
 test("a corrupt value fails a local transaction that contains SELECT", async () => {
   const tester = await ServerTester.start();
-  const keyspace = (tester.backend.keyspace = new MemoryKeyspace({ seed0: 1, seed1: 2 }));
+  const keyspace = (tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 }));
   keyspace.peek = () => {
     throw new DbError("VALUE_CORRUPT", "checksum mismatch");
   };

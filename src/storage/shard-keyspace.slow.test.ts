@@ -7,12 +7,12 @@ import { describeKeyspace } from "./testing/describe-keyspace.ts";
 import { KeyspaceTester } from "./testing/keyspace-tester.ts";
 import { type ChunkLoader, ModelRun } from "./testing/model-run.ts";
 import { halfSipHash13, type KeyHash } from "./tables/half-sip-hash.ts";
-import { MemoryKeyspace } from "./memory-keyspace.ts";
+import { ShardKeyspace } from "./shard-keyspace.ts";
 import { PAGE_BYTES_MAX } from "./records/pages.ts";
 import { RecordLoader } from "./snapshots/record-loader.ts";
 import { capacityOf, leafOf, WORD_COUNT } from "./tables/table-page.ts";
 import { ColdKeyspace } from "./testing/cold-keyspace.ts";
-import { memoryKeyspaceFactory } from "./testing/memory-keyspace-factory.ts";
+import { shardKeyspaceFactory } from "./testing/shard-keyspace-factory.ts";
 
 /** Produces few distinct hashes, at both ends of the range, so that many keys collide. */
 const weakHash: KeyHash = (view, offset, length, seed0, seed1) => {
@@ -26,10 +26,10 @@ const denseHash: KeyHash = (view, offset, length, seed0, seed1) => {
   return (hash & 32) === 0 ? hash & 31 : hash | ~31;
 };
 
-describeKeyspace("memory engine", memoryKeyspaceFactory());
+describeKeyspace("memory engine", shardKeyspaceFactory());
 
 test.each([
-  { name: "in memory", engine: MemoryKeyspace, value: "value" },
+  { name: "in memory", engine: ShardKeyspace, value: "value" },
   { name: "in the value log", engine: ColdKeyspace, value: "value".repeat(20) },
 ])("signals a watched slot when a value $name is replaced with another type", (each) => {
   const keyspace = new each.engine({ seed0: 1, seed1: 2 });
@@ -48,7 +48,7 @@ describe("a slot with thousands of keys", () => {
     { name: "weak", hash: weakHash },
     { name: "dense", hash: denseHash },
   ])("is loaded from a snapshot with a $name hash", ({ hash }) => {
-    const kind = memoryKeyspaceFactory(hash);
+    const kind = shardKeyspaceFactory(hash);
     const keyspace = kind.make();
     const tester = new KeyspaceTester(keyspace);
     for (let key = 0; key < 5000; key++) tester.put(key % 2, `{t}${key}`, `${key}`, key % 3);
@@ -69,8 +69,8 @@ describe("a slot with thousands of keys", () => {
 });
 
 test("keys of one slot that are inserted in hash order do not accumulate in one page", () => {
-  const kind = memoryKeyspaceFactory();
-  const [source, target] = [kind.make(), kind.make()] as [MemoryKeyspace, MemoryKeyspace];
+  const kind = shardKeyspaceFactory();
+  const [source, target] = [kind.make(), kind.make()] as [ShardKeyspace, ShardKeyspace];
   const tester = new KeyspaceTester(source);
   for (let key = 0; key < 30_000; key++) tester.put(0, `{t}${key}`, "");
   const slot = slotOf(viewOf(Buffer.from("t")), 0, 1);
@@ -87,7 +87,7 @@ test("keys of one slot that are inserted in hash order do not accumulate in one 
 
 describe("memory engine with colliding hashes", () => {
   test("stores thousands of keys with equal hashes in one slot", () => {
-    const kind = memoryKeyspaceFactory(weakHash);
+    const kind = shardKeyspaceFactory(weakHash);
     const keyspace = kind.make();
     const tester = new KeyspaceTester(keyspace);
     const count = 6000;
@@ -105,7 +105,7 @@ describe("memory engine with colliding hashes", () => {
   });
 
   test.each([1, 2, 3, 4])("matches the model in a random sequence of calls, seed %i", (seed) => {
-    const kind = memoryKeyspaceFactory(seed % 2 === 0 ? weakHash : denseHash);
+    const kind = shardKeyspaceFactory(seed % 2 === 0 ? weakHash : denseHash);
     const keyspace = kind.make();
     const newLoader = (): ChunkLoader => kind.newLoader();
     const play = { seed, steps: 6000, keys: 150, valueBytesMax: 2000, keyspace, newLoader };
@@ -117,7 +117,7 @@ describe("memory engine with colliding hashes", () => {
   });
 
   test("a scan visits all keys with the same hash even if the visitor stops it", () => {
-    const keyspace = memoryKeyspaceFactory(() => 7).make();
+    const keyspace = shardKeyspaceFactory(() => 7).make();
     const tester = new KeyspaceTester(keyspace);
     for (const key of ["{t}c", "{t}a", "{t}b", "{u}"]) tester.put(0, key, "v");
     const from = { slot: 0, hash: 0 };

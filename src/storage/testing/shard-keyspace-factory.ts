@@ -3,18 +3,18 @@ import { invariant } from "../../base/invariant.ts";
 import { checkStore } from "./check-store.ts";
 import type { KeyspaceFactory } from "./keyspace-factory.ts";
 import type { KeyHash } from "../tables/half-sip-hash.ts";
-import { MemoryKeyspace } from "../memory-keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
 
 /** Returns a factory of memory keyspaces. `hash` replaces the hash function that a server uses. */
-export function memoryKeyspaceFactory(hash?: KeyHash): KeyspaceFactory {
+export function shardKeyspaceFactory(hash?: KeyHash): KeyspaceFactory {
   const options = hash === undefined ? {} : { hash };
-  return keyspaceFactoryOf((seed) => new MemoryKeyspace({ seed0: seed, seed1: 9, ...options }));
+  return keyspaceFactoryOf((seed) => new ShardKeyspace({ seed0: seed, seed1: 9, ...options }));
 }
 
-/** Returns a factory for any function that creates a `MemoryKeyspace`. */
-export function keyspaceFactoryOf(makeWith: (seed: number) => MemoryKeyspace): KeyspaceFactory {
-  const make = (seed = 5): MemoryKeyspace => makeWith(seed);
+/** Returns a factory for any function that creates a `ShardKeyspace`. */
+export function keyspaceFactoryOf(makeWith: (seed: number) => ShardKeyspace): KeyspaceFactory {
+  const make = (seed = 5): ShardKeyspace => makeWith(seed);
   return {
     make,
     newLoader: (seed) => {
@@ -24,7 +24,7 @@ export function keyspaceFactoryOf(makeWith: (seed: number) => MemoryKeyspace): K
     },
     check: (keyspace) => {
       invariant(
-        keyspace instanceof MemoryKeyspace,
+        keyspace instanceof ShardKeyspace,
         "the suite checks only keyspaces that this factory created",
       );
       checkStore(keyspace.store);

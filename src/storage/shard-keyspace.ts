@@ -23,7 +23,7 @@ import { transferValue } from "./collections/transfer-value.ts";
 import { digestOf } from "./snapshots/digest.ts";
 import { visitExpired, visitSoonest } from "./expiry/due-keys.ts";
 import { relinkFields } from "./expiry/expiry-links.ts";
-import { type MemoryKeyspaceOptions, KeyspaceStore } from "./store.ts";
+import { type ShardKeyspaceOptions, KeyspaceStore } from "./store.ts";
 import { PinnedDatabase } from "./snapshots/pinned-database.ts";
 import { randomKey, sampleKeys } from "./tables/sampling.ts";
 import { KeyspaceSnapshot } from "./snapshots/keyspace-snapshot.ts";
@@ -41,7 +41,7 @@ import { countEntries } from "./tables/table-page.ts";
  * A {@link Keyspace} in memory. With a value log, it can offload data to disk. Data that is only on
  * disk is called cold.
  */
-export class MemoryKeyspace extends ValuePools implements Keyspace {
+export class ShardKeyspace extends ValuePools implements Keyspace {
   /** The internal state of the engine, which commands must not use. */
   readonly store: KeyspaceStore;
 
@@ -56,7 +56,7 @@ export class MemoryKeyspace extends ValuePools implements Keyspace {
   readonly pages: Keyspace["pages"];
   readonly #cleaner: Cleaner;
 
-  constructor(options: MemoryKeyspaceOptions) {
+  constructor(options: ShardKeyspaceOptions) {
     const store = new KeyspaceStore(options);
     super(store);
     this.store = store;
