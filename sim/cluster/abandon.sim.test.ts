@@ -43,7 +43,7 @@ async function recovered(site: MonitoredFixture): Promise<void> {
   const slots = new Map<number, Iterable<number>>();
   for (const machine of site.fleet.serving) {
     for (const { id, replica } of nodeOf(machine).shards.values()) {
-      const { ownership } = replica.applier.keyspace;
+      const { ownership } = replica.keyspace;
       if (!replica.serving) continue;
       slots.set(id, ownership.slots);
       expect(ownership.hasLocks).toBe(false);
@@ -279,8 +279,7 @@ test("all nodes restart while a cross-shard transaction locks the system shard",
   await site.world.advance(5_000);
   await site.command("MSET a 1 b 2 c 3");
   const machines = site.fleet.serving;
-  const isLocked = (machine: Machine) =>
-    nodeOf(machine).system.replica.applier.keyspace.ownership.hasLocks;
+  const isLocked = (machine: Machine) => nodeOf(machine).system.replica.keyspace.ownership.hasLocks;
   await site.until(() => !machines.some(isLocked));
   void site.clientAt(machines[0]!).call("FLUSHALL");
   await site.world.runUntil(() => machines.some(isLocked), 1_000);

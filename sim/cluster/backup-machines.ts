@@ -10,6 +10,7 @@ import type { SimHost } from "../../src/platform/simulated/sim-host.ts";
 import type { SimProcess } from "../../src/platform/simulated/sim-process.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { WorkloadConnection } from "../workloads/connection.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { Machine } from "./machine.ts";
 import { CLIENT_PORT, DATA_DIRECTORY, type ServerKnobs } from "./server.ts";
 
@@ -87,7 +88,7 @@ export function startOnDirectory(
 /** Whether every slot belongs to exactly one shard of a single-node cluster, and none is locked. */
 export function hasSettledSlots({ server }: Machine): boolean {
   const shards = [...(server?.cluster.node.shards.values() ?? [])];
-  const owned = shards.map(({ replica }) => replica.applier.keyspace.ownership);
+  const owned = shards.map(({ replica }) => internalsOf(replica).applier.keyspace.ownership);
   const count = owned.reduce((sum, each) => sum + each.count, 0);
   if (count !== SLOT_COUNT || owned.some((each) => each.hasLocks)) return false;
   return new Set(owned.flatMap((each) => Array.from(each.slots))).size === SLOT_COUNT;

@@ -248,7 +248,7 @@ test("a time after a split is rejected if the backup lacks the start of a target
   const { cluster } = site.fleet.leader!.server!;
   const { log } = cluster.node.replicas;
   const readEntries = log.readEntries.bind(log);
-  const first = splitIndexOf(cluster.node.system.replica.applier.keyspace, 2) + 1;
+  const first = splitIndexOf(cluster.node.system.replica.keyspace, 2) + 1;
   log.readEntries = async (shard, from, bytes) =>
     shard > 1 && from === first ? null : readEntries(shard, from, bytes);
   expect(basesOf(await site.run(backup.take()))).toEqual([null, "snapshot", "snapshot"]);

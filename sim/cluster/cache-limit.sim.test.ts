@@ -154,7 +154,7 @@ test("maxdisk rejects writes, or with a policy evicts no more than necessary", a
   expect(await site.sendTo(machine, "DBSIZE")).toBe("12000");
 
   // A pin, as for a snapshot transfer, keeps evicted data on disk.
-  const pin = nodeOf(machine).system.replica.applier.keyspace.pin();
+  const pin = nodeOf(machine).system.replica.keyspace.pin();
   await configure(site, "maxmemory-policy", "allkeys-lru");
   await site.advance(5_000);
   pin.release();
@@ -167,7 +167,7 @@ test("maxdisk rejects writes, or with a policy evicts no more than necessary", a
 
 test("cold keys that expire together are removed quickly and within the limit", async () => {
   const site = await siteOf(1);
-  const { keyspace } = nodeOf(site.fleet.leader!).system.replica.applier;
+  const { keyspace } = nodeOf(site.fleet.leader!).system.replica;
   await fill(site, "PXAT", `${Math.ceil(site.process.clock.wallMs()) + 10_000}`);
   await site.until(() => keyspace.size(0) < KEYS - 15_000);
   const fromMs = site.process.clock.monotonicMs();
@@ -180,7 +180,7 @@ test("SCAN reads its leaves without blocking other commands", async () => {
   const machine = site.fleet.leader!;
   await fill(site);
   await site.advance(2_000);
-  const { stats } = nodeOf(machine).system.replica.applier.keyspace.store.residency!;
+  const { stats } = nodeOf(machine).system.replica.keyspace.store.residency!;
   const { awaited } = stats;
   const found = new Set<PlainValue>();
   let cursor = "0";

@@ -42,7 +42,7 @@ function siteOfValues(nodes: number): Promise<ClusterFixture> {
 /** Returns the number of disk reads that blocked the event loop. */
 function blockingReads({ server }: Machine): number {
   const shards = [...server!.cluster.node.shards.values()];
-  const uses = shards.map(({ replica }) => replica.applier.keyspace.store.residency!.stats);
+  const uses = shards.map(({ replica }) => replica.keyspace.store.residency!.stats);
   return uses.reduce((sum, { awaited }) => sum + awaited, 0);
 }
 
@@ -108,7 +108,7 @@ describe("a corrupt group of keys on a single node", () => {
     const site = await coldSite(1, ["MSET", ...[...GROUP, "b", "c"].flatMap((key) => [key, "v"])]);
     const machine = site.fleet.leader!;
     const { values, replica } = machine.server!.cluster.node.system;
-    const { store } = replica.applier.keyspace;
+    const { store } = replica.keyspace;
     const { leaves } = store.residency!;
     store.hashKey(viewOf(Buffer.from(GROUP[0]!)), 0, GROUP[0]!.length);
     const place = leaves.locationOf(leaves.find(store.databases[0]!, store.slot, store.keyHash));

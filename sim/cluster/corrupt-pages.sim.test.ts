@@ -10,6 +10,7 @@ import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { CommandId } from "../../src/commands/ids.ts";
 import { operationCommandId } from "../../src/commands/internal/operation.ts";
 import { ENTRY_HEADER_BYTES } from "../../src/replica/apply/entry-header.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { backupConnector, startRestored } from "./backup-machines.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { beginSplit } from "./testing/split-steps.ts";
@@ -125,7 +126,7 @@ test.each([
 /** Returns the number of keys, and of keys with an expiration time, on each node. */
 function keyCounts(): number[][] {
   return site.fleet.machines.map(({ server }) => {
-    const [db] = server!.cluster.node.system.replica.applier.keyspace.store.databases;
+    const [db] = server!.cluster.node.system.replica.keyspace.store.databases;
     return [db!.keys, db!.keysWithExpiry];
   });
 }
@@ -136,7 +137,7 @@ describe("replicas that join the only replica", () => {
   async function addVoters(ms: number): Promise<void> {
     for (let count = 0; count < 2; count++) site.fleet.add().start();
     await site.advance(ms);
-    expect(node().system.replica.raft.conf.voters).toHaveLength(3);
+    expect(node().system.replica.conf.voters).toHaveLength(3);
   }
 
   test.each([false, true])("do not apply a skipped write (restart: %s)", async (restarts) => {
@@ -178,17 +179,17 @@ describe("replicas that join the only replica", () => {
 function holdFinalize(key: string) {
   const slot = slotOfKey(Buffer.from(key));
   const { replica } = node().router.map.shardAt(slot)!;
-  const { mayApply } = replica;
+  const { mayApply } = internalsOf(replica).hooks;
   const hold = {
-    keyspace: replica.applier.keyspace,
+    keyspace: replica.keyspace,
     isReached: false,
     resume(): void {
-      replica.mayApply = mayApply;
-      replica.raft.resumeApplying();
+      internalsOf(replica).hooks.mayApply = mayApply;
+      internalsOf(replica).raft.resumeApplying();
       node().scheduleIteration(replica);
     },
   };
-  replica.mayApply = (entry) => {
+  internalsOf(replica).hooks.mayApply = (entry) => {
     const { data } = entry;
     hold.isReached ||=
       hold.keyspace.ownership.isLocked(slot) &&
@@ -215,7 +216,7 @@ test.each([0, 1])("a voter with %i learners drops a pinned, corrupt slot", async
   await startWithLeaves();
   if (learners > 0) await addReadReplica();
   const hold = holdFinalize("{a}0");
-  const { voters } = node().system.replica.raft.conf;
+  const { voters } = node().system.replica.conf;
   await site.run(node().sharding.change((plan) => reshardedPlan(plan, 1, voters)));
   await site.until(() => hold.isReached);
   const { store } = hold.keyspace;
@@ -292,7 +293,7 @@ const ACTIVITIES: Record<string, () => Promise<boolean>> = {
     return node().router.map.owners.length === 2;
   },
   async resharding() {
-    const { voters } = node().system.replica.raft.conf;
+    const { voters } = node().system.replica.conf;
     await site.run(node().sharding.change((plan) => reshardedPlan(plan, 2, voters)));
     await site.advance(20_000);
     return node().router.map.owners.length === 2;
@@ -323,7 +324,7 @@ const ACTIVITIES: Record<string, () => Promise<boolean>> = {
     const { replica } = added.server!.cluster.node.system;
     const outcome = others.length > 0 ? "repaired" : "keys discarded so that a new node can join";
     expect(site.lines).toContain(`corrupt data: ${outcome}`);
-    return replica.applier.keyspace.size(0) === 3;
+    return replica.keyspace.size(0) === 3;
   },
   async standby() {
     const standby = await site.addCluster(1);
@@ -358,8 +359,8 @@ describe.each([1, 3])("corrupt pages on one of %i nodes", (nodes) => {
     await offload();
     corrupterOf("{a}h")();
     await site.advance(5_000);
-    expect(node().system.replica.applier.keyspace.size(0)).toBe(3);
-    const { raft } = node().system.replica;
+    expect(node().system.replica.keyspace.size(0)).toBe(3);
+    const { raft } = internalsOf(node().system.replica);
     const { lastIndex } = raft;
     expect(await after(1_000, "INCR {a}n")).toBe("1");
     expect(raft.lastIndex - lastIndex).toBeLessThan(50);

@@ -4,6 +4,7 @@ import { describe, expect, test, vi } from "vitest";
 import { viewOf } from "../../src/base/bytes.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { repairDirectory } from "../../src/cluster/data-dir/repair-directory.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import {
   addReadReplica,
   after,
@@ -66,7 +67,7 @@ describe.each([
       ({ server }) => server!.cluster.node.shards.get(2)!.replica.serving,
     )!;
     const { replica } = leader.server!.cluster.node.shards.get(2)!;
-    const [{ applier }, corrupt] = [replica, corrupterOf(key, leader)];
+    const [{ applier }, corrupt] = [internalsOf(replica), corrupterOf(key, leader)];
     const held = await commit(commands);
     corrupt();
     const step = held.partFor(2);
@@ -77,7 +78,7 @@ describe.each([
     expect(await site.run(transactions.logs.run(...step))).toMatchObject({ outcome: "done" });
     expect(await after(1_000, read)).toBe("new");
     expect(site.lines).toContain("corrupt data: repaired");
-    expect(replica.applier === applier).toBe(true);
+    expect(internalsOf(replica).applier === applier).toBe(true);
   });
 });
 
@@ -106,7 +107,7 @@ test.each([false, true])(
     await run("MULTI; SETRANGE d 90000 x; INCR c; EXEC");
     await site.advance(3_000);
     if (isCorrupt) corrupt();
-    const { keyspace } = node().shards.get(2)!.replica.applier;
+    const { keyspace } = node().shards.get(2)!.replica;
     held.release();
     await site.advance(200);
     expect(keyspace.ownership.hasLocks).toBe(false);
@@ -156,8 +157,8 @@ test("a replica starts to load the keys of a part when it receives the entry", a
   await start(1, 2);
   const held = await commit("APPEND {a}s x; INCR b");
   const { replica } = node().shards.get(2)!;
-  const fetch = vi.spyOn(replica.applier.keyspace, "fetch");
-  replica.mayApply = () => false;
+  const fetch = vi.spyOn(replica.keyspace, "fetch");
+  internalsOf(replica).hooks.mayApply = () => false;
   held.release();
   await site.advance(10);
   const keys = fetch.mock.calls.map(([, view, at, length]) =>
@@ -176,7 +177,7 @@ test("the cache offloads what a transaction has read under a lock of all slots",
   const held = await commit(
     `DBSIZE; ${keys.map((key) => `BITCOUNT ${key}`).join("; ")}; INCR {a}n`,
   );
-  expect(replica.applier.keyspace.ownership.hasLocks).toBe(true);
+  expect(replica.keyspace.ownership.hasLocks).toBe(true);
   expect(memory.dataBytes - before).toBeLessThan(100_000);
   held.release();
   expect(await run("INCR {a}n")).toBe("2");

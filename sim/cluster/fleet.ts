@@ -8,6 +8,7 @@ import { isJoint } from "../../src/raft/conf-change.ts";
 import type { ConfState } from "../../src/raft/types.ts";
 import { SYSTEM_SHARD } from "../../src/storage/ownership.ts";
 import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { type FleetSettings, Machine, type MachineEvents } from "./machine.ts";
 
 /** The time within which machines must form a cluster if there are no faults. */
@@ -66,7 +67,7 @@ export class Fleet {
 
   /** The leader's Raft configuration. Null if there is no leader. */
   get conf(): ConfState | null {
-    return this.leader?.server?.cluster.node.system.replica.raft.conf ?? null;
+    return internalsOf(this.leader?.server?.cluster.node.system.replica)?.raft.conf ?? null;
   }
 
   get serving(): Machine[] {
@@ -151,9 +152,11 @@ export class Fleet {
       const isHere = ({ identity }: KvorumNode): boolean => isPlannedAt(shard, identity.nodeId);
       if (nodes.some((node) => !isHere(node) && node.shards.has(id))) return false;
       const replicas = nodes.filter(isHere).map(({ shards }) => shards.get(id)?.replica);
-      const last = replicas.find((replica) => replica?.serving === true)?.raft.lastIndex;
+      const last = internalsOf(replicas.find((replica) => replica?.serving === true))?.raft
+        .lastIndex;
       return (
-        last !== undefined && replicas.every((replica) => replica?.applier.appliedIndex === last)
+        last !== undefined &&
+        replicas.every((replica) => internalsOf(replica)?.applier.appliedIndex === last)
       );
     });
   }
@@ -165,12 +168,14 @@ export class Fleet {
     const { node } = server.cluster;
     return leader.server!.cluster.node.shardSet.plan.shards.every((shard) => {
       if (!isPlannedAt(shard, node.identity.nodeId)) return true;
-      const applied = node.shards.get(shard.id)?.replica.applier.appliedIndex ?? 0;
+      const applied = internalsOf(node.shards.get(shard.id)?.replica)?.applier.appliedIndex ?? 0;
       const replicas = this.serving.map(({ server: other }) =>
         other!.cluster.node.shards.get(shard.id),
       );
       const last = Math.max(
-        ...replicas.map((shardReplica) => shardReplica?.replica.raft.commitIndex ?? 0),
+        ...replicas.map(
+          (shardReplica) => internalsOf(shardReplica?.replica)?.raft.commitIndex ?? 0,
+        ),
       );
       return applied > 0 && last - applied <= CAUGHT_UP_LAG_MAX;
     });
@@ -181,7 +186,7 @@ export class Fleet {
     return this.machines
       .map(({ name, server, starting, down }) => {
         if (server === null) return `${name} ${down ? "down" : starting ? "starting" : "lost"}`;
-        const { raft, applier } = server.cluster.node.system.replica;
+        const { raft, applier } = internalsOf(server.cluster.node.system.replica);
         return [
           `${name} ${raft.role} of ${raft.leader} term ${raft.term}`,
           `log ${raft.firstIndex}..${raft.lastIndex} voters ${raft.conf.voters.join(" ")}`,
@@ -196,7 +201,8 @@ export class Fleet {
 /** Describes the leader, members and applied index of a node's shards, except the system shard. */
 function describeOtherShards({ shards, remoteShards }: KvorumNode): string[] {
   const others = [...shards.values()].filter(({ id }) => id !== SYSTEM_SHARD);
-  const here = others.map(({ id, replica: { raft } }) => {
+  const here = others.map(({ id, replica }) => {
+    const { raft } = internalsOf(replica);
     const { voters, learners } = raft.conf;
     const members = `${voters.join(" ")}/${learners.join(" ")}`;
     return `[${id}: ${raft.role} of ${raft.leader} at ${members}, ${raft.appliedIndex}]`;

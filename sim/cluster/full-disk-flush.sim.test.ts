@@ -26,7 +26,7 @@ class SmallDisks extends ClusterFixture {
     await site.advance(1_000);
     const { sharding, system } = site.fleet.leader!.server!.cluster.node;
     await site.run(
-      sharding.change((plan) => reshardedPlan(plan, shards, system.replica.raft.conf.voters)),
+      sharding.change((plan) => reshardedPlan(plan, shards, system.replica.conf.voters)),
     );
     await site.advance(shards > 1 ? 10_000 : 0);
     for (let key = 0; key < KEYS; key++)

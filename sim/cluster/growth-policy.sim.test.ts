@@ -62,7 +62,7 @@ test("a queue among many reads is remembered after restarts, until capacity is s
   await site.waitFor(() => site.isSettled);
   const added = site.join();
   await site.advance(5_000);
-  expect(added.server!.cluster.node.system.replica.applier.keyspace.size(0)).toBe(WRITES.length);
+  expect(added.server!.cluster.node.system.replica.keyspace.size(0)).toBe(WRITES.length);
   expect(await reasonForOneShard(site)).toContain("in LMOVE");
   for (const { server } of site.fleet.machines)
     server!.resp.node.sharding.capacityBytes = 2.7 * MIB;

@@ -15,7 +15,7 @@ afterEach(() => changeLimits({}));
 const nodeOf = ({ server }: Machine): KvorumNode => server!.cluster.node;
 const keysOf = (machine: Machine): number =>
   [...(machine.server?.cluster.node.shards.values() ?? [])].reduce(
-    (sum, { replica }) => sum + replica.applier.keyspace.size(0),
+    (sum, { replica }) => sum + replica.keyspace.size(0),
     0,
   );
 

@@ -1,6 +1,7 @@
 // Tests that an idle shard with TTLs writes nothing, and still reports and enforces them on time.
 import { expect, test } from "vitest";
 import { hungDisk } from "../faults/sickness.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
 import { ClusterFixture, plain } from "./testing/cluster-fixture.ts";
 
@@ -13,7 +14,7 @@ test.each([{}, { onDisk: "all" as const }])(
     const site = await ClusterFixture.of(3, knobs);
     const { fleet, world } = site;
     const leader = fleet.leader!;
-    const { raft, applier } = replicaOf(leader);
+    const { raft, applier } = internalsOf(replicaOf(leader));
     const startMs = world.nowMs;
     const until = (ms: number) => site.advance(startMs + ms - world.nowMs);
     const errorOf = (ttl: unknown) => Math.abs(startMs + DAY_MS - world.nowMs - Number(ttl));

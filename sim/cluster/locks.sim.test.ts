@@ -81,12 +81,12 @@ test("many waiters add few entries while the holder renews, and are served in or
     client.close();
   });
   await site.advance(500);
-  const before = replica.applier.appliedIndex;
+  const before = replica.appliedIndex;
   for (let round = 0; round < 8; round++) {
     expect(await ask("KV.RENEW", "crowd", "ann", 3_000)).toBe("1");
     await site.advance(1_000);
   }
-  expect(replica.applier.appliedIndex - before).toBeLessThan(50);
+  expect(replica.appliedIndex - before).toBeLessThan(50);
   await ask("KV.UNLOCK", "crowd", "ann");
   await site.run(Promise.all(all));
   expect(turns).toEqual([...all.keys()]);
@@ -129,9 +129,7 @@ test("far-future tokens keep growing across flushes, migrations and transactions
   for (const { sharding } of nodes) sharding.mayMigrate = true;
   await site.run(nodes[0]!.sharding.change((plan) => reshardedPlan(plan, 2, [1, 2, 3])));
   await site.until(() =>
-    nodes.every(
-      ({ shards }) => shards.get(2)?.replica.applier.keyspace.ownership.count === SLOT_COUNT / 2,
-    ),
+    nodes.every(({ shards }) => shards.get(2)?.replica.keyspace.ownership.count === SLOT_COUNT / 2),
   );
   await expectNext(oneByOne);
 

@@ -124,5 +124,5 @@ test("the surviving replica of an abandoned coordinator runs its own part", asyn
   const { shards, identity } = site.fleet.leader!.server!.cluster.node;
   const { replica } = shards.get(2)!;
   const survivor = new SurvivingReplica([replica], site.process.clock, identity.hashSeed);
-  expect([survivor.unfinished, replica.applier.keyspace.size(0)]).toEqual([1, 1]);
+  expect([survivor.unfinished, replica.keyspace.size(0)]).toEqual([1, 1]);
 });

@@ -82,12 +82,12 @@ async function start(onDisk: "none" | "all") {
   const phases = (): string[] => system.transfers.list().map(({ phase }) => phase);
   const { links } = first.server!.resp.get(RedisReplicas);
   const syncPhases = (): string[] => [...links.values()].map(({ phase }) => phase);
-  const { pins } = system.replica.applier.keyspace.store;
+  const { pins } = system.replica.keyspace.store;
   return { site, first, write, join, phases, syncPhases, pins };
 }
 
 function digestOf({ server }: Machine): unknown {
-  return server!.cluster.node.system.replica.applier.keyspace.digest();
+  return server!.cluster.node.system.replica.keyspace.digest();
 }
 
 test.each(["none", "all"] as const)(

@@ -7,6 +7,7 @@ import { ClusterNode } from "../../src/cluster/cluster-node.ts";
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import type { LocalClient } from "../../src/server/local-client.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
 import type { ServerKnobs } from "./server.ts";
 import { ClusterFixture, plain } from "./testing/cluster-fixture.ts";
@@ -281,17 +282,17 @@ describe.each(LAYOUTS)("a cluster with $name", ({ shards }) => {
 function muteReplicas(machine: Machine, leader: Machine): (() => void)[] {
   const { nodeId } = nodeOf(leader).identity;
   return [...nodeOf(machine).shards.values()]
-    .filter(({ replica }) => replica.raft.leader === nodeId)
+    .filter(({ replica }) => replica.leader === nodeId)
     .flatMap(({ replica }) => [
       vi.spyOn(replica, "onMessage").mockReturnValue(),
-      vi.spyOn(replica.raft, "acceptQuiescentRound").mockReturnValue(false),
+      vi.spyOn(internalsOf(replica).raft, "acceptQuiescentRound").mockReturnValue(false),
     ])
     .map((spy) => () => spy.mockRestore());
 }
 
 function stopApplying(machine: Machine): void {
   for (const { replica } of nodeOf(machine).shards.values()) {
-    if (!replica.isLeader) replica.mayApply = () => false;
+    if (!replica.isLeader) internalsOf(replica).hooks.mayApply = () => false;
   }
 }
 
@@ -340,7 +341,7 @@ test("a stale read finds a key whose slot has not reached the local replica yet"
   )!;
   const slot = slotOfKey(Buffer.from(key));
   await site.send(site.leader, `SET ${key} old`);
-  target.replica.mayApply = () => false;
+  internalsOf(target.replica).hooks.mayApply = () => false;
   await site.send(site.leader, `KV.SHARD MOVE ${target.id} ${slot}`);
   await site.until(() => router.map.ownerOf(slot) === target.id);
   expect(await site.run(site.read(follower, "stale", { lines: `GET ${key}` }))).toBe("old");

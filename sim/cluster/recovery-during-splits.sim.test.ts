@@ -6,6 +6,7 @@ import { type LostKeys, repairDirectory } from "../../src/cluster/data-dir/repai
 import { splitIndexOf } from "../../src/commands/internal/txn-records.ts";
 import { syncFile, writeAll } from "../../src/platform/disk-file.ts";
 import { splitIn } from "../../src/replica/apply/split-state.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { startOnDirectory } from "./backup-machines.ts";
 import type { Machine } from "./machine.ts";
 import { DATA_DIRECTORY } from "./server.ts";
@@ -40,7 +41,7 @@ async function wrongKeysAt(site: ClusterFixture, machine: Machine): Promise<stri
 
 /** Whether the last entry in a replica's log is a split. */
 function hasLoggedSplit(machine: Machine, shard: number): boolean {
-  const { raft } = nodeOf(machine).shards.get(shard)!.replica;
+  const { raft } = internalsOf(nodeOf(machine).shards.get(shard)!.replica);
   const data = raft.entryAt(raft.lastIndex)?.data;
   return data !== undefined && data.length > 0 && splitIn(data) !== null;
 }
@@ -62,7 +63,7 @@ describe.each(["memory", "disk"] as const)("with the %s engine", (engine) => {
       await site.until(() => hasLoggedSplit(machine, 1));
       await site.advance(50);
     } else if (step === "unsaved") {
-      await site.until(() => node.shards.get(3)!.replica.raft.leader !== 0);
+      await site.until(() => node.shards.get(3)!.replica.leader !== 0);
       await site.send("SET", "{k2}late", "after");
       await site.advance(50);
     }
@@ -145,7 +146,7 @@ test("a repair of a shared value log file discards only the corrupt keys", async
   await beginSplit(site, 1, THIRDS);
   await site.until(() => isSplitDone(site.fleet.leader!));
   const { system } = nodeOf(site.fleet.leader!);
-  const { keyspace } = system.replica.applier;
+  const { keyspace } = system.replica;
   await site.until(() => system.snapshots.index >= splitIndexOf(keyspace, 2));
   site.fleet.leader!.kill();
   const { disk, clock, scheduler } = host.start();

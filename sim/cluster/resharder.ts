@@ -1,6 +1,7 @@
 // Adds and merges shards by slot migration under load, as an operator would, but far more often.
 import { type ShardPlan, reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Fleet } from "./fleet.ts";
 
 const SHARDS_MAX = 4;
@@ -53,7 +54,7 @@ export class Resharder {
     this.settle();
     const node = this.#fleet.leader?.server?.cluster.node;
     if (node !== undefined) {
-      const { voters } = node.system.replica.raft.conf;
+      const { voters } = internalsOf(node.system.replica).raft.conf;
       const isPlaced = this.#replicationFactor > 0 && this.#random.chance(PLACED_CHANCE);
       const copies = isPlaced ? this.#replicationFactor : voters.length + SHARDS_MAX;
       const where =

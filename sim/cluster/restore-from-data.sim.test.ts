@@ -154,14 +154,14 @@ describe("after a lost quorum", () => {
     const issued: number[] = [];
     for (const key of ["a", "b"])
       issued.push(Number(await site.sendTo(leader, "KV.LOCK", key, "ben", "1")));
-    const { writeVersion } = leader.server!.cluster.node.system.replica.applier.keyspace;
+    const { writeVersion } = leader.server!.cluster.node.system.replica.keyspace;
     const { machine } = await site.salvage([survivor]);
     for (const [at, key] of ["a", "b"].entries()) {
       expect(Number(await site.sendTo(machine, "KV.LOCK", key, "cy", "1"))).toBeGreaterThan(
         issued[at]!,
       );
     }
-    const { keyspace } = machine.server!.cluster.node.system.replica.applier;
+    const { keyspace } = machine.server!.cluster.node.system.replica;
     expect(keyspace.writeVersion).toBeGreaterThan(writeVersion + 1_000);
   });
 });

@@ -3,6 +3,7 @@
 import { expect, test } from "vitest";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { slowDisk } from "../faults/sickness.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
 import type { ServerKnobs } from "./server.ts";
 import { MonitoredFixture } from "./testing/monitored-fixture.ts";
@@ -150,7 +151,7 @@ test("a drain moves no replica to a sick node until it has recovered", async () 
 
 test("the system shard shrinks to three live voters, and grows again", async () => {
   const site = await MonitoredFixture.of(5, { downAfterMs: 3_000 });
-  const { raft } = nodeOf(site.leader).system.replica;
+  const { raft } = internalsOf(nodeOf(site.leader).system.replica);
   const victims = site.fleet.machines.filter((each) => each !== site.leader).slice(0, 3);
   const counts = [];
   for (const victim of victims) {

@@ -46,9 +46,7 @@ async function ask(client: LocalClient, ...words: readonly string[]): Promise<st
 async function states(): Promise<Set<string>> {
   await world.runUntil(() => fleet.isConverged, 10_000);
   return new Set(
-    fleet.machines.map(({ server }) =>
-      server!.cluster.node.system.replica.applier.keyspace.digest(true),
-    ),
+    fleet.machines.map(({ server }) => server!.cluster.node.system.replica.keyspace.digest(true)),
   );
 }
 

@@ -14,6 +14,7 @@ import { serverMetricsText } from "../../src/server/metrics/metrics.ts";
 import type { RespServer } from "../../src/server/core/resp-server.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { generatePlan } from "../run/plan.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { Fleet } from "./fleet.ts";
 
 const SHARDS = 4;
@@ -39,10 +40,10 @@ async function until(isDone: () => boolean): Promise<void> {
 /** Makes node 1 lead shards 1 and 4, node 2 lead shard 2, and node 3 lead shard 3. */
 async function spreadLeaders(): Promise<void> {
   const leaderOf = ({ id }: Shard): number => ((id - 1) % 3) + 1;
-  const isThere = (shard: Shard): boolean => shard.replica.raft.leader === leaderOf(shard);
+  const isThere = (shard: Shard): boolean => shard.replica.leader === leaderOf(shard);
   await until(() => {
     for (const shard of [0, 1, 2].flatMap(shardsAt)) {
-      const { raft, isLeader } = shard.replica;
+      const { raft, isLeader } = internalsOf(shard.replica);
       if (isLeader && !isThere(shard) && raft.transferee === 0) {
         raft.transferLeadership(leaderOf(shard));
         fleet.machines[raft.id - 1]!.server!.cluster.node.scheduleIteration(shard.replica);
@@ -69,7 +70,7 @@ beforeAll(async () => {
   await world.settle(sharding.change((plan) => reshardedPlan(plan, SHARDS, [1, 2, 3])));
   await until(() =>
     [0, 1, 2].every((node) => {
-      const shards = shardsAt(node).map(({ replica }) => replica.applier.keyspace.ownership.count);
+      const shards = shardsAt(node).map(({ replica }) => replica.keyspace.ownership.count);
       return shards.length === SHARDS && shards.every((count) => count === SHARE);
     }),
   );
@@ -79,7 +80,7 @@ beforeAll(async () => {
 
 /** Returns the first test key that belongs to a shard. */
 function keyIn(id: number): string {
-  const { ownership } = shardsAt(0).find((shard) => shard.id === id)!.replica.applier.keyspace;
+  const { ownership } = shardsAt(0).find((shard) => shard.id === id)!.replica.keyspace;
   const names = Array.from({ length: KEYS }, (_, key) => `key${key}`);
   return names.find((name) => ownership.has(slotOfText(name)))!;
 }
@@ -114,10 +115,8 @@ describe("CLUSTER", () => {
       for (const [first, last, leader] of rows) {
         expect(first).toBe(next);
         next = last + 1;
-        const shard = shardsAt(node).find(({ replica }) =>
-          replica.applier.keyspace.ownership.has(first),
-        );
-        expect(leader![0]).toBe(`n${shard!.replica.raft.leader}`);
+        const shard = shardsAt(node).find(({ replica }) => replica.keyspace.ownership.has(first));
+        expect(leader![0]).toBe(`n${shard!.replica.leader}`);
       }
       expect(next).toBe(SLOT_COUNT);
     }
@@ -165,7 +164,7 @@ describe("a node", () => {
       expect([role[0], replication["role"], role[2].length]).toEqual(["master", "master", 2]);
       expect(Number(offset)).toBe(role[1]);
       const led = shardsAt(node).filter(({ replica }) => replica.isLeader);
-      expect(role[1]).toBe(led.reduce((sum, { replica }) => sum + replica.raft.commitIndex, 0));
+      expect(role[1]).toBe(led.reduce((sum, { replica }) => sum + replica.commitIndex, 0));
       expect((await infoOf(node, "keyspace"))["db0"]).toContain(`keys=${KEYS},`);
     }
   });
@@ -268,9 +267,9 @@ describe("a cluster client that queries every master and merges the results", ()
   test("misses no key if a shard changes its leader during a scan", async () => {
     const begun = await Promise.all(masters.map((call) => call("SCAN", "0")));
     const shard = shardsAt(1).find(({ replica }) => replica.isLeader)!;
-    shard.replica.raft.transferLeadership(1);
+    internalsOf(shard.replica).raft.transferLeadership(1);
     fleet.machines[1]!.server!.cluster.node.scheduleIteration(shard.replica);
-    await until(() => !shard.replica.isLeader && shard.replica.raft.leader === 1);
+    await until(() => !shard.replica.isLeader && shard.replica.leader === 1);
     const rest = await Promise.all(
       (begun as [string, string[]][]).map(async ([cursor, keys], node) => {
         return keys.concat(await walk(masters[node]!, cursor));
@@ -319,11 +318,11 @@ test("KV.EXPLAIN reports the shards of the given command", async () => {
   };
   for (const key of ["key1", "key2", "key3", "key4"]) {
     const shard = shardsAt(0).find(({ replica }) =>
-      replica.applier.keyspace.ownership.has(slotOfText(key)),
+      replica.keyspace.ownership.has(slotOfText(key)),
     )!;
     const facts = await route("SET", key, "1");
     expect(facts.get("shard")).toBe(shard.id);
-    expect(facts.get("leader")).toBe(shard.replica.raft.leader);
+    expect(facts.get("leader")).toBe(shard.replica.leader);
     expect(facts.get("way")).toBe(shard.replica.isLeader ? "log" : "forwarded");
     expect(facts.has("shards")).toBe(false);
   }

@@ -5,6 +5,7 @@ import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { readTopology } from "../../src/server/sentinel/topology.ts";
 import { Sickness } from "../../src/transport/generated/messages.ts";
 import { AILMENTS, hungDisk, slowDisk } from "../faults/sickness.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
 import { ClusterFixture } from "./testing/cluster-fixture.ts";
 
@@ -106,7 +107,7 @@ test.each([
 
 test.each([400, 2_500])("disks that all take %i ms keep and can elect a leader", async (ms) => {
   const { site, fleet, leader, write } = await start(3);
-  const { raft } = nodeOf(leader).system.replica;
+  const { raft } = internalsOf(nodeOf(leader).system.replica);
   const { term } = raft;
   for (const machine of fleet.machines) slowDisk(ms)(fleet, machine, 0);
   await write(40_000, 700);

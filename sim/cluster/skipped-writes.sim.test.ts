@@ -7,6 +7,7 @@ import { limits } from "../../src/base/limits/limits.ts";
 import { beginSplit, nodeOf } from "./testing/split-steps.ts";
 import { plain } from "./testing/cluster-fixture.ts";
 import { Raft } from "../../src/raft/raft-core.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import {
   addReadReplica,
   after,
@@ -77,7 +78,7 @@ describe("skip records", () => {
   test("combine with new corruption in the same entry", async () => {
     await startUnsaved();
     const corrupt = corrupterOf("{a}s");
-    const { raft } = node().system.replica;
+    const { raft } = internalsOf(node().system.replica);
     await run("STRLEN {a}s");
     const { lastIndex } = raft;
     expect(await run("LSET a 150 new; APPEND {a}s x; RPUSH a last")).toBe("301");
@@ -185,7 +186,7 @@ test.each([false, true])(
     await site.advance(5_000);
     await offload();
     const targets = () => site.fleet.machines.map((each) => nodeOf(each).shards.get(2)!.replica);
-    const keys = () => targets().map(({ applier }) => applier.keyspace.size(0));
+    const keys = () => targets().map(({ keyspace }) => keyspace.size(0));
     expect(keys()).toEqual([3, 3]);
     const flip = corrupterOf("a");
     flip();
@@ -195,7 +196,7 @@ test.each([false, true])(
     hold.mockRestore();
     await run("SET {a}later 1");
     await site.advance(20_000);
-    expect(targets()[0]!.raft.conf.learners).toEqual([2]);
+    expect(targets()[0]!.conf.learners).toEqual([2]);
     expect(keys()).toEqual([4, 4]);
   },
 );

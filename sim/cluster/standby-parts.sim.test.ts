@@ -46,7 +46,7 @@ async function catchUp(standby: ChangeFeedFixture, primary: ChangeFeedFixture): 
 function hasPins({ fleet }: ChangeFeedFixture): boolean {
   return fleet.serving
     .flatMap(({ server }) => Array.from(server!.cluster.node.shards.values()))
-    .some(({ replica }) => replica.applier.keyspace.store.nodes.frozenGeneration > 0);
+    .some(({ replica }) => replica.keyspace.store.nodes.frozenGeneration > 0);
 }
 
 const ALL_TYPES = [

@@ -4,6 +4,7 @@ import { changeLimits } from "../../src/base/limits/limits.ts";
 import { overrideFeatures } from "../../src/cluster/testing/features.ts";
 import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
 import type { Promotion } from "../../src/server/report/types.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
@@ -365,7 +366,7 @@ test("a node that lags in the system shard serves no partial data during a resyn
   changeLimits({ standbyBatchBytes: 200 });
   const { primary, standby } = await Regions.of([1, 1], [3, 3]);
   const late = standby.fleet.machines.find((machine) => machine !== standby.fleet.leader)!;
-  const { raft } = late.server!.cluster.node.system.replica;
+  const { raft } = internalsOf(late.server!.cluster.node.system.replica);
   const untilMs = standby.world.nowMs + 3_000;
   raft.pauseApplying();
   await primary.send("CONFIG", "SET", "log-keep", "no");

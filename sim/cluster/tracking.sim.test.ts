@@ -46,7 +46,7 @@ async function ask(client: LocalClient, line: string): Promise<string> {
 }
 
 function dataOf({ server }: Machine): unknown {
-  return server!.cluster.node.system.replica.applier.keyspace;
+  return server!.cluster.node.system.replica.keyspace;
 }
 
 /** Returns a client with tracking enabled, and the list of invalidations that it has received. */

@@ -5,6 +5,7 @@ import { CommandId } from "../../src/commands/ids.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { sleep } from "../../src/platform/clock.ts";
 import { TxnRun } from "../../src/replica/cross-shard/txn-run.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
 import { plain, type PlainValue } from "./testing/cluster-fixture.ts";
@@ -74,7 +75,9 @@ test("a deposed coordinator does not publish for a commit that is rejected", asy
   const run = logs.run.bind(logs);
   vi.spyOn(logs, "run").mockImplementation(async (...step) => {
     if (step[1].id !== CommandId.commitParts) return run(...step);
-    deposed.shards.get(3)!.replica.raft.transferLeadership(nodeOf(next).identity.nodeId);
+    internalsOf(deposed.shards.get(3)!.replica).raft.transferLeadership(
+      nodeOf(next).identity.nodeId,
+    );
     await sleep(site.process.scheduler, 200);
     return run(...step);
   });
@@ -101,7 +104,7 @@ test.each([
 
 test("a node whose replica lags at a split keeps the order of a key's events", async () => {
   const [lagging, writer] = [gateway(), coordinator()];
-  const { raft } = nodeOf(lagging).shards.get(3)!.replica;
+  const { raft } = internalsOf(nodeOf(lagging).shards.get(3)!.replica);
   await send("CONFIG SET notify-keyspace-events K$");
   const heard = await subscribe(lagging);
   const lag = vi.spyOn(raft, "step").mockImplementation(() => {});

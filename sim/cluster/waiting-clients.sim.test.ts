@@ -23,9 +23,7 @@ test("a split does not discard the commands of clients that have half-closed", a
   const { serving } = site.fleet;
   await beginSplit(site, 1, THIRDS);
   const replies: Promise<unknown>[] = [];
-  while (
-    !serving.every((machine) => (nodeOf(machine).shards.get(2)?.replica.raft.leader ?? 0) > 0)
-  ) {
+  while (!serving.every((machine) => (nodeOf(machine).shards.get(2)?.replica.leader ?? 0) > 0)) {
     for (const machine of serving) {
       const client = site.clientAt(machine);
       replies.push(client.call("INCR", "b"));

@@ -30,7 +30,7 @@ test.each([1, 3])("forwarded writes at maxmemory, with %i shards", async (shards
   const site = await ClusterFixture.of(3, { onDisk: "none" });
   const { sharding, system } = site.fleet.leader!.server!.cluster.node;
   await site.run(
-    sharding.change((plan) => reshardedPlan(plan, shards, system.replica.raft.conf.voters)),
+    sharding.change((plan) => reshardedPlan(plan, shards, system.replica.conf.voters)),
   );
   await site.advance(10_000);
   const ask = connectTo(site);

@@ -3,6 +3,7 @@
 import { DbError } from "../../src/base/errors.ts";
 import type { CorruptionKind } from "../../src/platform/simulated/disk-corruption.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { ActiveFault, FaultKind, FaultContext } from "./fault-context.ts";
 
 const KINDS: readonly CorruptionKind[] = [
@@ -46,14 +47,20 @@ function failApply(context: FaultContext, random: SimRandom): ActiveFault | null
   const machine = context.pickVictim(random);
   const node = machine?.server?.cluster.node;
   const isResyncing = context.fleet.serving.some(({ server }) =>
-    [...server!.cluster.node.shards.values()].some(({ replica }) => replica.raft.isStateLost),
+    [...server!.cluster.node.shards.values()].some(
+      ({ replica }) => internalsOf(replica).raft.isStateLost,
+    ),
   );
   if (machine === null || node === undefined || isResyncing) return null;
   const shards = [...node.shards.values()];
   const { id, replica, valueMaintenance } = shards[random.between(0, shards.length - 1)]!;
   if (valueMaintenance === null) return null;
   machine.host.process!.deliver(() => {
-    if (replica.onApplyFailed(new DbError("VALUE_CORRUPT", "a simulated corrupt value")))
+    if (
+      internalsOf(replica).hooks.onApplyFailed(
+        new DbError("VALUE_CORRUPT", "a simulated corrupt value"),
+      )
+    )
       node.scheduleIteration(replica);
   });
   return { what: `${machine.name} fails to apply an entry of shard ${id}`, undo: null };

@@ -9,6 +9,7 @@ import { unavailableShards } from "../invariants/availability.ts";
 import type { SimPlan } from "../run/plan.ts";
 import type { PhaseContext } from "../run/catch-up.ts";
 import { overrideFeatures } from "../../src/cluster/testing/features.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 /** The name of this phase for `--fault`. It means "admin operations while nodes are dead". */
 export const DEAD_NODES_FAULT = "dead nodes";
@@ -97,7 +98,9 @@ function isExpendable({ fleet }: PhaseContext, id: number): boolean {
   const others = new Set(nodes.map(({ identity }) => identity.nodeId));
   others.delete(id);
   return nodes
-    .flatMap(({ shards }) => Array.from(shards.values(), ({ replica }) => replica.raft.conf.voters))
+    .flatMap(({ shards }) =>
+      Array.from(shards.values(), ({ replica }) => internalsOf(replica).raft.conf.voters),
+    )
     .every((voters) => voters.filter((voter) => others.has(voter)).length * 2 > voters.length);
 }
 

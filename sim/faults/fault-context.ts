@@ -8,6 +8,7 @@ import type { Replica } from "../../src/replica/replica.ts";
 import type { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import type { ClusterChange, Fleet, ClusterChangeListener } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { FailpointMeter } from "./failpoints.ts";
 
 /** A fault that has been injected, with its description and the function that ends it. */
@@ -180,7 +181,7 @@ export class FaultContext {
 
 function raftsOf(server: Machine["server"]): ReadonlyMap<number, Replica["raft"]> {
   const shards = server === null ? [] : [...server.cluster.node.shards.values()];
-  return new Map(shards.map(({ id, replica }) => [id, replica.raft]));
+  return new Map(shards.map(({ id, replica }) => [id, internalsOf(replica).raft]));
 }
 
 /** Whether a shard can lose the victim's files without losing data. */

@@ -18,6 +18,7 @@ import {
   leaderImbalance,
 } from "../invariants/idle.ts";
 import { overrideFeatures } from "../../src/cluster/testing/features.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 export const ZONES = 3;
 const REPLICATION_FACTOR = 3;
@@ -61,7 +62,7 @@ export class LargeCluster extends SimCluster {
    * Reshards in two steps, because one shard migrates slots to only about ten others per second.
    */
   async reshard(shards: number): Promise<void> {
-    const { voters } = this.#systemLeader.system.replica.raft.conf;
+    const { voters } = internalsOf(this.#systemLeader.system.replica).raft.conf;
     const spread = (count: number): Promise<void> =>
       this.#change((plan) => ({
         ...reshardedPlan(plan, count, voters),
@@ -145,7 +146,7 @@ export class LargeCluster extends SimCluster {
       return text === null ? [] : [`shard ${planned.id} ${text}`];
     });
     if (texts.length > 0) return `${texts[0]}; ${texts.length} shards are not done`;
-    const { voters, votersOutgoing } = this.#systemLeader.system.replica.raft.conf;
+    const { voters, votersOutgoing } = internalsOf(this.#systemLeader.system.replica).raft.conf;
     const zones = new Map(ids.map((id) => [id, this.#systemLeader.failureDomainOf(id).zone]));
     const isSafe = voters.every((id) => zones.has(id)) && crowdedZone(voters, zones) === null;
     if (!isSafe || votersOutgoing.length > 0)
@@ -236,8 +237,9 @@ function describeOutdatedNode(
       const [remote, local] = [remoteShards.byId.get(id), shards.get(id)];
       if (remote !== undefined && local !== undefined)
         return `${name} has an unused replica of shard ${id}`;
-      const leader = remote?.leader ?? local?.replica.raft.leader;
-      if (leader !== replica.raft.id) return `${name} does not know who leads shard ${id}`;
+      const leader = remote?.leader ?? internalsOf(local?.replica)?.raft.leader;
+      if (leader !== internalsOf(replica).raft.id)
+        return `${name} does not know who leads shard ${id}`;
     }
   }
   return null;

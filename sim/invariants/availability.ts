@@ -2,6 +2,7 @@
 // its voters are running members of the cluster. This is computed independently of the production
 // code's own rule.
 import type { Fleet } from "../cluster/fleet.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 /** Returns the planned shards that are unavailable, or null if the system shard has no leader. */
 export function unavailableShards(fleet: Fleet): number[] | null {
@@ -17,7 +18,7 @@ export function unavailableShards(fleet: Fleet): number[] | null {
     nodes.some(({ shards }) => {
       const replica = shards.get(id)?.replica;
       if (replica?.serving !== true) return false;
-      const { voters, votersOutgoing } = replica.raft.conf;
+      const { voters, votersOutgoing } = internalsOf(replica).raft.conf;
       return votersOutgoing.length === 0 && isMajority(voters);
     });
   return systemLeader.shardSet.plan.shards.map(({ id }) => id).filter((id) => !serves(id));

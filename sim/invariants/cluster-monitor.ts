@@ -4,6 +4,7 @@ import { SLOT_COUNT } from "../../src/base/slot.ts";
 import { SYSTEM_SHARD } from "../../src/storage/ownership.ts";
 import type { Fleet, ClusterChangeListener } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { InvariantName } from "./names.ts";
 import { type OnViolation, ShardMonitor } from "./shard-monitor.ts";
 
@@ -95,8 +96,8 @@ export class ClusterMonitor {
     for (const { server, host } of this.#fleet.serving) {
       const nowMs = host.process!.clock.monotonicMs();
       for (const { id, replica } of server!.cluster.node.shards.values()) {
-        if (!replica.serving || !replica.lease.isValid(nowMs)) continue;
-        const { ownership } = replica.applier.keyspace;
+        if (!replica.serving || !internalsOf(replica).lease.isValid(nowMs)) continue;
+        const { ownership } = internalsOf(replica).applier.keyspace;
         for (let slot = 0; slot < SLOT_COUNT; slot++) {
           if (!ownership.has(slot) || ownership.isLocked(slot)) continue;
           const other = owners.get(slot);

@@ -7,6 +7,7 @@ import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { Fleet } from "../cluster/fleet.ts";
 import { generatePlan } from "../run/plan.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { crowdedZone, IdleMonitor, replicaImbalance } from "./idle.ts";
 
 test("a cluster is idle once it is balanced and nothing has changed for a while", async () => {
@@ -38,7 +39,7 @@ test("a cluster is idle once it is balanced and nothing has changed for a while"
   const led = nodes.flatMap((node) => [...node.shards.values()].map((shard) => ({ node, shard })));
   for (const { node, shard } of led) {
     if (!shard.replica.isLeader || node === nodes[0]) continue;
-    shard.replica.raft.transferLeadership(1);
+    internalsOf(shard.replica).raft.transferLeadership(1);
     node.scheduleIteration(shard.replica);
   }
   await world.advance(1_000);

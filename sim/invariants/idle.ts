@@ -19,6 +19,7 @@ import {
 import { SYSTEM_SHARD } from "../../src/storage/ownership.ts";
 import { membersOf } from "../../src/raft/conf-change.ts";
 import type { Fleet } from "../cluster/fleet.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 /**
  * How long nothing must change. It is long enough for every node to get a chance to transfer a
@@ -69,7 +70,8 @@ function fingerprintOf(fleet: Fleet): string {
   const shards = fleet.serving.flatMap(({ server }) =>
     [...server!.cluster.node.shards.values()].filter(({ replica }) => replica.isLeader),
   );
-  const led = shards.map(({ id, replica: { raft } }) => {
+  const led = shards.map(({ id, replica }) => {
+    const { raft } = internalsOf(replica);
     const { voters, learners } = raft.conf;
     return `${id}: ${raft.id} in term ${raft.term} of ${voters.join(" ")}/${learners.join(" ")}`;
   });
@@ -138,7 +140,7 @@ export function pendingShardWorkOf(
   readReplicas: readonly number[] = [],
 ): string | null {
   if (shard === undefined) return "has no leader";
-  const { ownership } = shard.replica.applier.keyspace;
+  const { ownership } = internalsOf(shard.replica).applier.keyspace;
   if (planned.leaves === true) {
     const mustStay = ownership.count > 0 && ownership.slots.every((slot) => large.has(slot));
     if (!mustStay) return "has not been removed";
@@ -150,7 +152,7 @@ export function pendingShardWorkOf(
     return true;
   });
   if (!hasAll) return "lacks slots";
-  const { conf } = shard.replica.raft;
+  const { conf } = internalsOf(shard.replica).raft;
   const { voters } = conf;
   const ids = [...zoneOf.keys()];
   const wanted = ids.filter((id) => isPlannedAt(planned, id));
@@ -222,11 +224,11 @@ export function leaderImbalance(
 ): string | null {
   const counts = new Map(ids.map((id) => [id, 0]));
   for (const { replica } of [...led.values()].filter(countsAsLoad)) {
-    counts.set(replica.raft.id, counts.get(replica.raft.id)! + 1);
+    counts.set(internalsOf(replica).raft.id, counts.get(internalsOf(replica).raft.id)! + 1);
   }
   for (const { id, replica } of led.values()) {
-    const leader = replica.raft.id;
-    const transferTarget = replica.raft.conf.voters.find(
+    const leader = internalsOf(replica).raft.id;
+    const transferTarget = internalsOf(replica).raft.conf.voters.find(
       (node) => counts.get(leader)! - counts.get(node)! > 1,
     );
     if (id === SYSTEM_SHARD || transferTarget === undefined) continue;

@@ -3,6 +3,7 @@ import { limits } from "../../src/base/limits/limits.ts";
 import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import type { Shard } from "../../src/cluster/shard.ts";
 import type { Fleet } from "../cluster/fleet.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 const MIB = 1024 * 1024;
 
@@ -17,19 +18,19 @@ interface BoundedTable {
 const TABLES: readonly BoundedTable[] = [
   {
     name: "the log in memory",
-    bytesOf: ({ replica }) => replica.raft.logBytes,
+    bytesOf: ({ replica }) => internalsOf(replica).raft.logBytes,
     bytesMax: () => defaultNodeOptions.cachedLogBytes,
     overshootBytes: 8 * MIB,
   },
   {
     name: "replies stored for idempotency tokens",
-    bytesOf: ({ replica }) => replica.applier.keyspace.stats().tokenBytes,
+    bytesOf: ({ replica }) => internalsOf(replica).applier.keyspace.stats().tokenBytes,
     bytesMax: () => limits.tokenBytesMax,
     overshootBytes: 2 * MIB,
   },
   {
     name: "replies of retried writes",
-    bytesOf: ({ replica }) => replica.applier.sessions.bytes,
+    bytesOf: ({ replica }) => internalsOf(replica).applier.sessions.bytes,
     bytesMax: () => limits.sessionTableBytesMax,
     overshootBytes: 4 * MIB,
   },

@@ -10,6 +10,7 @@ import { isChecksumMismatch, isValueCorruption } from "../../src/storage/disk/va
 import { type ConfState, type Entry, Role } from "../../src/raft/types.ts";
 import type { Fleet, ClusterChangeListener } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { EvictionMonitor } from "./eviction.ts";
 import { type InvariantName, INVARIANTS } from "./names.ts";
 
@@ -107,7 +108,7 @@ export class ShardMonitor {
       this.#checkReplica(machine, server);
       if (this.#holdsLease(machine)) this.#checkLeases();
       this.#count("the slot gate has no deadlock");
-      if (this.#shardOf(server).replica.slotGate.isDeadlocked)
+      if (internalsOf(this.#shardOf(server).replica).slotGate.isDeadlocked)
         this.#onViolation("the slot gate has no deadlock", `on ${machine.name}`);
     }
   }
@@ -135,7 +136,7 @@ export class ShardMonitor {
     if (machine.server === null || !this.#hasReplica(machine)) return;
     // The node may have acknowledged entries in the same event in which it exits.
     this.#recordDurableIndex(machine, machine.server.cluster);
-    const { raft } = this.#shardOf(machine.server.cluster).replica;
+    const { raft } = internalsOf(this.#shardOf(machine.server.cluster).replica);
     this.#persisted.set(machine.number, { term: raft.term, index: raft.persistedIndex });
   }
 
@@ -147,7 +148,7 @@ export class ShardMonitor {
   }
 
   #checkReplica(machine: Machine, server: ClusterNode): void {
-    const { raft, applier } = this.#shardOf(server).replica;
+    const { raft, applier } = internalsOf(this.#shardOf(server).replica);
     let seen = this.#seen.get(machine.number);
     if (seen === undefined || seen.server !== server) {
       seen = this.#checkRecovery(machine, server);
@@ -166,14 +167,14 @@ export class ShardMonitor {
     this.#servedStarts.set(number, starts);
     const { nodeId } = node.identity;
     const { replica, snapshots } = node.shards.get(this.#shard)!;
-    const index = Math.max(replica.raft.persistedIndex, snapshots.index);
+    const index = Math.max(internalsOf(replica).raft.persistedIndex, snapshots.index);
     const isNewReplica = this.#dropped.delete(nodeId);
     if (isNewReplica || index > (this.#durable.get(nodeId) ?? 0)) this.#durable.set(nodeId, index);
   }
 
   /** Checks a process for the first time. It must have recovered everything that was persisted. */
   #checkRecovery(machine: Machine, server: ClusterNode): ObservedState {
-    const { raft } = this.#shardOf(server).replica;
+    const { raft } = internalsOf(this.#shardOf(server).replica);
     const saved = this.#shardOf(server).snapshots.index;
     // Check the start of the log only with the default log cache. With a small cache, entries that
     // are on disk may already have been dropped from memory.
@@ -205,14 +206,14 @@ export class ShardMonitor {
       conf: raft.conf,
       timeMs: 0,
       upperBoundMs: 0,
-      evicted: this.#shardOf(server).replica.applier.counts.evictedKeys,
+      evicted: internalsOf(this.#shardOf(server).replica).applier.counts.evictedKeys,
     };
     this.#seen.set(machine.number, seen);
     return seen;
   }
 
   #checkRole(machine: Machine, server: ClusterNode, seen: ObservedState): void {
-    const { raft } = this.#shardOf(server).replica;
+    const { raft } = internalsOf(this.#shardOf(server).replica);
     this.#count("terms never decrease");
     if (raft.term < seen.term) {
       this.#onViolation("terms never decrease", `${machine.name}: ${seen.term} to ${raft.term}`);
@@ -225,7 +226,7 @@ export class ShardMonitor {
   }
 
   #checkLeader(machine: Machine, server: ClusterNode): void {
-    const { raft } = this.#shardOf(server).replica;
+    const { raft } = internalsOf(this.#shardOf(server).replica);
     const other = this.#leaders.get(raft.term) ?? machine.number;
     this.#leaders.set(raft.term, machine.number);
     this.#count("election safety");
@@ -247,7 +248,7 @@ export class ShardMonitor {
   }
 
   #checkCommitIndex(machine: Machine, server: ClusterNode, seen: ObservedState): void {
-    const { raft } = this.#shardOf(server).replica;
+    const { raft } = internalsOf(this.#shardOf(server).replica);
     const commit = raft.commitIndex;
     this.#count("the commit index never decreases");
     if (commit < seen.commit) {
@@ -308,7 +309,7 @@ export class ShardMonitor {
   }
 
   #checkApplied(machine: Machine, server: ClusterNode, seen: ObservedState): void {
-    const { raft, applier } = this.#shardOf(server).replica;
+    const { raft, applier } = internalsOf(this.#shardOf(server).replica);
     this.#count("only committed entries are applied");
     if (applier.appliedIndex > raft.commitIndex) {
       const text = `${machine.name}: ${applier.appliedIndex} beyond ${raft.commitIndex}`;
@@ -335,7 +336,7 @@ export class ShardMonitor {
 
   #checkEviction({ name }: Machine, { node }: ClusterNode, seen: ObservedState): void {
     const shard = node.shards.get(this.#shard)!;
-    const { evictedKeys } = shard.replica.applier.counts;
+    const { evictedKeys } = internalsOf(shard.replica).applier.counts;
     const verdict = this.#evictions.check(node, shard, evictedKeys - seen.evicted);
     seen.evicted = evictedKeys;
     if (verdict === null) return;
@@ -347,8 +348,11 @@ export class ShardMonitor {
   #checkMemory(machine: Machine, server: ClusterNode): void {
     const { replica } = this.#shardOf(server);
     this.#count("memory is bounded");
-    if (replica.pendingBytes > PENDING_BYTES_MAX || replica.raft.logBytes > LOG_MEMORY_BYTES_MAX) {
-      const text = `${machine.name}: ${replica.pendingBytes} pending, log ${replica.raft.logBytes}`;
+    if (
+      replica.pendingBytes > PENDING_BYTES_MAX ||
+      internalsOf(replica).raft.logBytes > LOG_MEMORY_BYTES_MAX
+    ) {
+      const text = `${machine.name}: ${replica.pendingBytes} pending, log ${internalsOf(replica).raft.logBytes}`;
       this.#onViolation("memory is bounded", text);
     }
   }
@@ -367,11 +371,11 @@ export class ShardMonitor {
   /** Checks that replicas with the same applied index have the same data. */
   #compareReplicas(): void {
     const appliedBy = ({ server }: Machine): number =>
-      this.#shardOf(server!.cluster).replica.applier.appliedIndex;
+      internalsOf(this.#shardOf(server!.cluster).replica).applier.appliedIndex;
     const holders = this.#fleet.serving.filter((machine) => {
       if (!this.#hasReplica(machine)) return false;
       const { replica, values } = this.#shardOf(machine.server!.cluster);
-      return values?.isClosed !== true && !replica.raft.isStateLost;
+      return values?.isClosed !== true && !internalsOf(replica).raft.isStateLost;
     });
     for (const index of new Set(holders.map(appliedBy))) {
       const machines = holders.filter((machine) => appliedBy(machine) === index);
@@ -388,7 +392,7 @@ export class ShardMonitor {
   /** Returns the digest of a replica, or null if a disk fault has made a value unreadable. */
   #digestOf({ name, server, wasCorrupted }: Machine): string | null {
     try {
-      return this.#shardOf(server!.cluster).replica.applier.keyspace.digest(true);
+      return internalsOf(this.#shardOf(server!.cluster).replica).applier.keyspace.digest(true);
     } catch (error) {
       if (!isValueCorruption(error)) throw error;
       if (isChecksumMismatch(error) && !wasCorrupted)
@@ -414,7 +418,7 @@ export class ShardMonitor {
   #holdsLease(machine: Machine): boolean {
     const { server, host } = machine;
     if (server === null || !this.#hasReplica(machine)) return false;
-    const { serving, lease } = this.#shardOf(server.cluster).replica;
+    const { serving, lease } = internalsOf(this.#shardOf(server.cluster).replica);
     return serving && lease.isValid(host.process!.clock.monotonicMs());
   }
 }

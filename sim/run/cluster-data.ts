@@ -3,13 +3,14 @@
 import { DirectKeyspace } from "../../src/replica/changefeed/testing/mirror.ts";
 import { isValueCorruption } from "../../src/storage/disk/value-log.ts";
 import type { Fleet } from "../cluster/fleet.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 /** Returns the data of each shard on its leader. */
 export function keyspacesOf({ serving }: Fleet): DirectKeyspace[] {
   return serving
     .flatMap(({ server }) => Array.from(server!.cluster.node.shards.values()))
     .filter(({ replica }) => replica.serving)
-    .map(({ replica }) => new DirectKeyspace(replica.applier.keyspace));
+    .map(({ replica }) => new DirectKeyspace(internalsOf(replica).applier.keyspace));
 }
 
 /** Returns a cluster's live data, or null if it has a corrupt value that is not repaired yet. */

@@ -9,6 +9,7 @@ import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { tookEffect } from "../checkers/history.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { type WorkloadClient, outcomeOf, plainReply } from "../workloads/client.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { ScenarioRun } from "./scenario-context.ts";
 
 /** The name of this scenario for `--scenario`. */
@@ -205,7 +206,7 @@ class BeyondMemoryScenario {
     const bytes = shardSet.dataBytesExcept(null);
     // Data stays in memory if the disk is full, and migrating slots are loaded completely.
     const isMigrating = [...shards.values()].some(({ replica }) => {
-      return replica.applier.keyspace.ownership.hasLocks;
+      return internalsOf(replica).applier.keyspace.ownership.hasLocks;
     });
     let applied = 0;
     for (const { replica } of shards.values()) applied += replica.appliedIndex;
@@ -288,7 +289,7 @@ function entryOf(machine: Machine, key: string): { path: string; location: Entry
   const bytes = Buffer.from(key);
   const view = viewOf(bytes);
   for (const { values, replica } of machine.server!.cluster.node.shards.values()) {
-    const { store } = replica.applier.keyspace;
+    const { store } = internalsOf(replica).applier.keyspace;
     const [db, { leaves }] = [store.databases[0]!, store.residency!];
     store.hashKey(view, 0, bytes.length);
     const leaf = leaves.find(db, store.slot, store.keyHash);

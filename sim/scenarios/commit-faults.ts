@@ -5,6 +5,7 @@ import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { dropReplies } from "../faults/pairs.ts";
 import type { BaseLatency } from "../faults/fault-context.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 import { CounterWriters, type CounterWriterOptions } from "./counter-writers.ts";
 
@@ -143,7 +144,7 @@ export async function migrationTargetCrash(context: ScenarioContext): Promise<vo
   const node = fleet.leader?.server?.cluster.node;
   if (node === undefined) return;
   const writers = new CounterWriters(context, { writers: 4, pipelineMax: 6, thinkMs: 1_000 });
-  const { voters } = node.system.replica.raft.conf;
+  const { voters } = internalsOf(node.system.replica).raft.conf;
   const count = context.shards.length + 1;
   // If the change fails, no slots migrate and no node is killed, which is harmless.
   node.sharding.change((plan) => reshardedPlan(plan, count, voters)).catch(() => {});

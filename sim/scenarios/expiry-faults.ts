@@ -6,6 +6,7 @@ import { LOST_REPLIES, dropReplies } from "../faults/pairs.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 import { CounterWriters, type CounterWriterOptions } from "./counter-writers.ts";
 import { SYSTEM_SHARD } from "../../src/storage/ownership.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 const BUSY = { writers: 8, pipelineMax: 6, thinkMs: 10 };
 const SLOW = { writers: 8, pipelineMax: 6, thinkMs: 600 };
@@ -180,7 +181,7 @@ export async function clockBehind(context: ScenarioContext): Promise<void> {
   const replica = fleet.leader?.server?.cluster.node.system.replica;
   const id = early.server?.cluster.node.identity.nodeId;
   if (replica === undefined || id === undefined) return;
-  replica.raft.transferLeadership(id);
+  internalsOf(replica).raft.transferLeadership(id);
   await context.advance(500);
   const key = context.keys("behind").get(SYSTEM_SHARD);
   const others = fleet.machines.filter((machine) => machine !== early);

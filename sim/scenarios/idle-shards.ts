@@ -2,6 +2,7 @@
 // client wakes them, and their TTLs must keep counting down.
 import { SYSTEM_SHARD } from "../../src/storage/ownership.ts";
 import type { Machine } from "../cluster/machine.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 
 const RULE = "idle shards become quiescent and fail over";
@@ -38,14 +39,17 @@ function inject(context: ScenarioContext, victim: Machine): () => void {
 /** Waits for quiescence, takes a leader away, and then checks the elections and the TTLs. */
 export async function idleShards(context: ScenarioContext): Promise<void> {
   const { fleet, run, random } = context;
-  if (context.shards.some(({ replica }) => replica.raft.conf.voters.length < 3)) return;
+  if (context.shards.some(({ replica }) => internalsOf(replica).raft.conf.voters.length < 3))
+    return;
   const keys = await context.expiringKeys(TTL_SECONDS);
   if (keys === null) return;
   const expiresMs = fleet.world.nowMs + TTL_SECONDS * 1000;
   const ids = [...keys.keys()].filter((id) => id !== SYSTEM_SHARD);
   if (ids.length === 0) return;
   const leadersOf = (id: number) =>
-    context.shards.filter((shard) => shard.id === id).map(({ replica }) => replica.raft);
+    context.shards
+      .filter((shard) => shard.id === id)
+      .map(({ replica }) => internalsOf(replica).raft);
   await context.advance(random.between(3_000, 6_000));
   const isQuiescent = (): boolean => ids.every((id) => leadersOf(id)[0]?.isQuiescent === true);
   if (!(await run.until(isQuiescent, QUIESCENT_MS_MAX)))

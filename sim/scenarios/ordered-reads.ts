@@ -1,6 +1,7 @@
 // A scenario in which pipelined reads alternate between shards, concurrently with writes in a known
 // order. No read may see an older state than an earlier read on the same connection.
 import { allSucceeded, type WorkloadClient, plainReply } from "../workloads/client.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 
 const CHAINS = 4;
@@ -82,7 +83,7 @@ export async function orderedReads(context: ScenarioContext): Promise<void> {
 function transferLeadership(context: ScenarioContext): void {
   const { shards } = context;
   if (shards.length === 0) return;
-  const { raft } = context.pick(shards).replica;
+  const { raft } = internalsOf(context.pick(shards).replica);
   const targets = raft.conf.voters.filter((id) => id !== raft.id);
   if (targets.length > 0) raft.transferLeadership(context.pick(targets));
 }

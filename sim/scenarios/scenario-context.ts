@@ -15,6 +15,7 @@ import type { FaultContext } from "../faults/fault-context.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { pendingWorkOf } from "../invariants/idle.ts";
 import { WorkloadClient } from "../workloads/client.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 const SHARDS_MIN = 3;
 const BALANCED_MS = 180_000;
@@ -63,7 +64,7 @@ export class ScenarioContext {
       const staying = node?.shardSet.plan.shards.filter(({ leaves }) => leaves !== true) ?? [];
       if (staying.length >= SHARDS_MIN && pendingWorkOf(this.fleet) === null) return true;
       if (node !== undefined && staying.length < SHARDS_MIN) {
-        const { voters } = node.system.replica.raft.conf;
+        const { voters } = internalsOf(node.system.replica).raft.conf;
         // A failed change is retried at the next poll.
         node.sharding.change((plan) => reshardedPlan(plan, SHARDS_MIN, voters)).catch(() => {});
       }
@@ -99,7 +100,7 @@ export class ScenarioContext {
       for (let at = 0; at < KEYS_TRIED_MAX && !keys.has(id); at++) {
         const key = `scenario:${name}:${at}`;
         const slot = slotOf(viewOf(Buffer.from(key)), 0, key.length);
-        if (replica.applier.keyspace.ownership.has(slot)) keys.set(id, key);
+        if (internalsOf(replica).applier.keyspace.ownership.has(slot)) keys.set(id, key);
       }
     }
     return keys;

@@ -3,6 +3,7 @@
 import { HEARTBEAT_MS } from "../../src/cluster/heartbeats.ts";
 import { AILMENTS } from "../faults/sickness.ts";
 import { allSucceeded } from "../workloads/client.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 
 const HEALING_MS = 20_000;
@@ -17,8 +18,8 @@ export async function sickNode(context: ScenarioContext): Promise<void> {
   await context.advance(3 * HEARTBEAT_MS);
   const { fleet, run, shards } = context;
   const { world } = fleet;
-  if (shards.some(({ replica }) => replica.raft.conf.voters.length < 3)) return;
-  const { id } = context.pick(shards).replica.raft;
+  if (shards.some(({ replica }) => internalsOf(replica).raft.conf.voters.length < 3)) return;
+  const { id } = internalsOf(context.pick(shards).replica).raft;
   const sick = fleet.serving.find(({ server }) => server!.cluster.node.identity.nodeId === id)!;
   const client = context.client(context.pick(fleet.serving.filter((each) => each !== sick)));
   const keys = [...context.keys("sick").values()];
@@ -35,9 +36,11 @@ export async function sickNode(context: ScenarioContext): Promise<void> {
       if (world.nowMs - Math.max(sentMs, healedMs) > LATENCY_MS_MAX) problems.add("a write waited");
       const { all } = sick.server?.cluster.node.replicas ?? { all: [] };
       // A node that hangs in a blocking call cannot learn that it has been replaced.
-      const isCurrent = ({ options, raft }: (typeof all)[number]): boolean =>
+      const isCurrent = (replica: (typeof all)[number]): boolean =>
         context.shards.every(
-          (each) => each.id !== options.shard || each.replica.raft.term <= raft.term,
+          (each) =>
+            each.id !== replica.options.shard ||
+            internalsOf(each.replica).raft.term <= internalsOf(replica).raft.term,
         );
       if (sentMs > healedMs && all.some((each) => each.isLeader && isCurrent(each)))
         problems.add("it still leads");

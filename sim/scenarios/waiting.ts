@@ -3,6 +3,7 @@
 import { limits } from "../../src/base/limits/limits.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { allSucceeded, type WorkloadClient } from "../workloads/client.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { ScenarioContext } from "./scenario-context.ts";
 import { CounterWriters } from "./counter-writers.ts";
 
@@ -34,7 +35,7 @@ const EVENTS_MORE = 1_000;
 
 /** Returns a fingerprint that stays the same as long as no connection and no leader changes. */
 function stabilityFingerprint({ fleet, shards }: ScenarioContext): string {
-  const terms = shards.map(({ id, replica }) => `${id}:${replica.raft.term}`);
+  const terms = shards.map(({ id, replica }) => `${id}:${internalsOf(replica).raft.term}`);
   return `${fleet.linkFingerprint ?? fleet.world.nowMs} ${terms.join(" ")}`;
 }
 

@@ -23,6 +23,7 @@ import { SessionWorkload } from "../workloads/sessions.ts";
 import { TokenWorkload } from "../workloads/tokens.ts";
 import type { Workload } from "../workloads/workload.ts";
 import type { Transcript } from "../run/transcript.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { UncertainErrorClient, CrossShardCounterWorkload } from "./workload.ts";
 
 const SHARDS = 4;
@@ -267,7 +268,7 @@ export class RollingUpgrade {
   #isLegacyMigrationSource({ server }: Machine): boolean {
     if (server?.code !== this.#legacyCode) return false;
     return [...server.cluster.node.shards.values()].some(({ replica }) => {
-      const { locks } = replica.applier.keyspace.ownership;
+      const { locks } = internalsOf(replica).applier.keyspace.ownership;
       return replica.serving && [...locks].some(({ move }) => !isTxnLock(move));
     });
   }
@@ -280,7 +281,7 @@ export class RollingUpgrade {
     for (const { server } of this.#fleet.machines) {
       if (server?.code !== CURRENT_CODE) continue;
       for (const { id, replica } of server.cluster.node.shards.values()) {
-        const { keyspace } = replica.applier;
+        const { keyspace } = internalsOf(replica).applier;
         if (!replica.serving || !keyspace.ownership.hasLocks) continue;
         const lock = legacyMigrationOf(keyspace);
         if (lock !== undefined) this.#report.inherited.add(`${id}/${lock.move}`);
@@ -329,7 +330,7 @@ export class RollingUpgrade {
     for (const { name, server } of this.#fleet.machines) {
       if (server?.resp.level.current !== LATEST_LEVEL) return `${name} is not at the level`;
       for (const { id, replica } of server.cluster.node.shards.values()) {
-        const { keyspace } = replica.applier;
+        const { keyspace } = internalsOf(replica).applier;
         const count = preparedTxns(keyspace).length + committedTxns(keyspace).length;
         if (count > 0) return `shard ${id} has ${count} transaction records on ${name}`;
       }

@@ -102,7 +102,7 @@ function savesOf({ node }: ClusterNode): Promise<unknown>[] {
 function createdShardsOf({ node }: ClusterNode): number[] {
   const isUnsplit = ({ id, splitFrom }: PlannedShard): boolean => {
     const source = node.shards.get(splitFrom ?? 0)?.replica;
-    return source !== undefined && maySplitOff(source.applier.keyspace, id);
+    return source !== undefined && maySplitOff(source.keyspace, id);
   };
   return node.shardSet.plan.shards.filter((shard) => !isUnsplit(shard)).map(({ id }) => id);
 }

@@ -15,7 +15,7 @@ export function accessLeaseOf(node: KvorumNode): AccessLease {
   let versions: AccessVersions | null = null;
   let [readIndex, readConf] = [-1, EMPTY_CONF];
   const read = (kind: AccessKind): number =>
-    Number(readSystemValue(node.system.replica.applier.keyspace, versionNameOf(kind)) ?? 0);
+    Number(readSystemValue(node.system.replica.keyspace, versionNameOf(kind)) ?? 0);
   return new AccessLease({
     nodeId: node.identity.nodeId,
     clock: node.environment.clock,
@@ -24,20 +24,20 @@ export function accessLeaseOf(node: KvorumNode): AccessLease {
       const { systemIndex } = node.router;
       const { replica } = node.system;
       // A new object also makes the lease recompute its quorums.
-      if (systemIndex >= 0 && (systemIndex !== readIndex || replica.raft.conf !== readConf)) {
-        [readIndex, readConf] = [systemIndex, replica.raft.conf];
+      if (systemIndex >= 0 && (systemIndex !== readIndex || replica.conf !== readConf)) {
+        [readIndex, readConf] = [systemIndex, replica.conf];
         versions = { users: read("users"), scripts: read("scripts") };
       }
       return versions;
     },
-    systemConf: () => node.system.replica.raft.conf,
+    systemConf: () => node.system.replica.conf,
     ledConfs: () =>
       [...node.shards.values()].flatMap((shard) =>
-        shard.replica.isLeader ? [shard.replica.raft.conf] : [],
+        shard.replica.isLeader ? [shard.replica.conf] : [],
       ),
     shardVoters: () =>
       node.shardSet.plan.shards.map(
-        ({ id, nodes = [] }) => node.shards.get(id)?.replica.raft.conf.voters ?? nodes,
+        ({ id, nodes = [] }) => node.shards.get(id)?.replica.conf.voters ?? nodes,
       ),
     send: (to, message) => {
       if (levelSupports(node.versionOf(to), "accessLeases")) node.send(to, message);

@@ -3,6 +3,7 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { changeLimits } from "../base/limits/limits.ts";
 import type { Replica } from "../replica/replica.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const NODE = { segmentBytes: 16 * 1024, snapshotLogBytes: 16 * 1024, cachedLogBytes: 4 * 1024 };
@@ -57,7 +58,9 @@ describe("a node that was down", () => {
     const cluster = await withoutThird(1);
     await write(cluster, 200);
     const leader = cluster.leader();
-    expect(replicaOf(cluster, leader).raft.logBytes).toBeLessThan(NODE.cachedLogBytes + 3_000);
+    expect(internalsOf(replicaOf(cluster, leader)).raft.logBytes).toBeLessThan(
+      NODE.cachedLogBytes + 3_000,
+    );
     expect(retainedFiles(cluster, leader).length).toBeGreaterThan(5);
     expect(await needsSnapshot(cluster)).toBe(false);
     await write(cluster, 30);

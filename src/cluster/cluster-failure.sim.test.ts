@@ -4,6 +4,7 @@ import { describe, expect, test, onTestFinished } from "vitest";
 import { changeLimits } from "../base/limits/limits.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 import { seedsFrom } from "../../test/support/scale.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 
 const OK = "+OK\r\n";
 
@@ -171,7 +172,7 @@ describe("a follower that is far behind", () => {
     const { node } = cluster.machine(leader).node!;
     await cluster.world.settle(node.system.snapshots.save());
     await cluster.run(leader, "SET", "last", "1");
-    expect(node.system.replica.raft.firstIndex).toBeGreaterThan(10);
+    expect(internalsOf(node.system.replica).raft.firstIndex).toBeGreaterThan(10);
     cluster.boot(behind);
     await cluster.until("it is back", () => cluster.machine(behind).node !== null);
     expect(await cluster.run(leader, "SET", "meanwhile", "1")).toBe(OK);
@@ -196,7 +197,9 @@ describe("a follower that is far behind", () => {
     await cluster.untilLeader();
     const value = "x".repeat(10_000);
     for (let i = 0; i < 200; i++) await cluster.run(1, "SET", `k${i % 20}`, value);
-    expect(cluster.machine(1).node!.node.system.replica.raft.firstIndex).toBeGreaterThan(10);
+    expect(
+      internalsOf(cluster.machine(1).node!.node.system.replica).raft.firstIndex,
+    ).toBeGreaterThan(10);
     cluster.boot(2, { join: [1] });
     cluster.boot(3, { join: [2] });
     await cluster.untilVoters(3);
@@ -241,7 +244,7 @@ describe("automatic replacement", () => {
     const cluster = new SimCluster(71);
     await cluster.form(4, 3);
     const leader = cluster.leader();
-    const { raft } = cluster.machine(leader).node!.node.system.replica;
+    const { raft } = internalsOf(cluster.machine(leader).node!.node.system.replica);
     await cluster.until("a learner", () => raft.conf.learners.length === 1);
     const learner = raft.conf.learners[0]!;
     const machineOf = (id: number): number =>
@@ -271,7 +274,7 @@ describe("automatic replacement", () => {
     cluster.kill(lost);
     cluster.boot(lost, { join: [1, 2, 3], node: { directory: "/other" } });
     await cluster.until("the new one votes", () => {
-      const { voters, votersOutgoing } = node.system.replica.raft.conf;
+      const { voters, votersOutgoing } = node.system.replica.conf;
       return !voters.includes(lostId) && voters.length === 3 && votersOutgoing.length === 0;
     });
     expect(membership.appliedList.members.map((member) => member.id)).not.toContain(lostId);
@@ -317,11 +320,11 @@ describe("shutdown and removal", () => {
     const cluster = new SimCluster(63);
     await cluster.form(4, 3);
     await cluster.until("a learner", () => {
-      return cluster.machine(1).node!.node.system.replica.raft.conf.learners.length === 1;
+      return cluster.machine(1).node!.node.system.replica.conf.learners.length === 1;
     });
     const leader = cluster.leader();
     const leading = cluster.machine(leader).node!;
-    const { conf } = leading.node.system.replica.raft;
+    const { conf } = leading.node.system.replica;
     const gone = conf.voters.find((id) => id !== leading.node.identity.nodeId)!;
     await cluster.until(
       "the learner follows closely",

@@ -23,10 +23,10 @@ describe("forming a cluster", () => {
     cluster.boot(1);
     cluster.boot(2, { join: [1] });
     await cluster.until("the learner is in", () => {
-      return cluster.machine(2).node?.node.system.replica.raft.conf.learners.length === 1;
+      return cluster.machine(2).node?.node.system.replica.conf.learners.length === 1;
     });
     await cluster.world.advance(3_000);
-    const { conf } = cluster.machine(1).node!.node.system.replica.raft;
+    const { conf } = cluster.machine(1).node!.node.system.replica;
     expect(conf).toMatchObject({ voters: [1], learners: [2] });
     expect(await cluster.run(2, "SET", "a", "1")).toBe(OK);
     expect(await cluster.run(2, "GET", "a")).toBe(bulk("1"));
@@ -54,7 +54,7 @@ describe("forming a cluster", () => {
     await cluster.form(6, 5);
     await cluster.world.advance(2_000);
     expect(cluster.voters(1).length).toBe(5);
-    expect(cluster.machine(1).node!.node.system.replica.raft.conf.learners.length).toBe(1);
+    expect(cluster.machine(1).node!.node.system.replica.conf.learners.length).toBe(1);
   });
 
   test("a node with --join waits for a cluster and never creates one", async () => {

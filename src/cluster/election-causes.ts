@@ -32,7 +32,7 @@ export class ElectionCauses {
   }
 
   /** Records the last election that a local replica caused. */
-  collect({ raft: { lastElection }, options: { shard } }: Replica): void {
+  collect({ elections: { lastElection }, options: { shard } }: Replica): void {
     if (lastElection === null || this.#collected.has(lastElection)) return;
     this.#collected.add(lastElection);
     this.record(this.#nodeId, [{ shard, ...lastElection }]);

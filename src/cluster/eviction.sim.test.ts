@@ -7,6 +7,7 @@ import {
   type EvictionPolicy,
   evictionDefaults,
 } from "../replica/expiry/eviction-policy.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import type { MemoryLimit, MemorySettings } from "./resources/memory-limit.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
@@ -55,7 +56,8 @@ async function survivors(cluster: SimCluster): Promise<number[]> {
 
 function evicted(cluster: SimCluster): number[] {
   return [1, 2, 3].map(
-    (each) => cluster.machine(each).node!.node.system.replica.applier.counts.evictedKeys,
+    (each) =>
+      internalsOf(cluster.machine(each).node!.node.system.replica).applier.counts.evictedKeys,
   );
 }
 
@@ -140,7 +142,7 @@ test("a lowered limit takes effect without writes, even during a snapshot", asyn
   const cluster = await form("allkeys-random", 9);
   await fill(cluster);
   const leader = cluster.leader();
-  const { keyspace } = cluster.machine(leader).node!.node.system.replica.applier;
+  const { keyspace } = cluster.machine(leader).node!.node.system.replica;
   const stream = keyspace.pin();
   const settings = { maxMemoryBytes: 1_000_000, maxMemoryPolicy: "allkeys-random" } as const;
   configure(cluster, leader, settings);
@@ -172,7 +174,7 @@ test("evicts no more keys while the memory of a large collection is being freed"
 test("commands of a NO-TOUCH client do not update access times on the leader", async () => {
   const cluster = await form("volatile-lru", 11);
   const leader = cluster.leader();
-  const { keyspace } = cluster.machine(leader).node!.node.system.replica.applier;
+  const { keyspace } = cluster.machine(leader).node!.node.system.replica;
   const idleSeconds = (key: string): number => {
     const bytes = Buffer.from(key);
     return keyspace.idleSecondsOf(keyspace.peek(0, viewOf(bytes), 0, bytes.length));

@@ -8,7 +8,7 @@ const LIFE_MS = 5000;
 
 /** Returns the number of fields that a machine stores, including expired ones. */
 function storedFieldsOf(cluster: SimCluster, number: number): number {
-  const { keyspace } = cluster.machine(number).node!.node.system.replica.applier;
+  const { keyspace } = cluster.machine(number).node!.node.system.replica;
   const key = Buffer.from("h");
   const view = new DataView(key.buffer, key.byteOffset, key.length);
   const hash = keyspace.hashes.get(0);
@@ -74,7 +74,7 @@ test("keys that expire at the same time are deleted as fast as they are written"
     await cluster.run(leader, "msetex", "1000", ...names.flat(), "PX", `${LIFE_MS}`);
   }
   const { node } = cluster.machine(leader).node!;
-  const { keyspace } = node.system.replica.applier;
+  const { keyspace } = node.system.replica;
   expect(keyspace.size(0)).toBe(keys);
   await cluster.world.runUntil(() => keyspace.size(0) < keys, 2 * LIFE_MS);
   const begunMs = cluster.world.nowMs;

@@ -5,6 +5,7 @@ import { viewOf } from "../base/bytes.ts";
 import { type Failpoint, failpoints } from "../base/failpoints.ts";
 import { injectBug } from "../base/testing/inject-bug.ts";
 import type { Replica } from "../replica/replica.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import { type SimMachine, SimCluster } from "./testing/sim-cluster.ts";
 
 const OK = "+OK\r\n";
@@ -118,7 +119,9 @@ describe("leaders", () => {
     const old = cluster.leader();
     const [transferTarget] = othersThan(old);
     for (const other of othersThan(old)) cluster.world.fabric.cutOneWay(`n${other}`, `n${old}`);
-    cluster.machine(old).node!.node.system.replica.raft.transferLeadership(transferTarget!);
+    internalsOf(cluster.machine(old).node!.node.system.replica).raft.transferLeadership(
+      transferTarget!,
+    );
     expect(await hasOverlappingLease(cluster, old, 1_000)).toBe(true);
   });
 
@@ -134,7 +137,7 @@ describe("leaders", () => {
     for (const other of othersThan(old)) cluster.world.fabric.cut(`n${old}`, `n${other}`);
     cluster.kill(old);
     const next = await cluster.untilLeader(old);
-    const { keyspace } = cluster.machine(next).node!.node.system.replica.applier;
+    const { keyspace } = cluster.machine(next).node!.node.system.replica;
     const key = Buffer.from("k");
     expect(keyspace.find(0, viewOf(key), 0, key.length)).toBe(0);
   });

@@ -2,6 +2,7 @@
 // long-running work, just like applying it.
 import { expect, test, vi } from "vitest";
 import { limits } from "../base/limits/limits.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 test("each node announces long-running work before it persists a large entry", async () => {
@@ -10,7 +11,7 @@ test("each node announces long-running work before it persists a large entry", a
   const announcedBefore: boolean[] = [];
   for (const number of [1, 2, 3]) {
     const { heartbeats, system } = cluster.machine(number).node!.node;
-    const { persister } = system.replica;
+    const { persister } = internalsOf(system.replica);
     const announce = vi.spyOn(heartbeats, "announceLongWork");
     const persist = persister.persist.bind(persister);
     vi.spyOn(persister, "persist").mockImplementation((log, ready, clock) => {

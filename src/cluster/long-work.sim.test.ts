@@ -21,7 +21,7 @@ async function withSet(): Promise<{ cluster: SimCluster; leader: number; term: n
 }
 
 function termAt(cluster: SimCluster, number: number): number {
-  return cluster.machine(number).node!.node.system.replica.raft.term;
+  return cluster.machine(number).node!.node.system.replica.term;
 }
 
 /** Simulated work takes no time, so the tests pause the nodes right after it instead. */

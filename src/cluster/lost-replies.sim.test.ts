@@ -16,7 +16,7 @@ test.each([1, 2, 3, 4, 5, 6, 7, 8])(
     await cluster.world.advance(2_000);
     const leader = cluster.leader();
     const asking = VOTERS.find((number) => number !== leader)!;
-    const { keyspace } = cluster.machine(leader).node!.node.system.replica.applier;
+    const { keyspace } = cluster.machine(leader).node!.node.system.replica;
     const { fabric } = cluster.world;
     const before = keyspace.size(0);
     fabric.cutOneWay(`n${leader}`, `n${asking}`);

@@ -1,7 +1,6 @@
 // The root object of one database node. It owns the data directory, the WAL and the local replicas,
 // creates the components that work on them, and drives their ticks. Components depend on it through
 // narrow `...Owner` interfaces.
-import { membersOf, isSoleVoter } from "../raft/conf-change.ts";
 import { invariant } from "../base/invariant.ts";
 import type { KeySignals } from "../storage/key-signals.ts";
 import type { Replica } from "../replica/replica.ts";
@@ -246,7 +245,7 @@ export class KvorumNode {
     this.heartbeats.tick();
     this.peers.tick();
     this.router.tick();
-    this.#trust.watch(this.system.replica.raft, (id) => this.#transport?.isUp(id) ?? false);
+    this.#trust.watch(this.system.replica, (id) => this.#transport?.isUp(id) ?? false);
     this.#membership.onTick();
   }
 
@@ -268,7 +267,7 @@ export class KvorumNode {
       return false;
     if (!this.#isIdle(this.system) || this.#membership.awaitsTick) return false;
     const isAtRest = (shard: Shard): boolean =>
-      shard.replica.applier.holdsExpiries
+      shard.replica.state.holdsExpiries
         ? shard.replica.isAlone && this.#isIdle(shard)
         : !this.replicas.isTicked(shard.replica);
     return [...this.shards.values()].every((shard) => shard === this.system || isAtRest(shard));
@@ -363,7 +362,7 @@ export class KvorumNode {
 
   /** Returns the IDs of all cluster members, from the system shard's Raft configuration. */
   members(): readonly number[] {
-    return [...membersOf(this.system.replica.raft.conf)];
+    return [...this.system.replica.members()];
   }
 
   /**
@@ -432,7 +431,7 @@ export class KvorumNode {
   start(): void {
     this.replicas.start();
     for (const { replica } of this.shards.values()) {
-      if (isSoleVoter(replica.raft.conf, this.identity.nodeId)) replica.raft.campaign();
+      if (replica.isSoleVoter) replica.elections.campaign();
     }
     this.sharding.checkRecovered();
     this.replicas.scheduleIteration();
@@ -470,8 +469,8 @@ export class KvorumNode {
     if (transport === null) return;
     const elections = this.peers.elections.announce(this.shards.values());
     const lagRecipients = new Set(
-      this.#ledShards().flatMap(({ replica }) => Array.from(membersOf(replica.raft.conf))),
-    ).add(this.system.replica.raft.leader);
+      this.#ledShards().flatMap(({ replica }) => Array.from(replica.members())),
+    ).add(this.system.replica.leader);
     // A node that is waiting for its first snapshot knows the members only from its join reply.
     const hasState = this.system.replica.appliedIndex > 0;
     const health = this.peers.health.takeOutgoing(fields.isBusy);
@@ -498,8 +497,8 @@ export class KvorumNode {
   }
 
   #onLeadership(replica: Replica): void {
-    const { raft, serving } = replica;
-    const fields = { shard: replica.options.shard, term: raft.term, leader: raft.leader, serving };
+    const { term, leader, serving } = replica;
+    const fields = { shard: replica.options.shard, term, leader, serving };
     this.environment.report("info", "leadership changed", fields);
     this.peers.elections.collect(replica);
     this.remoteShards.removeUnneeded();

@@ -7,6 +7,7 @@ import { MessageType } from "../raft/types.ts";
 import { AdminOutcome, type AdminReply } from "../transport/generated/messages.ts";
 import type { PeerHandler } from "../transport/peer-handler.ts";
 import { PeerTransport } from "../transport/peer-transport.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const OUTSIDER_ID = 99;
@@ -52,7 +53,7 @@ test.each([
   },
 ])("$name", async ({ refused, term }) => {
   const { cluster, outsider } = await connectOutsider(() => refused);
-  const { raft } = cluster.machine(1).node!.node.system.replica;
+  const { raft } = internalsOf(cluster.machine(1).node!.node.system.replica);
   outsider.sendRaft(1, 1, {
     type: MessageType.heartbeat,
     from: OUTSIDER_ID,

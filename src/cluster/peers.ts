@@ -89,11 +89,11 @@ export class Peers {
   sendRaft(shard: number, message: Message): void {
     const { to } = message;
     const isAppend = message.type === MessageType.append;
-    const raft = this.#node.shards.get(shard)?.replica.raft;
-    if (isAppend && raft?.isSendQueueFull(to) === true) return;
+    const replica = this.#node.shards.get(shard)?.replica;
+    if (isAppend && replica?.links.isSendQueueFull(to) === true) return;
     if (this.#node.transport?.sendRaft(to, shard, message, isAppend) === true) return;
-    if (!this.#isUp(to) || !this.#isBulkUp(to)) raft?.reportUnreachable(to);
-    else if (isAppend) raft?.reportSendQueueFull(message);
+    if (!this.#isUp(to) || !this.#isBulkUp(to)) replica?.links.reportUnreachable(to);
+    else if (isAppend) replica?.links.reportSendQueueFull(message);
   }
 
   sendForward(shard: number, to: number, term: number, operation: ForwardedOperation): boolean {
@@ -297,7 +297,7 @@ export class Peers {
       bytes: forward.operation,
     };
     const isReplyStoreFull =
-      isWrite && shard.replica.applier.sessions.isFull && isClientSession(session);
+      isWrite && shard.replica.state.sessions.isFull && isClientSession(session);
     const rejection = isReplyStoreFull
       ? TOO_MANY_REPLIES
       : isWrite
@@ -355,7 +355,7 @@ export class Peers {
     for (const { receiver, id } of shards.values())
       receiver.tick(this.#isUp, nowMs, sickness.isStalled(id));
     heartbeats.forEachBusy((id) => {
-      for (const { replica } of shards.values()) replica.raft.reportBusy(id);
+      for (const { replica } of shards.values()) replica.links.reportBusy(id);
     });
     this.#quiescence.tick();
     this.channels.tick();

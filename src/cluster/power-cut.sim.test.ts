@@ -8,6 +8,7 @@ import type { WalSync } from "../wal/wal-types.ts";
 import type { Engine, NodeOptions } from "./node-environment.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 import { counts, seedFor } from "../../test/support/scale.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 
 const CUTS = counts.simulatedPowerCuts;
 const CUTS_PER_RUN = 10;
@@ -106,7 +107,7 @@ class PowerCutRun {
   /** Waits until every node has recovered the entries that it lost in the last power failure. */
   async #untilTrusted(): Promise<void> {
     const isTrusted = (number: number): boolean =>
-      this.cluster.machine(number).node?.node.system.replica.raft.trusted === true;
+      internalsOf(this.cluster.machine(number).node?.node.system.replica)?.raft.trusted === true;
     await this.cluster.until("trust", () => this.#all.every(isTrusted));
   }
 
@@ -133,8 +134,7 @@ class PowerCutRun {
 
   /** Reads a key from the leader, which has applied all entries of earlier terms. */
   #read(key: string): string | null {
-    const { keyspace } = this.cluster.machine(this.cluster.leader()).node!.node.system.replica
-      .applier;
+    const { keyspace } = this.cluster.machine(this.cluster.leader()).node!.node.system.replica;
     const bytes = Buffer.from(key);
     const ref = keyspace.find(0, viewOf(bytes), 0, bytes.length);
     if (ref === 0) return null;

@@ -2,6 +2,7 @@
 // shards with ordinary heartbeats.
 import { expect, test, vi } from "vitest";
 import { repeats } from "../../test/support/scale.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import { TICK_MS } from "./node-environment.ts";
 import { overrideFeatures } from "./testing/features.ts";
 import { MACHINES, ShardedCluster } from "./testing/sharded-cluster.ts";
@@ -21,7 +22,7 @@ async function idleCluster(seed: number, isOn = true) {
   const leader = cluster.leaderOf(2);
   const led = SHARDS.filter((shard) => cluster.leaderOf(shard) === leader);
   const replica = cluster.replicaAt(leader, 2);
-  expect(replica.raft.isQuiescent).toBe(isOn);
+  expect(internalsOf(replica).raft.isQuiescent).toBe(isOn);
   return { cluster, leader, led, replica, others: MACHINES.filter((each) => each !== leader) };
 }
 
@@ -34,8 +35,8 @@ test("a quiescent shard sends nothing, but keeps its lease and fresh followers",
   expect(sends.flatMap(({ mock }) => mock.calls).filter(([shard]) => shard === 2)).toEqual([]);
   const follower = cluster.nodeOf(others[0]!).shards.get(2)!;
   expect(follower.dataAgeMs).toBeLessThan(1_100);
-  expect(follower.replica.leaseGuard.silentMs).toBeLessThan(110);
-  expect(follower.replica.raft.neededIndex()).toBe(replica.raft.lastIndex + 1);
+  expect(internalsOf(follower.replica).leaseGuard.silentMs).toBeLessThan(110);
+  expect(internalsOf(follower.replica).raft.neededIndex()).toBe(replica.lastIndex + 1);
 });
 
 test("a member that was down catches up with a quiescent shard", async () => {
@@ -44,10 +45,10 @@ test("a member that was down catches up with a quiescent shard", async () => {
   cluster.kill(others[0]!);
   await cluster.run(leader, "set", key, "2");
   await cluster.world.advance(4_000);
-  expect(replica.raft.isQuiescent).toBe(true);
+  expect(internalsOf(replica).raft.isQuiescent).toBe(true);
   cluster.boot(others[0]!);
   await cluster.world.advance(400);
-  expect(cluster.replicaAt(others[0]!, 2).appliedIndex).toBe(replica.raft.lastIndex);
+  expect(cluster.replicaAt(others[0]!, 2).appliedIndex).toBe(replica.lastIndex);
 });
 
 test("an isolated quiescent leader loses its lease and steps down", async () => {

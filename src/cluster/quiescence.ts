@@ -59,15 +59,11 @@ export class Quiescence {
     const nowMs = replicas.clock.monotonicMs();
     const byPeer = new Map<number, Round[]>();
     for (const replica of replicas.all) {
-      const { raft, options, serving, splitGate } = replica;
-      // A pending split advances in the iterations that heartbeats cause.
-      if (!serving || options.shard === SYSTEM_SHARD || splitGate.isActive) continue;
-      const round = raft.beginQuiescentRound(limits.quiescenceIdleMs / TICK_MS);
-      if (raft.hasReady()) replicas.scheduleIteration(replica);
+      if (!replica.serving || replica.options.shard === SYSTEM_SHARD) continue;
+      const round = replica.beginQuiescentRound(limits.quiescenceIdleMs / TICK_MS, nowMs);
       if (round === 0) continue;
-      replica.lease.sent(round, nowMs);
-      const begun = { replica, term: raft.term, round };
-      for (const { id } of raft.peers) {
+      const begun = { replica, term: replica.term, round };
+      for (const { id } of replica.links.peers) {
         const rounds = byPeer.get(id);
         if (rounds === undefined) byPeer.set(id, [begun]);
         else rounds.push(begun);
@@ -87,9 +83,8 @@ export class Quiescence {
     const rejected: number[] = [];
     for (let at = 0; at < shards.length; at++) {
       const replica = replicas.get(shards[at]!);
-      if (replica?.raft.acceptQuiescentRound(from, terms[at] ?? 0) === true)
-        replica.leaseGuard.onLeaderContact(nowMs);
-      else rejected.push(shards[at]!);
+      if (replica?.acceptQuiescentRound(from, terms[at] ?? 0, nowMs) !== true)
+        rejected.push(shards[at]!);
     }
     if (rejected.length === 0) failpoints.reached?.("quiescence.accepted");
     else failpoints.reached?.("quiescence.rejected");
@@ -100,11 +95,8 @@ export class Quiescence {
     const byPeer = this.#requests.get(request);
     const rejected = new Set(shards);
     for (const { replica, term, round } of byPeer?.get(from) ?? []) {
-      const { raft, lease, options } = replica;
-      if (raft.term !== term) continue;
-      raft.reportQuiescentRound(from, round, !rejected.has(options.shard));
-      lease.acknowledged(raft.quorumRound());
-      if (raft.hasReady()) this.#node.replicas.scheduleIteration(replica);
+      if (replica.term === term)
+        replica.onQuiescentReply(from, round, !rejected.has(replica.options.shard));
     }
     byPeer?.delete(from);
   }

@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { injectBug } from "../base/testing/inject-bug.ts";
 import type { Replica } from "../replica/replica.ts";
 import { semanticsAt } from "../base/features.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const MACHINES = [1, 2, 3];
@@ -38,7 +39,7 @@ function connect(cluster: SimCluster, number: number): (...lines: string[]) => P
 async function loseAnswers(lines: readonly string[]): Promise<string[]> {
   const cluster = await formed(3);
   const [leader, follower] = [cluster.leader(), followerOf(cluster)];
-  const { raft } = replicaOf(cluster, 6 - leader - follower);
+  const { raft } = internalsOf(replicaOf(cluster, 6 - leader - follower));
   const { lastIndex } = raft;
   const replies = connect(cluster, follower)(...lines);
   await cluster.until("the entry is replicated", () => raft.lastIndex > lastIndex);
@@ -69,7 +70,7 @@ test.each([true, false])(
     const cluster = await formed(3);
     const { world } = cluster;
     const leader = cluster.leader();
-    const { raft, lease } = replicaOf(cluster, leader);
+    const { raft, lease } = internalsOf(replicaOf(cluster, leader));
     const others = MACHINES.filter((number) => number !== leader);
     const send = connect(cluster, leader);
     const first = send("INCR k");
@@ -83,8 +84,7 @@ test.each([true, false])(
     const replies = send("GET k", "INCR k");
     await cluster.until("it is deposed", () => !replicaOf(cluster, leader).isLeader);
     raft.step = step;
-    for (const other of others)
-      expect(replicaOf(cluster, other).raft.lastIndex).toBe(raft.lastIndex);
+    for (const other of others) expect(replicaOf(cluster, other).lastIndex).toBe(raft.lastIndex);
     expect(await world.settle(replies, 10_000)).toEqual(["1", ":2"]);
   },
 );
@@ -95,7 +95,7 @@ test("a follower forwards although its clock is beyond the new leader's upper bo
   const old = cluster.leader();
   await cluster.untilConverged();
   for (const number of MACHINES) {
-    const { clock, raft } = replicaOf(cluster, number);
+    const { clock, raft } = internalsOf(replicaOf(cluster, number));
     clock.lags = () => raft.leader !== raft.id;
   }
   await cluster.world.settle(cluster.machine(old).node!.handOver(2_000));
@@ -108,7 +108,7 @@ describe.each(["one node", "the leader", "a follower"])("a mixed pipeline on %s"
   test("needs one commit, whatever its keys", async () => {
     const cluster = await formed(place === "one node" ? 1 : 3);
     const send = connect(cluster, place === "a follower" ? followerOf(cluster) : cluster.leader());
-    const { raft } = replicaOf(cluster, cluster.leader());
+    const { raft } = internalsOf(replicaOf(cluster, cluster.leader()));
     for (const pair of [
       ["GET a#", "INCR b#"],
       ["GET k", "INCR k"],

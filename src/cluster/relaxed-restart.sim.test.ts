@@ -98,7 +98,7 @@ describe("a node that restarts without entries that it acknowledged", () => {
     const { cluster, witness } = scenario;
     scenario.boot(witness, without);
     await cluster.world.advance(LONG_MS);
-    const replaced = cluster.machine(witness).node!.node.system.replica.raft.leader !== 0;
+    const replaced = cluster.machine(witness).node!.node.system.replica.leader !== 0;
     cluster.world.fabric.healAll();
     await cluster.untilLeader();
     await cluster.untilConverged();
@@ -165,7 +165,7 @@ describe("a node that restarts without entries that it acknowledged", () => {
     scenario.boot(witness);
     await cluster.world.advance(LONG_MS);
     expect(scenario.hasLogged(witness, UNTRUSTED_TEXT)).toBe(true);
-    expect(cluster.machine(other).node!.node.system.replica.raft.leader).toBe(0);
+    expect(cluster.machine(other).node!.node.system.replica.leader).toBe(0);
     cluster.world.fabric.healAll();
     await cluster.until("trust", () => scenario.hasLogged(witness, TRUSTED_TEXT));
     await cluster.world.advance(100);

@@ -4,6 +4,7 @@ import { viewOf } from "../base/bytes.ts";
 import { slotOf } from "../base/slot.ts";
 import { loadScripts } from "../lua/loaded-engine.ts";
 import { semanticsAt } from "../base/features.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import { withoutShard, withSlotsAt } from "./rebalance/shard-plan.ts";
 import type { Shard } from "./shard.ts";
 import { MACHINES, ShardedCluster } from "./testing/sharded-cluster.ts";
@@ -63,7 +64,9 @@ async function runResent(
   else {
     const next = recovery === "promotion" ? follower : (follower % 3) + 1;
     const { replica } = cluster.machine(leader).node!.node.system;
-    replica.raft.transferLeadership(cluster.machine(next).node!.node.system.replica.raft.id);
+    internalsOf(replica).raft.transferLeadership(
+      internalsOf(cluster.machine(next).node!.node.system.replica).raft.id,
+    );
   }
   const replies = await world.settle(pending);
   await cluster.untilConverged();
@@ -171,7 +174,7 @@ test.each([13, 14])(
     const shard = cluster.nodeOf(leader).shards.get(2)!;
     const { pending } = await loseResponses(cluster, shard, client, [script], 0);
     await migrate(cluster, declared, follower);
-    const { sessions } = cluster.replicaAt(follower, 3).applier;
+    const { sessions } = internalsOf(cluster.replicaAt(follower, 3)).applier;
     expect.soft(sessions.hasLaterReply(client.sessionId, -1)).toBe(level === 14);
     cluster.world.fabric.resetConnections(`n${leader}`, `n${follower}`);
     expect(await cluster.world.settle(pending)).toEqual([":1\r\n"]);

@@ -32,9 +32,9 @@ test("a key that is written to a resting node is deleted on time", async () => {
   await cluster.run(1, "set", "key", "value", "px", "5300");
   await cluster.world.advance(5_000);
   expect(node.replicas.isResting).toBe(false);
-  expect(node.system.replica.applier.keyspace.stats().keys).toBe(1);
+  expect(node.system.replica.keyspace.stats().keys).toBe(1);
   await cluster.world.advance(500);
-  expect(node.system.replica.applier.keyspace.stats().keys).toBe(0);
+  expect(node.system.replica.keyspace.stats().keys).toBe(0);
   await cluster.world.advance(IDLE_MS);
   expect(node.replicas.isResting).toBe(true);
 });
@@ -53,7 +53,7 @@ test("an idle shard of a cluster does background work rarely, until it is used",
   await cluster.world.advance(30_000);
   const leader = cluster.leaderOf(2);
   const shard = cluster.nodeOf(leader).shards.get(2)!;
-  const { term } = shard.replica.raft;
+  const { term } = shard.replica;
   const tick = vi.spyOn(shard, "tick");
   await cluster.world.advance(5_000);
   expect(tick.mock.calls.length).toBeLessThanOrEqual(11);
@@ -61,6 +61,6 @@ test("an idle shard of a cluster does background work rarely, until it is used",
 
   await cluster.run(leader, "set", cluster.keyIn(2), "value", "px", "200");
   await cluster.world.advance(400);
-  expect(shard.replica.applier.keyspace.stats().keys).toBe(0);
-  expect(shard.replica.raft.term).toBe(term);
+  expect(shard.replica.keyspace.stats().keys).toBe(0);
+  expect(shard.replica.term).toBe(term);
 });

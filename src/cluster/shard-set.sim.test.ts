@@ -38,7 +38,7 @@ async function untilLed(cluster: SimCluster, machines: readonly number[]): Promi
 function votersOf(cluster: SimCluster, shard: number, machines: readonly number[]): number[] {
   const [leader] = leadersOf(cluster, shard, machines);
   if (leader === undefined) return [];
-  const { conf } = cluster.machine(leader).node!.node.shards.get(shard)!.replica.raft;
+  const { conf } = cluster.machine(leader).node!.node.shards.get(shard)!.replica;
   return conf.votersOutgoing.length > 0 ? [] : [...conf.voters];
 }
 
@@ -73,7 +73,7 @@ test("an idle shard gets no ticks, and wakes up for requests", async () => {
   for (const key of ["a", "b", "c", "d"]) await cluster.run(1, "set", key, "1", "px", "3000");
   expect(ticked()).toHaveLength(3);
   await cluster.until("what has expired is gone", () =>
-    [...node.shards.values()].every(({ replica }) => replica.applier.keyspace.size(0) === 0),
+    [...node.shards.values()].every(({ replica }) => replica.keyspace.size(0) === 0),
   );
   await cluster.until("they are idle once more", () => ticked().length === 1);
 });

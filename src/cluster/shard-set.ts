@@ -4,8 +4,7 @@
 import { SYSTEM_SHARD } from "../storage/ownership.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { readSystemValue } from "../commands/internal/system.ts";
-import { isSoleVoter } from "../raft/conf-change.ts";
-import { noServices, type ScriptServices } from "../replica/scripts/script-services.ts";
+import type { ScriptServices } from "../replica/scripts/script-services.ts";
 import { isNoSpace } from "../wal/segment-pool.ts";
 import type { MemorySettings } from "./resources/memory-limit.ts";
 import { type LoadedShard, loadShard, snapshotStoreOf } from "./data-dir/load-shard.ts";
@@ -99,7 +98,6 @@ export class ShardSet {
    */
   #systemIndex = -1;
   #memory: MemorySettings | null = null;
-  #scripts: ScriptServices = noServices;
   #pendingChange: Promise<void> | null = null;
   /** When a change last failed on a full disk. Null if the last change succeeded. */
   #noSpaceMs: number | null = null;
@@ -131,7 +129,6 @@ export class ShardSet {
     const shard = new Shard(this.#node, loaded);
     if (wasDropped === true) this.#possiblyIncomplete.add(id);
     if (this.#memory !== null) shard.memory.configure(this.#memory);
-    shard.replica.proposer.scripts.services = this.#scripts;
     this.byId.set(id, shard);
     this.#node.replicas.add(shard.replica);
     return shard;
@@ -142,11 +139,11 @@ export class ShardSet {
    * entries.
    */
   refreshPlan(): void {
-    const { applier } = this.system.replica;
-    const { systemIndex } = applier.context;
+    const { state } = this.system.replica;
+    const { systemIndex } = state.context;
     if (systemIndex === this.#systemIndex || this.#pendingChange !== null || this.#isClosed) return;
     this.#systemIndex = systemIndex;
-    const text = readSystemValue(applier.keyspace, PLAN_NAME);
+    const text = readSystemValue(state.keyspace, PLAN_NAME);
     const isSame = text === this.#planText;
     this.#planText = text;
     if (isSame) return;
@@ -197,7 +194,7 @@ export class ShardSet {
     });
     const caughtUp = [...this.#possiblyIncomplete].filter((id) => {
       const local = this.byId.get(id);
-      return local?.replica.raft.trusted === true && !movedAway.includes(local);
+      return local?.replica.log.trusted === true && !movedAway.includes(local);
     });
     const recovered = [...this.#retired.values()].filter(({ id }) => !this.#isRecoverySourceOf(id));
     if (
@@ -222,7 +219,7 @@ export class ShardSet {
     const splitHere = pendingSplitsOf(this.plan).filter(
       ({ id, splitFrom }) =>
         !this.#droppedTargets.has(id) &&
-        this.byId.get(splitFrom!)?.replica.raft.conf.voters.includes(nodeId) === true,
+        this.byId.get(splitFrom!)?.replica.conf.voters.includes(nodeId) === true,
     );
     const planned = this.#isPlanCurrent ? [...splitHere, ...this.#plannedHere] : [];
     const missing = [...this.#splitTargets.values(), ...planned].filter(
@@ -268,8 +265,8 @@ export class ShardSet {
    * no record of the removal.
    */
   get #isPlanCurrent(): boolean {
-    const { raft } = this.system.replica;
-    return raft.leader !== 0 && raft.termAt(raft.appliedIndex) === raft.term;
+    const { replica } = this.system;
+    return replica.leader !== 0 && replica.hasAppliedInTerm;
   }
 
   /** Whether there are other shards than the system shard. */
@@ -319,8 +316,7 @@ export class ShardSet {
    * future replicas.
    */
   setScriptServices(services: ScriptServices): void {
-    this.#scripts = services;
-    for (const { replica } of this.byId.values()) replica.proposer.scripts.services = services;
+    this.#node.replicas.scriptServices = services;
   }
 
   /**
@@ -354,7 +350,7 @@ export class ShardSet {
 
   /** Whether `node` has a replica of `shard`, according to the local replica's configuration. */
   hasReplica(node: number, shard: number): boolean {
-    const conf = this.byId.get(shard)?.replica.raft.conf;
+    const conf = this.byId.get(shard)?.replica.conf;
     if (conf === undefined) return false;
     return conf.voters.includes(node) || conf.learners.includes(node);
   }
@@ -390,7 +386,7 @@ export class ShardSet {
     // Record the drop on disk before any data is deleted. If the node crashes in between, the worst
     // outcome is that a complete log is treated as possibly incomplete.
     for (const { id, replica } of movedAway)
-      records.set(id, markDropped(records.get(id)!, replica.raft.lastIndex));
+      records.set(id, markDropped(records.get(id)!, replica.lastIndex));
     for (const id of caughtUp) records.set(id, withoutDrop(records.get(id)!));
     // The record of a removed shard is kept permanently. After a restart, an old plan in the log
     // may briefly re-create the shard, and recovery needs a record for every shard that it finds in
@@ -465,7 +461,7 @@ export class ShardSet {
     this.byId.delete(id);
     // This replica will not apply the shard's latest changes, so clients that cache its values
     // would miss their invalidations. Report all of its data as replaced instead.
-    shard.replica.applier.context.observer?.onReplaced(0);
+    shard.replica.state.context.observer?.onReplaced(0);
     await shard.snapshots.close();
     await this.#node.retainedChanges.onReplicaRemoved(id);
   }
@@ -495,16 +491,15 @@ export class ShardSet {
       const shard = await this.#createReplica(each);
       // Attach the key observers first, so that they miss none of the replica's changes.
       this.#node.router.observeAll();
-      const { raft } = shard.replica;
-      const { voters } = raft.conf;
+      const { replica } = shard;
+      const { voters } = replica.conf;
       const isInPlan = this.#isPlanCurrent && this.planned.has(each.id);
       if (this.#splitTargets.delete(each.id) && !isInPlan) this.#node.sharding.fence(shard.replica);
       // One voter campaigns immediately, so that the shard does not wait for an election timeout.
       // Each shard picks a different voter, which spreads the leaders across the nodes.
       const campaignerId = voters[this.#campaignerIndexOf(each.id, voters) % voters.length];
-      const shouldCampaign =
-        isSoleVoter(raft.conf, identity.nodeId) || campaignerId === identity.nodeId;
-      if (shouldCampaign && each.wasDropped !== true) raft.campaign();
+      const shouldCampaign = replica.isSoleVoter || campaignerId === identity.nodeId;
+      if (shouldCampaign && each.wasDropped !== true) replica.elections.campaign();
       replicas.scheduleIteration(shard.replica);
     }
   }
@@ -514,7 +509,7 @@ export class ShardSet {
    * leader.
    */
   #campaignerIndexOf(id: number, voters: readonly number[]): number {
-    const start = Math.max(0, voters.indexOf(this.system.replica.raft.leader));
+    const start = Math.max(0, voters.indexOf(this.system.replica.leader));
     return start + this.plan.shards.findIndex((shard) => shard.id === id);
   }
 

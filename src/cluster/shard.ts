@@ -7,7 +7,7 @@ import type { DataCommand } from "../commands/command.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
 import type { ValueFiles } from "../storage/disk/value-files.ts";
 import type { SnapshotMetadata } from "../raft/types.ts";
-import type { Applier } from "../replica/apply/applier.ts";
+import type { Applier, ShardState } from "../replica/apply/applier.ts";
 import { Expirer } from "../replica/expiry/expirer.ts";
 import { Releaser } from "../replica/expiry/releaser.ts";
 import { ForwardReceiver } from "../replica/forwarding/forward-receiver.ts";
@@ -15,7 +15,7 @@ import { LongReads } from "../replica/reads/long-reads.ts";
 import { Replica } from "../replica/replica.ts";
 import type { ReplyTarget } from "../replica/reply-target.ts";
 import type { Args } from "../resp/args.ts";
-import { type SnapshotLog, SnapshotManager } from "../replica/snapshots/snapshot-manager.ts";
+import { type SnapshotHost, SnapshotManager } from "../replica/snapshots/snapshot-manager.ts";
 import { MemberLags } from "./membership/member-lags.ts";
 import { MemoryLimit } from "./resources/memory-limit.ts";
 import { TICK_MS } from "./node-environment.ts";
@@ -60,9 +60,9 @@ export class Shard implements ShardEndpoint {
    * `Infinity` if it is unknown or the replica has discarded its state.
    */
   get stalenessMs(): number {
-    const { serving, raft } = this.replica;
-    if (raft.isStateLost) return Infinity;
-    return serving ? 0 : this.#node.heartbeats.stalenessMs(raft.leader);
+    const { serving, isStateLost, leader } = this.replica;
+    if (isStateLost) return Infinity;
+    return serving ? 0 : this.#node.heartbeats.stalenessMs(leader);
   }
 
   /**
@@ -70,13 +70,14 @@ export class Shard implements ShardEndpoint {
    * allows for a leader that has been replaced, and for entries that are not applied yet.
    */
   get dataAgeMs(): number {
-    const { raft, applier, serving, lease, leaseGuard } = this.replica;
+    const { replica } = this;
+    const { state, serving, leaseExpiry } = replica;
     const { clock } = this.#node.environment;
-    if (serving) return raft.hasOneVoter ? 0 : lease.expiredForMs(clock.monotonicMs());
+    if (serving) return replica.hasOneVoter ? 0 : leaseExpiry.expiredForMs(clock.monotonicMs());
     // A former leader of this shard keeps reporting the lags of the other shards that it leads.
-    const ageMs = Math.max(this.stalenessMs, leaseGuard.silentMs);
-    if (applier.appliedIndex >= raft.commitIndex) return ageMs;
-    const appliedAtMs = applier.hlcMs || applier.timeMs;
+    const ageMs = Math.max(this.stalenessMs, replica.leaderSilentMs);
+    if (state.appliedIndex >= replica.commitIndex) return ageMs;
+    const appliedAtMs = state.hlcMs || state.timeMs;
     return Math.max(ageMs, clock.wallMs() - appliedAtMs);
   }
 
@@ -93,7 +94,7 @@ export class Shard implements ShardEndpoint {
     this.receiver = new ForwardReceiver(
       {
         respond: (to, request, result) =>
-          node.peers.sendReply(to, request, result, this.replica.raft.leader),
+          node.peers.sendReply(to, request, result, this.replica.leader),
         supportsParts: (to) => node.peers.acceptsParts(to),
         sendKeepalive: (to, sessions) => node.peers.sendKeepalive(id, to, sessions),
       },
@@ -101,8 +102,6 @@ export class Shard implements ShardEndpoint {
       (...timed) => node.peers.onForwardTimed?.(...timed),
     );
     this.replica = this.#newReplica(loaded);
-    this.replica.mayApply = (entry) =>
-      node.splits.mayApply(this, entry) && node.corruption.mayApply(this, entry);
     this.expirer = new Expirer(this.replica, {
       scheduler,
       sessionId: replicas.identities.allocateForReplica("expirer", id),
@@ -119,20 +118,16 @@ export class Shard implements ShardEndpoint {
     this.memory = new MemoryLimit(node, this);
     const { memory } = this;
     this.lags = new MemberLags(this.replica, clock, () => memory.dataBytes, loadedAt.monotonicMs);
-    const log = this.#snapshotLog();
     const valuesBytesMin = options.snapshotLogBytes / 2;
     this.snapshots = new SnapshotManager(
       this.replica,
       store,
-      log,
+      this.#snapshotHost(),
       clock,
       file,
       values,
       valuesBytesMin,
     );
-    this.snapshots.beforeSave = () => node.splits.beforeSave(this);
-    this.snapshots.flushPages = () => this.valueMaintenance?.flushPages() ?? null;
-    this.snapshots.allowsDeltas = () => node.level.supports("deltaSnapshots");
     this.maintenance = new ShardMaintenance(node, this, bytesOf(initial.entries));
     this.transfers = this.#newTransfers(store);
     this.skipped = new SkippedEntries(node, this, store.directory, loaded.skips);
@@ -142,7 +137,7 @@ export class Shard implements ShardEndpoint {
   // ---- operations
 
   get epoch(): number {
-    return this.replica.operations.epoch;
+    return this.replica.epoch;
   }
 
   get waitReason(): ShardEndpoint["waitReason"] {
@@ -177,7 +172,7 @@ export class Shard implements ShardEndpoint {
   get isIdle(): boolean {
     if (!this.maintenance.isIdle || !this.replica.isIdle || !this.skipped.isIdle) return false;
     // Adoption can add delayed entries, and ticks are what frees detached slots.
-    const { adoption, detached } = this.replica.applier.keyspace.store;
+    const { adoption, detached } = this.replica.keyspace.store;
     if (adoption !== null || detached !== null || !this.expirer.isIdle) return false;
     if (this.valueMaintenance?.isIdle === false || !this.#releaser.isIdle) return false;
     return this.memory.isIdle && this.transfers.isIdle && this.forwarder.count === 0;
@@ -209,7 +204,7 @@ export class Shard implements ShardEndpoint {
   }
 
   onPeerDown(id: number): void {
-    this.replica.raft.reportUnreachable(id);
+    this.replica.links.reportUnreachable(id);
     this.transfers.onPeerDown(id);
   }
 
@@ -221,12 +216,12 @@ export class Shard implements ShardEndpoint {
   }
 
   /** Replaces the replica's state with that of a received snapshot, which Raft has accepted. */
-  install(metadata: SnapshotMetadata): Applier {
+  install(metadata: SnapshotMetadata): Applier | null {
     // A split has put its state into the replica's own state machine.
-    if (this.#node.splits.takeFirstState(this, metadata.index)) return this.replica.applier;
+    if (this.#node.splits.takeFirstState(this, metadata.index)) return null;
     const applier = this.transfers.receiver.install(metadata);
     invariant(applier !== null, "Raft installs only a snapshot that has been loaded");
-    const before = this.replica.applier;
+    const before = this.replica.state;
     applier.counts = before.counts;
     applier.timer.timedArgCounts = before.timer.timedArgCounts;
     const { observer } = before.context;
@@ -245,7 +240,7 @@ export class Shard implements ShardEndpoint {
    * Releases a state that is no longer read, so that value log files that only it refers to can be
    * deleted.
    */
-  #release({ keyspace }: Applier): void {
+  #release({ keyspace }: ShardState): void {
     this.values?.removeUser(keyspace.store.arena.logUsage);
   }
 
@@ -280,7 +275,15 @@ export class Shard implements ShardEndpoint {
       loadedAt,
       isFirstReplica,
     };
-    return new Replica(replicaOptions, raft, applier, replicas, this.forwarder, initial.hardState);
+    return new Replica(replicaOptions, { raft, applier, initial }, replicas, this.forwarder, {
+      // Evict in the same entry as the writes that need the space, to avoid a separate WAL write.
+      beforeWrites: () => this.memory.maybeEvict(),
+      beforeAppend: (entries) => this.valueMaintenance?.beforeAppend(entries),
+      mayApply: (entry) =>
+        this.#node.splits.mayApply(this, entry) && this.#node.corruption.mayApply(this, entry),
+      onApplyFailed: (error) => this.valueMaintenance?.onApplyFailed(error) ?? false,
+      writeBytesMax: () => this.memory.writeBytesMax,
+    });
   }
 
   #connect(applier: Applier): Applier {
@@ -291,13 +294,16 @@ export class Shard implements ShardEndpoint {
     return applier;
   }
 
-  #snapshotLog(): SnapshotLog {
+  #snapshotHost(): SnapshotHost {
     const { replicas, wal } = this.#node;
     return {
       appendSnapshotMetadata: (shard, index, term) =>
         wal.appendSnapshotMetadata(shard, index, term),
       setFloor: (shard, index) => wal.setFloor(shard, index),
       sync: () => replicas.syncLog(),
+      beforeSave: () => this.#node.splits.beforeSave(this),
+      flushPages: () => this.valueMaintenance?.flushPages() ?? null,
+      allowsDeltas: () => this.#node.level.supports("deltaSnapshots"),
     };
   }
 

@@ -21,8 +21,8 @@ test.each([
     await cluster.world.advance(5_000);
     const { system, router } = cluster.machine(leader).node!.node;
     const { replica } = system;
-    expect(replica.raft.leader).toBe(0);
-    expect(replica.appliedIndex).toBeLessThan(replica.raft.lastIndex);
+    expect(replica.leader).toBe(0);
+    expect(replica.appliedIndex).toBeLessThan(replica.lastIndex);
     expect(router.systemIndex >= 0).toBe(isKnown);
     for (const number of [1, 2, 3]) if (number !== leader) cluster.boot(number);
     await cluster.until("it knows its users", () => router.systemIndex >= 0);

@@ -21,7 +21,7 @@ export class SharedDataRecovery {
 
   constructor(replica: Replica) {
     this.#replica = replica;
-    this.#startupIndex = replica.raft.lastIndex;
+    this.#startupIndex = replica.lastIndex;
   }
 
   /**
@@ -33,21 +33,21 @@ export class SharedDataRecovery {
    */
   get isKnown(): boolean {
     if (this.#isKnown) return true;
-    const { appliedIndex, raft } = this.#replica;
+    const { appliedIndex } = this.#replica;
     // A new leader may have truncated the log.
-    const lastIndex = Math.min(this.#startupIndex, raft.lastIndex);
+    const lastIndex = Math.min(this.#startupIndex, this.#replica.lastIndex);
     this.#isKnown = appliedIndex >= Math.max(1, lastIndex) || this.#isTailIrrelevant(appliedIndex);
     return this.#isKnown;
   }
 
   #isTailIrrelevant(appliedIndex: number): boolean {
-    const { raft } = this.#replica;
-    if (appliedIndex < Math.max(1, raft.commitIndex) || appliedIndex === this.#scannedIndex) {
+    const replica = this.#replica;
+    if (appliedIndex < Math.max(1, replica.commitIndex) || appliedIndex === this.#scannedIndex) {
       return false;
     }
     this.#scannedIndex = appliedIndex;
-    for (let index = appliedIndex + 1; index <= raft.lastIndex; index++) {
-      if (changesSharedData(raft.entryAt(index)!)) return false;
+    for (let index = appliedIndex + 1; index <= replica.lastIndex; index++) {
+      if (changesSharedData(replica.log.entryAt(index)!)) return false;
     }
     return true;
   }

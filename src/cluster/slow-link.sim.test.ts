@@ -3,6 +3,7 @@
 import { afterEach, expect, test } from "vitest";
 import { KIB } from "../base/limits/limit.ts";
 import { changeLimits } from "../base/limits/limits.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const VALUES = 200;
@@ -23,7 +24,7 @@ test("a follower catches up efficiently while its send queue is full", async () 
   const begunMs = cluster.world.nowMs;
   for (let at = 0; at < VALUES; at++) await cluster.run(leader, "set", `key:${at}`, value);
   await cluster.until("the follower has all", () => {
-    const { applier } = cluster.machine(follower).node!.node.system.replica;
+    const { applier } = internalsOf(cluster.machine(follower).node!.node.system.replica);
     return applier.keyspace.stats().keys === VALUES;
   });
   const neededMs = (VALUES * VALUE_BYTES) / BYTES_PER_MS;

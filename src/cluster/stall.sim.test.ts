@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import { Role } from "../raft/types.ts";
 import type { Raft } from "../raft/raft-core.ts";
 import type { SimProcess } from "../platform/simulated/sim-process.ts";
+import { internalsOf } from "../replica/testing/internals.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
@@ -30,7 +31,7 @@ class Scenario {
   }
 
   get raft(): Raft {
-    return this.cluster.machine(this.follower).node!.node.system.replica.raft;
+    return internalsOf(this.cluster.machine(this.follower).node!.node.system.replica).raft;
   }
 
   get process(): SimProcess {

@@ -7,17 +7,16 @@ import type { KvorumNode } from "./node.ts";
 export function stepDownForClock(node: KvorumNode, offsetMs: number): void {
   const { environment, identity, shards } = node;
   for (const { replica } of shards.values()) {
-    const { raft } = replica;
     if (!replica.isLeader) continue;
-    const active = raft.conf.voters.filter(
-      (id) => id !== identity.nodeId && raft.progress(id)?.active === true,
+    const active = replica.conf.voters.filter(
+      (id) => id !== identity.nodeId && replica.progressOf(id)?.active === true,
     );
     const transferTarget = active.find((id) => !node.sickness.isUnfit(id)) ?? active[0];
     const fields = { offsetMs: Math.round(offsetMs), heir: transferTarget ?? 0 };
     environment.report("error", "clock offset too large: transferring leadership", fields);
     if (transferTarget === undefined) continue;
-    raft.transferLeadership(transferTarget, "clock");
     node.scheduleIteration();
+    replica.transferLeadership(transferTarget, "clock");
   }
 }
 
@@ -30,14 +29,13 @@ export function stepDownForDisk(node: KvorumNode): void {
   const isBetter = (id: number): boolean =>
     heartbeats.canLead(id) && (node.isLogFull || !heartbeats.isDiskFull(id));
   for (const { id, replica } of shards.values()) {
-    const { raft } = replica;
     if (!replica.isLeader) continue;
-    const { voters } = raft.conf;
+    const { voters } = replica.conf;
     const candidates = voters.filter((each) => each !== identity.nodeId && isBetter(each));
     if (candidates.length <= voters.length / 2) continue;
     const fields = { shard: id, heir: candidates[0]! };
     environment.report("warn", "disk full: transferring leadership", fields);
-    raft.transferLeadership(candidates[0]!, "diskFull");
     node.scheduleIteration();
+    replica.transferLeadership(candidates[0]!, "diskFull");
   }
 }

@@ -140,14 +140,14 @@ async function setChangefeedRetention(link: NodeLink, retention: string): Promis
  * and a node with peers waits until each shard has a leader.
  */
 async function whenServing({ node, membership }: ClusterNode, waitMs: number): Promise<void> {
-  const voters = node.system.replica.raft.conf.voters.length;
+  const voters = node.system.replica.conf.voters.length;
   const shards = (): Shard[] => {
     const unsplit = unsplitTargetsOf(node.shardSet.plan, node.router.map.owners);
     return [...node.shards.values()].filter(({ id }) => !unsplit.has(id));
   };
   if (voters > 1) {
     const hasLeader = ({ replica }: Shard): boolean =>
-      replica.serving || (!replica.isLeader && replica.raft.leader !== 0);
+      replica.serving || (!replica.isLeader && replica.leader !== 0);
     if (await membership.waitUntil(() => shards().every(hasLeader), waitMs)) return;
     const text = `no quorum of this database's ${voters} voters was available`;
     throw new DbError(
@@ -165,7 +165,7 @@ async function whenServing({ node, membership }: ClusterNode, waitMs: number): P
 
 async function closeNode(cluster: ClusterNode, server: RespServer): Promise<void> {
   cluster.node.isEnding = true;
-  if (cluster.node.system.replica.raft.conf.voters.length > 1)
+  if (cluster.node.system.replica.conf.voters.length > 1)
     await cluster.handOver(LEADER_TRANSFER_MS);
   await drain(server, DRAIN_MS);
   await server.close();

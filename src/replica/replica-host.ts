@@ -3,12 +3,19 @@
 import type { Clock, ClockReading } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import type { Threads } from "../platform/threads.ts";
-import type { FetchedEntries, Message, SnapshotMetadata, SnapshotRequest } from "../raft/types.ts";
+import type {
+  Entry,
+  FetchedEntries,
+  Message,
+  SnapshotMetadata,
+  SnapshotRequest,
+} from "../raft/types.ts";
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
 import type { HybridClock } from "./hybrid-clock.ts";
 import type { Replica } from "./replica.ts";
 import type { ReplyTarget } from "./reply-target.ts";
+import type { ScriptServices } from "./scripts/script-services.ts";
 
 /** Settings of a replica. */
 export interface ReplicaOptions {
@@ -30,6 +37,20 @@ export interface ReplicaOptions {
    * which a restarted voter ignores vote requests.
    */
   readonly loadedAt: ClockReading;
+}
+
+/** How the other components of a shard take part in its replica's work. */
+export interface ReplicaHooks {
+  /** Called before writes are proposed. The node may add its own, such as evictions. */
+  beforeWrites(): void;
+  /** Called with the entries that are about to be appended to the WAL. */
+  beforeAppend(entries: readonly Entry[]): void;
+  /** If this returns false, the entry is not applied until `resumeApplying` is called. */
+  mayApply: (entry: Entry) => boolean;
+  /** Called if applying throws. Returns true if a peer's snapshot will replace this state. */
+  onApplyFailed(error: unknown): boolean;
+  /** Returns the memory that a write may need, or `Infinity` if no replica uses the disk engine. */
+  readonly writeBytesMax: () => number;
 }
 
 /**
@@ -80,6 +101,7 @@ export interface ReplicaHost {
   readonly random: Random;
   /** The threads for long-running scripts. If null, such scripts are aborted. */
   readonly threads: Threads | null;
+  readonly scriptServices: ScriptServices;
   readonly log: ReplicaLog;
   /** A random number below 2^32 that identifies this start of this node. */
   readonly incarnation: number;
@@ -117,7 +139,7 @@ export interface ReplicaHost {
     target: ReplyTarget,
     sequence: number,
   ): void;
-  /** Returns the state machine that was loaded from a snapshot that the Raft core has accepted. */
-  installSnapshot(replica: Replica, snapshot: SnapshotMetadata): Applier;
+  /** Returns the state machine of a snapshot that Raft has accepted, or null to keep this one. */
+  installSnapshot(replica: Replica, snapshot: SnapshotMetadata): Applier | null;
   sendSnapshot(replica: Replica, request: SnapshotRequest): void;
 }

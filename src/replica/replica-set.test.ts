@@ -27,7 +27,7 @@ class CountingReplica {
   /** It has no time-based work. */
   isIdle = false;
   readonly isAlone = true;
-  readonly applier = { holdsExpiries: false };
+  readonly state = { holdsExpiries: false };
   readonly options: { readonly shard: number };
 
   constructor(shard: number) {

@@ -23,6 +23,7 @@ import type { Replica } from "./replica.ts";
 import type { ReplicaHost, ReplicaLog } from "./replica-host.ts";
 import { WriterIdentities } from "./forwarding/writer-identities.ts";
 import type { ReplyTarget } from "./reply-target.ts";
+import { noServices, type ScriptServices } from "./scripts/script-services.ts";
 
 /**
  * The minimum timer delay. A rounding remainder could be too small to advance the clock, and the
@@ -83,7 +84,7 @@ export interface ReplicaSetEnvironment {
   onLogFull(isFull: boolean): void;
   onLogFailed(error: DbError): void;
   onSnapshotWanted(shard: number): void;
-  installSnapshot(replica: Replica, snapshot: SnapshotMetadata): Applier;
+  installSnapshot(replica: Replica, snapshot: SnapshotMetadata): Applier | null;
   sendSnapshot(replica: Replica, request: SnapshotRequest): void;
   /** Whether large files are being written, which can make even a small WAL write slow. */
   bulkWriting(): boolean;
@@ -104,6 +105,8 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   readonly incarnation: number;
   readonly restarted: boolean;
   readonly identities: WriterIdentities;
+  /** A node that runs without a server has none. */
+  scriptServices: ScriptServices = noServices;
   semantics: number = FIRST_SEMANTICS;
   readonly hlc: HybridClock;
   /** See `Raft.tick`. It is above 1 on a sick node and with a slow disk. */
@@ -259,7 +262,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
   #checkIdle(replica: Replica): void {
     if (!this.#environment.isIdle(replica)) this.#idleSince.delete(replica);
     // No event announces an expiration, so a replica with TTLs keeps some of its ticks.
-    else if (replica.isAlone && !replica.applier.holdsExpiries) {
+    else if (replica.isAlone && !replica.state.holdsExpiries) {
       if (!replica.isActive && !replica.hasWork) this.#ticked.delete(replica);
     } else if (!this.#idleSince.has(replica)) this.#idleSince.set(replica, this.#ticks);
   }
@@ -288,7 +291,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     this.#tickTimer?.cancel();
     this.#lazyFlush?.cancel();
     this.#iterationTimer?.cancel();
-    for (const { proposer } of this.#list) proposer.close();
+    for (const replica of this.#list) replica.close();
     for (const { resolve } of this.#syncs.splice(0)) resolve(false);
     failpoints.reached?.("close.iterations.stopped");
   }
@@ -461,8 +464,8 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     this.#environment.onApplied(replica);
   }
 
-  reroute({ applier }: Replica, batch: Batch): void {
-    this.#environment.reroute(answerRetries(batch, applier));
+  reroute({ state }: Replica, batch: Batch): void {
+    this.#environment.reroute(answerRetries(batch, state));
   }
 
   handleLeaderRequest(
@@ -479,7 +482,7 @@ export class ReplicaSet implements ReplicaHost, WalListener {
     this.#environment.onLeadership(replica);
   }
 
-  installSnapshot(replica: Replica, snapshot: SnapshotMetadata): Applier {
+  installSnapshot(replica: Replica, snapshot: SnapshotMetadata): Applier | null {
     return this.#environment.installSnapshot(replica, snapshot);
   }
 

@@ -9,32 +9,24 @@ import {
   type EntriesRequest,
   type Entry,
   EntryType,
-  type HardState,
   type Message,
   MessageType,
   type Ready,
-  Role,
   type SnapshotMetadata,
 } from "../raft/types.ts";
-import type { Raft } from "../raft/raft-core.ts";
 import type { Args } from "../resp/args.ts";
-import type { Applier } from "./apply/applier.ts";
+import type { ShardState } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
 import type { Forwarder } from "./forwarding/forwarder.ts";
 import { followerOpenMax, SESSION_OPERATIONS_MAX } from "./operations/admission.ts";
-import { LeaderLease, LeaseGuard } from "./reads/lease.ts";
-import { OperationQueue } from "./operations/operation-queue.ts";
 import { trimLog } from "./log/trim-log.ts";
-import { Persister } from "./log/persister.ts";
-import { Proposer } from "./operations/proposer.ts";
 import { QueuedReads } from "./reads/queued-reads.ts";
-import type { ReplicaHost, ReplicaOptions } from "./replica-host.ts";
+import { type LoadedReplica, ReplicaFacade } from "./replica-facade.ts";
+import type { ReplicaHooks, ReplicaHost, ReplicaOptions } from "./replica-host.ts";
 import type { ReplyTarget } from "./reply-target.ts";
 import { RoleCounts } from "./role-counts.ts";
-import { ShardClock } from "./shard-clock.ts";
 import { SlotGate } from "./operations/slot-gate.ts";
 import { SplitGate } from "./operations/split-gate.ts";
-import { membersOf } from "../raft/conf-change.ts";
 import { waitTimeoutMs, type WaitReason } from "./outcome.ts";
 
 /** After this time, an iteration takes no more Raft work, so that heartbeats can be sent. */
@@ -46,32 +38,17 @@ const ITERATION_MS_MAX = 20;
 const APPLY_STEP_BYTES = 16 * 1024;
 
 /** One replica of a shard. All methods run on the node's event loop, and none of them blocks. */
-export class Replica {
-  readonly options: ReplicaOptions;
-  readonly raft: Raft;
-  applier: Applier;
-  readonly lease: LeaderLease;
-  readonly clock: ShardClock;
+export class Replica extends ReplicaFacade {
   readonly roles: RoleCounts = new RoleCounts();
-  /** Called before writes are proposed. The node may add its own, such as evictions. */
-  beforeWrites: () => void = () => {};
-  /** If this returns false, the entry is not applied until `raft.resumeApplying` is called. */
-  mayApply: (entry: Entry) => boolean = () => true;
   /** A member that needs an entry up to this index from the WAL files gets a snapshot instead. */
   withheldIndex = 0;
-  /** Called if applying throws. Returns true if a peer's snapshot will replace this state. */
-  onApplyFailed: (error: unknown) => boolean = () => false;
   /** Whether event loop iterations visit this replica. `ReplicaSet` maintains it. */
   isActive = false;
   readonly #host: ReplicaHost;
   readonly #forwarder: Forwarder;
-  readonly operations: OperationQueue;
-  readonly slotGate: SlotGate;
-  readonly splitGate: SplitGate;
+  protected readonly slotGate: SlotGate;
+  protected readonly splitGate: SplitGate;
   readonly #reads: QueuedReads;
-  readonly persister: Persister;
-  readonly proposer: Proposer;
-  readonly leaseGuard: LeaseGuard;
   /** This node is the leader and has applied the no-op of its term, so it may serve. */
   #serving = false;
   /**
@@ -92,35 +69,27 @@ export class Replica {
 
   constructor(
     options: ReplicaOptions,
-    raft: Raft,
-    applier: Applier,
+    loaded: LoadedReplica,
     host: ReplicaHost,
     forwarder: Forwarder,
-    hardState: HardState,
+    hooks: ReplicaHooks,
   ) {
-    this.options = options;
-    this.raft = raft;
-    this.applier = applier;
+    super(options, loaded, host, hooks);
+    const { raft, operations, proposer } = this;
     this.#host = host;
-    this.operations = new OperationQueue(host.clock);
     this.#forwarder = forwarder;
-    this.persister = new Persister(options.shard, raft, options.relaxedSync, hardState);
-    this.lease = new LeaderLease(options.electionTimeoutMs);
-    this.clock = new ShardClock(host.clock, () => this.applier, options.loadedAt);
-    this.proposer = new Proposer(raft, this.clock, host);
-    this.slotGate = new SlotGate(this);
-    this.splitGate = new SplitGate(this, host.clock);
-    this.#reads = new QueuedReads(this, host.incarnation * 2 ** 20);
-    this.leaseGuard = new LeaseGuard(
-      host.clock,
-      options.electionTimeoutMs,
-      host.restarted && options.isFirstReplica !== true,
-      options.loadedAt.monotonicMs,
-    );
+    const slotGate = (this.slotGate = new SlotGate(this, operations));
+    const state = (): ShardState => this.applier;
+    this.splitGate = new SplitGate({ raft, state, proposer, slotGate, operations }, host.clock);
+    this.#reads = new QueuedReads(this, { raft, slotGate, operations }, host.incarnation * 2 ** 20);
   }
 
-  get isLeader(): boolean {
-    return this.raft.role === Role.leader;
+  protected scheduleIteration(): void {
+    this.#host.scheduleIteration(this);
+  }
+
+  close(): void {
+    this.proposer.close();
   }
 
   /** This node is the leader, and has applied everything that earlier leaders committed. */
@@ -136,10 +105,6 @@ export class Replica {
 
   get hlc(): ReplicaHost["hlc"] {
     return this.#host.hlc;
-  }
-
-  get appliedIndex(): number {
-    return this.applier.appliedIndex;
   }
 
   /** The bytes of operations that have been accepted but not answered. */
@@ -231,6 +196,14 @@ export class Replica {
     this.#host.scheduleIteration(this);
   }
 
+  /** Forwards the queued operations, in order, to a leader that Raft may not know. */
+  forwardQueued(forwarder: Forwarder, leader: number, term: number): void {
+    const { operations } = this;
+    const reads = operations.takeReads();
+    if (reads !== null) forwarder.forward(reads, leader, term);
+    while (operations.open.count > 0) forwarder.forward(operations.takeOpen(), leader, term);
+  }
+
   // ---- event loop iteration: collect the next WAL write, then do the rest
 
   /** First half of an iteration: closes the open batch and appends to the open WAL frame. */
@@ -240,7 +213,7 @@ export class Replica {
       const hasLeader = this.#serving || this.#canForward();
       if (this.operations.dropAbandoned(hasLeader)) this.#host.onApplied(this);
       if (!this.proposer.shouldDelay(this.operations)) {
-        if (this.#serving && this.operations.hasWrites) this.beforeWrites();
+        if (this.#serving && this.operations.hasWrites) this.hooks.beforeWrites();
         this.#closeBatch();
       }
       if (this.proposer.rejectWaiting(this.operations)) this.#host.onApplied(this);
@@ -283,7 +256,7 @@ export class Replica {
 
   /** Whether this is the serving leader of a shard without other members. */
   get isAlone(): boolean {
-    return this.#serving && membersOf(this.raft.conf).size === 1;
+    return this.#serving && this.members().size === 1;
   }
 
   /** Forwarding must wait while this is true, so that it overtakes nothing accepted as leader. */
@@ -444,6 +417,7 @@ export class Replica {
     const ready = this.raft.ready();
     if (ready.roleChanged) this.#onRoleChanged();
     for (const { data } of ready.entries) this.applier.expectBytes(data.length);
+    if (ready.entries.length > 0) this.hooks.beforeAppend(ready.entries);
     this.persister.persist(this.#host.log, ready, this.#host.clock);
     this.#ready = ready;
   }
@@ -474,7 +448,7 @@ export class Replica {
   }
 
   #install(snapshot: SnapshotMetadata): void {
-    const applier = this.#host.installSnapshot(this, snapshot);
+    const applier = this.#host.installSnapshot(this, snapshot) ?? this.applier;
     this.operations.failProposed((batch) => batch.index <= snapshot.index);
     this.applier = applier;
     this.#host.hlc.observe(applier.hlcMs);
@@ -489,7 +463,7 @@ export class Replica {
       this.#applyAll(committed);
     } catch (error) {
       this.raft.applied(this.appliedIndex);
-      if (!this.onApplyFailed(error)) throw error;
+      if (!this.hooks.onApplyFailed(error)) throw error;
     }
     this.#host.hlc.observe(this.applier.hlcMs);
     this.slotGate.onApplied();
@@ -501,7 +475,7 @@ export class Replica {
   #applyAll(committed: readonly Entry[]): void {
     for (let i = 0; i < committed.length; i++) {
       const entry = committed[i]!;
-      if (!this.mayApply(entry)) {
+      if (!this.hooks.mayApply(entry)) {
         this.raft.applied(entry.index - 1);
         this.raft.pauseApplying();
         return;
@@ -537,7 +511,7 @@ export class Replica {
       if (readsAfter !== null) this.retryReads([readsAfter]);
       throw error;
     }
-    for (const message of batch.messages) this.proposer.scripts.services.publish(message);
+    for (const message of batch.messages) this.scripts.services.publish(message);
     operations.onApplied(batch);
     if (readsAfter !== null) this.#reads.run(readsAfter);
   }

@@ -145,8 +145,7 @@ export class ClusterSharding {
     if (isPending === true) return 0;
     const { shards, remoteShards, failureDomainOf } = this.#cluster.node;
     const wanted = nodes.filter((node) => failureDomainOf(node).isReplica !== true);
-    const { voters = [] } =
-      remoteShards.byId.get(id)?.status ?? shards.get(id)?.replica.raft.conf ?? {};
+    const { voters = [] } = remoteShards.byId.get(id)?.status ?? shards.get(id)?.replica.conf ?? {};
     const voterCount = wanted.filter((node) => voters.includes(node)).length;
     return wanted.length === 0 ? 0 : Math.max(0, votersWanted(wanted.length) - voterCount);
   }
@@ -390,7 +389,7 @@ export class ClusterSharding {
 
   /** Returns the plan with the request applied, or the error reply that rejects the request. */
   #apply(request: ShardingRequest, plan: ShardPlan): ShardPlan | string {
-    const { voters } = this.#cluster.node.system.replica.raft.conf;
+    const { voters } = this.#cluster.node.system.replica.conf;
     const staying = plan.shards.filter(({ leaves }) => leaves !== true);
     if ("nodeId" in request) return this.#applyDrain(request, plan);
     if (request.kind === "copies") {
@@ -543,11 +542,18 @@ function remoteSummaryOf(
  */
 function localSummaryOf(shard: Shard | undefined, { id, voters }: PlannedShard): ShardSummary {
   if (shard === undefined) return { id, leaderId: 0, voterIds: voters, keys: 0, bytes: 0 };
-  const { raft, applier } = shard.replica;
+  const { replica } = shard;
+  const { keyspace } = replica;
   let keys = 0;
   for (let database = 0; database < DATABASE_COUNT; database++) {
-    keys += applier.keyspace.size(database);
+    keys += keyspace.size(database);
   }
-  const voterIds = raft.conf.voters.toSorted((left, right) => left - right);
-  return { id, leaderId: raft.leader, voterIds, keys, bytes: Math.round(shard.memory.storedBytes) };
+  const voterIds = replica.conf.voters.toSorted((left, right) => left - right);
+  return {
+    id,
+    leaderId: replica.leader,
+    voterIds,
+    keys,
+    bytes: Math.round(shard.memory.storedBytes),
+  };
 }

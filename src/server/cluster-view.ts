@@ -2,7 +2,6 @@
 // this node and its cluster.
 import { type EventFacts, eventFactsOf } from "./events/observation.ts";
 import type { TxnCounts } from "../cluster/transactions/txn-host.ts";
-import { membersOf } from "../raft/conf-change.ts";
 import { slotOfKey } from "../base/slot.ts";
 import type {
   CertificateView,
@@ -59,7 +58,7 @@ export class ClusterView {
 
   constructor(cluster: ClusterNode, options: ViewOptions) {
     this.#cluster = cluster;
-    this.#sources = new SourceReader(cluster.node.system.replica.proposer.scripts);
+    this.#sources = new SourceReader(cluster.node.system.replica.scripts);
     this.sharding = new ClusterSharding(cluster);
     this.#options = options;
     const { loadStats } = cluster.node;
@@ -107,7 +106,7 @@ export class ClusterView {
   commonLevel(): number {
     const { node, membership, transport } = this.#cluster;
     const listedIds = membership.memberList.members.map(({ id }) => id);
-    const ids = new Set([...listedIds, ...membersOf(node.system.replica.raft.conf)]);
+    const ids = new Set([...listedIds, ...node.system.replica.members()]);
     ids.delete(node.identity.nodeId);
     return Math.min(LATEST_LEVEL, ...[...ids].map((id) => transport.versionOf(id)));
   }
@@ -226,13 +225,13 @@ export class ClusterView {
     const { map } = this.#cluster.node.router;
     return Array.from({ length: lastSlot - firstSlot + 1 }, (_, at) => {
       const shard = map.shardAt(firstSlot + at);
-      return shard?.replica.applier.keyspace.sizeOfSlot(0, firstSlot + at) ?? 0;
+      return shard?.replica.keyspace.sizeOfSlot(0, firstSlot + at) ?? 0;
     });
   }
 
   /** Returns copies of up to `countMax` keys of database 0 in a slot, from the local replica. */
   keysInSlot(slot: number, countMax: number): readonly Uint8Array[] {
-    const keyspace = this.#cluster.node.router.map.shardAt(slot)?.replica.applier.keyspace;
+    const keyspace = this.#cluster.node.router.map.shardAt(slot)?.replica.keyspace;
     const keys: Uint8Array[] = [];
     if (countMax <= 0 || keyspace === undefined) return keys;
     keyspace.walk(0, { slot, hash: 0 }, (ref) => {

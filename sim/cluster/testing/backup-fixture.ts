@@ -45,7 +45,7 @@ export class BackupFixture extends ClusterFixture {
   /** Requests resharding, and does not wait for the slots to migrate. */
   async beginResharding(shards: number): Promise<void> {
     const { sharding, system } = this.fleet.leader!.server!.cluster.node;
-    const { voters } = system.replica.raft.conf;
+    const { voters } = system.replica.conf;
     await this.run(sharding.change((plan) => reshardedPlan(plan, shards, voters)));
   }
 

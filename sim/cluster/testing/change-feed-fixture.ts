@@ -32,7 +32,7 @@ export class ChangeFeedFixture extends ClusterFixture {
     await this.fleet.form(nodes, false);
     await this.advance(500);
     const { sharding, system } = this.fleet.leader!.server!.cluster.node;
-    const { voters } = system.replica.raft.conf;
+    const { voters } = system.replica.conf;
     await this.world.settle(sharding.change((plan) => reshardedPlan(plan, shards, voters)));
     await this.advance(shards > 1 ? 5_000 : 0);
     assert.equal(await this.send("CONFIG", "SET", "log-keep", retention), "OK");

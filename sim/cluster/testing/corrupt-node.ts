@@ -70,7 +70,7 @@ export function corrupterOf(
 ): () => void {
   const bytes = Buffer.from(key);
   const { id, replica } = server!.cluster.node.router.map.shardAt(slotOfKey(bytes))!;
-  const { store } = replica.applier.keyspace;
+  const { store } = replica.keyspace;
   const ref = store.locate(store.databases[0]!, bytes, viewOf(bytes), 0, bytes.length);
   const cursor = new LeafCursor(store);
   if (!store.arena.isCold(ref)) {
@@ -91,8 +91,7 @@ export function leafCorrupterOf(
   keepsKeys = false,
 ): () => void {
   const bytes = Buffer.from(key);
-  const { store } =
-    keyspace ?? node().router.map.shardAt(slotOfKey(bytes))!.replica.applier.keyspace;
+  const { store } = keyspace ?? node().router.map.shardAt(slotOfKey(bytes))!.replica.keyspace;
   const id = store.ownership.shard;
   store.hashKey(viewOf(bytes), 0, bytes.length);
   const leaf = leafAt(store, { db: store.databases[0]!, slot: store.slot, hash: store.keyHash });
@@ -133,7 +132,7 @@ export async function addReadReplica(ms = 10_000): Promise<void> {
   site.fleet.add().start();
   await site.advance(ms);
   spy.mockRestore();
-  expect(node().system.replica.raft.conf).toMatchObject({ voters: [1], learners: [2] });
+  expect(node().system.replica.conf).toMatchObject({ voters: [1], learners: [2] });
 }
 
 export async function after(ms: number, lines: string): Promise<PlainValue> {

@@ -68,7 +68,7 @@ export class DisasterFixture extends ClusterFixture {
 
   async beginResharding(shards: number, machine: Machine = this.fleet.leader!): Promise<void> {
     const { sharding, system } = machine.server!.cluster.node;
-    const { voters } = system.replica.raft.conf;
+    const { voters } = system.replica.conf;
     await this.run(sharding.change((plan) => reshardedPlan(plan, shards, voters)));
   }
 

@@ -102,8 +102,8 @@ export class KeyRestorer {
   async survey(tempDb: TemporaryDatabase): Promise<void> {
     const { counts } = this;
     const missing = new Map(this.#expiring);
-    await tempDb.walk(this.database, this.#filter, ({ applier, keys }) => {
-      const { keyspace, reading } = applier;
+    await tempDb.walk(this.database, this.#filter, ({ state, keys }) => {
+      const { keyspace, reading } = state;
       reading.beginRead(this.database, keyspace.nowMs, Infinity);
       for (const key of keys) {
         const name = key.toString("latin1");

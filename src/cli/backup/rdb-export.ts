@@ -14,7 +14,7 @@ import { runAllSteps } from "../../commands/rdb/payload-writer.ts";
 import { RdbValueWriter, RdbWriter } from "../../commands/rdb/rdb-writer.ts";
 import { release } from "../../base/release.ts";
 import { DATABASE_COUNT, RecordType, type Ref } from "../../storage/keyspace.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import { textOf } from "../../resp/reply-reader.ts";
 import { ExportFindings, type Findings } from "./export-findings.ts";
 import type { KeyPredicate, TemporaryDatabase } from "./temporary-database.ts";
@@ -63,11 +63,11 @@ export async function exportRdb(
     await tempDb.walk(
       database,
       () => true,
-      ({ applier, keys }) => {
+      ({ state, keys }) => {
         for (const key of keys) {
-          const ref = refOf(applier, database, key);
-          file.add(applier.reading, database, ref);
-          found.inspect(applier.reading, database, key, ref);
+          const ref = refOf(state, database, key);
+          file.add(state.reading, database, ref);
+          found.inspect(state.reading, database, key, ref);
         }
         target.onProgress(file.keys, file.bytes);
       },
@@ -87,10 +87,10 @@ async function survey(
   const values = new RdbValueWriter("any");
   let [version, timedHashes, timedSets] = [RDB_VERSION_WRITTEN, 0, 0];
   for (let database = 0; database < DATABASE_COUNT; database++) {
-    await tempDb.walk(database, MAY_NEED_NEWER_FORMAT, ({ applier, keys }) => {
+    await tempDb.walk(database, MAY_NEED_NEWER_FORMAT, ({ state, keys }) => {
       for (const key of keys) {
-        const ref = refOf(applier, database, key);
-        version = Math.max(version, runAllSteps(values.prepare(applier.reading, ref)));
+        const ref = refOf(state, database, key);
+        version = Math.max(version, runAllSteps(values.prepare(state.reading, ref)));
         if (values.type === RdbHashType.timed) timedHashes++;
         if (isKvorumRdbType(values.type)) timedSets++;
       }
@@ -112,7 +112,7 @@ async function librariesOf(tempDb: TemporaryDatabase): Promise<Uint8Array> {
 }
 
 /** Begins a read and returns the record of a key, which must exist. */
-function refOf({ keyspace, reading }: Applier, database: number, key: Uint8Array): Ref {
+function refOf({ keyspace, reading }: ShardState, database: number, key: Uint8Array): Ref {
   reading.beginRead(database, keyspace.nowMs, Infinity);
   return keyspace.peek(database, viewOf(key), 0, key.length);
 }

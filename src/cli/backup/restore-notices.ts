@@ -9,7 +9,7 @@ import { viewOf } from "../../base/bytes.ts";
 import type { SlotRange } from "../../cluster/rebalance/shard-plan.ts";
 import type { DroppedLock } from "../../commands/locks/held-locks.ts";
 import { DATABASE_COUNT, RecordType } from "../../storage/keyspace.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import { keyText as keyTextIn } from "../../import/context.ts";
 import { POSITION_KEY } from "../../import/replay/lanes.ts";
 import type { RestoreSource } from "./restore-source.ts";
@@ -80,7 +80,7 @@ function lockText({ database, key }: DroppedLock): string {
 }
 
 /** Returns one line for each import that had not finished when this shard was saved. */
-export function unfinishedImports({ keyspace }: Applier): string[] {
+export function unfinishedImports({ keyspace }: ShardState): string[] {
   const key = Buffer.from(POSITION_KEY);
   const lines: string[] = [];
   for (let database = 0; database < DATABASE_COUNT; database++) {

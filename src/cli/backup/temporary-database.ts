@@ -10,7 +10,7 @@ import { type OpenedNode, openNode } from "../../embedded/open-node.ts";
 import { DATABASE_COUNT, type Keyspace, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
 import { SETTINGS_NAME } from "../../server/core/settings-format.ts";
@@ -53,12 +53,12 @@ export interface TemporaryDatabaseOptions {
 
 /** A batch of keys from one shard. It is valid only until the next `await`. */
 export interface ShardKeyBatch {
-  readonly applier: Applier;
+  readonly state: ShardState;
   readonly keys: readonly Buffer[];
 }
 
 /** Selects keys without reading their values. It must not change the keyspace. */
-export type KeyPredicate = (applier: Applier, ref: Ref) => boolean;
+export type KeyPredicate = (state: ShardState, ref: Ref) => boolean;
 
 export class TemporaryDatabase {
   /** The time of the data, in Unix ms. */
@@ -90,10 +90,10 @@ export class TemporaryDatabase {
       ...restoreHost(),
       cacheBytes,
       onProgress: (done: number) => progress.show("reading the data", done),
-      onShard: (applier: Applier, nowMs: number) => {
-        imports.push(...unfinishedImports(applier));
-        prepare(applier, nowMs, onExpiring);
-        cacheBytes += indexBytesOf(applier);
+      onShard: (state: ShardState, nowMs: number) => {
+        imports.push(...unfinishedImports(state));
+        prepare(state, nowMs, onExpiring);
+        cacheBytes += indexBytesOf(state);
       },
     };
     // The keys of application locks are kept, because this database serves no clients and the
@@ -115,7 +115,7 @@ export class TemporaryDatabase {
 
   /** The approximate number of keys. */
   get keyCount(): number {
-    return this.#appliers.reduce((sum, { keyspace }) => sum + keyspace.stats().keys, 0);
+    return this.#states.reduce((sum, { keyspace }) => sum + keyspace.stats().keys, 0);
   }
 
   /** Opens a session with full permissions. It is closed together with the database. */
@@ -135,18 +135,18 @@ export class TemporaryDatabase {
   ): Promise<void> {
     // A shard whose slots are locked by a cross-shard transaction may look empty only because the
     // transaction's coordinator has its keys.
-    const isEmpty = ({ keyspace }: Applier): boolean =>
+    const isEmpty = ({ keyspace }: ShardState): boolean =>
       keyspace.size(database) === 0 && !keyspace.ownership.hasLocks;
-    if (this.#appliers.every(isEmpty)) return;
+    if (this.#states.every(isEmpty)) return;
     let yieldedMs = performance.now();
     for (let from = { slot: 0, hash: 0 }; from.slot < SLOT_COUNT;) {
       const { slot } = from;
-      const applier = this.#ownerOf(slot);
-      if (applier === undefined) {
+      const state = this.#ownerOf(slot);
+      if (state === undefined) {
         await this.#untilSettled(slot);
         continue;
       }
-      const { keyspace } = applier;
+      const { keyspace } = state;
       const keys: Buffer[] = [];
       let [seen, isOver] = [0, keyspace.sizeOfSlot(database, slot) === 0];
       keyspace.nowMs = Date.now();
@@ -154,12 +154,12 @@ export class TemporaryDatabase {
         keyspace.walk(database, from, (ref) => {
           const [at, length] = [keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref)];
           isOver ||= slotOf(keyspace.viewOf(ref), at, length) !== slot;
-          if (!isOver && isSelected(applier, ref)) keys.push(Buffer.from(keyOf(keyspace, ref)));
+          if (!isOver && isSelected(state, ref)) keys.push(Buffer.from(keyOf(keyspace, ref)));
           return !isOver && ++seen < BATCH_KEYS;
         });
       }
       if (isOver || from.slot !== slot) from = { slot: slot + 1, hash: 0 };
-      if (keys.length > 0) await visit({ applier, keys });
+      if (keys.length > 0) await visit({ state, keys });
       if (performance.now() - yieldedMs < YIELD_MS) continue;
       await nextTurn();
       yieldedMs = performance.now();
@@ -167,21 +167,21 @@ export class TemporaryDatabase {
   }
 
   /** Returns the keyspace of the shard that owns a key. */
-  async keyspaceOf(key: Uint8Array): Promise<Applier["keyspace"]> {
+  async keyspaceOf(key: Uint8Array): Promise<ShardState["keyspace"]> {
     const slot = slotOfKey(key);
     await this.#untilSettled(slot);
     return this.#ownerOf(slot)!.keyspace;
   }
 
-  get #appliers(): Applier[] {
-    return [...this.#node.cluster.node.shards.values()].map(({ replica }) => replica.applier);
+  get #states(): ShardState[] {
+    return [...this.#node.cluster.node.shards.values()].map(({ replica }) => replica.state);
   }
 
   /** Returns undefined if the slot is locked by a cross-shard transaction or is migrating. */
-  #ownerOf(slot: number): Applier | undefined {
+  #ownerOf(slot: number): ShardState | undefined {
     for (const { replica } of this.#node.cluster.node.shards.values()) {
-      const { ownership } = replica.applier.keyspace;
-      if (ownership.has(slot) && !ownership.isLocked(slot)) return replica.applier;
+      const { ownership } = replica.keyspace;
+      if (ownership.has(slot) && !ownership.isLocked(slot)) return replica.state;
     }
     return undefined;
   }
@@ -205,13 +205,13 @@ export function keyOf(keyspace: Keyspace, ref: Ref): Buffer {
   return Buffer.from(buffer, byteOffset + keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref));
 }
 
-function indexBytesOf({ keyspace }: Applier): number {
+function indexBytesOf({ keyspace }: ShardState): number {
   const pages = keyspace.store.nodes.handles.count;
   return keyspace.stats().keys * INDEX_BYTES.key + pages * INDEX_BYTES.page;
 }
 
 function prepare(
-  { keyspace, context }: Applier,
+  { keyspace, context }: ShardState,
   nowMs: number,
   onExpiring: TemporaryDatabaseOptions["onExpiring"],
 ): void {

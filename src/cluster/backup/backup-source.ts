@@ -102,13 +102,13 @@ export class BackupSource {
   async entries(id: number, from: number, last: number): Promise<Buffer | null> {
     this.#shardOf(id);
     await whenApplied(this.#cluster.node, id, last);
-    const { raft } = this.#shardOf(id).replica;
-    const { firstIndex } = raft;
+    const { replica } = this.#shardOf(id);
+    const { firstIndex } = replica.log;
     this.#cluster.node.shardSet.walRetention.onBackupReads(this.#name);
     if (from >= firstIndex) {
       const entries: Entry[] = [];
       for (let at = from, bytes = 0; at <= last && bytes < limits.backupChunkBytes; at++) {
-        entries.push(raft.entryAt(at)!);
+        entries.push(replica.log.entryAt(at)!);
         bytes += entries.at(-1)!.data.length + 1;
       }
       return framesOf(entries);
@@ -127,7 +127,7 @@ export class BackupSource {
    * Returns the index of the entry that split `target` off a shard, or 0 if none has been applied.
    */
   splitIndex(id: number, target: number): number {
-    return splitIndexOf(this.#shardOf(id).replica.applier.keyspace, target);
+    return splitIndexOf(this.#shardOf(id).replica.keyspace, target);
   }
 
   /**
@@ -142,7 +142,7 @@ export class BackupSource {
   #shardOf(id: number): BackupSourceShard {
     const { shards, identity } = this.#cluster.node;
     const shard = shards.get(id);
-    if (shard !== undefined && !shard.replica.raft.isStateLost) return shard;
+    if (shard !== undefined && !shard.replica.isStateLost) return shard;
     throw tryAgainError(`node ${identity.nodeId} has no replica of shard ${id}`);
   }
 }

@@ -13,7 +13,6 @@ import {
 } from "../../commands/internal/entry-position.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { sleep } from "../../platform/clock.ts";
-import { membersOf } from "../../raft/conf-change.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { decodePlan, PLAN_NAME, type ShardPlan } from "../rebalance/shard-plan.ts";
 import { bulkOf } from "../transactions/log-port.ts";
@@ -207,15 +206,15 @@ export async function catchUpWithSystemShard(node: CutOwner): Promise<void> {
 /** Returns a placement plan that is at least as recent as the given entry of the system shard. */
 async function planAfter(node: CutOwner, { index }: EntryPosition): Promise<ShardPlan> {
   await whenApplied(node, SYSTEM_SHARD, index);
-  const text = readSystemValue(node.system.replica.applier.keyspace, PLAN_NAME);
+  const text = readSystemValue(node.system.replica.keyspace, PLAN_NAME);
   return decodePlan(text);
 }
 
 function replicaNodesOf(node: CutOwner, shard: number): number[] {
   const status = node.remoteShards.byId.get(shard)?.status ?? null;
-  const raft = node.shards.get(shard)?.replica.raft;
-  const leader = status?.leader ?? raft?.leader;
-  const nodeIds = status?.voters ?? (raft === undefined ? [] : [...membersOf(raft.conf)]);
+  const replica = node.shards.get(shard)?.replica;
+  const leader = status?.leader ?? replica?.leader;
+  const nodeIds = status?.voters ?? (replica === undefined ? [] : [...replica.members()]);
   return nodeIds.toSorted((left, right) => Number(left === leader) - Number(right === leader));
 }
 

@@ -59,7 +59,7 @@ async function checkCutsDuringWrites(
   state.isOver = true;
   await cluster.world.settle(writing);
   for (const { replica } of cluster.nodeOf(2).shards.values()) {
-    expect(replica.applier.keyspace.store.pins.count).toBe(0);
+    expect(replica.keyspace.store.pins.count).toBe(0);
   }
 }
 

@@ -24,7 +24,7 @@ import { readChanges } from "../../storage/slots/txn-changes.ts";
 import { SnapshotRecordReader } from "../../storage/snapshots/snapshot-record-reader.ts";
 import type { KeyspaceSnapshot } from "../../storage/snapshots/keyspace-snapshot.ts";
 import { sleep } from "../../platform/clock.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import { ApplyContext } from "../../replica/apply/apply-context.ts";
 import { cutShards, tryAgainError, whenApplied, type CutOwner } from "./cut.ts";
 import { PendingParts } from "./pending-parts.ts";
@@ -44,7 +44,7 @@ export type CutVisitor = (context: CommandContext, database: number, ref: Ref) =
 /** The state of one shard at the cut. */
 interface PinnedShardState {
   readonly shard: PinnedCutShard;
-  readonly applier: Applier;
+  readonly live: ShardState;
   readonly stream: KeyspaceSnapshot;
   /**
    * By slot: 0 if the shard does not own the slot, otherwise 1 plus the slot's migration version.
@@ -209,20 +209,20 @@ export class PinnedCut {
   }
 
   async #pin(): Promise<void> {
-    const watched: Applier[] = [];
+    const watched: ShardState[] = [];
     try {
       const onChosen = (timeMs: number): void => {
         this.timeMs = timeMs;
         for (const shard of this.#node.shards.values()) {
-          const { applier } = shard.replica;
-          invariant(applier.pendingCut === null, "only one cut is being pinned at a time");
+          const { state } = shard.replica;
+          invariant(state.pendingCut === null, "only one cut is being pinned at a time");
           invariant(
-            applier.hlcMs <= timeMs,
+            state.hlcMs <= timeMs,
             "a node's hybrid logical clock is never behind an entry that it has applied",
           );
-          const reached = (): void => void this.#states.set(shard.id, stateOf(shard, applier));
-          applier.pendingCut = { timeMs, reached };
-          watched.push(applier);
+          const reached = (): void => void this.#states.set(shard.id, stateOf(shard, state));
+          state.pendingCut = { timeMs, reached };
+          watched.push(state);
         }
       };
       const { positions } = await cutShards(this.#node, { onChosen });
@@ -233,7 +233,7 @@ export class PinnedCut {
         if (!this.#states.has(shard)) throw replacedError(shard);
       }
     } finally {
-      for (const applier of watched) applier.pendingCut = null;
+      for (const live of watched) live.pendingCut = null;
     }
   }
 
@@ -308,9 +308,9 @@ export class PinnedCut {
    */
   #requireReplica(state: PinnedShardState | null): void {
     if (state === null) return;
-    const { shard, applier } = state;
-    const isSame = this.#node.shards.get(shard.id) === shard && shard.replica.applier === applier;
-    if (!isSame || shard.replica.raft.isStateLost) throw replacedError(shard.id);
+    const { shard, live } = state;
+    const isSame = this.#node.shards.get(shard.id) === shard && shard.replica.state === live;
+    if (!isSame || shard.replica.isStateLost) throw replacedError(shard.id);
   }
 }
 
@@ -336,15 +336,15 @@ function replacedError(shard: number): DbError {
   return tryAgainError(`this node's replica of shard ${shard} was replaced during the backup`);
 }
 
-function stateOf(shard: PinnedCutShard, applier: Applier): PinnedShardState {
-  const { keyspace } = applier;
+function stateOf(shard: PinnedCutShard, live: ShardState): PinnedShardState {
+  const { keyspace } = live;
   const { ownership } = keyspace;
   const claims = new Uint32Array(SLOT_COUNT);
   for (const slot of ownership.slots) claims[slot] = 1 + ownership.versionOf(slot);
   const [prepared, committed] = [preparedTxns(keyspace), committedTxns(keyspace)];
   return {
     shard,
-    applier,
+    live,
     stream: keyspace.pin(),
     claims,
     prepared,

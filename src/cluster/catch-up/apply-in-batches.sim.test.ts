@@ -2,6 +2,7 @@
 // served in between.
 import { expect, test } from "vitest";
 import { SimCluster } from "../testing/sim-cluster.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const VALUES = 24;
 const VALUE_BYTES = 500_000;
@@ -19,7 +20,7 @@ test("applies the Raft log in batches at startup", async () => {
   // The host is so slow that one clock reading exceeds the time budget of an iteration.
   cluster.boot(1, { node: NODE, clockStepMs: 25 });
   await cluster.until("the node", () => cluster.machine(1).node !== null);
-  const { applier } = cluster.machine(1).node!.node.system.replica;
+  const { applier } = internalsOf(cluster.machine(1).node!.node.system.replica);
   const parts: number[] = [];
   let bytes = 0;
   await cluster.until("all is applied", () => {

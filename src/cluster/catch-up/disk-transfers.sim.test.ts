@@ -53,7 +53,7 @@ test("a replica arrives as cold leaves, and survives a power cut", async () => {
     () => (cluster.machine(2).node?.node.system.snapshots.index ?? 0) > 0,
   );
   const { snapshots, values, memory, replica } = shardOf(cluster, 2);
-  expect(replica.applier.keyspace.store.tableGrowth.coldLeaves).toBeGreaterThan(7);
+  expect(replica.keyspace.store.tableGrowth.coldLeaves).toBeGreaterThan(7);
   expect(offloaded).toBe(0);
   expect(snapshots.newest!.bytes).toBeLessThan(10_000);
   expect(values!.diskBytes).toBeLessThan(KEYS * VALUE_BYTES * 1.02);

@@ -5,7 +5,7 @@ import { bufferPool } from "../../base/buffer-pool.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { MessageType, Role, type SnapshotMetadata } from "../../raft/types.ts";
+import { MessageType, type SnapshotMetadata } from "../../raft/types.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
 import { IncomingState } from "../../replica/snapshots/incoming-state.ts";
 import { SectionParser } from "../../replica/snapshots/snapshot-file.ts";
@@ -285,18 +285,17 @@ export class SnapshotReceiver {
    */
   #offer(loaded: LoadedSnapshot): void {
     const { replica, release } = this.#owner;
-    const { raft } = replica;
     const { file, applier, receiving } = loaded;
-    const isSendersTerm = receiving.term >= raft.term;
-    const leader = isSendersTerm ? receiving.from : raft.leader;
+    const isSendersTerm = receiving.term >= replica.term;
+    const leader = isSendersTerm ? receiving.from : replica.leader;
     if (leader === 0 || !this.#owner.mayInstall()) return;
     this.#ready = null;
     const before = this.#accepted;
     this.#accepted = loaded;
-    const term = isSendersTerm ? receiving.term : raft.term;
-    if (raft.role !== Role.leader) this.#stepSnapshot(leader, term, receiving.metadata);
+    const term = isSendersTerm ? receiving.term : replica.term;
+    if (!replica.isLeader) this.#stepSnapshot(leader, term, receiving.metadata);
     // A rejected snapshot must not replace one that was accepted and is waiting to be installed.
-    if (raft.installing !== file.index) {
+    if (replica.catchUp.installing !== file.index) {
       this.#accepted = before;
       release(applier);
     } else if (before !== null) release(before.applier);

@@ -7,7 +7,7 @@ import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
-import { Role, type SnapshotRequest, type Term } from "../../raft/types.ts";
+import type { SnapshotRequest, Term } from "../../raft/types.ts";
 import { SnapshotOutcome } from "../../transport/generated/messages.ts";
 import type { SnapshotStatus } from "../../transport/peer-message.ts";
 import { hasCaughtUp } from "../membership/membership-rules.ts";
@@ -89,7 +89,7 @@ export class SnapshotSender {
   /** Queues a transfer to a follower, unless a sufficient one is already queued or in progress. */
   start({ to, indexMin }: SnapshotRequest): void {
     const { clock, replica, queue, pacer } = this.#owner;
-    const { term } = replica.raft;
+    const { term } = replica;
     const known = this.#followers.get(to);
     if (known !== undefined && this.#isStillSufficient(known, indexMin)) return;
     const nowMs = clock.monotonicMs();
@@ -105,11 +105,10 @@ export class SnapshotSender {
       retransmitMs: nowMs,
       notifiedMs: Number.NEGATIVE_INFINITY,
       isResumable: levelSupports(this.#owner.versionOf(to), "resumableSnapshots"),
-      kind: replica.raft.conf.voters.includes(to) ? "voter" : "learner",
+      kind: replica.conf.voters.includes(to) ? "voter" : "learner",
       shard: replica.options.shard,
       // A new node can do nothing without the system shard, which is small once it has no slots.
-      isSmall:
-        replica.options.shard === SYSTEM_SHARD && replica.applier.keyspace.ownership.count === 0,
+      isSmall: replica.options.shard === SYSTEM_SHARD && replica.keyspace.ownership.count === 0,
       get isSlow(): boolean {
         const { snapshot } = follower;
         if (snapshot === null || pacer.isLimitingSenders) return false;
@@ -129,12 +128,12 @@ export class SnapshotSender {
    * existing transfer is sufficient, and otherwise ends it.
    */
   #isStillSufficient(follower: FollowerTransfer, indexMin: number): boolean {
-    const { raft } = this.#owner.replica;
+    const { replica } = this.#owner;
     const index = follower.snapshot?.stream.meta.index ?? Infinity;
-    const isOfTerm = follower.term === raft.term;
+    const isOfTerm = follower.term === replica.term;
     if (isOfTerm || (follower.isResumable && !follower.isElsewhere && index >= indexMin)) {
-      follower.term = raft.term;
-      if (follower.snapshot !== null) raft.reportSnapshotIndex(follower.to, index);
+      follower.term = replica.term;
+      if (follower.snapshot !== null) replica.catchUp.reportSnapshotIndex(follower.to, index);
       return true;
     }
     this.#end(follower, false, "leadership changed, and the Raft log has moved past the snapshot");
@@ -144,7 +143,7 @@ export class SnapshotSender {
   /** Starts a transfer when the queue admits it. */
   #begin(follower: FollowerTransfer): void {
     const owner = this.#owner;
-    const { raft } = owner.replica;
+    const { catchUp } = owner.replica;
     const { to, indexMin, term } = follower;
     invariant(follower.snapshot === null, "a follower is sent one snapshot at a time");
     if (owner.blocksTransfers()) {
@@ -159,7 +158,7 @@ export class SnapshotSender {
     const fields = { id: follower.id, term, indexMin: Math.max(1, indexMin) };
     follower.snapshot = new OutgoingSnapshot(stream, { ...fields, totalBytes: owner.stateBytes() });
     follower.snapshot.speed.record(nowMs, 0);
-    raft.reportSnapshotIndex(to, index);
+    catchUp.reportSnapshotIndex(to, index);
     failpoints.reached?.("send.started");
     const history = this.#history.get(to) ?? {
       attempts: 0,
@@ -215,7 +214,7 @@ export class SnapshotSender {
       queue.remove(follower);
       report("info", "snapshot skipped: another node is sending one", { to, index });
     }
-    if (follower.term === replica.raft.term) replica.raft.reportSnapshotIndex(to, index);
+    if (follower.term === replica.term) replica.catchUp.reportSnapshotIndex(to, index);
   }
 
   /** Resumes sending when the connection has buffer space again. */
@@ -244,21 +243,21 @@ export class SnapshotSender {
   tick(): void {
     const nowMs = this.#owner.clock.monotonicMs();
     for (const follower of this.#followers.values()) this.#check(follower, nowMs);
-    const { raft } = this.#owner.replica;
+    const { replica } = this.#owner;
     for (const to of this.#history.keys()) {
-      const progress = raft.progress(to);
-      if (progress !== null && hasCaughtUp(progress, raft.lastIndex)) this.#history.delete(to);
+      const progress = replica.progressOf(to);
+      if (progress !== null && hasCaughtUp(progress, replica.lastIndex)) this.#history.delete(to);
     }
   }
 
   #check(follower: FollowerTransfer, nowMs: number): void {
-    const { raft } = this.#owner.replica;
+    const { replica } = this.#owner;
     const { snapshot, to, isElsewhere } = follower;
-    if (raft.role === Role.leader && raft.progress(to) === null) {
+    if (replica.isLeader && replica.progressOf(to) === null) {
       this.#end(follower, false, `node ${to} is no longer a member`);
       return;
     }
-    const isOutdated = follower.term !== raft.term || raft.role !== Role.leader;
+    const isOutdated = follower.term !== replica.term || !replica.isLeader;
     if (isOutdated && (snapshot === null || !follower.isResumable)) {
       this.#end(follower, false, "this node is no longer the leader");
       return;
@@ -286,9 +285,9 @@ export class SnapshotSender {
    */
   #wait(follower: FollowerTransfer, nowMs: number): void {
     const { replica, send, nodeId } = this.#owner;
-    const { raft, applier, options } = replica;
+    const { options, catchUp } = replica;
     const { to, isResumable } = follower;
-    raft.reportSnapshotIndex(to, applier.appliedIndex);
+    catchUp.reportSnapshotIndex(to, replica.appliedIndex);
     if (!isResumable || nowMs - follower.notifiedMs < NOTIFY_INTERVAL_MS) return;
     follower.notifiedMs = nowMs;
     const detail = `node ${nodeId} is sending other snapshots first`;
@@ -362,7 +361,7 @@ export class SnapshotSender {
     snapshot?.stream.release();
     // Skip the report if the term has changed, or the Raft core would take it for the result of a
     // later request.
-    if (follower.term === replica.raft.term) replica.raft.reportSnapshot(to, ok);
+    if (follower.term === replica.term) replica.catchUp.reportSnapshot(to, ok);
     scheduleIteration();
     const history = this.#history.get(to);
     if (history !== undefined) {

@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
-import { Role, type SnapshotMetadata } from "../../raft/types.ts";
+import type { SnapshotMetadata } from "../../raft/types.ts";
 import { Applier } from "../../replica/apply/applier.ts";
 import { encodeEnd, magicOf, type SnapshotMeta } from "../../replica/snapshots/snapshot-file.ts";
 import type { ReplicaSnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
@@ -27,22 +27,26 @@ class Sender {
   readonly reports: [to: number, ok: boolean][] = [];
   released = 0;
   nowMs = 0;
-  readonly raft = {
+  readonly replica = {
     term: 3,
-    role: Role.leader as Role,
+    isLeader: true,
     conf: { voters: [1] },
     lastIndex: 10,
-    progress: () => ({ state: "snapshot" }),
-    reportSnapshotIndex: (): void => {},
-    reportSnapshot: (to: number, ok: boolean): void => void this.reports.push([to, ok]),
+    progressOf: () => ({ state: "snapshot" }),
+    options: { shard: 1 },
+    appliedIndex: 10,
+    keyspace: { ownership: { count: 1 } },
+    catchUp: {
+      reportSnapshotIndex: (): void => {},
+      reportSnapshot: (to: number, ok: boolean): void => void this.reports.push([to, ok]),
+    },
   };
   readonly transfers: SnapshotTransfers;
 
   /** @param version The protocol version of the other nodes. */
   constructor(version = 7) {
-    const applier = { appliedIndex: 10, keyspace: { ownership: { count: 1 } } };
     const owner = {
-      replica: { raft: this.raft, options: { shard: 1 }, applier },
+      replica: this.replica,
       clock: { monotonicMs: () => this.nowMs },
       nodeId: 1,
       counterBase: 0,
@@ -87,7 +91,7 @@ test("ends a transfer to a node of an earlier release when the term changes", ()
   sender.transfers.sender.start({ to: 2, indexMin: 5 });
   sender.acknowledge(4);
   expect(sender.sequences).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
-  sender.raft.term = 4;
+  sender.replica.term = 4;
   sender.transfers.tick();
   expect(sender.chunks).toHaveLength(8);
   expect(sender.released).toBe(1);
@@ -99,8 +103,8 @@ describe("a transfer continues", () => {
   test("when another node becomes leader", () => {
     const sender = new Sender();
     sender.transfers.sender.start({ to: 2, indexMin: 5 });
-    sender.raft.term = 4;
-    sender.raft.role = Role.follower;
+    sender.replica.term = 4;
+    sender.replica.isLeader = false;
     sender.transfers.tick();
     sender.acknowledge(1);
     expect(sender.sequences).toEqual([0, 1, 2, 3, 4]);
@@ -110,11 +114,11 @@ describe("a transfer continues", () => {
   test("when this node is elected again and its log continues from the snapshot", () => {
     const sender = new Sender();
     sender.transfers.sender.start({ to: 2, indexMin: 5 });
-    sender.raft.term = 5;
+    sender.replica.term = 5;
     sender.transfers.sender.start({ to: 2, indexMin: 10 });
     expect(sender.released).toBe(0);
     expect(sender.chunks).toHaveLength(4);
-    sender.raft.term = 7;
+    sender.replica.term = 7;
     sender.transfers.sender.start({ to: 2, indexMin: 11 });
     expect(sender.released).toBe(1);
     expect(sender.chunks[4]).toMatchObject({ sequence: 0, term: 7, indexMin: 11 });
@@ -147,7 +151,7 @@ describe("a transfer continues", () => {
 
 /** A fake receiver whose Raft core accepts any snapshot that is newer than its last one. */
 class Receiver {
-  readonly raft = { term: 3, installing: 0, role: Role.follower, leader: 2 };
+  readonly catchUp = { installing: 0 };
   readonly transfers: SnapshotTransfers;
   readonly appliers: Applier[] = [];
   /** The positions in `appliers` of the states that were released. */
@@ -167,10 +171,13 @@ class Receiver {
     };
     const owner = {
       replica: {
-        raft: this.raft,
+        term: 3,
+        isLeader: false,
+        leader: 2,
+        catchUp: this.catchUp,
         options: { shard: 1 },
         onMessage: ({ snapshot }: { readonly snapshot: SnapshotMetadata }) => {
-          if (snapshot.index > this.raft.installing) this.raft.installing = snapshot.index;
+          if (snapshot.index > this.catchUp.installing) this.catchUp.installing = snapshot.index;
         },
       },
       store,

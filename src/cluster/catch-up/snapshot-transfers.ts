@@ -104,7 +104,7 @@ export class SnapshotTransfers {
   /** Requests a snapshot while the replica has a log but no state. Called on every tick. */
   requestLostState(): void {
     const { replica, clock, expectsSplit } = this.#owner;
-    const { isStateLost, leader, id } = replica.raft;
+    const { isStateLost, leader, nodeId: id } = replica;
     if (!isStateLost || leader === 0 || leader === id || this.isReceiving || expectsSplit()) return;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#requestedMs < REQUEST_INTERVAL_MS) return;

@@ -24,7 +24,7 @@ class Model {
   #resumeMs = 0;
   #longestMs = 0;
   readonly #transfers = { isIdle: true };
-  readonly #applier = { appliedIndex: 0 };
+  readonly #replica = { appliedIndex: 0 };
 
   constructor() {
     const after = (delayMs: number) => {
@@ -36,7 +36,7 @@ class Model {
       this.#longestMs = 0;
       return longestMs;
     };
-    const replica = { applier: this.#applier, operations: { times: { takeLongestMs } } };
+    const replica = Object.assign(this.#replica, { timing: { times: { takeLongestMs } } });
     this.pacer = new TransferPacer({
       environment: {
         clock: { monotonicMs: () => this.#nowMs, wallMs: () => 0 },
@@ -57,7 +57,7 @@ class Model {
       this.#nowMs = Math.max(this.#nowMs, this.#resumeMs);
       if (this.#nowMs < tickMs + TICK_MS) continue;
       tickMs = this.#nowMs;
-      if (this.hasWrites) this.#applier.appliedIndex++;
+      if (this.hasWrites) this.#replica.appliedIndex++;
       this.#longestMs = this.writeMs(0);
       this.pacer.tick();
     }
@@ -79,7 +79,7 @@ class Model {
       }
       total += bytes;
       if (this.hasWrites) {
-        this.#applier.appliedIndex++;
+        this.#replica.appliedIndex++;
         this.#longestMs = Math.max(this.#longestMs, this.writeMs((bytes * 1000) / MIB / tickMs));
       }
       this.pacer.tick();

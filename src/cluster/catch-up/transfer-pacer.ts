@@ -33,8 +33,8 @@ export interface TransferPacerOwner {
 export interface PacedShard {
   readonly transfers: { readonly isIdle: boolean };
   readonly replica: {
-    readonly applier: { readonly appliedIndex: number };
-    readonly operations: { readonly times: { takeLongestMs(): number } };
+    readonly appliedIndex: number;
+    readonly timing: { readonly times: { takeLongestMs(): number } };
   };
 }
 
@@ -130,9 +130,9 @@ export class TransferPacer {
     let isTransferring = bytes > 0 || this.#hasCopied;
     let applied = 0;
     for (const { replica, transfers } of this.#node.shards.values()) {
-      latencyMs = Math.max(latencyMs, replica.operations.times.takeLongestMs());
+      latencyMs = Math.max(latencyMs, replica.timing.times.takeLongestMs());
       isTransferring ||= !transfers.isIdle;
-      applied += replica.applier.appliedIndex;
+      applied += replica.appliedIndex;
     }
     const hasClients = applied !== this.#applied || this.#hasCommands;
     this.#applied = applied;

@@ -3,6 +3,7 @@
 import { afterEach, describe, expect, test } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const VALUE = "x".repeat(100_000);
 /** Writes 6 MB of data, with enough overwrites that the start of the Raft log is compacted. */
@@ -24,8 +25,8 @@ function countLogged(cluster: SimCluster, number: number, message: string): numb
 }
 
 function hasData(cluster: SimCluster, number: number): boolean {
-  const { applier } = cluster.machine(number).node?.node.system.replica ?? {};
-  return (applier?.keyspace.stats().keys ?? 0) >= 60;
+  const replica = cluster.machine(number).node?.node.system.replica;
+  return (replica?.keyspace.stats().keys ?? 0) >= 60;
 }
 
 afterEach(() => changeLimits({}));
@@ -163,7 +164,7 @@ describe("a transfer in progress", () => {
     const { cluster, leader } = await joining(4);
     const transferTarget = [1, 2, 3].find((number) => number !== leader)!;
     const { node } = cluster.machine(leader).node!;
-    node.system.replica.raft.transferLeadership(
+    internalsOf(node.system.replica).raft.transferLeadership(
       cluster.machine(transferTarget).node!.node.identity.nodeId,
     );
     node.scheduleIteration();

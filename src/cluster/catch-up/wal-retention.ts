@@ -2,8 +2,6 @@
 // retains as much as is faster to send than a snapshot. For one that is catching up, it retains as
 // much as fits on the disk. See decision 0002.
 import { limits } from "../../base/limits/limits.ts";
-import { membersOf } from "../../raft/conf-change.ts";
-import type { Raft } from "../../raft/raft-core.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
@@ -109,12 +107,12 @@ export class WalRetention {
     const nowMs = environment.clock.monotonicMs();
     const isCheckDue = nowMs - this.#checkedMs >= CHECK_INTERVAL_MS;
     for (const [shard, { replica }] of shards) {
-      let index = replica.raft.neededIndex();
+      let index = replica.log.neededIndex();
       for (const { from, inherited } of this.#backups.values()) {
         index = Math.min(index, from.get(shard) ?? inherited.get(shard)?.index ?? index);
       }
       wal.history.setNeeded(shard, index);
-      if (isCheckDue && hasMemberCatchingUp(replica.raft)) this.#servedMs = nowMs;
+      if (isCheckDue && hasMemberCatchingUp(replica)) this.#servedMs = nowMs;
     }
     if (!isCheckDue) return;
     this.#checkedMs = nowMs;
@@ -138,11 +136,11 @@ export class WalRetention {
 }
 
 /** Whether any member is being sent a snapshot, or entries that are no longer in memory. */
-function hasMemberCatchingUp(raft: Raft): boolean {
-  for (const id of membersOf(raft.conf)) {
-    const progress = id === raft.id ? null : raft.progress(id);
+function hasMemberCatchingUp(replica: Replica): boolean {
+  for (const id of replica.members()) {
+    const progress = id === replica.nodeId ? null : replica.progressOf(id);
     if (progress === null || !progress.active) continue;
-    if (progress.state === "snapshot" || progress.next < raft.firstIndex) return true;
+    if (progress.state === "snapshot" || progress.next < replica.log.firstIndex) return true;
   }
   return false;
 }

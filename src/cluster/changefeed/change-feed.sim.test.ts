@@ -9,6 +9,7 @@ import type { ChangeReader } from "./change-reader.ts";
 import type { FeedEvent } from "./feed-types.ts";
 import { parseChangeId } from "./position.ts";
 import { overrideFeatures } from "../testing/features.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const MUCH = { bytesMax: 2 ** 30, ageMsMax: Infinity };
 const SMALL = { feedBlockBytes: 256, feedFileBytesMax: 1024, feedFetchBytes: 200 };
@@ -197,7 +198,7 @@ test("a node that installed a snapshot reads the missing changes from other node
   await fixture.write(10, leader);
   fixture.cluster.kill(away);
   await fixture.write(30, leader);
-  const { raft } = fixture.cluster.replicaAt(leader, 1);
+  const { raft } = internalsOf(fixture.cluster.replicaAt(leader, 1));
   await fixture.settle(fixture.cluster.nodeOf(leader).saveSnapshot());
   raft.compact(raft.appliedIndex);
   fixture.cluster.nodeOf(leader).replicas.log.readEntries = async () => null;
@@ -479,12 +480,12 @@ test("a reader adds no entry to the Raft log while earlier releases are members"
   const { retainedChanges, changeFeed, system } = cluster.nodeOf(1);
   retainedChanges.configure(MUCH);
   await cluster.untilConverged();
-  const { lastIndex } = system.replica.raft;
+  const { lastIndex } = system.replica;
   for (const from of [null, "0", "5-0"]) {
     const reader = changeFeed.open({ database: 0, prefix: Buffer.alloc(0) }, { from, copy: false });
     await expect(cluster.world.settle(reader.next(1, 0))).rejects.toThrow(/^TRYAGAIN .*upgrade/);
   }
-  expect(system.replica.raft.lastIndex).toBe(lastIndex);
+  expect(system.replica.lastIndex).toBe(lastIndex);
 });
 
 test("deletes changes that exceed the age limit", async () => {

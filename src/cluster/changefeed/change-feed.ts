@@ -88,7 +88,7 @@ export class ChangeFeed {
    * The placement plan as of the last entry that the local replica of the system shard has applied.
    */
   get plan(): ShardPlan {
-    const { context, keyspace } = this.#node.system.replica.applier;
+    const { context, keyspace } = this.#node.system.replica.state;
     if (context.systemIndex === this.#planIndex) return this.#plan;
     this.#planIndex = context.systemIndex;
     const text = readSystemValue(keyspace, PLAN_NAME);
@@ -166,7 +166,7 @@ export class ChangeFeed {
       const currentPosition =
         node.retainedChanges.histories.get(SYSTEM_SHARD)?.currentPosition ?? null;
       const isSingleShard = this.plan.shards.length === 1;
-      const { hasLocks } = node.system.replica.applier.keyspace.ownership;
+      const { hasLocks } = node.system.replica.keyspace.ownership;
       return currentPosition !== null && isSingleShard && !hasLocks
         ? amongShards(currentPosition, SYSTEM_SHARD)
         : null;
@@ -212,7 +212,7 @@ export class ChangeFeed {
   }
 
   #isBehind(shard: number, { reachedMs, wantedMs }: ShardAdvance): boolean {
-    const appliedMs = this.#node.shards.get(shard)?.replica.applier.hlcMs ?? 0;
+    const appliedMs = this.#node.shards.get(shard)?.replica.state.hlcMs ?? 0;
     return Math.max(reachedMs, appliedMs) < wantedMs && !this.#isClosed;
   }
 

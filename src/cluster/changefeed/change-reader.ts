@@ -299,7 +299,7 @@ export class ChangeReader {
   }
 
   #cursorOf(key: Uint8Array): number {
-    return cursorOfKey(this.#node.system.replica.applier.keyspace, key);
+    return cursorOfKey(this.#node.system.replica.keyspace, key);
   }
 
   #emitKeys({ data }: NextKeys): void {

@@ -90,8 +90,7 @@ export class ChangeSources {
   async keys(query: KeysQuery): Promise<CopiedKeys | null> {
     const { shards, remoteShards, identity } = this.#node;
     const { shard } = query;
-    const leader =
-      remoteShards.byId.get(shard)?.leader ?? shards.get(shard)?.replica.raft.leader ?? 0;
+    const leader = remoteShards.byId.get(shard)?.leader ?? shards.get(shard)?.replica.leader ?? 0;
     const found = this.#local.keys(query);
     if (found !== null || leader === 0 || leader === identity.nodeId) return found;
     return this.remote.keys(leader, query);

@@ -140,7 +140,7 @@ export class LocalChangeSource {
     const out = this.#out;
     out.buffer.recycle();
     try {
-      const found = findKeys(replica.applier.keyspace, filter, cursor);
+      const found = findKeys(replica.keyspace, filter, cursor);
       if (found.end === cursor) return null;
       for (const [at, { database, key, cursor: keyPosition }] of found.keys.entries()) {
         const isFull = out.buffer.length >= limits.feedFetchBytes;

@@ -143,7 +143,7 @@ export class MergedChanges {
     this.#followPlan();
     // A shard that the local placement plan does not list yet can only have changes after the
     // system shard's last applied timestamp, so the merge must not pass that.
-    let known = startOf(this.#node.system.replica.applier.hlcMs + 1);
+    let known = startOf(this.#node.system.replica.state.hlcMs + 1);
     for (const { shard, until, endedMs } of this.#inputs.values()) {
       const own = amongShards(until.timeMs > (endedMs ?? Infinity) ? END_POSITION : until, shard);
       if (comparePositions(own, known) < 0) known = own;
@@ -183,13 +183,13 @@ export class MergedChanges {
     const newest = inputs.flatMap(({ changes }): FeedPosition[] => changes.slice(0, 1));
     const needed = end ?? newest.toSorted(comparePositions).at(-1) ?? null;
     for (const input of inputs) this.#requestIfNeeded(input, needed);
-    const { applier } = system.replica;
-    const awaitsPlan = needed !== null && comparePositions(startOf(applier.hlcMs + 1), needed) < 0;
+    const { state } = system.replica;
+    const awaitsPlan = needed !== null && comparePositions(startOf(state.hlcMs + 1), needed) < 0;
     if (awaitsPlan) feed.advanceShard(SYSTEM_SHARD, needed.timeMs);
     const isBlocked = needed !== null || !this.isConfirmed;
-    const [startMs, hlcMs] = [environment.clock.monotonicMs(), applier.hlcMs];
+    const [startMs, hlcMs] = [environment.clock.monotonicMs(), state.hlcMs];
     const hasUpdate = (): boolean =>
-      feed.plan !== this.#plan || (awaitsPlan && system.replica.applier.hlcMs > hlcMs);
+      feed.plan !== this.#plan || (awaitsPlan && system.replica.state.hlcMs > hlcMs);
     const waiting = applyWaiters.wait(hasUpdate, isBlocked ? Math.min(waitMs, URGENT_MS) : waitMs);
     this.#wake = waiting.end;
     await waiting.done;

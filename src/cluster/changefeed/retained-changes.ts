@@ -2,7 +2,7 @@
 // replica, and deletes the oldest files to enforce `changefeed-retention`. See
 // docs/internals/change-feed.md.
 import { limits } from "../../base/limits/limits.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import type { ChangeFile } from "./change-file.ts";
 import type { ChangeFiles } from "./change-files.ts";
 import type { ChangeHolds } from "./change-holds.ts";
@@ -43,7 +43,7 @@ export class RetainedChanges {
   /**
    * The timestamp of each state machine at the time when it was created or loaded from a snapshot.
    */
-  readonly #loadedMs = new WeakMap<Applier, number>();
+  readonly #loadedMs = new WeakMap<ShardState, number>();
   readonly #unwritten = { bytes: 0 };
   #checkedMs = -Infinity;
   #isLogFull = false;
@@ -94,21 +94,21 @@ export class RetainedChanges {
   /**
    * Called when a replica has been created, empty or from a snapshot, before it applies any entry.
    */
-  async onReplicaCreated(shard: number, applier: Applier): Promise<void> {
-    this.#loadedMs.set(applier, applier.hlcMs);
+  async onReplicaCreated(shard: number, state: ShardState): Promise<void> {
+    this.#loadedMs.set(state, state.hlcMs);
     if (this.setting === null) return;
     const history = this.#historyOf(shard);
-    const reached = await history.files.truncateTo(applier.appliedIndex);
-    if (this.#mayRecord(history)) history.record(applier, reached, true);
+    const reached = await history.files.truncateTo(state.appliedIndex);
+    if (this.#mayRecord(history)) history.record(state, reached, true);
   }
 
   /** Called when a replica has installed a snapshot from another node, which leaves a gap. */
-  onInstalled(shard: number, applier: Applier): void {
+  onInstalled(shard: number, state: ShardState): void {
     const history = this.histories.get(shard);
-    this.#loadedMs.set(applier, applier.hlcMs);
+    this.#loadedMs.set(state, state.hlcMs);
     if (history?.isRecording !== true) return;
     void history.closeStretch();
-    history.record(applier, null, true);
+    history.record(state, null, true);
   }
 
   /** Resolves when the changes of a replica that is being removed from this node are durable. */
@@ -167,10 +167,10 @@ export class RetainedChanges {
     const nowMs = environment.clock.wallMs();
     for (const [shard, { replica }] of shards) {
       const history = this.#historyOf(shard);
-      const { applier } = replica;
+      const { state } = replica;
       history.fileBytes = this.#fileBytes;
       if (!history.isRecording && this.#mayRecord(history)) {
-        history.record(applier, null, this.#loadedMs.get(applier) === applier.hlcMs);
+        history.record(state, null, this.#loadedMs.get(state) === state.hlcMs);
       }
       const ageMs = (history.reached?.timeMs ?? 0) - history.unfinishedSinceMs;
       const isOver = nowMs - history.unfinishedSinceMs > ageMsMax;

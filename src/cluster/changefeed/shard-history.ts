@@ -6,7 +6,7 @@ import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { hasEnded } from "../../commands/internal/txn-records.ts";
-import type { Applier, ChangeSink } from "../../replica/apply/applier.ts";
+import type { ShardState, ChangeSink } from "../../replica/apply/applier.ts";
 import { ChangeWriter } from "../../replica/changefeed/change-format.ts";
 import { ChangeRecorder } from "../../replica/changefeed/change-recorder.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -48,7 +48,7 @@ export class ShardHistory implements ChangeSink {
   readonly #out = new ChangeWriter();
   readonly #recorder = new ChangeRecorder(this.#out);
   /** The state machine whose changes are recorded, or null if recording is off. */
-  #applier: Applier | null = null;
+  #state: ShardState | null = null;
   /** Null if recording is off, or if the stretch starts with the next entry. */
   #open: OpenBlock | null = null;
   /** The hybrid logical timestamp of the last entry that was passed to `beginEntry`. */
@@ -77,7 +77,7 @@ export class ShardHistory implements ChangeSink {
   }
 
   get isRecording(): boolean {
-    return this.#applier !== null;
+    return this.#state !== null;
   }
 
   /** The position up to which the local replica has recorded, or null if no stretch is open. */
@@ -88,7 +88,7 @@ export class ShardHistory implements ChangeSink {
   /** Like `reached`, but null unless the replica's data corresponds exactly to that position. */
   get currentPosition(): ShardPosition | null {
     const { reached } = this;
-    return reached?.timeMs === this.#applier?.hlcMs ? reached : null;
+    return reached?.timeMs === this.#state?.hlcMs ? reached : null;
   }
 
   /**
@@ -111,16 +111,16 @@ export class ShardHistory implements ChangeSink {
    *   only with the next entry: the snapshot may be a restored backup that has rolled back later
    *   changes, so the time since it must not appear as a period without changes.
    */
-  record(applier: Applier, reached: ShardPosition | null, isLoaded: boolean): void {
-    invariant(this.#applier === null, "a node records at most one replica of a shard");
-    this.#applier = applier;
-    this.#hlcMs = applier.hlcMs;
-    applier.changes = this;
+  record(state: ShardState, reached: ShardPosition | null, isLoaded: boolean): void {
+    invariant(this.#state === null, "a node records at most one replica of a shard");
+    this.#state = state;
+    this.#hlcMs = state.hlcMs;
+    state.changes = this;
     this.files.makeDirectory();
     if (reached !== null) this.#beginBlock(reached, false);
-    else if (this.#shard !== SYSTEM_SHARD || (!isLoaded && applier.hlcMs > 0)) {
+    else if (this.#shard !== SYSTEM_SHARD || (!isLoaded && state.hlcMs > 0)) {
       // Start at the next millisecond, because the number of changes in the current one is unknown.
-      this.#beginBlock({ timeMs: applier.hlcMs + 1, count: 0 }, true);
+      this.#beginBlock({ timeMs: state.hlcMs + 1, count: 0 }, true);
     }
   }
 
@@ -129,19 +129,19 @@ export class ShardHistory implements ChangeSink {
    * when the changes are durable.
    */
   closeStretch(): Promise<void> {
-    const applier = this.#applier;
-    if (applier !== null && this.#open !== null) {
-      const ends = hasEnded(applier.keyspace) ? BlockFlag.ends : 0;
-      this.#endBlock(applier.appliedIndex, BlockFlag.closes | ends);
+    const state = this.#state;
+    if (state !== null && this.#open !== null) {
+      const ends = hasEnded(state.keyspace) ? BlockFlag.ends : 0;
+      this.#endBlock(state.appliedIndex, BlockFlag.closes | ends);
     }
     return this.stop();
   }
 
   /** Stops recording and discards the open block, which a replay of the Raft log records again. */
   stop(): Promise<void> {
-    if (this.#applier !== null) this.#applier.changes = this.#applier.context.recorder = null;
+    if (this.#state !== null) this.#state.changes = this.#state.context.recorder = null;
     if (this.#open !== null) this.waiters.wakeAll(this.#open.until);
-    this.#applier = this.#open = null;
+    this.#state = this.#open = null;
     return this.files.suspend();
   }
 
@@ -200,7 +200,7 @@ export class ShardHistory implements ChangeSink {
   }
 
   makeDurable(): Promise<void> {
-    if (this.#open !== null) this.#flushBlock(this.#applier!.appliedIndex);
+    if (this.#open !== null) this.#flushBlock(this.#state!.appliedIndex);
     return this.files.sync();
   }
 
@@ -208,7 +208,7 @@ export class ShardHistory implements ChangeSink {
     // A shard that was just split off has a timestamp but no entry yet. Its block must end at that
     // timestamp, because it would otherwise be deleted for its age.
     const open = this.#open!;
-    open.until = later(open.until, { timeMs: this.#applier!.hlcMs, count: 0 });
+    open.until = later(open.until, { timeMs: this.#state!.hlcMs, count: 0 });
     this.#endBlock(index, 0);
     if (this.files.last!.length >= this.fileBytes) this.endFile();
   }
@@ -218,7 +218,7 @@ export class ShardHistory implements ChangeSink {
    */
   endFile(): void {
     const hasChanges = this.#open !== null && this.#out.buffer.length > BLOCK_HEADER_BYTES;
-    if (hasChanges) this.#endBlock(this.#applier!.appliedIndex, 0);
+    if (hasChanges) this.#endBlock(this.#state!.appliedIndex, 0);
     this.files.endFile();
     this.onFileEnded();
   }

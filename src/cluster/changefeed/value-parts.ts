@@ -5,7 +5,7 @@ import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import type { Timer } from "../../platform/clock.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import { pinCommands, type ValueCommands } from "../../replica/changefeed/value-commands.ts";
 import { findLive } from "../../replica/changefeed/whole-value.ts";
 import { RespWriter } from "../../resp/writer.ts";
@@ -30,7 +30,7 @@ export interface PartQuery {
 export const RENEW_PART: number = 2 ** 32 - 1;
 
 interface OpenTransfer {
-  readonly applier: Applier;
+  readonly state: ShardState;
   readonly value: ValueCommands;
   readonly version: string;
   readonly expireAtMs: number;
@@ -65,8 +65,8 @@ export class ValueParts {
       this.#renew(name, transfer);
       return NO_PARTS;
     }
-    if (this.#applierOf(query) === transfer.applier) await transfer.value.readAhead();
-    if (this.#applierOf(query) !== transfer.applier) this.#end(name);
+    if (this.#stateOf(query) === transfer.state) await transfer.value.readAhead();
+    if (this.#stateOf(query) !== transfer.state) this.#end(name);
     const isNext = this.#open.get(name) === transfer && transfer.nextPart === query.part;
     return isNext ? this.#next(name, transfer) : null;
   }
@@ -76,15 +76,15 @@ export class ValueParts {
   }
 
   /** Returns null if the replica's state was discarded, together with its value log. */
-  #applierOf({ shard }: PartQuery): Applier | null {
+  #stateOf({ shard }: PartQuery): ShardState | null {
     const replica = this.#node.shards.get(shard)?.replica;
-    return replica === undefined || replica.raft.isStateLost ? null : replica.applier;
+    return replica === undefined || replica.isStateLost ? null : replica.state;
   }
 
   #begin(name: string, query: PartQuery): Uint8Array | null {
-    const applier = this.#applierOf(query);
-    if (applier === null || applier.appliedIndex < query.index) return null;
-    const { keyspace } = applier;
+    const state = this.#stateOf(query);
+    if (state === null || state.appliedIndex < query.index) return null;
+    const { keyspace } = state;
     const slot = slotOfKey(query.key);
     if (endOfOwnedSlots(keyspace.ownership, slot) === slot) return null;
     if (this.#open.size >= limits.valueTransfersMax) return null;
@@ -99,7 +99,7 @@ export class ValueParts {
       const expireAtMs = keyspace.expireAtOf(ref);
       const value = pinCommands(keyspace, found);
       if (value === null) return NO_PARTS;
-      const transfer = { applier, value, version, expireAtMs, nextPart: 1, timer: null };
+      const transfer = { state, value, version, expireAtMs, nextPart: 1, timer: null };
       this.#open.set(name, transfer);
       return this.#next(name, transfer);
     } finally {

@@ -47,7 +47,7 @@ async function write(cluster: SimCluster, from: number): Promise<void> {
 
 function digestsOf(cluster: SimCluster): string[] {
   const shards = [...cluster.machine(1).node!.node.shards.values()];
-  return shards.map(({ replica }) => replica.applier.keyspace.digest(true));
+  return shards.map(({ replica }) => replica.keyspace.digest(true));
 }
 
 /**

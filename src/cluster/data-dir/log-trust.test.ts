@@ -140,11 +140,11 @@ describe("trust in the log", () => {
     expect(machine.note).toMatchObject({ sync: "everysec", trusted: false });
     const raft = loneVoter();
     raft.distrust();
-    trust.watch(raft, () => true);
+    trust.watch({ log: raft, leader: raft.leader, conf: raft.conf, nodeId: 1 }, () => true);
     expect(trust.trusted).toBe(false);
     raft.campaign();
     raft.persisted(raft.ready().write);
-    trust.watch(raft, () => true);
+    trust.watch({ log: raft, leader: raft.leader, conf: raft.conf, nodeId: 1 }, () => true);
     await machine.world.advance(100);
     expect(machine.note).toMatchObject({ trusted: true });
     expect(machine.said).toHaveLength(2);

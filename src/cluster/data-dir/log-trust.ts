@@ -6,10 +6,12 @@ import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { writeAll } from "../../platform/disk-file.ts";
-import type { Raft } from "../../raft/raft-core.ts";
+import type { Replica } from "../../replica/replica.ts";
 import type { WalReport, WalSync } from "../../wal/wal-types.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 import { readWholeFile, replaceFile } from "./small-file.ts";
+
+type WatchedReplica = Pick<Replica, "log" | "leader" | "conf" | "nodeId">;
 
 /** The name of the file in the data directory. */
 export const RUN_FILE = "run.json";
@@ -186,10 +188,10 @@ export class LogTrust {
    * Called on every tick of the node. It records when the log is trusted again, and until then
    * warns if there is no leader.
    */
-  watch(raft: Raft, isUp: (id: number) => boolean): void {
+  watch(replica: WatchedReplica, isUp: (id: number) => boolean): void {
     if (this.#run.trusted) return;
-    if (raft.trusted) this.#onTrusted();
-    else this.#maybeWarnNoLeader(raft, isUp);
+    if (replica.log.trusted) this.#onTrusted();
+    else this.#maybeWarnNoLeader(replica, isUp);
   }
 
   #onTrusted(): void {
@@ -211,14 +213,14 @@ export class LogTrust {
     }
   }
 
-  #maybeWarnNoLeader(raft: Raft, isUp: (id: number) => boolean): void {
+  #maybeWarnNoLeader(replica: WatchedReplica, isUp: (id: number) => boolean): void {
     const nowMs = this.#environment.clock.monotonicMs();
-    if (raft.leader !== 0) this.#leaderSeenMs = nowMs;
+    if (replica.leader !== 0) this.#leaderSeenMs = nowMs;
     if (nowMs - this.#leaderSeenMs < WAITING_MS || nowMs - this.#warnedMs < WAITING_AGAIN_MS)
       return;
     this.#warnedMs = nowMs;
-    const { voters, votersOutgoing } = raft.conf;
-    const all = [...new Set([...voters, ...votersOutgoing])].filter((id) => id !== raft.id);
+    const { voters, votersOutgoing } = replica.conf;
+    const all = [...new Set([...voters, ...votersOutgoing])].filter((id) => id !== replica.nodeId);
     const missing = all.filter((id) => !isUp(id));
     this.#environment.report(
       "warn",

@@ -67,13 +67,13 @@ export class ColdForwards {
    * only for pages from a slow disk, because its keys are prefetched while it becomes durable.
    */
   #loadKeys(shard: LocalShard, { operation: bytes }: Forward): Promise<unknown> | null {
-    const { applier, isLeader } = shard.replica;
-    if (!applier.keyspace.hasColdValues || !isLeader) return null;
+    const { isLeader, keyspace } = shard.replica;
+    if (!keyspace.hasColdValues || !isLeader) return null;
     if (bytes.length < OPERATION_HEADER_BYTES) return null;
     const view = viewOf(bytes);
     const command = appliedCommands.byId(operationCommandId(view, 0));
     if (command === undefined) return null;
-    const { hasPages, isDiskSlow } = applier.keyspace.pages!;
+    const { hasPages, isDiskSlow } = keyspace.pages!;
     const isRead = command.flags.includes("readonly") || command.loadDerivedKeys !== undefined;
     if (!isRead && !(hasPages && isDiskSlow)) return null;
     decodeOperation(bytes, view, 0, this.#args);

@@ -20,7 +20,7 @@ import { skipCommit } from "../../commands/internal/txn-commit.ts";
 import { entrySupports } from "../../base/features.ts";
 import { visitKeys } from "../../commands/table.ts";
 import type { Entry } from "../../raft/types.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import {
   emptyHeader,
   ENTRY_HEADER_BYTES,
@@ -75,7 +75,7 @@ export interface SkipHistory {
 export class CorruptSteps implements StepFilter {
   /** The keys that the last dry run has marked as corrupt. */
   readonly lostKeys: Buffer[] = [];
-  readonly #applier: Applier;
+  readonly #state: ShardState;
   /** The operations and steps that need corrupt data, by offset. */
   readonly #skipped = new Map<number, DbError>();
   readonly #failed: SkippedWrites;
@@ -92,8 +92,8 @@ export class CorruptSteps implements StepFilter {
   /** A scratch keyspace cannot have corrupt keys, so they are marked after the commit. */
   #scratchKeys: ScratchKey[] = [];
 
-  constructor(applier: Applier, history: SkipHistory) {
-    this.#applier = applier;
+  constructor(state: ShardState, history: SkipHistory) {
+    this.#state = state;
     this.#history = history;
     this.#failed = new SkippedWrites(history.failed);
   }
@@ -141,7 +141,7 @@ export class CorruptSteps implements StepFilter {
 
   addLostKeys(names: readonly Uint8Array[], changes: Uint8Array): Uint8Array {
     // Participants of an earlier release would reject the changes.
-    if (!entrySupports(this.#applier.context.semantics, "lostKeys")) return changes;
+    if (!entrySupports(this.#state.context.semantics, "lostKeys")) return changes;
     const lost = this.#scratchKeys.filter(
       ({ key, error }) => error !== null && names.some((name) => key.equals(name)),
     );
@@ -157,7 +157,7 @@ export class CorruptSteps implements StepFilter {
     if (!this.#isDryRun) return;
     // The version of a corrupt key may be wrong, so the original outcome is unknown. A scratch
     // keyspace does not show the corruption if the transaction has only blind writes.
-    this.#applier.keyspace.peek(database, viewOf(key), 0, key.length);
+    this.#state.keyspace.peek(database, viewOf(key), 0, key.length);
     const lost = this.#lostSlots.get(slotOfKey(key));
     if (lost === undefined || missingAt === null) return;
     if (context.keyspace.peekKey(database, viewOf(key), 0, key.length) !== 0) return;
@@ -202,7 +202,7 @@ export class CorruptSteps implements StepFilter {
   /** Returns false, and records that the command is skipped, if `work` meets corruption. */
   #attempt(at: number, work: () => void): boolean {
     try {
-      void this.#applier.keyspace.pages!.attempt({ waits: false, leavesMax: Infinity }, work);
+      void this.#state.keyspace.pages!.attempt({ waits: false, leavesMax: Infinity }, work);
       return true;
     } catch (error) {
       if (!isValueCorruption(error) || !isChecksumMismatch(error)) throw error;
@@ -228,8 +228,8 @@ export class CorruptSteps implements StepFilter {
   /** Loads what a command needs of its own keys, and changes nothing. */
   #loadKeys(command: DataCommand, context: CommandContext, args: Args): void {
     if (hasSteps(command.id) || changesSlots(command.id)) return;
-    const withValue = needsValues(this.#applier.context, command, args);
-    const { store } = this.#applier.keyspace;
+    const withValue = needsValues(this.#state.context, command, args);
+    const { store } = this.#state.keyspace;
     visitKeys(command.keys, args, (index) => {
       this.#load(context, context.database, args.bytesAt(index), withValue);
       if (!this.#isInScratch(context)) loadIfRemoving(store, command, args, context.database);
@@ -281,14 +281,14 @@ export class CorruptSteps implements StepFilter {
   }
 
   #markLost({ database, key }: DatabaseKey, error: DbError): void {
-    const { store } = this.#applier.keyspace;
+    const { store } = this.#state.keyspace;
     if (markValueLost(store, database, key))
       this.#lostSlots.set(slotOfKey(key), { version: store.writeIndex, error });
     if (this.#isDryRun) this.lostKeys.push(key);
   }
 
   #isInScratch({ keyspace }: CommandContext): boolean {
-    return keyspace !== this.#applier.keyspace;
+    return keyspace !== this.#state.keyspace;
   }
 }
 

@@ -15,6 +15,7 @@ import type { NodeOpenOptions } from "../node-environment.ts";
 import type { KvorumNode } from "../node.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 import { cachedOf } from "../../storage/disk/leaf-image.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const DISK = { engine: "disk", cacheBytes: 1, segmentBytes: 64 * 1024 } as const;
 const KEYS = 60;
@@ -89,7 +90,7 @@ class Trio {
     what: "value" | "leaf",
     isLegible = false,
   ): Promise<() => void> {
-    const { store } = this.node(number).system.replica.applier.keyspace;
+    const { store } = this.node(number).system.replica.keyspace;
     const { leaves } = store.residency!;
     const [db, bytes] = [store.databases[0]!, Buffer.from(key)];
     store.hashKey(viewOf(bytes), 0, bytes.length);
@@ -114,7 +115,7 @@ class Trio {
   async corruptPartialLeaf(isLegible: boolean): Promise<void> {
     const { cluster } = this;
     await cluster.world.advance(3_000);
-    const { offloader, store } = this.node(1).system.replica.applier.keyspace;
+    const { offloader, store } = this.node(1).system.replica.keyspace;
     const { leaves } = store.residency!;
     offloader!.keepsKeys = true;
     const [db, key] = [store.databases[0]!, Buffer.from(keyOf(3))];
@@ -134,7 +135,7 @@ class Trio {
   /** Like `corruptPartialLeaf`, and then changes the key. */
   async changePartialLeaf(isLegible: boolean): Promise<void> {
     await this.corruptPartialLeaf(isLegible);
-    const { store } = this.node(1).system.replica.applier.keyspace;
+    const { store } = this.node(1).system.replica.keyspace;
     const reply = await this.cluster.run(1, "SET", keyOf(3), "new");
     invariant(reply === "+OK\r\n" && !store.residency!.reader.hasCorruption, "no image is read");
   }
@@ -158,7 +159,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
   test("on each of three nodes is repaired when writes need it", async () => {
     const trio = await Trio.start();
     const { cluster } = trio;
-    const { term } = trio.node(1).system.replica.raft;
+    const { term } = trio.node(1).system.replica;
     const keys = [1, 20, 32];
     for (const [at, key] of keys.entries()) await trio.corrupt(at + 1, keyOf(key), what);
     const startMs = trio.node(1).environment.clock.monotonicMs();
@@ -169,7 +170,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
     expect(trio.node(1).environment.clock.monotonicMs() - startMs).toBeLessThan(500);
     expect(trio.nodesThatLogged(REPAIRED)).toEqual([1, 2, 3]);
     expect(trio.nodesThatLogged(RESYNCING)).toEqual([]);
-    expect(trio.node(1).system.replica.raft.term).toBe(term);
+    expect(trio.node(1).system.replica.term).toBe(term);
   });
 
   test("is repaired from a memory engine replica, and stays so after a restart", async () => {
@@ -178,7 +179,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
     await trio.corrupt(1, "{a}tree", what);
     // Wait for the key as a session would.
     const key = Buffer.from("{a}tree");
-    const { keyspace } = trio.node(1).system.replica.applier;
+    const { keyspace } = trio.node(1).system.replica;
     await cluster.world.settle(keyspace.fetch(0, viewOf(key), 0, key.length)!);
     expect(await cluster.run(1, "ZSCORE", "{a}tree", "member 599")).toBe(bulk("599"));
     await cluster.world.advance(2_000);
@@ -193,7 +194,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
     const trio = await Trio.start();
     const { cluster } = trio;
     await trio.corrupt(1, keyOf(1), what);
-    trio.node(3).system.replica.raft.loseState();
+    internalsOf(trio.node(3).system.replica).raft.loseState();
     await cluster.until("a state", () => cluster.machine(3).hasLogged("snapshot installed"));
     await expectEqual(trio);
     expect(trio.nodesThatLogged("snapshot not sent")).toEqual([]);
@@ -204,7 +205,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
     changeLimits({ scrubPeriodMs: 30_000 });
     const trio = await Trio.start();
     await trio.corrupt(2, keyOf(1), what);
-    const { stats } = trio.node(3).system.replica.applier.keyspace.store.residency!;
+    const { stats } = trio.node(3).system.replica.keyspace.store.residency!;
     const before = { ...stats };
     await trio.cluster.world.advance(31_000);
     expect(trio.nodesThatLogged(REPAIRED)).toEqual([2]);
@@ -224,7 +225,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
     more?: (trio: Trio) => Promise<void>,
   ): Promise<Trio> {
     const trio = await Trio.start(others);
-    const { raft } = trio.node(1).system.replica;
+    const { raft } = internalsOf(trio.node(1).system.replica);
     raft.transferLeadership(trio.node(2).identity.nodeId);
     await trio.cluster.untilLeader(1);
     await trio.cluster.untilConverged();
@@ -288,7 +289,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
   async function repairFromLagging(): Promise<[Trio, string]> {
     const trio = await Trio.start();
     trio.cluster.kill(3);
-    trio.node(2).system.replica.raft.pauseApplying();
+    internalsOf(trio.node(2).system.replica).raft.pauseApplying();
     await trio.cluster.run(1, "SET", keyOf(2), valueOf(4));
     await trio.offloadAndSave([1]);
     await trio.corrupt(1, keyOf(2), what);
@@ -302,7 +303,7 @@ describe.each(["value", "leaf"] as const)("a corrupt %s", (what) => {
     expect(reply).toMatch(/^-ERR a key's value is corrupt/);
     expect(trio.nodesThatLogged(UNREPAIRABLE)).toEqual([1]);
     expect(trio.node(1).corruption.corruptEntries).toBe(1);
-    trio.node(2).system.replica.raft.resumeApplying();
+    internalsOf(trio.node(2).system.replica).raft.resumeApplying();
     await trio.cluster.world.advance(6_000);
     expect(await trio.cluster.run(1, "GET", keyOf(2))).toBe(bulk(valueOf(4)));
     expect(trio.nodesThatLogged(RESYNCING)).toEqual([]);
@@ -353,7 +354,7 @@ test("data that is too large for a repair causes a resync of one replica at a ti
   await cluster.run(1, "GET", keyOf(1));
   let mostLost = 0;
   await cluster.until("a state", () => {
-    const lost = [1, 2, 3].filter((each) => trio.node(each).system.replica.raft.isStateLost);
+    const lost = [1, 2, 3].filter((each) => trio.node(each).system.replica.isStateLost);
     mostLost = Math.max(mostLost, lost.length);
     return cluster.machine(1).hasLogged("snapshot installed");
   });
@@ -367,7 +368,7 @@ test("a replica keeps its state while another replica reports that it has none",
   const { cluster } = trio;
   // The leader cannot send its corrupt state, so node 3 remains without one.
   for (const number of [1, 2]) await trio.corrupt(number, keyOf(number), "value");
-  trio.node(3).system.replica.raft.loseState();
+  internalsOf(trio.node(3).system.replica).raft.loseState();
   await cluster.world.advance(1_500);
   expect(trio.node(2).heartbeats.lacksState(trio.node(3).identity.nodeId, 1)).toBe(true);
   for (const number of [1, 2]) trio.node(number).corruption.scrub!.startImmediateRound();
@@ -417,7 +418,7 @@ describe("the only replica, when a node joins,", () => {
     const { cluster } = trio;
     await trio.corrupt(1, keyOf(1), "leaf", true);
     const key = Buffer.from(keyOf(1));
-    const { store } = trio.node(1).system.replica.applier.keyspace;
+    const { store } = trio.node(1).system.replica.keyspace;
     store.hashKey(viewOf(key), 0, key.length);
     const bring = (): unknown =>
       store.residency!.fetchKey(store.databases[0]!, viewOf(key), 0, key.length);
@@ -481,7 +482,7 @@ describe("a corrupt image of a changed partial leaf", () => {
     const args = argsOfParts([Buffer.from(keyOf(3)), Buffer.from("new")]);
     // Sessions and scripts make these calls before they accept a command.
     expect(() => router.fetch(command, 0, args)).toThrow("corrupt");
-    const abort = diskAbortOf(system.replica.applier.keyspace, 0, command, args, true);
+    const abort = diskAbortOf(system.replica.keyspace, 0, command, args, true);
     expect(abort?.end).toContain("corrupt");
     await trio.offloadAndSave([1]);
     expect(await cluster.run(1, "GET", keyOf(3))).toBe(bulk(valueOf(3)));
@@ -490,7 +491,7 @@ describe("a corrupt image of a changed partial leaf", () => {
   test("is given up only after a transaction has unlocked its slot, however late", async () => {
     const trio = await Trio.alone();
     await trio.changePartialLeaf(false);
-    const { ownership } = trio.node(1).system.replica.applier.keyspace.store;
+    const { ownership } = trio.node(1).system.replica.keyspace.store;
     const lock = vi.spyOn(ownership, "isLocked").mockReturnValue(true);
     vi.spyOn(ownership, "isMigrating").mockReturnValue(false);
     for (let turn = 0; turn < 2; turn++)
@@ -504,7 +505,7 @@ describe("a corrupt image of a changed partial leaf", () => {
     const { cluster } = trio;
     cluster.boot(2, { join: [1], node: DISK });
     await cluster.world.advance(5_000);
-    expect(trio.node(1).system.replica.raft.conf.learners).toHaveLength(1);
+    expect(trio.node(1).system.replica.conf.learners).toHaveLength(1);
     cluster.kill(2);
     await trio.changePartialLeaf(true);
     await expect(trio.offloadAndSave([1])).rejects.toThrow("corrupt");

@@ -16,7 +16,6 @@ import {
 } from "../../storage/disk/entry-repair.ts";
 import { salvageKeys } from "../../storage/disk/discard-corrupt.ts";
 import { isChecksumMismatch, unlessCorrupt } from "../../storage/disk/value-log.ts";
-import { isSoleVoter, membersOf } from "../../raft/conf-change.ts";
 import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply } from "../../transport/peer-message.ts";
 import { levelSupports } from "../../base/features.ts";
@@ -120,7 +119,7 @@ export class EntryRepair {
     this.#node = node;
     this.#shard = shard;
     this.#resync = resync;
-    this.#store = shard.replica.applier.keyspace.store;
+    this.#store = shard.replica.keyspace.store;
     this.#onlyReplica = new OnlyReplica(node, shard);
   }
 
@@ -133,8 +132,8 @@ export class EntryRepair {
     reader.onCorrupt = (corruptEntry) => (this.#store === store ? this.#begin(corruptEntry) : null);
     reader.onlyReplica = {
       isOnlyReplica: () => this.#others.length === 0,
-      isOnlyVoter: () => isSoleVoter(replica.raft.conf, replica.raft.id),
-      onValueLost: () => skipped.onSkipped(replica.applier.appliedIndex + 1),
+      isOnlyVoter: () => replica.isSoleVoter,
+      onValueLost: () => skipped.onSkipped(replica.appliedIndex + 1),
       salvage: (corruptEntry, key) =>
         this.#store === store && this.#others.length === 0 && this.#salvage(corruptEntry, key),
     };
@@ -183,8 +182,7 @@ export class EntryRepair {
   }
 
   get #others(): number[] {
-    const { conf, id } = this.#shard.replica.raft;
-    return [...membersOf(conf)].filter((each) => each !== id);
+    return this.#shard.replica.otherMembers();
   }
 
   /**
@@ -256,8 +254,7 @@ export class EntryRepair {
    * do not answer, and the only voter cannot get a full resync.
    */
   isBeyondRepair(error: DbError): boolean {
-    const { conf, id } = this.#shard.replica.raft;
-    if (!isSoleVoter(conf, id)) return false;
+    if (!this.#shard.replica.isSoleVoter) return false;
     const { outcomes, sinceMs, awaitedSinceMs } = this.#repairs.get(error)!;
     // A dead learner cannot even be removed, because that entry would wait behind this one.
     if (this.#nowMs - awaitedSinceMs >= limits.learnerRepairWaitMsMax) return true;
@@ -267,7 +264,8 @@ export class EntryRepair {
       return outcome === RepairOutcome.repairChanged || outcome === RepairOutcome.repairTooLarge;
     };
     const isLate = this.#nowMs - sinceMs >= limits.repairWaitMsMax;
-    return conf.learners.every(isFinal) || (isLate && conf.learners.some(isFinal));
+    const { learners } = this.#shard.replica.conf;
+    return learners.every(isFinal) || (isLate && learners.some(isFinal));
   }
 
   /** Requests a snapshot, so that a restart need not replay the latest entries. */
@@ -277,7 +275,7 @@ export class EntryRepair {
 
   /** Called on every tick of the shard. */
   tick(): void {
-    if (this.#shard.replica.raft.isStateLost) return;
+    if (this.#shard.replica.isStateLost) return;
     if (this.#awaited !== null) this.#step(this.#awaited);
     if (this.#awaited !== null && this.isBeyondRepair(this.#awaited.corruptEntry.error))
       this.#resumeApplying();
@@ -366,7 +364,7 @@ export class EntryRepair {
     const wanted = repairRequestFor(
       this.#store,
       repair.corruptEntry,
-      appliedVersionOf(replica.applier),
+      appliedVersionOf(replica.state),
     );
     if (wanted === null) return false;
     const sentMs = this.#nowMs;
@@ -421,8 +419,7 @@ export class EntryRepair {
   #resumeApplying(): void {
     const { replica } = this.#shard;
     this.#awaited = null;
-    replica.raft.resumeApplying();
-    this.#node.scheduleIteration(replica);
+    replica.resumeApplying();
   }
 
   #save(): void {

@@ -64,7 +64,7 @@ export async function runRound(
   round: GcRound,
 ): Promise<void> {
   const { replica, values, files } = round;
-  const { store } = replica.applier.keyspace;
+  const { store } = replica.keyspace;
   await values.rotateAwayFrom(files);
   if ([...files].every((number) => values.usedBytesOf(number) === 0)) return;
   const collector = new ValueLogCollector(store);
@@ -72,7 +72,7 @@ export async function runRound(
   while (collector.scanCount === 0 && round.mayContinue()) {
     await yieldToLoop(scheduler);
     await store.residency!.reader.cache.waitForSpace(0);
-    if (values.isClosed || replica.applier.keyspace.store !== store) return;
+    if (values.isClosed || replica.keyspace.store !== store) return;
     const startMs = clock.monotonicMs();
     await collector.step(files);
     if (!round.isCalm()) continue;

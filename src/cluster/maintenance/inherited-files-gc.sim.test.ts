@@ -8,6 +8,7 @@ import { valueFileNameOf } from "../../storage/disk/value-files.ts";
 import { pendingSplitsOf, withSplit } from "../rebalance/shard-plan.ts";
 import { diskBytesOf } from "../resources/shared-files.ts";
 import { MACHINES, ShardedCluster } from "../testing/sharded-cluster.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const KIB = 1024;
 const NODE = {
@@ -71,7 +72,7 @@ class SharingCluster extends ShardedCluster {
       nextMs = clock.monotonicMs() + 10;
       this.peakBytes = Math.max(this.peakBytes, this.valueBytes);
       for (const { replica } of this.nodeOf(1).shards.values()) {
-        this.hasThrottled ||= replica.proposer.throttle.isOn;
+        this.hasThrottled ||= internalsOf(replica).proposer.throttle.isOn;
       }
       return isDone();
     });
@@ -138,7 +139,7 @@ async function expectEqualReplicas(cluster: SharingCluster): Promise<void> {
   for (const { id, replica } of cluster.nodeOf(1).shards.values()) {
     const other = cluster.replicaAt(2, id);
     await cluster.until("equal logs", () => replica.appliedIndex === other.appliedIndex);
-    expect(replica.applier.keyspace.digest(true)).toBe(other.applier.keyspace.digest(true));
+    expect(replica.keyspace.digest(true)).toBe(other.keyspace.digest(true));
   }
   expect(cluster.machine(1).fatal).toBeNull();
 }
@@ -228,7 +229,7 @@ test("a full disk accepts data again after replicas have left", async () => {
 
 test("corruption that the source finds in a detached slot is repaired by the target", async () => {
   const cluster = await SharingCluster.filled();
-  const { store } = cluster.replicaAt(1, 1).applier.keyspace;
+  const { store } = cluster.replicaAt(1, 1).keyspace;
   const { leaves, reader } = store.residency!;
   const db = store.databases[0]!;
   const positions = Array.from({ length: KEYS }, (_, number) => {
@@ -239,7 +240,7 @@ test("corruption that the source finds in a detached slot is repaired by the tar
   const { slot, hash } = positions.find((each) => leaves.find(db, each.slot, each.hash) !== 0)!;
   const location = leaves.locationOf(leaves.find(db, slot, hash));
   // An old pin keeps the detached slots in the source.
-  cluster.replicaAt(1, 1).applier.keyspace.pin();
+  cluster.replicaAt(1, 1).keyspace.pin();
   await cluster.beginSplit();
   await cluster.until("the slot is detached", () => store.detached !== null);
   const path = `/data/values/shard-1/${valueFileNameOf(location.file)}`;

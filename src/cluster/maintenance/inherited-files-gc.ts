@@ -88,7 +88,7 @@ export class InheritedFilesGc {
 
   /** Returns whether a replica has detached slots, or is part of a split that is not saved yet. */
   isSplitting({ id, replica }: LocalReplica): boolean {
-    return replica.applier.keyspace.store.detached !== null || !this.#node.splits.isSettled(id);
+    return replica.keyspace.store.detached !== null || !this.#node.splits.isSettled(id);
   }
 
   /** Returns whether a replica is splitting, is being emptied, or is about to leave this node. */
@@ -156,7 +156,7 @@ export class InheritedFilesGc {
   /** Returns the files that are worth collecting, emptiest first, or none if no pass is due. */
   #candidates(files: readonly File[]): File[] {
     const isQuiet = shardsOf(files).every(
-      ({ replica }) => replica.applier.keyspace.store.arena.segments.isIdle,
+      ({ replica }) => replica.keyspace.store.arena.segments.isIdle,
     );
     const thresholds = thresholdsFor(this.#node.shardSet.diskSpace, isQuiet);
     const liveBytes = files.reduce((sum, { usedBytes }) => sum + usedBytes, 0);

@@ -26,7 +26,7 @@ import { isTxnLock } from "../../storage/ownership.ts";
 import { visitKeys } from "../../commands/table.ts";
 import type { Ref } from "../../storage/keyspace.ts";
 import { isValueCorruption, unlessCorrupt } from "../../storage/disk/value-log.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import {
   emptyHeader,
   ENTRY_HEADER_BYTES,
@@ -53,7 +53,7 @@ const header = emptyHeader();
  * @param isChecked Selects the operations by their offsets.
  */
 export function loadEntryKeys(
-  { keyspace, context }: Applier,
+  { keyspace, context }: ShardState,
   data: Uint8Array,
   onRecord: RecordVisitor | null,
   isChecked: (at: number) => boolean = () => true,

@@ -8,7 +8,7 @@ import { usesUndeclaredKeys, visitSteps } from "../../commands/internal/operatio
 import { CommandId } from "../../commands/ids.ts";
 import { dataCommands, visitKeys } from "../../commands/table.ts";
 import type { Entry } from "../../raft/types.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import {
   emptyHeader,
   ENTRY_HEADER_BYTES,
@@ -33,15 +33,15 @@ const NONE: ReadonlySet<number> = new Set();
 
 /** Makes the dry runs of one state machine. */
 export class NeededPages {
-  readonly #applier: Applier;
+  readonly #state: ShardState;
   readonly #speculative: SpeculativeState;
   /** The last entry that had to wait, and how often it did. */
   #waitingIndex = 0;
   #waits = 0;
 
-  constructor(applier: Applier, { clock, random }: NodeEnvironment) {
-    this.#applier = applier;
-    this.#speculative = SpeculativeState.forDryRuns(applier, clock, random);
+  constructor(state: ShardState, { clock, random }: NodeEnvironment) {
+    this.#state = state;
+    this.#speculative = SpeculativeState.forDryRuns(state, clock, random);
   }
 
   /**
@@ -55,7 +55,7 @@ export class NeededPages {
     mayWait: boolean,
     skipped: ReadonlySet<number> = NONE,
   ): NeededPagesResult {
-    const { access, pages } = this.#applier.keyspace;
+    const { access, pages } = this.#state.keyspace;
     const view = viewOf(data);
     readEntryHeader(view, header);
     const offsets = operationsToRun(pages!, data, view).filter((at) => !skipped.has(at));
@@ -83,7 +83,7 @@ export class NeededPages {
     waits: boolean,
   ): Promise<void> | CorruptUse | null {
     const speculative = this.#speculative;
-    const { keyspace } = this.#applier;
+    const { keyspace } = this.#state;
     try {
       const arrival = keyspace.pages!.attempt({ waits, leavesMax: Infinity }, () => {
         speculative.run(data, view, at, speculative.discardedReply);

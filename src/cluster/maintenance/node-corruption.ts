@@ -2,7 +2,6 @@
 // each Raft log entry is applied, repair requests from other nodes, and statistics. See
 // docs/internals/value-log.md.
 import { ReplacedRecords } from "../../storage/disk/replaced-records.ts";
-import { isSoleVoter } from "../../raft/conf-change.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
 import { SkippedWrites } from "../../replica/apply/skipped-writes.ts";
 import type { RepairReply, RepairRequest } from "../../transport/peer-message.ts";
@@ -72,7 +71,7 @@ export class NodeCorruption {
   /** The shards whose local replicas have discarded their state or are receiving a snapshot. */
   get statelessShards(): number[] {
     return [...this.#node.shards.values()]
-      .filter(({ replica, transfers }) => replica.raft.isStateLost || transfers.isReceiving)
+      .filter(({ replica, transfers }) => replica.isStateLost || transfers.isReceiving)
       .map(({ id }) => id);
   }
 
@@ -88,26 +87,26 @@ export class NodeCorruption {
     // These operations fail even if their data has become readable.
     const failed = skipped.failedOperationsOf(entry);
     if (failed.size === 0) return true;
-    replica.applier.context.stepFilter ??= new SkippedWrites(failed);
+    replica.state.context.stepFilter ??= new SkippedWrites(failed);
     skipped.onSkipped(entry.index);
     return true;
   }
 
   #loadData({ replica, valueMaintenance }: NodeCorruptionShard, entry: Entry): boolean {
     const { data, index } = entry;
-    const { applier, raft } = replica;
-    const { keyspace } = applier;
+    const { state } = replica;
+    const { keyspace } = state;
     const { heartbeats, environment } = this.#node;
     const keeps = heartbeats.hasPeersOnDisk;
     if (valueMaintenance?.waitsForCache(index) === true) return false;
     if (!keeps && !keyspace.hasColdValues && valueMaintenance?.hasLostSlots !== true) return true;
-    const isOnlyVoter = isSoleVoter(raft.conf, raft.id);
+    const isOnlyVoter = replica.isSoleVoter;
     if (isOnlyVoter && valueMaintenance?.waitsForPins(entry) === true) return false;
-    if (isOnlyVoter && raft.conf.learners.length === 0)
+    if (isOnlyVoter && replica.conf.learners.length === 0)
       return valueMaintenance?.loadOrSkip(entry) ?? true;
-    const [applied, nowMs] = [appliedVersionOf(applier), environment.clock.monotonicMs()];
+    const [applied, nowMs] = [appliedVersionOf(state), environment.clock.monotonicMs()];
     const keep = keeps ? this.#replacedRecords.beginEntry(keyspace.store, applied, nowMs) : null;
-    const corrupt = loadEntryKeys(applier, data, keep);
+    const corrupt = loadEntryKeys(state, data, keep);
     if (corrupt !== null) return valueMaintenance!.onCorruption(entry, corrupt.error);
     return valueMaintenance?.loadPages(entry) ?? true;
   }

@@ -48,7 +48,7 @@ function sizeOf(path: string): number {
 }
 
 function digests(): string[] {
-  return [...node.node.shards.values()].map(({ replica }) => replica.applier.keyspace.digest());
+  return [...node.node.shards.values()].map(({ replica }) => replica.keyspace.digest());
 }
 
 function flip({ path, at }: FileFault): void {

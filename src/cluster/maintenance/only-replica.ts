@@ -8,7 +8,6 @@ import type { CorruptEntry } from "../../storage/disk/entry-reader.ts";
 import { discardCorruptKeys } from "../../storage/disk/discard-corrupt.ts";
 import { repairLocally, referrerOf } from "../../storage/disk/entry-repair.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
-import { isSoleVoter } from "../../raft/conf-change.ts";
 import type { SnapshotFile } from "../../replica/snapshots/snapshot-store.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.ts";
@@ -66,8 +65,8 @@ export class OnlyReplica {
    */
   shouldDiscard(entries: number): boolean {
     const { replica, transfers } = this.#shard;
-    const { conf, id } = replica.raft;
-    if (!replica.isLeader || !isSoleVoter(conf, id) || conf.learners.length === 0) return false;
+    const { conf, isLeader } = replica;
+    if (!isLeader || !replica.isSoleVoter || conf.learners.length === 0) return false;
     if (this.#discardedEntries + entries > limits.discardedEntriesMax) return false;
     return conf.learners.every((learner) => transfers.sender.hasFailedOnCorruption(learner));
   }

@@ -51,7 +51,7 @@ class Nodes {
     // The server layer, which these nodes lack, would do this.
     const { level, system } = this.node(number);
     level.set(LEVEL_OF.shardSplits);
-    system.memory.attach(system.replica.applier.keyspace);
+    system.memory.attach(system.replica.keyspace);
   }
 
   node(number: number): KvorumNode {
@@ -59,7 +59,7 @@ class Nodes {
   }
 
   storeOf(number: number) {
-    return this.node(number).system.replica.applier.keyspace.store;
+    return this.node(number).system.replica.keyspace.store;
   }
 
   /** Flips a bit in the page with the entry at an index, and returns the page's entry count. */

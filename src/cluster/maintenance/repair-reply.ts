@@ -5,7 +5,7 @@ import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { ReplacedRecords } from "../../storage/disk/replaced-records.ts";
 import { answerRepairRequest } from "../../storage/disk/entry-repair.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply, RepairRequest } from "../../transport/peer-message.ts";
 import type { Replica } from "../../replica/replica.ts";
@@ -24,7 +24,7 @@ export interface RepairReplyShard {
 }
 
 /** Returns the version of the records that the last applied entry has written. */
-export function appliedVersionOf({ appliedIndex, keyspace }: Applier): number {
+export function appliedVersionOf({ appliedIndex, keyspace }: ShardState): number {
   return appliedIndex + keyspace.store.ownership.versionBase;
 }
 
@@ -40,13 +40,13 @@ export function repairReplyTo(
   if (shard === undefined || shard.valueMaintenance?.isTorn === true) return UNABLE;
   const { database, slot, hashEnd } = request;
   if (database >= DATABASE_COUNT || slot >= SLOT_COUNT || hashEnd > 2 ** 32) return UNABLE;
-  const { applier } = shard.replica;
+  const { state } = shard.replica;
   try {
     const records = answerRepairRequest(
-      applier.keyspace.store,
+      state.keyspace.store,
       replacedRecords,
       request,
-      appliedVersionOf(applier),
+      appliedVersionOf(state),
     );
     if (typeof records === "string") return { outcome: OUTCOMES[records], records: undefined };
     return { outcome: RepairOutcome.repairSupplied, records };

@@ -1,7 +1,7 @@
 // Bounds the work that a restart with the disk engine needs to replay the Raft log. A write to
 // uncached data costs tens of times as much as one to cached data, so the size of the log alone
 // does not bound that time. See docs/internals/value-log.md.
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import type { Replica } from "../../replica/replica.ts";
 
 /** The data that a write to an uncached key loads besides its value: the key's hash table leaf. */
@@ -12,7 +12,7 @@ const REPLAY_READS_PER_READ = 2;
 
 /** The work that a state machine had done at some moment. */
 export interface ReplayMark {
-  readonly applier: Applier;
+  readonly state: ShardState;
   readonly writtenBytes: number;
   readonly movedBytes: number;
   readonly operations: number;
@@ -29,13 +29,13 @@ export class ReplayCost {
 
   /** Returns the work so far. */
   mark(): ReplayMark {
-    const { applier } = this.#replica;
+    const { state } = this.#replica;
     return {
-      applier,
+      state,
       writtenBytes: this.#writtenBytes,
       movedBytes: this.#movedBytes,
-      operations: applier.appliedOperations,
-      records: applier.keyspace.store.writeCount,
+      operations: state.appliedOperations,
+      records: state.keyspace.store.writeCount,
       reads: this.#reads,
     };
   }
@@ -45,15 +45,15 @@ export class ReplayCost {
    * whose data stays cached do not count, because an early snapshot would save data that the next
    * writes replace anyway. Reads do not count, because they are not replayed.
    */
-  bytesSince({ applier, writtenBytes, movedBytes }: ReplayMark): number {
-    if (applier !== this.#replica.applier) return Math.min(this.#writtenBytes, this.#movedBytes);
+  bytesSince({ state, writtenBytes, movedBytes }: ReplayMark): number {
+    if (state !== this.#replica.state) return Math.min(this.#writtenBytes, this.#movedBytes);
     return Math.min(this.#writtenBytes - writtenBytes, this.#movedBytes - movedBytes);
   }
 
   /** Estimates how many keys a replay of the writes since a mark would read from disk. */
   readsSince(mark: ReplayMark): number {
     const now = this.mark();
-    const from = mark.applier === now.applier ? mark : { operations: 0, records: 0, reads: 0 };
+    const from = mark.state === now.state ? mark : { operations: 0, records: 0, reads: 0 };
     // One operation can write many records, or read one without writing it.
     const keys = Math.max(now.operations - from.operations, now.records - from.records);
     return Math.min(keys, (now.reads - from.reads) * REPLAY_READS_PER_READ);
@@ -61,7 +61,7 @@ export class ReplayCost {
 
   /** Reads of values count only as bytes, because most are for commands that are not replayed. */
   get #reads(): number {
-    const { residency } = this.#replica.applier.keyspace.store;
+    const { residency } = this.#replica.keyspace.store;
     if (residency === null) return 0;
     // The merges of one snapshot must not make the next one due.
     return residency.leaves.loadCount - residency.leaves.mergeCount;
@@ -69,13 +69,13 @@ export class ReplayCost {
 
   /** The bytes that the writes would have passed through the cache if no data had been cached. */
   get #writtenBytes(): number {
-    const { appliedBytes, appliedOperations } = this.#replica.applier;
+    const { appliedBytes, appliedOperations } = this.#replica.state;
     return appliedBytes + appliedOperations * LEAF_BYTES;
   }
 
   /** The bytes that reads and writes did pass through the cache. */
   get #movedBytes(): number {
-    const { offloader, store } = this.#replica.applier.keyspace;
+    const { offloader, store } = this.#replica.keyspace;
     if (offloader === null) return 0;
     const { loadCount, mergeCount, mergedBytes } = store.residency!.leaves;
     return offloader.freedBytes - mergedBytes + (loadCount - mergeCount) * LEAF_BYTES;

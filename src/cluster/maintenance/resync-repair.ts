@@ -3,7 +3,6 @@
 // middle of applying an entry forces it to discard its state immediately.
 import type { DbError } from "../../base/errors.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
-import { membersOf, isSoleVoter } from "../../raft/conf-change.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Heartbeats } from "../heartbeats.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -32,11 +31,10 @@ export class ResyncRepair {
   constructor(node: ResyncRepairOwner, shard: ResyncRepairShard) {
     this.#shard = shard;
     this.#node = node;
-    shard.replica.onApplyFailed = (error) => this.#onApplyFailed(error);
   }
 
   get isIdle(): boolean {
-    return !this.#shard.replica.raft.isStateLost && this.divergence === null;
+    return !this.#shard.replica.isStateLost && this.divergence === null;
   }
 
   tick(): void {
@@ -52,18 +50,17 @@ export class ResyncRepair {
    */
   tryResync(error: DbError, helps: (id: number) => boolean): boolean {
     const { id: shard, replica } = this.#shard;
-    const { raft } = replica;
     const { heartbeats } = this.#node;
-    const others = [...membersOf(raft.conf)].filter((id) => id !== raft.id);
+    const others = replica.otherMembers();
     if (replica.isLeader) {
       const transferTarget = others.find((id) => {
-        const mayLead = raft.conf.voters.includes(id) && heartbeats.canLead(id);
+        const mayLead = replica.conf.voters.includes(id) && heartbeats.canLead(id);
         return mayLead && !heartbeats.lacksState(id, shard) && helps(id);
       });
-      if (transferTarget === undefined || !raft.transferLeadership(transferTarget, "corruption"))
+      if (transferTarget === undefined || !replica.transferLeadership(transferTarget, "corruption"))
         return false;
     } else {
-      if (raft.leader === 0 || !helps(raft.leader)) return false;
+      if (replica.leader === 0 || !helps(replica.leader)) return false;
       // Only one replica resyncs at a time, because the leader may find corruption while it sends
       // its snapshot, and may need this replica's data to repair it.
       if (others.some((id) => heartbeats.lacksState(id, shard))) return false;
@@ -77,9 +74,9 @@ export class ResyncRepair {
    * Discards the state if corruption interrupted a Raft log entry, because its partial changes
    * cannot be undone. Returns false, and discards nothing, for other errors or on the only voter.
    */
-  #onApplyFailed(error: unknown): boolean {
-    const { raft } = this.#shard.replica;
-    if (!isValueCorruption(error) || isSoleVoter(raft.conf, raft.id)) return false;
+  onApplyFailed(error: unknown): boolean {
+    const { replica } = this.#shard;
+    if (!isValueCorruption(error) || replica.isSoleVoter) return false;
     this.isTorn = true;
     this.#discardState(error);
     return true;
@@ -87,9 +84,9 @@ export class ResyncRepair {
 
   #discardState({ message, facts }: DbError): void {
     const { id: shard, replica } = this.#shard;
-    if (replica.raft.isStateLost) return;
+    if (replica.isStateLost) return;
     const text = "corrupt data: resyncing from another replica";
     this.#node.environment.report("error", text, { shard, why: message, ...facts });
-    replica.raft.loseState();
+    replica.discardState();
   }
 }

@@ -104,7 +104,7 @@ export class Scrub {
     for (let left = SLOTS_PER_TICK; left > 0 && this.#isDue(); left--) {
       const slot = this.#next % SLOT_COUNT;
       for (const shard of this.#node.shards.values()) {
-        if (shard.replica.applier.keyspace.ownership.has(slot)) await this.#read(shard, slot);
+        if (shard.replica.keyspace.ownership.has(slot)) await this.#read(shard, slot);
       }
       if (++this.#next !== this.#immediateEnd) continue;
       // The counter is now one round ahead of the clock, so shift the schedule by one round.
@@ -115,9 +115,9 @@ export class Scrub {
 
   async #read({ replica, values }: ScrubShard, slot: number): Promise<void> {
     const { clock, scheduler } = this.#node.environment;
-    const { store } = replica.applier.keyspace;
+    const { store } = replica.keyspace;
     const walk = new ScrubWalk(store, slot);
-    const isCurrent = (): boolean => !values!.isClosed && replica.applier.keyspace.store === store;
+    const isCurrent = (): boolean => !values!.isClosed && replica.keyspace.store === store;
     while (isCurrent()) {
       const startMs = clock.monotonicMs();
       const reading = walk.step();

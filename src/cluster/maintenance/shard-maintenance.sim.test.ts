@@ -7,6 +7,7 @@ import { noteDropped } from "../../base/dropped-memory.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { ShardedCluster } from "../testing/sharded-cluster.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const WRITES = 150;
 const VALUE = "x".repeat(2_000);
@@ -62,7 +63,7 @@ test("frees the entries that were read at startup once they are no longer needed
   cluster.kill(1);
   cluster.boot(1);
   await cluster.until("it has read its log", () => cluster.machine(1).node !== null);
-  const { raft } = cluster.machine(1).node!.node.system.replica;
+  const { raft } = internalsOf(cluster.machine(1).node!.node.system.replica);
   const read = new WeakRef(raft.entryAt(raft.lastIndex - 1)!);
   await cluster.untilLeader();
   await write(cluster);
@@ -88,7 +89,7 @@ test("postpones a snapshot until a backlog of expired keys has been deleted", as
   await cluster.world.runUntil(() => expirer.isBehind, 5_000);
   maintenance.saveInBackground();
   await cluster.world.runUntil(() => snapshots.saving, 5_000);
-  expect([snapshots.saving, replica.applier.holdsExpiries]).toEqual([true, false]);
+  expect([snapshots.saving, internalsOf(replica).applier.holdsExpiries]).toEqual([true, false]);
 });
 
 test("postpones a snapshot only for a limited time if keys keep expiring", async () => {

@@ -151,13 +151,13 @@ export class ShardMaintenance {
     this.#replayCost = new ReplayCost(shard.replica);
     this.#startedMark = this.#savedMark = this.#replayCost.mark();
     this.#logBytesAtSnapshot = this.#savedLogBytes = -startupLogBytes;
-    this.#savedDataBytes = shard.replica.applier.keyspace.stats().liveBytes;
-    this.#checkedSlots = shard.replica.applier.keyspace.ownership.count;
+    this.#savedDataBytes = shard.replica.keyspace.stats().liveBytes;
+    this.#checkedSlots = shard.replica.keyspace.ownership.count;
   }
 
   /** The size of the Raft log that a snapshot would allow to be deleted. */
   get logBytes(): number {
-    return this.#replica.persister.appendedBytes - this.#savedLogBytes;
+    return this.#replica.appends.appendedBytes - this.#savedLogBytes;
   }
 
   /**
@@ -176,7 +176,7 @@ export class ShardMaintenance {
     if (this.replayThrottle > 0) this.#snapshots.expedite();
     this.#shard.memory.cache?.check();
     this.#scheduleCompaction();
-    const bytes = this.#replica.persister.appendedBytes - this.#logBytesAtSnapshot;
+    const bytes = this.#replica.appends.appendedBytes - this.#logBytesAtSnapshot;
     // Balance the costs: saving a large state for a short log is wasteful, but a long log slows
     // startup.
     const isLong = bytes > this.#dueBytes && bytes > this.#stateBytes / limits.stateBytesPerLogByte;
@@ -220,11 +220,11 @@ export class ShardMaintenance {
    * The disk space needed for a snapshot that allows truncating the log, or 0 if none is needed.
    */
   get unsavedBytes(): number {
-    const { applier, persister } = this.#replica;
-    const isSaved = persister.appendedBytes === this.#logBytesAtSnapshot;
+    const { keyspace, appends } = this.#replica;
+    const isSaved = appends.appendedBytes === this.#logBytesAtSnapshot;
     const { lastOk, lastBytes } = this.#snapshots.view(0);
     if (isSaved && lastOk) return 0;
-    const { liveBytes } = applier.keyspace.stats();
+    const { liveBytes } = keyspace.stats();
     // With the disk engine, most cached data is already in the value log, and what a failed attempt
     // adds to it is not wasted.
     return this.#shard.values === null ? liveBytes : Math.min(liveBytes, lastBytes);
@@ -232,7 +232,7 @@ export class ShardMaintenance {
 
   /** The approximate size of a snapshot. For offloaded values, it contains only their locations. */
   get #stateBytes(): number {
-    const { liveBytes } = this.#replica.applier.keyspace.stats();
+    const { liveBytes } = this.#replica.keyspace.stats();
     return Math.max(liveBytes, 2 * this.#snapshots.view(0).lastBytes);
   }
 
@@ -254,8 +254,8 @@ export class ShardMaintenance {
     const nowMs = this.#node.environment.clock.monotonicMs();
     if (!this.#shard.expirer.isBehind) this.#noExpiryMs = nowMs;
     if (nowMs - this.#checkedMs < QUIET_MS) return;
-    const { appendedBytes } = this.#replica.persister;
-    const { count } = this.#replica.applier.keyspace.ownership;
+    const { appendedBytes } = this.#replica.appends;
+    const { count } = this.#replica.keyspace.ownership;
     // A shard that is migrating slots away appends little, but is not quiet: compaction and
     // snapshots would copy data that is about to be deleted.
     const isQuiet =
@@ -264,7 +264,7 @@ export class ShardMaintenance {
     this.#checkedMs = nowMs;
     this.#checkedBytes = appendedBytes;
     if (this.#replica.options.shard === SYSTEM_SHARD) this.#releaseProcessMemory();
-    this.#replica.applier.keyspace.isIdle = isQuiet;
+    this.#replica.keyspace.isIdle = isQuiet;
     this.#scheduleCompaction();
     if (!isQuiet) return;
     if (this.#mustFreeSpace) {
@@ -286,7 +286,7 @@ export class ShardMaintenance {
     // Deleting offloaded data hardly changes the size in memory, but leaves value log files unused.
     let obsoleteBytes = this.#shard.values?.unusedBytes ?? 0;
     if (this.unsavedBytes > 0) obsoleteBytes += this.#savedDataBytes + this.logBytes;
-    const { liveBytes } = this.#replica.applier.keyspace.stats();
+    const { liveBytes } = this.#replica.keyspace.stats();
     return obsoleteBytes > 2 * liveBytes + QUIET_BYTES;
   }
 
@@ -302,7 +302,7 @@ export class ShardMaintenance {
   #releaseProcessMemory(): void {
     bufferPool.age();
     let bytes = 0;
-    for (const { replica } of this.#node.shards.values()) bytes += replica.persister.appendedBytes;
+    for (const { replica } of this.#node.shards.values()) bytes += replica.appends.appendedBytes;
     // A JavaScript garbage collection is expensive, so all shards must be quiet. This shard alone
     // is no indicator, because it has no slots in a large cluster.
     if (bytes - this.#checkedNodeBytes < QUIET_BYTES) collectDropped();
@@ -317,8 +317,8 @@ export class ShardMaintenance {
   }
 
   #save(pace: SnapshotPace | null): Promise<SnapshotFile> {
-    const { appendedBytes } = this.#replica.persister;
-    const { liveBytes } = this.#replica.applier.keyspace.stats();
+    const { appendedBytes } = this.#replica.appends;
+    const { liveBytes } = this.#replica.keyspace.stats();
     const joins = this.#snapshots.saving;
     this.#logBytesAtSnapshot = appendedBytes;
     const mark = this.#replayCost.mark();
@@ -339,10 +339,10 @@ export class ShardMaintenance {
 
   /** Spreads a snapshot over the time until the log has grown enough to make the next one due. */
   #newPace(): SnapshotPace {
-    const { persister } = this.#replica;
+    const { appends } = this.#replica;
     return new SnapshotPace({
       clock: this.#node.environment.clock,
-      logBytes: () => persister.appendedBytes,
+      logBytes: () => appends.appendedBytes,
       dueBytes: Math.max(this.#dueBytes, this.#stateBytes / limits.stateBytesPerLogByte),
       expectedBytes: this.#snapshots.view(0).lastBytes || this.#stateBytes,
     });
@@ -361,11 +361,12 @@ export class ShardMaintenance {
     if (this.#snapshots.saving || this.#shard.transfers.isReceiving) return;
     if (!this.#node.hasSpaceForSnapshots) return;
     // A node that is starting should first apply its entries and serve clients.
-    const { raft, appliedIndex } = this.#replica;
+    const replica = this.#replica;
+    const { appliedIndex } = replica;
     // The target of a split has no state after a restart, until the split is replayed.
-    if (appliedIndex < raft.appliedIndex) return;
+    if (appliedIndex < replica.log.appliedIndex) return;
     this.#waitsForCatchUp =
-      raft.commitIndex - raft.appliedIndex > CATCHING_UP_ENTRIES || raft.leader === 0;
+      replica.commitIndex - replica.log.appliedIndex > CATCHING_UP_ENTRIES || replica.leader === 0;
     if (this.#waitsForCatchUp) return;
     // Only one shard saves a snapshot at a time, because the shards share the disk.
     const isBackingOff = this.#shard.values !== null && clock.monotonicMs() < this.#retryMs;
@@ -394,7 +395,7 @@ export class ShardMaintenance {
    * needed.
    */
   #scheduleCompaction(): void {
-    const { keyspace } = this.#replica.applier;
+    const { keyspace } = this.#replica;
     if (this.#isCompacting || !keyspace.needsCleaning || this.#yieldsToExpiry) return;
     this.#isCompacting = true;
     this.#node.environment.scheduler.soon(() => {

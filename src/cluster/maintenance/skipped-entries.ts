@@ -23,7 +23,6 @@ const NONE: ReadonlySet<number> = new Set();
 export interface SkippedEntriesOwner {
   readonly environment: NodeEnvironment;
   readonly shardSet: { readonly diskSpace: { makeSpaceForSnapshots(): boolean } };
-  scheduleIteration(replica?: Replica): void;
 }
 
 /** What skipped entries need from a shard. */
@@ -97,9 +96,9 @@ export class SkippedEntries {
 
   /** Removes the skipped entries from the log, so that a new replica gets a snapshot instead. */
   afterApply(): void {
-    const { raft } = this.#shard.replica;
+    const { log } = this.#shard.replica;
     const index = this.#lastIndex;
-    if (index >= raft.firstIndex && index <= raft.appliedIndex) raft.compact(index);
+    if (index >= log.firstIndex && index <= log.appliedIndex) log.compact(index);
   }
 
   tick(): void {
@@ -151,8 +150,7 @@ export class SkippedEntries {
     this.#records.set(record.index, record);
     this.#pending = null;
     if (this.#isClosed) return;
-    this.#shard.replica.raft.resumeApplying();
-    this.#node.scheduleIteration(this.#shard.replica);
+    this.#shard.replica.resumeApplying();
   }
 
   async #save(record: SkipRecord): Promise<void> {

@@ -141,7 +141,7 @@ export class ValueCache implements CacheLimit {
   get #usedBytes(): number {
     let bytes = this.busy.count === 0 ? 0 : -this.busy.bytes;
     for (const { memory, replica } of this.#node.shards.values()) {
-      bytes += memory.dataBytes + replica.applier.keyspace.store.residency!.reader.inFlightBytes;
+      bytes += memory.dataBytes + replica.keyspace.store.residency!.reader.inFlightBytes;
     }
     return bytes;
   }
@@ -281,7 +281,7 @@ export class ValueCache implements CacheLimit {
     if (!isStuck || startedMs >= this.#writesFromMs) this.#hasFailed = false;
     this.#isFloorLasting = isStuck && !this.#hasFailed;
     for (const { replica } of this.#node.shards.values()) {
-      const { keyspace } = replica.applier;
+      const { keyspace } = replica;
       const isComing = keyspace.store.residency!.reader.inFlightBytes > 0;
       const mayShrink = isComing || keyspace.ownership.hasLocks || keyspace.stats().freesSoon;
       if (mayShrink) this.#isFloorLasting = false;
@@ -294,7 +294,7 @@ export class ValueCache implements CacheLimit {
     let allBytes = 0;
     for (const shard of this.#node.shards.values()) {
       if (shard.values!.isClosed) continue;
-      const offloader = shard.replica.applier.keyspace.offloader!;
+      const offloader = shard.replica.keyspace.offloader!;
       const progress = all.get(offloader) ?? {
         scan: offloader.scanCount,
         leftBytes: null,
@@ -321,11 +321,11 @@ export class ValueCache implements CacheLimit {
     all: Map<Offloader, OffloadProgress>,
   ): Promise<void> {
     const { clock } = this.#node.environment;
-    const offloader = shard.replica.applier.keyspace.offloader!;
+    const offloader = shard.replica.keyspace.offloader!;
     const progress = all.get(offloader)!;
     const includesUsed = offloader.scanCount - progress.scan >= FUTILE_SCANS_MAX;
     const writes = clock.monotonicMs() >= this.#writesFromMs;
-    const kept = this.busy.recordsIn(shard.replica.applier.keyspace.store);
+    const kept = this.busy.recordsIn(shard.replica.keyspace.store);
     try {
       const { freedBytes, writtenBytes } = await offloader.offload(bytes, {
         includesUsed,

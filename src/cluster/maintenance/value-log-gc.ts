@@ -191,7 +191,7 @@ export class ValueLogGc {
   get #isQuiet(): boolean {
     // Throttled clients also write little, but that does not make the shard quiet.
     if (this.#node.environment.clock.monotonicMs() - this.#throttledMs < THROTTLED_MS) return false;
-    return this.#shard.replica.applier.keyspace.store.arena.segments.isIdle;
+    return this.#shard.replica.keyspace.store.arena.segments.isIdle;
   }
 
   get #thresholds(): GcThresholds {
@@ -216,9 +216,9 @@ export class ValueLogGc {
   }
 
   afterApply(): void {
-    this.#wasSplitting ||= this.#shard.replica.applier.keyspace.store.detached !== null;
+    this.#wasSplitting ||= this.#shard.replica.keyspace.store.detached !== null;
     this.#updateThrottle();
-    if (!this.#shard.replica.proposer.throttle.isOn) return;
+    if (!this.#shard.replica.throttle.isOn) return;
     this.#throttledMs = this.#node.environment.clock.monotonicMs();
   }
 
@@ -233,7 +233,7 @@ export class ValueLogGc {
     const forSpace = isReclaiming && neededBytes > 0 ? 1.5 - freeBytes / neededBytes : 0;
     const forReplay = this.#shard.maintenance.replayThrottle;
     const isOn = this.#canReclaim && !injectedBugs.writesNeverThrottled;
-    this.#shard.replica.proposer.throttle.set(isOn ? Math.max(forGarbage, forSpace, forReplay) : 0);
+    this.#shard.replica.throttle.set(isOn ? Math.max(forGarbage, forSpace, forReplay) : 0);
   }
 
   // ---- Scheduling
@@ -272,7 +272,7 @@ export class ValueLogGc {
     this.#wasSplitting = this.#inheritedFiles.isSplitting(this.#shard);
     const isDone = !this.#isReclaiming && candidates.length === 0;
     if (isDone) this.#leastBytes = Infinity;
-    this.isIdle = isDone && this.#stuckBytes === 0 && !replica.proposer.throttle.isOn;
+    this.isIdle = isDone && this.#stuckBytes === 0 && !replica.throttle.isOn;
   }
 
   /** Whether rounds wait, because the data is about to leave or a split is unfinished. */
@@ -356,7 +356,7 @@ export class ValueLogGc {
    */
   #isFutile(files: readonly ValueFileUsage[]): boolean {
     const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
-    const { appendedBytes } = this.#shard.replica.persister;
+    const { appendedBytes } = this.#shard.replica.appends;
     if ((appendedBytes - this.#roundsLogBytes) * BYTES_PER_LOG_BYTE > this.#gainBytesMin) {
       this.#roundsLogBytes = appendedBytes;
       this.#leastBytes = Infinity;

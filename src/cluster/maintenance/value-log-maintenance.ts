@@ -11,7 +11,6 @@ import { ValueLogGc, type ValueLogGcOwner, type ValueLogGcShard } from "./value-
 import { flushPages } from "./flush-pages.ts";
 import { NeededPages } from "./needed-pages.ts";
 import type { Replica } from "../../replica/replica.ts";
-import { isSoleVoter } from "../../raft/conf-change.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -58,7 +57,7 @@ export class ValueLogMaintenance {
 
   constructor(files: ValueFiles, shard: ValueLogMaintenanceShard, node: ValueLogMaintenanceOwner) {
     const { replica } = shard;
-    this.#startupIndex = replica.raft.lastIndex;
+    this.#startupIndex = replica.lastIndex;
     this.#files = files;
     this.#replica = replica;
     this.#node = node;
@@ -67,11 +66,16 @@ export class ValueLogMaintenance {
     this.#resync = new ResyncRepair(node, shard);
     this.#entries = new EntryRepair(node, shard, this.#resync);
     this.#skipped = shard.skipped;
-    replica.persister.onEntries = (entries) => {
-      const { context, keyspace } = replica.applier;
-      if (keyspace.hasColdValues) fetchAhead(keyspace, context, entries);
-    };
-    this.attach(replica.applier.keyspace);
+    this.attach(replica.keyspace);
+  }
+
+  beforeAppend(entries: readonly Entry[]): void {
+    const { context, keyspace } = this.#replica.state;
+    if (keyspace.hasColdValues) fetchAhead(keyspace, context, entries);
+  }
+
+  onApplyFailed(error: unknown): boolean {
+    return this.#resync.onApplyFailed(error);
   }
 
   /** Switches to the replica's current keyspace, at startup or after a snapshot was installed. */
@@ -130,16 +134,15 @@ export class ValueLogMaintenance {
    * repair may never come, because the other replicas drop the corrupt leaf's slot too.
    */
   waitsForPins({ data }: Entry): boolean {
-    this.#isWaitingForPins = mayDropPinnedCorruption(this.#replica.applier.keyspace, data);
+    this.#isWaitingForPins = mayDropPinnedCorruption(this.#replica.keyspace, data);
     return this.#isWaitingForPins;
   }
 
   /** Loads the pages that the next Raft log entry needs. Returns false if the entry must wait. */
   loadPages(entry: Entry): boolean {
-    const { conf, id } = this.#replica.raft;
-    if (watchesSlot(entry.data, this.#lostSlots) && isSoleVoter(conf, id))
+    if (watchesSlot(entry.data, this.#lostSlots) && this.#replica.isSoleVoter)
       return this.loadOrSkip(entry);
-    if (!this.#replica.applier.keyspace.hasColdValues) return true;
+    if (!this.#replica.keyspace.hasColdValues) return true;
     // A leader does not wait for the disk. A follower could apply the entry first, and tell a
     // client of a change that the leader's reads do not see yet.
     const result = this.#needed.load(entry, !this.#replica.isLeader);
@@ -187,24 +190,21 @@ export class ValueLogMaintenance {
   }
 
   get #hasLearners(): boolean {
-    return this.#replica.raft.conf.learners.length > 0;
+    return this.#replica.conf.learners.length > 0;
   }
 
   /** Prepares an entry whose writes may have been acknowledged, or applied by a learner. */
   #skipSteps(entry: Entry, failed: ReadonlySet<number>): void {
-    const { applier, options } = this.#replica;
+    const { state, options } = this.#replica;
     const { environment } = this.#node;
     const { index } = entry;
-    const steps = new CorruptSteps(applier, {
+    const steps = new CorruptSteps(state, {
       failed,
       isReplay: index <= this.#startupIndex,
       lostSlots: this.#lostSlots,
     });
-    steps.findIn(
-      entry,
-      SpeculativeState.forDryRuns(applier, environment.clock, environment.random),
-    );
-    applier.context.stepFilter = steps;
+    steps.findIn(entry, SpeculativeState.forDryRuns(state, environment.clock, environment.random));
+    state.context.stepFilter = steps;
     const { count, lostKeys } = steps;
     if (count === 0) return;
     if (this.#hasLearners || (!this.#hasSkippedSteps && this.#changesMembersAfter(index))) {
@@ -219,15 +219,15 @@ export class ValueLogMaintenance {
   }
 
   #changesMembersAfter(index: number): boolean {
-    const { raft } = this.#replica;
-    for (let later = index + 1; later <= raft.lastIndex; later++)
-      if (raft.entryAt(later)!.type === EntryType.config) return true;
+    const replica = this.#replica;
+    for (let later = index + 1; later <= replica.lastIndex; later++)
+      if (replica.log.entryAt(later)!.type === EntryType.config) return true;
     return false;
   }
 
   /** Adds the operations with corrupt keys to `skipped`. Returns false if the entry must wait. */
   #findCorruptKeys({ data, index }: Entry, skipped: Set<number>): boolean {
-    const { applier } = this.#replica;
+    const { state } = this.#replica;
     const view = viewOf(data);
     const checksAll = index <= this.#startupIndex || this.corruptEntries > 0;
     let from = 0;
@@ -237,7 +237,7 @@ export class ValueLogMaintenance {
       (skipped.size === 0 || !skipped.has(at)) &&
       (checksAll || operationCommandId(view, at) !== CommandId.set);
     for (;;) {
-      const corrupt = loadEntryKeys(applier, data, null, isChecked);
+      const corrupt = loadEntryKeys(state, data, null, isChecked);
       if (corrupt === null) return true;
       const { error, at } = corrupt;
       const id = operationCommandId(view, at);
@@ -257,7 +257,7 @@ export class ValueLogMaintenance {
   }
 
   get #needed(): NeededPages {
-    return (this.#neededPages ??= new NeededPages(this.#replica.applier, this.#node.environment));
+    return (this.#neededPages ??= new NeededPages(this.#replica.state, this.#node.environment));
   }
 
   /** See {@link flushPages}. */
@@ -267,8 +267,7 @@ export class ValueLogMaintenance {
 
   #resumeApplying(): void {
     if (this.#files.isClosed) return;
-    this.#replica.raft.resumeApplying();
-    this.#node.scheduleIteration(this.#replica);
+    this.#replica.resumeApplying();
   }
 
   onRepairReply(from: number, reply: RepairReply): void {

@@ -2,6 +2,7 @@
 import { expect, test, vi } from "vitest";
 import { failpoints } from "../../base/failpoints.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const NODE = {
   engine: "disk",
@@ -29,7 +30,7 @@ test("garbage collects overwritten values", async () => {
   }
   await cluster.world.advance(20_000);
   const { values, replica } = cluster.machine(1).node!.node.system;
-  const { logUsage } = replica.applier.keyspace.store.arena;
+  const { logUsage } = replica.keyspace.store.arena;
   expect(logUsage.bytes).toBeGreaterThan((KEYS * VALUE_BYTES) / 2);
   expect(values!.diskBytes).toBeLessThan(logUsage.bytes * 1.5 + NODE.segmentBytes * 2);
   cluster.kill(1);
@@ -49,7 +50,7 @@ test("no replica reads a value from disk only to replace or delete it", async ()
     await cluster.run(leader, "SET", `key${key}`, valueOf(key, 0));
   await cluster.world.advance(2_000);
   const loads = [1, 2, 3].map((number) => {
-    const { store } = cluster.machine(number).node!.node.system.replica.applier.keyspace;
+    const { store } = cluster.machine(number).node!.node.system.replica.keyspace;
     return vi.spyOn(store.residency!, "loadValue");
   });
   const loadCounts = async (): Promise<number[]> => {
@@ -93,7 +94,7 @@ test("repairs corrupt values from another replica, and never returns a wrong val
   await cluster.until("it is back", () => cluster.machine(leader).node !== null);
   const { node } = cluster.machine(leader).node!;
   await cluster.untilLeader();
-  node.system.replica.raft.campaign();
+  internalsOf(node.system.replica).raft.campaign();
   await cluster.world.advance(3_000);
   let refusals = 0;
   for (let key = 0; key < KEYS; key++) {
@@ -141,7 +142,7 @@ test("loses no value if the power fails while the same state is saved again", as
   const { node } = cluster.machine(1).node!;
   await cluster.world.settle(node.saveSnapshot());
   // Offload the value without a write, so that the next snapshot has the same index.
-  const { offloader } = node.system.replica.applier.keyspace;
+  const { offloader } = node.system.replica.keyspace;
   for (let turn = 0; turn < 3; turn++) await cluster.world.settle(offloader!.offload(1e9));
   failpoints.reached = (name) => {
     if (name === "snapshot.directory.synced") cluster.powerCut(1);

@@ -52,7 +52,7 @@ describe("leadership transfer", () => {
     const [transferTarget, third] = [others[0]!, others[1]!];
     const { replica } = cluster.machine(transferTarget).node!.node.system;
     const first = acts(leader).transferLeadership(idOf(transferTarget));
-    while (replica.raft.leader !== idOf(transferTarget)) await cluster.world.advance(0.05);
+    while (replica.leader !== idOf(transferTarget)) await cluster.world.advance(0.05);
     // The new leader cannot commit its first entry while the other nodes are paused.
     const resting = [leader, third].map((number) => cluster.world.host(`n${number}`).process!);
     for (const each of resting) each.pause();

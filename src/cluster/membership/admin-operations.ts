@@ -71,7 +71,7 @@ export class AdminOperations {
 
   /** Removes a node from the cluster. If it is the leader, leadership is transferred first. */
   async remove(id: number): Promise<void> {
-    if (this.#leader === id && this.#node.system.replica.raft.conf.voters.length > 1) {
+    if (this.#leader === id && this.#node.system.replica.conf.voters.length > 1) {
       await this.transferLeadership(0);
     }
     await this.#request({
@@ -133,7 +133,7 @@ export class AdminOperations {
       ...[...shards.values()].map(
         ({ replica }) =>
           () =>
-            replica.raft.leader,
+            replica.leader,
       ),
       ...[...remoteShards.byId.values()].map((shard) => () => shard.leader),
     ];
@@ -191,7 +191,7 @@ export class AdminOperations {
             ),
           );
       }
-      const script = replica.proposer.longScript;
+      const script = replica.longScript;
       if (script === null || script.hasFinished) continue;
       const error = script.kill(isFunction);
       if (error === null) kills.push(this.#confirmKill(replica, script));
@@ -210,14 +210,14 @@ export class AdminOperations {
    * Waits until the entry with the error of a killed script is committed. If the leader changes
    * before that, the script runs again on the new leader, and must be killed there.
    */
-  #confirmKill({ raft, proposer }: Replica, script: LongScript): Promise<AdminReply> {
-    const { term } = raft;
+  #confirmKill(replica: Replica, script: LongScript): Promise<AdminReply> {
+    const { term } = replica;
     const isAbandoned = (): boolean =>
-      raft.term !== term ||
-      raft.leader !== raft.id ||
-      (script.entryIndex === 0 && proposer.longScript !== script);
+      replica.term !== term ||
+      replica.leader !== replica.nodeId ||
+      (script.entryIndex === 0 && replica.longScript !== script);
     const isCommitted = (): boolean =>
-      script.entryIndex !== 0 && raft.commitIndex >= script.entryIndex;
+      script.entryIndex !== 0 && replica.commitIndex >= script.entryIndex;
     return this.#awaitKill(isCommitted, isAbandoned);
   }
 
@@ -233,9 +233,9 @@ export class AdminOperations {
   }
 
   async #transferFromHere(to: number): Promise<AdminReply> {
-    const { raft } = this.#node.system.replica;
-    if (to === raft.id) return reply(AdminOutcome.adminDone);
-    if (to !== 0 && !raft.conf.voters.includes(to))
+    const { replica } = this.#node.system;
+    if (to === replica.nodeId) return reply(AdminOutcome.adminDone);
+    if (to !== 0 && !replica.conf.voters.includes(to))
       return rejectedReply(`ERR node ${to} is not a voter, so it cannot become the leader`);
     if (await this.#membership.transferLeadership(OPERATION_MS_MAX, to))
       return reply(AdminOutcome.adminDone);
@@ -248,7 +248,7 @@ export class AdminOperations {
   }
 
   get #leader(): number {
-    return this.#node.system.replica.raft.leader;
+    return this.#node.system.replica.leader;
   }
 
   /**

@@ -3,11 +3,12 @@
 import { expect, test } from "vitest";
 import { combineLags, isLagExcessive, type MemberLag } from "./member-lags.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 /** Returns the lag of node `nodeId` as machine `at` sees it. */
 function lagSeen(cluster: SimCluster, at: number, nodeId: number): MemberLag | undefined {
   const { heartbeats, system } = cluster.machine(at).node!.node;
-  return heartbeats.lagsFrom(system.replica.raft.leader).find((lag) => lag.nodeId === nodeId);
+  return heartbeats.lagsFrom(system.replica.leader).find((lag) => lag.nodeId === nodeId);
 }
 
 test("adds the bytes of several shards, and omits a member that is unknown in one", () => {
@@ -31,7 +32,7 @@ test("measures the size and age of thousands of writes in a few entries", async 
   await cluster.world.advance(1_500);
   expect(lagSeen(cluster, witness, nodeId)).toEqual({ nodeId, bytes: 0, ms: 0 });
   cluster.kill(gone);
-  const { raft } = cluster.machine(leader).node!.node.system.replica;
+  const { raft } = internalsOf(cluster.machine(leader).node!.node.system.replica);
   const { lastIndex } = raft;
   const client = cluster.client(leader);
   const value = "x".repeat(10_000);

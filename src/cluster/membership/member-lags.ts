@@ -2,7 +2,6 @@
 // is not a useful measure, because one entry can hold a single write or thousands.
 import { invariant } from "../../base/invariant.ts";
 import type { Clock } from "../../platform/clock.ts";
-import { membersOf } from "../../raft/conf-change.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 
@@ -79,26 +78,25 @@ export class MemberLags {
     this.#replica = replica;
     this.#clock = clock;
     this.#dataBytes = dataBytes;
-    const { raft } = replica;
-    const bytes = replica.persister.appendedBytes;
+    const bytes = replica.appends.appendedBytes;
     this.#samples = [
-      { atMs, index: raft.firstIndex - 1, bytes: bytes - raft.logBytes },
-      { atMs, index: raft.lastIndex, bytes },
+      { atMs, index: replica.log.firstIndex - 1, bytes: bytes - replica.log.logBytes },
+      { atMs, index: replica.lastIndex, bytes },
     ];
   }
 
   /** Takes a sample. This also runs on followers, because they may become leader. */
   tick(): void {
-    const { raft, persister } = this.#replica;
-    const index = raft.lastIndex;
-    const appendedMs = persister.takeFirstAppendMs();
+    const { appends } = this.#replica;
+    const index = this.#replica.lastIndex;
+    const appendedMs = appends.takeFirstAppendMs();
     const samples = this.#samples;
     // A new leader may have truncated the log.
     while (samples.length > 1 && samples.at(-1)!.index > index) samples.pop();
     invariant(samples.length > 0, "the oldest sample is never discarded");
     if (samples.at(-1)!.index >= index) return;
     const atMs = Math.min(appendedMs, this.#clock.monotonicMs());
-    samples.push({ atMs, index, bytes: persister.appendedBytes });
+    samples.push({ atMs, index, bytes: appends.appendedBytes });
     if (samples.length < SAMPLES_MAX) return;
     // A sample that remains takes over the entries of the one before it, and so its time too.
     this.#samples = samples.flatMap((sample, at) => {
@@ -112,13 +110,13 @@ export class MemberLags {
    * leader yet is omitted. Empty if this replica is not the leader.
    */
   list(): readonly MemberLag[] {
-    const { raft, isLeader } = this.#replica;
-    if (!isLeader) return [];
+    const replica = this.#replica;
+    if (!replica.isLeader) return [];
     this.tick();
-    const { voters, votersOutgoing, learners } = raft.conf;
+    const { voters, votersOutgoing, learners } = replica.conf;
     const ids = new Set([...voters, ...votersOutgoing, ...learners]);
     return [...ids].flatMap((nodeId) => {
-      const progress = nodeId === raft.id ? null : raft.progress(nodeId);
+      const progress = nodeId === replica.nodeId ? null : replica.progressOf(nodeId);
       const isKnown = progress !== null && (progress.match > 0 || progress.state !== "probe");
       return isKnown ? [{ nodeId, ...this.#lagAt(progress.match) }] : [];
     });
@@ -133,17 +131,17 @@ export class MemberLags {
     nodes: readonly number[],
     isReadReplica: (id: number) => boolean,
   ): readonly MemberLag[] {
-    const { raft, options, lease } = this.#replica;
-    const members = new Set(membersOf(raft.conf));
+    const replica = this.#replica;
+    const members = replica.members();
     const isArriving = (id: number): boolean =>
-      options.shard !== SYSTEM_SHARD &&
-      raft.conf.learners.includes(id) &&
-      raft.progress(id)?.match === 0 &&
+      replica.options.shard !== SYSTEM_SHARD &&
+      replica.conf.learners.includes(id) &&
+      replica.progressOf(id)?.match === 0 &&
       !isReadReplica(id);
     const outside = nodes.filter((id) => !members.has(id) || isArriving(id));
     // Since the lease expired, another leader may have committed entries that this one is missing.
-    const expiredMs = Math.round(lease.expiredForMs(this.#clock.monotonicMs()));
-    const ownMs = raft.hasOneVoter || expiredMs === Infinity ? 0 : expiredMs;
+    const expiredMs = Math.round(replica.leaseExpiry.expiredForMs(this.#clock.monotonicMs()));
+    const ownMs = replica.hasOneVoter || expiredMs === Infinity ? 0 : expiredMs;
     const lags = this.list()
       .filter(({ nodeId }) => !outside.includes(nodeId))
       .map(({ nodeId, bytes, ms }) => ({ nodeId, bytes, ms: Math.max(ms, ownMs) }));

@@ -219,8 +219,9 @@ export class MembershipLeader {
     request: JoinRequest,
     known: Member | undefined,
   ): Member | undefined {
-    const { raft } = this.#node.system.replica;
-    const isAlive = (id: number): boolean => id === raft.id || raft.progress(id)?.active === true;
+    const { replica } = this.#node.system;
+    const isAlive = (id: number): boolean =>
+      id === replica.nodeId || replica.progressOf(id)?.active === true;
     return list.members.find(
       (member) =>
         member.id !== known?.id && hasSamePeerAddress(member, request) && isAlive(member.id),
@@ -277,12 +278,12 @@ export class MembershipLeader {
       return !isNeededForRecovery(this.#node, id);
     const successor = appliedList.members.find(({ succeeds }) => succeeds === id);
     if (successor === undefined || this.#silentMs(id) <= replaceAfterMs) return false;
-    const { raft } = this.#node.system.replica;
-    const progress = raft.progress(successor.id);
+    const { replica } = this.#node.system;
+    const progress = replica.progressOf(successor.id);
     const isLive =
-      successor.id === raft.id || (!!progress && hasCaughtUp(progress, raft.lastIndex));
+      successor.id === replica.nodeId || (!!progress && hasCaughtUp(progress, replica.lastIndex));
     // The member may still have its data, so it is removed only when it votes in no shard.
-    return isLive && !raft.conf.voters.includes(id) && !mayVoteElsewhere(this.#node, id);
+    return isLive && !replica.conf.voters.includes(id) && !mayVoteElsewhere(this.#node, id);
   }
 
   /**
@@ -297,8 +298,8 @@ export class MembershipLeader {
   }
 
   #isResponsive(id: number): boolean {
-    const { raft } = this.#node.system.replica;
-    return id === raft.id || hasResponded(raft.progress(id));
+    const { replica } = this.#node.system;
+    return id === replica.nodeId || hasResponded(replica.progressOf(id));
   }
 
   // ---- proposing changes
@@ -313,30 +314,32 @@ export class MembershipLeader {
       "the entry that removes a node also removes it from the member list",
     );
     const context = Buffer.from(encodeMemberList(list));
-    const outcome = this.#node.system.replica.raft.proposeConf({ steps, context });
+    const outcome = this.#node.system.replica.changeMembers({ steps, context });
     this.#node.scheduleIteration();
     return outcome.kind === "proposed" ? null : outcome.detail;
   }
 
   /** Updates `#respondedMs`. A member that is loading its data counts as responsive. */
   #trackResponses(nowMs: number): void {
-    const { raft } = this.#node.system.replica;
     for (const { id } of this.#membership.appliedList.members) {
-      const isResponsive = raft.progress(id)?.active === true || !this.#respondedMs.has(id);
+      const isResponsive =
+        this.#node.system.replica.progressOf(id)?.active === true || !this.#respondedMs.has(id);
       if (isResponsive || this.#node.isStarting(id)) this.#respondedMs.set(id, nowMs);
     }
   }
 
   #view(): MembershipView {
-    const { raft } = this.#node.system.replica;
-    const { conf, lastIndex } = raft;
-    const ids = [...new Set([...conf.voters, ...conf.learners])].filter((id) => id !== raft.id);
-    const progress = ids.flatMap((id) => raft.progress(id) ?? []);
+    const { replica } = this.#node.system;
+    const { conf, lastIndex } = replica;
+    const ids = [...new Set([...conf.voters, ...conf.learners])].filter(
+      (id) => id !== replica.nodeId,
+    );
+    const progress = ids.flatMap((id) => replica.progressOf(id) ?? []);
     const inactive = progress.filter(({ active }) => !active).map(({ id }) => id);
     const silent = inactive.filter((id) => this.#silentMs(id) > this.#membership.downAfterMs);
     const lags = this.#node.system.lags.list();
     return {
-      leader: raft.id,
+      leader: replica.nodeId,
       conf,
       lastIndex,
       progress,

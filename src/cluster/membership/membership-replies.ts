@@ -66,14 +66,15 @@ export function statusReply(
   list: ClusterMemberList,
   release: string,
 ): StatusReply {
-  const { raft, serving } = node.system.replica;
-  const { voters, learners } = raft.conf;
+  const { replica } = node.system;
+  const { serving } = replica;
+  const { voters, learners } = replica.conf;
   const shard = {
     shard: SYSTEM_SHARD,
-    leader: raft.leader,
-    term: raft.term,
-    commit: raft.commitIndex,
-    applied: raft.appliedIndex,
+    leader: replica.leader,
+    term: replica.term,
+    commit: replica.commitIndex,
+    applied: replica.log.appliedIndex,
     firstSlot: 0,
     lastSlot: SLOT_COUNT - 1,
     voters,
@@ -86,7 +87,7 @@ export function statusReply(
     incarnation: 0,
     release,
     address: toWire(self),
-    ready: serving || (raft.leader !== 0 && raft.leader !== raft.id),
+    ready: serving || (replica.leader !== 0 && replica.leader !== replica.nodeId),
     members: list.members.map(wireMember),
     shards: [shard],
     isStarting: false,

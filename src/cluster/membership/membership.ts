@@ -240,7 +240,7 @@ export class Membership implements MembershipHooks {
   async whenReady(): Promise<void> {
     const { shards, router } = this.#node;
     const serves = ({ replica }: MembershipShard): boolean =>
-      replica.serving || (!replica.isLeader && replica.raft.leader !== 0);
+      replica.serving || (!replica.isLeader && replica.leader !== 0);
     while (![...shards.values()].every(serves) || router.systemIndex < 0) {
       await this.#nextTick();
     }
@@ -268,26 +268,26 @@ export class Membership implements MembershipHooks {
     to: number = 0,
     cause: "operator" | "shutdown" = "operator",
   ): Promise<boolean> {
-    const { raft } = this.#node.system.replica;
+    const { replica } = this.#node.system;
     const { clock } = this.#node.environment;
     if (!this.#node.system.replica.isLeader) return true;
     const endMs = clock.monotonicMs() + timeoutMs;
     while (clock.monotonicMs() < endMs) {
       const leads = this.#node.system.replica.isLeader;
-      if (!leads && raft.leader !== 0 && raft.leader !== raft.id) {
+      if (!leads && replica.leader !== 0 && replica.leader !== replica.nodeId) {
         failpoints.reached?.("close.leaderTransfer.done");
         return true;
       }
-      if (leads && raft.transferee === 0) {
+      if (leads && replica.elections.transferee === 0) {
         const transferTarget = to === 0 ? this.#membershipLeader.transferTarget() : to;
         if (transferTarget === 0) return false;
-        raft.transferLeadership(transferTarget, cause);
+        replica.transferLeadership(transferTarget, cause);
         failpoints.reached?.("close.leaderTransfer.started");
         this.#node.scheduleIteration();
       }
       await this.#nextTick();
     }
-    raft.abortTransfer();
+    replica.elections.abortTransfer();
     return !this.#node.system.replica.isLeader;
   }
 
@@ -331,7 +331,7 @@ export class Membership implements MembershipHooks {
     this.starting.tick(this.memberList.members.filter(({ id }) => id !== this.self.id));
     // A leader that joined while this node was down is unreachable until its address is known. It
     // does not count as seen, so that this node queries its peers for the address.
-    const { leader } = replica.raft;
+    const { leader } = replica;
     if (leader !== 0 && this.find(leader) !== undefined) this.#leaderSeenMs = nowMs;
     if (replica.serving) {
       this.#updateRemoval(false);
@@ -365,7 +365,7 @@ export class Membership implements MembershipHooks {
 
   /** Adopts the member list from the applied log or snapshot, if it has changed. */
   #refreshMemberList(): void {
-    const text = this.#node.system.replica.applier.members;
+    const text = this.#node.system.replica.state.members;
     if (text === this.#appliedText) return;
     this.#appliedText = text;
     const wasMember = memberOf(this.#appliedList, this.#node.identity.nodeId) !== undefined;
@@ -494,7 +494,7 @@ export class Membership implements MembershipHooks {
   }
 
   #redirectReply(): JoinReply {
-    const { leader } = this.#node.system.replica.raft;
+    const { leader } = this.#node.system.replica;
     const member = leader === 0 || leader === this.self.id ? undefined : this.find(leader);
     if (member === undefined)
       return this.#reply(JoinOutcome.tryLater, "it does not know of a leader");

@@ -8,6 +8,7 @@ import type { ClusterNode } from "../cluster-node.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 import { overrideFeatures } from "../testing/features.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 /** A cluster whose methods take node IDs instead of machine numbers. */
 class QuorumCluster extends SimCluster {
@@ -36,9 +37,11 @@ class QuorumCluster extends SimCluster {
 
   /** The Raft instance of the leader of shard 2. */
   get secondShardLeader() {
-    return [...this.#numbers.values()]
-      .map((number) => this.machine(number).node?.node.shards.get(2)?.replica)
-      .find((replica) => replica?.serving === true)?.raft;
+    return internalsOf(
+      [...this.#numbers.values()]
+        .map((number) => this.machine(number).node?.node.shards.get(2)?.replica)
+        .find((replica) => replica?.serving === true),
+    )?.raft;
   }
 
   /** Changes the plan so that shard 2 is placed on these nodes. */

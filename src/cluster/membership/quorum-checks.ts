@@ -61,10 +61,10 @@ export interface LivenessOwner {
  */
 export function livenessAt(node: LivenessOwner): Liveness {
   const members = node.members();
-  const { raft, isLeader } = node.system.replica;
+  const { replica } = node.system;
   const isResponsive = (id: number): boolean => {
-    if (id === raft.id) return true;
-    const progress = isLeader ? raft.progress(id) : null;
+    if (id === replica.nodeId) return true;
+    const progress = replica.isLeader ? replica.progressOf(id) : null;
     if (progress?.active === false) return false;
     if (hasResponded(progress)) return true;
     const silentMs = node.heartbeats.silentMs(id);
@@ -87,7 +87,7 @@ export function removalRejection(
   const removes = (step: ConfStep): boolean => step.action === "remove" && step.id === id;
   invariant(steps.some(removes), "the steps of a removal remove that node");
   const liveness = livenessAt(node);
-  const { conf, id: leader } = node.system.replica.raft;
+  const { conf, nodeId: leader } = node.system.replica;
   const unavailable = conf.voters.includes(id)
     ? quorumGapAfter({ conf, leader }, steps, livenessWithout(liveness, id))
     : null;
@@ -193,10 +193,10 @@ function replicaNodesOf(
     };
   }
   if (local === undefined || local.stalenessMs > SHARD_STATUS_MS_MAX) return null;
-  const { raft } = local.replica;
+  const { replica } = local;
   // A new replica has only the initial configuration until it applies an entry of the current term.
-  if (raft.termAt(raft.appliedIndex) !== raft.term) return null;
-  const { conf } = raft;
+  if (!replica.hasAppliedInTerm) return null;
+  const { conf } = replica;
   return { voters: conf.voters, holders: [...membersOf(conf)], isJoint: isJoint(conf) };
 }
 

@@ -140,7 +140,7 @@ export class KeyRelay {
     const events = this.#eventSink === null ? undefined : this.#eventsOf(shard, this.#eventSink);
     if (events === undefined) return this.publisher.wrapObserver(shard, other);
     events.other = other;
-    events.begin(this.#node.shards.get(shard)!.replica.applier.appliedIndex);
+    events.begin(this.#node.shards.get(shard)!.replica.appliedIndex);
     return this.publisher.wrapObserver(shard, events);
   }
 
@@ -164,7 +164,7 @@ export class KeyRelay {
   #markSkippedSplits({ order }: KeyEvents): void {
     const { shards, shardSet } = this.#node;
     for (const [target, source] of order.awaitedSplits) {
-      const keyspace = shards.get(source)?.replica.applier.keyspace;
+      const keyspace = shards.get(source)?.replica.keyspace;
       const hasPassed =
         keyspace === undefined
           ? !shardSet.planned.has(source)
@@ -220,8 +220,9 @@ export class KeyRelay {
   #remoteShards(): Map<number, readonly [leader: number, term: number]> {
     const remote = new Map<number, readonly [number, number]>();
     for (const [id, events] of this.#events) {
-      const raft = this.#node.shards.get(id)?.replica.raft;
-      if (events.needsRelay && raft !== undefined) remote.set(id, [raft.leader, raft.term]);
+      const replica = this.#node.shards.get(id)?.replica;
+      if (events.needsRelay && replica !== undefined)
+        remote.set(id, [replica.leader, replica.term]);
     }
     for (const { id, leader, status } of this.#node.remoteShards.byId.values()) {
       remote.set(id, [leader, status?.term ?? 0]);
@@ -243,9 +244,7 @@ export class KeyRelay {
     for (const { id, replica } of this.#node.shards.values()) {
       const isBehind = this.#events.get(id)?.needsRelay;
       leaders +=
-        isBehind === true
-          ? ` ${id}:${replica.raft.leader}:${replica.raft.term}`
-          : ` ${id}:${isBehind}`;
+        isBehind === true ? ` ${id}:${replica.leader}:${replica.term}` : ` ${id}:${isBehind}`;
     }
     const what = `${signals.changes} ${this.#listener !== null} ${this.#eventSink !== null}`;
     const fingerprint = `${what} ${leaders}`;
@@ -539,7 +538,7 @@ export class KeyPublisher {
     const { shards, shardSet, level } = this.#node;
     const listening = [...watchers.values()].filter(({ needsEvents }) => needsEvents);
     if (listening.length === 0 || !level.supports("commandTxns")) return;
-    const { keyspace } = shards.get(source)!.replica.applier;
+    const { keyspace } = shards.get(source)!.replica;
     for (const { id, splitFrom } of shardSet.planned.values()) {
       if (splitFrom !== source || maySplitOff(keyspace, id)) continue;
       for (const { markedSplits, markers } of listening) {

@@ -7,6 +7,7 @@ import { KeyEvents } from "../../replica/notifications/key-events.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 import { overrideFeatures } from "../testing/features.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const MACHINES = [1, 2, 3, 4];
 /** The node that loses power. */
@@ -37,7 +38,10 @@ async function spread(cluster: SimCluster, copies: number): Promise<void> {
     [2, 3].every((id) => {
       const nodes = MACHINES.map((machine) => cluster.machine(machine).node!.node);
       const all = nodes.flatMap(({ shards }) => shards.get(id) ?? []);
-      return all.length === copies && all.every(({ replica }) => isSettled(replica.raft, copies));
+      return (
+        all.length === copies &&
+        all.every(({ replica }) => isSettled(internalsOf(replica).raft, copies))
+      );
     }),
   );
 }

@@ -2,7 +2,6 @@
 // rejected, and decides when and how much the leader evicts. The limits of peers count too, because
 // they store the same data.
 import { limits } from "../../base/limits/limits.ts";
-import { membersOf } from "../../raft/conf-change.ts";
 import type { KeyspaceStats } from "../../storage/keyspace.ts";
 import { AccessClocks } from "../../storage/records/access-clocks.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
@@ -120,20 +119,13 @@ export class MemoryLimit {
     if (this.cache !== null) replica.setBackpressure(false);
     const sessionId = identities.allocateForReplica("evictor", replica.options.shard);
     this.#evictor = new Evictor(replica, sessionId, this.settings, this.access, random);
-    // Evict in the same entry as the writes that need the space, to avoid a separate WAL write.
-    replica.beforeWrites = () => this.maybeEvict();
-    replica.proposer.budget.bytesMax = () => this.#writeBytesMax;
-    replica.proposer.budget.onRejected = () => {
-      replica.slotGate.onRejected();
-      replica.onAnswered();
-    };
   }
 
   /** The memory that a write may need, which the replica with the smallest cache determines. */
-  get #writeBytesMax(): number {
+  get writeBytesMax(): number {
     let cacheBytes = this.cache?.limitBytes ?? Infinity;
     if (this.#peers.hasPeersOnDisk) {
-      for (const id of membersOf(this.#replica.raft.conf))
+      for (const id of this.#replica.members())
         cacheBytes = Math.min(cacheBytes, this.#peers.cacheBytesOf(id));
     }
     return limits.writeMemoryBytesMax + cacheBytes / 2;
@@ -149,7 +141,7 @@ export class MemoryLimit {
       this.#tickAccess(this.#stats());
       this.access.reset(this.#accessKind);
     }
-    this.attach(this.#replica.applier.keyspace);
+    this.attach(this.#replica.keyspace);
   }
 
   /**
@@ -228,7 +220,7 @@ export class MemoryLimit {
 
   /** The size of this shard's keys and values in the value log. */
   get diskBytes(): number {
-    return this.#onDisk.bytesOf(this.#replica.applier.keyspace);
+    return this.#onDisk.bytesOf(this.#replica.keyspace);
   }
 
   /** The size of this shard's data, whether it is in memory or on disk. */
@@ -302,7 +294,7 @@ export class MemoryLimit {
    * a replica on every node.
    */
   get #hasSlots(): boolean {
-    return this.#replica.applier.keyspace.ownership.count > 0;
+    return this.#replica.keyspace.ownership.count > 0;
   }
 
   /**
@@ -310,7 +302,7 @@ export class MemoryLimit {
    * host's memory.
    */
   get #addressSpaceUsed(): number {
-    return this.#replica.applier.keyspace.store.arena.segments.filledFraction;
+    return this.#replica.keyspace.store.arena.segments.filledFraction;
   }
 
   /** The used fraction of the shard's addressable memory, in thousandths. */
@@ -410,7 +402,7 @@ export class MemoryLimit {
   }
 
   #stats(): KeyspaceStats {
-    return this.#replica.applier.keyspace.stats();
+    return this.#replica.keyspace.stats();
   }
 }
 

@@ -50,7 +50,7 @@ test("evicts no keys when stored replies exceed maxmemory", async () => {
   await cluster.untilConverged();
   for (const node of NODES) {
     const { memory, replica } = systemOf(node);
-    const { tokenBytes } = replica.applier.keyspace.stats();
+    const { tokenBytes } = replica.keyspace.stats();
     expect(tokenBytes).toBeGreaterThan(MAX_MEMORY_BYTES);
     // Allow for the key that this test writes, and for hash tables.
     expect(memory.dataBytes - before).toBeLessThan(VALUE.length + 200_000);
@@ -77,7 +77,7 @@ test("above the limit, rejects new tokens but serves known tokens and other writ
   expect(tokens.rejectionOf(Buffer.from("new"), nobody)).toMatch(/^OOM /);
   expect(tokens.rejectionOf(Buffer.from("first"), nobody)).toBeNull();
   // After the tokens expire, their accounted memory returns to 0.
-  const { keyspace } = systemOf(node).replica.applier;
+  const { keyspace } = systemOf(node).replica;
   await cluster.until("nothing is kept", () => keyspace.stats().tokenBytes === 0, 20 * 60_000);
   expect(await once(node, "later")).toMatch(/^\$/);
 });

@@ -61,7 +61,7 @@ export class TokenMemoryLimit {
       return null;
     const view = viewOf(name);
     for (const { replica } of this.#shards.values()) {
-      const { keyspace } = replica.applier;
+      const { keyspace } = replica;
       if (keyspace.peek(SYSTEM_DATABASE, view, 0, name.length) !== 0) return null;
     }
     if (isOptional || usedFraction >= 1) return LIMIT_ERROR;
@@ -83,7 +83,7 @@ export class TokenMemoryLimit {
     let bytes = 0;
     let bytesMax = limits.tokenBytesMax;
     for (const { memory, replica } of this.#shards.values()) {
-      bytes += replica.applier.keyspace.stats().tokenBytes;
+      bytes += replica.keyspace.stats().tokenBytes;
       const { maxMemoryBytes } = memory.settings;
       const share = Math.max(limits.tokenBytesMin, maxMemoryBytes * MEMORY_FRACTION);
       if (maxMemoryBytes > 0) bytesMax = Math.min(bytesMax, share);
@@ -101,7 +101,7 @@ export class TokenMemoryLimit {
     if (estimate.owner === owner && ++estimate.uses < ESTIMATE_USES) return estimate.share;
     let [own, all] = [0, 0];
     for (const { replica } of this.#shards.values()) {
-      const { keyspace } = replica.applier;
+      const { keyspace } = replica;
       for (let sample = 0; sample < SAMPLES; sample++) {
         // The samples only need to be evenly spread, not random.
         const hash = Math.imul(++this.#sampleCount, 0x9e3779b1);

@@ -6,7 +6,7 @@ import type { KeyRequirements } from "../../commands/command.ts";
 import { needsValues } from "../../commands/blind-writes.ts";
 import { visitKeys } from "../../commands/table.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import type { Args } from "../../resp/args.ts";
 import type { LocalShard } from "./local-shard.ts";
 import type { SlotMap } from "./slot-map.ts";
@@ -39,10 +39,10 @@ export function fetchKeys(
   args: Args,
 ): Promise<unknown> | null {
   const span = need.spanOf?.(args) ?? null;
-  if (span !== null) return map.only?.replica.applier.keyspace.fetchSpan(database, span) ?? null;
+  if (span !== null) return map.only?.replica.keyspace.fetchSpan(database, span) ?? null;
   const arrival = fetchRound(map, need, database, args);
   if (arrival === null) return null;
-  const hasPages = firstShardOf(map, need, args)?.replica.applier.keyspace.pages?.hasPages;
+  const hasPages = firstShardOf(map, need, args)?.replica.keyspace.pages?.hasPages;
   if (need.loadDerivedKeys === undefined && hasPages !== true) return arrival;
   return fetchRounds(arrival, map, need, database, args.copy());
 }
@@ -57,10 +57,10 @@ function fetchRound(
   const mayRemove = mayRemoveKeys(need, args);
   const mayChange = mayChangeKeys(need);
   const fetchKey = (view: DataView, at: number, length: number): boolean => {
-    const applier = applierOf(map, view, at, length);
-    if (applier === undefined) return true;
-    const withValue = needsValues(applier.context, need, args);
-    const { keyspace } = applier;
+    const state = stateOf(map, view, at, length);
+    if (state === undefined) return true;
+    const withValue = needsValues(state.context, need, args);
+    const { keyspace } = state;
     const arrival = keyspace.fetch(database, view, at, length, withValue, mayRemove, mayChange);
     if (arrival !== null) arrivals.push(arrival);
     return arrival === null;
@@ -70,7 +70,7 @@ function fetchRound(
     return true;
   });
   const shard = arrivals.length === 0 ? firstShardOf(map, need, args) : null;
-  const page = shard === null ? null : fetchPage(shard.replica.applier, need, database, args);
+  const page = shard === null ? null : fetchPage(shard.replica.state, need, database, args);
   if (page !== null) return page;
   if (need.loadDerivedKeys !== undefined && arrivals.length === 0 && map.only !== null) {
     const { memory, replica } = map.only;
@@ -94,7 +94,7 @@ async function fetchRounds(
   for (let round = 1; round < ROUNDS_MAX + limits.pageWaitsMax; round++) {
     const shard = firstShardOf(map, need, args);
     if (shard?.values?.isClosed === true) return;
-    if (round >= ROUNDS_MAX && shard?.replica.applier.keyspace.pages?.hasPages !== true) return;
+    if (round >= ROUNDS_MAX && shard?.replica.keyspace.pages?.hasPages !== true) return;
     const arrival = unlessCorrupt(() => fetchRound(map, need, database, args));
     if (arrival === null) return;
     await arrival;
@@ -111,10 +111,10 @@ export function coldBytesOf(
   let bytes = (need.spanOf?.(args)?.keys ?? 0) * SCANNED_KEY_BYTES;
   visitKeys(need.keys, args, (index) => {
     const [at, length] = [args.offset(index), args.length(index)];
-    const applier = applierOf(map, args.view, at, length);
-    if (applier === undefined) return true;
-    const withValue = needsValues(applier.context, need, args);
-    bytes += applier.keyspace.coldBytesOf(database, args.view, at, length, withValue);
+    const state = stateOf(map, args.view, at, length);
+    if (state === undefined) return true;
+    const withValue = needsValues(state.context, need, args);
+    bytes += state.keyspace.coldBytesOf(database, args.view, at, length, withValue);
     return true;
   });
   return bytes;
@@ -131,7 +131,7 @@ export function awaitKeys(
   args: Args,
 ): Promise<unknown> | null {
   const { cache } = shard.memory;
-  if (cache === null || !shard.replica.applier.keyspace.hasColdValues) return null;
+  if (cache === null || !shard.replica.keyspace.hasColdValues) return null;
   const lookup = lookupFor(shard);
   const bytes = cache.isFull ? coldBytesOf(lookup, need, database, args) : 0;
   const space = bytes === 0 ? null : cache.waitForSpace(bytes);
@@ -153,11 +153,11 @@ function firstShardOf(map: ShardLookup, need: KeyRequirements, args: Args): Loca
     : map.shardAt(slotOf(args.view, args.offset(index), args.length(index)));
 }
 
-function applierOf(
+function stateOf(
   map: ShardLookup,
   view: DataView,
   at: number,
   length: number,
-): Applier | undefined {
-  return (map.only ?? map.shardAt(slotOf(view, at, length)))?.replica.applier;
+): ShardState | undefined {
+  return (map.only ?? map.shardAt(slotOf(view, at, length)))?.replica.state;
 }

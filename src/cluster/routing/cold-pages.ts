@@ -3,7 +3,7 @@
 import { slotOf } from "../../base/slot.ts";
 import type { DataCommand, KeyRequirements } from "../../commands/command.ts";
 import { CommandTable, dataCommands, visitKeys } from "../../commands/table.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import { ApplyContext } from "../../replica/apply/apply-context.ts";
 import type { Args } from "../../resp/args.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
@@ -14,7 +14,7 @@ const ATTEMPT = { waits: true, leavesMax: 256 };
 const commands: CommandTable<DataCommand> = new CommandTable(dataCommands);
 const noReply = new NullReplyWriter();
 /** The contexts of dry runs have no observer, and their statistics are not reported. */
-const contexts = new WeakMap<Applier, ApplyContext>();
+const contexts = new WeakMap<ShardState, ApplyContext>();
 
 /**
  * Starts to load the next page that a command needs. Returns null if it has all of them.
@@ -22,20 +22,20 @@ const contexts = new WeakMap<Applier, ApplyContext>();
  * @throws DbError `VALUE_CORRUPT` if the command needs a corrupt page.
  */
 export function fetchPage(
-  applier: Applier,
+  state: ShardState,
   { id }: KeyRequirements,
   database: number,
   args: Args,
 ): Promise<void> | null {
-  const { keyspace } = applier;
+  const { keyspace } = state;
   const { access, nowMs, pages, store } = keyspace;
   const command = pages?.hasPages === true && id !== undefined ? commands.byId(id) : undefined;
   if (command === undefined) return null;
   const isWrite = command.flags.includes("write");
   // A write has another dry run before it is applied, which suffices while reads are fast.
   if (isWrite && !pages!.isDiskSlow && !store.residency!.reader.hasCorruption) return null;
-  if (!usesPages(applier, command, database, args)) return null;
-  const context = contextOf(applier, database);
+  if (!usesPages(state, command, database, args)) return null;
+  const context = contextOf(state, database);
   const wasMuted = access?.muted === true;
   if (access !== null) access.muted = true;
   keyspace.nowMs = context.nowMs;
@@ -44,7 +44,7 @@ export function fetchPage(
     return pages!.attempt(ATTEMPT, () => command.apply(context, args, noReply));
   } catch (error) {
     // No real run follows, and the next command must not choose the same corrupt page again.
-    applier.reading.copyGenerator(context);
+    state.reading.copyGenerator(context);
     throw error;
   } finally {
     if (isWrite) keyspace.rollback();
@@ -55,7 +55,7 @@ export function fetchPage(
 
 /** Returns whether a command may run in this shard, and has a key that may have pages. */
 function usesPages(
-  { keyspace }: Applier,
+  { keyspace }: ShardState,
   command: DataCommand,
   database: number,
   args: Args,
@@ -72,15 +72,15 @@ function usesPages(
   return isFound && elsewhere === 0;
 }
 
-function contextOf(applier: Applier, database: number): ApplyContext {
-  let context = contexts.get(applier);
+function contextOf(state: ShardState, database: number): ApplyContext {
+  let context = contexts.get(state);
   if (context === undefined) {
-    context = new ApplyContext(applier.keyspace);
-    contexts.set(applier, context);
+    context = new ApplyContext(state.keyspace);
+    contexts.set(state, context);
   }
   // A random read must choose the same elements in each dry run as in its real run.
-  context.copyGenerator(applier.reading);
-  context.beginRead(database, applier.timeMs, applier.context.workMax);
-  context.semantics = applier.context.semantics;
+  context.copyGenerator(state.reading);
+  context.beginRead(database, state.timeMs, state.context.workMax);
+  context.semantics = state.context.semantics;
   return context;
 }

@@ -4,7 +4,6 @@ import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { describeKey } from "../../commands/keys/describe-key.ts";
 import type { Scheduler } from "../../platform/clock.ts";
-import { membersOf } from "../../raft/conf-change.ts";
 import type { Replica } from "../../replica/replica.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
@@ -66,7 +65,8 @@ export class LeaderQueries {
     const logged = progress.flatMap(({ shard, index }) => {
       const replica = this.#node.shards.get(shard)?.replica;
       if (replica === undefined || (index === 0 && !replica.serving)) return [];
-      const { commitIndex, persistedIndex } = replica.raft;
+      const { commitIndex } = replica;
+      const { persistedIndex } = replica.log;
       const wanted = index === 0 ? commitIndex : index;
       if (Math.min(commitIndex, persistedIndex) < wanted) return [];
       return { shard, index: wanted, replicas: 1 };
@@ -125,17 +125,17 @@ export class LeaderQueries {
     const replica = this.#node.shards.get(shard)?.replica;
     // Until a leader serves, its commit index may be below that of an acknowledged write.
     if (replica?.serving !== true) return null;
-    const { raft } = replica;
-    const index = wanted === 0 ? raft.commitIndex : wanted;
+    const index = wanted === 0 ? replica.commitIndex : wanted;
     const hasIndex = (id: number): boolean =>
-      (id === raft.id ? raft.persistedIndex : (raft.progress(id)?.match ?? 0)) >= index;
-    return { shard, index, replicas: [...new Set(membersOf(raft.conf))].filter(hasIndex).length };
+      (id === replica.nodeId ? replica.log.persistedIndex : (replica.progressOf(id)?.match ?? 0)) >=
+      index;
+    return { shard, index, replicas: [...replica.members()].filter(hasIndex).length };
   }
 
   #descriptionOf({ keyShard, database, key = NO_BYTES }: LeaderQuery): string {
     const replica = this.#node.shards.get(keyShard)?.replica;
     if (replica?.serving !== true || database >= DATABASE_COUNT) return "";
-    if (!replica.applier.keyspace.ownership.has(slotOfKey(key))) return "";
+    if (!replica.keyspace.ownership.has(slotOfKey(key))) return "";
     const writer = new RespWriter(256);
     describeKey(replica.localContext(database), key, writer);
     return Buffer.from(writer.take()).toString();

@@ -5,6 +5,7 @@ import { type Failpoint, failpoints } from "../../base/failpoints.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { ShardedCluster, MACHINES } from "../testing/sharded-cluster.ts";
 import { overrideFeatures } from "../testing/features.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 type Lines = readonly (readonly string[])[];
 
@@ -140,7 +141,7 @@ test.each([1, 2, 3])("a pipeline does not log a large value of shard %i", async 
   await cluster.run(1, "hset", large, "large", "x".repeat(100_000));
   const logBytes = (): number =>
     [...cluster.nodeOf(3).shards.values()].reduce(
-      (sum, { replica }) => sum + replica.raft.logBytes,
+      (sum, { replica }) => sum + internalsOf(replica).raft.logBytes,
       0,
     );
   const client = cluster.client(1);

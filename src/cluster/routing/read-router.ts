@@ -54,7 +54,7 @@ export class ReadRouter {
     const { replica } = shard;
     // Each shard has its own lease and its own clock.
     const shardTime = only === null ? replica.leaseReadTime() : time;
-    if (shardTime === null || replica.slotGate.blocksRead(command, args)) return null;
+    if (shardTime === null || replica.blocksRead(command, args)) return null;
     return replica.readContext(shardTime, database);
   }
 
@@ -113,11 +113,9 @@ export class ReadRouter {
 
   #staleSource(shard: LocalShard, ageMsMax: number): StaleSource {
     const { replica } = shard;
-    const { applier } = replica;
+    const { state } = replica;
     const isIntact = (): boolean =>
-      this.#node.shards.get(shard.id) === shard &&
-      replica.applier === applier &&
-      !replica.raft.isStateLost;
+      this.#node.shards.get(shard.id) === shard && replica.state === state && !replica.isStateLost;
     return {
       isIntact,
       contextFor: ({ command, database, args }) =>
@@ -148,10 +146,11 @@ function servesStale(
   command: DataCommand,
   args: Args,
 ): boolean {
-  const { raft, applier, slotGate } = shard.replica;
+  const { replica } = shard;
+  const { keyspace } = replica;
   const isBounded = ageMsMax !== Infinity;
-  if (raft.isStateLost || (isBounded && shard.dataAgeMs > ageMsMax)) return false;
-  const { ownership } = applier.keyspace;
+  if (replica.isStateLost || (isBounded && shard.dataAgeMs > ageMsMax)) return false;
+  const { ownership } = keyspace;
   if (ownership.isAllWritable) return true;
   // The slot map can learn of a migration before this replica has received the keys.
   const slots = keySlotsOf(command, args);
@@ -161,7 +160,7 @@ function servesStale(
     ? slots === NO_SLOT || ownership.has(slots)
     : slots.every((slot) => ownership.has(slot));
   // A locked slot may have changed in another shard, so it can be older than the rest of the data.
-  return isOwned && ((isSingle && !isBounded) || !slotGate.blocksRead(command, args));
+  return isOwned && ((isSingle && !isBounded) || !replica.blocksRead(command, args));
 }
 
 function staleContextOf({ replica }: LocalShard, database: number): CommandContext {

@@ -7,6 +7,7 @@ import { SimCluster } from "../testing/sim-cluster.ts";
 import { shardStatusOf } from "./shard-status.ts";
 import { slotOfKey } from "../rebalance/placement/testing/partially-replicated-cluster.ts";
 import { overrideFeatures } from "../testing/features.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const MACHINES = [1, 2, 3, 4];
 
@@ -113,7 +114,7 @@ test("a status update from before a node was added does not disable its replica"
   const newcomer = MACHINES.find((machine) => nodeOf(cluster, machine) === 4)!;
   const { remoteShards, shards } = cluster.machine(newcomer).node!.node;
   await cluster.until("its copy follows", () => {
-    const { isLeader, raft } = shards.get(3)!.replica;
+    const { isLeader, raft } = internalsOf(shards.get(3)!.replica);
     return !remoteShards.byId.has(3) && !isLeader && raft.leader !== 0;
   });
   remoteShards.onStatus(nodeOf(cluster, leader), news);
@@ -181,7 +182,7 @@ test("moves replicas away and back under load without losing writes", async () =
   await cluster.until("no copy is in doubt", () =>
     MACHINES.every((machine) =>
       [...cluster.machine(machine).node!.node.shards.values()].every(
-        ({ replica }) => replica.raft.trusted,
+        ({ replica }) => internalsOf(replica).raft.trusted,
       ),
     ),
   );
@@ -198,7 +199,7 @@ test("does not re-create a shard that returns to all its initial voters", async 
   await change(cluster, (plan) => placedAt(plan, { 2: first }));
   await cluster.world.advance(5_000);
   for (const machine of others) {
-    expect(cluster.machine(machine).node!.node.shards.get(2)!.replica.raft.term).toBe(0);
+    expect(cluster.machine(machine).node!.node.shards.get(2)!.replica.term).toBe(0);
   }
   cluster.boot(far, { join: [1] });
   await cluster.until("it is back", () => cluster.machine(far).node !== null);
@@ -253,7 +254,7 @@ test("a removed voter keeps its replica until the others have learned of the cha
   await place(cluster, { 2: [1, 2, 3], 3: [1, 2, 3] });
   const copyAt = (machine: number) => cluster.machine(machine).node?.node.shards.get(2)?.replica;
   const leader = MACHINES.find((machine) => copyAt(machine)?.serving === true)!;
-  const { raft } = copyAt(leader)!;
+  const { raft } = internalsOf(copyAt(leader)!);
   const leaving = raft.conf.voters.find((id) => id !== raft.id)!;
   const nodes = [1, 2, 3, 4].filter((id) => id !== leaving);
   await change(cluster, (plan) => placedAt(plan, { 2: nodes }));

@@ -76,7 +76,7 @@ export class RemoteShards {
       this.#inUse.add(remote);
       this.#node.scheduleIteration(this.#node.system.replica);
     },
-    isIsolated: () => this.#node.system.replica.raft.isIsolated,
+    isIsolated: () => this.#node.system.replica.isIsolated,
     monotonicMs: () => this.#node.environment.clock.monotonicMs(),
   };
 
@@ -233,12 +233,14 @@ export class RemoteShards {
    * the local replica may be deleted.
    */
   isRemovedFrom(shard: ForwardingShard): boolean {
-    const { raft } = shard.replica;
+    const { replica } = shard;
     const status = this.byId.get(shard.id)?.status;
-    if (!status || isMember(raft.id, status) || shard.replica.hasLeaderWork) return false;
+    if (!status || isMember(replica.nodeId, status) || shard.replica.hasLeaderWork) return false;
     // Ignore a status update that is older than the local log: this node may have been added again.
-    const lastTerm = raft.termAt(raft.lastIndex);
-    return status.term > lastTerm || (status.term === lastTerm && status.index >= raft.lastIndex);
+    const lastTerm = replica.log.termAt(replica.lastIndex);
+    return (
+      status.term > lastTerm || (status.term === lastTerm && status.index >= replica.lastIndex)
+    );
   }
 
   /** Forwards the pending operations of a local replica that is being deleted. */
@@ -309,13 +311,10 @@ export class RemoteShards {
   }
 
   /** Forwards the operations that are queued at a local replica to the leader, in order. */
-  #forwardQueued({ operations, options }: Replica, remote: RemoteShard): void {
+  #forwardQueued(replica: Replica, remote: RemoteShard): void {
     const { leader, term } = remote;
     this.#inUse.add(remote);
-    const forwarder = this.forwarderOf(options.shard);
-    const reads = operations.takeReads();
-    if (reads !== null) forwarder.forward(reads, leader, term);
-    while (operations.open.count > 0) forwarder.forward(operations.takeOpen(), leader, term);
+    replica.forwardQueued(this.forwarderOf(replica.options.shard), leader, term);
   }
 }
 
@@ -325,18 +324,18 @@ export class RemoteShards {
  * member.
  */
 function needsProxy(
-  { isLeader, raft, applier }: Replica,
+  { isLeader, leader, term, nodeId, appliedIndex, keyspace }: Replica,
   status: ReceivedShardStatus | null,
   nowMs: number,
 ): boolean {
   if (isLeader) return false;
-  if (raft.leader === 0) return true;
+  if (leader === 0) return true;
   if (status === null) return false;
-  if (applier.keyspace.ownership.epoch < status.epoch) return true;
+  if (keyspace.ownership.epoch < status.epoch) return true;
   // The status update may predate this node's membership. Leaders normally send none to voters, so
   // no newer one will replace it, and it must expire.
-  const isOld = raft.term > status.term || applier.appliedIndex > status.index;
-  return !isMember(raft.id, status) && !(isOld && nowMs - status.atMs > STATUS_MS_MAX);
+  const isOld = term > status.term || appliedIndex > status.index;
+  return !isMember(nodeId, status) && !(isOld && nowMs - status.atMs > STATUS_MS_MAX);
 }
 
 function isMember(node: number, { voters, learners }: ReceivedShardStatus): boolean {

@@ -149,9 +149,9 @@ export class Router {
 
   get hasColdValues(): boolean {
     const { only } = this.map;
-    if (only !== null) return only.replica.applier.keyspace.hasColdValues;
+    if (only !== null) return only.replica.keyspace.hasColdValues;
     for (const { replica } of this.#shards.values()) {
-      if (replica.applier.keyspace.hasColdValues) return true;
+      if (replica.keyspace.hasColdValues) return true;
     }
     return false;
   }
@@ -177,11 +177,11 @@ export class Router {
   }
 
   get signals(): Keyspace["signals"] {
-    return this.#system.replica.applier.keyspace.signals;
+    return this.#system.replica.keyspace.signals;
   }
 
   get prefetch(): KeyPrefetch | null {
-    return this.map.only?.replica.applier.keyspace.prefetch ?? null;
+    return this.map.only?.replica.keyspace.prefetch ?? null;
   }
 
   // ---- Submitting operations
@@ -220,14 +220,14 @@ export class Router {
   }
 
   batchOf(target: ReplyTarget, sequence: number): Batch | null {
-    const open = this.map.only?.replica.operations.open;
+    const open = this.map.only?.replica.openBatch;
     if (open === undefined || open.isFull) return null;
     return open.replyTargets.isLast(target, sequence) ? open : null;
   }
 
   observeNewest(observer: BatchObserver, target: ReplyTarget, sequence: number): number {
     for (const { id, replica } of this.#shards.values()) {
-      if (replica.operations.observeNewest(observer, target, sequence)) return id;
+      if (replica.timing.observeNewest(observer, target, sequence)) return id;
     }
     for (const remote of this.#remoteShards.inUse) {
       if (remote.observeNewest(observer, target, sequence)) return remote.id;
@@ -355,8 +355,8 @@ export class Router {
   observeAll(): void {
     for (const { id, replica, memory } of this.#shards.values()) {
       memory.access.muted = this.#isMuted;
-      replica.applier.observe(this.#relay.wrapObserver(id, this.#observer));
-      replica.applier.timer.timedArgCounts = this.#timedFrom;
+      replica.state.observe(this.#relay.wrapObserver(id, this.#observer));
+      replica.state.timer.timedArgCounts = this.#timedFrom;
     }
   }
 
@@ -366,7 +366,7 @@ export class Router {
   }
 
   get systemIndex(): number {
-    const { context } = this.#system.replica.applier;
+    const { context } = this.#system.replica.state;
     return this.#sharedData.isKnown ? context.systemIndex : -1;
   }
 
@@ -397,7 +397,7 @@ export class Router {
     for (const { openMax } of this.#remoteShards.byId.values()) least = Math.min(least, openMax);
     const all = [...this.#shards.values(), ...this.#remoteShards.byId.values()];
     if (all.every(({ waitReason }) => waitReason === null)) return least;
-    return Math.min(least, this.#queues.openMax(this.#system.replica.raft.conf.voters.length));
+    return Math.min(least, this.#queues.openMax(this.#system.replica.conf.voters.length));
   }
 
   #least(of: (shard: LocalShard) => number): number {

@@ -4,6 +4,7 @@ import { afterEach, expect, test } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { SimClient, SimCluster } from "../testing/sim-cluster.ts";
 import { overrideFeatures } from "../testing/features.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const MACHINES = [1, 2, 3];
 const VALUE = "x".repeat(230);
@@ -42,7 +43,9 @@ class ShortLivedClients {
   /** The size of the largest reply table. */
   get bytes(): number {
     const nodes = MACHINES.map((number) => this.cluster.machine(number).node!.node);
-    return Math.max(...nodes.map(({ system }) => system.replica.applier.sessions.bytes));
+    return Math.max(
+      ...nodes.map(({ system }) => internalsOf(system.replica).applier.sessions.bytes),
+    );
   }
 }
 

@@ -77,7 +77,7 @@ export class SessionEnds {
     if (!isDue) return;
     for (const [id, { replica }] of shards) {
       // The shard clock stops without writes, so an empty report is needed to expire old sessions.
-      const isOver = replica.serving && replica.applier.sessions.hasExpired(replica.clock.nowMs());
+      const isOver = replica.serving && replica.state.sessions.hasExpired(replica.clock.nowMs());
       if (isOver && !this.#inFlight.has(id)) this.#start(id, [], [], () => {});
     }
   }

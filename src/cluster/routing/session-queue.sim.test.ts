@@ -19,7 +19,7 @@ async function shardedCluster(): Promise<SimCluster> {
     VOTERS.every((number) => {
       const shards = [...cluster.machine(number).node!.node.shards.values()];
       return shards.every(({ replica }) =>
-        [5_461, 5_462].includes(replica.applier.keyspace.ownership.count),
+        [5_461, 5_462].includes(replica.keyspace.ownership.count),
       );
     }),
   );

@@ -141,9 +141,9 @@ export class ShardStatusSender {
       return;
     }
     const { system, environment } = this.#node;
-    const { term, conf } = shard.replica.raft;
-    const { epoch, migratedSlots } = shard.replica.applier.keyspace.ownership;
-    const members = system.replica.raft.conf;
+    const { term, conf } = shard.replica;
+    const { epoch, migratedSlots } = shard.replica.keyspace.ownership;
+    const members = system.replica.conf;
     const nowMs = environment.clock.monotonicMs();
     let sent = this.#sent.get(shard.id);
     const lacking =
@@ -198,11 +198,11 @@ export class ShardStatusSender {
    * their replicas. If this leader fails before the remaining voters know that the change is
    * committed, they need the removed voters to elect the next leader.
    */
-  #removedVotersStillNeeded({ id, replica: { raft } }: ReportedShard): readonly number[] {
-    const { conf } = raft;
+  #removedVotersStillNeeded({ id, replica }: ReportedShard): readonly number[] {
+    const { conf } = replica;
     const voted = this.#recentVoters.get(id) ?? new Set();
     this.#recentVoters.set(id, voted);
-    if (raft.confSettled()) voted.clear();
+    if (replica.log.confSettled()) voted.clear();
     for (const voter of conf.voters) voted.add(voter);
     if (voted.size === conf.voters.length) return [];
     const members = membersOf(conf);
@@ -225,7 +225,7 @@ export class ShardStatusSender {
     const valid: number[] = [];
     for (const [id, { status, keptBy, routingState }] of this.#sent) {
       const replica = this.#node.shards.get(id)?.replica;
-      const isValid = replica?.serving === true && replica.raft.conf === routingState.conf;
+      const isValid = replica?.serving === true && replica.conf === routingState.conf;
       if (isValid && keptBy.has(node)) valid.push(id, status.term, status.index);
     }
     return valid;
@@ -245,8 +245,10 @@ export class ShardStatusSender {
 /**
  * Returns the voters that have acknowledged nothing to this leader, and so may be unaware of it.
  */
-function votersWithoutReplica({ replica: { raft } }: ReportedShard): readonly number[] {
-  return raft.conf.voters.filter((id) => id !== raft.id && raft.progress(id)?.match === 0);
+function votersWithoutReplica({ replica }: ReportedShard): readonly number[] {
+  return replica.conf.voters.filter(
+    (id) => id !== replica.nodeId && replica.progressOf(id)?.match === 0,
+  );
 }
 
 function isSameRoutingState(left: RoutingState, right: RoutingState): boolean {
@@ -261,8 +263,8 @@ export function shardStatusOf(
   { id, replica, memory }: ReportedShard,
   largeSlots: readonly number[] = [],
 ): ShardUpdate {
-  const { raft, applier } = replica;
-  const { keyspace } = applier;
+  const { state } = replica;
+  const { keyspace } = state;
   const { ownership } = keyspace;
   let keys = 0;
   const databases: number[] = [];
@@ -274,12 +276,12 @@ export function shardStatusOf(
   return {
     kind: "shardUpdate",
     shard: id,
-    term: raft.term,
-    index: applier.appliedIndex,
+    term: replica.term,
+    index: state.appliedIndex,
     epoch: ownership.epoch,
     slots: [...ownership.migratedSlots],
-    voters: [...new Set([...raft.conf.voters, ...raft.conf.votersOutgoing])],
-    learners: [...membersOf(raft.conf)].filter((node) => !raft.conf.voters.includes(node)),
+    voters: [...new Set([...replica.conf.voters, ...replica.conf.votersOutgoing])],
+    learners: [...replica.members()].filter((node) => !replica.conf.voters.includes(node)),
     targetShards: [...ownership.locks].map(({ to }) => to),
     isEmpty: isEmptyShard(keyspace),
     keys,
@@ -295,8 +297,8 @@ export function shardStatusOf(
  * Returns whether a split is still moving data to or from a replica. Until it is done, that data
  * counts toward the size of the source instead of the target.
  */
-export function isSplitting({ applier }: Replica): boolean {
-  const { adoption, detached } = applier.keyspace.store;
+export function isSplitting({ keyspace }: Replica): boolean {
+  const { adoption, detached } = keyspace.store;
   return adoption !== null || detached !== null;
 }
 

@@ -91,7 +91,7 @@ function reader(cluster: SimCluster): (key: string) => number | null {
     const bytes = Buffer.from(key);
     const view = viewOf(bytes);
     const slot = slotOf(view, 0, bytes.length);
-    const { keyspace } = router.map.shardAt(slot)!.replica.applier;
+    const { keyspace } = router.map.shardAt(slot)!.replica;
     if (keyspace.ownership.isLocked(slot)) return null;
     const ref = keyspace.find(0, view, 0, bytes.length);
     if (ref === 0) return 0;

@@ -2,7 +2,6 @@
 // loop iteration share an atomic WAL frame, so a session may have operations in flight in several
 // shards. If those cannot all be written together, they are requeued.
 import { failpoints } from "../../base/failpoints.ts";
-import { isSoleVoter } from "../../raft/conf-change.ts";
 import type { Batch } from "../../replica/operations/batch.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
@@ -38,8 +37,7 @@ export class SharedLogFrame {
   refresh(): void {
     this.isOnlyMember = false;
     for (const { replica } of this.#host.replicas.values()) {
-      const { conf, id } = replica.raft;
-      if (!isSoleVoter(conf, id) || conf.learners.length > 0 || !replica.serving) return;
+      if (!replica.isSoleVoter || replica.conf.learners.length > 0 || !replica.serving) return;
     }
     this.isOnlyMember = true;
   }
@@ -57,13 +55,12 @@ export class SharedLogFrame {
     before: ShardEndpoint | null,
   ): boolean {
     if (!this.isOnlyMember || replica === null) return false;
-    const { operations, slotGate } = replica;
-    const { open } = operations;
+    const open = replica.openBatch;
     // A read needs writes in its batch, or it would run before the earlier writes in other shards.
     if (!isWrite && open.loggedCount === 0) return false;
-    if (open.isFull || open.scripts > 0 || !operations.isOneBatch || !slotGate.isOpen) return false;
+    if (open.isFull || open.scripts > 0 || !replica.isOpenBatchNext) return false;
     open.sharesFrame = true;
-    if (before !== null) before.replica!.operations.open.sharesFrame = true;
+    if (before !== null) before.replica!.openBatch.sharesFrame = true;
     this.#sessions.add(session);
     return true;
   }
@@ -81,9 +78,10 @@ export class SharedLogFrame {
     if (!this.isOnlyMember) return false;
     let bytes = this.#host.logPendingBytes();
     for (const { replica } of this.#host.replicas.values()) {
-      const { open } = replica.operations;
+      const open = replica.openBatch;
       bytes += open.bytes;
-      if (open.sharesFrame && !canWriteWholeBatch(replica)) return false;
+      if (open.sharesFrame && !(replica.serving && replica.canWriteOpenBatch(ADDED_BYTES)))
+        return false;
     }
     return bytes <= FRAME_BYTES;
   }
@@ -91,33 +89,9 @@ export class SharedLogFrame {
   #requeueShared(): void {
     failpoints.reached?.("sessionQueue.shared.requeued");
     for (const { replica } of this.#host.replicas.values()) {
-      const { operations } = replica;
-      if (!operations.open.sharesFrame) continue;
-      const batch = operations.takeOpen();
-      const [shared, others] = operations.partition(batch, ({ sessionId }) =>
-        this.#sessions.has(sessionId),
-      );
-      if (others.count > 0) operations.putFirst([others]);
-      operations.recycle(batch);
+      if (!replica.openBatch.sharesFrame) continue;
+      const shared = replica.withdraw(this.#sessions);
       if (shared.count > 0) this.#host.reroute(shared);
     }
   }
-}
-
-/**
- * Returns whether the next iteration will log a shard's whole open batch and apply it immediately.
- */
-function canWriteWholeBatch({
-  serving,
-  operations,
-  options,
-  persister,
-  slotGate,
-  raft,
-}: Replica): boolean {
-  const { open, isOneBatch } = operations;
-  if (!serving || !isOneBatch || open.scripts > 0 || open.isLong) return false;
-  if (options.relaxedSync && !persister.isIdle) return false;
-  if (open.count === 0) return slotGate.isOpen;
-  return slotGate.isOpenFor(open) && raft.proposalRejection(open.bytes + ADDED_BYTES) === null;
 }

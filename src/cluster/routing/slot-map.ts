@@ -40,7 +40,7 @@ export class SlotMap {
    * changed.
    */
   syncWith(shard: LocalShard): boolean {
-    const { ownership } = shard.replica.applier.keyspace;
+    const { ownership } = shard.replica.keyspace;
     const { changes } = ownership;
     const known = this.#known.get(shard.id);
     // Compare the object too, because installing a snapshot replaces it.
@@ -94,7 +94,7 @@ export class SlotMap {
     this.#owners.fill(SYSTEM_SHARD);
     this.#versions.fill(0);
     for (const { replica } of this.#shards.values()) {
-      this.#mergeRanges(replica.applier.keyspace.ownership.migratedSlots);
+      this.#mergeRanges(replica.keyspace.ownership.migratedSlots);
     }
     for (const { status } of this.#remoteShards.values())
       if (status !== null) this.#mergeRanges(status.slots);

@@ -147,7 +147,7 @@ export class WriteRejections {
   #blockingVoters(isFull: (id: number) => boolean, isFullHere: boolean): number[] | null {
     for (const { replica } of this.#node.shards.values()) {
       if (!replica.isLeader) continue;
-      const { voters } = replica.raft.conf;
+      const { voters } = replica.conf;
       const full = voters.filter(isFull);
       if (isFullHere || full.length >= voters.length / 2) return full;
     }

@@ -17,13 +17,14 @@ export class CommitWatch {
     const before = this.#waits;
     const stalled = [];
     this.#waits = new Map();
-    for (const { raft, isLeader, options } of replicas) {
-      const index = raft.commitIndex + 1;
-      if (!isLeader || index > raft.lastIndex) continue;
+    for (const replica of replicas) {
+      const { isLeader, options } = replica;
+      const index = replica.commitIndex + 1;
+      if (!isLeader || index > replica.lastIndex) continue;
       const wait = before.get(options.shard);
       const ms = wait?.index === index ? wait.ms + elapsedMs : 0;
       this.#waits.set(options.shard, { index, ms });
-      const bytes = raft.entryAt(index)?.data.length ?? 0;
+      const bytes = replica.log.entryAt(index)?.data.length ?? 0;
       if (ms >= limits.commitStallMs + bytes / BYTES_PER_MS_MIN) stalled.push(options.shard);
     }
     this.stalled = stalled;

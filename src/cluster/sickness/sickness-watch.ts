@@ -200,8 +200,8 @@ export class SicknessWatch {
 
   /** A leader with TTLs will have to write on time, so it tests an idle disk regularly. */
   get #needsIdleProbe(): boolean {
-    const leadsTtls = ({ serving, applier, raft }: Replica): boolean =>
-      serving && applier.holdsExpiries && !raft.hasOneVoter;
+    const leadsTtls = ({ serving, state, hasOneVoter }: Replica): boolean =>
+      serving && state.holdsExpiries && !hasOneVoter;
     return this.vitals.isWalIdle && this.#node.replicas.all.some(leadsTtls);
   }
 
@@ -223,8 +223,8 @@ export class SicknessWatch {
   }
 
   /** Returns the other voters that work, if only slowly, or none unless they form a quorum. */
-  #workingQuorumOf({ raft }: Replica): readonly number[] {
-    const { voters, votersOutgoing } = raft.conf;
+  #workingQuorumOf({ conf }: Replica): readonly number[] {
+    const { voters, votersOutgoing } = conf;
     const works = (id: number): boolean =>
       this.#node.heartbeats.isEligible(id) && !this.vitalsOf(id)?.stalledMs;
     const isQuorum = (ids: readonly number[]): boolean => ids.filter(works).length > ids.length / 2;
@@ -233,15 +233,14 @@ export class SicknessWatch {
   }
 
   #transfer(replica: Replica, nowMs: number): void {
-    const { raft } = replica;
     const { shard } = replica.options;
     const sinceMs = nowMs - (this.#transfersMs.get(shard) ?? -Infinity);
-    if (sinceMs < TRANSFER_MS) raft.prolongTransfer();
-    if (sinceMs < TRANSFER_MS + TRANSFER_PAUSE_MS || raft.transferee !== 0) return;
+    if (sinceMs < TRANSFER_MS) replica.elections.prolongTransfer();
+    if (sinceMs < TRANSFER_MS + TRANSFER_PAUSE_MS || replica.elections.transferee !== 0) return;
     const working = this.#workingQuorumOf(replica);
     const healthy = working.filter((id) => !this.isUnfit(id));
     const able = (healthy.length === 0 && this.#wasStalled ? working : healthy)
-      .flatMap((id) => raft.progress(id) ?? [])
+      .flatMap((id) => replica.progressOf(id) ?? [])
       .filter(({ active, state }) => active && state === "replicate");
     const best = able.filter(({ match }) => able.every((other) => other.match <= match));
     const to = best[shard % best.length]?.id;
@@ -249,8 +248,7 @@ export class SicknessWatch {
     this.#transfersMs.set(shard, nowMs);
     const fields = { shard, to, cause: SICKNESS_NAMES[this.#diagnosis.sickness]! };
     this.#node.environment.report("warn", "node is sick: transferring leadership", fields);
-    raft.transferLeadership(to, "sick");
+    replica.transferLeadership(to, "sick");
     failpoints.reached?.("sickness.transferring");
-    this.#node.replicas.scheduleIteration(replica);
   }
 }

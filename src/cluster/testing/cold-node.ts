@@ -72,7 +72,7 @@ export class ColdNode {
     const bytes = Buffer.from(key);
     const view = viewOf(bytes);
     const slot = slotOf(view, 0, bytes.length);
-    const { keyspace } = this.node.router.map.shardAt(slot)!.replica.applier;
+    const { keyspace } = this.node.router.map.shardAt(slot)!.replica;
     const ref = keyspace.find(0, view, 0, bytes.length);
     const at = keyspace.valueOffsetOf(ref);
     const value = keyspace.bytesOf(ref).subarray(at, at + keyspace.valueLengthOf(ref));

@@ -6,6 +6,7 @@ import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { KvorumNode } from "../node.ts";
 import { type ShardPlan, reshardedPlan } from "../rebalance/shard-plan.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 import { SimCluster } from "./sim-cluster.ts";
 
 /** The machine numbers of the three nodes. */
@@ -40,7 +41,7 @@ export class ShardedCluster extends SimCluster {
    * replica.
    */
   slotsAt(number: number, shard: number): number {
-    return this.nodeOf(number).shards.get(shard)?.replica.applier.keyspace.ownership.count ?? 0;
+    return this.nodeOf(number).shards.get(shard)?.replica.keyspace.ownership.count ?? 0;
   }
 
   /** Returns the machine that is serving as a shard's leader, or 0 if there is none. */
@@ -55,7 +56,7 @@ export class ShardedCluster extends SimCluster {
     const from = this.leaderOf(shard);
     if (from === to) return;
     const replica = this.replicaAt(from, shard);
-    replica.raft.transferLeadership(this.nodeOf(to).identity.nodeId);
+    internalsOf(replica).raft.transferLeadership(this.nodeOf(to).identity.nodeId);
     this.nodeOf(from).scheduleIteration(replica);
     await this.until("another one leads", () => this.leaderOf(shard) === to);
   }

@@ -330,7 +330,7 @@ export class SimCluster {
 
   /** Returns the voters of the system shard according to a machine's replica. */
   voters(number: number): readonly number[] {
-    return this.machine(number).node?.node.system.replica.raft.conf.voters ?? [];
+    return this.machine(number).node?.node.system.replica.conf.voters ?? [];
   }
 
   /** Runs until a machine that is not in `others` is the leader, and returns its number. */
@@ -354,7 +354,7 @@ export class SimCluster {
     await this.until(`${voters} voters`, () => {
       const leader = this.leader();
       if (leader === 0) return false;
-      const { conf } = this.machine(leader).node!.node.system.replica.raft;
+      const { conf } = this.machine(leader).node!.node.system.replica;
       return conf.voters.length === voters && conf.votersOutgoing.length === 0;
     });
   }
@@ -364,9 +364,9 @@ export class SimCluster {
     await this.until("equal logs", () => {
       const leader = this.leader();
       if (leader === 0) return false;
-      const last = this.machine(leader).node!.node.system.replica.raft.lastIndex;
+      const last = this.machine(leader).node!.node.system.replica.lastIndex;
       return [...this.#machines.values()].every(
-        ({ node }) => node === null || node.node.system.replica.applier.appliedIndex === last,
+        ({ node }) => node === null || node.node.system.replica.appliedIndex === last,
       );
     });
   }
@@ -374,7 +374,7 @@ export class SimCluster {
   /** Returns a digest of the system shard's data on each running node. */
   digests(): string[] {
     return [...this.#machines.values()].flatMap(({ node }) =>
-      node === null ? [] : [node.node.system.replica.applier.keyspace.digest(true)],
+      node === null ? [] : [node.node.system.replica.keyspace.digest(true)],
     );
   }
 }

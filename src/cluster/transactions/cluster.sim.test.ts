@@ -33,7 +33,7 @@ async function shardedCluster(seed: number, count: number): Promise<SimCluster> 
   await cluster.until("all shards have their slots", () =>
     VOTERS.every((number) => {
       const shards = [...cluster.machine(number).node!.node.shards.values()];
-      const slots = shards.map(({ replica }) => replica.applier.keyspace.ownership.count);
+      const slots = shards.map(({ replica }) => replica.keyspace.ownership.count);
       return slots.length === count && slots.every((has) => Math.abs(has - SLOT_COUNT / count) < 2);
     }),
   );
@@ -162,7 +162,7 @@ test.each([4, ...repeats(5, 6)])(
     expect(elements).toBe(60);
     for (const number of VOTERS) {
       for (const { replica } of cluster.machine(number).node!.node.shards.values()) {
-        const { keyspace } = replica.applier;
+        const { keyspace } = replica;
         expect([preparedTxns(keyspace), committedTxns(keyspace)]).toEqual([[], []]);
       }
     }
@@ -252,7 +252,7 @@ test("cross-shard commands update the access time of their keys", async () => {
     const found: number[] = [];
     for (const machine of VOTERS) {
       for (const { replica } of cluster.machine(machine).node!.node.shards.values()) {
-        const { keyspace } = replica.applier;
+        const { keyspace } = replica;
         for (const name of replica.isLeader ? names : []) {
           const ref = keyspace.peek(0, viewOf(Buffer.from(name)), 0, name.length);
           if (ref !== 0) found.push(keyspace.idleSecondsOf(ref));

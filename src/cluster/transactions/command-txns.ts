@@ -36,7 +36,7 @@ export class CommandTxns {
   #isClosed = false;
 
   constructor(node: CommandTxnsOwner, port: LogPort) {
-    const isOnlyVoter = (): boolean => node.shards.get(SYSTEM_SHARD)!.replica.raft.hasOneVoter;
+    const isOnlyVoter = (): boolean => node.shards.get(SYSTEM_SHARD)!.replica.hasOneVoter;
     this.#node = node;
     this.#port = port;
     this.#pacer = new TxnPacer(node.environment.scheduler, isOnlyVoter);
@@ -44,8 +44,8 @@ export class CommandTxns {
   }
 
   /** Answers `evaluateCommand` on a shard's leader. */
-  evaluate({ options, proposer }: Replica, args: Args): Promise<Uint8Array | null> {
-    const rejection = proposer.scripts.services.writeRejection(true);
+  evaluate({ options, scripts }: Replica, args: Args): Promise<Uint8Array | null> {
+    const rejection = scripts.services.writeRejection(true);
     return serveEvaluation(args, () => this.#localReplica(options.shard), rejection);
   }
 
@@ -58,7 +58,7 @@ export class CommandTxns {
       port: this.#port,
       requestIds: this.#node.transactions.gateway,
       scheduler: environment.scheduler,
-      scripts: replica.proposer.scripts,
+      scripts: replica.scripts,
       counts: this.counts,
       pacer: this.#pacer,
       settings: replicas,
@@ -70,7 +70,7 @@ export class CommandTxns {
       isLeading: () =>
         !this.#isClosed &&
         replica.isLeader &&
-        replica.raft.term === coordinator.term &&
+        replica.term === coordinator.term &&
         shards.get(coordinator.shard)?.replica === replica,
     };
     const groups = new TxnGroups(host, coordinator);
@@ -80,9 +80,9 @@ export class CommandTxns {
 
   #localReplica(shard: number): EvaluatingReplica | null {
     const replica = this.#node.shards.get(shard)?.replica;
-    if (replica === undefined || replica.raft.isStateLost || this.#isClosed) return null;
-    const { applier, isLeader, proposer } = replica;
-    return { applier, isLeader, budgetBytes: proposer.budget.bytesMax() };
+    if (replica === undefined || replica.isStateLost || this.#isClosed) return null;
+    const { state, isLeader, writeBytesMax } = replica;
+    return { state, isLeader, budgetBytes: writeBytesMax };
   }
 
   /** Returns the transactions of a coordinator shard whose scripts are running in a thread. */

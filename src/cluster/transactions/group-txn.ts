@@ -183,7 +183,7 @@ export class GroupTxn {
 
   /** Makes the effects outside of the data visible. Only the committed run has them. */
   #report({ details }: OperationResult): void {
-    const { reading } = this.#coordinator.replica.applier;
+    const { reading } = this.#coordinator.replica.state;
     for (const script of details.scripts) script.onCommitted();
     for (const message of details.messages) this.#host.scripts.services.publish(message);
     for (const { result } of details.reads) {

@@ -30,13 +30,15 @@ beforeAll(async () => {
   });
   harness.migrate("far", 1);
   harness.migrate("own", 3);
-  harness.scripts.services = {
-    ...noServices,
-    mayRun() {
-      polls++;
-      return isHeld ? "denied" : "allowed";
+  Object.defineProperty(harness.scripts, "services", {
+    value: {
+      ...noServices,
+      mayRun() {
+        polls++;
+        return isHeld ? "denied" : "allowed";
+      },
     },
-  };
+  });
 });
 beforeEach(() => {
   isHeld = true;

@@ -27,7 +27,7 @@ async function reshard(cluster: SimCluster, count: number): Promise<() => boolea
   await cluster.world.settle(sharding.change((plan) => reshardedPlan(plan, count, MACHINES)));
   const { shards } = cluster.machine(1).node!.node;
   const slots = (): number[] =>
-    [...shards.values()].map(({ replica }) => replica.applier.keyspace.ownership.count);
+    [...shards.values()].map(({ replica }) => replica.keyspace.ownership.count);
   return () => slots().filter((each) => each === SLOT_COUNT / count).length === count;
 }
 

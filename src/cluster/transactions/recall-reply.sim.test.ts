@@ -24,15 +24,12 @@ test.each([1, 2, 3, 4, 5, 6, 7])(
     failpoints.reached = (name) => void (name === "sessionQueue.reply.found" && recalled++);
     fabric.cutOneWay(`n${leader}`, `n${asking}`);
     const moved = cluster.client(asking).run("lmove", "a", "b", "left", "left");
-    await cluster.until(
-      "it has happened",
-      () => node.system.replica.applier.keyspace.size(0) === 2,
-    );
+    await cluster.until("it has happened", () => node.system.replica.keyspace.size(0) === 2);
     const spread = node.sharding.change((plan) => reshardedPlan(plan, 2, VOTERS));
     expect(await cluster.world.settle(spread)).toBeNull();
     await cluster.until("both shards have slots", () =>
       [...node.shards.values()].every(
-        ({ replica }) => replica.applier.keyspace.ownership.count === SLOT_COUNT / 2,
+        ({ replica }) => replica.keyspace.ownership.count === SLOT_COUNT / 2,
       ),
     );
     fabric.resetConnections(`n${leader}`, `n${asking}`);

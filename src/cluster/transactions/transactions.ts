@@ -96,7 +96,7 @@ export class Transactions {
         return replicas.semantics;
       },
       get reading() {
-        return node.shards.get(SYSTEM_SHARD)!.replica.applier.reading;
+        return node.shards.get(SYSTEM_SHARD)!.replica.state.reading;
       },
     };
     const own = identities.allocate("coordinator");
@@ -126,15 +126,15 @@ export class Transactions {
    */
   coordinatorOf(replica: Replica): TxnCoordinator | null {
     if (!replica.serving || !replica.isLeader) return null;
-    const { raft, options, applier } = replica;
+    const { state, options } = replica;
     // The Raft core may have moved to a later term since the last event loop iteration.
-    if (applier.appliedTerm !== raft.term) return null;
+    if (state.appliedTerm !== replica.term) return null;
     const known = this.#coordinators.get(replica);
-    if (known?.term === raft.term) return known;
-    invariant((known?.term ?? 0) < raft.term, "the term never decreases");
+    if (known?.term === replica.term) return known;
+    invariant((known?.term ?? 0) < replica.term, "the term never decreases");
     const coordinator = new TxnCoordinator(
       options.shard,
-      raft.term,
+      replica.term,
       replica,
       this.logs,
       this.#finalizer,
@@ -169,7 +169,7 @@ export class Transactions {
     decodeOperation(bytes, view, 0, args);
     if (coordinator === null) {
       // Leadership was lost, so resubmit the request to be forwarded like any other operation.
-      replica.submitEncoded(replica.operations.epoch, true, bytes, view, target, sequence);
+      replica.submitEncoded(replica.epoch, true, bytes, view, target, sequence);
       return;
     }
     if (id === CommandId.queryTxnStatus) {
@@ -228,7 +228,7 @@ export class Transactions {
 
   /** Returns whether a shard has no locks and no transaction records. */
   isIdle({ replica }: { readonly replica: Replica }): boolean {
-    const { keyspace } = replica.applier;
+    const { keyspace } = replica;
     return !keyspace.ownership.hasLocks && committedTxns(keyspace).length === 0;
   }
 
@@ -250,8 +250,8 @@ export class Transactions {
     );
     const states = led.map(([id, { replica }]) => ({
       id,
-      keyspace: replica.applier.keyspace,
-      term: replica.raft.term,
+      keyspace: replica.keyspace,
+      term: replica.term,
     }));
     this.#recovery.scan(states, nowMs);
   }

@@ -98,7 +98,7 @@ export class TxnAttempt {
 
   /** Prevents elections while a run with many calls is repeated, sent or verified. */
   #expectWork({ callCount }: TxnRun): void {
-    expectCommands(this.#coordinator.replica.applier.context, callCount);
+    expectCommands(this.#coordinator.replica.state.context, callCount);
   }
 
   #mayContinue(): boolean {

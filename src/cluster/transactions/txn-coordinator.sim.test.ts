@@ -5,6 +5,7 @@ import { ShardedCluster, MACHINES } from "../testing/sharded-cluster.ts";
 import { coordinatorTxnId } from "../../commands/internal/txn-format.ts";
 import { prepareArguments, prepareTxnCommand } from "../../commands/internal/txn-steps.ts";
 import { withoutShard, withSlotsAt } from "../rebalance/shard-plan.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 const OK = "+OK\r\n";
 const KEYS = Array.from({ length: 10 }, (_, at) => `${at}`);
@@ -90,7 +91,7 @@ test("a shard whose leader has a full disk exports slots but imports none", asyn
   const before = cluster.slotsAt(full, 2);
   cluster.nodeOf(full).router.rejections.isLogFull = true;
   // Otherwise it would transfer leadership to a node with free disk space.
-  cluster.replicaAt(full, 2).raft.transferLeadership = () => false;
+  internalsOf(cluster.replicaAt(full, 2)).raft.transferLeadership = () => false;
   await cluster.changePlan((plan) =>
     withSlotsAt(withSlotsAt(plan, 2, [[0, 9]])!, 3, [[6_000, 6_099]])!,
   );

@@ -34,7 +34,7 @@ import {
 } from "../../commands/internal/txn-steps.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Args } from "../../resp/args.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
 import { type Outcome, type Failure, waitFailure, notExecuted } from "../../replica/outcome.ts";
 import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import { type TxnResult, type TxnFinalizer, UNCHANGED } from "./txn-finalizer.ts";
@@ -52,7 +52,7 @@ const NO_NAMES = { keys: [], system: [] };
 
 /** The local replica of the coordinator shard. */
 export interface CoordinatorReplica {
-  readonly applier: Applier;
+  readonly state: ShardState;
   readonly clock: {
     /** The latest time that this shard currently accepts from another shard's clock. */
     readonly acceptedMsMax: number;
@@ -137,7 +137,7 @@ export class TxnCoordinator {
     if (isRunning && !injectedBugs.runningTxnReportedEnded) return null;
     if (term > this.term && !isLatest && !injectedBugs.deposedLeaderReportsStatus) return null;
     failpoints.reached?.("txn.status.queried");
-    const { keyspace, timeMs } = this.replica.applier;
+    const { keyspace, timeMs } = this.replica.state;
     const due = storedOutcomes(keyspace, txn).find(({ shard }) => shard === participant);
     return packStatusReply(timeMs, due?.changes ?? NOTHING);
   }
@@ -151,7 +151,7 @@ export class TxnCoordinator {
       shards.at(-1)?.shard === this.shard,
       "a request is sent to the highest-numbered shard among its keys",
     );
-    const isDuplicate = !this.replica.applier.sessions.isNew(requestId.owner, requestId.number);
+    const isDuplicate = !this.replica.state.sessions.isNew(requestId.owner, requestId.number);
     if (isDuplicate) return this.reject(transaction);
     const participantKeys = shards
       .slice(0, -1)

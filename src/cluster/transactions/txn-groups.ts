@@ -49,7 +49,7 @@ export class TxnGroups {
     const name = `${owner}/${number}`;
     const known = this.#open.get(name);
     if (known !== undefined) return known;
-    if (!this.#coordinator.replica.applier.sessions.isNew(owner, number))
+    if (!this.#coordinator.replica.state.sessions.isNew(owner, number))
       return this.#coordinator.reject(request);
     const answered = new Promise<Outcome>((answer) => {
       const member = new GroupMember(request, this.#host.scripts.clock.monotonicMs(), answer);

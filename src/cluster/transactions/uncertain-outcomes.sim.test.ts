@@ -6,6 +6,7 @@ import { injectBug } from "../../base/testing/inject-bug.ts";
 import { committedTxns } from "../../commands/internal/txn-records.ts";
 import { prepareArguments, prepareTxnCommand } from "../../commands/internal/txn-steps.ts";
 import { ShardedCluster, MACHINES } from "../testing/sharded-cluster.ts";
+import { internalsOf } from "../../replica/testing/internals.ts";
 
 /**
  * A shard that does not exist. It stands for a coordinator without a quorum, which never responds.
@@ -24,9 +25,9 @@ async function runUnanswered(
   const old = cluster.leaderOf(shard);
   const me = MACHINES.find((number) => number !== old)!;
   const replica = cluster.replicaAt(old, shard);
-  const last = replica.raft.lastIndex;
+  const last = replica.lastIndex;
   const reply = cluster.client(me).run(...words);
-  await cluster.world.runUntil(() => replica.raft.lastIndex > last, 5_000);
+  await cluster.world.runUntil(() => replica.lastIndex > last, 5_000);
   cluster.world.fabric.cutOneWay(`n${old}`, `n${me}`);
   await cluster.world.runUntil(() => replica.appliedIndex > last, 5_000);
   return { old, me, reply };
@@ -41,7 +42,7 @@ test("replies UNCERTAIN if the next leader finds the key locked for too long", a
   const flags = { allSlots: false, keysOnly: false, hasAllKeys: false, noWait: false };
   const { logs } = cluster.machine(old).node!.node.transactions;
   void logs.run(2, prepareTxnCommand, prepareArguments(loan, NOWHERE, names, flags));
-  const { ownership } = cluster.replicaAt(old, 2).applier.keyspace;
+  const { ownership } = cluster.replicaAt(old, 2).keyspace;
   await cluster.world.runUntil(() => ownership.hasLocks, 5_000);
   cluster.kill(old);
   cluster.world.fabric.healAll();
@@ -57,7 +58,7 @@ test("replies UNCERTAIN if the coordinator's next leader has a full disk", async
   cluster.world.fabric.healAll();
   const { node } = cluster.machine(next).node!;
   node.router.rejections.isLogFull = true;
-  cluster.replicaAt(next, 3).raft.campaign();
+  internalsOf(cluster.replicaAt(next, 3)).raft.campaign();
   node.scheduleIteration();
   expect(await cluster.world.settle(reply, 60_000)).toMatch(/^-UNCERTAIN /);
   node.router.rejections.isLogFull = false;
@@ -81,13 +82,13 @@ test.each([false, true])(
       cluster.replicaAt(home, 3),
     ];
     void cluster.client(home).run("mset", cluster.keyIn(2), "new", cluster.keyIn(3), "new");
-    await cluster.until("keys are lent", () => participant.applier.keyspace.ownership.hasLocks);
-    const last = deciding.raft.lastIndex;
-    await cluster.until("the home has them", () => deciding.raft.lastIndex > last);
+    await cluster.until("keys are lent", () => participant.keyspace.ownership.hasLocks);
+    const last = deciding.lastIndex;
+    await cluster.until("the home has them", () => deciding.lastIndex > last);
     for (const number of MACHINES)
       cluster.machine(number).node!.node.router.rejections.isLogFull = true;
     await cluster.world.advance(3 * limits.txnStatusQueryMs);
-    expect(participant.applier.keyspace.ownership.hasLocks).toBe(is);
+    expect(participant.keyspace.ownership.hasLocks).toBe(is);
   },
 );
 
@@ -102,16 +103,16 @@ test("does not repeat a pipeline whose reply the coordinator had no space to sto
   for (let room = limits.longRepliesBytesMax; room > 300;) {
     await cluster.run(me, "set", keys[1]!, "x".repeat(Math.min(room - 20, 1_000_000)));
     await cluster.run(me, "getdel", keys[1]!);
-    room = limits.longRepliesBytesMax - replica.applier.sessions.replyBytes;
+    room = limits.longRepliesBytesMax - internalsOf(replica).applier.sessions.replyBytes;
   }
   const client = cluster.client(me);
   const replies = Array.from({ length: 90 }, (_, at) => client.run("incr", keys[at % 2]!));
-  const { ownership } = cluster.replicaAt(cluster.leaderOf(1), 1).applier.keyspace;
-  const last = replica.raft.lastIndex;
+  const { ownership } = cluster.replicaAt(cluster.leaderOf(1), 1).keyspace;
+  const last = replica.lastIndex;
   await cluster.until("keys are lent", () => ownership.hasLocks);
-  await cluster.until("the home has them", () => replica.raft.lastIndex > last);
+  await cluster.until("the home has them", () => replica.lastIndex > last);
   world.fabric.cutOneWay(`n${home}`, `n${me}`);
-  await cluster.until("it has run", () => committedTxns(replica.applier.keyspace).length > 0);
+  await cluster.until("it has run", () => committedTxns(replica.keyspace).length > 0);
   cluster.kill(home);
   world.fabric.healAll();
   expect((await world.settle(Promise.all(replies), 60_000)).at(-1)).toMatch(/^-ERR it has run/);

@@ -45,6 +45,12 @@ export interface ChangeSink {
   makeDurable(): Promise<void>;
 }
 
+type ApplyStep = "apply" | "applyMembers" | "skip" | "restore" | "splitTargets";
+type Watchers = "changes" | "pendingCut" | "counts";
+
+/** The state of a shard for those who read or watch it. They cannot apply entries. */
+export type ShardState = Readonly<Omit<Applier, ApplyStep | Watchers>> & Pick<Applier, Watchers>;
+
 /** Applies entries in order. It is deterministic: the state depends only on the entries. */
 export class Applier {
   readonly keyspace: ShardKeyspace;
@@ -92,8 +98,9 @@ export class Applier {
   constructor(keyspace: ShardKeyspace, commands: CommandTable<DataCommand>) {
     this.keyspace = keyspace;
     this.timer = new OperationTimer(commands);
-    this.#runner = new OperationRunner(keyspace, this.sessions, commands);
-    this.#runner.split = (split) => splitState(this, split);
+    this.#runner = new OperationRunner(keyspace, this.sessions, commands, (split) =>
+      splitState(this, split),
+    );
     this.context = this.#runner.context;
     this.reading = this.#runner.reading;
     this.#batches = new BatchRunner(this.#runner, this.timer);

@@ -19,6 +19,7 @@ import { ChangeWriter } from "../changefeed/change-format.ts";
 import { ChangeRecorder } from "../changefeed/change-recorder.ts";
 import { Batch, LOGGED } from "../operations/batch.ts";
 import { ScriptRunner } from "../scripts/script-runner.ts";
+import { noServices } from "../scripts/script-services.ts";
 import { SpeculativeState } from "../scripts/speculative-state.ts";
 import {
   FIRST_SAMPLE_INDEX,
@@ -61,7 +62,10 @@ class Shard {
   readonly #cached: number[] = [];
   readonly #clock = { monotonicMs: () => this.#ticks++, wallMs: () => 0 };
   readonly #runner = new SpeculativeState(this.applier, this.#clock, RANDOM);
-  readonly #scripts = new ScriptRunner({ clock: this.#clock, random: RANDOM, threads: null });
+  readonly #scripts = new ScriptRunner(
+    { clock: this.#clock, random: RANDOM, threads: null, scriptServices: noServices },
+    () => Infinity,
+  );
 
   constructor(after: readonly Uint8Array[] = [], hasPages = true) {
     const { keyspace } = this;

@@ -65,15 +65,16 @@ export class OperationRunner implements NonKeyspaceState {
   isReplyDiscarded = false;
   /** The last write with an origin was refused, because a later one of its session had run. */
   isOvertaken = false;
-  /** The applier sets this. No split is ever run tentatively, because its leader waits for it. */
-  split: (split: ShardSplit) => void = () => invariant(false, "only an applier splits a shard");
+  readonly split: (split: ShardSplit) => void;
   readonly #commands: CommandTable<DataCommand>;
 
   constructor(
     keyspace: ShardKeyspace,
     sessions: SessionTable,
     commands: CommandTable<DataCommand>,
+    split: (split: ShardSplit) => void,
   ) {
+    this.split = split;
     this.context = new ApplyContext(keyspace);
     this.reading = new ApplyContext(keyspace, this.context.systemChanges);
     this.context.state = this.reading.state = this;

@@ -5,12 +5,12 @@ import { injectedBugs } from "../../base/injected-bugs.ts";
 import { exportTokens, tokenBytesOf } from "../../commands/internal/slot-tokens.ts";
 import type { SlotDelivery } from "../../commands/internal/migration-steps.ts";
 import type { SlotLock } from "../../storage/ownership.ts";
-import type { Applier } from "./applier.ts";
+import type { ShardState } from "./applier.ts";
 
 /**
  * Returns an upper bound for the size of a slot in {@link slotExportOf}. O(keys and tokens in it).
  */
-export function slotExportBytesOf({ keyspace, sessions }: Applier, slot: number): number {
+export function slotExportBytesOf({ keyspace, sessions }: ShardState, slot: number): number {
   return (
     keyspace.slotMigrator.bytesOf([slot]) + tokenBytesOf(keyspace, slot) + sessions.bytesOf(slot)
   );
@@ -23,16 +23,16 @@ export function slotExportBytesOf({ keyspace, sessions }: Applier, slot: number)
  * @remarks O(bytes), without yielding. It takes about 10 ms for 4 MiB of short values.
  */
 export function slotExportOf(
-  applier: Applier,
+  state: ShardState,
   { move, slots }: SlotLock,
   nowMs: number,
 ): SlotDelivery {
-  const { keyspace, sessions } = applier;
+  const { keyspace, sessions } = state;
   const { ownership, slotMigrator } = keyspace;
   invariant(ownership.lockOf(move) !== undefined, "only locked slots are exported");
   return {
     version: injectedBugs.migratedVersionsReused ? 0 : keyspace.writeVersion,
-    timeMs: Math.max(nowMs, applier.timeMs),
+    timeMs: Math.max(nowMs, state.timeMs),
     arrivals: slots.map((slot) => ({ slot, ownerVersion: ownership.versionOf(slot) + 1 })),
     keys: slotMigrator.read(slots),
     tokens: exportTokens(keyspace, injectedBugs.tokensNotMigrated ? [] : slots),

@@ -21,7 +21,7 @@ import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
-import type { Applier } from "../apply/applier.ts";
+import type { ShardState } from "../apply/applier.ts";
 import { ApplyContext } from "../apply/apply-context.ts";
 import { diskAbortOf } from "../scripts/script-run.ts";
 import { OverBudget, WriteMeter } from "../write-memory/write-meter.ts";
@@ -57,7 +57,7 @@ export interface Evaluation {
 
 /** A local replica whose state is intact. It is valid until the event loop continues. */
 export interface EvaluatingReplica {
-  readonly applier: Applier;
+  readonly state: ShardState;
   readonly isLeader: boolean;
   /** The memory that one entry of the shard may need. */
   readonly budgetBytes: number;
@@ -76,7 +76,7 @@ export function missObserver(onKey: (key: Uint8Array) => unknown): CommandObserv
 
 /** Whether a replica has a transaction's slots in the state in which they were locked. */
 export function holdsLock(
-  { appliedIndex, keyspace }: Applier,
+  { appliedIndex, keyspace }: ShardState,
   txn: TxnId,
   { index, lockNumber }: Pick<HeldLock, "index" | "lockNumber">,
 ): boolean {
@@ -124,9 +124,9 @@ export class Evaluator {
   }
 
   /** Opens tentative writes on a replica. */
-  static on({ applier, budgetBytes }: EvaluatingReplica, pinned: PinnedValues): Evaluator {
-    const evaluator = new Evaluator(applier.keyspace, pinned, budgetBytes);
-    evaluator.context.onLongWork = applier.context.onLongWork;
+  static on({ state, budgetBytes }: EvaluatingReplica, pinned: PinnedValues): Evaluator {
+    const evaluator = new Evaluator(state.keyspace, pinned, budgetBytes);
+    evaluator.context.onLongWork = state.context.onLongWork;
     return evaluator;
   }
 

@@ -33,8 +33,8 @@ export async function serveEvaluation(
   const { txn, lock } = request;
   for (let waits = 0; ; waits++) {
     const replica = currentReplica();
-    if (replica === null || (lock !== null && !holdsLock(replica.applier, txn, lock))) return null;
-    replica.applier.expectBytes(args.span);
+    if (replica === null || (lock !== null && !holdsLock(replica.state, txn, lock))) return null;
+    replica.state.expectBytes(args.span);
     const evaluations = evaluateAll(replica, request, waits < limits.scriptDiskWaitsMax);
     if (Array.isArray(evaluations))
       return packEvaluations({ budgetBytes: replica.budgetBytes, rejection, evaluations });

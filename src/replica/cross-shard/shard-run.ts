@@ -64,11 +64,11 @@ export class ShardRun {
     this.isLocal = !isDistrusted && replica !== null && this.#isCurrent(replica);
   }
 
-  #isCurrent({ applier, isLeader }: EvaluatingReplica): boolean {
+  #isCurrent({ state, isLeader }: EvaluatingReplica): boolean {
     const { txn, lock } = this.terms;
     if (lock === null) return true;
     // The leader chooses the keys to evict, so it must see the reads.
-    return (isLeader || applier.keyspace.access === null) && holdsLock(applier, txn, lock);
+    return (isLeader || state.keyspace.access === null) && holdsLock(state, txn, lock);
   }
 
   /** Evaluates a call on the local replica. Returns null if that has become impossible. */

@@ -197,7 +197,7 @@ export class TxnRun implements ShardedData {
   }
 
   announceLongWork(): void {
-    this.#local.localReplica(coordinatorOf(this.#locks.txn))?.applier.context.onLongWork?.();
+    this.#local.localReplica(coordinatorOf(this.#locks.txn))?.state.context.onLongWork?.();
   }
 
   abortAsTooLarge(): void {

@@ -55,7 +55,7 @@ export class Evictor implements ReplyTarget {
 
   /** Proposes the removal of keys that use about `bytes` bytes. Call it only if `ready` is true. */
   evict(bytes: number): void {
-    const { keyspace } = this.#replica.applier;
+    const { keyspace } = this.#replica;
     const { maxMemoryPolicy, maxMemorySamples } = this.#settings;
     const rule = evictionRules[maxMemoryPolicy];
     const victims = this.#victims.choose(keyspace, rule, maxMemorySamples, bytes);
@@ -76,7 +76,7 @@ export class Evictor implements ReplyTarget {
 
   /** Builds the arguments: each key, followed by the version that it had when it was chosen. */
   #buildArgs(victims: readonly Victim[]): void {
-    const { keyspace } = this.#replica.applier;
+    const { keyspace } = this.#replica;
     const args = this.#args;
     let size = 0;
     for (const { ref } of victims) size += keyspace.keyLengthOf(ref) + VERSION_BYTES;

@@ -78,23 +78,23 @@ export class Expirer implements ReplyTarget {
 
   /** Whether there is a backlog: more keys have expired than fit into one batch. */
   get isBehind(): boolean {
-    const { serving, applier } = this.#replica;
-    return this.#keysMax > KEYS_INITIAL && serving && applier.holdsExpiries;
+    const { state, serving } = this.#replica;
+    return this.#keysMax > KEYS_INITIAL && serving && state.holdsExpiries;
   }
 
   /** Whether nothing expires soon, so that occasional ticks are enough. */
   get isIdle(): boolean {
-    const { applier, clock } = this.#replica;
-    if (!applier.holdsExpiries) return true;
+    const { state, clock } = this.#replica;
+    if (!state.holdsExpiries) return true;
     return this.#options.maySleep() && !clock.isExpiryNear(WAKE_AHEAD_MS);
   }
 
   /** Finds expired keys and proposes their removal, unless earlier removals are still in flight. */
   run(): void {
-    const { applier, clock, serving } = this.#replica;
-    if (this.#inFlight > 0 || !applier.holdsExpiries) return;
+    const { state, clock, serving } = this.#replica;
+    if (this.#inFlight > 0 || !state.holdsExpiries) return;
     if (!serving || this.#options.isSuspended()) return this.#followClock();
-    const { keyspace } = applier;
+    const { keyspace } = state;
     const { ownership } = keyspace;
     const isAsleep = this.#options.maySleep() && !clock.isExpiryNear();
     keyspace.nowMs = isAsleep ? clock.peekMs() : clock.readMs();
@@ -132,14 +132,14 @@ export class Expirer implements ReplyTarget {
 
   /** Without recent entries, the time of reads depends on knowing the earliest expiration. */
   #followClock(): void {
-    const { applier, clock } = this.#replica;
+    const { state, clock } = this.#replica;
     const nowMs = clock.nowMs();
-    if (nowMs <= applier.upperBoundMs || !this.#options.maySleep() || this.isIdle) return;
-    if (refineEarliestExpiry(applier.keyspace.store, nowMs)) this.#scheduleScan();
+    if (nowMs <= state.upperBoundMs || !this.#options.maySleep() || this.isIdle) return;
+    if (refineEarliestExpiry(state.keyspace.store, nowMs)) this.#scheduleScan();
   }
 
   #propose(database: number, refs: readonly Ref[]): void {
-    const { keyspace } = this.#replica.applier;
+    const { keyspace } = this.#replica;
     const args = this.#args;
     args.reserve(refs.length + 1);
     args.count = refs.length + 1;

@@ -77,7 +77,7 @@ export class Releaser implements ReplyTarget {
   }
 
   get #firstMs(): number {
-    const { databases } = this.#replica.applier.keyspace.store;
+    const { databases } = this.#replica.keyspace.store;
     let firstMs = Infinity;
     for (let number = 0; number < DATABASE_COUNT; number++) {
       const { timetable } = databases[number]!;
@@ -91,10 +91,10 @@ export class Releaser implements ReplyTarget {
   }
 
   get #mayRun(): boolean {
-    const { applier, serving } = this.#replica;
+    const { serving } = this.#replica;
     if (!serving || this.#isClosed || this.isIdle || !this.#hasBudget) return false;
     // The keyspace currently has changes of a script that may be rolled back (tentative writes).
-    return !applier.keyspace.store.isTentative && !this.#options.isSuspended();
+    return !this.#replica.keyspace.store.isTentative && !this.#options.isSuspended();
   }
 
   /**
@@ -122,8 +122,8 @@ export class Releaser implements ReplyTarget {
   /** Proposes the release of the entries that are due. */
   run(): void {
     if (!this.#mayRun) return;
-    const { applier, clock } = this.#replica;
-    const { databases } = applier.keyspace.store;
+    const { clock, keyspace } = this.#replica;
+    const { databases } = keyspace.store;
     const nowMs = clock.passedMs();
     this.#checksLeft = limits.releasedStreamsMax;
     for (let left = DATABASE_COUNT; left > 0 && this.#checksLeft > 0 && this.#hasBudget; left--) {
@@ -157,7 +157,7 @@ export class Releaser implements ReplyTarget {
    */
   #checkStream(database: number, name: string, nowMs: number): number {
     const replica = this.#replica;
-    const { keyspace, reading } = replica.applier;
+    const { keyspace, reading } = replica.state;
     const key = Buffer.from(name, "latin1");
     const view = viewOf(key);
     keyspace.nowMs = replica.clock.readMs();

@@ -22,8 +22,8 @@ const PLUS = 0x2b;
 function replica(isLeader = true): Replica {
   const answers = {
     isLeader,
-    raft: { term: 5 },
-    operations: { epoch: 0 },
+    term: 5,
+    epoch: 0,
     submitEncoded(
       _epoch: number,
       _isWrite: boolean,
@@ -159,7 +159,7 @@ test("rejects a write with keys of another shard before it is logged", () => {
   ownership.setOwner(near, 2, 1);
   const nodes = new ReceiverFixture();
   nodes.capacity = 9;
-  const leader = Object.assign(replica(), { serving: true, applier: { keyspace: { ownership } } });
+  const leader = Object.assign(replica(), { serving: true, keyspace: { ownership } });
   const set = (key: string): Uint8Array => {
     const buffer = new OperationBuffer(64);
     encodeOperation(buffer, CommandId.set, 0, 0, argsOf([key, "1"]));

@@ -174,7 +174,7 @@ export class ForwardReceiver {
     // A leader that is not serving yet queues the operation, because later ones could overtake it
     // if it were rejected. An operation sent for an earlier term is rejected, because it could
     // overtake operations that this node rejected while it was not the leader.
-    if (!replica.isLeader || (term !== 0 && term < replica.raft.term)) {
+    if (!replica.isLeader || (term !== 0 && term < replica.term)) {
       this.#send(from, request, { kind: "notLeader" });
       return;
     }
@@ -195,7 +195,7 @@ export class ForwardReceiver {
     session.acknowledged = operation.acknowledged;
     const epoch = epochOf(replica, session, operation);
     // A long read could overtake earlier operations of its session, so there must be none.
-    const isOnlyRead = !isWrite && session.open === 1 && epoch === replica.operations.epoch;
+    const isOnlyRead = !isWrite && session.open === 1 && epoch === replica.epoch;
     const view = viewOf(bytes);
     const id = operationCommandId(view, 0);
     const mayBeLong = isOnlyRead && appliedCommands.byId(id)?.long !== undefined;
@@ -212,7 +212,7 @@ export class ForwardReceiver {
   #isMisrouted(replica: Replica, { epoch, bytes }: ReceivedOperation): boolean {
     // Until it serves, a leader may not have applied the arrival of all its slots.
     if (!replica.serving) return false;
-    const { ownership } = replica.applier.keyspace;
+    const { ownership } = replica.keyspace;
     if (ownership.isAllWritable || epoch !== ownership.epoch) return false;
     const view = viewOf(bytes);
     const command = appliedCommands.byId(operationCommandId(view, 0));
@@ -348,8 +348,8 @@ export class ForwardReceiver {
  */
 function epochOf(replica: Replica, session: PeerSession, operation: ReceivedOperation): number {
   const { epoch, sequence, mayBeRenewed } = operation;
-  if (!mayBeRenewed || !replica.serving || epoch >= replica.operations.epoch) return epoch;
-  const { ownership } = replica.applier.keyspace;
+  if (!mayBeRenewed || !replica.serving || epoch >= replica.epoch) return epoch;
+  const { ownership } = replica.keyspace;
   if (!isRouteStillValid(operation, ownership, session.renewed)) return epoch;
   failpoints.reached?.("forward.renewed");
   // A script may have to be resent with more keys, so no later operation may be renewed after it.

@@ -9,7 +9,7 @@ import {
   readOrigin,
 } from "../../commands/internal/operation.ts";
 import { entrySupports } from "../../base/features.ts";
-import type { Applier } from "../apply/applier.ts";
+import type { ShardState } from "../apply/applier.ts";
 import { OVERTAKEN_ERROR, REPLY_DISCARDED } from "../apply/session-table.ts";
 import { Batch } from "../operations/batch.ts";
 import { uncertainFailure } from "../outcome.ts";
@@ -19,10 +19,10 @@ const OVERTAKEN_REPLY = Buffer.from(`-${OVERTAKEN_ERROR}\r\n`);
 const SHARD_REMOVED = uncertainFailure("the reply was lost, and its shard has since been removed");
 
 /** Answers the decided retries in a batch that a shard returns. Returns the other operations. */
-export function answerRetries(batch: Batch, applier: Applier): Batch {
-  const [decided, others] = divide(batch, (buffer, at) => replyTo(buffer, at, applier) !== null);
+export function answerRetries(batch: Batch, state: ShardState): Batch {
+  const [decided, others] = divide(batch, (buffer, at) => replyTo(buffer, at, state) !== null);
   decided?.forEachStored((_kind, buffer, at, _length, target, sequence) => {
-    target.rawReply(sequence, replyTo(buffer, at, applier)!);
+    target.rawReply(sequence, replyTo(buffer, at, state)!);
   });
   return others;
 }
@@ -31,7 +31,7 @@ export function answerRetries(batch: Batch, applier: Applier): Batch {
 function replyTo(
   { bytes, view }: OperationBuffer,
   at: number,
-  { sessions, context }: Applier,
+  { sessions, context }: ShardState,
 ): Uint8Array | null {
   const origin: OperationOrigin = { session: 0, sequence: 0, acknowledged: 0, protocol: 2 };
   readOrigin(bytes, view, at, origin);

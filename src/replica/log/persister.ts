@@ -15,8 +15,6 @@ export class Persister {
   readonly #relaxed: boolean;
   readonly #queue = new PersistQueue();
   #hardState: HardState;
-  /** Called with the entries that are about to be appended to the WAL. */
-  onEntries: ((entries: readonly Entry[]) => void) | null = null;
   /** The bytes of entries that this replica has appended to the WAL since it started. */
   appendedBytes = 0;
   #firstAppendMs = Infinity;
@@ -52,7 +50,6 @@ export class Persister {
     const { hardState, snapshot, entries } = ready;
     if (this.#firstAppendMs === Infinity && entries.length > 0)
       this.#firstAppendMs = clock.monotonicMs();
-    if (this.onEntries !== null && entries.length > 0) this.onEntries(entries);
     // Copy it, because the Raft core reuses the object.
     if (hardState !== null) this.#hardState = { ...hardState };
     const hard = snapshot === null ? hardState : this.#hardState;

@@ -58,6 +58,7 @@ type ProposerHost = Pick<
   | "clock"
   | "random"
   | "threads"
+  | "scriptServices"
   | "scheduleIteration"
   | "scheduleIterationIn"
   | "workMax"
@@ -70,6 +71,8 @@ export class Proposer {
   readonly #raft: Raft;
   readonly #clock: ShardClock;
   readonly #host: ProposerHost;
+  /** Called when a write that exceeds the budget has been answered. */
+  readonly #onRejected: () => void;
   readonly scripts: ScriptRunner;
   readonly budget: WriteBudget;
   readonly throttle: WriteThrottle = new WriteThrottle();
@@ -93,13 +96,19 @@ export class Proposer {
   #awaitsDisk = false;
   #diskWaits = 0;
 
-  constructor(raft: Raft, clock: ShardClock, host: ProposerHost) {
+  constructor(
+    raft: Raft,
+    clock: ShardClock,
+    host: ProposerHost,
+    writeBytesMax: () => number,
+    onRejected: () => void,
+  ) {
     this.#raft = raft;
     this.#clock = clock;
     this.#host = host;
-    this.scripts = new ScriptRunner(host);
-    this.budget = new WriteBudget(raft, host.clock, host.random);
-    this.scripts.budgetBytes = () => this.budget.bytesMax();
+    this.scripts = new ScriptRunner(host, writeBytesMax);
+    this.budget = new WriteBudget(raft, host.clock, host.random, writeBytesMax);
+    this.#onRejected = onRejected;
   }
 
   /**
@@ -184,7 +193,7 @@ export class Proposer {
       const rejected = operations.takeOpen();
       rejected.reject(verdict.error!);
       operations.recycle(rejected);
-      this.budget.onRejected();
+      this.#onRejected();
     } else if (operations.open.loggedCount > 0) return verdict;
     this.canContinue = true;
     return null;

@@ -42,15 +42,17 @@ class Leader {
     const key = argsOf(["locked"]);
     this.#lock = { move: 1, to: 2, slots: [slotOf(key.view, key.offset(0), key.length(0))] };
     this.#ownership.lock(this.#lock);
-    this.gate = new SlotGate({
-      operations: this.operations,
-      applier: { keyspace: { ownership: this.#ownership }, appliedIndex: 0 } as unknown as Applier,
-      reroute,
-      handleLeaderRequest: unexpected,
-      hlc: { advance: unexpected },
-      raft: { term: 1 },
-      clock: { acceptedMsMax: 5 },
-    });
+    this.gate = new SlotGate(
+      {
+        state: { keyspace: { ownership: this.#ownership }, appliedIndex: 0 } as unknown as Applier,
+        reroute,
+        handleLeaderRequest: unexpected,
+        hlc: { advance: unexpected },
+        term: 1,
+        clock: { acceptedMsMax: 5 },
+      },
+      this.operations,
+    );
   }
 
   send(name: "set" | "get" | "flushall", key: string): void {

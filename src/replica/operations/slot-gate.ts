@@ -30,7 +30,7 @@ import {
 import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import { isTxnLock, type SlotOwnership, ALL_SLOTS_TXN_LOCK } from "../../storage/ownership.ts";
 import { Args } from "../../resp/args.ts";
-import type { Applier } from "../apply/applier.ts";
+import type { ShardState } from "../apply/applier.ts";
 import { hasOrderedRetry } from "../forwarding/ordered-retries.ts";
 import { type Batch, LOGGED } from "./batch.ts";
 import type { OperationQueue } from "./operation-queue.ts";
@@ -46,8 +46,7 @@ interface ProposedLock {
 
 /** The parts of a replica that the gate uses. */
 export interface GatedReplica {
-  readonly operations: OperationQueue;
-  readonly applier: Applier;
+  readonly state: ShardState;
   /** Hands back operations that were routed here before slots left the shard. */
   reroute(batch: Batch): void;
   /**
@@ -55,7 +54,7 @@ export interface GatedReplica {
    * `bytes`.
    */
   handleLeaderRequest(bytes: Uint8Array, target: ReplyTarget, sequence: number): void;
-  readonly raft: { readonly term: number };
+  readonly term: number;
   readonly clock: { readonly acceptedMsMax: number };
   readonly hlc: { advance(): void };
 }
@@ -83,13 +82,15 @@ export class SlotGate {
   /** A split is waiting until its slots are not locked, so new lock requests wait too. */
   #holdsLocks = false;
   readonly #replica: GatedReplica;
+  readonly #operations: OperationQueue;
   readonly #args = new Args();
   /** The ownership's count of released locks when the waiting operations were last retried. */
   #releases = 0;
   /** The operation that was first in the queue at the last tick, and since when it has been. */
   #first: { target: ReplyTarget | null; sequence: number; sinceMs: number } | null = null;
 
-  constructor(replica: GatedReplica) {
+  constructor(replica: GatedReplica, operations: OperationQueue) {
+    this.#operations = operations;
     this.#replica = replica;
     // Initialize the epoch. The state may come from a snapshot, and no entry may follow for a long
     // time.
@@ -97,7 +98,7 @@ export class SlotGate {
   }
 
   get #ownership(): SlotOwnership {
-    return this.#replica.applier.keyspace.ownership;
+    return this.#replica.state.keyspace.ownership;
   }
 
   /** The size of the waiting operations. */
@@ -111,10 +112,11 @@ export class SlotGate {
    */
   admitOpen(): boolean {
     const isAdmitted = this.#admitOpen();
-    const { operations, raft, clock } = this.#replica;
+    const operations = this.#operations;
+    const { term, clock } = this.#replica;
     if (!isAdmitted || operations.open.crossShardSteps === 0) return isAdmitted;
     let followsOthers = false as boolean;
-    const leader = { term: raft.term, latestMs: clock.acceptedMsMax };
+    const leader = { term, latestMs: clock.acceptedMsMax };
     operations.open.forEach((_kind, { bytes, view }, at) => {
       const id = operationCommandId(view, at);
       if (!comesFromOtherShard(id)) return;
@@ -133,7 +135,7 @@ export class SlotGate {
   }
 
   #admitOpen(): boolean {
-    const { operations } = this.#replica;
+    const operations = this.#operations;
     for (let { open } = operations; open.count > 0; open = operations.open) {
       if (open.leaderRequests > 0) {
         this.#dispatchRequests();
@@ -159,7 +161,7 @@ export class SlotGate {
   /** Whether a stale retry must wait, because a proposed write may have overtaken it. */
   #awaitsStaleWrites(open: Batch): boolean {
     const { epoch } = this.#ownership;
-    const { first } = this.#replica.operations.proposed;
+    const { first } = this.#operations.proposed;
     return open.epoch < epoch && first !== null && first.epoch < epoch && hasOrderedRetry(open);
   }
 
@@ -178,7 +180,7 @@ export class SlotGate {
       if (this.#waitingSessions.delete(sessionId)) sessions.add(sessionId);
     });
     if (sessions.size === 0) return [];
-    const { operations } = this.#replica;
+    const operations = this.#operations;
     const [following, waiting] = operations.partition(
       this.#waiting.pop()!,
       ({ sessionId }, _sequence, { view }, at) => {
@@ -192,7 +194,7 @@ export class SlotGate {
 
   /** Dispatches the requests to the leader that were queued before it started to serve. */
   #dispatchRequests(): void {
-    const { operations } = this.#replica;
+    const operations = this.#operations;
     const batch = operations.takeOpen();
     const [requests, rest] = operations.partition(batch, (_target, _sequence, { view }, at) =>
       isLeaderRequest(operationCommandId(view, at)),
@@ -246,7 +248,7 @@ export class SlotGate {
   /** Whether operations wait for a reservation without a lock whose end would retry them. */
   get isDeadlocked(): boolean {
     if (this.#reserved.size === 0 || this.#holdsLocks || this.#ownership.hasLocks) return false;
-    return this.#proposed.length === 0 && this.#replica.operations.open.count === 0;
+    return this.#proposed.length === 0 && this.#operations.open.count === 0;
   }
 
   /** Reroutes a stale batch, or queues its operations that must wait. Returns the admitted ones. */
@@ -255,7 +257,7 @@ export class SlotGate {
       this.#replica.reroute(batch);
       return null;
     }
-    const { operations } = this.#replica;
+    const operations = this.#operations;
     this.#lockedByBatch.clear();
     const [waiting, free] = operations.partition(batch, (target, _sequence, { bytes, view }, at) =>
       this.#mustWait(bytes, view, at, target),
@@ -278,7 +280,7 @@ export class SlotGate {
     if (id === CommandId.hget && operationDatabase(bytes, at) === SYSTEM_DATABASE) return false;
     if (isSlotStep(id)) {
       const slots = this.#lockedBy(bytes, view, at);
-      if (isDuplicatePrepare(this.#replica.applier.keyspace, id, this.#args)) return false;
+      if (isDuplicatePrepare(this.#replica.state.keyspace, id, this.#args)) return false;
       if (id === CommandId.lockTxn && this.#admitsExtension()) return false;
       // Do not queue a late lock request. It could wait for the lock of its own migration, whose
       // target shard is waiting for this reply.
@@ -330,7 +332,7 @@ export class SlotGate {
    * waits, and ignores reservations, because their owners may be waiting for its transaction.
    */
   #admitsExtension(): boolean {
-    const added = slotsAddedBy(this.#replica.applier.keyspace, this.#args);
+    const added = slotsAddedBy(this.#replica.state.keyspace, this.#args);
     if (added === null) return false;
     if (added.some((slot) => this.#isTaken(slot))) rejectNoWait(CommandId.lockTxn, this.#args);
     for (const slot of added) this.#lockedByBatch.add(slot);
@@ -360,12 +362,13 @@ export class SlotGate {
    * front.
    */
   onApplied(): void {
-    const { operations, applier } = this.#replica;
+    const operations = this.#operations;
+    const { state } = this.#replica;
     const { epoch, releases } = this.#ownership;
     operations.epoch = epoch;
     const proposed = this.#proposed.length;
     if (proposed > 0) {
-      this.#proposed = this.#proposed.filter(({ index }) => index > applier.appliedIndex);
+      this.#proposed = this.#proposed.filter(({ index }) => index > state.appliedIndex);
     }
     // Retry also when a proposed lock is applied. If it was rejected, no release will ever follow.
     const isDecided = this.#proposed.length < proposed;
@@ -376,19 +379,19 @@ export class SlotGate {
 
   /** Called when an admitted operation is rejected. Others may be waiting for its lock. */
   onRejected(): void {
-    if (this.#waiting.length > 0) this.#replica.operations.putFirst(this.#takeWaiting());
+    if (this.#waiting.length > 0) this.#operations.putFirst(this.#takeWaiting());
   }
 
   /** Starts or stops making all lock requests wait. */
   holdLocks(isOn: boolean): void {
     this.#holdsLocks = isOn;
-    if (!isOn) this.#replica.operations.putFirst(this.#takeWaiting());
+    if (!isOn) this.#operations.putFirst(this.#takeWaiting());
   }
 
   /** Called when the role or term changes. Requeues all operations for the next leader to check. */
   onRoleChanged(): void {
     this.#proposed = [];
-    this.#replica.operations.putFirst(this.#takeWaiting());
+    this.#operations.putFirst(this.#takeWaiting());
   }
 
   /**
@@ -408,7 +411,7 @@ export class SlotGate {
     }
     const staleMs = nowMs - waitTimeoutMs("lock");
     if (this.#first.sinceMs > staleMs) return false;
-    const { operations } = this.#replica;
+    const operations = this.#operations;
     const failed = new Set<number>();
     const kept = this.#takeWaiting().map((batch) => {
       const [stale, rest] = operations.partition(
@@ -432,10 +435,7 @@ export class SlotGate {
    * could otherwise overtake them.
    */
   #takeWaiting(): readonly Batch[] {
-    const waiting = [
-      ...this.#waiting,
-      ...this.#replica.operations.takeReadsOf(this.#waitingSessions),
-    ];
+    const waiting = [...this.#waiting, ...this.#operations.takeReadsOf(this.#waitingSessions)];
     this.#waiting = [];
     this.#waitingSessions.clear();
     this.#reserved.clear();

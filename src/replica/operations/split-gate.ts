@@ -7,7 +7,7 @@ import { encodedOperation } from "../../commands/internal/operation.ts";
 import { splitArguments, splitShardCommand } from "../../commands/internal/split-shard.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Raft } from "../../raft/raft-core.ts";
-import type { Applier } from "../apply/applier.ts";
+import type { ShardState } from "../apply/applier.ts";
 import type { Proposer } from "./proposer.ts";
 import type { SlotGate } from "./slot-gate.ts";
 
@@ -17,7 +17,7 @@ export type SplitRequest = Omit<ShardSplit, "voters">;
 /** The parts of a replica that the gate uses. */
 export interface SplittingReplica {
   readonly raft: Raft;
-  readonly applier: Applier;
+  readonly state: () => ShardState;
   readonly proposer: Proposer;
   readonly slotGate: SlotGate;
   readonly operations: { readonly hasReads: boolean };
@@ -66,8 +66,8 @@ export class SplitGate {
 
   /** Continues the attempt. Returns true if it has proposed the split. */
   advance(): boolean {
-    const { raft, applier, proposer, operations } = this.#replica;
-    const { ownership } = applier.keyspace;
+    const { raft, state, proposer, operations } = this.#replica;
+    const { ownership } = state().keyspace;
     const request = this.#request!;
     const isLocked =
       ownership.hasLocks &&

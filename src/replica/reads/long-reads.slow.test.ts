@@ -60,8 +60,9 @@ class FakeLeader implements LongReadsHost {
   isLeader = true;
   hasLease = true;
   isLocked = false;
-  readonly operations = { epoch: 3 };
-  readonly slotGate = { blocksLongRead: () => this.isLocked };
+  epoch = 3;
+  readonly keyspace: CommandTester["keyspace"];
+  readonly blocksLongRead = () => this.isLocked;
   answered = 0;
   #nowMs = 0;
   readonly #soon: (() => void)[] = [];
@@ -69,6 +70,7 @@ class FakeLeader implements LongReadsHost {
 
   constructor(keyspace?: ShardKeyspace) {
     this.applier = new CommandTester(keyspace);
+    this.keyspace = this.applier.keyspace;
     for (let key = 0; key < KEYS; key++) this.applier.run("set", `k${key}`, "v");
     const scheduler = {
       soon: (run: () => void) => void this.#soon.push(run),
@@ -190,7 +192,7 @@ test("a read needs unlocked keys, and becomes an ordinary read after a lock or m
   leader.finish();
   leader.isLocked = false;
   expect(leader.take(MGET, new Target())).toBe(true);
-  leader.operations.epoch = 4;
+  leader.epoch = 4;
   leader.finish();
   const usual = ["exists", "mget"].map((name) => `${name} ${KEYS + 1} in 0, epoch 3`);
   expect(leader.submitted).toEqual(usual);

@@ -39,12 +39,12 @@ export interface LongReadsHost {
   readonly isLeader: boolean;
   leaseReadTime(): ReadTime | null;
   readContext(time: ReadTime, database: number): CommandContext;
-  readonly applier: { readonly keyspace: Keyspace };
+  readonly keyspace: Keyspace;
   /**
    * The epoch increases when slots leave the shard. A read routed at an older one is routed again.
    */
-  readonly operations: { readonly epoch: number };
-  readonly slotGate: { blocksLongRead(command: DataCommand, args: Args): boolean };
+  readonly epoch: number;
+  blocksLongRead(command: DataCommand, args: Args): boolean;
   /** Submits a read as an ordinary operation instead, which is forwarded or rerouted as needed. */
   submitEncoded(
     epoch: number,
@@ -127,8 +127,7 @@ export class LongReads {
   /** Whether a command is a long read. A non-leader treats the key count as infinite. */
   isLong({ long }: DataCommand, database: number, args: Args): boolean {
     if (long === undefined) return false;
-    const { isLeader, applier } = this.#host;
-    const { keyspace } = applier;
+    const { isLeader, keyspace } = this.#host;
     if (!long.isLong(args, isLeader ? keyspace.size(database) : Infinity)) return false;
     if (long.isValueLong === undefined) return true;
     // If the value is corrupt, the ordinary read reports it.
@@ -146,8 +145,8 @@ export class LongReads {
     target: ReplyTarget,
     sequence: number,
   ): boolean {
-    const { slotGate } = this.#host;
-    if (this.#host.leaseReadTime() === null || slotGate.blocksLongRead(command, args)) return false;
+    const host = this.#host;
+    if (host.leaseReadTime() === null || host.blocksLongRead(command, args)) return false;
     this.#enqueue({ command, database, args, target, sequence }, null);
     return true;
   }
@@ -159,7 +158,7 @@ export class LongReads {
 
   #enqueue(read: LongReadRequest, stale: StaleSource | null): void {
     const args = read.args.copy();
-    this.#waiting.push({ ...read, args, stale, epoch: this.#host.operations.epoch });
+    this.#waiting.push({ ...read, args, stale, epoch: this.#host.epoch });
     this.pendingBytes += args.bytes.length;
     this.#schedule();
   }
@@ -233,7 +232,7 @@ export class LongReads {
     const { command, database, args, epoch, stale } = waiting;
     if (stale !== null) return stale.contextFor(waiting);
     const host = this.#host;
-    const isHere = epoch === host.operations.epoch && !host.slotGate.blocksLongRead(command, args);
+    const isHere = epoch === host.epoch && !host.blocksLongRead(command, args);
     const time = isHere ? host.leaseReadTime() : null;
     return time === null ? null : host.readContext(time, database);
   }

@@ -4,7 +4,16 @@ import { failpoints } from "../../base/failpoints.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { emptyHeader, readEntryHeader } from "../apply/entry-header.ts";
 import type { Batch } from "../operations/batch.ts";
+import type { Raft } from "../../raft/raft-core.ts";
+import type { OperationQueue } from "../operations/operation-queue.ts";
+import type { SlotGate } from "../operations/slot-gate.ts";
 import type { Replica } from "../replica.ts";
+
+interface ReadParts {
+  readonly raft: Raft;
+  readonly slotGate: SlotGate;
+  readonly operations: OperationQueue;
+}
 
 interface WaitingReads {
   readonly batch: Batch;
@@ -17,6 +26,7 @@ interface WaitingReads {
  */
 export class QueuedReads {
   readonly #replica: Replica;
+  readonly #parts: ReadParts;
   readonly #waiting = new Map<number, WaitingReads>();
   readonly #confirmations = new Map<number, (isConfirmed: boolean) => void>();
   #nextContext: number;
@@ -24,7 +34,8 @@ export class QueuedReads {
   /**
    * @param firstContext It must differ from the context IDs that this node used before a restart.
    */
-  constructor(replica: Replica, firstContext: number) {
+  constructor(replica: Replica, parts: ReadParts, firstContext: number) {
+    this.#parts = parts;
     this.#replica = replica;
     this.#nextContext = firstContext;
   }
@@ -39,21 +50,21 @@ export class QueuedReads {
   run(given: Batch): void {
     const replica = this.#replica;
     // Only a leader may hold reads at the gate. Another node would forward later writes past them.
-    const batch = replica.serving ? replica.slotGate.admitReads(given) : given;
+    const batch = replica.serving ? this.#parts.slotGate.admitReads(given) : given;
     if (batch === null) return;
     if (replica.readable()) {
       this.#confirmAll();
-      replica.applier.runLocal(batch, replica.clock.readMs());
+      replica.state.runLocal(batch, replica.clock.readMs());
       this.#answered(batch);
       return;
     }
     const context = this.#nextContext;
-    if (!replica.serving || !replica.raft.readIndex(context)) {
+    if (!replica.serving || !this.#parts.raft.readIndex(context)) {
       replica.retryReads([batch]);
       return;
     }
     this.#nextContext++;
-    const replies = replica.applier.captureLocal(batch, replica.clock.readMs());
+    const replies = replica.state.captureLocal(batch, replica.clock.readMs());
     this.#waiting.set(context, { batch, replies });
     failpoints.reached?.("reads.captured");
   }
@@ -65,13 +76,14 @@ export class QueuedReads {
    */
   answerBefore(entry: Uint8Array): void {
     this.#confirmAll();
-    const { operations, slotGate, applier } = this.#replica;
+    const { operations, slotGate } = this.#parts;
+    const { state } = this.#replica;
     for (let reads; (reads = operations.takeReadsBeforeProposed()) !== null;) {
       const batch = slotGate.admitReads(reads);
       if (batch === null) continue;
       const header = emptyHeader();
       readEntryHeader(viewOf(entry), header);
-      applier.runLocal(batch, Math.max(applier.timeMs, header.timeMs));
+      state.runLocal(batch, Math.max(state.timeMs, header.timeMs));
       operations.recycle(batch);
     }
   }
@@ -83,8 +95,8 @@ export class QueuedReads {
 
   /** Asks a quorum to confirm this leader, whatever its lease, and reports whether it did. */
   confirm(onEnd: (isConfirmed: boolean) => void): void {
-    const { serving, raft } = this.#replica;
-    if (serving && raft.readIndex(this.#nextContext))
+    const { serving } = this.#replica;
+    if (serving && this.#parts.raft.readIndex(this.#nextContext))
       this.#confirmations.set(this.#nextContext++, onEnd);
     else onEnd(false);
   }
@@ -106,7 +118,7 @@ export class QueuedReads {
   }
 
   #answered(batch: Batch): void {
-    this.#replica.operations.recycle(batch);
+    this.#parts.operations.recycle(batch);
     this.#replica.onAnswered();
   }
 
@@ -119,7 +131,7 @@ export class QueuedReads {
     this.#confirmations.clear();
     const batches = [...this.#waiting.values()].map(({ batch }) => batch);
     this.#waiting.clear();
-    const ready = this.#replica.operations.takeReads();
+    const ready = this.#parts.operations.takeReads();
     if (ready !== null) batches.push(ready);
     if (batches.length > 0) this.#replica.retryReads(batches);
   }

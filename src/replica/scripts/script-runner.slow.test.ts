@@ -55,6 +55,7 @@ import { ShardTester, TesterTarget } from "../testing/shard-tester.ts";
 import { migrateSlots, slot } from "../testing/migration-scenario.ts";
 import { SpeculativeState } from "./speculative-state.ts";
 import { ScriptRunner } from "./script-runner.ts";
+import { noServices } from "./script-services.ts";
 import { changesSlots } from "../../commands/internal/proposal-checks.ts";
 
 const OWN = ["a", "b"];
@@ -268,7 +269,10 @@ class Leader {
     };
     this.#random = random;
     const clock = { monotonicMs: () => 0, wallMs: () => 0 };
-    this.#runner = new ScriptRunner({ clock, random, threads: null });
+    this.#runner = new ScriptRunner(
+      { clock, random, threads: null, scriptServices: noServices },
+      () => Infinity,
+    );
   }
 
   /**

@@ -32,7 +32,7 @@ import { type Batch, LOGGED } from "../operations/batch.ts";
 import { ENTRY_HEADER_BYTES, type EntryHeader, writeEntryHeader } from "../apply/entry-header.ts";
 import { WriteMeter } from "../write-memory/write-meter.ts";
 import { Effects } from "./effects.ts";
-import { noServices, type ScriptMessage, type ScriptServices } from "./script-services.ts";
+import type { ScriptMessage, ScriptServices } from "./script-services.ts";
 import { SpareThread } from "./script-thread.ts";
 import { type AbortedScript, EffectsRecorder, type ScriptSettings } from "./effects-recorder.ts";
 import { LegacyScratchRecorder } from "./legacy-scratch-recorder.ts";
@@ -94,15 +94,16 @@ interface BatchPass {
 
 /** The platform services that scripts need. */
 export interface ScriptRunnerHost {
+  readonly scriptServices: ScriptServices;
   readonly clock: Clock;
   readonly random: Random;
   readonly threads: Threads | null;
 }
 
 export class ScriptRunner {
-  services: ScriptServices = noServices;
+  readonly #host: ScriptRunnerHost;
   /** Returns the memory that the writes of one operation may need. See `WriteBudget`. */
-  budgetBytes: () => number = () => Infinity;
+  readonly budgetBytes: () => number;
   readonly clock: Clock;
   readonly random: Random;
   readonly microseconds: MicrosecondClock = new MicrosecondClock();
@@ -119,10 +120,16 @@ export class ScriptRunner {
   readonly threads: Threads | null;
   readonly spare: SpareThread = new SpareThread();
 
-  constructor({ clock, random, threads }: ScriptRunnerHost) {
-    this.clock = clock;
-    this.random = random;
-    this.threads = threads;
+  constructor(host: ScriptRunnerHost, budgetBytes: () => number) {
+    this.#host = host;
+    this.budgetBytes = budgetBytes;
+    this.clock = host.clock;
+    this.random = host.random;
+    this.threads = host.threads;
+  }
+
+  get services(): ScriptServices {
+    return this.#host.scriptServices;
   }
 
   /**

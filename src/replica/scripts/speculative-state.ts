@@ -17,7 +17,7 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Entry } from "../../raft/types.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
-import type { Applier } from "../apply/applier.ts";
+import type { ShardState } from "../apply/applier.ts";
 import {
   emptyHeader,
   ENTRY_HEADER_BYTES,
@@ -90,7 +90,7 @@ export function adoptTimeOfSteps(header: EntryHeader, batch: Batch): void {
 }
 
 export class SpeculativeState extends OperationRunner {
-  readonly applier: Applier;
+  readonly applier: ShardState;
   /** Discards the replies. Scripts still read the client's RESP version from it. */
   readonly discardedReply: NullReplyWriter = new NullReplyWriter();
   readonly #clock: Clock;
@@ -102,19 +102,22 @@ export class SpeculativeState extends OperationRunner {
   #open: (() => boolean) | null = null;
 
   constructor(
-    applier: Applier,
+    applier: ShardState,
     clock: Clock,
     random: Random,
     table: CommandTable<DataCommand> = commands,
   ) {
-    super(applier.keyspace, new SessionTable(applier.sessions), table);
+    // No split is ever run tentatively, because its leader waits for it.
+    super(applier.keyspace, new SessionTable(applier.sessions), table, () =>
+      invariant(false, "only an applier splits a shard"),
+    );
     this.applier = applier;
     this.#clock = clock;
     this.#random = random;
   }
 
   /** Returns a state that also runs the parts of transactions, to find what an entry needs. */
-  static forDryRuns(applier: Applier, clock: Clock, random: Random): SpeculativeState {
+  static forDryRuns(applier: ShardState, clock: Clock, random: Random): SpeculativeState {
     return new SpeculativeState(applier, clock, random, dryRunCommands);
   }
 

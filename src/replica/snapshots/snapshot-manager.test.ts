@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { Clock } from "../../platform/clock.ts";
 import type { Replica } from "../replica.ts";
 import type { SnapshotFile, SnapshotStore } from "./snapshot-store.ts";
-import { type SnapshotLog, SnapshotManager } from "./snapshot-manager.ts";
+import { type SnapshotHost, SnapshotManager } from "./snapshot-manager.ts";
 import type { ReplicaSnapshotStream } from "./snapshot-stream.ts";
 
 const SHARD = 1;
@@ -23,8 +23,11 @@ class SnapshotFixture {
   readonly snapshots: SnapshotManager;
 
   constructor() {
-    const log: SnapshotLog = {
+    const log: SnapshotHost = {
       appendSnapshotMetadata: (_shard, index) => this.marks.push(index),
+      beforeSave: () => null,
+      flushPages: () => null,
+      allowsDeltas: () => false,
       setFloor: (_shard, index) => this.floors.push(index),
       sync: () => new Promise((resolve) => this.syncs.push(() => resolve(true))),
     };
@@ -32,7 +35,7 @@ class SnapshotFixture {
       save: () => new Promise((resolve) => (this.saved = resolve)),
       prune: (index: number) => Promise.resolve(this.pruned.push(index)),
     };
-    const replica = { options: { shard: SHARD }, applier: {} } as Replica;
+    const replica = { options: { shard: SHARD }, state: {} } as Replica;
     const given = [replica, store as unknown as SnapshotStore, log, clock, file(5)] as const;
     this.snapshots = new SnapshotManager(...given);
     this.snapshots.stream = () => ({ meta: { shard: SHARD, index: 0 } }) as ReplicaSnapshotStream;

@@ -23,13 +23,19 @@ import type { SnapshotPace } from "./snapshot-pace.ts";
 import type { SnapshotBase, SnapshotFile, SnapshotStore } from "./snapshot-store.ts";
 import { ReplicaSnapshotStream, StreamAborted } from "./snapshot-stream.ts";
 
-/** The WAL operations that snapshots need. */
-export interface SnapshotLog {
+/** What snapshots need from the WAL and from the other components of the shard. */
+export interface SnapshotHost {
   appendSnapshotMetadata(shard: number, index: number, term: number): void;
   /** Lets the WAL discard the entries up to `index`, which are in a durable snapshot. */
   setFloor(shard: number, index: number): void;
   /** Resolves when the appended records are durable. Returns false if the node stops first. */
   sync(): Promise<boolean>;
+  /** Returns what must finish before a save starts, or null. It is called until it returns null. */
+  beforeSave(): Promise<void> | null;
+  /** Writes the changed pages of large collections. Returns null if there can be none. */
+  flushPages(): Promise<void> | null;
+  /** Returns whether snapshots may be saved as deltas. */
+  allowsDeltas(): boolean;
 }
 
 /** A snapshot file, and the value log files that can be deleted once it is the newest one. */
@@ -137,12 +143,6 @@ export class SnapshotInstaller implements SectionSink {
 
 /** Saves the snapshots of one replica, and tracks the one after which its WAL starts. */
 export class SnapshotManager {
-  /** Returns what must finish before a save starts, or null. It is called until it returns null. */
-  beforeSave: () => Promise<void> | null = () => null;
-  /** Writes the changed pages of large collections. Returns null if there can be none. */
-  flushPages: () => Promise<void> | null = () => null;
-  /** Returns whether snapshots may be saved as deltas. */
-  allowsDeltas: () => boolean = () => false;
   readonly #replica: Replica;
   readonly #store: SnapshotStore;
   /**
@@ -151,7 +151,7 @@ export class SnapshotManager {
   readonly #values: ValueFiles | null;
   /** Below this data size, values are written into the snapshot instead of the value log. */
   readonly #valuesBytesMin: number;
-  readonly #log: SnapshotLog;
+  readonly #host: SnapshotHost;
   #running: Promise<SnapshotFile> | null = null;
   /** The pace of the running save, or null if it is not paced. */
   #pace: SnapshotPace | null = null;
@@ -181,7 +181,7 @@ export class SnapshotManager {
   constructor(
     replica: Replica,
     store: SnapshotStore,
-    log: SnapshotLog,
+    host: SnapshotHost,
     clock: Clock,
     newest: SnapshotFile | null,
     values: ValueFiles | null = null,
@@ -192,7 +192,7 @@ export class SnapshotManager {
     this.#clock = clock;
     this.#replica = replica;
     this.#store = store;
-    this.#log = log;
+    this.#host = host;
     this.#newest = newest;
     this.#appendedIndex = this.index;
     if (newest !== null) this.#noteSavedFiles();
@@ -201,7 +201,7 @@ export class SnapshotManager {
   /** Whether a snapshot writes only the data that has changed since the last one. */
   get isIncremental(): boolean {
     if (this.#values === null) return false;
-    const { keyspace } = this.#replica.applier;
+    const { keyspace } = this.#replica;
     const { arena, nodes } = keyspace.store;
     const bytes = Math.max(keyspace.stats().liveBytes, arena.logUsage.bytes);
     return nodes.handles.count > 0 || bytes >= this.#valuesBytesMin;
@@ -239,22 +239,22 @@ export class SnapshotManager {
 
   /** Returns the metadata for a snapshot of the current state. */
   #metaNow(): SnapshotMeta {
-    const { applier, raft, options } = this.#replica;
+    const { state, options } = this.#replica;
     return {
       shard: options.shard,
-      index: applier.appliedIndex - (injectedBugs.snapshotIndexTooLow ? 1 : 0),
-      term: injectedBugs.snapshotWithoutTerm ? 0 : applier.appliedTerm,
-      timeMs: applier.timeMs,
-      ceilingMs: applier.upperBoundMs,
-      ...(applier.hlcMs > 0 && { orderMs: applier.hlcMs }),
-      conf: raft.conf,
-      members: applier.members,
+      index: state.appliedIndex - (injectedBugs.snapshotIndexTooLow ? 1 : 0),
+      term: injectedBugs.snapshotWithoutTerm ? 0 : state.appliedTerm,
+      timeMs: state.timeMs,
+      ceilingMs: state.upperBoundMs,
+      ...(state.hlcMs > 0 && { orderMs: state.hlcMs }),
+      conf: this.#replica.conf,
+      members: state.members,
     };
   }
 
   /** Returns a snapshot stream of the current state. Call it only between entries. */
   stream(isLocal = false, writesLeaves = false): ReplicaSnapshotStream {
-    return new ReplicaSnapshotStream(this.#replica.applier, this.#metaNow(), isLocal, writesLeaves);
+    return new ReplicaSnapshotStream(this.#replica.state, this.#metaNow(), isLocal, writesLeaves);
   }
 
   /** Saves the current state. If a save is already running, returns its result instead. */
@@ -343,11 +343,12 @@ export class SnapshotManager {
   async #save(pace: SnapshotPace | null): Promise<SnapshotFile> {
     this.#startedMs = this.#clock.monotonicMs();
     try {
-      const flushed = this.isIncremental ? this.flushPages() : null;
+      const flushed = this.isIncremental ? this.#host.flushPages() : null;
       if (flushed !== null) await flushed;
       let saved: SavedSnapshot | null = null;
       while (saved === null) {
-        for (let work = this.beforeSave(); work !== null; work = this.beforeSave()) await work;
+        for (let work = this.#host.beforeSave(); work !== null; work = this.#host.beforeSave())
+          await work;
         saved = await this.#write(pace);
       }
       const { file, unused } = saved;
@@ -372,8 +373,8 @@ export class SnapshotManager {
     // A small data set that is rewritten often belongs in the snapshot, not in the value log.
     const stream = this.stream(values !== null, this.isIncremental);
     const { shard, index } = stream.meta;
-    if (injectedBugs.snapshotMissesTail) this.#log.setFloor(shard, index);
-    const changesDurable = this.#replica.applier.changes?.makeDurable();
+    if (injectedBugs.snapshotMissesTail) this.#host.setFloor(shard, index);
+    const changesDurable = this.#replica.state.changes?.makeDurable();
     const makeDurable = (): Promise<void> => {
       const synced = values?.sync() ?? Promise.resolve();
       return changesDurable === undefined ? synced : synced.then(() => changesDurable);
@@ -394,8 +395,8 @@ export class SnapshotManager {
 
   /** Returns the base file for the next snapshot, or null if it should be self-contained. */
   #chooseBase(): SnapshotBase | "new" | null {
-    if (!this.allowsDeltas()) return null;
-    const { coldLeaves } = this.#replica.applier.keyspace.store.tableGrowth;
+    if (!this.#host.allowsDeltas()) return null;
+    const { coldLeaves } = this.#replica.keyspace.store.tableGrowth;
     if (coldLeaves < limits.deltaLeavesMin) return null;
     const base = this.#newest?.base;
     // A failure may be due to the base. After a flush or a split, most of it would waste space.
@@ -412,7 +413,7 @@ export class SnapshotManager {
     // that the WAL must not go back. Wait until the newer snapshot is recorded durably.
     if (file.index < this.#appendedIndex || this.#isClosed) return this.#activated;
     this.#appendedIndex = file.index;
-    this.#log.appendSnapshotMetadata(this.#replica.options.shard, file.index, file.term);
+    this.#host.appendSnapshotMetadata(this.#replica.options.shard, file.index, file.term);
     failpoints.reached?.("snapshot.metadata.appended");
     const activating = this.#activate(file, needsBase, this.#activated);
     const ignore = (): void => {};
@@ -426,7 +427,7 @@ export class SnapshotManager {
     before: Promise<void>,
   ): Promise<void> {
     const { shard } = this.#replica.options;
-    if (!(await this.#log.sync())) {
+    if (!(await this.#host.sync())) {
       this.#isClosed = true;
       return;
     }
@@ -434,7 +435,7 @@ export class SnapshotManager {
     await before;
     invariant(file.index >= this.index, "the index of the newest snapshot never decreases");
     this.#newest = file;
-    this.#log.setFloor(shard, file.index);
+    this.#host.setFloor(shard, file.index);
     failpoints.reached?.("snapshot.floor.set");
     await this.#store.prune(file.index, needsBase);
   }

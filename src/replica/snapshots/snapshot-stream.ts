@@ -5,7 +5,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { KeyspaceSnapshot } from "../../storage/snapshots/keyspace-snapshot.ts";
-import type { Applier } from "../apply/applier.ts";
+import type { ShardState } from "../apply/applier.ts";
 import { SessionTable } from "../apply/session-table.ts";
 import {
   encodeEnd,
@@ -48,12 +48,10 @@ export class ReplicaSnapshotStream {
    * @param writesLeaves Data that is not in the value log is written there, not into the snapshot.
    *   If the snapshot is not local, the value log is that of the receiver, and leaves are sent.
    */
-  constructor(applier: Applier, meta: SnapshotMeta, isLocal = false, writesLeaves = false) {
+  constructor(state: ShardState, meta: SnapshotMeta, isLocal = false, writesLeaves = false) {
     this.meta = meta;
-    this.#keyspace = applier.keyspace.pin(isLocal, writesLeaves);
-    const sessions = injectedBugs.snapshotOmitsStoredReplies
-      ? new SessionTable()
-      : applier.sessions;
+    this.#keyspace = state.keyspace.pin(isLocal, writesLeaves);
+    const sessions = injectedBugs.snapshotOmitsStoredReplies ? new SessionTable() : state.sessions;
     const tables = sessions.encode(null, limits.snapshotSectionBytesMax);
     this.#sections = 1 + tables.length;
     this.#head = [

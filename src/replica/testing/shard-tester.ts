@@ -17,6 +17,7 @@ import { Batch, LOGGED } from "../operations/batch.ts";
 import { emptyHeader, type EntryHeader } from "../apply/entry-header.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { ScriptRunner } from "../scripts/script-runner.ts";
+import { noServices } from "../scripts/script-services.ts";
 import { SnapshotInstaller } from "../snapshots/snapshot-manager.ts";
 import { ReplicaSnapshotStream } from "../snapshots/snapshot-stream.ts";
 import type { Failure } from "../outcome.ts";
@@ -123,7 +124,10 @@ export class ShardTester {
     // The same seed gives the same numbers in every shard.
     let number = header.seed1;
     const random = { uint32: () => number++, fill: () => {} };
-    const runner = new ScriptRunner({ clock, random, threads: null });
+    const runner = new ScriptRunner(
+      { clock, random, threads: null, scriptServices: noServices },
+      () => Infinity,
+    );
     const rules = { engine, random, killed: null, limitMs: 1_000, callsMsMax: Infinity };
     const sealed = runner.seal(batch, header, this.leader, [], this.index + 1, rules);
     invariant(

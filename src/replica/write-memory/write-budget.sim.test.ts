@@ -5,6 +5,7 @@ import { changeLimits } from "../../base/limits/limits.ts";
 import { LEVEL_OF } from "../../base/features.ts";
 import { SimClient, SimCluster } from "../../cluster/testing/sim-cluster.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
+import { internalsOf } from "../testing/internals.ts";
 
 const BUDGET_BYTES = 128 * 1024;
 const NAMES = Array.from({ length: 2_000 }, (_, at) => `${at}:`.padEnd(200, "x"));
@@ -35,7 +36,7 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
       });
       await cluster.until("the node has started", () => machine.node !== null);
       machine.node!.node.level.set(LEVEL_OF.shardSplits);
-      shardOf(number).memory.attach(shardOf(number).replica.applier.keyspace);
+      shardOf(number).memory.attach(shardOf(number).replica.keyspace);
     }
     await cluster.untilVoters(3);
     const follower = cluster.machine(2);
@@ -52,9 +53,12 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
   async function measure(lines: string[]): Promise<{ replies: string[]; growth: number }> {
     await cluster.world.advance(3_000);
     const { memory, replica } = shardOf(onDisk);
-    const [before, apply] = [memory.dataBytes, replica.applier.apply.bind(replica.applier)];
+    const [before, apply] = [
+      memory.dataBytes,
+      internalsOf(replica).applier.apply.bind(internalsOf(replica).applier),
+    ];
     let growth = 0;
-    replica.applier.apply = (...entry) => {
+    internalsOf(replica).applier.apply = (...entry) => {
       apply(...entry);
       growth = Math.max(growth, memory.dataBytes - before);
     };
@@ -62,7 +66,7 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
       Promise.all(lines.map((line) => client.run(...line.split(" ")))),
     );
     await cluster.untilConverged();
-    replica.applier.apply = apply;
+    internalsOf(replica).applier.apply = apply;
     return { replies, growth };
   }
 
@@ -79,7 +83,7 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
     "BITFIELD made SET u8 #1000000 1",
     `BITOP OR made ${STRINGS.join(" ")}`,
   ])("%s is rejected before it is logged", async (line) => {
-    const { applier } = shardOf(1).replica;
+    const { applier } = internalsOf(shardOf(1).replica);
     const { appliedOperations } = applier;
     expect(await cluster.run(1, ...line.split(" "))).toMatch(
       /^-TOO_LARGE .* 128.0 KiB .* raise maxmemory/,
@@ -119,6 +123,6 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
   test("the replicas are equal afterward", async () => {
     await cluster.untilConverged();
     expect(new Set(cluster.digests()).size).toBe(1);
-    for (const number of [1, 3]) checkStore(shardOf(number).replica.applier.keyspace.store);
+    for (const number of [1, 3]) checkStore(shardOf(number).replica.keyspace.store);
   });
 });

@@ -41,9 +41,7 @@ const UNMEASURED_COUNT_MIN = 64;
 
 export class WriteBudget {
   /** Returns the budget in bytes, or `Infinity` if no replica uses the disk engine. */
-  bytesMax: () => number = () => Infinity;
-  /** Called when a rejected write has been answered. */
-  onRejected: () => void = () => {};
+  readonly bytesMax: () => number;
   readonly #raft: Raft;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -52,7 +50,8 @@ export class WriteBudget {
   #term = 0;
   #speculative: SpeculativeState | null = null;
 
-  constructor(raft: Raft, clock: Clock, random: Random) {
+  constructor(raft: Raft, clock: Clock, random: Random, bytesMax: () => number) {
+    this.bytesMax = bytesMax;
     this.#raft = raft;
     this.#clock = clock;
     this.#random = random;

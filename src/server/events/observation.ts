@@ -27,7 +27,8 @@ export interface Observation extends EventFacts {
 }
 
 export function eventFactsOf({ node }: ClusterNode): EventFacts {
-  const { leader, appliedIndex } = node.system.replica.raft;
+  const { leader } = node.system.replica;
+  const { appliedIndex } = node.system.replica.log;
   const sickness = new Map<number, string>();
   for (const id of node.members()) {
     const vitals = node.sickness.vitalsOf(id);

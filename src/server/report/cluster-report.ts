@@ -15,7 +15,6 @@ import type { Shard } from "../../cluster/shard.ts";
 import { rangesOf, unsplitTargetsOf } from "../../cluster/rebalance/shard-plan.ts";
 import { leftMs } from "../../cluster/catch-up/transfer-view.ts";
 import type { LatencyHistogram } from "../../telemetry/latency-histogram.ts";
-import { membersOf } from "../../raft/conf-change.ts";
 import type { NodeProblem, NodeUsage } from "../../transport/generated/messages.ts";
 import { comparableShards, combinedProgress } from "./shard-sums.ts";
 import type {
@@ -116,9 +115,9 @@ export class ClusterReporter {
   /** Returns all known nodes, including this one, ordered by ID. */
   nodes(): readonly NodeDetail[] {
     const { node, membership, transport } = this.#cluster;
-    const { raft } = node.system.replica;
+    const { replica } = node.system;
     const { self, memberList } = membership;
-    const voters = new Set([...raft.conf.voters, ...raft.conf.votersOutgoing]);
+    const voters = new Set([...replica.conf.voters, ...replica.conf.votersOutgoing]);
     const shards = this.shards();
     const compared = comparableShards(shards);
     const { lastIndex } = combinedProgress(compared);
@@ -165,7 +164,7 @@ export class ClusterReporter {
         freeBytes,
         downMs,
         announcedPort: announcedPortOf(member),
-        isLeader: raft.leader === id,
+        isLeader: replica.leader === id,
         // A connected node counts as responsive until its first heartbeat arrives.
         silentMs: isSelf ? 0 : Math.max(node.heartbeats.silentMs(id), isOnline ? 0 : -1),
         linkedAtMs: this.#noteLink(id, isOnline && !isSelf),
@@ -208,7 +207,7 @@ export class ClusterReporter {
   localKeyCount(): number {
     let count = 0;
     for (const { replica } of this.#local()) {
-      for (let db = 0; db < DATABASE_COUNT; db++) count += replica.applier.keyspace.size(db);
+      for (let db = 0; db < DATABASE_COUNT; db++) count += replica.keyspace.size(db);
     }
     return count;
   }
@@ -237,14 +236,14 @@ export class ClusterReporter {
 
   replicaStats(): readonly ReplicaStats[] {
     return this.#local().map((shard) => {
-      const { roles, pendingBytes, operations, applier } = shard.replica;
+      const { roles, pendingBytes, timing, keyspace } = shard.replica;
       return Object.assign(this.#localDetail(shard), {
         elections: roles.elections,
         leaderChanges: roles.leaderChanges,
         pendingBytes,
-        dataBytes: applier.keyspace.stats().liveBytes,
+        dataBytes: keyspace.stats().liveBytes,
         lags: shard.lags.list(),
-        stages: operations.times.families,
+        stages: timing.times.families,
       });
     });
   }
@@ -269,7 +268,7 @@ export class ClusterReporter {
     const { node, membership } = this.#cluster;
     const { map } = node.router;
     const remote = node.remoteShards.byId.get(map.ownerOf(slot));
-    const id = remote?.leaderAt(this.#nowMs) ?? map.shardAt(slot)?.replica.raft.leader ?? 0;
+    const id = remote?.leaderAt(this.#nowMs) ?? map.shardAt(slot)?.replica.leader ?? 0;
     const leader = membership.find(id);
     if (leader === undefined) return null;
     const isSelf = id === membership.self.id;
@@ -308,7 +307,7 @@ export class ClusterReporter {
     }
     for (const shard of node.shards.values()) {
       const isNeeded = shard === node.system || this.#slotsOf(shard.id).length > 0;
-      if (isNeeded && shard.replica.raft.leader === 0) return false;
+      if (isNeeded && shard.replica.leader === 0) return false;
     }
     return true;
   }
@@ -348,23 +347,24 @@ export class ClusterReporter {
   }
 
   #localDetail(shard: Shard): ShardDetail {
-    const { raft, lease, applier, isLeader } = shard.replica;
-    const leaseMs = lease.untilMs - this.#nowMs;
-    const durable = new Map([[raft.id, raft.persistedIndex]]);
-    for (const id of isLeader ? membersOf(raft.conf) : []) {
-      if (id !== raft.id) durable.set(id, raft.progress(id)?.match ?? 0);
+    const { replica } = shard;
+    const { state, leaseExpiry } = replica;
+    const leaseMs = leaseExpiry.untilMs - this.#nowMs;
+    const durable = new Map([[replica.nodeId, replica.log.persistedIndex]]);
+    for (const id of replica.isLeader ? replica.members() : []) {
+      if (id !== replica.nodeId) durable.set(id, replica.progressOf(id)?.match ?? 0);
     }
-    return Object.assign(this.#placementOf(shard.id, raft.leader, membersOf(raft.conf)), {
+    return Object.assign(this.#placementOf(shard.id, replica.leader, replica.members()), {
       role: roleIn(shard),
-      term: raft.term,
-      lastIndex: raft.lastIndex,
-      commitIndex: raft.commitIndex,
-      appliedIndex: applier.appliedIndex,
+      term: replica.term,
+      lastIndex: replica.lastIndex,
+      commitIndex: replica.commitIndex,
+      appliedIndex: state.appliedIndex,
       snapshotIndex: shard.snapshots.index,
-      retriedWriteBytes: applier.sessions.bytes,
+      retriedWriteBytes: state.sessions.bytes,
       leaseMs: Number.isFinite(leaseMs) ? Math.max(0, leaseMs) : 0,
       durable,
-      voterCount: raft.conf.voters.length,
+      voterCount: replica.conf.voters.length,
     });
   }
 
@@ -426,8 +426,8 @@ function announcedPortOf({ clusterPort, clientPort }: Member): number {
 }
 
 function roleIn({ replica }: Shard): NodeRole {
-  const { raft, isLeader } = replica;
+  const { isLeader } = replica;
   if (isLeader) return "leader";
-  if (raft.conf.learners.includes(raft.id)) return "learner";
-  return raft.leader === 0 ? "candidate" : "follower";
+  if (replica.conf.learners.includes(replica.nodeId)) return "learner";
+  return replica.leader === 0 ? "candidate" : "follower";
 }

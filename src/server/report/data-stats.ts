@@ -55,7 +55,7 @@ export class DataStats {
   }
 
   keyspace(): KeyspaceView {
-    const keyspaces = [...this.#shards.values()].map(({ replica }) => replica.applier.keyspace);
+    const keyspaces = [...this.#shards.values()].map(({ replica }) => replica.keyspace);
     const sumOf = (of: (keyspace: (typeof keyspaces)[number]) => number): number =>
       keyspaces.reduce((sum, keyspace) => sum + of(keyspace), 0);
     const stats = keyspaces.map((keyspace) => keyspace.stats());
@@ -121,7 +121,7 @@ export class DataStats {
   changesSinceSnapshot(): number {
     let changes = 0;
     for (const { replica, snapshots } of this.#shards.values()) {
-      changes += replica.applier.appliedIndex - snapshots.index;
+      changes += replica.appliedIndex - snapshots.index;
     }
     return changes;
   }
@@ -142,7 +142,7 @@ export class DataStats {
     const { hits, fetched, awaited } = this.#valueUses.sum(this.#usesOfValues());
     let [waiting, liveDiskBytes] = [0, 0];
     for (const { replica } of this.#shards.values()) {
-      const { arena, residency } = replica.applier.keyspace.store;
+      const { arena, residency } = replica.keyspace.store;
       waiting += residency?.reader.inFlightCount ?? 0;
       liveDiskBytes += arena.logUsage.bytes;
     }
@@ -154,14 +154,14 @@ export class DataStats {
 
   #usesOfValues(): CacheStats[] {
     return [...this.#shards.values()].flatMap(({ replica }) => {
-      return replica.applier.keyspace.store.residency?.stats ?? [];
+      return replica.keyspace.store.residency?.stats ?? [];
     });
   }
 
   /** Resets the counters for CONFIG RESETSTAT. */
   reset(): void {
     for (const { replica } of this.#shards.values()) {
-      replica.applier.counts = { hits: 0, misses: 0, evictedKeys: 0 };
+      replica.state.counts = { hits: 0, misses: 0, evictedKeys: 0 };
     }
     this.#counts.reset(this.#shards.values(), RESETTABLE);
     const uses = this.#usesOfValues();
@@ -173,7 +173,7 @@ export class DataStats {
 function countsOf(shard: Shard): Record<(typeof COUNTERS)[number], number> {
   const { replica, expirer, snapshots } = shard;
   const { expiredKeys, expiredFields } = expirer;
-  const { hits, misses, evictedKeys } = replica.applier.counts;
+  const { hits, misses, evictedKeys } = replica.state.counts;
   const { count } = snapshots.view(0);
   return { expiredKeys, expiredFields, evictedKeys, hits, misses, snapshots: count };
 }

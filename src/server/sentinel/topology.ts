@@ -31,12 +31,12 @@ export interface Topology {
 /** Returns the current topology. It reads only memory. */
 export function readTopology({ node, membership, transport }: ClusterNode): Topology {
   const { heartbeats, sickness } = node;
-  const { raft } = node.system.replica;
+  const { replica } = node.system;
   // A node that has announced long-running work is silent, but has not failed.
   const busy = new Set<number>();
   heartbeats.forEachBusy((id) => busy.add(id));
   // A sick leader that has found no successor may still serve, and clients have no better node.
-  const isUsable = (id: number): boolean => id === raft.leader || !sickness.isUnfit(id);
+  const isUsable = (id: number): boolean => id === replica.leader || !sickness.isUnfit(id);
   const others = membership.memberList.members
     .filter(({ id }) => id !== membership.self.id)
     .map((member): Instance => {
@@ -53,7 +53,7 @@ export function readTopology({ node, membership, transport }: ClusterNode): Topo
   const isMember = membership.removalMessage === null;
   const self = { nodeId, host, port, isUp: isMember && isUsable(nodeId), silentMs: 0 };
   const nodes = [...others, self].toSorted((left, right) => left.nodeId - right.nodeId);
-  const leader = nodes.find((each) => each.nodeId === raft.leader);
+  const leader = nodes.find((each) => each.nodeId === replica.leader);
   const sentinelOf = (each: Instance): Instance => ({
     ...each,
     port: heartbeats.sentinelPortOf(each.nodeId),
@@ -62,8 +62,8 @@ export function readTopology({ node, membership, transport }: ClusterNode): Topo
     clusterId: node.identity.clusterId,
     self,
     leader: isMember && leader?.isUp === true ? leader : null,
-    term: raft.term,
-    quorum: Math.floor(raft.conf.voters.length / 2) + 1,
+    term: replica.term,
+    quorum: Math.floor(replica.conf.voters.length / 2) + 1,
     nodes,
     sentinels: others.map(sentinelOf).filter((sentinel) => sentinel.port !== 0),
   };

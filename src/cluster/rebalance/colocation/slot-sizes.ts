@@ -73,19 +73,19 @@ export class SlotMeter {
     await yieldToLoop(environment.scheduler);
     const shard = shards.get(id);
     if (shard === undefined) return [];
-    const { applier } = shard.replica;
+    const { state } = shard.replica;
     const canRead = (slot: number): boolean =>
-      shards.get(id)?.replica.applier === applier &&
+      shards.get(id)?.replica.state === state &&
       shard.values?.isClosed !== true &&
       slot < SLOT_COUNT &&
-      applier.keyspace.ownership.has(slot);
+      state.keyspace.ownership.has(slot);
     const sizes: number[] = [];
     let total = 0;
     try {
       for (const slot of slots) {
-        if (canRead(slot)) await readLeavesAhead(applier.keyspace.store, [slot], 0);
+        if (canRead(slot)) await readLeavesAhead(state.keyspace.store, [slot], 0);
         if (!canRead(slot)) break;
-        sizes.push(slotExportBytesOf(applier, slot));
+        sizes.push(slotExportBytesOf(state, slot));
         total += sizes.at(-1)!;
         if (total >= limits.slotGroupBytesMax) break;
       }

@@ -66,7 +66,7 @@ export function planAbandonment(
   const lost = plan.shards.find((shard) => shard.id === id);
   if (lost === undefined) {
     // The plan no longer lists a finished recovery, but the system shard keeps a record of it.
-    const wasAbandoned = isAbandoned(node.system.replica.applier.keyspace, id);
+    const wasAbandoned = isAbandoned(node.system.replica.keyspace, id);
     return wasAbandoned ? `ERR shard ${id} is already abandoned` : `ERR there is no shard ${id}`;
   }
   const liveness = livenessAt(node);
@@ -86,7 +86,7 @@ export function planAbandonment(
     shard: id,
     source: keepsLocal ? node.identity.nodeId : undefined,
     targets,
-    voters: node.system.replica.raft.conf.voters.filter(isResponsive),
+    voters: node.system.replica.conf.voters.filter(isResponsive),
     hlcMs: node.replicas.hlc.next(),
   });
   // The shard that replaces the abandoned one must get no replica on a node that is down.
@@ -110,10 +110,10 @@ export function planAbandonment(
 /** Returns the targets of a shard's pending splits whose data this node has only in that shard. */
 function unsplitTargetsOf({ shards }: AbandonmentOwner, plan: ShardPlan, source: number): number[] {
   const sources = [source];
-  const keyspace = shards.get(source)?.replica.applier.keyspace;
+  const keyspace = shards.get(source)?.replica.keyspace;
   // A target has a higher number than its source, which may be pending itself.
   for (const { id, splitFrom } of pendingSplitsOf(plan)) {
-    const hasLog = (shards.get(id)?.replica.raft.lastIndex ?? 0) > 0;
+    const hasLog = (shards.get(id)?.replica.lastIndex ?? 0) > 0;
     const hasLeft = keyspace === undefined || isSplitOff(keyspace, id);
     if (sources.includes(splitFrom!) && !hasLog && !hasLeft) sources.push(id);
   }
@@ -130,7 +130,7 @@ function pendingRejection(
 ): string | null {
   const source = shards.find((shard) => shard.id === splitFrom);
   if (isPending !== true || source === undefined) return null;
-  if (keepsLocal && (node.shards.get(id)?.replica.raft.lastIndex ?? 0) > 0) return null;
+  if (keepsLocal && (node.shards.get(id)?.replica.lastIndex ?? 0) > 0) return null;
   const state = `shard ${id} is still being split off shard ${source.id}`;
   return quorumRejection(node, source.id, isUp) === null
     ? `ERR ${state}, which may have its data: abandon shard ${source.id} first`
@@ -144,10 +144,10 @@ function quorumRejection(
 ): string | null {
   const remote = remoteShards.byId.get(id);
   const shard = shards.get(id);
-  const raft = shard?.replica.raft;
-  const leader = remote?.leaderAt(environment.clock.monotonicMs()) || (raft?.leader ?? 0);
+  const replica = shard?.replica;
+  const leader = remote?.leaderAt(environment.clock.monotonicMs()) || (replica?.leader ?? 0);
   // A replica without entries has only the shard's initial voters, which may be outdated.
-  const own = raft === undefined || raft.lastIndex === 0 ? [] : raft.conf.voters;
+  const own = replica === undefined || replica.lastIndex === 0 ? [] : replica.conf.voters;
   const voters = remote?.status?.voters ?? own;
   const hasQuorum = voters.filter(isUp).length * 2 > voters.length;
   if (!hasQuorum && (leader === 0 || !isUp(leader))) return null;
@@ -161,14 +161,14 @@ function sourceRejection(
 ): string | null {
   const name = nameOf(identity.nodeId);
   const replica = shards.get(id)?.replica;
-  if (replica === undefined || replica.raft.lastIndex === 0 || replica.raft.isStateLost) {
+  if (replica === undefined || replica.lastIndex === 0 || replica.isStateLost) {
     return `ERR ${name} has no usable replica of shard ${id}`;
   }
-  const { applier } = replica;
+  const { state } = replica;
   // Measuring reads every key. Announce the delay, so that other nodes do not start elections.
-  applier.context.onLongWork?.();
-  const isLarge = (slot: number): boolean => slotExportBytesOf(applier, slot) > limits.slotBytesMax;
-  const large = unlessCorrupt(() => applier.keyspace.ownership.slots.find(isLarge));
+  state.context.onLongWork?.();
+  const isLarge = (slot: number): boolean => slotExportBytesOf(state, slot) > limits.slotBytesMax;
+  const large = unlessCorrupt(() => state.keyspace.ownership.slots.find(isLarge));
   if (large === null) return `ERR the replica of shard ${id} on ${name} is corrupt: ${RESTORE}`;
   if (large === undefined) return null;
   const size = `slot ${large} holds more than ${limitText(limits.slotBytesMax)}`;
@@ -176,7 +176,7 @@ function sourceRejection(
 }
 
 function localKeyCount({ shards }: AbandonmentOwner, id: number): number {
-  const { keyspace } = shards.get(id)!.replica.applier;
+  const { keyspace } = shards.get(id)!.replica;
   let keys = 0;
   for (let database = 0; database < DATABASE_COUNT; database++) keys += keyspace.size(database);
   return keys;

@@ -39,16 +39,16 @@ export function legacyMigrationOf(keyspace: Keyspace): SlotLock | undefined {
  */
 export async function finishLegacyMigration(
   logs: LogPort,
-  { applier, clock }: SourceReplica,
+  { state, clock }: SourceReplica,
   lock: SlotLock,
   ownerOf: (slot: number) => number,
 ): Promise<void> {
-  const { shard } = applier.keyspace.ownership;
+  const { shard } = state.keyspace.ownership;
   invariant(
-    applier.keyspace.ownership.lockOf(lock.move) === lock,
+    state.keyspace.ownership.lockOf(lock.move) === lock,
     "the lock of the migration is still held",
   );
-  const delivery = unlessCorrupt(() => applier.exportSlots(lock, clock.nowMs()));
+  const delivery = unlessCorrupt(() => state.exportSlots(lock, clock.nowMs()));
   // A later call continues when the data has been repaired.
   if (delivery === null) return;
   const { keys, tokens, replies, arrivals } = delivery;

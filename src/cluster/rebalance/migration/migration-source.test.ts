@@ -58,7 +58,7 @@ const port: LogPort = {
 
 function replicaOf(shard: ShardTester) {
   const clock = { nowMs: () => shard.timeMs, acceptedMsMax: Infinity };
-  return { applier: shard.leader, serving: true, clock };
+  return { state: shard.leader, serving: true, clock };
 }
 
 function ownerOf(at: number): number {

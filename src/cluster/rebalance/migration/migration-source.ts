@@ -16,7 +16,7 @@ import {
 } from "../../../commands/internal/migration-steps.ts";
 import { isTxnLock, type SlotOwnership } from "../../../storage/ownership.ts";
 import { readLeavesAhead, readSlotsAhead } from "../../../storage/slots/slot-read-ahead.ts";
-import type { Applier } from "../../../replica/apply/applier.ts";
+import type { ShardState } from "../../../replica/apply/applier.ts";
 import { slotExportBytesOf } from "../../../replica/apply/slot-export.ts";
 import type { LogPort } from "../../transactions/log-port.ts";
 import { legacyMigrationOf, finishLegacyMigration } from "./legacy-migrations.ts";
@@ -48,7 +48,7 @@ export interface MigrationSourceHost {
 
 /** The local replica of the source shard. */
 export interface SourceReplica {
-  readonly applier: Applier;
+  readonly state: ShardState;
   readonly serving: boolean;
   readonly clock: { nowMs(): number };
 }
@@ -86,7 +86,7 @@ export class MigrationSource {
   tick(owners: Uint32Array | null, onFailed: (error: Error) => void): void {
     this.#owners = owners;
     this.#ticks++;
-    const { serving, applier } = this.#replica;
+    const { serving, state } = this.#replica;
     if (serving) {
       const outgoing = this.#outgoingSlots();
       this.oversizedSlots = outgoing.filter((slot) => this.#oversized.has(slot));
@@ -94,7 +94,7 @@ export class MigrationSource {
     } else if (this.#ticks % REMEASURE_TICKS === 0 && !this.#isMeasuring)
       this.#measureRemaining().catch(onFailed);
     const lock =
-      serving && !this.#isFinishingLegacy ? legacyMigrationOf(applier.keyspace) : undefined;
+      serving && !this.#isFinishingLegacy ? legacyMigrationOf(state.keyspace) : undefined;
     if (lock === undefined || !this.#host.isResponsive(lock.to)) return;
     this.#isFinishingLegacy = true;
     finishLegacyMigration(this.#logs, this.#replica, lock, (slot) => this.#host.ownerOf(slot))
@@ -106,20 +106,20 @@ export class MigrationSource {
 
   /** Whether there is nothing to do until the plan or the shard's slot ownership changes. */
   get isIdle(): boolean {
-    const { ownership } = this.#replica.applier.keyspace;
+    const { ownership } = this.#replica.state.keyspace;
     if (this.#isFinishingLegacy || ownership.hasLocks) return false;
     return this.#owners === null || this.#isKnownIdle(this.#owners);
   }
 
   /** Whether slots must still leave this leader's shard, but all of them are too large. */
   get isStalled(): boolean {
-    if (this.#isFinishingLegacy || this.#replica.applier.keyspace.ownership.hasLocks) return false;
+    if (this.#isFinishingLegacy || this.#replica.state.keyspace.ownership.hasLocks) return false;
     return this.#outgoingCount > 0 && this.#outgoingCount === this.oversizedSlots.length;
   }
 
   /** Whether the plan assigns no slots to this shard, and it still has some that can migrate. */
   get isBeingEmptied(): boolean {
-    const { count } = this.#replica.applier.keyspace.ownership;
+    const { count } = this.#replica.state.keyspace.ownership;
     return count > this.oversizedSlots.length && this.#owners?.includes(this.#shard) === false;
   }
 
@@ -139,7 +139,7 @@ export class MigrationSource {
   async #exportSlots({ txn, version, slots }: SlotRequest): Promise<Uint8Array | null> {
     invariant(coordinatorOf(txn) !== this.#shard, "a shard never requests slots from itself");
     if (!this.#replica.serving) return null;
-    const { keyspace } = this.#replica.applier;
+    const { keyspace } = this.#replica.state;
     if (preparedTxn(keyspace, txn) === null) {
       const chosen = await this.#prepareGroup(slots, version);
       if (chosen.length === 0) return new Uint8Array(0);
@@ -147,22 +147,22 @@ export class MigrationSource {
       const args = lockArguments(move, coordinatorOf(txn), chosen, txn);
       await this.#logs.run(this.#shard, lockSlotsCommand, args);
     }
-    const source = this.#replica.applier;
+    const source = this.#replica.state;
     const lockId = preparedTxn(source.keyspace, txn)?.lock;
     const locked = lockId === undefined ? [] : source.keyspace.ownership.lockOf(lockId)?.slots;
     // Some data may have been offloaded again before the lock. From now on, it stays in memory.
     if (this.#canRead(source)) await readSlotsAhead(source.keyspace.store, locked ?? []);
     if (this.#host.isClosed()) return null;
     // Read the state again, because a snapshot may have replaced it during the wait.
-    const { applier, clock, serving } = this.#replica;
-    const prepared = serving ? preparedTxn(applier.keyspace, txn) : null;
+    const { state, clock, serving } = this.#replica;
+    const prepared = serving ? preparedTxn(state.keyspace, txn) : null;
     if (prepared === null) return null;
-    const lock = applier.keyspace.ownership.lockOf(prepared.lock);
+    const lock = state.keyspace.ownership.lockOf(prepared.lock);
     invariant(
       lock?.to === prepared.coordinatorShard,
       "slots stay locked as long as their migration has a record",
     );
-    const delivery = unlessCorrupt(() => applier.exportSlots(lock, clock.nowMs()));
+    const delivery = unlessCorrupt(() => state.exportSlots(lock, clock.nowMs()));
     // The corruption is now known, so the next group will not contain its slot.
     if (delivery === null) return null;
     const bytes = packExport(lock.move, delivery);
@@ -177,8 +177,8 @@ export class MigrationSource {
   async #prepareGroup(slots: readonly number[], version: number): Promise<number[]> {
     // The snapshot would have to keep every key that leaves, and read it synchronously.
     if (this.#host.isSendingSnapshot()) return [];
-    const { applier } = this.#replica;
-    const { ownership, store } = applier.keyspace;
+    const { state } = this.#replica;
+    const { ownership, store } = state.keyspace;
     const out = [...ownership.locks].filter(({ move }) => !isTxnLock(move));
     if (out.length >= limits.outgoingSlotGroupsMax) return [];
     // Never wait for another migration: its target may have a request queued behind this one.
@@ -186,23 +186,23 @@ export class MigrationSource {
     const here = slots.filter((slot) => ownership.has(slot) && !leaving.has(slot));
     const { lastMigration } = ownership;
     const unlocked = here.filter((slot) => !ownership.isLocked(slot));
-    let chosen = await this.#choose(applier, unlocked, version);
+    let chosen = await this.#choose(state, unlocked, version);
     // If transactions lock all candidates, wait for only one slot, so that no others are blocked.
-    if (chosen.length === 0) chosen = (await this.#choose(applier, here, version)).slice(0, 1);
-    if (this.#canRead(applier)) await readSlotsAhead(store, chosen);
-    const isCurrent = this.#canRead(applier) && ownership.lastMigration === lastMigration;
+    if (chosen.length === 0) chosen = (await this.#choose(state, here, version)).slice(0, 1);
+    if (this.#canRead(state)) await readSlotsAhead(store, chosen);
+    const isCurrent = this.#canRead(state) && ownership.lastMigration === lastMigration;
     if (!isCurrent || !this.#replica.serving || this.#host.isSendingSnapshot()) return [];
     return chosen.filter((slot) => ownership.has(slot));
   }
 
   /** Whether a state is still the replica's, and its files are open. This can change in a wait. */
-  #canRead(applier: Applier): boolean {
-    return this.#replica.applier === applier && !this.#host.isClosed();
+  #canRead(state: ShardState): boolean {
+    return this.#replica.state === state && !this.#host.isClosed();
   }
 
-  async #choose(applier: Applier, wanted: readonly number[], version: number): Promise<number[]> {
-    const { ownership, store } = applier.keyspace;
-    if (!this.#canRead(applier)) return [];
+  async #choose(state: ShardState, wanted: readonly number[], version: number): Promise<number[]> {
+    const { ownership, store } = state.keyspace;
+    if (!this.#canRead(state)) return [];
     // A slot with corrupt data stays until that is repaired, overwritten or deleted.
     const corrupt = new Set(
       Array.from(store.residency?.reader.corruptEntries ?? [], ({ slot }) => slot),
@@ -219,9 +219,9 @@ export class MigrationSource {
       const reading = readLeavesAhead(store, candidates, at);
       if (reading !== null) {
         await reading;
-        if (!this.#canRead(applier)) return [];
+        if (!this.#canRead(state)) return [];
       }
-      const slotBytes = unlessCorrupt(() => slotExportBytesOf(applier, slot));
+      const slotBytes = unlessCorrupt(() => slotExportBytesOf(state, slot));
       if (slotBytes === null) continue;
       if (slotBytes > limits.slotBytesMax) {
         this.#oversized.set(slot, this.#ticks + REMEASURE_TICKS);
@@ -236,7 +236,7 @@ export class MigrationSource {
   }
 
   #isKnownIdle(owners: Uint32Array): boolean {
-    const { ownership } = this.#replica.applier.keyspace;
+    const { ownership } = this.#replica.state.keyspace;
     const idle = this.#idle;
     return idle?.owners === owners && idle.of === ownership && idle.changes === ownership.changes;
   }
@@ -245,7 +245,7 @@ export class MigrationSource {
   #outgoingSlots(): number[] {
     const owners = this.#owners;
     if (owners === null || this.#isKnownIdle(owners)) return [];
-    const { ownership } = this.#replica.applier.keyspace;
+    const { ownership } = this.#replica.state.keyspace;
     const due: number[] = [];
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       if (owners[slot] !== this.#shard && ownership.has(slot)) due.push(slot);
@@ -256,15 +256,15 @@ export class MigrationSource {
 
   /** Sets `oversizedSlots` to a follower's estimate of what the leader finds too large. */
   async #measureRemaining(): Promise<void> {
-    const { applier } = this.#replica;
+    const { state } = this.#replica;
     const outgoing = this.#outgoingSlots();
     const left = outgoing.length > LEFT_SLOTS_MAX ? [] : outgoing;
     const oversized: number[] = [];
     this.#isMeasuring = true;
     try {
       for (const slot of left) {
-        if (this.#canRead(applier)) await readLeavesAhead(applier.keyspace.store, [slot], 0);
-        if (this.#canRead(applier) && slotExportBytesOf(applier, slot) > limits.slotBytesMax)
+        if (this.#canRead(state)) await readLeavesAhead(state.keyspace.store, [slot], 0);
+        if (this.#canRead(state) && slotExportBytesOf(state, slot) > limits.slotBytesMax)
           oversized.push(slot);
       }
     } catch (error) {

@@ -12,7 +12,7 @@ import {
   unpackExport,
 } from "../../../commands/internal/migration-steps.ts";
 import type { SlotOwnership } from "../../../storage/ownership.ts";
-import type { Applier } from "../../../replica/apply/applier.ts";
+import type { ShardState } from "../../../replica/apply/applier.ts";
 import type { TxnCoordinator } from "../../transactions/txn-coordinator.ts";
 import { bytesOf, type LogPort } from "../../transactions/log-port.ts";
 import { UNCHANGED } from "../../transactions/txn-finalizer.ts";
@@ -42,7 +42,7 @@ export interface MigrationTargetHost {
 
 export class MigrationTarget {
   readonly #shard: number;
-  readonly #replica: { readonly applier: Applier };
+  readonly #replica: { readonly state: ShardState };
   readonly #logs: LogPort;
   readonly #host: MigrationTargetHost;
   /** For each source shard, the earliest tick for the next request. `Infinity` during an import. */
@@ -55,7 +55,7 @@ export class MigrationTarget {
 
   constructor(
     shard: number,
-    replica: { readonly applier: Applier },
+    replica: { readonly state: ShardState },
     logs: LogPort,
     host: MigrationTargetHost,
   ) {
@@ -68,7 +68,7 @@ export class MigrationTarget {
   /** Whether there is nothing to do until the plan or the shard's slot ownership changes. */
   get isIdle(): boolean {
     const plan = this.#host.plan();
-    const { ownership } = this.#replica.applier.keyspace;
+    const { ownership } = this.#replica.state.keyspace;
     const idle = this.#idle;
     if (plan === null) return true;
     return idle?.plan === plan && idle.of === ownership && idle.changes === ownership.changes;
@@ -95,7 +95,7 @@ export class MigrationTarget {
     const missing = new Map<number, number[]>();
     const plan = this.#host.plan();
     if (plan === null) return missing;
-    const { keyspace } = this.#replica.applier;
+    const { keyspace } = this.#replica.state;
     const { ownership } = keyspace;
     for (let slot = hasEnded(keyspace) ? SLOT_COUNT : 0; slot < SLOT_COUNT; slot++) {
       if (plan.owners[slot] !== this.#shard || ownership.has(slot)) continue;
@@ -149,7 +149,7 @@ export class MigrationTarget {
       return false;
     }
     failpoints.reached?.("slots.locked");
-    this.#replica.applier.expectBytes(bytes.length);
+    this.#replica.state.expectBytes(bytes.length);
     const { lock, delivery } = unpackExport(bytes, version);
     invariant(delivery.arrivals.length > 0, "a nonempty export contains at least one slot");
     const requested = new Set(slots);

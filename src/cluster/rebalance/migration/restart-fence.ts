@@ -6,7 +6,6 @@ import { appliedCommands } from "../../../commands/internal/applied-commands.ts"
 import { systemGetArguments } from "../../../commands/internal/system.ts";
 import { SYSTEM_DATABASE } from "../../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
-import { isSoleVoter } from "../../../raft/conf-change.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { bulkOf, isError, type LogPort } from "../../transactions/log-port.ts";
 import { decodePlan, PLAN_NAME } from "../shard-plan.ts";
@@ -22,12 +21,12 @@ export class RestartFence {
     this.#logs = logs;
     this.#wake = wake;
     this.#fenced = recovered.filter(({ options }) => options.shard !== SYSTEM_SHARD);
-    for (const { raft } of this.#fenced) raft.allowElections(false);
+    for (const { elections } of this.#fenced) elections.allowElections(false);
   }
 
   /** Fences a replica that was created for an entry of a Raft log, which may be old. */
   add(replica: Replica): void {
-    replica.raft.allowElections(false);
+    replica.elections.allowElections(false);
     this.#fenced = [...this.#fenced, replica];
   }
 
@@ -46,9 +45,8 @@ export class RestartFence {
     // Replicas of shards that are not in the plan stay fenced until this node applies that plan and
     // deletes them.
     for (const replica of fenced.filter(({ options }) => planned.has(options.shard))) {
-      const { raft } = replica;
-      raft.allowElections(true);
-      if (isSoleVoter(raft.conf, raft.id)) raft.campaign();
+      replica.elections.allowElections(true);
+      if (replica.isSoleVoter) replica.elections.campaign();
       this.#wake(replica);
     }
     this.#fenced = this.#fenced.slice(fenced.length);

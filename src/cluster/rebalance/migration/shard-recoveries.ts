@@ -194,7 +194,7 @@ export class ShardRecoveries {
       identity.hashSeed,
     );
     this.#survivors.set(shard, survivor);
-    const fields = { shard, lastIndex: replica.raft.lastIndex, unfinished: survivor.unfinished };
+    const fields = { shard, lastIndex: replica.lastIndex, unfinished: survivor.unfinished };
     environment.report("warn", "recovering a shard from its surviving replica", fields);
     return survivor;
   }
@@ -205,7 +205,7 @@ export class ShardRecoveries {
       const slots = this.#unadoptedSlots(recovery, orphans).slice(0, limits.slotGroupSlotsMax);
       if (slots.length === 0) return;
       // The system shard owns none of these slots, so exporting them yields no keys.
-      const { keyspace, sessions } = this.#node.system.replica.applier;
+      const { keyspace, sessions } = this.#node.system.replica.state;
       const delivery = {
         version: 0,
         timeMs: 0,

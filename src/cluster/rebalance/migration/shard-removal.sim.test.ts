@@ -13,6 +13,7 @@ import {
 } from "../../../replica/testing/migration-scenario.ts";
 import { ShardedCluster, MACHINES } from "../../testing/sharded-cluster.ts";
 import { withoutShard } from "../shard-plan.ts";
+import { internalsOf } from "../../../replica/testing/internals.ts";
 
 const NO = ":0\r\n";
 const KEYS = 120;
@@ -43,7 +44,7 @@ test("a node with a stale plan loses no keys to a shard that is being removed", 
   world.fabric.cut(`n${first}`, `n${stale}`);
   await cluster.changePlan((plan) => withoutShard(plan, 3)!);
   await cluster.until("it is empty", () => cluster.slotsAt(first, 3) === 0);
-  const { raft } = cluster.replicaAt(first, 1);
+  const { raft } = internalsOf(cluster.replicaAt(first, 1));
   const { lastIndex } = raft;
   await cluster.until("it is about to go", () => raft.lastIndex > lastIndex);
   world.fabric.clog(`n${first}`, `n${other}`, 50);

@@ -22,7 +22,7 @@ async function reshard(
 /** Returns the number of slots that each shard owns, according to the replicas on one node. */
 function slotsAt(cluster: SimCluster, number: number): number[] {
   const { shards } = cluster.machine(number).node!.node;
-  return [...shards.values()].map(({ replica }) => replica.applier.keyspace.ownership.count);
+  return [...shards.values()].map(({ replica }) => replica.keyspace.ownership.count);
 }
 
 async function untilResharded(
@@ -192,7 +192,7 @@ test("does not remove a node whose vote a shard needs while another voter is dow
   }));
   await cluster.world.settle(divided);
   const votersAt = (machine: number): readonly number[] =>
-    nodeOf(machine).shards.get(2)?.replica.raft.conf.voters ?? [];
+    nodeOf(machine).shards.get(2)?.replica.conf.voters ?? [];
   const holders = (): number[] => machines.filter((machine) => votersAt(machine).length === 3);
   await cluster.until("three copies", () => holders().length === 3, 120_000);
   await cluster.world.advance(3_000);

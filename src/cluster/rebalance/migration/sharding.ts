@@ -255,7 +255,7 @@ export class Sharding {
   /** Returns the ID of a shard's leader, or 0 if none is known. */
   #leaderOf(id: number): number {
     const { shards, remoteShards } = this.#node;
-    return remoteShards.byId.get(id)?.leader ?? shards.get(id)?.replica.raft.leader ?? 0;
+    return remoteShards.byId.get(id)?.leader ?? shards.get(id)?.replica.leader ?? 0;
   }
 
   /** Returns whether a shard has no slots to export or import. */
@@ -298,8 +298,8 @@ export class Sharding {
    */
   async change(update: PlanChange): Promise<string | null> {
     for (;;) {
-      const { applier } = this.#node.system.replica;
-      const before = readSystemValue(applier.keyspace, PLAN_NAME) ?? "";
+      const { state } = this.#node.system.replica;
+      const before = readSystemValue(state.keyspace, PLAN_NAME) ?? "";
       const present = decodePlan(before);
       const plan = update(this.withReplicationFactor(present));
       if (typeof plan === "string") return plan;
@@ -316,7 +316,7 @@ export class Sharding {
       invariant(index !== null, "a write to the shared data replies with its log index");
       await this.#waitForApplied(Math.abs(index));
       // A negative index means a conflict, possibly with an earlier attempt of this same change.
-      const { keyspace } = this.#node.system.replica.applier;
+      const { keyspace } = this.#node.system.replica;
       if (index > 0 || readSystemValue(keyspace, PLAN_NAME) === text) return null;
     }
   }
@@ -334,7 +334,7 @@ export class Sharding {
   ): ShardPlan {
     const { system, level, balancer, failureDomainOf } = this.#node;
     if (!level.supports("replicaPlacement")) return plan;
-    const members = [...membersOf(system.replica.raft.conf)];
+    const members = [...system.replica.members()];
     const evensOut = plan.lastId > lastId || !balancer.joining.defersMoves;
     return placeReplicas(plan, members, lastId, failureDomainOf, evensOut, budget);
   }
@@ -344,13 +344,13 @@ export class Sharding {
     const { system, shardSet, heartbeats, environment, failureDomainOf } = this.#node;
     const { copies: replicationFactor, lost: noted = [] } = shardSet.plan;
     if (!this.#node.level.supports("replicaPlacement") || this.#isChanging) return;
-    const members = [...membersOf(system.replica.raft.conf)];
+    const members = [...system.replica.members()];
     // Every node has a replica of every shard, so no node could take over a lost node's replicas.
     if (replicationFactor === undefined && countHosts(members, failureDomainOf) === members.length)
       return;
     const leaderMs = environment.clock.monotonicMs() - this.#servesSinceMs;
     const lost = members.filter((id) => {
-      if (id === system.replica.raft.id) return false;
+      if (id === system.replica.nodeId) return false;
       const isNoted = noted.includes(id);
       // A lost node counts as back when it serves again, not when it begins to start.
       const silentMs = isNoted ? heartbeats.silentMs(id) : this.#node.downtimeMs(id);
@@ -370,7 +370,7 @@ export class Sharding {
    */
   #updatePlacement(): void {
     const { system, shardSet, failureDomainOf } = this.#node;
-    const { conf } = system.replica.raft;
+    const { conf } = system.replica;
     const { plan } = shardSet;
     if (!this.#node.level.supports("replicaPlacement") || this.#isChanging) return;
     const [placed, replicationFactor] = [
@@ -401,7 +401,7 @@ export class Sharding {
    */
   #replaceUnelectable(): void {
     const { system, shardSet, environment } = this.#node;
-    const { conf } = system.replica.raft;
+    const { conf } = system.replica;
     const members = membersOf(conf);
     const isUnelectable = (shard: PlannedShard): boolean => {
       const { id, voters } = shard;
@@ -445,11 +445,11 @@ export class Sharding {
    */
   #neverGotSlots(id: number): boolean {
     const { shards, remoteShards, router } = this.#node;
-    if ((shards.get(id)?.replica.raft.lastIndex ?? 0) > 0 || router.map.owners.includes(id)) {
+    if ((shards.get(id)?.replica.lastIndex ?? 0) > 0 || router.map.owners.includes(id)) {
       return false;
     }
     const isTarget = [...shards.values()].some(({ replica }) =>
-      [...replica.applier.keyspace.ownership.locks].some(({ to }) => to === id),
+      [...replica.keyspace.ownership.locks].some(({ to }) => to === id),
     );
     return (
       !isTarget &&
@@ -475,7 +475,7 @@ export class Sharding {
   }
 
   #resolveApplyWaiters(): void {
-    const { appliedIndex } = this.#node.system.replica.applier;
+    const { appliedIndex } = this.#node.system.replica;
     for (const { index, resolve } of this.#applyWaiters) if (index <= appliedIndex) resolve();
     this.#applyWaiters = this.#applyWaiters.filter(({ index }) => index > appliedIndex);
   }
@@ -511,7 +511,7 @@ export class Sharding {
     const remote = remoteShards.byId.get(id);
     if (remote !== undefined) return remote.status?.isEmpty === true;
     const local = shards.get(id)?.replica;
-    return local !== undefined && local.raft.leader !== 0 && isEmptyShard(local.applier.keyspace);
+    return local !== undefined && local.leader !== 0 && isEmptyShard(local.keyspace);
   }
 }
 

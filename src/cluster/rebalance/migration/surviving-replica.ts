@@ -19,7 +19,7 @@ import { slotExportBytesOf } from "../../../replica/apply/slot-export.ts";
 import type { Replica } from "../../../replica/replica.ts";
 
 /** The parts of a stopped replica that are read. */
-type StoppedReplica = Pick<Replica, "applier" | "raft">;
+type StoppedReplica = Pick<Replica, "salvageState" | "isStateLost" | "lastIndex" | "log">;
 
 export class SurvivingReplica {
   /** The number of cross-shard transactions and slot migrations that were in progress. */
@@ -69,8 +69,9 @@ export class SurvivingReplica {
     }
   }
 
-  #applyLog({ applier, raft }: StoppedReplica): void {
-    if (raft.isStateLost) throw new DbError("REFUSED", "the replica has no data");
+  #applyLog(replica: StoppedReplica): void {
+    if (replica.isStateLost) throw new DbError("REFUSED", "the replica has no data");
+    const applier = replica.salvageState();
     this.#appliers.push(applier);
     applier.changes = null;
     applier.observe(null);
@@ -79,8 +80,8 @@ export class SurvivingReplica {
       emptyStateOf: (shard) => this.#addTarget(applier, shard),
       onCreated: () => {},
     };
-    for (let index = applier.appliedIndex + 1; index <= raft.lastIndex; index++) {
-      const { type, term, data } = raft.entryAt(index)!;
+    for (let index = applier.appliedIndex + 1; index <= replica.lastIndex; index++) {
+      const { type, term, data } = replica.log.entryAt(index)!;
       if (type === EntryType.normal) applier.apply(index, term, data, null);
       else applier.skip(index, term);
     }

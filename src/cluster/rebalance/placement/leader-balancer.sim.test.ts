@@ -13,6 +13,7 @@ import { SimCluster } from "../../testing/sim-cluster.ts";
 import { chooseIndirectTransfer, chooseLeaderTransfer } from "./leader-balancer.ts";
 import { overrideFeatures } from "../../testing/features.ts";
 import { repeats } from "../../../../test/support/scale.ts";
+import { internalsOf } from "../../../replica/testing/internals.ts";
 
 const MACHINES = [1, 2, 3];
 const SHARDS = 6;
@@ -50,8 +51,9 @@ async function gatherLeaders(cluster: SimCluster, at: number): Promise<void> {
   await cluster.until(`machine ${at} leads all`, () => {
     for (const number of MACHINES) {
       for (const { replica } of cluster.machine(number).node!.node.shards.values()) {
-        if (number === at || !replica.serving || replica.raft.transferee !== 0) continue;
-        replica.raft.transferLeadership(transferTarget);
+        if (number === at || !replica.serving || internalsOf(replica).raft.transferee !== 0)
+          continue;
+        internalsOf(replica).raft.transferLeadership(transferTarget);
         cluster.machine(number).node!.node.scheduleIteration(replica);
       }
     }
@@ -91,7 +93,7 @@ test("leaders are balanced although a slot is too large to migrate", async () =>
   await planSlotAt(3);
   await gatherLeaders(cluster, 1);
   await cluster.until("one each", () => countsOf(cluster).every((count) => count === 1));
-  const { keyspace } = cluster.machine(1).node!.node.shards.get(2)!.replica.applier;
+  const { keyspace } = cluster.machine(1).node!.node.shards.get(2)!.replica;
   expect([...keyspace.ownership.slots]).toEqual([slot]);
 });
 

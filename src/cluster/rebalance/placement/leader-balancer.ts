@@ -54,7 +54,6 @@ export interface LeaderBalancerOwner {
   readonly shards: ReadonlyMap<number, LeaderBalancerShard>;
   readonly shardSet: { readonly plan: ShardPlan };
   readonly system: { readonly replica: Replica };
-  scheduleIteration(replica?: Replica): void;
 }
 
 /** What leader balancing needs from a shard. */
@@ -127,8 +126,8 @@ export function chooseIndirectTransfer<S>(
  * or its leader would be the only node that serves no keys.
  */
 export function countsAsLoad({ id, replica }: LeaderBalancerShard): boolean {
-  const isEmpty = id === SYSTEM_SHARD && replica.applier.keyspace.ownership.count === 0;
-  return !isEmpty || replica.raft.leader === 0;
+  const isEmpty = id === SYSTEM_SHARD && replica.keyspace.ownership.count === 0;
+  return !isEmpty || replica.leader === 0;
 }
 
 export class LeaderBalancer {
@@ -183,24 +182,23 @@ export class LeaderBalancer {
     if ((counts.get(nodeId) ?? 0) - Math.min(...counts.values()) < 2) return null;
     const local = [...shards.values()]
       .filter(({ id }) => id !== SYSTEM_SHARD && !remoteShards.byId.has(id))
-      .map(({ replica: { raft } }) => ({ leader: raft.leader, voters: raft.conf.voters }));
+      .map(({ replica }) => ({ leader: replica.leader, voters: replica.conf.voters }));
     const remote = [...remoteShards.byId.values()].flatMap(({ status }) => status ?? []);
     const able = new Map([...counts].filter(([id]) => id === nodeId || heartbeats.canLead(id)));
     return chooseIndirectTransfer(nodeId, able, this.#candidates(), [...local, ...remote]);
   }
 
   #transfer({ replica, id }: LeaderBalancerShard, transferTarget: number): void {
-    invariant(transferTarget !== replica.raft.id, "leadership is transferred to another node");
+    invariant(transferTarget !== replica.nodeId, "leadership is transferred to another node");
     invariant(
-      replica.raft.conf.voters.includes(transferTarget),
+      replica.conf.voters.includes(transferTarget),
       "leadership is transferred only to a voter",
     );
-    replica.raft.transferLeadership(transferTarget, this.#isDrained ? "drain" : "balance");
+    replica.transferLeadership(transferTarget, this.#isDrained ? "drain" : "balance");
     const message = this.#isDrained
       ? "transferring leadership to drain this node"
       : "transferring leadership to balance leaders";
     this.#node.environment.report("info", message, { shard: id, to: transferTarget });
-    this.#node.scheduleIteration(replica);
   }
 
   /** Counts the leaders again if any of them may have changed. */
@@ -209,7 +207,7 @@ export class LeaderBalancer {
     const here = [...shards.values()].filter(
       (shard) => !remoteShards.byId.has(shard.id) && countsAsLoad(shard),
     );
-    const leaders = here.map(({ replica }) => replica.raft.leader);
+    const leaders = here.map(({ replica }) => replica.leader);
     const text = `${remoteShards.changes} ${leaders.join(" ")}`;
     if (text === this.#fingerprint) return;
     this.#fingerprint = text;
@@ -224,7 +222,7 @@ export class LeaderBalancer {
   }
 
   #counts(): Map<number, number> {
-    const { conf } = this.#node.system.replica.raft;
+    const { conf } = this.#node.system.replica;
     const counts = new Map([...membersOf(conf)].map((id) => [id, 0]));
     for (const [id, count] of this.#leaderCounts) counts.set(id, count);
     // An infinite count makes a drained node transfer all its shards and receive none.
@@ -256,10 +254,13 @@ export class LeaderBalancer {
     const { shards, sharding, heartbeats } = this.#node;
     for (const shard of shards.values()) {
       const { replica, lags, id } = shard;
-      const { raft } = replica;
-      if ((id === SYSTEM_SHARD && !this.#isDrained) || !replica.serving || raft.transferee !== 0)
+      if (
+        (id === SYSTEM_SHARD && !this.#isDrained) ||
+        !replica.serving ||
+        replica.elections.transferee !== 0
+      )
         continue;
-      if (raft.conf.votersOutgoing.length > 0 || sharding.isMigrating(shard)) continue;
+      if (replica.conf.votersOutgoing.length > 0 || sharding.isMigrating(shard)) continue;
       // A follower that is receiving a snapshot catches up soonest from this leader's log. A
       // transfer that is only queued here starts sooner on another leader.
       if (shard.transfers.isSending && !this.#isDrained) continue;
@@ -269,9 +270,9 @@ export class LeaderBalancer {
           .filter(isLagExcessive)
           .map(({ nodeId }) => nodeId),
       );
-      const transferTargets = raft.conf.voters.filter((node) => {
-        const progress = node === raft.id ? null : raft.progress(node);
-        if (!progress || late.has(node) || !hasCaughtUp(progress, raft.lastIndex)) return false;
+      const transferTargets = replica.conf.voters.filter((node) => {
+        const progress = node === replica.nodeId ? null : replica.progressOf(node);
+        if (!progress || late.has(node) || !hasCaughtUp(progress, replica.lastIndex)) return false;
         return heartbeats.canLead(node);
       });
       yield { shard, transferTargets };

@@ -85,7 +85,7 @@ test("replaces a new shard if most of its planned nodes are lost", async () => {
   const changed = sharding.change((plan) => ({ ...reshardedPlan(plan, 6, [1, 2, 3]), copies: 3 }));
   expect(await cluster.world.settle(changed)).toBeNull();
   const isLed = ({ id }: { readonly id: number }): boolean =>
-    (remoteShards.byId.get(id)?.leader ?? shards.get(id)?.replica.raft.leader ?? 0) !== 0;
+    (remoteShards.byId.get(id)?.leader ?? shards.get(id)?.replica.leader ?? 0) !== 0;
   const areAllLed = (): boolean =>
     shardSet.plan.shards.length === 6 && shardSet.plan.shards.every(isLed);
   await cluster.until("all shards have leaders", areAllLed, 120_000);

@@ -61,10 +61,10 @@ export class ShardMembers {
   tick(): void {
     const { shards, shardSet, system } = this.#node;
     if (shards.size === 1) return;
-    const { raft } = system.replica;
+    const { replica } = system;
     // A node that has not applied the system shard's latest entries would use a stale member list.
-    if (raft.leader === 0 || raft.appliedIndex < raft.commitIndex) return;
-    const members = membersOf(raft.conf);
+    if (replica.leader === 0 || replica.log.appliedIndex < replica.commitIndex) return;
+    const members = replica.members();
     for (const shard of shards.values()) {
       if (shard.id === SYSTEM_SHARD || !shard.replica.serving) continue;
       const { nodes } = shardSet.planned.get(shard.id) ?? {};
@@ -78,13 +78,13 @@ export class ShardMembers {
     members: ReadonlySet<number>,
     wanted: readonly number[],
   ): void {
-    const { raft } = shard.replica;
-    if (raft.conf.votersOutgoing.length > 0) return;
+    const { replica } = shard;
+    if (replica.conf.votersOutgoing.length > 0) return;
     const holders = wanted.length > 0 ? new Set(wanted) : members;
-    if (isSettled(raft.conf, holders, this.#node.failureDomainOf)) return;
+    if (isSettled(replica.conf, holders, this.#node.failureDomainOf)) return;
     const view = this.#membershipViewOf(shard);
     // A leader cannot remove itself, so a node that has left the cluster transfers leadership.
-    if (!members.has(raft.id)) {
+    if (!members.has(replica.nodeId)) {
       this.#transferLeadership(shard, view, "membership");
       return;
     }
@@ -94,14 +94,13 @@ export class ShardMembers {
         : this.#stepsToAllMembers(members, view);
     if (steps.length === 0 || !keepsLiveQuorum(view, steps, (id) => members.has(id))) return;
     // A replica that is added before a split would receive the slots that are about to leave.
-    const present = membersOf(raft.conf);
+    const present = replica.members();
     if (steps.some(({ id }) => !present.has(id)) && this.#isAboutToSplit(shard)) return;
-    raft.proposeConf({ steps, context: new Uint8Array(0) });
-    this.#node.scheduleIteration(shard.replica);
+    replica.changeMembers({ steps, context: new Uint8Array(0) });
   }
 
   #isAboutToSplit(shard: ShardMembersShard): boolean {
-    const { keyspace } = shard.replica.applier;
+    const { keyspace } = shard.replica;
     return pendingSplitsOf(this.#node.shardSet.plan).some(
       ({ id, splitFrom }) => splitFrom === shard.id && maySplitOff(keyspace, id),
     );
@@ -127,10 +126,9 @@ export class ShardMembers {
     view: MembershipView,
     cause: ElectionCause,
   ): boolean {
-    const { raft } = replica;
     const transferTarget = transferTargetOf(view);
     if (transferTarget === 0) return false;
-    if (raft.transferee === 0) raft.transferLeadership(transferTarget, cause);
+    if (replica.elections.transferee === 0) replica.transferLeadership(transferTarget, cause);
     this.#node.scheduleIteration(replica);
     return true;
   }
@@ -144,7 +142,7 @@ export class ShardMembers {
     if (next === null) return voterSteps(view);
     if (next.kind === "steps") return next.steps;
     const progress = view.progress.filter(({ id }) => wanted.includes(id));
-    const isDrained = this.#node.shardSet.plan.drained?.includes(shard.replica.raft.id);
+    const isDrained = this.#node.shardSet.plan.drained?.includes(shard.replica.nodeId);
     this.#transferLeadership(shard, { ...view, progress }, isDrained ? "drain" : "membership");
     return [];
   }
@@ -161,13 +159,12 @@ export class ShardMembers {
   }
 
   #membershipViewOf({ replica, lags }: ShardMembersShard): MembershipView {
-    const { raft } = replica;
-    const { conf, lastIndex } = raft;
-    const others = [...membersOf(conf)].filter((id) => id !== raft.id);
-    const progress = others.flatMap((id) => raft.progress(id) ?? []);
+    const { conf, lastIndex } = replica;
+    const others = replica.otherMembers();
+    const progress = others.flatMap((id) => replica.progressOf(id) ?? []);
     const quiet = progress.filter(({ id, active }) => !active && this.#isSilent(id));
     return {
-      leader: raft.id,
+      leader: replica.nodeId,
       conf,
       lastIndex,
       progress,

@@ -46,7 +46,7 @@ async function loadedCluster(pattern: LoadPattern): Promise<SimCluster> {
 
 function slotsOf(cluster: SimCluster): number[] {
   const shards = [...cluster.machine(1).node!.node.shards.values()];
-  return shards.map(({ replica }) => replica.applier.keyspace.ownership.count);
+  return shards.map(({ replica }) => replica.keyspace.ownership.count);
 }
 
 test("shards a busy cluster so that the shards have equal load", async () => {
@@ -73,8 +73,8 @@ test("rebalances within a minute if a tenth of the slots get 90% of the load", a
   await cluster.until("each has a third", () => slotsOf(cluster).every((count) => count > 5000));
   isHot = true;
   await cluster.until("each has its part of them", () => {
-    const hot = [...node.shards.values()].map(({ replica: { applier } }) => {
-      const { ownership } = applier.keyspace;
+    const hot = [...node.shards.values()].map(({ replica }) => {
+      const { ownership } = replica.keyspace;
       return [...Array(tenth).keys()].filter((slot) => ownership.has(slot)).length;
     });
     return hot.every((count) => count > tenth * 0.27 && count < tenth * 0.4);

@@ -422,8 +422,8 @@ export class Balancer {
 
   /** Returns the balancer's history, newest first. */
   changes(): readonly BalanceChange[] {
-    const { applier } = this.#node.system.replica;
-    const text = readSystemValue(applier.keyspace, CHANGES_NAME);
+    const { keyspace } = this.#node.system.replica;
+    const text = readSystemValue(keyspace, CHANGES_NAME);
     return text === undefined ? [] : (JSON.parse(text) as BalanceChange[]);
   }
 
@@ -446,7 +446,7 @@ export class Balancer {
   #countReplicasLeft(): number {
     const { shardSet, loadStats, system } = this.#node;
     const isUp = (id: number): boolean =>
-      id === system.replica.raft.id || this.#node.versionOf(id) !== 0;
+      id === system.replica.nodeId || this.#node.versionOf(id) !== 0;
     let left = 0;
     for (const { id, nodes } of shardSet.plan.shards) {
       if (nodes === undefined) continue;

@@ -70,9 +70,7 @@ export class CapacityThrottle {
       const used = isThrottled
         ? [memory.pressurePermille, heartbeats.fullest(id)?.permille ?? 0]
         : [0];
-      replica.proposer.throttle.set(
-        (Math.max(...used) - PERMILLE_MIN) / (PERMILLE_MAX - PERMILLE_MIN),
-      );
+      replica.throttle.set((Math.max(...used) - PERMILLE_MIN) / (PERMILLE_MAX - PERMILLE_MIN));
     }
   }
 
@@ -82,10 +80,10 @@ export class CapacityThrottle {
    */
   #hasGrown(): boolean {
     const { sharding, failureDomainOf, system } = this.#node;
-    const { raft } = system.replica;
+    const { replica } = system;
     // Ignore the membership changes that are replayed from the Raft log at startup.
-    if (raft.conf === this.#conf || raft.leader === 0) return false;
-    this.#conf = raft.conf;
+    if (replica.conf === this.#conf || replica.leader === 0) return false;
+    this.#conf = replica.conf;
     const before = this.#hosts;
     const eligible = this.#node.members().filter((id) => failureDomainOf(id).isReplica !== true);
     this.#hosts = countHosts(eligible, failureDomainOf);

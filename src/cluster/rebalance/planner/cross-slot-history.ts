@@ -103,7 +103,7 @@ export class CrossSlotHistory {
   }
 
   #read(): string {
-    return readSystemValue(this.#node.system.replica.applier.keyspace, this.#name) ?? "";
+    return readSystemValue(this.#node.system.replica.keyspace, this.#name) ?? "";
   }
 }
 

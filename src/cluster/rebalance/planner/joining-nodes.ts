@@ -47,14 +47,14 @@ export class JoiningNodes {
   constructor(node: JoiningNodesOwner, balancer: GrowthForecast) {
     this.#node = node;
     this.#balancer = balancer;
-    node.system.replica.raft.withholdState((id) => this.#withholds(id));
+    node.system.replica.catchUp.withholdState((id) => this.#withholds(id));
   }
 
   /** The time at which this node saw the newest member join. */
   get joinedMs(): number {
     const { system, environment } = this.#node;
-    if (system.replica.raft.conf === this.#conf) return this.#joinedMs;
-    this.#conf = system.replica.raft.conf;
+    if (system.replica.conf === this.#conf) return this.#joinedMs;
+    this.#conf = system.replica.conf;
     // Node IDs are sequential and never reused.
     const newestId = Math.max(this.#newestId, ...this.#node.members());
     if (newestId > this.#newestId) this.#joinedMs = environment.clock.monotonicMs();
@@ -83,19 +83,19 @@ export class JoiningNodes {
 
   /** Called on every tick of the node. */
   tick(): void {
-    const { raft, isLeader } = this.#node.system.replica;
+    const { replica } = this.#node.system;
     for (const id of this.#waiting.keys()) {
-      if (!isLeader || raft.progress(id)?.match !== 0) this.#waiting.delete(id);
+      if (!replica.isLeader || replica.progressOf(id)?.match !== 0) this.#waiting.delete(id);
     }
     // A learner gets a snapshot instead of the log as soon as the first entry is compacted.
-    if (isLeader && this.#hasOnlyLongLog) raft.compact(1);
+    if (replica.isLeader && this.#hasOnlyLongLog) replica.log.compact(1);
   }
 
   /** Whether the system shard has no slots, but would send their history to a new learner. */
   get #hasOnlyLongLog(): boolean {
-    const { raft, applier } = this.#node.system.replica;
-    const isLong = raft.firstIndex === 1 && raft.logBytes > limits.joinCopyBytesMax;
-    return isLong && applier.keyspace.ownership.count === 0;
+    const { log, keyspace } = this.#node.system.replica;
+    const isLong = log.firstIndex === 1 && log.logBytes > limits.joinCopyBytesMax;
+    return isLong && keyspace.ownership.count === 0;
   }
 
   /** Decides on the system shard's leader whether a member with an empty log must keep waiting. */
@@ -120,11 +120,12 @@ export class JoiningNodes {
 
   #shouldWait(id: number): boolean {
     const { system, shardSet, loadStats, failureDomainOf } = this.#node;
-    const { raft, applier } = system.replica;
-    if (!raft.conf.learners.includes(id) || failureDomainOf(id).isReplica === true) return false;
+    const { keyspace } = system.replica;
+    if (!system.replica.conf.learners.includes(id) || failureDomainOf(id).isReplica === true)
+      return false;
     const { plan } = shardSet;
     const isSplitting = pendingSplitsOf(plan).some(({ splitFrom }) => splitFrom === SYSTEM_SHARD);
-    if (applier.keyspace.ownership.count === 0) {
+    if (keyspace.ownership.count === 0) {
       // Snapshots and membership changes would delay the first elections of the new shards.
       const isEarly = isSplitting && this.#waiting.has(id) && !this.#neededLearners().includes(id);
       return isEarly || this.#hasOnlyLongLog;
@@ -138,7 +139,7 @@ export class JoiningNodes {
   /** Returns the learners that need all data now, because too few voters are up to keep it safe. */
   #neededLearners(): number[] {
     const { system, sharding, failureDomainOf } = this.#node;
-    const { voters, learners } = system.replica.raft.conf;
+    const { voters, learners } = system.replica.conf;
     const liveness = livenessAt(this.#node);
     const isUsable = (id: number): boolean =>
       liveness.isResponsive(id) && failureDomainOf(id).isReplica !== true;

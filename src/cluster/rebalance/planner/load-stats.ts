@@ -2,7 +2,6 @@
 // others, so that any node can compute the balancer's recommendation.
 import { levelSupports } from "../../../base/features.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import { membersOf } from "../../../raft/conf-change.ts";
 import type { KeyUse, NodeCapacity } from "../../../transport/generated/messages.ts";
 import type { NodeLoad } from "../../../transport/peer-message.ts";
 import type { SlotDemand, NodeLoadStats } from "./load-recommendations.ts";
@@ -207,8 +206,8 @@ export class LoadStats {
     const { shards, remoteShards } = this.#node;
     const status = remoteShards.byId.get(id)?.status;
     if (status) return { leader: status.leader, members: [...status.voters, ...status.learners] };
-    const raft = shards.get(id)?.replica.raft;
-    return { leader: raft?.leader ?? 0, members: raft ? [...membersOf(raft.conf)] : [] };
+    const replica = shards.get(id)?.replica;
+    return { leader: replica?.leader ?? 0, members: replica ? [...replica.members()] : [] };
   }
 
   /** Returns the combined load from the clients of all nodes. */

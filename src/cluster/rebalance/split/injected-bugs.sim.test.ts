@@ -12,6 +12,7 @@ import { type Entry, EntryType } from "../../../raft/types.ts";
 import { MACHINES, ShardedCluster } from "../../testing/sharded-cluster.ts";
 import { bulk, KEYS, keyNumberFor, SplitCluster, valueOf } from "../../testing/split-cluster.ts";
 import { withSlotsAt, withSplit } from "../shard-plan.ts";
+import { internalsOf } from "../../../replica/testing/internals.ts";
 
 const NUMBER = keyNumberFor(2);
 /** A key of shard 2, and the reply to reading it. */
@@ -46,7 +47,7 @@ async function readDuringAdoption(): Promise<string> {
   const leader = cluster.leaderOf(3);
   const number = keyNumberFor(3);
   const reply = await cluster.run(leader, "GET", `k${number}`);
-  expect(cluster.replicaAt(leader, 3).applier.keyspace.store.adoption).not.toBeNull();
+  expect(cluster.replicaAt(leader, 3).keyspace.store.adoption).not.toBeNull();
   return reply === bulk(valueOf(number)) ? "the value" : reply;
 }
 
@@ -83,7 +84,7 @@ async function electAmongLaggingReplicas(): Promise<string> {
   const cluster = await ShardedCluster.of(1, 2);
   const leader = cluster.leaderOf(2);
   for (const number of MACHINES) {
-    if (number !== leader) cluster.replicaAt(number, 2).mayApply = isNoSplit;
+    if (number !== leader) internalsOf(cluster.replicaAt(number, 2)).hooks.mayApply = isNoSplit;
   }
   await cluster.changePlan((plan) => withSplit(plan, 2, [[[16_000, 16_383]]]));
   await cluster.until("the leader has split", () => cluster.slotsAt(leader, 3) > 0);
@@ -113,7 +114,7 @@ async function replayAfterFirstSnapshot(): Promise<string> {
 async function proposeUnderOldPlan(): Promise<number> {
   const cluster = await ShardedCluster.of(1, 2);
   const slots = [[0, 9]] as const;
-  const { splitGate } = cluster.replicaAt(cluster.leader(), 1);
+  const { splitGate } = internalsOf(cluster.replicaAt(cluster.leader(), 1));
   const requests: SplitRequest[] = [];
   const delay = vi.spyOn(splitGate, "request").mockImplementation((it) => void requests.push(it));
   await cluster.changePlan((plan) => withSplit(plan, 1, [slots]));
@@ -121,7 +122,7 @@ async function proposeUnderOldPlan(): Promise<number> {
   for (const id of [2, 1]) {
     await cluster.changePlan((plan) => withSlotsAt(plan, id, slots)!);
     await cluster.until("the slots have migrated", () => {
-      const { ownership } = cluster.replicaAt(cluster.leaderOf(id), id).applier.keyspace;
+      const { ownership } = cluster.replicaAt(cluster.leaderOf(id), id).keyspace;
       return ownership.has(0) && ownership.has(9) && !ownership.hasLocks;
     });
   }
@@ -135,15 +136,15 @@ async function readAtSlowLeader(): Promise<string> {
   const cluster = await SplitCluster.filled(1, "memory");
   const leader = cluster.leader();
   const source = cluster.replicaAt(leader, 1);
-  const { mayApply } = source;
-  source.mayApply = isNoSplit;
+  const { mayApply } = internalsOf(source).hooks;
+  internalsOf(source).hooks.mayApply = isNoSplit;
   await cluster.split();
   await cluster.until("a target serves", () => cluster.leaderOf(2) !== 0);
   expect(await cluster.run(cluster.leaderOf(2), "SET", KEY, "later")).toBe("+OK\r\n");
   const reply = cluster.client(leader).run("GET", KEY);
   await cluster.world.advance(100);
-  source.mayApply = mayApply;
-  source.raft.resumeApplying();
+  internalsOf(source).hooks.mayApply = mayApply;
+  internalsOf(source).raft.resumeApplying();
   return cluster.world.settle(reply);
 }
 

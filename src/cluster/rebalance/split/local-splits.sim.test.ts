@@ -10,6 +10,7 @@ import { argsOf } from "../../../resp/args-builder.ts";
 import { MACHINES, ShardedCluster } from "../../testing/sharded-cluster.ts";
 import { bulk, KEYS, SplitCluster, valueOf } from "../../testing/split-cluster.ts";
 import { withSplit } from "../shard-plan.ts";
+import { internalsOf } from "../../../replica/testing/internals.ts";
 
 afterEach(() => {
   failpoints.reached = null;
@@ -29,7 +30,7 @@ async function expectEqualReplicas(cluster: SplitCluster): Promise<void> {
     const replicas = () => MACHINES.map((number) => cluster.replicaAt(number, shard));
     const indexes = () => new Set(replicas().map(({ appliedIndex }) => appliedIndex));
     await cluster.until("equal logs", () => indexes().size === 1);
-    expect(new Set(replicas().map(({ applier }) => applier.keyspace.digest(true))).size).toBe(1);
+    expect(new Set(replicas().map(({ keyspace }) => keyspace.digest(true))).size).toBe(1);
   }
   for (const number of MACHINES) expect(cluster.machine(number).fatal).toBeNull();
 }
@@ -144,13 +145,13 @@ test("a first state from a leader commits nothing in the source's stale log", as
     const replica = cluster.replicaAt(number, 2);
     const onMessage = replica.onMessage.bind(replica);
     replica.onMessage = (message) => {
-      if (number !== stale && message.from !== old.raft.id) onMessage(message);
+      if (number !== stale && message.from !== internalsOf(old).raft.id) onMessage(message);
     };
   }
-  const { commitIndex } = old.raft;
+  const { commitIndex } = old;
   for (let count = 0; count < 20; count++) {
     const operation = encodedOperation(CommandId.incr, 0, argsOf(["INCR", cluster.keyIn(2)]));
-    expect(old.proposer.proposeAlone(operation)).toBe(true);
+    expect(internalsOf(old).proposer.proposeAlone(operation)).toBe(true);
   }
   await cluster.until("another leader", () => others.includes(cluster.leaderOf(2)));
   // The target's leader can commit nothing before it has sent its first state to the stale node.
@@ -160,12 +161,12 @@ test("a first state from a leader commits nothing in the source's stale log", as
   await cluster.until("the target serves", () => cluster.leaderOf(3) !== 0);
   const target = cluster.nodeOf(stale).shards.get(3)!;
   await cluster.until("the snapshot is durable", () => target.snapshots.index > 0);
-  expect(target.replica.raft.termAt(target.snapshots.index)).toBe(SPLIT_TERM);
-  expect(old.raft.lastIndex).toBeGreaterThan(target.snapshots.index);
+  expect(internalsOf(target.replica).raft.termAt(target.snapshots.index)).toBe(SPLIT_TERM);
+  expect(old.lastIndex).toBeGreaterThan(target.snapshots.index);
   for (const number of MACHINES) cluster.kill(number);
   cluster.boot(stale, { join: [1] });
   await cluster.until("the node has started", () => cluster.machine(stale).node !== null);
-  expect(cluster.replicaAt(stale, 2).raft.commitIndex).toBeLessThanOrEqual(commitIndex);
+  expect(cluster.replicaAt(stale, 2).commitIndex).toBeLessThanOrEqual(commitIndex);
 });
 
 test("the shards of a single node are not idle while a slow split moves their data", async () => {
@@ -180,7 +181,7 @@ test("the shards of a single node are not idle while a slow split moves their da
   cluster.iterationMs = 10;
   await cluster.split();
   await cluster.until("a target serves", () => node.shards.get(3)?.replica.serving === true);
-  const { store } = cluster.replicaAt(1, 3).applier.keyspace;
+  const { store } = cluster.replicaAt(1, 3).keyspace;
   let wasIdle = false;
   await cluster.until("all slots are adopted", () => {
     wasIdle ||= store.adoption !== null && node.shards.get(3)!.isIdle;

@@ -8,7 +8,7 @@ import { limits } from "../../../base/limits/limits.ts";
 import type { ShardSplit } from "../../../commands/command.ts";
 import { isSplitPossible } from "../../../commands/internal/split-shard.ts";
 import { sleep } from "../../../platform/clock.ts";
-import { EMPTY_CONF, isSoleVoter } from "../../../raft/conf-change.ts";
+import { EMPTY_CONF } from "../../../raft/conf-change.ts";
 import { type Entry, EntryType } from "../../../raft/types.ts";
 import type { Applier } from "../../../replica/apply/applier.ts";
 import { SPLIT_TERM, splitIn, type SplitTargets } from "../../../replica/apply/split-state.ts";
@@ -94,14 +94,14 @@ export class LocalSplits {
   /** Estimates the size of the slots that a target has yet to adopt, from its source's size. */
   unadoptedBytesOf({ id, replica }: SplitShard): number {
     const source = this.#created.get(id)?.source;
-    const { adoption } = replica.applier.keyspace.store;
+    const { adoption } = replica.keyspace.store;
     if (source === undefined || adoption === null) return 0;
     return Math.round(source.memory.storedBytes * adoption.pendingFractionOfSource);
   }
 
   /** Returns whether a shard's replica may be deleted, or its state be replaced by a snapshot. */
   mayDiscardState({ id, replica }: SplitShard): boolean {
-    if (replica.applier.keyspace.store.adoption !== null) return false;
+    if (replica.keyspace.store.adoption !== null) return false;
     return this.#dependentsOf(id).length === 0 && !this.waiting.dependOnReplayOf(id);
   }
 
@@ -116,8 +116,7 @@ export class LocalSplits {
    */
   mayRemove(shard: SplitShard): boolean {
     const { origin, replica } = shard;
-    const isAwaiting =
-      replica.raft.isStateLost && this.waiting.dependOnReplayOf(origin.splitFrom ?? 0);
+    const isAwaiting = replica.isStateLost && this.waiting.dependOnReplayOf(origin.splitFrom ?? 0);
     return !isAwaiting && this.mayDiscardState(shard);
   }
 
@@ -133,8 +132,8 @@ export class LocalSplits {
    */
   mayApply({ id, replica }: SplitShard, { type, data }: Entry): boolean {
     const split = type === EntryType.normal ? splitIn(data) : null;
-    if (split === null || !isSplitPossible(replica.applier.keyspace, split)) return true;
-    const needed = split.voters.includes(replica.raft.id) ? split.targets : [];
+    if (split === null || !isSplitPossible(replica.keyspace, split)) return true;
+    const needed = split.voters.includes(replica.nodeId) ? split.targets : [];
     const origins = needed.map(({ shard }) => ({ id: shard, voters: [], splitFrom: id }));
     if (this.#node.shardSet.prepareSplitTargets(origins) && this.isSettled(id)) return true;
     failpoints.reached?.("split.paused");
@@ -153,25 +152,24 @@ export class LocalSplits {
   #emptyStateOf(source: SplitShard, id: number, index: number): Applier | null {
     const target = this.#node.shards.get(id);
     if (target?.origin.splitFrom !== source.id || target.origin.wasDropped === true) return null;
-    const { applier, raft } = target.replica;
-    const isEmpty = applier.appliedIndex === 0 && raft.canInitialize(index);
-    if (!isEmpty && !injectedBugs.splitReplacesTargetState) return null;
-    return target.values?.canBorrowFrom(source.values!) === false ? null : applier;
+    const state = target.replica.emptyStateFor(index);
+    if (state === null) return null;
+    return target.values?.canBorrowFrom(source.values!) === false ? null : state;
   }
 
   #onCreated(source: SplitShard, shard: SplitShard, { voters }: ShardSplit): void {
     const { replica, values, snapshots } = shard;
-    const { appliedIndex: index, keyspace } = replica.applier;
+    const { appliedIndex: index, keyspace } = replica;
     values?.borrowWhileAdopting(source.values!, keyspace.store.adoption);
     snapshots.startAfter(index);
     // A running snapshot would keep the source from freeing the slots, which doubles their memory.
     source.snapshots.restart();
     this.#node.shardSet.walRetention.onSplit(source.id, shard.id, index);
-    replica.raft.initialize({ index, term: SPLIT_TERM, conf: { ...EMPTY_CONF, voters } });
+    replica.startFromSplit({ index, term: SPLIT_TERM, conf: { ...EMPTY_CONF, voters } });
     const fromMs = this.#node.environment.clock.monotonicMs() + ELECTION_MS_MAX;
     const adopted = this.#adoptions.then(() => this.#adopt(source, shard, fromMs));
     this.#adoptions = adopted.catch(this.#node.environment.onFatal);
-    const campaigns = source.replica.isLeader || isSoleVoter(replica.raft.conf, replica.raft.id);
+    const campaigns = source.replica.isLeader || replica.isSoleVoter;
     this.#created.set(shard.id, { shard, source, index, adopted, isInstalling: true, campaigns });
     this.#node.scheduleIteration(replica);
     const fields = { shard: shard.id, from: source.id, slots: keyspace.ownership.count };
@@ -194,7 +192,7 @@ export class LocalSplits {
     this.waiting.deliverHeld(shard);
     if (!created.campaigns) return;
     created.campaigns = false;
-    if (shard.replica.raft.leader === 0) shard.replica.raft.campaign();
+    if (shard.replica.leader === 0) shard.replica.elections.campaign();
     this.#node.scheduleIteration(shard.replica);
   }
 
@@ -202,8 +200,8 @@ export class LocalSplits {
 
   /** @param fromMs The time from which adoption no longer waits for the first elections. */
   async #adopt(source: SplitShard, { replica }: SplitShard, fromMs: number): Promise<void> {
-    const { keyspace } = source.replica.applier;
-    const { store } = replica.applier.keyspace;
+    const { keyspace } = source.replica;
+    const { store } = replica.keyspace;
     const { environment, shardSet } = this.#node;
     const { clock, scheduler } = environment;
     // Clients are waiting for these elections, and each of their messages would wait for a step.
@@ -224,9 +222,7 @@ export class LocalSplits {
 
   /** Returns whether a target of a source has yet to apply the first entry of a leader. */
   #isElecting({ id }: SplitShard): boolean {
-    return this.#targetsOf(id).some(
-      ({ shard }) => shard.replica.applier.appliedTerm === SPLIT_TERM,
-    );
+    return this.#targetsOf(id).some(({ shard }) => shard.replica.state.appliedTerm === SPLIT_TERM);
   }
 
   /**
@@ -234,10 +230,11 @@ export class LocalSplits {
    * source's snapshot lets its log discard the split, so its targets must be saved first.
    */
   beforeSave(shard: SplitShard): Promise<void> | null {
-    const { applier, raft } = shard.replica;
-    if (applier.appliedIndex < raft.appliedIndex) return Promise.reject(noStateError(shard));
+    const { replica } = shard;
+    const { log } = replica;
+    if (replica.appliedIndex < log.appliedIndex) return Promise.reject(noStateError(shard));
     const own = this.#created.get(shard.id);
-    const isShared = applier.keyspace.store.adoption !== null || shard.values?.isBorrowing === true;
+    const isShared = replica.keyspace.store.adoption !== null || shard.values?.isBorrowing === true;
     if (own !== undefined && isShared) return this.#makeIndependent(own);
     const [target] = this.#dependentsOf(shard.id);
     return target === undefined ? null : this.#saveFirstSnapshot(target);
@@ -256,7 +253,7 @@ export class LocalSplits {
     for (let saves = 0; this.#created.get(shard.id) === created; saves++) {
       if (shard.snapshots.index >= index) this.#created.delete(shard.id);
       else if (this.#node.shards.get(shard.id) !== shard) throw closedError();
-      else if (shard.replica.raft.isStateLost || saves === 2) throw noStateError(shard);
+      else if (shard.replica.isStateLost || saves === 2) throw noStateError(shard);
       else await shard.maintenance.save();
     }
     failpoints.reached?.("split.target.saved");
@@ -273,13 +270,13 @@ export class LocalSplits {
     if (this.#created.size === 0 || clock.monotonicMs() < this.#savesFromMs) return;
     const created = [...this.#created.values()];
     // Adoption comes first, because it is what frees memory.
-    if (created.some(({ shard }) => shard.replica.applier.keyspace.store.adoption !== null)) return;
+    if (created.some(({ shard }) => shard.replica.keyspace.store.adoption !== null)) return;
     this.#savesFromMs = Infinity;
     const onFailed = (error: unknown): void => {
       this.#savesFromMs = clock.monotonicMs() + RETRY_MS;
       if (codeOf(error) !== "CLOSED") report("error", "snapshot failed", { error: String(error) });
     };
-    const next = created.find(({ shard }) => !shard.replica.raft.isStateLost) ?? created[0]!;
+    const next = created.find(({ shard }) => !shard.replica.isStateLost) ?? created[0]!;
     this.#saveFirstSnapshot(next).then(() => (this.#savesFromMs = 0), onFailed);
   }
 
@@ -287,8 +284,7 @@ export class LocalSplits {
   resumePaused(): void {
     for (const replica of this.#paused) {
       if (this.#node.shards.get(replica.options.shard)?.replica !== replica) continue;
-      replica.raft.resumeApplying();
-      this.#node.scheduleIteration(replica);
+      replica.resumeApplying();
     }
     this.#paused.clear();
   }

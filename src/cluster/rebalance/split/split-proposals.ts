@@ -40,16 +40,16 @@ export class SplitProposals {
       if (replica === undefined || request === null) continue;
       // The first attempt waits too, so that the followers have created their empty replicas.
       const dueMs = before.get(source) ?? nowMs + limits.splitAttemptMs;
-      const isDue = nowMs >= dueMs && !replica.splitGate.isActive;
+      const isDue = nowMs >= dueMs && !replica.split.isActive;
       this.#attemptsMs.set(source, isDue ? nowMs + limits.splitAttemptMs : dueMs);
-      if (isDue) replica.splitGate.request(request);
+      if (isDue) replica.split.request(request);
       // An attempt that waits for a lock must notice when its time is up.
-      if (replica.splitGate.isActive) this.#node.scheduleIteration(replica);
+      if (replica.split.isActive) this.#node.scheduleIteration(replica);
     }
   }
 
   /** Returns the split that a replica should propose, or null if it cannot propose one now. */
-  #requestFor({ serving, applier: { keyspace }, options }: Replica): SplitRequest | null {
+  #requestFor({ serving, keyspace, options }: Replica): SplitRequest | null {
     const { shards, shardSet, splits } = this.#node;
     if (!serving || !splits.isSettled(options.shard)) return null;
     const planned = pendingSplitsOf(shardSet.plan).filter(

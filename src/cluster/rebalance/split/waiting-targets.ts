@@ -62,7 +62,7 @@ export class WaitingTargets {
 
   /** Holds a message for a replica that has no Raft log and expects a split. Returns if it did. */
   tryHold(target: WaitingShard, message: Message): boolean {
-    if (target.replica.raft.lastIndex > 0 || !this.expectsSplit(target)) return false;
+    if (target.replica.lastIndex > 0 || !this.expectsSplit(target)) return false;
     const { messages } = this.#waits.get(target.id)!;
     if (messages.push(message) > HELD_MESSAGES_MAX) messages.shift();
     return true;
@@ -89,8 +89,9 @@ export class WaitingTargets {
   dependOnReplayOf(id: number): boolean {
     return [...this.#node.shards.values()].some((target) => {
       const source = target.origin.splitFrom === id ? this.#sourceOf(target) : null;
-      const { isStateLost, appliedIndex } = target.replica.raft;
-      return source !== null && isStateLost && appliedIndex <= source.raft.commitIndex;
+      const { isStateLost } = target.replica;
+      const { appliedIndex } = target.replica.log;
+      return source !== null && isStateLost && appliedIndex <= source.commitIndex;
     });
   }
 
@@ -98,7 +99,7 @@ export class WaitingTargets {
   #sourceOf({ id, origin: { splitFrom, wasDropped }, replica }: WaitingShard): Replica | null {
     if (splitFrom === undefined || wasDropped === true || replica.appliedIndex > 0) return null;
     const source = this.#node.shards.get(splitFrom)?.replica;
-    if (source === undefined || source.raft.isStateLost) return null;
-    return maySplitOff(source.applier.keyspace, id) ? source : null;
+    if (source === undefined || source.isStateLost) return null;
+    return maySplitOff(source.keyspace, id) ? source : null;
   }
 }

@@ -36,6 +36,7 @@ import { decodeCall } from "../../../replica/cross-shard/sharded-data.ts";
 import { TxnPacer } from "../../../replica/cross-shard/txn-pacer.ts";
 import { type Outcome, uncertainFailure } from "../../../replica/outcome.ts";
 import { ScriptRunner } from "../../../replica/scripts/script-runner.ts";
+import { noServices } from "../../../replica/scripts/script-services.ts";
 import { migrateSlots, slot } from "../../../replica/testing/migration-scenario.ts";
 import type { Args } from "../../../resp/args.ts";
 import { ALL_SLOTS_TXN_LOCK } from "../../../storage/ownership.ts";
@@ -110,7 +111,10 @@ export class GroupHarness extends ShardNetwork {
     this.#real = real;
     this.time = new HarnessTime(real?.clock);
     const random = { uint32: () => this.below(2 ** 32), fill: () => {} };
-    this.scripts = new ScriptRunner({ clock: this.time, random, threads: real?.threads ?? null });
+    this.scripts = new ScriptRunner(
+      { clock: this.time, random, threads: real?.threads ?? null, scriptServices: noServices },
+      () => Infinity,
+    );
   }
 
   /** Makes the next step throw an error from a promise. */
@@ -236,8 +240,8 @@ export class GroupHarness extends ShardNetwork {
 
   #replicaOf(shard: number, placement: Placement): EvaluatingReplica | null {
     if (placement === "absent") return null;
-    const applier = this.shards[shard - 1]![placement];
-    return { applier, isLeader: placement === "leader", budgetBytes: Infinity };
+    const state = this.shards[shard - 1]![placement];
+    return { state, isLeader: placement === "leader", budgetBytes: Infinity };
   }
 
   protected override async runRequest(

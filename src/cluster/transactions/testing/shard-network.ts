@@ -97,7 +97,7 @@ export abstract class ShardNetwork implements LogPort {
     const coordinators = this.#coordinators.get(shard) ?? [];
     const one = this.shards[shard - 1]!;
     const replica = {
-      get applier() {
+      get state() {
         return one.leader;
       },
       clock: { acceptedMsMax: Infinity },

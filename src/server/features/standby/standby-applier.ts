@@ -105,12 +105,12 @@ export class StandbyApplier extends RawReplyTarget {
   #passesDryRun(group: readonly StoredChange[]): boolean {
     const { router, replicas } = this.#node;
     const replica = router.map.only?.replica;
-    if (replica?.serving !== true || replica.raft.isStateLost) return false;
-    const { applier } = replica;
-    if (applier.keyspace.ownership.hasLocks) return false;
+    if (replica?.serving !== true || replica.isStateLost) return false;
+    const { state } = replica;
+    if (state.keyspace.ownership.hasLocks) return false;
     const operation = encodedOperation(replicateCommand.id, 0, replicateArguments(group));
     const pinned = { timeMs: 0, workMax: replicas.workMax, semantics: replicas.semantics };
-    const evaluator = Evaluator.on({ applier, isLeader: true, budgetBytes: Infinity }, pinned);
+    const evaluator = Evaluator.on({ state, isLeader: true, budgetBytes: Infinity }, pinned);
     try {
       return OK.equals(evaluator.run({ operation, seed: 0 }).reply);
     } finally {

@@ -1,0 +1,306 @@
+// What the rest of the node may ask of a replica. The parts are protected: callers get facts,
+// operations, and narrow roles. `Replica` adds the event loop iteration that drives the parts.
+import { injectedBugs } from "../base/injected-bugs.ts";
+import type { DataCommand } from "../commands/command.ts";
+import { isSoleVoter, membersOf } from "../raft/conf-change.ts";
+import type { Raft } from "../raft/raft-core.ts";
+import {
+  type ConfChange,
+  type ConfOutcome,
+  type ConfState,
+  type ElectionCause,
+  type HardState,
+  type ProgressView,
+  Role,
+  type SnapshotMetadata,
+} from "../raft/types.ts";
+import type { Args } from "../resp/args.ts";
+import type { ShardKeyspace } from "../storage/shard-keyspace.ts";
+import type { Applier, ShardState } from "./apply/applier.ts";
+import { Persister } from "./log/persister.ts";
+import type { Batch } from "./operations/batch.ts";
+import { OperationQueue } from "./operations/operation-queue.ts";
+import { Proposer } from "./operations/proposer.ts";
+import type { SlotGate } from "./operations/slot-gate.ts";
+import type { SplitGate } from "./operations/split-gate.ts";
+import { LeaderLease, LeaseGuard } from "./reads/lease.ts";
+import type { ReplicaHooks, ReplicaHost, ReplicaOptions } from "./replica-host.ts";
+import { ShardClock } from "./shard-clock.ts";
+
+/** The state that a replica starts from. */
+export interface LoadedReplica {
+  readonly raft: Raft;
+  readonly applier: Applier;
+  readonly initial: { readonly hardState: HardState };
+}
+
+type LogPosition = "firstIndex" | "persistedIndex" | "appliedIndex" | "neededIndex";
+type LogContent = "entryAt" | "termAt" | "logBytes" | "trusted" | "confSettled";
+type LeaderTransfer = "transferee" | "prolongTransfer" | "abortTransfer";
+type SendQueue = "isSendQueueFull" | "reportSendQueueFull";
+
+export abstract class ReplicaFacade {
+  readonly options: ReplicaOptions;
+  readonly clock: ShardClock;
+  /** The Raft log. Its `appliedIndex` is ahead of the replica's while the state is lost. */
+  readonly log: Pick<Raft, LogPosition | LogContent | "compact">;
+  /** For the components that decide when this node may lead. */
+  readonly elections: Pick<Raft, "campaign" | "allowElections" | "lastElection" | LeaderTransfer>;
+  /** For the transport, which reports on the connections to the members. */
+  readonly links: Pick<Raft, "reportUnreachable" | "reportBusy" | "peers" | SendQueue>;
+  /** For snapshot transfers. */
+  readonly catchUp: Pick<
+    Raft,
+    "reportSnapshot" | "reportSnapshotIndex" | "installing" | "withholdState"
+  >;
+  /** What this replica has appended to the write-ahead log. */
+  readonly appends: Readonly<Pick<Persister, "appendedBytes" | "takeFirstAppendMs">>;
+  /** For measuring and tracing operations. */
+  readonly timing: Pick<OperationQueue, "times" | "observeNewest">;
+  readonly leaseExpiry: Readonly<Pick<LeaderLease, "untilMs" | "expiredForMs">>;
+  readonly scripts: Proposer["scripts"];
+  readonly throttle: Proposer["throttle"];
+  protected readonly hooks: ReplicaHooks;
+  protected readonly raft: Raft;
+  protected applier: Applier;
+  protected readonly operations: OperationQueue;
+  protected readonly persister: Persister;
+  protected readonly proposer: Proposer;
+  protected readonly lease: LeaderLease;
+  protected readonly leaseGuard: LeaseGuard;
+  protected abstract readonly slotGate: SlotGate;
+  protected abstract readonly splitGate: SplitGate;
+
+  constructor(
+    options: ReplicaOptions,
+    loaded: LoadedReplica,
+    host: ReplicaHost,
+    hooks: ReplicaHooks,
+  ) {
+    const { raft, applier, initial } = loaded;
+    const { shard, relaxedSync, electionTimeoutMs, loadedAt } = options;
+    this.options = options;
+    this.hooks = hooks;
+    this.raft = this.log = this.elections = this.links = this.catchUp = raft;
+    this.applier = applier;
+    this.operations = this.timing = new OperationQueue(host.clock);
+    this.persister = this.appends = new Persister(shard, raft, relaxedSync, initial.hardState);
+    this.lease = this.leaseExpiry = new LeaderLease(electionTimeoutMs);
+    this.clock = new ShardClock(host.clock, () => this.applier, loadedAt);
+    this.proposer = new Proposer(raft, this.clock, host, hooks.writeBytesMax, () => {
+      this.slotGate.onRejected();
+      this.onAnswered();
+    });
+    this.scripts = this.proposer.scripts;
+    this.throttle = this.proposer.throttle;
+    const hasRun = host.restarted && options.isFirstReplica !== true;
+    this.leaseGuard = new LeaseGuard(host.clock, electionTimeoutMs, hasRun, loadedAt.monotonicMs);
+  }
+
+  abstract onAnswered(): void;
+  protected abstract scheduleIteration(): void;
+
+  // ---- members and leadership
+
+  get nodeId(): number {
+    return this.raft.id;
+  }
+
+  get term(): number {
+    return this.raft.term;
+  }
+
+  /** The ID of the leader's node, or 0 if none is known. */
+  get leader(): number {
+    return this.raft.leader;
+  }
+
+  get isLeader(): boolean {
+    return this.raft.role === Role.leader;
+  }
+
+  get leaderSilentMs(): number {
+    return this.leaseGuard.silentMs;
+  }
+
+  get isIsolated(): boolean {
+    return this.raft.isIsolated;
+  }
+
+  get conf(): ConfState {
+    return this.raft.conf;
+  }
+
+  get hasOneVoter(): boolean {
+    return this.raft.hasOneVoter;
+  }
+
+  get isSoleVoter(): boolean {
+    return isSoleVoter(this.raft.conf, this.raft.id);
+  }
+
+  /** Returns the IDs of all voters and learners, voters first. */
+  members(): Set<number> {
+    return membersOf(this.raft.conf);
+  }
+
+  otherMembers(): number[] {
+    return [...this.members()].filter((id) => id !== this.raft.id);
+  }
+
+  progressOf(id: number): ProgressView | null {
+    return this.raft.progress(id);
+  }
+
+  changeMembers(change: ConfChange): ConfOutcome {
+    this.scheduleIteration();
+    return this.raft.proposeConf(change);
+  }
+
+  /** Returns false if the transfer cannot start. */
+  transferLeadership(to: number, cause: ElectionCause): boolean {
+    const isStarted = this.raft.transferLeadership(to, cause);
+    if (isStarted) this.scheduleIteration();
+    return isStarted;
+  }
+
+  // ---- the log and the applied state
+
+  get lastIndex(): number {
+    return this.raft.lastIndex;
+  }
+
+  get commitIndex(): number {
+    return this.raft.commitIndex;
+  }
+
+  get appliedIndex(): number {
+    return this.applier.appliedIndex;
+  }
+
+  get hasAppliedInTerm(): boolean {
+    return this.raft.termAt(this.raft.appliedIndex) === this.raft.term;
+  }
+
+  /** Installing a snapshot replaces this object and its keyspace. */
+  get state(): ShardState {
+    return this.applier;
+  }
+
+  get keyspace(): ShardKeyspace {
+    return this.applier.keyspace;
+  }
+
+  // ---- repair and splits
+
+  get isStateLost(): boolean {
+    return this.raft.isStateLost;
+  }
+
+  /** Stops using the state until a peer's snapshot replaces it. */
+  discardState(): void {
+    this.raft.loseState();
+  }
+
+  /** Continues with the entry that `ReplicaHooks.mayApply` refused. */
+  resumeApplying(): void {
+    this.raft.resumeApplying();
+    this.scheduleIteration();
+  }
+
+  /** Gives up the state machine of a stopped replica, so that its data can be recovered. */
+  salvageState(): Applier {
+    return this.applier;
+  }
+
+  get split(): Pick<SplitGate, "isActive" | "request"> {
+    return this.splitGate;
+  }
+
+  /** Returns the state machine for a split at `index` to fill, or null if it is not empty. */
+  emptyStateFor(index: number): Applier | null {
+    const isEmpty = this.appliedIndex === 0 && this.raft.canInitialize(index);
+    return isEmpty || injectedBugs.splitReplacesTargetState ? this.applier : null;
+  }
+
+  /** Starts the log after the state that a split has filled. */
+  startFromSplit(first: SnapshotMetadata): void {
+    this.raft.initialize(first);
+  }
+
+  // ---- quiescence
+
+  /** Begins a round that the node's shared heartbeat carries. Returns 0 if the shard is busy. */
+  beginQuiescentRound(idleTicksMin: number, nowMs: number): number {
+    // A pending split advances in the iterations that heartbeats cause.
+    if (this.splitGate.isActive) return 0;
+    const round = this.raft.beginQuiescentRound(idleTicksMin);
+    if (this.raft.hasReady()) this.scheduleIteration();
+    if (round !== 0) this.lease.sent(round, nowMs);
+    return round;
+  }
+
+  acceptQuiescentRound(leader: number, term: number, nowMs: number): boolean {
+    const isAccepted = this.raft.acceptQuiescentRound(leader, term);
+    if (isAccepted) this.leaseGuard.onLeaderContact(nowMs);
+    return isAccepted;
+  }
+
+  onQuiescentReply(from: number, round: number, isAccepted: boolean): void {
+    this.raft.reportQuiescentRound(from, round, isAccepted);
+    this.lease.acknowledged(this.raft.quorumRound());
+    if (this.raft.hasReady()) this.scheduleIteration();
+  }
+
+  // ---- accepted operations
+
+  /** It increases when slots leave the shard. */
+  get epoch(): number {
+    return this.operations.epoch;
+  }
+
+  get longScript(): Proposer["longScript"] {
+    return this.proposer.longScript;
+  }
+
+  get writeBytesMax(): number {
+    return this.hooks.writeBytesMax();
+  }
+
+  get openBatch(): Batch {
+    return this.operations.open;
+  }
+
+  blocksRead(command: DataCommand, args: Args): boolean {
+    return this.slotGate.blocksRead(command, args);
+  }
+
+  blocksLongRead(command: DataCommand, args: Args): boolean {
+    return this.slotGate.blocksLongRead(command, args);
+  }
+
+  /** Whether no other batch and no lock can delay the open batch. */
+  get isOpenBatchNext(): boolean {
+    return this.operations.isOneBatch && this.slotGate.isOpen;
+  }
+
+  /** Whether a serving leader's next iteration will log and apply the whole open batch. */
+  canWriteOpenBatch(addedBytes: number): boolean {
+    const { operations, options, persister, slotGate, raft } = this;
+    const { open, isOneBatch } = operations;
+    if (!isOneBatch || open.scripts > 0 || open.isLong) return false;
+    if (options.relaxedSync && !persister.isIdle) return false;
+    if (open.count === 0) return slotGate.isOpen;
+    return slotGate.isOpenFor(open) && raft.proposalRejection(open.bytes + addedBytes) === null;
+  }
+
+  /** Takes the operations of the given sessions out of the open batch. */
+  withdraw(sessions: ReadonlySet<number>): Batch {
+    const { operations } = this;
+    const batch = operations.takeOpen();
+    const [taken, others] = operations.partition(batch, ({ sessionId }) => sessions.has(sessionId));
+    if (others.count > 0) operations.putFirst([others]);
+    operations.recycle(batch);
+    return taken;
+  }
+}
