@@ -28,40 +28,16 @@ test("finds nothing in an empty tree", () => {
 describe("coupling in cluster/", () => {
   const importing = (path: string): string =>
     `import type { A as B } from "${path}";\nexport type A = B[];\n`;
-  const filesOf = (count: number, fileAt: (at: number) => [path: string, imported: string]) =>
-    Object.fromEntries(
-      Array.from({ length: count }, (_, at) => fileAt(at)).map(([path, imported]) => [
-        `src/cluster/${path}`,
-        importing(imported),
-      ]),
-    );
-  const importers = (count: number) => filesOf(count, (at) => [`a/b${at}.ts`, "../node.ts"]);
-  const ring = (count: number, directory = "a") =>
-    filesOf(count, (at) => [`${directory}/b${at}.ts`, `./b${(at + 1) % count}.ts`]);
 
-  test("at most five files in subfolders import the node", () => {
-    expect(findingsOf(importers(5))).toEqual([]);
-    const findings = findingsOf(importers(6));
-    expect(findings).toHaveLength(6);
-    expect(findings[0]).toContain("src/cluster/a/b0.ts:2: 6 files in subfolders import");
-  });
-
-  test("root files and tests may import the node", () => {
-    const roots = filesOf(6, (at) => [`b${at}.ts`, "./node.ts"]);
-    const tests = filesOf(6, (at) => [`a/b${at}.test.ts`, "../node.ts"]);
-    expect(findingsOf({ ...roots, ...tests })).toEqual([]);
-  });
-
-  test("a cycle of type imports has at most 15 files", () => {
-    expect(findingsOf(ring(15))).toEqual([]);
-    expect(findingsOf(ring(16))).toEqual([
-      expect.stringContaining("src/cluster/a/b0.ts:1: 16 files form an import cycle"),
+  test("a component may not import the node", () => {
+    expect(findingsOf({ "src/cluster/a/b.ts": importing("../node.ts") })).toEqual([
+      expect.stringContaining("src/cluster/a/b.ts:2: a component imports the node"),
     ]);
   });
 
-  test("other cycles, and files that only import from a cycle, do not count toward it", () => {
-    const outside = { "src/cluster/d.ts": importing("./a/b0.ts") };
-    expect(findingsOf({ ...ring(15), ...ring(15, "c"), ...outside })).toEqual([]);
+  test("the cluster node and tests may import the node", () => {
+    expect(findingsOf({ "src/cluster/cluster-node.ts": importing("./node.ts") })).toEqual([]);
+    expect(findingsOf({ "src/cluster/a/b.test.ts": importing("../node.ts") })).toEqual([]);
   });
 });
 

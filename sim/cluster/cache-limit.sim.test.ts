@@ -38,7 +38,7 @@ async function peakUntil(site: ClusterFixture, isDone: () => boolean): Promise<n
   let peakBytes = 0;
   await site.until(() => {
     for (const machine of site.fleet.serving) {
-      peakBytes = Math.max(peakBytes, nodeOf(machine).shardSet.dataBytesExcept(null));
+      peakBytes = Math.max(peakBytes, nodeOf(machine).shards.dataBytesExcept(null));
     }
     return isDone();
   });
@@ -88,7 +88,7 @@ test("small keys stay within the limit when they are written, read and replayed"
   const reads = await load(site, KEYS / 4, (at) => ["GET", scattered(at)]);
   const writes = await load(site, KEYS / 4, (at) => ["SET", scattered(at), VALUE]);
   expect([[...reads.replies], [...writes.replies]]).toEqual([[VALUE], ["OK"]]);
-  expect(nodeOf(machine).shardSet.cache!.waits).toBeGreaterThan(0);
+  expect(nodeOf(machine).cache!.waits).toBeGreaterThan(0);
   expect(Math.max(reads.peakBytes, writes.peakBytes)).toBeLessThan(1.1 * LIMIT_BYTES);
   machine.kill();
   machine.start();

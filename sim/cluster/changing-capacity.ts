@@ -77,11 +77,11 @@ export class ChangingCapacity {
 
   #applyCapacities(): void {
     for (const machine of this.#fleet.serving) {
-      const { balancer, sharding, shardSet } = machine.server!.cluster.node;
-      balancer.mayDeferFirstSplit = this.#defersFirstSplit;
-      sharding.replicationFactor = this.#replicationFactor;
-      shardSet.capacity.host = { memoryBytes: 0, cores: 2, nodes: 1 };
-      shardSet.capacity.configuredBytes = this.#standardBytes * (this.#sizes.get(machine) ?? 1);
+      const { capacity, policy } = machine.server!.cluster.node;
+      policy.mayDeferFirstSplit = this.#defersFirstSplit;
+      policy.replicationFactor = this.#replicationFactor;
+      capacity.host = { memoryBytes: 0, cores: 2, nodes: 1 };
+      capacity.configuredBytes = this.#standardBytes * (this.#sizes.get(machine) ?? 1);
     }
   }
 }

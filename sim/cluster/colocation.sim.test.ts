@@ -30,7 +30,7 @@ async function impatientCluster(
 ): Promise<MonitoredFixture> {
   const site = await MonitoredFixture.of(nodes, { onDisk });
   for (const { server } of site.fleet.machines)
-    server!.cluster.node.balancer.waitFactor = WAIT_FACTOR;
+    server!.cluster.node.policy.waitFactor = WAIT_FACTOR;
   return site;
 }
 
@@ -103,7 +103,7 @@ test("an operator's split stays, and only permitted users see the keys that cros
   const { permille, remedy } = viewOf(site).crossShard!;
   expect(permille).toBeGreaterThan(600);
   expect(remedy).toMatch(/stay apart, because an operator.*not merged, because an operator/);
-  expect(nodeOf(site).balancer.changes()).toMatchObject([{ change: "grow" }]);
+  expect(nodeOf(site).planWriter.balanceChanges()).toMatchObject([{ change: "grow" }]);
   const metrics = serverMetricsText(site.leader.server!.resp);
   expect(metrics).toContain(`kvorum_cross_shard_ratio ${permille / 1000}`);
   expect(metrics + String(await site.sendTo(site.leader, "INFO", "REPORT"))).not.toContain("job:");

@@ -156,7 +156,7 @@ test.each(["idle", "closed"])("the hold of a reader that is %s expires", async (
 test("held changes give way when disk space is low", async () => {
   const { site } = await startCopy();
   const { host, server } = site.fleet.machines[0]!;
-  const { diskSpace } = server!.cluster.node.shardSet;
+  const { diskSpace } = server!.cluster.node;
   diskSpace.isWatched = true;
   host.storage.limitBytes = host.storage.usedBytes + 2 ** 30;
   await write(site, 200);

@@ -69,7 +69,7 @@ test("three nodes grow to six and nine and shrink again, and only replicas move"
     await site.command(`KV.SHARD DRAIN ${nodeOf(machine).identity.nodeId}`);
   }
   await untilSpread(site, machines.slice(0, 3));
-  expect(nodeOf(site.leader).balancer.changes()).toMatchObject([
+  expect(nodeOf(site.leader).planWriter.balanceChanges()).toMatchObject([
     { change: "grow" },
     { change: "grow" },
   ]);
@@ -118,7 +118,7 @@ test("a cluster that has sharded itself still grows after a manual split", async
 test("replicas that are moving are reported with their size, and not as lag", async () => {
   const site = await filledCluster();
   for (const machine of site.fleet.machines) {
-    const { transferPacer } = nodeOf(machine).shardSet;
+    const { transferPacer } = nodeOf(machine);
     transferPacer.rateMax = DATA_BYTES / 100;
     // The new shards adopt only the slots that they send.
     transferPacer.onCopied = () => new Promise(() => {});

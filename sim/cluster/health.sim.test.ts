@@ -225,7 +225,9 @@ const ROWS: readonly Row[] = [
     alerts: ["CriticalProblem"],
     async cause({ site, victim }) {
       // Only forwarded commands are lost, so no other rule notices anything.
-      const spy = vi.spyOn(victim.server!.cluster.node.peers, "sendForward").mockReturnValue(true);
+      const spy = vi
+        .spyOn(victim.server!.cluster.node.forwards, "sendForward")
+        .mockReturnValue(true);
       expect(await site.sendTo(victim, "GET", "key")).toMatch(/^CLUSTERDOWN/);
       expect(codesAt(victim)).toEqual([]);
       await site.sendTo(victim, "GET", "key");
@@ -236,7 +238,9 @@ const ROWS: readonly Row[] = [
     code: "commands-waiting",
     alerts: ["Problem"],
     cause({ site, victim }) {
-      const spy = vi.spyOn(victim.server!.cluster.node.peers, "sendForward").mockReturnValue(true);
+      const spy = vi
+        .spyOn(victim.server!.cluster.node.forwards, "sendForward")
+        .mockReturnValue(true);
       const client = site.clientAt(victim);
       client.startMetering();
       void client.call("GET", "key");

@@ -7,8 +7,8 @@ import { ClusterFixture } from "./testing/cluster-fixture.ts";
 test("a patient client is served soon after an overload of abandoned transactions", async () => {
   const site = await ClusterFixture.of(1);
   const machine = site.fleet.leader!;
-  const { sharding } = machine.server!.cluster.node;
-  sharding.mayMigrate = true;
+  const { sharding, policy } = machine.server!.cluster.node;
+  policy.mayMigrate = true;
   await site.run(sharding.change((plan) => reshardedPlan(plan, 2, [1])));
   await site.advance(10_000);
   changeLimits({ txnGroupOperationsMax: 1 });

@@ -126,7 +126,7 @@ test("far-future tokens keep growing across flushes, migrations and transactions
   await expectNext(oneByOne);
 
   const nodes = site.fleet.machines.map(({ server }) => server!.cluster.node);
-  for (const { sharding } of nodes) sharding.mayMigrate = true;
+  for (const { policy } of nodes) policy.mayMigrate = true;
   await site.run(nodes[0]!.sharding.change((plan) => reshardedPlan(plan, 2, [1, 2, 3])));
   await site.until(() =>
     nodes.every(({ shards }) => shards.get(2)?.replica.keyspace.ownership.count === SLOT_COUNT / 2),

@@ -30,8 +30,8 @@ beforeAll(async () => {
   await fleet.form(4, false);
   ({ machines } = fleet);
   const nodes = fleet.machines.map(({ server }) => server!.cluster.node);
-  for (const { level, sharding } of nodes) {
-    sharding.mayMigrate = true;
+  for (const { level, policy } of nodes) {
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   const change = nodes[0]!.sharding.change((plan) => ({

@@ -45,7 +45,7 @@ export class Resharder {
 
   /** Allows slot migration immediately. A cluster with data from an earlier release would wait. */
   settle(): void {
-    for (const { server } of this.#fleet.serving) server!.cluster.node.sharding.mayMigrate = true;
+    for (const { server } of this.#fleet.serving) server!.cluster.node.policy.mayMigrate = true;
   }
 
   #reshard(): void {

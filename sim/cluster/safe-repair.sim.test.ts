@@ -11,7 +11,7 @@ import { MonitoredFixture } from "./testing/monitored-fixture.ts";
 const KEYS = Array.from({ length: 400 }, (_, at) => `key:${at}`);
 const nodeOf = ({ server }: Machine) => server!.cluster.node;
 const idOf = (machine: Machine) => nodeOf(machine).identity.nodeId;
-const heldBy = (machine: Machine) => nodeOf(machine).shardSet.capacity.estimate!.heldBytes;
+const heldBy = (machine: Machine) => nodeOf(machine).capacity.estimate!.heldBytes;
 
 /** Starts four hosts, each with three quarters of the data. */
 async function start(knobs: Partial<ServerKnobs> = {}) {
@@ -35,7 +35,7 @@ async function start(knobs: Partial<ServerKnobs> = {}) {
     expect(await site.pipeline(KEYS.slice(0, 20).map((key) => ["APPEND", key, "v"]))).toBe(20);
     expect(await site.sendTo(site.leader, "DBSIZE")).toBe(`${KEYS.length}`);
   };
-  const shortage = () => nodeOf(site.leader).balancer.guard.shortage()!;
+  const shortage = () => nodeOf(site.leader).guard.shortage()!;
   const drain = () =>
     site.run(site.leader.server!.resp.node.sharding.change({ kind: "drain", nodeId: id }, false));
   return { site, victim, id, bytes, fillTo, voters, votesOf, expectNoHarm, shortage, drain };
@@ -89,7 +89,7 @@ test.each([
 test("only the node with too little disk space gets no replica", async () => {
   const { site, victim, id, bytes, votesOf, expectNoHarm, shortage } = await start();
   const { storage } = site.leader.host;
-  nodeOf(site.leader).shardSet.diskSpace.isWatched = true;
+  nodeOf(site.leader).diskSpace.isWatched = true;
   storage.limitBytes = storage.usedBytes + bytes * 1.5;
   victim.kill();
   await expectNoHarm();
@@ -103,7 +103,7 @@ test("a cache evicts for a repair only if an operator asks for it", async () => 
   await fillTo(0.9);
   victim.kill();
   await expectNoHarm();
-  const { guard } = nodeOf(site.leader).balancer;
+  const { guard } = nodeOf(site.leader);
   expect(guard.removalWarningFor(id)).toBe("keys will be evicted to make the data fit");
   expect(await drain()).toContain("keys will be evicted");
   await site.waitFor(() => votesOf(id) === 0);
@@ -139,8 +139,8 @@ test("a drain moves no replica to a sick node until it has recovered", async () 
     () => nodeOf(site.leader).sickness.isUnfit(idOf(sick)),
     () => site.pipeline(KEYS.slice(0, 8).map((key) => ["APPEND", key, "v"])),
   );
-  const { balancer, shardSet } = nodeOf(site.leader);
-  expect(balancer.guard.sickTargetOf(reshardedPlan(shardSet.plan, 1, []))).toBe(idOf(sick));
+  const { shardSet, guard } = nodeOf(site.leader);
+  expect(guard.sickTargetOf(reshardedPlan(shardSet.plan, 1, []))).toBe(idOf(sick));
   await drain();
   await site.advance(10_000);
   expect(nodeOf(sick).shards.size).toBe(4);

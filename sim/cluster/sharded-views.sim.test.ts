@@ -65,7 +65,7 @@ beforeAll(async () => {
     ({ server }) => new LocalClient(server!.resp, { remote: "test", user: "default" }),
   );
   for (let key = 0; key < KEYS; key++) await ask(key % 3, "SET", `key${key}`, "1");
-  for (const { server } of fleet.machines) server!.cluster.node.sharding.mayMigrate = true;
+  for (const { server } of fleet.machines) server!.cluster.node.policy.mayMigrate = true;
   const { sharding } = fleet.machines[0]!.server!.cluster.node;
   await world.settle(sharding.change((plan) => reshardedPlan(plan, SHARDS, [1, 2, 3])));
   await until(() =>

@@ -80,14 +80,14 @@ export class ShiftingLoad {
   #apply({ busy, hot }: LoadPattern, waitFactor: number): void {
     for (const machine of this.#fleet.serving) {
       const { node } = machine.server!.cluster;
-      node.balancer.waitFactor = waitFactor;
+      node.policy.waitFactor = waitFactor;
       this.#applyToNode(node, machine === busy ? BUSY_UTILIZATION : IDLE_UTILIZATION, hot);
     }
   }
 
   #applyToNode(node: KvorumNode, utilization: number, hot: number | null): void {
-    const { sharding, loadStats, environment } = node;
-    sharding.mayMigrate = true;
+    const { loadStats, environment, policy } = node;
+    policy.mayMigrate = true;
     const { clock } = environment;
     const [sinceMs, beforeMs] = [clock.monotonicMs(), loadStats.loopBusyMs()];
     loadStats.loopBusyMs = () => beforeMs + (clock.monotonicMs() - sinceMs) * utilization;

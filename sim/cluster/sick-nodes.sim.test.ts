@@ -64,7 +64,7 @@ test.each([
 
 test("an idle node with a slow disk gets no shard back until the disk has recovered", async () => {
   const { site, fleet, leader, write } = await start(3);
-  for (const each of fleet.machines) nodeOf(each).sharding.mayMigrate = true;
+  for (const each of fleet.machines) nodeOf(each).policy.mayMigrate = true;
   await site.run(nodeOf(leader).sharding.change((plan) => reshardedPlan(plan, 3, [1, 2, 3])));
   await site.advance(15_000);
   await site.until(() => fleet.machines.every((each) => ledBy(each).length > 0));

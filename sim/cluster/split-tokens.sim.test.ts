@@ -10,7 +10,7 @@ async function retryAfterSplit(): Promise<PlainValue> {
   const site = await ClusterFixture.of(1);
   const machine = site.fleet.machines[0]!;
   const { node } = machine.server!.cluster;
-  node.sharding.mayMigrate = true;
+  node.policy.mayMigrate = true;
   expect(await site.sendTo(machine, "KV.ONCE", "token", "INCR", "n")).toBe("1");
   await site.run(node.sharding.change((plan) => withSplit(plan, 1, [[[0, SLOT_COUNT - 1]]])));
   await site.until(() => node.shards.get(2)?.replica.serving === true);

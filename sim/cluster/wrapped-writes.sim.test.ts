@@ -52,7 +52,7 @@ test("wrapped writes are rejected on a full disk, and no script is half applied"
   const ask = connectTo(site);
   await ask("RPUSH a 1 2");
   for (const { server } of site.fleet.machines)
-    vi.spyOn(server!.cluster.node.shardSet.diskSpace, "isFull", "get").mockReturnValue(true);
+    vi.spyOn(server!.cluster.node.diskSpace, "isFull", "get").mockReturnValue(true);
   expect(await ask("RPUSH b 1")).toMatch(/^MISCONF /);
   expect(await ask("KV.ONCE t RPUSH b 1")).toMatch(/^MISCONF /);
   expect(await ask("MULTI", "RPUSH b 1", `EVAL ${POP} 0`, "EXEC")).toMatch(/ MISCONF /);

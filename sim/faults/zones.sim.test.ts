@@ -33,7 +33,7 @@ const stage = new FaultContext(fleet, messages, pace, () => {});
 
 async function untilAtRest(): Promise<void> {
   for (let ms = 0; ms < RESTS_MS && pendingWorkOf(fleet) !== null; ms += 500) {
-    for (const { server } of fleet.serving) server!.cluster.node.sharding.mayMigrate = true;
+    for (const { server } of fleet.serving) server!.cluster.node.policy.mayMigrate = true;
     await world.advance(500);
   }
   const left = pendingWorkOf(fleet);

@@ -128,7 +128,7 @@ export class LargeCluster extends SimCluster {
     const ids = nodes.map(({ identity }) => identity.nodeId);
     const eligibleIds = ids.filter((id) => plan.drained?.includes(id) !== true);
     const zoneOf = new Map(
-      eligibleIds.map((id) => [id, this.#systemLeader.failureDomainOf(id).zone]),
+      eligibleIds.map((id) => [id, this.#systemLeader.memberDirectory.failureDomainOf(id).zone]),
     );
     const led = new Map<number, Shard>();
     for (const { shards } of nodes) {
@@ -147,7 +147,9 @@ export class LargeCluster extends SimCluster {
     });
     if (texts.length > 0) return `${texts[0]}; ${texts.length} shards are not done`;
     const { voters, votersOutgoing } = internalsOf(this.#systemLeader.system.replica).raft.conf;
-    const zones = new Map(ids.map((id) => [id, this.#systemLeader.failureDomainOf(id).zone]));
+    const zones = new Map(
+      ids.map((id) => [id, this.#systemLeader.memberDirectory.failureDomainOf(id).zone]),
+    );
     const isSafe = voters.every((id) => zones.has(id)) && crowdedZone(voters, zones) === null;
     if (!isSafe || votersOutgoing.length > 0)
       return `the first shard has voters ${voters.join(" ")}`;
@@ -191,10 +193,10 @@ export class LargeCluster extends SimCluster {
       await this.until(`${machine.name} is up`, () => machine.node !== null);
       // Enable slot migration and replica placement, as a server does once all members have
       // reported that their release supports them.
-      const { level, sharding, balancer } = machine.node!.node;
-      sharding.mayMigrate = true;
+      const { level, policy } = machine.node!.node;
+      policy.mayMigrate = true;
       overrideFeatures(level, { replicaPlacement: true });
-      balancer.mode = "off";
+      policy.mode = "off";
     }
   }
 

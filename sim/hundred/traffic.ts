@@ -18,7 +18,7 @@ export async function measureTraffic(
   cluster: LargeCluster,
   seconds: number,
 ): Promise<ReadonlyMap<string, readonly TrafficRate[]>> {
-  const transports = cluster.nodes.map(({ transport }) => transport!);
+  const transports = cluster.nodes.map(({ transport }) => transport);
   const rates = new Map<string, TrafficRate[]>();
   const writer = new ProtoWriter(new Uint8Array(1024));
   const count = (kind: string, index: number): void => {

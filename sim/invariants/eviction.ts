@@ -24,7 +24,7 @@ export class EvictionMonitor {
     const { maxMemoryBytes } = memory.settings;
     if (maxMemoryBytes === 0 || replica.appliedIndex <= this.#appliedMax) return null;
     this.#appliedMax = replica.appliedIndex;
-    const dataBytes = node.shardSet.dataBytesExcept(null);
+    const dataBytes = node.shards.dataBytesExcept(null);
     const peakBytes = Math.max(this.#peakBytes, dataBytes);
     this.#peakBytes = keys > 0 ? dataBytes : peakBytes;
     // A node with the disk engine only caches values, so its memory use does not show how full the

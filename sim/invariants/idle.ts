@@ -110,8 +110,7 @@ export function pendingWorkOf(fleet: Fleet): string | null {
     if (text !== null) return `shard ${planned.id} ${text}`;
   }
   const fits = (shard: number, node: number): boolean => {
-    const { bytes = Infinity, heldBytes = 0 } =
-      nodes[ids.indexOf(node)]!.shardSet.capacity.estimate ?? {};
+    const { bytes = Infinity, heldBytes = 0 } = nodes[ids.indexOf(node)]!.capacity.estimate ?? {};
     return (
       heldBytes + led.get(shard)!.memory.storedBytes <= (bytes * limits.moveFillPercentMax) / 100
     );
@@ -125,9 +124,9 @@ export function pendingWorkOf(fleet: Fleet): string | null {
 }
 
 /** Returns the slots that are too large to migrate, and therefore stay in their shard. */
-function largeSlots({ shards, sharding }: KvorumNode): readonly number[] {
+function largeSlots({ shards, migrationSources }: KvorumNode): readonly number[] {
   const led = [...shards.values()].filter(({ replica }) => replica.serving);
-  return led.flatMap((shard) => sharding.migrationSourceOf(shard).oversizedSlots);
+  return led.flatMap((shard) => migrationSources.of(shard.replica).oversizedSlots);
 }
 
 /** Describes how one shard differs from the placement plan, or returns null if it does not. */

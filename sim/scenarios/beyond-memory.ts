@@ -202,8 +202,8 @@ class BeyondMemoryScenario {
   }
 
   #checkCache(machine: Machine): void {
-    const { shards, shardSet } = machine.server!.cluster.node;
-    const bytes = shardSet.dataBytesExcept(null);
+    const { shards } = machine.server!.cluster.node;
+    const bytes = shards.dataBytesExcept(null);
     // Data stays in memory if the disk is full, and migrating slots are loaded completely.
     const isMigrating = [...shards.values()].some(({ replica }) => {
       return internalsOf(replica).applier.keyspace.ownership.hasLocks;

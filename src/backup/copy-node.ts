@@ -4,7 +4,6 @@ import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import { SNAPSHOT_FILE } from "../cluster/backup/backup-types.ts";
-import { catchUpWithSystemShard } from "../cluster/backup/cut.ts";
 import { HeldBase } from "../cluster/backup/held-base.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { newClusterId } from "../cluster/data-dir/identity.ts";
@@ -66,11 +65,12 @@ export function copyNode(
 async function holdAll(cluster: ClusterNode): Promise<ReadonlyMap<number, HeldBase>> {
   const { node } = cluster;
   if (!node.system.replica.serving) {
-    await catchUpWithSystemShard(node);
+    await node.cuts.catchUpWithSystemShard();
   }
   // A snapshot that is in progress started before this call, so it may lack acknowledged writes.
   // The shards of an unsaved split could not start their snapshots at the same instant as others.
-  while (node.isSavingSnapshot || !node.splits.areAllSaved) await Promise.all(savesOf(cluster));
+  while (node.shards.isSavingSnapshot || !node.splits.areAllSaved)
+    await Promise.all(savesOf(cluster));
   const shards = createdShardsOf(cluster).map((id) => node.shards.get(id));
   if (shards.length > 1 && !shards.every((shard) => shard?.replica.serving === true)) {
     throw new DbError(

@@ -171,11 +171,11 @@ export function openServer(
   const meter = new ProcessMeter();
   meter.start();
   cluster.node.onRest = (isResting) => (isResting ? meter.pause() : meter.resume());
-  const { shardSet, sharding } = cluster.node;
+  const { diskSpace, capacity, policy } = cluster.node;
   cluster.node.sickness.vitals.cpuMs = processCpuMs;
-  shardSet.diskSpace.isWatched = true;
-  shardSet.capacity.host = { ...usableResources(), nodes: config.workers };
-  sharding.replicationFactor = DEFAULT_REPLICATION_FACTOR;
+  diskSpace.isWatched = true;
+  capacity.host = { ...usableResources(), nodes: config.workers };
+  policy.replicationFactor = DEFAULT_REPLICATION_FACTOR;
   const server = serveNode(
     cluster,
     {

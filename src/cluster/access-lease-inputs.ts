@@ -7,22 +7,32 @@ import {
   versionNameOf,
 } from "./access-lease.ts";
 import { levelSupports } from "../base/features.ts";
-import type { KvorumNode } from "./node.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
+import type { Clock } from "../platform/clock.ts";
+import type { PeerTransport } from "../transport/peer-transport.ts";
+import type { LocalShards } from "./local-shards.ts";
+import type { Router } from "./routing/router.ts";
 
 /** Creates the lease of a node. Its shards and router need not exist yet. */
-export function accessLeaseOf(node: KvorumNode): AccessLease {
+export function accessLeaseOf(
+  clock: Clock,
+  nodeId: number,
+  counterBase: number,
+  transport: PeerTransport,
+  shards: LocalShards,
+  router: Pick<Router, "systemIndex">,
+): AccessLease {
   let versions: AccessVersions | null = null;
   let [readIndex, readConf] = [-1, EMPTY_CONF];
   const read = (kind: AccessKind): number =>
-    Number(readSystemValue(node.system.replica.keyspace, versionNameOf(kind)) ?? 0);
+    Number(readSystemValue(shards.system.replica.keyspace, versionNameOf(kind)) ?? 0);
   return new AccessLease({
-    nodeId: node.identity.nodeId,
-    clock: node.environment.clock,
-    counterBase: node.counterBase,
+    nodeId,
+    clock,
+    counterBase,
     versions: () => {
-      const { systemIndex } = node.router;
-      const { replica } = node.system;
+      const { systemIndex } = router;
+      const { replica } = shards.system;
       // A new object also makes the lease recompute its quorums.
       if (systemIndex >= 0 && (systemIndex !== readIndex || replica.conf !== readConf)) {
         [readIndex, readConf] = [systemIndex, replica.conf];
@@ -30,17 +40,13 @@ export function accessLeaseOf(node: KvorumNode): AccessLease {
       }
       return versions;
     },
-    systemConf: () => node.system.replica.conf,
+    systemConf: () => shards.system.replica.conf,
     ledConfs: () =>
-      [...node.shards.values()].flatMap((shard) =>
-        shard.replica.isLeader ? [shard.replica.conf] : [],
-      ),
+      [...shards.values()].flatMap((shard) => (shard.replica.isLeader ? [shard.replica.conf] : [])),
     shardVoters: () =>
-      node.shardSet.plan.shards.map(
-        ({ id, nodes = [] }) => node.shards.get(id)?.replica.conf.voters ?? nodes,
-      ),
+      shards.plan.shards.map(({ id, nodes = [] }) => shards.get(id)?.replica.conf.voters ?? nodes),
     send: (to, message) => {
-      if (levelSupports(node.versionOf(to), "accessLeases")) node.send(to, message);
+      if (levelSupports(transport.versionOf(to), "accessLeases")) transport.send(to, message);
     },
   });
 }

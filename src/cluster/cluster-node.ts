@@ -32,6 +32,13 @@ import { REMOVED_DIRECTORY, moveRemovedDataAside } from "./membership/rejoin.ts"
 import { clusterName } from "./names.ts";
 import { KvorumNode } from "./node.ts";
 import { type NodeEnvironment, type NodeOpenOptions } from "./node-environment.ts";
+import { AdminOperations } from "./membership/admin-operations.ts";
+import { MembershipLeader } from "./membership/membership-leader.ts";
+import { TickWaiters } from "./membership/tick-waiters.ts";
+import { openDirectory, recoverNode } from "./node-recovery.ts";
+import { LeaderBalancer } from "./rebalance/placement/leader-balancer.ts";
+import { ShardMembers } from "./rebalance/placement/shard-members.ts";
+import { WatchedDisk } from "./sickness/watched-disk.ts";
 
 /** The minimum interval between identical log messages about waiting to become a member. */
 const WAITING_LOG_INTERVAL_MS = 30_000;
@@ -141,7 +148,7 @@ export class ClusterNode {
   async handOver(timeoutMs: number): Promise<boolean> {
     const { membership, node } = this;
     const others = node.shards.size === 1 || (await membership.transferOtherShards(timeoutMs));
-    const isDone = await membership.transferLeadership(timeoutMs, 0, "shutdown");
+    const isDone = await membership.transferLeadership(timeoutMs);
     // The process may exit before its next heartbeat, which would report the cause.
     if (node.isEnding) {
       node.heartbeats.sendNow();
@@ -207,40 +214,64 @@ class NodeStartup implements PeerHandler {
   }
 
   async run(): Promise<ClusterNode> {
-    const { bind, node: nodeOptions, release, downAfterMs } = this.#options;
-    const { replaceAfterMs = Infinity, rejoins = false } = this.#options;
+    const { bind, rejoins = false } = this.#options;
     if (rejoins) await this.#moveRemovedDataAside();
     let port = this.#options.listenPort ?? this.#address.peerPort;
     for (const host of bind) port = await this.transport.listen(host, port);
     failpoints.reached?.("start.listening");
     this.#address = { ...this.#address, peerPort: this.#address.peerPort || port };
-    const node = await KvorumNode.open(
-      this.#environment,
-      nodeOptions,
-      () => this.#obtainIdentity(),
-      (identity) => {
-        this.#identity = identity;
-      },
-    );
+    const node = await this.#openNode();
     failpoints.reached?.("start.nodeOpened");
-    const addresses = await this.#loadMemberList();
+    const { addresses } = node.memberDirectory;
+    await this.#loadMemberList(addresses);
     await this.#requireNoDuplicate(node, addresses);
     this.transport.becomeMember(node.identity.clusterId, node.identity.nodeId);
-    const membership = new Membership(node, this.transport, addresses, {
-      address: this.#address,
-      token: this.#joinState?.token ?? "",
-      release,
-      downAfterMs,
-      replaceAfterMs,
-      rejoins,
-      seeds: () => this.#seeds(),
-    });
-    node.attach(this.transport, membership);
+    const membership = newMembership(node, this.transport);
+    node.attach(membership);
     this.#node = node;
     this.#membership = membership;
     await this.#joinState?.remove();
     failpoints.reached?.("start.done");
     return new ClusterNode(node, this.transport, membership, this.#options.secret.length > 0);
+  }
+
+  /** Locks the data directory, and recovers the node from it. */
+  async #openNode(): Promise<KvorumNode> {
+    const { node: requested, release, downAfterMs } = this.#options;
+    const { replaceAfterMs = Infinity, rejoins = false } = this.#options;
+    const { disk, clock, report } = this.#environment;
+    const environment = {
+      ...this.#environment,
+      disk: new WatchedDisk(disk, clock, requested.directory),
+    };
+    const addresses = new MemberListCache(disk, requested.directory, (error) => {
+      report("warn", "local member list is unusable", { error: String(error) });
+    });
+    const directory = await openDirectory(environment, requested, () => this.#obtainIdentity());
+    try {
+      this.#identity = directory.identity;
+      const recovered = await recoverNode(environment, directory);
+      return new KvorumNode(environment, directory, recovered, this.transport, addresses, {
+        address: this.#address,
+        token: this.#joinState?.token ?? "",
+        release,
+        downAfterMs,
+        replaceAfterMs,
+        rejoins,
+        seeds: () => this.#seeds(),
+      });
+    } catch (error) {
+      await directory.lock.release();
+      throw error;
+    }
+  }
+
+  /** Loads the member list of the previous run, and adds the addresses from the join reply. */
+  async #loadMemberList(list: MemberListCache): Promise<void> {
+    await list.load();
+    for (const { nodeId, address } of this.#joinReply?.members ?? []) {
+      if (address !== undefined) list.overrideAddress({ ...address, id: nodeId, token: "" });
+    }
   }
 
   async #moveRemovedDataAside(): Promise<void> {
@@ -259,21 +290,6 @@ class NodeStartup implements PeerHandler {
       await node.close();
       throw error;
     }
-  }
-
-  /**
-   * Loads the member list of the previous run, and adds the addresses from the join reply, if any.
-   */
-  async #loadMemberList(): Promise<MemberListCache> {
-    const { disk, report } = this.#environment;
-    const list = new MemberListCache(disk, this.#options.node.directory, (error) => {
-      report("warn", "local member list is unusable", { error: String(error) });
-    });
-    await list.load();
-    for (const { nodeId, address } of this.#joinReply?.members ?? []) {
-      if (address !== undefined) list.overrideAddress({ ...address, id: nodeId, token: "" });
-    }
-    return list;
   }
 
   // ---- becoming a member
@@ -410,7 +426,7 @@ class NodeStartup implements PeerHandler {
    */
   #reportEvent(event: TransportEvent): void {
     const isMember = this.#node !== null;
-    if (this.#node?.isStarting(event.nodeId) === true) return;
+    if (this.#node?.memberDirectory.isStarting(event.nodeId) === true) return;
     if (this.#rejectionFilter.isExpected(event, isMember)) return;
     const { kind, refusal: _coveredByReason, ...fields } = event;
     const isWarning = kind !== "unreachable" && isMember;
@@ -432,4 +448,58 @@ class NodeStartup implements PeerHandler {
       shards: [],
     };
   }
+}
+
+/** Constructs the components that change the members, in dependency order. */
+function newMembership(node: KvorumNode, transport: PeerTransport): Membership {
+  const { environment, identity, level, replicas, shards, remoteShards, router } = node;
+  const { memberDirectory: members, heartbeats, sickness, quorum, sharding } = node;
+  const waiters = new TickWaiters(environment);
+  const membershipLeader = new MembershipLeader({
+    environment,
+    identity,
+    level,
+    replicas,
+    shards,
+    members,
+    sickness,
+    quorum,
+    waiters,
+  });
+  const shardMembers = new ShardMembers(
+    { environment, replicas, shards, members, heartbeats, sickness },
+    members.options.downAfterMs,
+  );
+  const leaderBalancer = new LeaderBalancer({
+    environment,
+    identity,
+    shards,
+    sickness,
+    remoteShards,
+    sharding,
+  });
+  const admin = new AdminOperations({
+    environment,
+    identity,
+    transport,
+    shards,
+    members,
+    remoteShards,
+    commandTxns: node.transactions.commands,
+    waiters,
+    membershipLeader,
+  });
+  return new Membership({
+    environment,
+    identity,
+    transport,
+    shards,
+    members,
+    router,
+    waiters,
+    membershipLeader,
+    shardMembers,
+    leaderBalancer,
+    admin,
+  });
 }

@@ -96,7 +96,7 @@ test("is on time after a cross-shard rename and after a slot migration", async (
 test("is on time in an idle single-member shard", async () => {
   const cluster = new ShardedCluster(44);
   await cluster.form(1, 1);
-  cluster.nodeOf(1).sharding.mayMigrate = true;
+  cluster.nodeOf(1).policy.mayMigrate = true;
   await cluster.changePlan((plan) => reshardedPlan(plan, 2, [1]));
   await cluster.until("it is divided", () => cluster.slotsAt(1, 2) === 8192);
   const key = cluster.keyIn(2);

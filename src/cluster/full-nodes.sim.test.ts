@@ -14,7 +14,7 @@ async function fillDisk(cluster: SimCluster, number: number, by: number): Promis
   const { storage } = cluster.world.host(`n${number}`);
   storage.limitBytes = storage.usedBytes;
   const { node } = cluster.machine(number).node!;
-  for (let write = 0; !node.isLogFull; write++) {
+  for (let write = 0; !node.diskSpace.isLogFull; write++) {
     expect(write).toBeLessThan(10_000);
     expect(await cluster.run(by, "set", `k${write % 10}`, VALUE)).toMatch(/^\+OK/);
   }
@@ -67,7 +67,7 @@ test("rejects writes while a quorum has full disks, and names those nodes", asyn
   await cluster.form(3, 3);
   const leader = cluster.leader();
   const others = [1, 2, 3].filter((each) => each !== leader);
-  for (const other of others) cluster.machine(other).node!.node.router.rejections.isLogFull = true;
+  for (const other of others) cluster.machine(other).node!.node.diskSpace.isLogFull = true;
   await cluster.world.advance(3_000);
   for (const number of [1, 2, 3]) {
     const reply = await cluster.run(number, "set", "a", "1");
@@ -100,7 +100,7 @@ test("a node with a full disk tolerates resharding, and catches up later", async
   const cluster = new SimCluster(9);
   await cluster.form(3, 3);
   const nodeOf = (number: number) => cluster.machine(number).node!.node;
-  for (const number of [1, 2, 3]) nodeOf(number).sharding.mayMigrate = true;
+  for (const number of [1, 2, 3]) nodeOf(number).policy.mayMigrate = true;
   const leader = cluster.leader();
   const full = [1, 2, 3].find((each) => each !== leader)!;
   const { storage } = cluster.world.host(`n${full}`);
@@ -128,7 +128,7 @@ test("a node with a blocked WAL times out on keys in shards that it lacks", asyn
   const cluster = new SimCluster(10);
   await cluster.form(3, 3);
   const nodeOf = (number: number) => cluster.machine(number).node!.node;
-  for (const number of [1, 2, 3]) nodeOf(number).sharding.mayMigrate = true;
+  for (const number of [1, 2, 3]) nodeOf(number).policy.mayMigrate = true;
   const leader = cluster.leader();
   const full = [1, 2, 3].find((each) => each !== leader)!;
   await fillLog(cluster, full, leader);

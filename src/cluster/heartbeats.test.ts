@@ -2,7 +2,7 @@
 // derived from their heartbeats.
 import { describe, expect, test } from "vitest";
 import type { NodeUsage } from "../transport/generated/messages.ts";
-import { Heartbeats, type HeartbeatData, type HeartbeatsOwner } from "./heartbeats.ts";
+import { Heartbeats, type HeartbeatData, type HeartbeatEvents } from "./heartbeats.ts";
 import type { MemberLag } from "./membership/member-lags.ts";
 
 /** A heartbeat from a node that exceeds its memory limit. */
@@ -23,9 +23,9 @@ const FULL: HeartbeatData = {
   defersSyncs: false,
 };
 
-class Owner implements HeartbeatsOwner {
+class Owner implements HeartbeatEvents {
   readonly capacity = (): undefined => undefined;
-  readonly isUnfit = (): boolean => false;
+  isShuttingDown = false;
   isOnDisk = false;
   defersSyncs = false;
   statelessShards = (): number[] => [];
@@ -62,9 +62,6 @@ class Owner implements HeartbeatsOwner {
   hasReplica(): boolean {
     return true;
   }
-  isShuttingDown(): boolean {
-    return false;
-  }
   isLeader(): boolean {
     return true;
   }
@@ -83,7 +80,7 @@ class Owner implements HeartbeatsOwner {
 
 function setUp(offsets: readonly number[]): { owner: Owner; heartbeats: Heartbeats } {
   const owner = new Owner();
-  const heartbeats = new Heartbeats(owner);
+  const heartbeats = new Heartbeats(owner.clock, { has: () => false }, owner, owner);
   offsets.forEach((offset, index) => {
     const data = {
       wallMs: owner.nowMs + offset,
@@ -166,9 +163,9 @@ describe("Heartbeats", () => {
       isOnDisk: false,
     };
     heartbeats.onHeartbeat(5, ends);
-    expect([2, 3, 4, 5, 6].filter((id) => heartbeats.canLead(id))).toEqual([2, 3]);
+    expect([2, 3, 4, 5, 6].filter((id) => heartbeats.isEligible(id))).toEqual([2, 3]);
     owner.nowMs += 2_500;
-    expect(heartbeats.canLead(2)).toBe(false);
+    expect(heartbeats.isEligible(2)).toBe(false);
   });
 
   test("are ignored when they are too old", () => {
@@ -185,7 +182,7 @@ describe("Heartbeats", () => {
 });
 
 test("a peer's memory use around long-running work does not lower the limit", () => {
-  const heartbeats = new Heartbeats(new Owner());
+  const { heartbeats } = setUp([]);
   heartbeats.onHeartbeat(2, { ...FULL, memoryPressurePermille: 500 });
   heartbeats.onHeartbeat(2, { ...FULL, isBusy: true });
   heartbeats.onHeartbeat(2, FULL);
@@ -193,7 +190,7 @@ test("a peer's memory use around long-running work does not lower the limit", ()
 });
 
 test("uses the limit that a peer reports, regardless of the local data size", () => {
-  const heartbeats = new Heartbeats(new Owner());
+  const { heartbeats } = setUp([]);
   heartbeats.onHeartbeat(2, { ...FULL, memoryPressurePermille: 900, maxMemoryBytes: 5_000_000 });
   expect(heartbeats.limitBytes()).toBe(5_000_000);
 });

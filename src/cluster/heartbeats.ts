@@ -8,6 +8,8 @@ import type { Clock } from "../platform/clock.ts";
 import type { NodeCapacity, NodeUsage } from "../transport/generated/messages.ts";
 import { type MemberLag, LagWatch } from "./membership/member-lags.ts";
 import { StallWatch } from "./stall-watch.ts";
+import type { LocalStatus } from "./local-status.ts";
+import type { StartingNodes } from "./membership/starting-nodes.ts";
 
 /** The interval between two heartbeats. */
 export const HEARTBEAT_MS = 1_000;
@@ -63,48 +65,13 @@ export interface HeartbeatData {
   readonly defersSyncs: boolean;
 }
 
-/** What {@link Heartbeats} needs from the node. */
-export interface HeartbeatsOwner {
-  readonly clock: Clock;
-  readonly nodeId: number;
+/** What {@link Heartbeats} asks the node to do. */
+export interface HeartbeatEvents {
   /**
    * Sends a heartbeat to all peers. If `isBusy` is set, it must be flushed immediately, because the
    * event loop is about to block.
    */
   send(data: HeartbeatData): void;
-  memoryPressurePermille(): number;
-  maxMemoryBytes(): number;
-  isLogFull(): boolean;
-  isDiskFull(): boolean;
-  /** Returns the size of the data of all local replicas. */
-  dataBytes(): number;
-  /**
-   * Returns the data size of each shard that this node leads. Null if every node has a replica of
-   * every shard.
-   */
-  shardBytes(): ReadonlyMap<number, number> | null;
-  /** Whether `node` has a replica of `shard`, according to the local replica's configuration. */
-  hasReplica(node: number, shard: number): boolean;
-  readonly isOnDisk: boolean;
-  readonly defersSyncs: boolean;
-  statelessShards(): readonly number[];
-  capacity(): NodeCapacity | undefined;
-  /** Whether the node is about to shut down. */
-  isShuttingDown(): boolean;
-  /** Whether a peer is sick or has a stalled disk. */
-  isUnfit(id: number): boolean;
-  /** Whether the node leads at least one shard. */
-  isLeader(): boolean;
-  /**
-   * Returns the lag of the other members over all shards that this node leads. Empty if it leads
-   * none.
-   */
-  lags(): readonly MemberLag[];
-  /**
-   * Whether the node leads the system shard and has applied all entries of earlier terms, so that
-   * no peer has newer data.
-   */
-  isServing(): boolean;
   /** Transfers leadership because this node's clock is too far off to decide when keys expire. */
   stepDownForClock(offsetMs: number): void;
   /** Transfers leadership to a node with free disk space, because this node's disk is full. */
@@ -147,7 +114,10 @@ interface PeerHeartbeat extends Omit<
 
 /** Sends this node's heartbeats, and keeps the latest one of each peer. */
 export class Heartbeats {
-  readonly #owner: HeartbeatsOwner;
+  readonly #clock: Clock;
+  readonly #starting: Pick<StartingNodes, "has">;
+  readonly #localStatus: Pick<LocalStatus, keyof LocalStatus>;
+  readonly #events: HeartbeatEvents;
   readonly #latest = new Map<number, PeerHeartbeat>();
   /**
    * The peers in `#latest` that report memory pressure. This is a separate map because every
@@ -185,8 +155,16 @@ export class Heartbeats {
   readonly #lagWatch = new LagWatch();
   readonly #stalls = new StallWatch();
 
-  constructor(owner: HeartbeatsOwner) {
-    this.#owner = owner;
+  constructor(
+    clock: Clock,
+    starting: Pick<StartingNodes, "has">,
+    localStatus: Pick<LocalStatus, keyof LocalStatus>,
+    events: HeartbeatEvents,
+  ) {
+    this.#clock = clock;
+    this.#starting = starting;
+    this.#localStatus = localStatus;
+    this.#events = events;
   }
 
   /** Whether a peer has reported the disk engine in its last heartbeat. */
@@ -204,7 +182,6 @@ export class Heartbeats {
 
   /** Records a heartbeat from a peer. */
   onHeartbeat(from: number, data: HeartbeatData): void {
-    const { clock } = this.#owner;
     const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull, lags, isShuttingDown } =
       data;
     this.hasPeersOnDisk ||= data.isOnDisk;
@@ -215,15 +192,15 @@ export class Heartbeats {
     // that work, so the two are not comparable. The other fields of the announcement are therefore
     // ignored, as is a heartbeat that follows it immediately.
     if (data.isBusy) {
-      this.#busySinceMs.set(from, clock.monotonicMs());
+      this.#busySinceMs.set(from, this.#clock.monotonicMs());
       return;
     }
     const wasBusy = this.#busySinceMs.delete(from);
     if (wasBusy && this.#latest.has(from) && this.silentMs(from) < HEARTBEAT_MS) return;
-    const shardBytes = memoryPressurePermille > 0 ? this.#owner.shardBytes() : null;
-    const apparentMs = wallMs - clock.wallMs();
+    const shardBytes = memoryPressurePermille > 0 ? this.#localStatus.shardBytes() : null;
+    const apparentMs = wallMs - this.#clock.wallMs();
     const latest = {
-      atMs: clock.monotonicMs(),
+      atMs: this.#clock.monotonicMs(),
       offsetMs: this.#discountDelay(from, this.#estimateOffsetMs(from, apparentMs)),
       delayMs: Math.max(0, -apparentMs),
       memoryPressurePermille,
@@ -249,7 +226,7 @@ export class Heartbeats {
    * by up to the length of the stall. Within that range, the previous estimate is the best one.
    */
   #estimateOffsetMs(from: number, apparentMs: number): number {
-    const waitedMsMax = this.#stalls.waitedMsMax(this.#owner.clock.monotonicMs());
+    const waitedMsMax = this.#stalls.waitedMsMax(this.#clock.monotonicMs());
     const previousMs = this.#latest.get(from)?.offsetMs ?? 0;
     return Math.min(Math.max(previousMs, apparentMs), apparentMs + waitedMsMax);
   }
@@ -260,8 +237,7 @@ export class Heartbeats {
    * best. They are relative to the monotonic clock, so a jump of the local clock shows immediately.
    */
   #discountDelay(from: number, offsetMs: number): number {
-    const { clock } = this.#owner;
-    const originMs = clock.wallMs() - clock.monotonicMs();
+    const originMs = this.#clock.wallMs() - this.#clock.monotonicMs();
     const earlier = this.#clockSamples.get(from) ?? [];
     const samples = [...earlier, offsetMs + originMs].slice(-CLOCK_SAMPLES);
     this.#clockSamples.set(from, samples);
@@ -271,11 +247,11 @@ export class Heartbeats {
   #limitBytesOf({ memoryPressurePermille, maxMemoryBytes }: HeartbeatData): number {
     // A peer reports no pressure if it has no limit, is far below it, or uses it only as a cache
     // size.
-    if (memoryPressurePermille === 0 || !this.#owner.isServing()) return Infinity;
+    if (memoryPressurePermille === 0 || !this.#localStatus.isServing()) return Infinity;
     // Earlier releases report only the used fraction, so the limit must be estimated from the local
     // data size. The fraction is slightly out of date, so the estimate is too low right after data
     // was deleted, and would be far too low on a node that is lagging. COMPAT(beside 0.2.0)
-    return maxMemoryBytes || (this.#owner.dataBytes() * 1000) / memoryPressurePermille;
+    return maxMemoryBytes || (this.#localStatus.dataBytes() * 1000) / memoryPressurePermille;
   }
 
   /**
@@ -286,7 +262,7 @@ export class Heartbeats {
     if (this.#isBusy || this.#latest.size === 0) return;
     failpoints.reached?.("heartbeat.busy");
     this.#isBusy = true;
-    this.#send(this.#owner.lags());
+    this.#send(this.#localStatus.lags());
   }
 
   /**
@@ -295,7 +271,7 @@ export class Heartbeats {
    */
   forEachBusy(visit: (id: number) => void): void {
     for (const [id, sinceMs] of this.#busySinceMs) {
-      if (this.#owner.clock.monotonicMs() - sinceMs < limits.longWorkMsMax) visit(id);
+      if (this.#clock.monotonicMs() - sinceMs < limits.longWorkMsMax) visit(id);
       else this.#busySinceMs.delete(id);
     }
   }
@@ -308,7 +284,7 @@ export class Heartbeats {
 
   /** Whether a node defers syncs. Undefined for a silent peer, which may have new settings. */
   defersSyncs(id: number): boolean | undefined {
-    if (id === this.#owner.nodeId) return this.#owner.defersSyncs;
+    if (id === this.#localStatus.nodeId) return this.#localStatus.defersSyncs;
     return this.#recentOf(id) && this.#defersSyncs.get(id);
   }
 
@@ -334,26 +310,29 @@ export class Heartbeats {
    */
   stalenessMs(leader: number): number {
     const latest = this.#latest.get(leader);
-    const lag = latest?.lags.find(({ nodeId }) => nodeId === this.#owner.nodeId);
+    const lag = latest?.lags.find(({ nodeId }) => nodeId === this.#localStatus.nodeId);
     if (latest === undefined || lag === undefined) return Infinity;
-    return lag.ms + latest.delayMs + this.#owner.clock.monotonicMs() - latest.atMs;
+    return lag.ms + latest.delayMs + this.#clock.monotonicMs() - latest.atMs;
   }
 
   /** Returns the time since the last heartbeat from a node, or -1 if none was ever received. */
   silentMs(id: number): number {
     const latest = this.#latest.get(id);
-    return latest === undefined ? -1 : this.#owner.clock.monotonicMs() - latest.atMs;
+    return latest === undefined ? -1 : this.#clock.monotonicMs() - latest.atMs;
+  }
+
+  /**
+   * Returns the time since a member's last heartbeat, or -1 if none was ever received. A member
+   * that is still loading its data counts as up.
+   */
+  downtimeMs(id: number): number {
+    return this.#starting.has(id) ? 0 : this.silentMs(id);
   }
 
   /** Returns the lags that `leader` reports, which may be this node. */
   lagsFrom(leader: number): readonly MemberLag[] {
-    if (leader === this.#owner.nodeId) return this.#owner.lags();
+    if (leader === this.#localStatus.nodeId) return this.#localStatus.lags();
     return this.#recentOf(leader)?.lags ?? [];
-  }
-
-  /** Whether a peer is a suitable leadership transfer target. */
-  canLead(id: number): boolean {
-    return this.isEligible(id) && !this.#owner.isUnfit(id);
   }
 
   /**
@@ -365,7 +344,7 @@ export class Heartbeats {
   isEligible(id: number): boolean {
     const latest = this.#latest.get(id);
     if (latest === undefined || latest.isShuttingDown || latest.isLogFull) return false;
-    if (latest.isDiskFull && !this.#owner.isDiskFull()) return false;
+    if (latest.isDiskFull && !this.#localStatus.isDiskFull()) return false;
     if (this.silentMs(id) > TRANSFER_TARGET_SILENCE_MS_MAX) return false;
     return Math.abs(latest.offsetMs - this.clockOffsetMs()) <= CLOCK_OFFSET_MS_MAX / 2;
   }
@@ -390,7 +369,7 @@ export class Heartbeats {
     // This runs for every input batch, so it must not allocate.
     for (const [id, { memoryPressurePermille, atMs, shardBytes }] of this.#underPressure) {
       if (memoryPressurePermille <= permille || !this.#isFresh(atMs)) continue;
-      if (shardBytes === null || this.#owner.hasReplica(id, shard)) return true;
+      if (shardBytes === null || this.#localStatus.hasReplica(id, shard)) return true;
     }
     return false;
   }
@@ -401,7 +380,7 @@ export class Heartbeats {
     for (const [nodeId, latest] of this.#underPressure) {
       const { memoryPressurePermille: permille, maxMemoryBytes, atMs, shardBytes } = latest;
       if (permille <= (fullest?.permille ?? 0) || !this.#isFresh(atMs)) continue;
-      if (shardBytes === null || this.#owner.hasReplica(nodeId, shard))
+      if (shardBytes === null || this.#localStatus.hasReplica(nodeId, shard))
         fullest = { nodeId, permille, maxMemoryBytes };
     }
     return fullest;
@@ -414,7 +393,7 @@ export class Heartbeats {
 
   /** Whether a node's WAL disk is full. For a peer, this requires a recent heartbeat. */
   isLogFull(id: number): boolean {
-    if (id === this.#owner.nodeId) return this.#owner.isLogFull();
+    if (id === this.#localStatus.nodeId) return this.#localStatus.isLogFull();
     const latest = this.#latest.get(id);
     return latest?.isLogFull === true && this.#isFresh(latest.atMs);
   }
@@ -423,7 +402,7 @@ export class Heartbeats {
    * Whether a node's disk is too full for more data. For a peer, this requires a recent heartbeat.
    */
   isDiskFull(id: number): boolean {
-    if (id === this.#owner.nodeId) return this.#owner.isDiskFull();
+    if (id === this.#localStatus.nodeId) return this.#localStatus.isDiskFull();
     const latest = this.#latest.get(id);
     return latest?.isDiskFull === true && this.#isFresh(latest.atMs);
   }
@@ -439,7 +418,7 @@ export class Heartbeats {
       const part = shardBytes?.get(shard);
       if (part === undefined || !this.#isFresh(atMs)) continue;
       const most = (part * 1000) / memoryPressurePermille;
-      if (most < bytes && this.#owner.hasReplica(id, shard)) bytes = most;
+      if (most < bytes && this.#localStatus.hasReplica(id, shard)) bytes = most;
     }
     return bytes;
   }
@@ -460,55 +439,54 @@ export class Heartbeats {
    * this node's disk is full or its clock is off.
    */
   tick(): void {
-    const owner = this.#owner;
-    const nowMs = owner.clock.monotonicMs();
+    const nowMs = this.#clock.monotonicMs();
     this.#stalls.tick(nowMs);
     if (nowMs - this.#sentMs < HEARTBEAT_MS && !this.#isBusy) return;
     this.#isBusy = false;
     this.#sentMs = nowMs;
     this.hasFullLogs = [...this.#latest.keys()].some((id) => this.isLogFull(id));
     this.hasFullDisks = [...this.#latest.keys()].some((id) => this.isDiskFull(id));
-    const lags = owner.lags();
+    const lags = this.#localStatus.lags();
     const lagsOfOnline = lags.filter(({ nodeId }) => this.#recentOf(nodeId) !== undefined);
     for (const { nodeId, bytes } of this.#lagWatch.findStuck(nowMs, lagsOfOnline)) {
-      owner.warn("follower is not catching up", { nodeId, bytes });
+      this.#events.warn("follower is not catching up", { nodeId, bytes });
     }
     this.#send(lags);
-    if (!owner.isLeader() || nowMs - this.#steppedDownMs < STEP_DOWN_INTERVAL_MS) return;
-    if (owner.isLogFull() || owner.isDiskFull()) {
+    if (!this.#localStatus.isLeader() || nowMs - this.#steppedDownMs < STEP_DOWN_INTERVAL_MS)
+      return;
+    if (this.#localStatus.isLogFull() || this.#localStatus.isDiskFull()) {
       this.#steppedDownMs = nowMs;
-      owner.stepDownForDisk();
+      this.#events.stepDownForDisk();
       return;
     }
     const offsetMs = this.clockOffsetMs();
     if (Math.abs(offsetMs) <= CLOCK_OFFSET_MS_MAX) return;
     failpoints.reached?.("clock.skewed");
     this.#steppedDownMs = nowMs;
-    owner.stepDownForClock(offsetMs);
+    this.#events.stepDownForClock(offsetMs);
   }
 
   /** Sends a heartbeat that is not due yet. */
   sendNow(): void {
-    this.#send(this.#owner.lags());
+    this.#send(this.#localStatus.lags());
   }
 
   #send(lags: readonly MemberLag[]): void {
-    const owner = this.#owner;
-    owner.send({
-      wallMs: owner.clock.wallMs(),
-      memoryPressurePermille: owner.memoryPressurePermille(),
-      maxMemoryBytes: owner.maxMemoryBytes(),
-      isLogFull: owner.isLogFull(),
-      isDiskFull: owner.isDiskFull(),
+    this.#events.send({
+      wallMs: this.#clock.wallMs(),
+      memoryPressurePermille: this.#localStatus.memoryPressurePermille(),
+      maxMemoryBytes: this.#localStatus.maxMemoryBytes(),
+      isLogFull: this.#localStatus.isLogFull(),
+      isDiskFull: this.#localStatus.isDiskFull(),
       lags,
-      isShuttingDown: owner.isShuttingDown(),
-      statelessShards: owner.statelessShards(),
-      isOnDisk: owner.isOnDisk,
-      defersSyncs: owner.defersSyncs,
+      isShuttingDown: this.#localStatus.isShuttingDown,
+      statelessShards: this.#localStatus.statelessShards(),
+      isOnDisk: this.#localStatus.isOnDisk,
+      defersSyncs: this.#localStatus.defersSyncs,
       isBusy: this.#isBusy,
       // A node without peers skips the measurement.
       usage: this.#latest.size === 0 ? undefined : this.usage(),
-      capacity: owner.capacity(),
+      capacity: this.#localStatus.capacity(),
       sentinelPort: this.sentinelPort,
     });
   }
@@ -524,6 +502,6 @@ export class Heartbeats {
   }
 
   #isFresh(atMs: number): boolean {
-    return this.#owner.clock.monotonicMs() - atMs < FRESH_MS;
+    return this.#clock.monotonicMs() - atMs < FRESH_MS;
   }
 }

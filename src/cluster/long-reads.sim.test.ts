@@ -155,7 +155,7 @@ describe("a read that runs longer than the forwarding timeout", () => {
   test("across shards does not time out the commands pipelined after it", async () => {
     const cluster = await filled();
     const nodes = MACHINES.map((number) => cluster.machine(number).node!.node);
-    for (const { sharding } of nodes) sharding.mayMigrate = true;
+    for (const { policy } of nodes) policy.mayMigrate = true;
     const withSecond = (plan: ShardPlan): ShardPlan =>
       withSlotsAt(withNewShards(plan, 1, MACHINES), 2, [[0, 9]])!;
     await cluster.world.settle(nodes[0]!.sharding.change(withSecond));

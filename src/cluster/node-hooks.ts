@@ -1,19 +1,8 @@
 // The interfaces through which a node calls the two components that are built on top of it: the
 // membership and the server. Each of them attaches once, before the node starts.
-import type { StartingNodes } from "./membership/starting-nodes.ts";
-import type { FailureDomainOf } from "./rebalance/placement/failure-domains.ts";
 
 /** What a node needs from the membership. */
 export interface MembershipHooks {
-  /** The members that are still loading their data after a restart. */
-  readonly starting: StartingNodes;
-  /**
-   * Returns the failure domain of a member. The function is replaced whenever the member list
-   * changes.
-   */
-  readonly failureDomainOf: FailureDomainOf;
-  /** Describes a member in a message, so that an operator can find it. */
-  nameOf(id: number): string;
   /** Called when members, their roles or the connections to them may have changed. */
   onChange(): void;
   /** Whether an operation is waiting for the next tick. */

@@ -15,12 +15,7 @@ import {
   loadStoredIdentity,
   saveIdentity,
 } from "./data-dir/identity.ts";
-import {
-  type LoadedShard,
-  loadShard,
-  type ShardLoadOwner,
-  snapshotStoreOf,
-} from "./data-dir/load-shard.ts";
+import { type LoadedShard, snapshotStoreOf, ShardLoader } from "./data-dir/load-shard.ts";
 import { openLog } from "./data-dir/log-opening.ts";
 import { unsavedTargetsOf } from "./data-dir/unsaved-targets.ts";
 import { type RecoveredShard, WalRecovery } from "./data-dir/wal-recovery.ts";
@@ -31,7 +26,7 @@ import { FeatureLevel } from "./feature-level.ts";
 import type { NodeEnvironment, NodeOptions, NodeOpenOptions } from "./node-environment.ts";
 import { openReserve } from "./resources/disk-space.ts";
 import type { ReserveFile } from "./resources/reserve-file.ts";
-import type { Shard } from "./shard.ts";
+import { LocalShards } from "./local-shards.ts";
 
 /** A locked data directory, and the node to which it belongs. */
 export interface NodeDirectory {
@@ -64,7 +59,8 @@ export interface RecoveredNode {
    * The node's table of shards, which `retainedChanges` already refers to. It is empty until the
    * node fills it from `loaded`.
    */
-  readonly shards: Map<number, Shard>;
+  readonly shards: LocalShards;
+  readonly loader: ShardLoader;
 }
 
 /** Locks a data directory, and reads or creates its identity. A failure releases the lock. */
@@ -94,8 +90,9 @@ export async function openDirectory(
 /** Reads the WAL, the retained changes and the replicas of a data directory. */
 export async function recoverNode(
   environment: NodeEnvironment,
-  { options, identity }: NodeDirectory,
+  directory: NodeDirectory,
 ): Promise<RecoveredNode> {
+  const { options, identity } = directory;
   const incarnation = environment.random.uint32();
   const startedAt = readClock(environment.clock);
   const reserve = await openReserve(environment.disk, options);
@@ -104,20 +101,20 @@ export async function recoverNode(
   const level = new FeatureLevel();
   const hlc = new HybridClock(environment.clock, level);
   const signals = new KeySignals();
-  const shards = new Map<number, Shard>();
-  const retainedChanges = new RetainedChanges({ environment, options, hlc, shards });
+  const shards = new LocalShards();
+  const retainedChanges = new RetainedChanges(environment, options, hlc, shards);
   await retainedChanges.load();
-  const owner = {
+  const loader = new ShardLoader({
     environment,
     identity,
-    isLogTrusted: trust.trusted,
-    level,
-    retainedChanges,
     options,
-    signals,
+    level,
     wal,
-  };
-  const loaded = await loadReplicas(owner, recovery);
+    trust,
+    signals,
+    retainedChanges,
+  });
+  const loaded = await loadReplicas(environment, directory, loader, recovery);
   return {
     incarnation,
     startedAt,
@@ -130,6 +127,7 @@ export async function recoverNode(
     retainedChanges,
     loaded,
     shards,
+    loader,
   };
 }
 
@@ -154,8 +152,12 @@ async function recoverLog(
  *
  * @throws DbError `SHARDS_CORRUPT` if the initial voters of one of the others are unknown.
  */
-async function loadReplicas(owner: ShardLoadOwner, recovery: WalRecovery): Promise<LoadedShard[]> {
-  const { environment, identity, options } = owner;
+async function loadReplicas(
+  environment: NodeEnvironment,
+  { options, identity }: NodeDirectory,
+  loader: ShardLoader,
+  recovery: WalRecovery,
+): Promise<LoadedShard[]> {
   const first = { id: SYSTEM_SHARD, voters: identity.firstVoters };
   const ids = [...recovery.shards.keys()].filter((id) => id !== SYSTEM_SHARD);
   const listed = ids.length === 0 ? [] : await loadShards(environment.disk, options.directory);
@@ -170,7 +172,7 @@ async function loadReplicas(owner: ShardLoadOwner, recovery: WalRecovery): Promi
   }
   const loaded: LoadedShard[] = [];
   for (const origin of [first, ...others]) {
-    loaded.push(await loadShard(owner, origin, recovery.shards.get(origin.id)));
+    loaded.push(await loader.load(origin, recovery.shards.get(origin.id)));
   }
   return loaded;
 }

@@ -1,11 +1,10 @@
 // The root object of one database node. It owns the data directory, the WAL and the local replicas,
-// creates the components that work on them, and drives their ticks. Components depend on it through
-// narrow `...Owner` interfaces.
+// creates the components that work on them, and drives their ticks. No component receives the node.
+// Each gets its collaborators, and reports to later components through the callbacks given here.
 import { invariant } from "../base/invariant.ts";
 import type { KeySignals } from "../storage/key-signals.ts";
 import type { Replica } from "../replica/replica.ts";
 import { ReplicaSet } from "../replica/replica-set.ts";
-import type { MemberMessage } from "../transport/peer-handler.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { Wal } from "../wal/wal.ts";
 import { ApplyWaiters } from "./apply-waiters.ts";
@@ -15,51 +14,69 @@ import { Balancer } from "./rebalance/planner/balancing.ts";
 import { LoadStats } from "./rebalance/planner/load-stats.ts";
 import { stopOnWalFailure } from "./data-dir/log-opening.ts";
 import type { FeatureLevel } from "./feature-level.ts";
-import { type HeartbeatData, Heartbeats } from "./heartbeats.ts";
-import { combineLags } from "./membership/member-lags.ts";
-import {
-  type NodeEnvironment,
-  type NodeOptions,
-  type NodeOpenOptions,
-  TICK_MS,
-} from "./node-environment.ts";
-import { type Identity, newIdentity } from "./data-dir/identity.ts";
+import { Heartbeats } from "./heartbeats.ts";
+import { type NodeEnvironment, type NodeOptions, TICK_MS } from "./node-environment.ts";
+import type { Identity } from "./data-dir/identity.ts";
 import type { MembershipHooks, ServerHooks } from "./node-hooks.ts";
-import {
-  type NodeDirectory,
-  openDirectory,
-  type RecoveredNode,
-  recoverNode,
-} from "./node-recovery.ts";
+import type { NodeDirectory, RecoveredNode } from "./node-recovery.ts";
 import { Peers } from "./peers.ts";
 import { RemoteShards } from "./routing/remote-shards.ts";
 import { KeyRelay } from "./pubsub/key-relay.ts";
 import { ShardStatusSender } from "./routing/shard-status.ts";
 import { Router } from "./routing/router.ts";
-import type { Shard } from "./shard.ts";
+import { Shard } from "./shard.ts";
 import { Sharding } from "./rebalance/migration/sharding.ts";
 import { SessionEnds } from "./routing/session-ends.ts";
 import { ShardSet } from "./shard-set.ts";
 import { TransferQueue } from "./catch-up/transfer-queue.ts";
-import { stepDownForDisk, stepDownForClock } from "./step-down.ts";
+import { StepDown } from "./step-down.ts";
 import { Transactions } from "./transactions/transactions.ts";
 import { SicknessWatch } from "./sickness/sickness-watch.ts";
-import { WatchedDisk } from "./sickness/watched-disk.ts";
+import type { WatchedDisk } from "./sickness/watched-disk.ts";
 import { NodeCorruption } from "./maintenance/node-corruption.ts";
+import { accessLeaseOf } from "./access-lease-inputs.ts";
+import { Cuts } from "./backup/cut.ts";
+import { TransferPacer } from "./catch-up/transfer-pacer.ts";
+import { WalRetention } from "./catch-up/wal-retention.ts";
+import { ChangeSources } from "./changefeed/change-sources.ts";
+import type { LoadedShard } from "./data-dir/load-shard.ts";
+import type { LocalShards } from "./local-shards.ts";
+import { LocalStatus } from "./local-status.ts";
+import { InheritedFilesGc } from "./maintenance/inherited-files-gc.ts";
+import { ValueCache } from "./maintenance/value-cache.ts";
+import { MemberDirectory, type MembershipOptions } from "./membership/member-directory.ts";
+import type { MemberListCache } from "./membership/member-list-cache.ts";
+import { QuorumChecks } from "./membership/quorum-checks.ts";
+import { RemovalState } from "./membership/removal-state.ts";
+import { Quiescence } from "./quiescence.ts";
+import { LargeGathers } from "./rebalance/colocation/large-gathers.ts";
+import { SlotMeter } from "./rebalance/colocation/slot-sizes.ts";
+import { AbandonRequests } from "./rebalance/migration/abandon-request.ts";
+import { MigrationSources } from "./rebalance/migration/migration-sources.ts";
+import { RestartFence } from "./rebalance/migration/restart-fence.ts";
+import { ShardRecoveries } from "./rebalance/migration/shard-recoveries.ts";
+import { CapacityGuard } from "./rebalance/placement/capacity-guard.ts";
+import { PlanWriter } from "./rebalance/plan-writer.ts";
+import { CapacityThrottle } from "./rebalance/planner/capacity-throttle.ts";
+import { CrossShardPolicy } from "./rebalance/planner/cross-shard-policy.ts";
+import { JoiningNodes } from "./rebalance/planner/joining-nodes.ts";
+import { ShardingPolicy } from "./rebalance/planner/sharding-policy.ts";
+import { LocalSplits } from "./rebalance/split/local-splits.ts";
+import { SplitProposals } from "./rebalance/split/split-proposals.ts";
+import { Capacity } from "./resources/capacity.ts";
+import { DiskSpace } from "./resources/disk-space.ts";
+import { TokenMemoryLimit } from "./resources/token-memory-limit.ts";
+import { ForwardSender } from "./routing/forward-sender.ts";
+import { LeaderQueries } from "./routing/leader-queries.ts";
+import { ShardEndpoints } from "./routing/shard-endpoints.ts";
+import { SlotMap } from "./routing/slot-map.ts";
+import { OperationLimit, WriteRejections } from "./routing/write-rejections.ts";
+import { ShardLogs } from "./transactions/shard-logs.ts";
 
-/** A database node. Create one with {@link KvorumNode.open}, and attach it before starting it. */
+/** A database node. `ClusterNode` creates it, and attaches the membership before starting it. */
 export class KvorumNode {
   readonly options: NodeOptions;
   readonly identity: Identity;
-  /**
-   * Describes a member in a message. It is an arrow function because callers pass it on unbound.
-   */
-  readonly nameOf = (id: number): string => this.#membership.nameOf(id);
-  /**
-   * Whether the node is about to shut down. Heartbeats report this, so that peers do not transfer
-   * leadership to it.
-   */
-  isEnding = false;
   /** Called when the node starts or stops resting. The node rests only if this is set. */
   onRest: ((isResting: boolean) => void) | null = null;
   /** The features that all members support. The server sets the level from the system data. */
@@ -70,7 +87,7 @@ export class KvorumNode {
   readonly environment: NodeEnvironment;
   readonly replicas: ReplicaSet;
   readonly shardSet: ShardSet;
-  readonly shards: ReadonlyMap<number, Shard>;
+  readonly shards: LocalShards;
   /** The system shard, which stores the data that all nodes share: users, settings and members. */
   readonly system: Shard;
   readonly router: Router;
@@ -92,18 +109,38 @@ export class KvorumNode {
   /** The shards that this node reaches through their leaders, because it has no usable replica. */
   readonly remoteShards: RemoteShards;
   /** Relays key changes to nodes that have no replica of the keys' shard. */
-  readonly keyRelay: KeyRelay = new KeyRelay(this);
-  readonly sessionEnds: SessionEnds = new SessionEnds(this);
-  readonly statusSender: ShardStatusSender = new ShardStatusSender(this);
+  readonly keyRelay: KeyRelay;
+  readonly sessionEnds: SessionEnds;
+  readonly statusSender: ShardStatusSender;
   /** The load statistics of this node and its peers, for the balancer. */
-  readonly loadStats: LoadStats = new LoadStats(this);
+  readonly loadStats: LoadStats;
   /** Lets code wait until a shard has applied certain entries. */
   readonly applyWaiters: ApplyWaiters;
   readonly retainedChanges: RetainedChanges;
   readonly changeFeed: ChangeFeed;
   readonly corruption: NodeCorruption;
+  readonly cache: ValueCache | null;
+  readonly diskSpace: DiskSpace;
+  readonly capacity: Capacity;
+  readonly tokens: TokenMemoryLimit;
+  readonly localStatus: LocalStatus;
+  readonly transferPacer: TransferPacer;
+  readonly walRetention: WalRetention;
+  readonly splits: LocalSplits;
+  readonly forwards: ForwardSender;
+  readonly endpoints: ShardEndpoints;
+  readonly migrationSources: MigrationSources;
+  readonly inheritedFiles: InheritedFilesGc;
+  readonly quorum: QuorumChecks;
+  readonly policy: ShardingPolicy;
+  readonly guard: CapacityGuard;
+  readonly planWriter: PlanWriter;
+  readonly crossShard: CrossShardPolicy;
+  readonly cuts: Cuts;
+  readonly memberDirectory: MemberDirectory;
+  readonly abandonRequests: AbandonRequests;
   readonly #lock: NodeDirectory["lock"];
-  #transport: PeerTransport | null = null;
+  readonly transport: PeerTransport;
   #membershipHooks: MembershipHooks | null = null;
   /** Stays null in a node that serves no clients, as in many simulated tests. */
   #server: ServerHooks | null = null;
@@ -111,40 +148,228 @@ export class KvorumNode {
   /** Whether only a change feed reader releases delayed stream entries. The server sets this. */
   isReleaseTimerOff: () => boolean = () => false;
 
-  private constructor(
+  /** Constructs the components in dependency order, which the compiler checks. */
+  // oxfmt-ignore
+  constructor(
     environment: NodeEnvironment & { readonly disk: WatchedDisk },
     directory: NodeDirectory,
     recovered: RecoveredNode,
+    transport: PeerTransport,
+    addresses: MemberListCache,
+    membership: MembershipOptions,
   ) {
+    const { options, identity } = directory;
+    const { level, hlc, wal, signals, shards, loader, retainedChanges, startedAt } = recovered;
+    const [{ clock }, { nodeId }] = [environment, identity];
+    this.transport = transport;
     this.environment = environment;
-    this.options = directory.options;
-    this.identity = directory.identity;
+    this.options = options;
+    this.identity = identity;
     this.#lock = directory.lock;
-    this.counterBase = recovered.incarnation * 2 ** 20;
-    this.startedAt = recovered.startedAt;
-    this.level = recovered.level;
-    this.wal = recovered.wal;
+    const counterBase = (this.counterBase = recovered.incarnation * 2 ** 20);
+    this.startedAt = startedAt;
+    this.level = level;
+    this.wal = wal;
     this.#trust = recovered.trust;
-    this.signals = recovered.signals;
-    this.retainedChanges = recovered.retainedChanges;
-    this.shards = recovered.shards;
-    // The constructor of a component may use only what is assigned above it.
-    this.peers = new Peers(this);
-    this.applyWaiters = new ApplyWaiters(environment.scheduler);
-    this.changeFeed = new ChangeFeed(this);
-    this.corruption = new NodeCorruption(this);
-    this.remoteShards = new RemoteShards(this);
-    this.sickness = new SicknessWatch(this, environment.disk);
-    this.heartbeats = this.#newHeartbeats();
-    this.replicas = this.#newReplicas(recovered, directory.restarted);
-    this.replicas.attach(this.wal);
-    this.shardSet = new ShardSet(this, recovered.shards, recovered.reserve);
-    for (const loaded of recovered.loaded) this.shardSet.add(loaded);
-    this.system = this.shardSet.system;
-    this.transactions = new Transactions(this);
-    this.router = new Router(this);
-    this.sharding = new Sharding(this);
-    this.balancer = new Balancer(this);
+    this.signals = signals;
+    this.retainedChanges = retainedChanges;
+    this.shards = shards;
+
+    // Members and the resources of this node.
+    const replicas = (this.replicas = this.#newReplicas(recovered, directory.restarted));
+    replicas.attach(wal);
+    const applyWaiters = (this.applyWaiters = new ApplyWaiters(environment.scheduler));
+    const removal = new RemovalState(environment, identity, options, membership.rejoins);
+    const members = new MemberDirectory(
+      { clock, identity, transport, shards, removal },
+      addresses, membership,
+    );
+    this.memberDirectory = members;
+    const cache = (this.cache =
+      options.engine === "disk" ? new ValueCache(environment, options, shards) : null);
+    const diskSpace = (this.diskSpace = new DiskSpace(
+      { environment, options, wal, replicas, shards, cache },
+      recovered.reserve,
+    ));
+    const capacity = (this.capacity = new Capacity(environment, shards, cache, diskSpace));
+    const tokens = (this.tokens = new TokenMemoryLimit(shards));
+    const localStatus = (this.localStatus = new LocalStatus({
+      nodeId, options, shards, members, cache, diskSpace, capacity,
+    }));
+    const heartbeats = (this.heartbeats = new Heartbeats(clock, members.starting, localStatus, {
+      send: (fields) => this.peers.sendHeartbeat(fields),
+      stepDownForClock: (offsetMs) => stepDown.forClock(offsetMs),
+      stepDownForDisk: () => stepDown.forDisk(),
+      warn: (text, details) => environment.report("warn", text, details),
+    }));
+    const sickness = (this.sickness = new SicknessWatch(
+      { environment, identity, options, wal, replicas, shards, members, diskSpace, heartbeats },
+      environment.disk,
+    ));
+    const stepDown: StepDown = new StepDown({
+      environment, identity, replicas, shards, diskSpace, heartbeats, sickness,
+    });
+
+    // The ways to reach a shard.
+    const forwards = (this.forwards = new ForwardSender(hlc, transport));
+    const remoteShards = (this.remoteShards = new RemoteShards({
+      environment, counterBase, level, replicas, shards, forwards,
+      reroute: (batch) => this.router.reroute(batch),
+      onShardStatus: (moved) => {
+        this.router.onShardStatus(moved);
+        this.shardSet.reconcile();
+      },
+    }));
+    const endpoints = (this.endpoints = new ShardEndpoints(shards, remoteShards));
+    const slotMap = new SlotMap(shards, remoteShards.byId);
+    const keyRelay = (this.keyRelay = new KeyRelay({
+      identity, counterBase, level, signals, transport, shards, remoteShards, slotMap,
+      onWatchersChanged: () => this.router.observeAll(),
+    }));
+    const operationLimit = new OperationLimit(level);
+    const logs = new ShardLogs(
+      endpoints,
+      replicas.identities,
+      clock,
+      (args) => operationLimit.rejectionOfArgs(args),
+      () => keyRelay.hasMissEvents,
+    );
+
+    // The local replicas. No constructor above may read `shards`, which is empty until here.
+    const transferPacer = (this.transferPacer = new TransferPacer(
+      environment, shards, () => heartbeats.usage()?.commandsPerSecond ?? 0,
+    ));
+    const walRetention = (this.walRetention = new WalRetention(environment, wal, shards));
+    const corruption = (this.corruption = new NodeCorruption({
+      environment, options, counterBase, startedAt, transport, shards, heartbeats,
+    }));
+    const splits = (this.splits = new LocalSplits({
+      environment, replicas, shards, transferPacer, walRetention,
+      prepareSplitTargets: (origins) => this.shardSet.prepareSplitTargets(origins),
+    }));
+    const migrationSources = (this.migrationSources = new MigrationSources(
+      shards, endpoints, slotMap, logs,
+    ));
+    const inheritedFiles = (this.inheritedFiles = new InheritedFilesGc({
+      environment, identity, wal, shards, diskSpace, splits, migrationSources,
+    }));
+    const newShard = (loaded: LoadedShard): Shard => {
+      const shard = new Shard(
+        {
+          environment, identity, options, counterBase, level, wal, signals, transport, replicas,
+          shards, retainedChanges, loader, cache, diskSpace, heartbeats, sickness,
+          transferQueue: this.transferQueue,
+          transferPacer, corruption, splits, forwards, remoteShards, inheritedFiles,
+          isExpirySuspended: () => this.#server?.isExpirySuspended() ?? false,
+          isReleaseTimerOff: () => this.isReleaseTimerOff(),
+        },
+        loaded,
+      );
+      shards.set(shard.id, shard);
+      replicas.add(shard.replica);
+      return shard;
+    };
+    for (const loaded of recovered.loaded) newShard(loaded);
+    this.system = shards.system;
+    slotMap.load();
+
+    // The placement plan and the balancer.
+    const loadStats = (this.loadStats = new LoadStats({
+      environment, identity, transport, shards, members, capacity, heartbeats, remoteShards,
+      slotMap, migrationSources,
+    }));
+    const leaderQueries = new LeaderQueries({
+      environment, identity, counterBase, wal, transport, shards,
+    });
+    const quorum = (this.quorum = new QuorumChecks({
+      environment, level, transport, shards, members, heartbeats, remoteShards, slotMap,
+    }));
+    const policy = (this.policy = new ShardingPolicy({
+      environment, level, shards, members, logs, loadStats,
+    }));
+    const guard = (this.guard = new CapacityGuard({
+      level, shards, members, cache, capacity, heartbeats, sickness, slotMap, loadStats,
+      memory: this.system.memory,
+    }));
+    const joining = new JoiningNodes({
+      environment, transport, shards, members, loadStats, quorum, policy,
+    });
+    const planWriter = (this.planWriter = new PlanWriter({
+      environment, level, shards, members, logs, policy, guard, joining,
+    }));
+    const meter = new SlotMeter({
+      environment, identity, shards, slotMap, loadStats, leaderQueries,
+    });
+    const gathers = new LargeGathers({
+      environment, level, shards, slotMap, loadStats, policy, planWriter, meter,
+    });
+    const crossShard = (this.crossShard = new CrossShardPolicy({
+      environment, level, shards, loadStats, policy, guard, planWriter, meter,
+    }));
+    const throttle = new CapacityThrottle({
+      environment, shards, members, cache, heartbeats, policy,
+    });
+    this.balancer = new Balancer({
+      environment, nodeId, level, transport, shards, slotMap, loadStats, policy, guard, joining,
+      planWriter, gathers, crossShard, throttle,
+      systemReplica: this.system.replica,
+    });
+    this.abandonRequests = new AbandonRequests({
+      environment, identity, hlc, shards, members, remoteShards, quorum,
+    });
+
+    // Operations, and the work that carries out the plan.
+    const transactions = (this.transactions = new Transactions({
+      environment, identity, level, replicas, shards, slotMap, keyRelay, logs, migrationSources,
+    }));
+    const rejections = new WriteRejections({
+      identity, wal, shards, members, removal, diskSpace, heartbeats,
+    });
+    const router = (this.router = new Router({
+      environment, level, wal, shards, removal, heartbeats, remoteShards, slotMap, keyRelay,
+      operationLimit, rejections, logs, transactions, loadStats, gathers,
+    }));
+    this.sessionEnds = new SessionEnds({
+      environment, level, replicas, shards, remoteShards, logs,
+    });
+    const fence = new RestartFence(replicas.all, logs, (it) => replicas.scheduleIteration(it));
+    const shardSet = (this.shardSet = new ShardSet({
+      environment, identity, options, wal, replicas, shards, retainedChanges, loader, diskSpace,
+      splits, remoteShards, router, fence, newShard,
+    }));
+    const recoveries = new ShardRecoveries({
+      environment, identity, hlc, shards, members, slotMap, logs, planWriter, shardSet,
+    });
+    const splitProposals = new SplitProposals(environment, replicas, shards, splits);
+    this.sharding = new Sharding({
+      environment, level, hlc, replicas, shards, members, heartbeats, remoteShards, endpoints,
+      slotMap, rejections, logs, migrationSources, transactions, policy, guard, joining, planWriter,
+      fence, recoveries, splitProposals,
+    });
+
+    // The change feed, and the messages of peers.
+    const cuts = (this.cuts = new Cuts({
+      environment, identity, hlc, shards, members, applyWaiters, remoteShards, logs,
+    }));
+    const changeSources = new ChangeSources({
+      environment, identity, counterBase, startedAt, hlc, transport, shards, members,
+      retainedChanges, diskSpace, heartbeats, remoteShards,
+    });
+    this.changeFeed = new ChangeFeed({
+      environment, identity, hlc, shards, applyWaiters, retainedChanges, slotMap, logs, cuts,
+      changeSources,
+    });
+    const statusSender = (this.statusSender = new ShardStatusSender({
+      environment, transport, replicas, shards, migrationSources,
+    }));
+    const accessLease = accessLeaseOf(clock, nodeId, counterBase, transport, shards, router);
+    const quiescence = new Quiescence({ options, counterBase, level, transport, replicas });
+    this.peers = new Peers({
+      environment, identity, counterBase, hlc, transport, replicas, shards, members, tokens,
+      heartbeats, sickness, corruption, splits, remoteShards, keyRelay, loadStats, leaderQueries,
+      router, statusSender, changeSources, accessLease, quiescence,
+      onConnectionChanged: () => this.#membership.onChange(),
+    });
   }
 
   #newReplicas({ incarnation, hlc }: RecoveredNode, restarted: boolean): ReplicaSet {
@@ -162,7 +387,7 @@ export class KvorumNode {
       flushMessages: () => {
         this.remoteShards.flush();
         this.keyRelay.flush();
-        this.#transport?.flush();
+        this.transport.flush();
       },
       wakeClients: () => {
         this.router.dispatchQueued();
@@ -179,52 +404,19 @@ export class KvorumNode {
       onSnapshotWanted: (shard) => this.shards.get(shard)?.maintenance.saveInBackground(),
       installSnapshot: (replica, metadata) => this.#shardOf(replica).install(metadata),
       sendSnapshot: (replica, request) => this.#shardOf(replica).transfers.sender.start(request),
-      bulkWriting: () => this.isSavingSnapshot,
+      bulkWriting: () => this.shards.isSavingSnapshot,
       onTick: () => this.#tick(),
       isIdle: (replica) => replica !== this.system.replica && this.#isIdle(this.#shardOf(replica)),
       mayRest: () => this.#mayRest(),
       onRest: (isResting) => {
-        this.shardSet.transferPacer.ignoreDelay();
+        this.transferPacer.ignoreDelay();
         this.onRest?.(isResting);
       },
     });
   }
 
-  #newHeartbeats(): Heartbeats {
-    const { environment, identity, options } = this;
-    return new Heartbeats({
-      clock: environment.clock,
-      send: (fields) => this.#sendHeartbeat(fields),
-      memoryPressurePermille: () => this.#pressurePermille(),
-      maxMemoryBytes: () =>
-        this.shardSet.cache?.limitBytes ?? this.system.memory.settings.maxMemoryBytes,
-      isLogFull: () => this.isLogFull,
-      isDiskFull: () => this.shardSet.diskSpace.isFull,
-      dataBytes: () => this.shardSet.dataBytesExcept(null),
-      shardBytes: () => this.shardSet.ledShardBytes(),
-      hasReplica: (node, shard) => this.shardSet.hasReplica(node, shard),
-      nodeId: identity.nodeId,
-      isOnDisk: options.engine === "disk",
-      defersSyncs: options.sync !== "always",
-      statelessShards: () => this.corruption.statelessShards,
-      capacity: () => this.shardSet.capacity.estimate,
-      isShuttingDown: () => this.isEnding,
-      isUnfit: (id) => this.sickness.isUnfit(id),
-      isLeader: () => this.#ledShards().length > 0,
-      isServing: () => this.system.replica.serving,
-      lags: () => {
-        const isReadReplica = (id: number): boolean => this.failureDomainOf(id).isReplica === true;
-        const [led, members] = [this.#ledShards(), this.members()];
-        return combineLags(led.map(({ lags }) => lags.listForNodes(members, isReadReplica)));
-      },
-      stepDownForClock: (offsetMs) => stepDownForClock(this, offsetMs),
-      stepDownForDisk: () => stepDownForDisk(this),
-      warn: (text, details) => environment.report("warn", text, details),
-    });
-  }
-
   #tick(): void {
-    if (this.replicas.isResting) this.shardSet.transferPacer.ignoreDelay();
+    if (this.replicas.isResting) this.transferPacer.ignoreDelay();
     for (const shard of this.shards.values()) {
       if (this.replicas.isTicked(shard.replica)) shard.tick();
     }
@@ -232,7 +424,13 @@ export class KvorumNode {
     if (this.remoteShards.tick()) this.system.replica.onAnswered();
     this.statusSender.tick();
     this.keyRelay.tick();
-    this.shardSet.tick();
+    this.transferPacer.tick();
+    this.walRetention.tick();
+    this.diskSpace.tick();
+    this.inheritedFiles.tick();
+    this.capacity.tick();
+    this.shardSet.reconcile();
+    this.splits.tick();
     this.retainedChanges.tick();
     this.changeFeed.sources.holds.tick();
     this.corruption.scrub?.tick();
@@ -245,20 +443,12 @@ export class KvorumNode {
     this.heartbeats.tick();
     this.peers.tick();
     this.router.tick();
-    this.#trust.watch(this.system.replica, (id) => this.#transport?.isUp(id) ?? false);
+    this.#trust.watch(this.system.replica, (id) => this.transport.isUp(id));
     this.#membership.onTick();
-  }
-
-  #pressurePermille(): number {
-    return Math.max(...[...this.shards.values()].map(({ memory }) => memory.pressurePermille));
   }
 
   #shardOf({ options }: Replica): Shard {
     return this.shards.get(options.shard)!;
-  }
-
-  #ledShards(): Shard[] {
-    return [...this.shards.values()].filter(({ replica }) => replica.isLeader);
   }
 
   #mayRest(): boolean {
@@ -277,37 +467,9 @@ export class KvorumNode {
     return shard.isIdle && this.sharding.isIdle(shard) && this.transactions.isIdle(shard);
   }
 
-  /** The shard splits that are in progress on this node. */
-  get splits(): ShardSet["splits"] {
-    return this.shardSet.splits;
-  }
-
-  get isLogFull(): boolean {
-    return this.router.rejections.isLogFull;
-  }
-
-  /**
-   * False if the WAL disk is full and cannot hold the snapshots of all shards. The shards share the
-   * WAL, so saving only some of them would not shorten it, and would use up the space that it needs
-   * to continue.
-   */
-  get hasSpaceForSnapshots(): boolean {
-    if (!this.isLogFull) return true;
-    let bytes = 0;
-    for (const { maintenance } of this.shards.values()) bytes += maintenance.unsavedBytes;
-    return bytes <= this.wal.freeBytes;
-  }
-
-  /** Whether any local replica is saving a snapshot. */
-  get isSavingSnapshot(): boolean {
-    for (const { snapshots } of this.shards.values()) if (snapshots.saving) return true;
-    return false;
-  }
-
-  /** Connects the node to the peer transport and the membership. */
-  attach(transport: PeerTransport, membership: MembershipHooks): void {
+  /** Connects the node to the membership. */
+  attach(membership: MembershipHooks): void {
     invariant(this.#membershipHooks === null, "the membership attaches only once");
-    this.#transport = transport;
     this.#membershipHooks = membership;
   }
 
@@ -322,71 +484,18 @@ export class KvorumNode {
     return this.#membershipHooks;
   }
 
-  get failureDomainOf(): MembershipHooks["failureDomainOf"] {
-    return this.#membership.failureDomainOf;
+  /** See {@link LocalStatus.isShuttingDown}. */
+  get isEnding(): boolean {
+    return this.localStatus.isShuttingDown;
   }
 
-  /** Whether a member is still loading its data after a restart. */
-  isStarting(id: number): boolean {
-    return this.#membership.starting.has(id);
+  set isEnding(isEnding: boolean) {
+    this.localStatus.isShuttingDown = isEnding;
   }
 
-  /** Whether expiration and eviction are suspended, as they are in a standby cluster. */
-  isExpirySuspended(): boolean {
-    return this.#server?.isExpirySuspended() ?? false;
-  }
-
-  /** Notifies the membership that members, their roles or their connections may have changed. */
-  notifyMembership(): void {
-    this.#membership.onChange();
-  }
-
-  get transport(): PeerTransport | null {
-    return this.#transport;
-  }
-
-  /**
-   * Whether the Raft log counts as containing every entry that this node has ever acknowledged.
-   * That is either known, or assumed because of `--accept-loss`.
-   */
-  get isLogTrusted(): boolean {
-    return this.#trust.trusted;
-  }
-
-  // ---- peers
-
-  /** Sends a message to a peer. Returns false if there is no connection or its queue is full. */
-  send(to: number, message: MemberMessage): boolean {
-    return this.#transport?.send(to, message) ?? false;
-  }
-
-  /** Returns the IDs of all cluster members, from the system shard's Raft configuration. */
+  /** Returns the IDs of all cluster members. */
   members(): readonly number[] {
-    return [...this.system.replica.members()];
-  }
-
-  /**
-   * Returns the time since a member's last heartbeat, or -1 if none was ever received. A member
-   * that is still loading its data counts as up.
-   */
-  downtimeMs(id: number): number {
-    return this.isStarting(id) ? 0 : this.heartbeats.silentMs(id);
-  }
-
-  /** Returns the protocol version of a peer, or 0 if there is no connection to it. */
-  versionOf(id: number): number {
-    return this.#transport?.versionOf(id) ?? 0;
-  }
-
-  /**
-   * Updates the routing and the local replicas after the status of another shard has changed.
-   *
-   * @param moved The migrated slot ranges to merge into the slot map. If absent, the map is
-   *   rebuilt.
-   */
-  onShardStatus(moved?: readonly number[]): void {
-    this.router.onShardStatus(moved);
-    this.shardSet.reconcile();
+    return this.memberDirectory.ids();
   }
 
   // ---- scheduling and lifecycle
@@ -398,33 +507,6 @@ export class KvorumNode {
   /** Saves a snapshot of each shard. If one is already being saved, waits for that one instead. */
   async saveSnapshot(): Promise<void> {
     for (const { maintenance } of this.shards.values()) await maintenance.save();
-  }
-
-  /**
-   * Locks a data directory and recovers the node from it.
-   *
-   * @param identify Provides the identity if the directory has none yet. It is called while the
-   *   lock is held. By default, the node becomes the only member of a new cluster.
-   * @param onIdentity Receives the identity before the data is loaded, which can take a long time.
-   * @throws DbError with the file and offset if the data is corrupt, `NOT_WRITABLE`,
-   *   `OTHER_ENGINE`, or `EBUSY` if another process is using the directory.
-   */
-  static async open(
-    platform: NodeEnvironment,
-    requested: NodeOpenOptions,
-    identify: () => Promise<Identity> = async () => newIdentity(platform.random),
-    onIdentity: (identity: Identity) => void = () => {},
-  ): Promise<KvorumNode> {
-    const disk = new WatchedDisk(platform.disk, platform.clock, requested.directory);
-    const environment = { ...platform, disk };
-    const directory = await openDirectory(environment, requested, identify);
-    try {
-      onIdentity(directory.identity);
-      return new KvorumNode(environment, directory, await recoverNode(environment, directory));
-    } catch (error) {
-      await directory.lock.release();
-      throw error;
-    }
   }
 
   /** Starts the ticks. A replica that is the only voter of its shard becomes leader immediately. */
@@ -451,7 +533,7 @@ export class KvorumNode {
     }
   }
 
-  // ---- callbacks from the replicas and heartbeats
+  // ---- callbacks from the replicas
 
   #onApplied(replica: Replica): void {
     // A replica can be dropped while the shard's leader is still processing a request.
@@ -464,38 +546,6 @@ export class KvorumNode {
     this.applyWaiters.onApplied();
   }
 
-  #sendHeartbeat(fields: HeartbeatData): void {
-    const transport = this.#transport;
-    if (transport === null) return;
-    const elections = this.peers.elections.announce(this.shards.values());
-    const lagRecipients = new Set(
-      this.#ledShards().flatMap(({ replica }) => Array.from(replica.members())),
-    ).add(this.system.replica.leader);
-    // A node that is waiting for its first snapshot knows the members only from its join reply.
-    const hasState = this.system.replica.appliedIndex > 0;
-    const health = this.peers.health.takeOutgoing(fields.isBusy);
-    for (const id of hasState ? this.members() : transport.peerIds()) {
-      if (id === this.identity.nodeId) continue;
-      transport.send(id, {
-        kind: "nodeHeartbeat",
-        nodeId: this.identity.nodeId,
-        incarnation: this.replicas.incarnation,
-        ...fields,
-        // Lags are sent only to the nodes that have replicas of the shards that this node leads,
-        // and to the system shard's leader, which reports the status of the cluster.
-        lags: lagRecipients.has(id) ? fields.lags : [],
-        elections,
-        validUpdates: this.statusSender.validStatusesFor(id),
-        isUpdateMissing: this.remoteShards.takeResendRequest(id),
-        vitals: this.sickness.vitalsFor(id),
-        health,
-        address: undefined,
-        release: "",
-      });
-    }
-    if (fields.isBusy) transport.flush();
-  }
-
   #onLeadership(replica: Replica): void {
     const { term, leader, serving } = replica;
     const fields = { shard: replica.options.shard, term, leader, serving };
@@ -504,11 +554,11 @@ export class KvorumNode {
     this.remoteShards.removeUnneeded();
     if (this.router.hasQueuedOperations) replica.onAnswered();
     this.statusSender.update(this.#shardOf(replica));
-    this.notifyMembership();
+    this.#membership.onChange();
   }
 
   #onLogFull(isFull: boolean): void {
-    this.router.rejections.isLogFull = isFull;
+    this.diskSpace.isLogFull = isFull;
     this.retainedChanges.onLogFull(isFull);
     for (const { maintenance } of this.shards.values()) maintenance.isIdle = false;
     this.replicas.tickAll();

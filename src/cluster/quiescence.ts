@@ -7,20 +7,12 @@ import type { Replica } from "../replica/replica.ts";
 import type { ReplicaSet } from "../replica/replica-set.ts";
 import { SYSTEM_SHARD } from "../storage/ownership.ts";
 import type { QuiescentShards } from "../transport/peer-message.ts";
-import type { FeatureSupport } from "./feature-level.ts";
-import { TICK_MS } from "./node-environment.ts";
+import type { FeatureLevel } from "./feature-level.ts";
+import { TICK_MS, type NodeOptions } from "./node-environment.ts";
+import type { PeerTransport } from "../transport/peer-transport.ts";
 
 /** A reply counts as lost after this many election timeouts. */
 const REPLY_TIMEOUTS = 4;
-
-/** What {@link Quiescence} needs from the node. */
-export interface QuiescenceOwner {
-  readonly replicas: ReplicaSet;
-  readonly level: FeatureSupport<"quiescence">;
-  readonly options: { readonly electionTicks: number };
-  readonly counterBase: number;
-  send(to: number, message: QuiescentShards): boolean;
-}
 
 interface Round {
   readonly replica: Replica;
@@ -28,20 +20,28 @@ interface Round {
   readonly round: number;
 }
 
+interface QuiescenceDeps {
+  readonly options: NodeOptions;
+  readonly counterBase: number;
+  readonly level: FeatureLevel;
+  readonly transport: PeerTransport;
+  readonly replicas: ReplicaSet;
+}
+
 export class Quiescence {
-  readonly #node: QuiescenceOwner;
+  readonly #deps: QuiescenceDeps;
   /** The unanswered rounds, by request and peer. The number of a request is that of its tick. */
   readonly #requests = new Map<number, Map<number, Round[]>>();
   #ticks: number;
 
-  constructor(node: QuiescenceOwner) {
-    this.#node = node;
-    this.#ticks = node.counterBase;
+  constructor(deps: QuiescenceDeps) {
+    this.#deps = deps;
+    this.#ticks = deps.counterBase;
   }
 
   /** Called on each tick of the node, after the ticks of the replicas. */
   tick(): void {
-    const { level, options } = this.#node;
+    const { options, level, transport } = this.#deps;
     const request = ++this.#ticks;
     this.#requests.delete(request - REPLY_TIMEOUTS * options.electionTicks);
     if (request % raftDefaults.heartbeatTicks !== 0 || !level.supports("quiescence")) return;
@@ -50,12 +50,12 @@ export class Quiescence {
     for (const [to, rounds] of byPeer) {
       const shards = rounds.map(({ replica }) => replica.options.shard);
       const terms = rounds.map(({ term }) => term);
-      this.#node.send(to, { kind: "quiescentShards", request, isReply: false, shards, terms });
+      transport.send(to, { kind: "quiescentShards", request, isReply: false, shards, terms });
     }
   }
 
   #beginRounds(): Map<number, Round[]> {
-    const { replicas } = this.#node;
+    const { replicas } = this.#deps;
     const nowMs = replicas.clock.monotonicMs();
     const byPeer = new Map<number, Round[]>();
     for (const replica of replicas.all) {
@@ -78,7 +78,7 @@ export class Quiescence {
   }
 
   #onRequest(from: number, { kind, request, shards, terms }: QuiescentShards): void {
-    const { replicas } = this.#node;
+    const { replicas, transport } = this.#deps;
     const nowMs = replicas.clock.monotonicMs();
     const rejected: number[] = [];
     for (let at = 0; at < shards.length; at++) {
@@ -88,7 +88,7 @@ export class Quiescence {
     }
     if (rejected.length === 0) failpoints.reached?.("quiescence.accepted");
     else failpoints.reached?.("quiescence.rejected");
-    this.#node.send(from, { kind, request, isReply: true, shards: rejected, terms: [] });
+    transport.send(from, { kind, request, isReply: true, shards: rejected, terms: [] });
   }
 
   #onReply(from: number, { request, shards }: QuiescentShards): void {

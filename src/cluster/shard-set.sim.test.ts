@@ -65,7 +65,7 @@ test("an idle shard gets no ticks, and wakes up for requests", async () => {
   };
   await cluster.until("only the first is looked after", () => ticked().length === 1);
   expect(ticked()).toEqual([1]);
-  node.sharding.mayMigrate = true;
+  node.policy.mayMigrate = true;
   const changed = node.sharding.change((plan) => reshardedPlan(plan, 3, [1]));
   expect(await cluster.world.settle(changed)).toBeNull();
   await cluster.until("all have slots", () => node.router.map.owners.length === 3);
@@ -122,7 +122,7 @@ test("an operation in flight while its shard is dropped gets exactly one reply",
   const step = node.transactions.logs.run(2, appliedCommands.byName("dbsize")!, argsOfParts([]));
   node.transactions.tick();
   expect(await cluster.world.settle(step)).toBe(SHARD_REMOVED);
-  await cluster.until("it is gone", () => node.shardSet.isRemoved(2));
+  await cluster.until("it is gone", () => node.endpoints.isRemoved(2));
   expect(cluster.machine(1).fatal).toBeNull();
 });
 
@@ -141,8 +141,8 @@ test("a node closed while dropping a shard finishes the drop after a restart", a
   cluster.kill(1);
   cluster.boot(1);
   await cluster.until("both are gone", () => {
-    const shardSet = cluster.machine(1).node?.node.shardSet;
-    return OTHERS.every((shard) => shardSet?.isRemoved(shard) === true);
+    const endpoints = cluster.machine(1).node?.node.endpoints;
+    return OTHERS.every((shard) => endpoints?.isRemoved(shard) === true);
   });
   expect(cluster.machine(1).fatal).toBeNull();
 });

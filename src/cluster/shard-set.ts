@@ -7,15 +7,10 @@ import { readSystemValue } from "../commands/internal/system.ts";
 import type { ScriptServices } from "../replica/scripts/script-services.ts";
 import { isNoSpace } from "../wal/segment-pool.ts";
 import type { MemorySettings } from "./resources/memory-limit.ts";
-import { type LoadedShard, loadShard, snapshotStoreOf } from "./data-dir/load-shard.ts";
-import { TokenMemoryLimit } from "./resources/token-memory-limit.ts";
-import type { ShardEndpoint } from "./routing/shard-endpoint.ts";
-import { WalRetention } from "./catch-up/wal-retention.ts";
-import { Capacity } from "./resources/capacity.ts";
-import { TransferPacer } from "./catch-up/transfer-pacer.ts";
-import { DiskSpace, type ReserveFile } from "./resources/disk-space.ts";
-import { LocalSplits } from "./rebalance/split/local-splits.ts";
-import { Shard } from "./shard.ts";
+import { type LoadedShard, snapshotStoreOf, type ShardLoader } from "./data-dir/load-shard.ts";
+import type { DiskSpace } from "./resources/disk-space.ts";
+import type { LocalSplits } from "./rebalance/split/local-splits.ts";
+import type { Shard } from "./shard.ts";
 import {
   markDropped,
   type ShardOrigin,
@@ -33,12 +28,15 @@ import {
   SINGLE_SHARD_PLAN,
 } from "./rebalance/shard-plan.ts";
 import { invariant } from "../base/invariant.ts";
-import type { KvorumNode } from "./node.ts";
-import { InheritedFilesGc } from "./maintenance/inherited-files-gc.ts";
-import { ValueCache } from "./maintenance/value-cache.ts";
-import type { DataCommand } from "../commands/command.ts";
-import type { Args } from "../resp/args.ts";
-import { awaitKeys } from "./routing/cold-keys.ts";
+import type { ReplicaSet } from "../replica/replica-set.ts";
+import type { Wal } from "../wal/wal.ts";
+import type { RetainedChanges } from "./changefeed/retained-changes.ts";
+import type { Identity } from "./data-dir/identity.ts";
+import type { LocalShards } from "./local-shards.ts";
+import type { NodeEnvironment, NodeOptions } from "./node-environment.ts";
+import type { RestartFence } from "./rebalance/migration/restart-fence.ts";
+import type { RemoteShards } from "./routing/remote-shards.ts";
+import type { Router } from "./routing/router.ts";
 
 /** The delay before a change of the replicas is retried after it failed on a full disk. */
 const NO_SPACE_RETRY_MS = 1_000;
@@ -56,24 +54,26 @@ interface ReplicaChanges {
   readonly caughtUp: readonly number[];
 }
 
-export class ShardSet {
-  /** The disk engine's cache, which all local replicas share. Null with the memory engine. */
-  readonly cache: ValueCache | null;
-  readonly byId: Map<number, Shard>;
-  readonly tokens: TokenMemoryLimit;
-  /** Tracks the free space on the disk that the replicas share. */
+interface ShardSetDeps {
+  readonly environment: NodeEnvironment;
+  readonly identity: Identity;
+  readonly options: NodeOptions;
+  readonly wal: Wal;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly retainedChanges: RetainedChanges;
+  readonly loader: ShardLoader;
   readonly diskSpace: DiskSpace;
-  readonly inheritedFiles: InheritedFilesGc;
-  readonly capacity: Capacity;
-  readonly transferPacer: TransferPacer;
-  readonly walRetention: WalRetention;
   readonly splits: LocalSplits;
-  /** The placement plan as of the last entry that this node has applied in the system shard. */
-  plan: ShardPlan = SINGLE_SHARD_PLAN;
-  /** The shards of `plan` by ID. */
-  planned: ReadonlyMap<number, PlannedShard> = new Map([
-    [SYSTEM_SHARD, SINGLE_SHARD_PLAN.shards[0]!],
-  ]);
+  readonly remoteShards: RemoteShards;
+  readonly router: Router;
+  readonly fence: RestartFence;
+  /** Constructs a shard, and adds it to `shards` and `replicas`. */
+  readonly newShard: (loaded: LoadedShard) => Shard;
+}
+
+export class ShardSet {
+  readonly #deps: ShardSetDeps;
   /** The shards of `plan` that should have a replica on this node. */
   #plannedHere: readonly PlannedShard[] = SINGLE_SHARD_PLAN.shards;
   #planText: string | undefined;
@@ -81,7 +81,6 @@ export class ShardSet {
   readonly #splitTargets = new Map<number, ShardOrigin>();
   /** The targets of splits that need no replica, because this node has already deleted one. */
   readonly #droppedTargets = new Set<number>();
-  readonly #node: KvorumNode;
   /**
    * The replicas that were re-created after being dropped, and have not caught up since. Their logs
    * may be missing entries that this node once acknowledged.
@@ -103,34 +102,24 @@ export class ShardSet {
   #noSpaceMs: number | null = null;
   #isClosed = false;
 
-  constructor(node: KvorumNode, byId: Map<number, Shard>, reserve: ReserveFile | null) {
-    this.#node = node;
-    this.byId = byId;
-    this.tokens = new TokenMemoryLimit(byId);
-    this.diskSpace = new DiskSpace(node, reserve);
-    this.transferPacer = new TransferPacer(node);
-    this.inheritedFiles = new InheritedFilesGc(node);
-    this.capacity = new Capacity(node);
-    this.cache = node.options.engine === "disk" ? new ValueCache(node) : null;
-    this.walRetention = new WalRetention(node);
-    this.splits = new LocalSplits(node);
+  constructor(deps: ShardSetDeps) {
+    this.#deps = deps;
+    for (const { id, origin } of deps.shards.values())
+      if (origin.wasDropped === true) this.#possiblyIncomplete.add(id);
   }
 
-  /**
-   * The system shard, which stores the data that all nodes share. Every node has a replica of it.
-   */
-  get system(): Shard {
-    return this.byId.get(SYSTEM_SHARD)!;
+  /** The placement plan that the replicas follow. */
+  get plan(): ShardPlan {
+    return this.#deps.shards.plan;
   }
 
   /** Puts a loaded replica into service. */
-  add(loaded: LoadedShard): Shard {
+  #add(loaded: LoadedShard): Shard {
     const { id, wasDropped } = loaded.origin;
-    const shard = new Shard(this.#node, loaded);
+    const shard = this.#deps.newShard(loaded);
     if (wasDropped === true) this.#possiblyIncomplete.add(id);
     if (this.#memory !== null) shard.memory.configure(this.#memory);
-    this.byId.set(id, shard);
-    this.#node.replicas.add(shard.replica);
+
     return shard;
   }
 
@@ -139,7 +128,8 @@ export class ShardSet {
    * entries.
    */
   refreshPlan(): void {
-    const { state } = this.system.replica;
+    const { identity, remoteShards } = this.#deps;
+    const { state } = this.#deps.shards.system.replica;
     const { systemIndex } = state.context;
     if (systemIndex === this.#systemIndex || this.#pendingChange !== null || this.#isClosed) return;
     this.#systemIndex = systemIndex;
@@ -147,23 +137,11 @@ export class ShardSet {
     const isSame = text === this.#planText;
     this.#planText = text;
     if (isSame) return;
-    this.plan = decodePlan(text);
-    const { shards } = this.plan;
-    this.planned = new Map(shards.map((shard) => [shard.id, shard]));
-    this.#plannedHere = shards.filter((shard) => isPlannedAt(shard, this.#node.identity.nodeId));
-    this.#node.remoteShards.onPlanChanged();
+    this.#deps.shards.setPlan(decodePlan(text));
+    const { shards } = this.#deps.shards.plan;
+    this.#plannedHere = shards.filter((shard) => isPlannedAt(shard, identity.nodeId));
+    remoteShards.onPlanChanged();
     this.reconcile();
-  }
-
-  /** Called on each tick of the node. */
-  tick(): void {
-    this.transferPacer.tick();
-    this.walRetention.tick();
-    this.diskSpace.tick();
-    this.inheritedFiles.tick();
-    this.capacity.tick();
-    this.reconcile();
-    this.splits.tick();
   }
 
   /**
@@ -171,29 +149,27 @@ export class ShardSet {
    * runs at a time.
    */
   reconcile(): void {
-    if (!this.isSharded && this.#splitTargets.size === 0) return;
+    const { environment, identity, remoteShards, shards, splits } = this.#deps;
+    if (!shards.isSharded && this.#splitTargets.size === 0) return;
     if (this.#pendingChange !== null || this.#isClosed) return;
-    const { remoteShards, identity, environment } = this.#node;
     const created = this.#missingReplicas();
     // After a restart, the log replays old plans first. A shard with an ID above `lastId` belongs
     // to a later plan, so it must not be treated as removed.
-    const removed = [...this.byId.keys()].filter(
+    const removed = [...shards.keys()].filter(
       (id) =>
-        id <= this.plan.lastId &&
-        !this.planned.has(id) &&
-        this.splits.mayRemove(this.byId.get(id)!),
+        id <= shards.plan.lastId && !shards.planned.has(id) && splits.mayRemove(shards.get(id)!),
     );
-    const movedAway = [...this.byId.values()].filter((local) => {
-      const shard = this.planned.get(local.id);
+    const movedAway = [...shards.values()].filter((local) => {
+      const shard = shards.planned.get(local.id);
       return (
         shard !== undefined &&
         !isPlannedAt(shard, identity.nodeId) &&
         remoteShards.isRemovedFrom(local) &&
-        this.splits.mayDiscardState(local)
+        splits.mayDiscardState(local)
       );
     });
     const caughtUp = [...this.#possiblyIncomplete].filter((id) => {
-      const local = this.byId.get(id);
+      const local = shards.get(id);
       return local?.replica.log.trusted === true && !movedAway.includes(local);
     });
     const recovered = [...this.#retired.values()].filter(({ id }) => !this.#isRecoverySourceOf(id));
@@ -215,15 +191,16 @@ export class ShardSet {
 
   /** Returns the replicas to create, including those that a split of a local replica will fill. */
   #missingReplicas(): ShardOrigin[] {
-    const { nodeId } = this.#node.identity;
-    const splitHere = pendingSplitsOf(this.plan).filter(
+    const { shards, identity } = this.#deps;
+    const { nodeId } = identity;
+    const splitHere = pendingSplitsOf(shards.plan).filter(
       ({ id, splitFrom }) =>
         !this.#droppedTargets.has(id) &&
-        this.byId.get(splitFrom!)?.replica.conf.voters.includes(nodeId) === true,
+        shards.get(splitFrom!)?.replica.conf.voters.includes(nodeId) === true,
     );
     const planned = this.#isPlanCurrent ? [...splitHere, ...this.#plannedHere] : [];
     const missing = [...this.#splitTargets.values(), ...planned].filter(
-      ({ id }) => !this.byId.has(id),
+      ({ id }) => !shards.has(id),
     );
     return [...new Map(missing.map((origin) => [origin.id, origin])).values()];
   }
@@ -233,7 +210,9 @@ export class ShardSet {
    * applied. If not, it creates them, whatever the plan says.
    */
   prepareSplitTargets(origins: readonly ShardOrigin[]): boolean {
-    const missing = origins.filter(({ id }) => !this.byId.has(id) && !this.#droppedTargets.has(id));
+    const missing = origins.filter(
+      ({ id }) => !this.#deps.shards.has(id) && !this.#droppedTargets.has(id),
+    );
     for (const origin of missing) this.#splitTargets.set(origin.id, origin);
     this.reconcile();
     return missing.length === 0;
@@ -250,8 +229,8 @@ export class ShardSet {
   }
 
   #isRecoverySourceOf(id: number): boolean {
-    const { nodeId } = this.#node.identity;
-    return (this.plan.recovery ?? []).some(
+    const { nodeId } = this.#deps.identity;
+    return (this.#deps.shards.plan.recovery ?? []).some(
       ({ shard, source, targets = [] }) => source === nodeId && [shard, ...targets].includes(id),
     );
   }
@@ -265,50 +244,15 @@ export class ShardSet {
    * no record of the removal.
    */
   get #isPlanCurrent(): boolean {
-    const { replica } = this.system;
+    const { replica } = this.#deps.shards.system;
     return replica.leader !== 0 && replica.hasAppliedInTerm;
-  }
-
-  /** Whether there are other shards than the system shard. */
-  get isSharded(): boolean {
-    return this.byId.size > 1 || this.plan.shards.length > 1;
-  }
-
-  /**
-   * Prefetches the offloaded keys that a scan will read, if this node leads the shard. Returns null
-   * if there is nothing to wait for. This implements `ShardDirectory.fetchSpan`.
-   */
-  fetchSpan(
-    id: number,
-    command: DataCommand,
-    database: number,
-    args: Args,
-  ): Promise<unknown> | null {
-    const shard = this.#node.shards.get(id);
-    if (command.spanOf === undefined || shard?.replica.isLeader !== true) return null;
-    return awaitKeys(shard, command, database, args);
-  }
-
-  /**
-   * Returns the endpoint that accepts a shard's operations, or undefined if the shard is unknown.
-   */
-  endpointOf(id: number): ShardEndpoint | undefined {
-    return this.#node.remoteShards.byId.get(id) ?? this.byId.get(id);
-  }
-
-  /**
-   * Whether a former shard has been removed from both the plan and this node, so that no operation
-   * for it is still pending here.
-   */
-  isRemoved(id: number): boolean {
-    return id <= this.plan.lastId && this.endpointOf(id) === undefined && !this.planned.has(id);
   }
 
   /** Applies memory settings to all current and future replicas. */
   configureMemory(settings: Readonly<MemorySettings>): void {
     this.#memory = { ...settings };
-    for (const { memory } of this.byId.values()) memory.configure(settings);
-    this.#node.replicas.tickAll();
+    for (const { memory } of this.#deps.shards.values()) memory.configure(settings);
+    this.#deps.replicas.tickAll();
   }
 
   /**
@@ -316,59 +260,23 @@ export class ShardSet {
    * future replicas.
    */
   setScriptServices(services: ScriptServices): void {
-    this.#node.replicas.scriptServices = services;
-  }
-
-  /**
-   * Returns the size of the data in memory of all local replicas except `shard`. Null excludes
-   * none.
-   */
-  dataBytesExcept(shard: Shard | null): number {
-    let bytes = 0;
-    for (const each of this.byId.values()) if (each !== shard) bytes += each.memory.dataBytes;
-    return bytes;
-  }
-
-  hasVictimsElsewhere(shard: Shard): boolean {
-    for (const other of this.byId.values()) {
-      if (other !== shard && other.memory.hasVictims) return true;
-    }
-    return false;
-  }
-
-  /**
-   * Returns the data size of each shard that this node leads. Null if every node has a replica of
-   * every shard.
-   */
-  ledShardBytes(): ReadonlyMap<number, number> | null {
-    if (this.plan.shards.every(({ nodes }) => nodes === undefined)) return null;
-    // Heartbeats estimate a peer's memory limit from its reported pressure and these sizes. A
-    // lagging replica may have less data than its peers, so only shards that this node leads count.
-    const led = [...this.byId.values()].filter(({ replica }) => replica.serving);
-    return new Map(led.map(({ id, memory }) => [id, memory.dataBytes]));
-  }
-
-  /** Whether `node` has a replica of `shard`, according to the local replica's configuration. */
-  hasReplica(node: number, shard: number): boolean {
-    const conf = this.byId.get(shard)?.replica.conf;
-    if (conf === undefined) return false;
-    return conf.voters.includes(node) || conf.learners.includes(node);
+    this.#deps.replicas.scriptServices = services;
   }
 
   /** Prevents further changes, waits for the one in progress, and closes all replicas. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    this.splits.close();
+    this.#deps.splits.close();
     await this.#pendingChange;
-    await this.diskSpace.close();
-    const shards = [...this.byId.values(), ...this.#retired.values()];
+    await this.#deps.diskSpace.close();
+    const shards = [...this.#deps.shards.values(), ...this.#retired.values()];
     // The target of a split may be reading the files of its source, which has a lower ID.
     for (const shard of shards.toSorted((left, right) => right.id - left.id)) await shard.close();
   }
 
   async #applyChanges(changes: ReplicaChanges): Promise<void> {
+    const { environment, options, splits } = this.#deps;
     const { removed, movedAway, caughtUp } = changes;
-    const { environment, options } = this.#node;
     const stored = await loadShards(environment.disk, options.directory);
     const records = new Map(stored.map((shard) => [shard.id, shard]));
     const created = changes.created.filter(({ id }) => {
@@ -400,7 +308,7 @@ export class ShardSet {
       if (await this.#completesWithSpace(adding)) this.#noSpaceMs = null;
     }
     this.#pendingChange = null;
-    this.splits.resumePaused();
+    splits.resumePaused();
     // The plan may have changed in the meantime.
     this.refreshPlan();
   }
@@ -410,7 +318,7 @@ export class ShardSet {
    * other nodes serve the shards whose replicas are missing here.
    */
   async #completesWithSpace(step: Promise<void>): Promise<boolean> {
-    const { clock, report } = this.#node.environment;
+    const { clock, report } = this.#deps.environment;
     try {
       await step;
       return true;
@@ -425,25 +333,25 @@ export class ShardSet {
   }
 
   async #dropReplicas({ removed, recovered, movedAway, caughtUp }: ReplicaChanges): Promise<void> {
-    const { remoteShards } = this.#node;
+    const { remoteShards, splits, shards, router } = this.#deps;
     for (const id of removed) {
-      const shard = this.byId.get(id)!;
+      const shard = shards.get(id)!;
       // A split may have been applied while the shard list was being saved.
-      if (!this.splits.mayDiscardState(shard)) continue;
+      if (!splits.mayDiscardState(shard)) continue;
       await this.#stop(shard);
       if (this.#isRecoverySourceOf(id)) this.#retired.set(id, shard);
       else await this.#erase(shard);
       remoteShards.forget(id);
     }
     // Rebuild the slot map, to drop slot owners that only an abandoned shard had recorded.
-    if (removed.length > 0) this.#node.onShardStatus();
+    if (removed.length > 0) router.onShardStatus();
     for (const shard of recovered) {
       this.#retired.delete(shard.id);
       await this.#erase(shard);
     }
     for (const id of [...caughtUp, ...removed]) this.#possiblyIncomplete.delete(id);
     for (const shard of movedAway) {
-      if (remoteShards.isRemovedFrom(shard) && this.splits.mayDiscardState(shard)) {
+      if (remoteShards.isRemovedFrom(shard) && splits.mayDiscardState(shard)) {
         this.#possiblyIncomplete.delete(shard.id);
         await this.#stop(shard);
         await this.#erase(shard);
@@ -453,17 +361,17 @@ export class ShardSet {
 
   /** Takes a replica out of service. Its files stay. */
   async #stop(shard: Shard): Promise<void> {
-    const { replicas, remoteShards } = this.#node;
+    const { replicas, remoteShards, shards, retainedChanges } = this.#deps;
     const { id } = shard;
     invariant(id !== SYSTEM_SHARD, "the replica of the system shard is never stopped");
     remoteShards.takeOverFrom(shard);
     replicas.remove(id);
-    this.byId.delete(id);
+    shards.delete(id);
     // This replica will not apply the shard's latest changes, so clients that cache its values
     // would miss their invalidations. Report all of its data as replaced instead.
     shard.replica.state.context.observer?.onReplaced(0);
     await shard.snapshots.close();
-    await this.#node.retainedChanges.onReplicaRemoved(id);
+    await retainedChanges.onReplicaRemoved(id);
   }
 
   /**
@@ -471,7 +379,7 @@ export class ShardSet {
    * on other nodes.
    */
   async #erase(shard: Shard): Promise<void> {
-    const { replicas, wal, environment, options } = this.#node;
+    const { environment, options, wal, replicas, splits } = this.#deps;
     const { id } = shard;
     wal.appendDrop(id);
     // If the drop record cannot be synced, keep the files. The next start then finds the replica as
@@ -481,20 +389,20 @@ export class ShardSet {
     await shard.skipped.clear();
     await snapshotStoreOf(environment, options, id).remove();
     await shard.clearValues();
-    this.splits.onRemoved(id);
+    splits.onRemoved(id);
     environment.report("info", "shard replica removed", { shard: id });
   }
 
   async #createReplicas(shards: readonly ShardOrigin[]): Promise<void> {
-    const { identity, replicas } = this.#node;
+    const { identity, replicas, router, fence } = this.#deps;
     for (const each of shards) {
       const shard = await this.#createReplica(each);
       // Attach the key observers first, so that they miss none of the replica's changes.
-      this.#node.router.observeAll();
+      router.observeAll();
       const { replica } = shard;
       const { voters } = replica.conf;
-      const isInPlan = this.#isPlanCurrent && this.planned.has(each.id);
-      if (this.#splitTargets.delete(each.id) && !isInPlan) this.#node.sharding.fence(shard.replica);
+      const isInPlan = this.#isPlanCurrent && this.#deps.shards.planned.has(each.id);
+      if (this.#splitTargets.delete(each.id) && !isInPlan) fence.add(shard.replica);
       // One voter campaigns immediately, so that the shard does not wait for an election timeout.
       // Each shard picks a different voter, which spreads the leaders across the nodes.
       const campaignerId = voters[this.#campaignerIndexOf(each.id, voters) % voters.length];
@@ -509,12 +417,12 @@ export class ShardSet {
    * leader.
    */
   #campaignerIndexOf(id: number, voters: readonly number[]): number {
-    const start = Math.max(0, voters.indexOf(this.system.replica.leader));
-    return start + this.plan.shards.findIndex((shard) => shard.id === id);
+    const start = Math.max(0, voters.indexOf(this.#deps.shards.system.replica.leader));
+    return start + this.#deps.shards.plan.shards.findIndex((shard) => shard.id === id);
   }
 
   async #createReplica(created: ShardOrigin): Promise<Shard> {
-    invariant(!this.byId.has(created.id), "a node has at most one replica of a shard");
-    return this.add(await loadShard(this.#node, created, undefined));
+    invariant(!this.#deps.shards.has(created.id), "a node has at most one replica of a shard");
+    return this.#add(await this.#deps.loader.load(created, undefined));
   }
 }

@@ -18,8 +18,8 @@ import type { Args } from "../resp/args.ts";
 import { type SnapshotHost, SnapshotManager } from "../replica/snapshots/snapshot-manager.ts";
 import { MemberLags } from "./membership/member-lags.ts";
 import { MemoryLimit } from "./resources/memory-limit.ts";
-import { TICK_MS } from "./node-environment.ts";
-import { bytesOf, type LoadedShard, newApplier } from "./data-dir/load-shard.ts";
+import { TICK_MS, type NodeEnvironment, type NodeOptions } from "./node-environment.ts";
+import { bytesOf, type LoadedShard, type ShardLoader } from "./data-dir/load-shard.ts";
 import type { ShardEndpoint } from "./routing/shard-endpoint.ts";
 import { SnapshotTransfers } from "./catch-up/snapshot-transfers.ts";
 import { ShardMaintenance } from "./maintenance/shard-maintenance.ts";
@@ -27,7 +27,60 @@ import { SkippedEntries } from "./maintenance/skipped-entries.ts";
 import { ValueLogMaintenance } from "./maintenance/value-log-maintenance.ts";
 import { isLeaderRequest } from "../commands/internal/leader-requests.ts";
 import { encodedOperation } from "../commands/internal/operation.ts";
-import type { KvorumNode } from "./node.ts";
+import type { Forwarder } from "../replica/forwarding/forwarder.ts";
+import type { ReplicaSet } from "../replica/replica-set.ts";
+import type { KeySignals } from "../storage/key-signals.ts";
+import type { PeerTransport } from "../transport/peer-transport.ts";
+import type { Wal } from "../wal/wal.ts";
+import { SnapshotReceiver } from "./catch-up/snapshot-receiver.ts";
+import { SnapshotSender } from "./catch-up/snapshot-sender.ts";
+import type { TransferPacer } from "./catch-up/transfer-pacer.ts";
+import type { TransferQueue } from "./catch-up/transfer-queue.ts";
+import type { RetainedChanges } from "./changefeed/retained-changes.ts";
+import type { Identity } from "./data-dir/identity.ts";
+import type { FeatureLevel } from "./feature-level.ts";
+import type { Heartbeats } from "./heartbeats.ts";
+import type { LocalShards } from "./local-shards.ts";
+import { EntryRepair } from "./maintenance/entry-repair.ts";
+import type { InheritedFilesGc } from "./maintenance/inherited-files-gc.ts";
+import type { NodeCorruption } from "./maintenance/node-corruption.ts";
+import { ResyncRepair } from "./maintenance/resync-repair.ts";
+import type { ValueCache } from "./maintenance/value-cache.ts";
+import { ValueLogGc } from "./maintenance/value-log-gc.ts";
+import type { LocalSplits } from "./rebalance/split/local-splits.ts";
+import type { DiskSpace } from "./resources/disk-space.ts";
+import type { ForwardSender } from "./routing/forward-sender.ts";
+import type { RemoteShards } from "./routing/remote-shards.ts";
+import type { SicknessWatch } from "./sickness/sickness-watch.ts";
+
+interface ShardDeps {
+  readonly environment: NodeEnvironment;
+  readonly identity: Identity;
+  readonly options: NodeOptions;
+  readonly counterBase: number;
+  readonly level: FeatureLevel;
+  readonly wal: Wal;
+  readonly signals: KeySignals;
+  readonly transport: PeerTransport;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly retainedChanges: RetainedChanges;
+  readonly loader: ShardLoader;
+  readonly cache: ValueCache | null;
+  readonly diskSpace: DiskSpace;
+  readonly heartbeats: Heartbeats;
+  readonly sickness: SicknessWatch;
+  readonly transferQueue: TransferQueue;
+  readonly transferPacer: TransferPacer;
+  readonly corruption: NodeCorruption;
+  readonly splits: LocalSplits;
+  readonly forwards: ForwardSender;
+  readonly remoteShards: RemoteShards;
+  readonly inheritedFiles: InheritedFilesGc;
+  /** Whether expiration and eviction are suspended, as they are in a standby cluster. */
+  readonly isExpirySuspended: () => boolean;
+  readonly isReleaseTimerOff: () => boolean;
+}
 
 export class Shard implements ShardEndpoint {
   readonly id: number;
@@ -36,10 +89,11 @@ export class Shard implements ShardEndpoint {
   /**
    * Sends operations to the shard's leader on another node. `receiver` handles the other direction.
    */
-  readonly forwarder: ReturnType<KvorumNode["remoteShards"]["forwarderOf"]>;
+  readonly forwarder: Forwarder;
   readonly receiver: ForwardReceiver;
   /** Proposes the deletion of expired keys and fields. */
   readonly expirer: Expirer;
+  readonly #deps: ShardDeps;
   readonly #releaser: Releaser;
   readonly longReads: LongReads;
   readonly memory: MemoryLimit;
@@ -53,7 +107,6 @@ export class Shard implements ShardEndpoint {
    */
   readonly values: ValueFiles | null;
   readonly valueMaintenance: ValueLogMaintenance | null;
-  readonly #node: KvorumNode;
 
   /**
    * How far this replica's log lags behind its leader. It is 0 on a leader that is serving, and
@@ -62,7 +115,7 @@ export class Shard implements ShardEndpoint {
   get stalenessMs(): number {
     const { serving, isStateLost, leader } = this.replica;
     if (isStateLost) return Infinity;
-    return serving ? 0 : this.#node.heartbeats.stalenessMs(leader);
+    return serving ? 0 : this.#deps.heartbeats.stalenessMs(leader);
   }
 
   /**
@@ -72,7 +125,7 @@ export class Shard implements ShardEndpoint {
   get dataAgeMs(): number {
     const { replica } = this;
     const { state, serving, leaseExpiry } = replica;
-    const { clock } = this.#node.environment;
+    const { clock } = this.#deps.environment;
     if (serving) return replica.hasOneVoter ? 0 : leaseExpiry.expiredForMs(clock.monotonicMs());
     // A former leader of this shard keeps reporting the lags of the other shards that it leads.
     const ageMs = Math.max(this.stalenessMs, replica.leaderSilentMs);
@@ -81,57 +134,59 @@ export class Shard implements ShardEndpoint {
     return Math.max(ageMs, clock.wallMs() - appliedAtMs);
   }
 
-  constructor(node: KvorumNode, loaded: LoadedShard) {
+  constructor(deps: ShardDeps, loaded: LoadedShard) {
+    this.#deps = deps;
+    const { environment, options, replicas, shards, cache, diskSpace, heartbeats } = deps;
+    const { forwards, isExpirySuspended } = deps;
     const { origin, initial, store, file, values, loadedAt } = loaded;
     const { id } = origin;
     this.values = values;
-    this.#node = node;
     this.id = id;
     this.origin = origin;
-    const { environment, replicas, options } = node;
     const { clock, scheduler } = environment;
-    this.forwarder = node.remoteShards.forwarderOf(id);
+    this.forwarder = deps.remoteShards.forwarderOf(id);
     this.receiver = new ForwardReceiver(
       {
         respond: (to, request, result) =>
-          node.peers.sendReply(to, request, result, this.replica.leader),
-        supportsParts: (to) => node.peers.acceptsParts(to),
-        sendKeepalive: (to, sessions) => node.peers.sendKeepalive(id, to, sessions),
+          forwards.sendReply(to, request, result, this.replica.leader),
+        supportsParts: (to) => forwards.acceptsParts(to),
+        sendKeepalive: (to, sessions) => forwards.sendKeepalive(id, to, sessions),
       },
       (bytes, target, request) => this.longReads.trySubmitEncoded(bytes, target, request),
-      (...timed) => node.peers.onForwardTimed?.(...timed),
+      (...timed) => forwards.onForwardTimed?.(...timed),
     );
-    this.replica = this.#newReplica(loaded);
+    const replica = (this.replica = this.#newReplica(loaded));
     this.expirer = new Expirer(this.replica, {
       scheduler,
       sessionId: replicas.identities.allocateForReplica("expirer", id),
-      isSuspended: () => node.isExpirySuspended(),
-      maySleep: () => node.level.supports("clockOnDemand"),
+      isSuspended: isExpirySuspended,
+      maySleep: () => deps.level.supports("clockOnDemand"),
     });
     this.#releaser = new Releaser(this.replica, {
       scheduler,
       sessionId: replicas.identities.allocateForReplica("releaser", id),
       tickMs: TICK_MS,
-      isSuspended: () => node.isExpirySuspended() || node.isReleaseTimerOff(),
+      isSuspended: () => isExpirySuspended() || deps.isReleaseTimerOff(),
     });
     this.longReads = new LongReads(this.replica, environment, appliedCommands);
-    this.memory = new MemoryLimit(node, this);
-    const { memory } = this;
-    this.lags = new MemberLags(this.replica, clock, () => memory.dataBytes, loadedAt.monotonicMs);
-    const valuesBytesMin = options.snapshotLogBytes / 2;
-    this.snapshots = new SnapshotManager(
-      this.replica,
-      store,
-      this.#snapshotHost(),
-      clock,
-      file,
-      values,
-      valuesBytesMin,
-    );
-    this.maintenance = new ShardMaintenance(node, this, bytesOf(initial.entries));
+    const limitDeps = { environment, replicas, shards, cache, heartbeats, isExpirySuspended };
+    const memory = (this.memory = new MemoryLimit({ ...limitDeps, replica }));
+    this.lags = new MemberLags(replica, clock, () => memory.dataBytes, loadedAt.monotonicMs);
+    const [host, valuesBytesMin] = [this.#snapshotHost(), options.snapshotLogBytes / 2];
+    this.snapshots = new SnapshotManager(replica, store, host, clock, file, values, valuesBytesMin);
     this.transfers = this.#newTransfers(store);
-    this.skipped = new SkippedEntries(node, this, store.directory, loaded.skips);
-    this.valueMaintenance = values === null ? null : new ValueLogMaintenance(values, this, node);
+    const { snapshots, expirer, transfers } = this;
+    const parts = { replica, values, snapshots, expirer, memory, transfers };
+    this.maintenance = new ShardMaintenance(
+      { environment, options, replicas, shards, cache, diskSpace, ...parts },
+      bytesOf(initial.entries),
+    );
+    this.skipped = new SkippedEntries(
+      { environment, diskSpace, shardId: id, replica, snapshots },
+      store.directory,
+      loaded.skips,
+    );
+    this.valueMaintenance = values === null ? null : this.#newValueMaintenance(values);
   }
 
   // ---- operations
@@ -217,8 +272,9 @@ export class Shard implements ShardEndpoint {
 
   /** Replaces the replica's state with that of a received snapshot, which Raft has accepted. */
   install(metadata: SnapshotMetadata): Applier | null {
+    const { environment, signals, retainedChanges, splits } = this.#deps;
     // A split has put its state into the replica's own state machine.
-    if (this.#node.splits.takeFirstState(this, metadata.index)) return null;
+    if (splits.takeFirstState(this, metadata.index)) return null;
     const applier = this.transfers.receiver.install(metadata);
     invariant(applier !== null, "Raft installs only a snapshot that has been loaded");
     const before = this.replica.state;
@@ -227,12 +283,12 @@ export class Shard implements ShardEndpoint {
     const { observer } = before.context;
     applier.observe(observer);
     observer?.onReplaced(metadata.index);
-    this.#node.retainedChanges.onInstalled(this.id, applier);
-    this.#node.signals.signalAll();
+    retainedChanges.onInstalled(this.id, applier);
+    signals.signalAll();
     this.#release(before);
     this.memory.attach(applier.keyspace);
     this.valueMaintenance?.attach(applier.keyspace);
-    this.#node.environment.report("info", "snapshot installed", { index: metadata.index });
+    environment.report("info", "snapshot installed", { index: metadata.index });
     return applier;
   }
 
@@ -261,7 +317,7 @@ export class Shard implements ShardEndpoint {
   // ---- construction
 
   #newReplica({ applier, raft, initial, loadedAt, isFirstReplica }: LoadedShard): Replica {
-    const { identity, options, replicas } = this.#node;
+    const { identity, options, replicas, corruption, splits } = this.#deps;
     const { electionTicks, sync } = options;
     this.#connect(applier);
     const replicaOptions = {
@@ -279,66 +335,131 @@ export class Shard implements ShardEndpoint {
       // Evict in the same entry as the writes that need the space, to avoid a separate WAL write.
       beforeWrites: () => this.memory.maybeEvict(),
       beforeAppend: (entries) => this.valueMaintenance?.beforeAppend(entries),
-      mayApply: (entry) =>
-        this.#node.splits.mayApply(this, entry) && this.#node.corruption.mayApply(this, entry),
+      mayApply: (entry) => splits.mayApply(this, entry) && corruption.mayApply(this, entry),
       onApplyFailed: (error) => this.valueMaintenance?.onApplyFailed(error) ?? false,
       writeBytesMax: () => this.memory.writeBytesMax,
     });
   }
 
   #connect(applier: Applier): Applier {
-    const { heartbeats, replicas, splits } = this.#node;
+    const { replicas, heartbeats, splits } = this.#deps;
     applier.reading.cluster = replicas;
     applier.setLongWorkHandler(() => heartbeats.announceLongWork());
-    applier.splitTargets = splits.targetsFor(this);
+    applier.splitTargets = splits.targetsFor(this.id);
     return applier;
   }
 
   #snapshotHost(): SnapshotHost {
-    const { replicas, wal } = this.#node;
+    const { wal, replicas, level, splits } = this.#deps;
     return {
       appendSnapshotMetadata: (shard, index, term) =>
         wal.appendSnapshotMetadata(shard, index, term),
       setFloor: (shard, index) => wal.setFloor(shard, index),
       sync: () => replicas.syncLog(),
-      beforeSave: () => this.#node.splits.beforeSave(this),
+      beforeSave: () => splits.beforeSave(this),
       flushPages: () => this.valueMaintenance?.flushPages() ?? null,
-      allowsDeltas: () => this.#node.level.supports("deltaSnapshots"),
+      allowsDeltas: () => level.supports("deltaSnapshots"),
     };
   }
 
   /** Whether both nodes use the disk engine, and the peer accepts value log entries. */
   #sendsLeavesTo(id: number): boolean {
-    const node = this.#node;
-    const isOnDisk = this.values !== null && node.heartbeats.isPeerOnDisk(id);
-    return isOnDisk && levelSupports(node.versionOf(id), "leafTransfers");
+    const isOnDisk = this.values !== null && this.#deps.heartbeats.isPeerOnDisk(id);
+    return isOnDisk && levelSupports(this.#deps.transport.versionOf(id), "leafTransfers");
   }
 
   #newTransfers(store: LoadedShard["store"]): SnapshotTransfers {
-    const node = this.#node;
-    const { clock, report } = node.environment;
+    const { transport, splits, identity, replicas, transferPacer, environment } = this.#deps;
+    const { clock, report } = environment;
     const { values, snapshots, memory } = this;
-    return new SnapshotTransfers({
+    const sender = new SnapshotSender({
+      clock,
+      nodeId: identity.nodeId,
+      counterBase: this.#deps.counterBase,
+      transport,
+      shardId: this.id,
       replica: this.replica,
       store,
-      clock,
-      nodeId: node.identity.nodeId,
-      queue: node.transferQueue,
-      pacer: node.shardSet.transferPacer,
-      counterBase: node.counterBase,
+      queue: this.#deps.transferQueue,
+      pacer: transferPacer,
       stream: (to) => this.snapshots.stream(false, this.#sendsLeavesTo(to)),
+      stateBytes: () => this.memory.storedBytes + splits.unadoptedBytesOf(this),
       blocksTransfers: () => this.valueMaintenance?.blocksTransfers === true,
-      mayInstall: () => node.splits.mayDiscardState(this),
-      expectsSplit: () => node.splits.waiting.expectsSplit(this),
-      stateBytes: () => this.memory.storedBytes + node.splits.unadoptedBytesOf(this),
-      versionOf: (id) => node.versionOf(id),
-      newApplier: () => this.#connect(newApplier(node, this.id, this.values)),
-      release: (applier) => this.#release(applier),
-      ...(values !== null && { disk: { values, snapshots, cache: memory.cache! } }),
-      send: (to, message) => node.send(to, message),
-      adopt: (file) => this.snapshots.adopt(file),
-      scheduleIteration: () => node.replicas.scheduleIteration(this.replica),
+      scheduleIteration: () => replicas.scheduleIteration(this.replica),
       report,
     });
+    const receiver = new SnapshotReceiver({
+      clock,
+      nodeId: identity.nodeId,
+      transport,
+      replica: this.replica,
+      store,
+      pacer: transferPacer,
+      mayInstall: () => splits.mayDiscardState(this),
+      newApplier: () => this.#connect(this.#deps.loader.newApplier(this.id, this.values)),
+      release: (applier) => this.#release(applier),
+      disk: values === null ? undefined : { values, snapshots, cache: memory.cache! },
+      adopt: (file) => this.snapshots.adopt(file),
+      scheduleIteration: () => replicas.scheduleIteration(this.replica),
+      report,
+    });
+    return new SnapshotTransfers({
+      clock,
+      replica: this.replica,
+      sender,
+      receiver,
+      expectsSplit: () => splits.waiting.expectsSplit(this),
+    });
+  }
+
+  #newValueMaintenance(values: ValueFiles): ValueLogMaintenance {
+    const { environment, identity, options, wal, transport, replicas, shards, cache } = this.#deps;
+    const { diskSpace, heartbeats, sickness, corruption, inheritedFiles } = this.#deps;
+    const { id: shardId, replica, snapshots, memory, transfers, maintenance, skipped } = this;
+    const gc = new ValueLogGc(
+      {
+        environment,
+        options,
+        wal,
+        shards,
+        diskSpace,
+        inheritedFiles,
+        shardId,
+        replica,
+        snapshots,
+        memory,
+        maintenance,
+      },
+      values,
+    );
+    const resync = new ResyncRepair({
+      environment,
+      replicas,
+      heartbeats,
+      sickness,
+      shardId,
+      replica,
+    });
+    const entries = new EntryRepair(
+      {
+        environment,
+        identity,
+        transport,
+        replicas,
+        corruption,
+        shardId,
+        replica,
+        values,
+        snapshots,
+        transfers,
+        maintenance,
+        skipped,
+      },
+      resync,
+    );
+    return new ValueLogMaintenance(
+      { environment, cache, replica, skipped, gc, resync, entries },
+      values,
+    );
   }
 }

@@ -56,7 +56,7 @@ export function checkMemory(
   config: ServerConfig,
   report: NodeLogReporter,
 ): void {
-  const { cache } = node.shardSet;
+  const { cache } = node;
   const shortage =
     cache === null || config.worker !== 0
       ? null

@@ -13,14 +13,10 @@ import { isDistributed } from "../cluster/rebalance/planner/load-recommendations
 import { crossShardRatioOf } from "../cluster/rebalance/colocation/key-use-stats.ts";
 import { slotOwnersIn } from "../cluster/rebalance/planner/choose-splits.ts";
 import { votersWanted } from "../cluster/membership/membership-rules.ts";
-import { newShardRejection, drainRejection } from "../cluster/membership/quorum-checks.ts";
 import type { CapacityShortage } from "../cluster/rebalance/placement/capacity-guard.ts";
 import { placeReplicas } from "../cluster/rebalance/placement/place-replicas.ts";
 import type { ReceivedShardStatus } from "../cluster/routing/shard-status.ts";
-import {
-  type AbandonRequest,
-  planAbandonment,
-} from "../cluster/rebalance/migration/abandon-request.ts";
+import type { AbandonRequest } from "../cluster/rebalance/migration/abandon-request.ts";
 import { type OperatorSplit, planOperatorSplit } from "../cluster/rebalance/split/split-request.ts";
 import type { Shard } from "../cluster/shard.ts";
 import {
@@ -92,7 +88,7 @@ export class ClusterSharding {
   }
 
   state(): ShardingReport {
-    const { shards, shardSet, sharding, remoteShards, environment } = this.#cluster.node;
+    const { shards, shardSet, remoteShards, environment, policy } = this.#cluster.node;
     const { loadStats, balancer } = this.#cluster.node;
     const { plan } = shardSet;
     const nowMs = environment.clock.monotonicMs();
@@ -126,7 +122,7 @@ export class ClusterSharding {
       });
     });
     return {
-      movesFromMs: sharding.isMigrationEnabled ? 0 : sharding.migratesFromMs,
+      movesFromMs: policy.isMigrationEnabled ? 0 : policy.migratesFromMs,
       // A removed node can remain in the plan until the plan next changes.
       drained: (plan.drained ?? []).filter((id) => members.includes(id)),
       copies: this.replicationFactor === Infinity ? 0 : this.replicationFactor,
@@ -143,7 +139,8 @@ export class ClusterSharding {
    */
   #pendingReplicaCount({ id, nodes = [], isPending }: PlannedShard): number {
     if (isPending === true) return 0;
-    const { shards, remoteShards, failureDomainOf } = this.#cluster.node;
+    const { shards, remoteShards, memberDirectory } = this.#cluster.node;
+    const { failureDomainOf } = memberDirectory;
     const wanted = nodes.filter((node) => failureDomainOf(node).isReplica !== true);
     const { voters = [] } = remoteShards.byId.get(id)?.status ?? shards.get(id)?.replica.conf ?? {};
     const voterCount = wanted.filter((node) => voters.includes(node)).length;
@@ -163,16 +160,16 @@ export class ClusterSharding {
    * The number of hosts that store each shard, if the cluster has that many. `Infinity` means all.
    */
   get replicationFactor(): number {
-    const { level, sharding, shardSet } = this.#cluster.node;
+    const { level, shardSet, policy } = this.#cluster.node;
     // The setting has no effect until all members support it (see
     // docs/internals/feature-levels.md). Level 1 counts as supported, because a node that has just
     // started reports that level until it has read the actual one.
     const isInForce = level.supports("replicationFactor") || this.#level === FIRST_LEVEL;
-    return (isInForce ? sharding.replicationFactor : null) ?? shardSet.plan.copies ?? Infinity;
+    return (isInForce ? policy.replicationFactor : null) ?? shardSet.plan.copies ?? Infinity;
   }
 
   set replicationFactor(replicationFactor: number) {
-    this.#cluster.node.sharding.replicationFactor = replicationFactor;
+    this.#cluster.node.policy.replicationFactor = replicationFactor;
   }
 
   /**
@@ -180,58 +177,58 @@ export class ClusterSharding {
    * existed (feature level 9). Returns null if this node does not have the setting.
    */
   legacyReplicationFactor(): number | null {
-    const { sharding, shardSet } = this.#cluster.node;
-    return sharding.replicationFactor === null ? null : (shardSet.plan.copies ?? Infinity);
+    const { shardSet, policy } = this.#cluster.node;
+    return policy.replicationFactor === null ? null : (shardSet.plan.copies ?? Infinity);
   }
 
   /** What waits for free capacity, or would after a failure. Null if no data can move. */
   get shortage(): CapacityShortage | null {
-    return this.#cluster.node.balancer.guard.shortage();
+    return this.#cluster.node.guard.shortage();
   }
 
   /** The `capacity` setting, in bytes. */
   get capacityBytes(): number {
-    return this.#cluster.node.shardSet.capacity.configuredBytes;
+    return this.#cluster.node.capacity.configuredBytes;
   }
 
   set capacityBytes(bytes: number) {
-    this.#cluster.node.shardSet.capacity.configuredBytes = bytes;
+    this.#cluster.node.capacity.configuredBytes = bytes;
   }
 
   /** The setting `transfer-rate-max`, in bytes per second. 0 means no limit. */
   get transferRateMax(): number {
-    return this.#cluster.node.shardSet.transferPacer.rateMax;
+    return this.#cluster.node.transferPacer.rateMax;
   }
 
   set transferRateMax(bytes: number) {
-    this.#cluster.node.shardSet.transferPacer.rateMax = bytes;
+    this.#cluster.node.transferPacer.rateMax = bytes;
   }
 
   get balance(): BalanceReport["balance"] {
-    return this.#cluster.node.balancer.mode;
+    return this.#cluster.node.policy.mode;
   }
 
   set balance(mode: BalanceReport["balance"]) {
-    this.#cluster.node.balancer.mode = mode;
+    this.#cluster.node.policy.mode = mode;
   }
 
   /** See `DistributionReport.unshardedReason`. */
   get unshardedReason(): string | null {
-    return this.#cluster.node.balancer.unshardedReason;
+    return this.#cluster.node.policy.unshardedReason;
   }
 
   /** The setting `shard-split-size`. */
   get splitBytes(): number {
-    return this.#cluster.node.balancer.splitBytes;
+    return this.#cluster.node.policy.splitBytes;
   }
 
   set splitBytes(bytes: number) {
-    this.#cluster.node.balancer.splitBytes = bytes;
+    this.#cluster.node.policy.splitBytes = bytes;
   }
 
   /** Null if one shard has all slots. */
   get crossShard(): CrossShardReport | null {
-    const { balancer, loadStats, router } = this.#cluster.node;
+    const { loadStats, router, crossShard } = this.#cluster.node;
     if (router.map.owners.length <= 1) return null;
     const use = loadStats.clusterKeyUse();
     const permille = Math.round(crossShardRatioOf(use) * 1000);
@@ -240,7 +237,7 @@ export class ClusterSharding {
       use.gatherFailure &&
       "a command with large values in several shards failed within the last hour, because " +
         `${use.gatherFailure}. Give its keys the same hash tag`;
-    const remedy = permille > 0 && perSecond > 0 ? balancer.crossShard.remedy : "";
+    const remedy = permille > 0 && perSecond > 0 ? crossShard.remedy : "";
     return { permille, perSecond, remedy, gatherFailure };
   }
 
@@ -254,10 +251,14 @@ export class ClusterSharding {
   }
 
   advice(): Omit<BalanceReport, "balance"> {
-    const { balancer, loadStats, shardSet } = this.#cluster.node;
+    const { balancer, loadStats, shardSet, planWriter } = this.#cluster.node;
     const advice = balancer.recommendation();
     const nodes = loadStats.nodes().map(({ id, busyPermille }) => ({ id, busyPermille }));
-    const common = { nodes, heat: heatOf(loadStats.demand().loads), changes: balancer.changes() };
+    const common = {
+      nodes,
+      heat: heatOf(loadStats.demand().loads),
+      changes: planWriter.balanceChanges(),
+    };
     if (typeof advice === "string") {
       return { change: "none", reason: advice, effect: "", ...common };
     }
@@ -277,7 +278,7 @@ export class ClusterSharding {
     if (request.kind === "split") this.#requireLevel("shardSplits", "splitting a shard");
     this.#requireLevel("nodeId" in request ? "slotMigration" : "leaderCoordination");
     if (request.kind === "copies") this.#requireLevel("replicationFactor");
-    const { sharding, shardSet } = this.#cluster.node;
+    const { sharding, shardSet, policy } = this.#cluster.node;
     let effect = "";
     const update = (plan: ShardPlan): ShardPlan | string => {
       const changed = this.#apply(request, plan);
@@ -285,12 +286,12 @@ export class ClusterSharding {
       const { node } = this.#cluster;
       const reason =
         request.kind === "drain"
-          ? drainRejection(node, changed, request.nodeId)
-          : newShardRejection(node, plan, changed);
+          ? node.quorum.drainRejection(changed, request.nodeId)
+          : node.quorum.newShardRejection(plan, changed);
       if (reason !== null) return `ERR ${reason}`;
       effect = "nodeId" in request ? this.#effectOnNode(request) : this.#effectOf(plan, changed);
       if (request.kind === "copies") effect = `${this.#effectOnRedundancy(changed)}; ${effect}`;
-      const warning = node.balancer.guard.warningFor(changed);
+      const warning = node.guard.warningFor(changed);
       if (warning !== null) effect = `${effect}; ${warning}`;
       if ("nodeId" in request) return changed;
       const chosen = node.level.supports("colocation")
@@ -303,7 +304,7 @@ export class ClusterSharding {
       return { ...changed, chosen, isOwn: false };
     };
     if (isDryRun) {
-      const changed = update(sharding.withReplicationFactor(shardSet.plan));
+      const changed = update(policy.withReplicationFactor(shardSet.plan));
       if (typeof changed === "string") throw new DbError("REFUSED", changed);
       return effect;
     }
@@ -334,7 +335,7 @@ export class ClusterSharding {
     }
     let effect = "";
     const update = (plan: ShardPlan): ShardPlan | string => {
-      const accepted = planAbandonment(node, plan, request);
+      const accepted = node.abandonRequests.plan(plan, request);
       if (typeof accepted === "string") return accepted;
       effect = accepted.effect;
       return accepted.plan;
@@ -349,15 +350,15 @@ export class ClusterSharding {
    * yet, so no slot may migrate.
    */
   allowMigrationsFrom(atMs: number): void {
-    this.#cluster.node.sharding.migratesFromMs = atMs;
+    this.#cluster.node.policy.migratesFromMs = atMs;
   }
 
   isUnsharded(): boolean {
-    return this.#cluster.node.balancer.isUnsharded;
+    return this.#cluster.node.policy.isUnsharded;
   }
 
   recordCrossSlotUse(kind: CrossSlotKind, command: string): void {
-    this.#cluster.node.balancer.crossSlotUse[kind].record(command);
+    this.#cluster.node.policy.crossSlotUse[kind].record(command);
   }
 
   /** Returns the ID of the owning shard for each slot. */
@@ -372,7 +373,7 @@ export class ClusterSharding {
   #requireLevel(feature: ClusterFeature, subject: string = "sharding"): void {
     if (levelSupports(this.#level, feature)) return;
     const { membership, transport } = this.#cluster;
-    const { nameOf } = this.#cluster.node;
+    const { nameOf } = this.#cluster.node.memberDirectory;
     const others = membership.memberList.members.filter(({ id }) => id !== membership.self.id);
     const reasons = others.flatMap(({ id }) => {
       const version = transport.versionOf(id);
@@ -393,13 +394,13 @@ export class ClusterSharding {
     const staying = plan.shards.filter(({ leaves }) => leaves !== true);
     if ("nodeId" in request) return this.#applyDrain(request, plan);
     if (request.kind === "copies") {
-      const { sharding, balancer, level } = this.#cluster.node;
-      const view = balancer.sizeView(sharding.withReplicationFactor(plan, request.copies));
+      const { level, policy, crossShard } = this.#cluster.node;
+      const view = policy.sizeView(policy.withReplicationFactor(plan, request.copies));
       if (!hasSpareHosts(view)) return view.plan;
       // If no shard can be split now, the balancer does that later.
       const maySplit = level.supports("shardSplits") && pendingSplitsOf(plan).length === 0;
       if (!maySplit) return { ...view.plan, isOwn: true };
-      return distributedPlan({ ...view, plan: balancer.crossShard.withCurrentSets(view.plan) });
+      return distributedPlan({ ...view, plan: crossShard.withCurrentSets(view.plan) });
     }
     if (request.kind === "split") return planOperatorSplit(plan, request, this.#owners());
     if (request.kind === "add") {
@@ -443,7 +444,7 @@ export class ClusterSharding {
   }
 
   #effectOnNode({ kind, nodeId }: NodeDrainRequest): string {
-    const name = this.#cluster.node.nameOf(nodeId);
+    const name = this.#cluster.node.memberDirectory.nameOf(nodeId);
     if (kind === "refill") return `${name} can store replicas and lead shards again`;
     const { shards } = this.state();
     const led = shards.filter(({ leaderId }) => leaderId === nodeId).length;
@@ -463,9 +464,11 @@ export class ClusterSharding {
       plan,
       node.members(),
       node.shardSet.plan.lastId,
-      node.failureDomainOf,
+      node.memberDirectory.failureDomainOf,
     );
-    const nodes = shards.at(-1)!.nodes?.filter((id) => node.failureDomainOf(id).isReplica !== true);
+    const nodes = shards
+      .at(-1)!
+      .nodes?.filter((id) => node.memberDirectory.failureDomainOf(id).isReplica !== true);
     if (nodes === undefined) return "every host stores all data";
     const spare = (votersWanted(nodes.length) - 1) / 2;
     const loss =

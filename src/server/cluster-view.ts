@@ -87,7 +87,7 @@ export class ClusterView {
    * Returns the reason why this node was removed from its cluster, or null if it is still a member.
    */
   removalReason(): string | null {
-    return this.#cluster.membership.removalMessage;
+    return this.#cluster.membership.removal.message;
   }
 
   /** Whether this node's disk, or a shard that it leads, makes no progress. */
@@ -130,12 +130,12 @@ export class ClusterView {
    * @param ownerOf Returns the ID of the user that the write belongs to.
    */
   tokenRejection(name: string, ownerOf: () => Uint8Array, isOptional: boolean): string | null {
-    return this.#cluster.node.shardSet.tokens.rejectionOf(Buffer.from(name), ownerOf, isOptional);
+    return this.#cluster.node.tokens.rejectionOf(Buffer.from(name), ownerOf, isOptional);
   }
 
   /** Returns the statistics of the disk engine, or null with the memory engine. */
   values(): ValuesView | null {
-    const { cache } = this.#cluster.node.shardSet;
+    const { cache } = this.#cluster.node;
     if (cache === null) return null;
     const { scrub, repaired: repairedEntries, corruptEntries } = this.#cluster.node.corruption;
     const { doneFraction: doneRatio, lateMs, readBytes } = scrub!;
@@ -156,7 +156,7 @@ export class ClusterView {
 
   /** Returns the disk space of the data directory, or null before it is first measured. */
   diskSpace(): DiskSpaceReport | null {
-    const { freeBytes, neededBytes, leftMs, isFull } = this.#cluster.node.shardSet.diskSpace;
+    const { freeBytes, neededBytes, leftMs, isFull } = this.#cluster.node.diskSpace;
     return freeBytes === Infinity ? null : { freeBytes, neededBytes, leftMs, isFull };
   }
 
@@ -169,7 +169,7 @@ export class ClusterView {
       writes: node.wal.nextSequence,
       writtenBytes: node.replicas.log.appendedBytes,
       changesSinceSnapshot: this.#data.changesSinceSnapshot(),
-      healthy: !node.isLogFull,
+      healthy: !node.diskSpace.isLogFull,
     };
   }
 

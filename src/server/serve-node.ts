@@ -43,8 +43,8 @@ export function serveNode(
     features,
   );
   for (const { attach } of features) attach?.(server, cluster);
-  node.peers.onForwardTimed = forwardTimeListenerOf(server);
-  membership.removal.onChange = () => server.setRemoval(node.router.rejections.removalError);
+  node.forwards.onForwardTimed = forwardTimeListenerOf(server);
+  membership.removal.onChange = () => server.setRemoval(membership.removal.error);
   membership.removal.onChange();
   node.attachServer({
     wakeClients: () => {

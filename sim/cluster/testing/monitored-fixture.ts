@@ -63,9 +63,9 @@ export class MonitoredFixture extends ClusterFixture {
 
   #codeOf(machine: Machine): ServerCode {
     const serve: typeof serveNode = (cluster, platform, view, options) => {
-      const { shardSet, sharding } = cluster.node;
-      shardSet.capacity.host = { memoryBytes: MEMORY_BYTES, cores: 2, nodes: 1 };
-      sharding.replicationFactor = DEFAULT_REPLICATION_FACTOR;
+      const { capacity, policy } = cluster.node;
+      capacity.host = { memoryBytes: MEMORY_BYTES, cores: 2, nodes: 1 };
+      policy.replicationFactor = DEFAULT_REPLICATION_FACTOR;
       let [loopBusyMs, lastMs] = [0, this.world.nowMs];
       const process = (): ProcessView => {
         loopBusyMs += (this.world.nowMs - lastMs) * (this.busy.get(machine) ?? 0);

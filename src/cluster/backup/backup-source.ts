@@ -7,49 +7,40 @@ import { limits } from "../../base/limits/limits.ts";
 import { splitIndexOf } from "../../commands/internal/txn-records.ts";
 import type { Entry } from "../../raft/types.ts";
 import type { HeldFiles } from "./backup-types.ts";
-import { tryAgainError, whenApplied, type WhenAppliedOwner } from "./cut.ts";
+import { tryAgainError, type Cuts } from "./cut.ts";
 import { framesOf } from "./entry-frames.ts";
-import { HeldBase, type HeldBaseShard, lacksFirstSnapshot } from "./held-base.ts";
-
-/** What a backup source needs from the cluster node. */
-export interface BackupSourceCluster {
-  readonly node: BackupSourceOwner;
-}
-
-/** What a backup source needs from a shard. */
-export interface BackupSourceShard extends HeldBaseShard {
-  readonly replica: Replica;
-  readonly maintenance: { save(): Promise<SnapshotFile> };
-}
-
-/** What a backup source needs from the node. */
-export interface BackupSourceOwner extends WhenAppliedOwner {
-  readonly environment: NodeEnvironment;
-  readonly replicas: ReplicaSet;
-  readonly shards: ReadonlyMap<number, BackupSourceShard>;
-  readonly shardSet: { readonly walRetention: WalRetention };
-}
+import { HeldBase, lacksFirstSnapshot } from "./held-base.ts";
 
 import type { ReplicaSet } from "../../replica/replica-set.ts";
-import type { Replica } from "../../replica/replica.ts";
-import type { SnapshotFile } from "../../replica/snapshots/snapshot-store.ts";
 import type { WalRetention } from "../catch-up/wal-retention.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { Identity } from "../data-dir/identity.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { Shard } from "../shard.ts";
+
+interface BackupSourceDeps {
+  readonly environment: NodeEnvironment;
+  readonly identity: Identity;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly walRetention: WalRetention;
+  readonly cuts: Cuts;
+}
 
 /**
  * Serves the requests of one backup. The methods throw the disk's errors, or a DbError `REFUSED`
  * whose message is the text of an error reply.
  */
 export class BackupSource {
-  readonly #cluster: BackupSourceCluster;
+  readonly #deps: BackupSourceDeps;
   /** The name of the backup, which stays the same when it reconnects. */
   readonly #name: string;
   /** The base snapshots that are held, by shard. */
   readonly #bases = new Map<number, HeldBase>();
   #isClosed = false;
 
-  constructor(cluster: BackupSourceCluster, name: string) {
-    this.#cluster = cluster;
+  constructor(deps: BackupSourceDeps, name: string) {
+    this.#deps = deps;
     this.#name = name;
   }
 
@@ -62,13 +53,13 @@ export class BackupSource {
     await this.release(id);
     const isUnsaved = lacksFirstSnapshot(this.#shardOf(id));
     // The replica may still be waiting for the split, or for a snapshot from its leader.
-    if (isUnsaved) await whenApplied(this.#cluster.node, id, 1);
+    if (isUnsaved) await this.#deps.cuts.whenApplied(id, 1);
     if (isFresh || isUnsaved) await this.#shardOf(id).maintenance.save();
     const shard = this.#shardOf(id);
     // Continue to retain the entries before the snapshot that the backup has not fetched yet.
-    const wanted = this.#cluster.node.shardSet.walRetention.wantedBy(this.#name, id);
+    const wanted = this.#deps.walRetention.wantedBy(this.#name, id);
     this.retainLog(id, Math.min(wanted, shard.snapshots.index + 1));
-    const base = await HeldBase.of(this.#cluster.node.environment.disk, shard);
+    const base = await HeldBase.of(this.#deps.environment.disk, shard);
     this.#bases.set(id, base);
     if (this.#isClosed) await this.release(id);
     return base.files;
@@ -78,7 +69,7 @@ export class BackupSource {
   read(id: number, file: number, offset: number, length: number): Promise<Buffer> {
     const base = this.#bases.get(id);
     if (base === undefined) throw new DbError("REFUSED", `ERR no snapshot of shard ${id} is held`);
-    this.#cluster.node.shardSet.walRetention.onBackupReads(this.#name);
+    this.#deps.walRetention.onBackupReads(this.#name);
     return base.read(file, offset, Math.min(length, limits.backupChunkBytes));
   }
 
@@ -92,7 +83,7 @@ export class BackupSource {
    * Retains a shard's Raft log from `index` on for this backup. An index of 0 ends the retention.
    */
   retainLog(id: number, index: number): void {
-    this.#cluster.node.shardSet.walRetention.retainForBackup(this.#name, id, index);
+    this.#deps.walRetention.retainForBackup(this.#name, id, index);
   }
 
   /**
@@ -101,10 +92,10 @@ export class BackupSource {
    */
   async entries(id: number, from: number, last: number): Promise<Buffer | null> {
     this.#shardOf(id);
-    await whenApplied(this.#cluster.node, id, last);
+    await this.#deps.cuts.whenApplied(id, last);
     const { replica } = this.#shardOf(id);
     const { firstIndex } = replica.log;
-    this.#cluster.node.shardSet.walRetention.onBackupReads(this.#name);
+    this.#deps.walRetention.onBackupReads(this.#name);
     if (from >= firstIndex) {
       const entries: Entry[] = [];
       for (let at = from, bytes = 0; at <= last && bytes < limits.backupChunkBytes; at++) {
@@ -113,7 +104,7 @@ export class BackupSource {
       }
       return framesOf(entries);
     }
-    const { log } = this.#cluster.node.replicas;
+    const { log } = this.#deps.replicas;
     const found = await log.readEntries(id, from, limits.backupChunkBytes);
     failpoints.reached?.("backup.entries.read");
     // The WAL files may still contain overwritten entries at the indexes that are in memory, so use
@@ -139,8 +130,8 @@ export class BackupSource {
     for (const id of this.#bases.keys()) await this.release(id);
   }
 
-  #shardOf(id: number): BackupSourceShard {
-    const { shards, identity } = this.#cluster.node;
+  #shardOf(id: number): Shard {
+    const { identity, shards } = this.#deps;
     const shard = shards.get(id);
     if (shard !== undefined && !shard.replica.isStateLost) return shard;
     throw tryAgainError(`node ${identity.nodeId} has no replica of shard ${id}`);

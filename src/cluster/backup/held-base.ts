@@ -2,36 +2,24 @@
 // backup. The hold exists only in memory, so it ends when the node stops.
 import { codeOf, DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
-import {
-  type HeldValueFiles,
-  valueFileNameOf,
-  type ValueFiles,
-} from "../../storage/disk/value-files.ts";
+import { type HeldValueFiles, valueFileNameOf } from "../../storage/disk/value-files.ts";
 import type { Disk, DiskFile } from "../../platform/disk.ts";
 import { DeltaFile, type SnapshotBytes } from "../../replica/snapshots/delta-file.ts";
 import { isDelta, MAGIC_BYTES } from "../../replica/snapshots/snapshot-file.ts";
-import type { ShardOrigin } from "../data-dir/shard-list.ts";
 import { type HeldFiles, type HeldValueFile, SNAPSHOT_FILE } from "./backup-types.ts";
 import { tryAgainError } from "./cut.ts";
 
-/** What a held base snapshot needs from a shard. */
-export interface HeldBaseShard {
-  readonly origin: ShardOrigin;
-  readonly snapshots: SnapshotManager;
-  readonly values: ValueFiles | null;
-}
-
-import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.ts";
+import type { Shard } from "../shard.ts";
 
 /** Whether a replica's log starts at a split, and no snapshot has the data from before it. */
-export function lacksFirstSnapshot({ origin, snapshots }: HeldBaseShard): boolean {
+export function lacksFirstSnapshot({ origin, snapshots }: Shard): boolean {
   return origin.splitFrom !== undefined && snapshots.index === 0;
 }
 
 export class HeldBase {
   readonly files: HeldFiles;
   readonly #disk: Disk;
-  readonly #shard: HeldBaseShard;
+  readonly #shard: Shard;
   /** The file is kept open, so that it stays readable if the replica deletes it. */
   readonly #snapshot: SnapshotBytes | null;
   readonly #releaseValues: () => void;
@@ -41,7 +29,7 @@ export class HeldBase {
 
   private constructor(
     disk: Disk,
-    shard: HeldBaseShard,
+    shard: Shard,
     snapshot: SnapshotBytes | null,
     files: HeldFiles,
     releaseValues: () => void,
@@ -59,7 +47,7 @@ export class HeldBase {
    * @throws DbError `REFUSED` if the snapshot was replaced before it could be opened, or if the
    *   shard needs one and has none.
    */
-  static async of(disk: Disk, shard: HeldBaseShard): Promise<HeldBase> {
+  static async of(disk: Disk, shard: Shard): Promise<HeldBase> {
     if (lacksFirstSnapshot(shard)) throw tryAgainError("the new shard has no snapshot yet");
     const { newest } = shard.snapshots;
     if (newest === null) {

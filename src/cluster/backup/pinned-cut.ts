@@ -26,10 +26,14 @@ import type { KeyspaceSnapshot } from "../../storage/snapshots/keyspace-snapshot
 import { sleep } from "../../platform/clock.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import { ApplyContext } from "../../replica/apply/apply-context.ts";
-import { cutShards, tryAgainError, whenApplied, type CutOwner } from "./cut.ts";
+import { tryAgainError, type Cuts } from "./cut.ts";
 import { PendingParts } from "./pending-parts.ts";
-import type { Replica } from "../../replica/replica.ts";
-import type { ShardPlan } from "../rebalance/shard-plan.ts";
+import type { Identity } from "../data-dir/identity.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeCorruption } from "../maintenance/node-corruption.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { Router } from "../routing/router.ts";
+import type { Shard } from "../shard.ts";
 
 /** The amount of data that is visited between two pauses, which is about a millisecond of work. */
 const CHUNK_BYTES = 64 * 1024;
@@ -43,7 +47,7 @@ export type CutVisitor = (context: CommandContext, database: number, ref: Ref) =
 
 /** The state of one shard at the cut. */
 interface PinnedShardState {
-  readonly shard: PinnedCutShard;
+  readonly shard: Shard;
   readonly live: ShardState;
   readonly stream: KeyspaceSnapshot;
   /**
@@ -56,19 +60,13 @@ interface PinnedShardState {
   readonly hasTimedMembers: boolean;
 }
 
-/** What a pinned cut needs from the node. */
-export interface PinnedCutOwner extends CutOwner {
-  readonly corruption: { onFound(): void };
-  readonly router: { announceLongWork(): void };
-  readonly shards: ReadonlyMap<number, PinnedCutShard>;
-  readonly shardSet: { readonly plan: ShardPlan };
-}
-
-/** What a pinned cut needs from a shard. */
-export interface PinnedCutShard {
-  readonly id: number;
-  readonly replica: Replica;
-  readonly values: ValueFiles | null;
+interface PinnedCutDeps {
+  readonly environment: NodeEnvironment;
+  readonly identity: Identity;
+  readonly shards: LocalShards;
+  readonly corruption: NodeCorruption;
+  readonly router: Router;
+  readonly cuts: Cuts;
 }
 
 /**
@@ -82,7 +80,7 @@ export class PinnedCut {
   hasTimedFields = false;
   /** Whether any set or sorted set may have expiring members. */
   hasTimedMembers = false;
-  readonly #node: PinnedCutOwner;
+  readonly #deps: PinnedCutDeps;
   readonly #states = new Map<number, PinnedShardState>();
   /** The shard that owns each slot at the cut. */
   readonly #owners = new Uint32Array(SLOT_COUNT);
@@ -96,9 +94,9 @@ export class PinnedCut {
   /** By shard, the committed parts that the walk must run. */
   readonly #pendingParts = new Map<number, PendingParts>();
 
-  private constructor(node: PinnedCutOwner) {
-    this.#node = node;
-    this.#pendingResults = emptyKeyspace(node);
+  private constructor(deps: PinnedCutDeps) {
+    this.#deps = deps;
+    this.#pendingResults = emptyKeyspace(deps.identity);
   }
 
   /**
@@ -108,13 +106,13 @@ export class PinnedCut {
    *   not run yet are then left out, because it would apply their commands twice.
    * @throws DbError as {@link cutShards} and {@link requireAllShards} do.
    */
-  static async create(node: PinnedCutOwner, hasStream = false): Promise<PinnedCut> {
-    const { clock, scheduler } = node.environment;
+  static async create(deps: PinnedCutDeps, hasStream = false): Promise<PinnedCut> {
+    const { clock, scheduler } = deps.environment;
     // Retry here, because redis-cli does not, and adding a shard or flushing a database is brief.
     const endMs = clock.monotonicMs() + limits.backupLagMsMax;
     for (; ; await sleep(scheduler, RETRY_MS)) {
-      requireAllShards(node);
-      const cut = new PinnedCut(node);
+      requireAllShards(deps.shards, deps.identity);
+      const cut = new PinnedCut(deps);
       try {
         await cut.#pin();
         cut.#resolveInProgress(hasStream);
@@ -135,13 +133,13 @@ export class PinnedCut {
   async walk(visit: CutVisitor, pause: () => Promise<void>): Promise<void> {
     for (const state of [...this.#states.values(), null]) {
       const values = state?.shard.values ?? null;
-      const keyspace = emptyKeyspace(this.#node, values);
+      const keyspace = emptyKeyspace(this.#deps.identity, values);
       values?.addUser(keyspace.store.arena.logUsage);
       try {
         await this.#walkShard(state, keyspace, visit, pause);
       } catch (error) {
         // This keyspace cannot repair the shard's pages, so the scrub must find them.
-        if (isValueCorruption(error)) this.#node.corruption.onFound();
+        if (isValueCorruption(error)) this.#deps.corruption.onFound();
         throw error;
       } finally {
         values?.removeUser(keyspace.store.arena.logUsage);
@@ -160,7 +158,7 @@ export class PinnedCut {
     const stream = state?.stream ?? this.#pendingResults.pin();
     stream.referToPages(limits.changeValueBytesMax);
     const begin = (database: number, ref: Ref): WriteSteps | void => {
-      if (keyspace.footprintOf(ref) >= limits.longWorkBytes) this.#node.router.announceLongWork();
+      if (keyspace.footprintOf(ref) >= limits.longWorkBytes) this.#deps.router.announceLongWork();
       context.beginRead(database, 0, Infinity);
       return visit(context, database, ref);
     };
@@ -209,11 +207,12 @@ export class PinnedCut {
   }
 
   async #pin(): Promise<void> {
+    const { shards, cuts } = this.#deps;
     const watched: ShardState[] = [];
     try {
       const onChosen = (timeMs: number): void => {
         this.timeMs = timeMs;
-        for (const shard of this.#node.shards.values()) {
+        for (const shard of shards.values()) {
           const { state } = shard.replica;
           invariant(state.pendingCut === null, "only one cut is being pinned at a time");
           invariant(
@@ -225,11 +224,11 @@ export class PinnedCut {
           watched.push(state);
         }
       };
-      const { positions } = await cutShards(this.#node, { onChosen });
+      const { positions } = await cuts.cutShards({ onChosen });
       for (const [shard, { index }] of positions) {
-        if (!this.#node.shards.has(shard))
+        if (!shards.has(shard))
           throw tryAgainError(`this node has no replica of shard ${shard} yet`);
-        await whenApplied(this.#node, shard, index);
+        await cuts.whenApplied(shard, index);
         if (!this.#states.has(shard)) throw replacedError(shard);
       }
     } finally {
@@ -266,7 +265,7 @@ export class PinnedCut {
     for (const parts of this.#pendingParts.values())
       all.push(
         parts.expiringElements,
-        expiringElementsIn(parts.preview(emptyKeyspace(this.#node))),
+        expiringElementsIn(parts.preview(emptyKeyspace(this.#deps.identity))),
       );
     this.hasTimedFields = all.some((each) => each.hasTimedFields);
     this.hasTimedMembers = all.some((each) => each.hasTimedMembers);
@@ -309,7 +308,7 @@ export class PinnedCut {
   #requireReplica(state: PinnedShardState | null): void {
     if (state === null) return;
     const { shard, live } = state;
-    const isSame = this.#node.shards.get(shard.id) === shard && shard.replica.state === live;
+    const isSame = this.#deps.shards.get(shard.id) === shard && shard.replica.state === live;
     if (!isSame || shard.replica.isStateLost) throw replacedError(shard.id);
   }
 }
@@ -319,8 +318,8 @@ export class PinnedCut {
  *
  * @throws DbError `REFUSED` otherwise, with a message that lists the alternatives.
  */
-export function requireAllShards({ shardSet, shards, identity }: PinnedCutOwner): void {
-  const remote = shardSet.plan.shards.find(
+export function requireAllShards(shards: LocalShards, identity: Identity): void {
+  const remote = shards.plan.shards.find(
     ({ id, nodes }) => nodes?.includes(identity.nodeId) === false && !shards.has(id),
   );
   if (remote === undefined) return;
@@ -336,7 +335,7 @@ function replacedError(shard: number): DbError {
   return tryAgainError(`this node's replica of shard ${shard} was replaced during the backup`);
 }
 
-function stateOf(shard: PinnedCutShard, live: ShardState): PinnedShardState {
+function stateOf(shard: Shard, live: ShardState): PinnedShardState {
   const { keyspace } = live;
   const { ownership } = keyspace;
   const claims = new Uint32Array(SLOT_COUNT);
@@ -363,10 +362,7 @@ function expiringElementsIn({
 }
 
 /** Returns a keyspace whose clock stays at 0, so that no key in it counts as expired. */
-function emptyKeyspace(
-  { identity }: PinnedCutOwner,
-  valueLog: ValueFiles | null = null,
-): ShardKeyspace {
+function emptyKeyspace(identity: Identity, valueLog: ValueFiles | null = null): ShardKeyspace {
   const [seed0, seed1] = identity.hashSeed;
   if (valueLog === null) return new ShardKeyspace({ seed0, seed1 });
   const keyspace = new ShardKeyspace({ seed0, seed1, valueLog });

@@ -22,8 +22,10 @@ export interface TransferInfo {
   readonly totalBytes: number;
 }
 
+export type OutgoingStream = Pick<ReplicaSnapshotStream, "meta" | "prepare" | "next" | "release">;
+
 export class OutgoingSnapshot {
-  readonly stream: ReplicaSnapshotStream;
+  readonly stream: OutgoingStream;
   readonly info: TransferInfo;
   readonly speed: TransferSpeed = new TransferSpeed();
   /** Whether the values for the stream's next piece of data are being read from disk. */
@@ -46,7 +48,7 @@ export class OutgoingSnapshot {
   #remainder: Uint8Array | null = null;
   #isEnded = false;
 
-  constructor(stream: ReplicaSnapshotStream, info: TransferInfo) {
+  constructor(stream: OutgoingStream, info: TransferInfo) {
     this.stream = stream;
     this.info = info;
   }

@@ -7,15 +7,23 @@ import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { MessageType, type SnapshotMetadata } from "../../raft/types.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
-import { IncomingState } from "../../replica/snapshots/incoming-state.ts";
+import { IncomingState, type IncomingStateOwner } from "../../replica/snapshots/incoming-state.ts";
 import { SectionParser } from "../../replica/snapshots/snapshot-file.ts";
-import type { SnapshotFile, SnapshotWriter } from "../../replica/snapshots/snapshot-store.ts";
+import type {
+  SnapshotFile,
+  SnapshotWriter,
+  SnapshotStore,
+} from "../../replica/snapshots/snapshot-store.ts";
 import { SnapshotInstaller } from "../../replica/snapshots/snapshot-manager.ts";
 import { SnapshotOutcome } from "../../transport/generated/messages.ts";
 import type { SnapshotChunk } from "../../transport/peer-message.ts";
 import { emptyStatus } from "./snapshot-sender.ts";
 import { type TransferView, TransferSpeed } from "./transfer-view.ts";
-import type { TransfersOwner } from "./snapshot-transfers.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { PeerTransport } from "../../transport/peer-transport.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { TransferPacer } from "./transfer-pacer.ts";
 
 /** While the receiver is writing or loading, it reports its progress at least this often. */
 const REPORT_INTERVAL_MS = 1_000;
@@ -69,8 +77,29 @@ interface IncomingTransfer {
   failed: boolean;
 }
 
+interface SnapshotReceiverDeps {
+  readonly clock: Clock;
+  readonly nodeId: number;
+  readonly transport: PeerTransport;
+  readonly replica: Replica;
+  readonly store: SnapshotStore;
+  /** Limits the rate of transfers. All shards of the node share it. */
+  readonly pacer: Pick<TransferPacer, "onSent" | "onReceived" | "isLimitingSenders">;
+  /** Whether a snapshot may replace the state now. A split may still depend on that state. */
+  readonly mayInstall: () => boolean;
+  readonly newApplier: () => Applier;
+  /** Releases the resources of a state from {@link newApplier} that will not be installed. */
+  readonly release: (applier: Applier) => void;
+  /** With the disk engine, what is needed to load a state while it arrives. */
+  readonly disk: IncomingStateOwner | undefined;
+  /** Makes a received snapshot the replica's newest one, and records its metadata in the WAL. */
+  readonly adopt: (file: SnapshotFile) => Promise<void>;
+  readonly scheduleIteration: () => void;
+  readonly report: NodeEnvironment["report"];
+}
+
 export class SnapshotReceiver {
-  readonly #owner: TransfersOwner;
+  readonly #deps: SnapshotReceiverDeps;
   #receiving: IncomingTransfer | null = null;
   /**
    * A loaded snapshot that has not been passed to the Raft core yet, because there is no leader.
@@ -86,8 +115,8 @@ export class SnapshotReceiver {
   /** Resolves when the space of failed transfers has been freed. It never rejects. */
   #cleanedUp: Promise<void> = Promise.resolve();
 
-  constructor(owner: TransfersOwner) {
-    this.#owner = owner;
+  constructor(deps: SnapshotReceiverDeps) {
+    this.#deps = deps;
   }
 
   /** Whether a snapshot is being received, or is about to be installed. */
@@ -103,13 +132,13 @@ export class SnapshotReceiver {
 
   /** Requests a snapshot from the leader, because the local state is corrupt. */
   requestSnapshot(leader: number): void {
-    const { shard } = this.#owner.replica.options;
-    this.#owner.send(leader, { ...emptyStatus, shard, outcome: SnapshotOutcome.wanted });
+    const { shard } = this.#deps.replica.options;
+    this.#deps.transport.send(leader, { ...emptyStatus, shard, outcome: SnapshotOutcome.wanted });
   }
 
   /** Handles the leader's report that this node's transfer is queued after other transfers. */
   onWaiting(from: number, detail: string): void {
-    const { clock, report } = this.#owner;
+    const { clock, report } = this.#deps;
     const nowMs = clock.monotonicMs();
     const isFirstNotice = this.#queued.from !== from || nowMs - this.#queued.atMs > WAITING_MS;
     this.#queued = { from, atMs: nowMs };
@@ -136,7 +165,7 @@ export class SnapshotReceiver {
       return;
     }
     receiving.receivedChunks++;
-    receiving.progressMs = this.#owner.clock.monotonicMs();
+    receiving.progressMs = this.#deps.clock.monotonicMs();
     receiving.isComplete = chunk.last;
     const data = bufferPool.copyOf(chunk.data);
     receiving.work = receiving.work
@@ -177,14 +206,14 @@ export class SnapshotReceiver {
     if (present?.from === from && present.id === stream) return;
     const detail = "the receiver has no record of this transfer";
     const { refused: outcome } = SnapshotOutcome;
-    this.#owner.send(from, { ...emptyStatus, shard, stream, outcome, detail });
+    this.#deps.transport.send(from, { ...emptyStatus, shard, stream, outcome, detail });
   }
 
   #begin(from: number, chunk: SnapshotChunk, metadata: SnapshotMetadata): void {
+    const { store, newApplier, disk, clock, report } = this.#deps;
     if (this.#receiving !== null) this.#fail(this.#receiving, "a newer transfer has started");
     this.#queued.from = 0;
-    const nowMs = this.#owner.clock.monotonicMs();
-    const { disk, newApplier, store } = this.#owner;
+    const nowMs = clock.monotonicMs();
     // A transfer that a crash has interrupted may have left files.
     if (disk !== undefined) this.#cleanUp(() => disk.snapshots.removeUnsavedValues());
     this.#receiving = {
@@ -214,7 +243,7 @@ export class SnapshotReceiver {
       isDisconnected: false,
       failed: false,
     };
-    this.#owner.report("info", "receiving a snapshot", { from, index: metadata.index });
+    report("info", "receiving a snapshot", { from, index: metadata.index });
     failpoints.reached?.("install.started");
   }
 
@@ -234,7 +263,7 @@ export class SnapshotReceiver {
         receiving.writtenChunks < receiving.receivedChunks,
         "only chunks that have arrived are written",
       );
-      const paced = this.#owner.pacer.onReceived(data.length);
+      const paced = this.#deps.pacer.onReceived(data.length);
       if (paced !== null) await paced;
       receiving.writtenChunks++;
       this.#reportProgress(receiving);
@@ -252,10 +281,10 @@ export class SnapshotReceiver {
   }
 
   async #load(receiving: IncomingTransfer, { parser, writer }: IncomingFile): Promise<void> {
+    const { clock, store, newApplier, release } = this.#deps;
     if (!parser.complete) throw new Error("the stream ended early");
     const file = await (await writer).finish();
     failpoints.reached?.("install.file.complete");
-    const { clock, newApplier, release, store } = this.#owner;
     const applier = newApplier();
     try {
       const installer = new SnapshotInstaller(applier);
@@ -274,7 +303,7 @@ export class SnapshotReceiver {
 
   #onLoaded(loaded: LoadedSnapshot): void {
     this.#receiving = null;
-    if (this.#ready !== null) this.#owner.release(this.#ready.applier);
+    if (this.#ready !== null) this.#deps.release(this.#ready.applier);
     this.#ready = loaded;
     this.#offer(loaded);
   }
@@ -284,11 +313,11 @@ export class SnapshotReceiver {
    * leader, `tick` tries again.
    */
   #offer(loaded: LoadedSnapshot): void {
-    const { replica, release } = this.#owner;
+    const { replica, release, mayInstall } = this.#deps;
     const { file, applier, receiving } = loaded;
     const isSendersTerm = receiving.term >= replica.term;
     const leader = isSendersTerm ? receiving.from : replica.leader;
-    if (leader === 0 || !this.#owner.mayInstall()) return;
+    if (leader === 0 || !mayInstall()) return;
     this.#ready = null;
     const before = this.#accepted;
     this.#accepted = loaded;
@@ -306,10 +335,10 @@ export class SnapshotReceiver {
 
   /** Gives the Raft core a snapshot message that appears to come from its leader. */
   #stepSnapshot(from: number, term: number, snapshot: SnapshotMetadata): void {
-    this.#owner.replica.onMessage({
+    this.#deps.replica.onMessage({
       type: MessageType.snapshot,
       from,
-      to: this.#owner.nodeId,
+      to: this.#deps.nodeId,
       term,
       logTerm: 0,
       index: 0,
@@ -322,7 +351,7 @@ export class SnapshotReceiver {
       round: 0,
       snapshot,
     });
-    this.#owner.scheduleIteration();
+    this.#deps.scheduleIteration();
   }
 
   /**
@@ -334,8 +363,8 @@ export class SnapshotReceiver {
     this.#accepted = null;
     if (loaded === null || loaded.file.index !== metadata.index) return null;
     failpoints.reached?.("install.stateSwapped");
-    this.#owner.adopt(loaded.file).catch((error: unknown) => {
-      this.#owner.report("warn", "received snapshot not saved", { error: String(error) });
+    this.#deps.adopt(loaded.file).catch((error: unknown) => {
+      this.#deps.report("warn", "received snapshot not saved", { error: String(error) });
     });
     return loaded.applier;
   }
@@ -346,8 +375,7 @@ export class SnapshotReceiver {
 
   /** Reports progress to the sender, and aborts a transfer that has stalled. */
   tick(): void {
-    const { clock } = this.#owner;
-    const nowMs = clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (this.#ready !== null) this.#offer(this.#ready);
     const receiving = this.#receiving;
     if (receiving === null) return;
@@ -364,8 +392,7 @@ export class SnapshotReceiver {
   }
 
   #reportProgress(receiving: IncomingTransfer): void {
-    const { clock } = this.#owner;
-    receiving.reportedMs = clock.monotonicMs();
+    receiving.reportedMs = this.#deps.clock.monotonicMs();
     const loadedBytes = receiving.installer?.addedBytes ?? 0;
     receiving.speed.record(
       receiving.reportedMs,
@@ -376,9 +403,9 @@ export class SnapshotReceiver {
 
   #sendStatus(receiving: IncomingTransfer, outcome: number, detail: string): void {
     const { from, id, writtenChunks, receivedChunks, installer } = receiving;
-    this.#owner.send(from, {
+    this.#deps.transport.send(from, {
       ...emptyStatus,
-      shard: this.#owner.replica.options.shard,
+      shard: this.#deps.replica.options.shard,
       stream: id,
       chunksAccepted: writtenChunks,
       outcome,
@@ -392,10 +419,10 @@ export class SnapshotReceiver {
    * Reports to the nodes whose offers were declined, which wait for the outcome of this transfer.
    */
   #notifyOffers({ metadata, offers }: IncomingTransfer, outcome: number): void {
-    const { replica, send } = this.#owner;
+    const { transport, replica } = this.#deps;
     const { shard } = replica.options;
     for (const [to, stream] of offers) {
-      send(to, { ...emptyStatus, shard, stream, outcome, index: metadata.index });
+      transport.send(to, { ...emptyStatus, shard, stream, outcome, index: metadata.index });
     }
   }
 
@@ -404,7 +431,7 @@ export class SnapshotReceiver {
     failpoints.reached?.("install.failed");
     receiving.failed = true;
     if (this.#receiving === receiving) this.#receiving = null;
-    this.#owner.report("warn", "snapshot not received", { from: receiving.from, detail });
+    this.#deps.report("warn", "snapshot not received", { from: receiving.from, detail });
     this.#sendStatus(receiving, SnapshotOutcome.refused, detail);
     this.#notifyOffers(receiving, SnapshotOutcome.refused);
     const { target, work } = receiving;
@@ -412,21 +439,21 @@ export class SnapshotReceiver {
       if (!(target instanceof IncomingState)) return (await target.writer).discard();
       await work;
       target.release();
-      this.#owner.release(target.applier);
-      return this.#owner.disk!.snapshots.removeUnsavedValues();
+      this.#deps.release(target.applier);
+      return this.#deps.disk!.snapshots.removeUnsavedValues();
     });
   }
 
   /** Frees disk space after earlier such work has ended, and before the next transfer writes. */
   #cleanUp(work: () => Promise<void>): void {
     this.#cleanedUp = this.#cleanedUp.then(work).catch((error: unknown) => {
-      this.#owner.report("warn", "snapshot file not removed", { error: String(error) });
+      this.#deps.report("warn", "snapshot file not removed", { error: String(error) });
     });
   }
 
   /** Describes the incoming transfer for status reports. Returns null if there is none. */
   view(): TransferView | null {
-    const { clock, nodeId, replica } = this.#owner;
+    const { clock, nodeId, replica } = this.#deps;
     const nowMs = clock.monotonicMs();
     const common = { shard: replica.options.shard, to: nodeId, attempt: 0 };
     const present = this.#current;

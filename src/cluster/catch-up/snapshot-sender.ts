@@ -11,10 +11,15 @@ import type { SnapshotRequest, Term } from "../../raft/types.ts";
 import { SnapshotOutcome } from "../../transport/generated/messages.ts";
 import type { SnapshotStatus } from "../../transport/peer-message.ts";
 import { hasCaughtUp } from "../membership/membership-rules.ts";
-import { OutgoingSnapshot } from "./outgoing-snapshot.ts";
-import type { QueuedTransfer } from "./transfer-queue.ts";
+import { OutgoingSnapshot, type OutgoingStream } from "./outgoing-snapshot.ts";
+import type { QueuedTransfer, TransferQueue } from "./transfer-queue.ts";
 import type { TransferView } from "./transfer-view.ts";
-import type { TransfersOwner } from "./snapshot-transfers.ts";
+import type { Clock } from "../../platform/clock.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { SnapshotStore } from "../../replica/snapshots/snapshot-store.ts";
+import type { PeerTransport } from "../../transport/peer-transport.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { TransferPacer } from "./transfer-pacer.ts";
 
 /** The minimum interval between "waiting" statuses to a queued follower. */
 const NOTIFY_INTERVAL_MS = 1_000;
@@ -57,15 +62,43 @@ interface TransferHistory {
   hasFailedOnCorruption: boolean;
 }
 
+interface SnapshotSenderDeps {
+  readonly clock: Clock;
+  readonly nodeId: number;
+  readonly counterBase: number;
+  readonly transport: Pick<PeerTransport, "send" | "versionOf">;
+  readonly shardId: number;
+  readonly replica: Pick<
+    Replica,
+    "appliedIndex" | "conf" | "isLeader" | "keyspace" | "lastIndex" | "progressOf" | "term"
+  > & { readonly catchUp: Pick<Replica["catchUp"], "reportSnapshot" | "reportSnapshotIndex"> };
+  readonly store: Pick<SnapshotStore, "yieldToLoop">;
+  /** The queue that limits concurrent transfers. All shards of the node share it. */
+  readonly queue: TransferQueue;
+  /** Limits the rate of transfers. All shards of the node share it. */
+  readonly pacer: Pick<TransferPacer, "onSent" | "onReceived" | "isLimitingSenders">;
+  /** Returns the current state as a stream for a node. Later writes do not affect it. */
+  readonly stream: (to: number) => OutgoingStream;
+  /** Returns the approximate size of a snapshot of the current state. */
+  readonly stateBytes: () => number;
+  /**
+   * Whether the state is about to change outside the Raft log, because corrupt keys are being
+   * discarded. No transfer may start until that change is durable.
+   */
+  readonly blocksTransfers: () => boolean;
+  readonly scheduleIteration: () => void;
+  readonly report: NodeEnvironment["report"];
+}
+
 export class SnapshotSender {
-  readonly #owner: TransfersOwner;
+  readonly #deps: SnapshotSenderDeps;
   readonly #followers = new Map<number, FollowerTransfer>();
   readonly #history = new Map<number, TransferHistory>();
   #nextId: number;
 
-  constructor(owner: TransfersOwner) {
-    this.#owner = owner;
-    this.#nextId = owner.counterBase + 1;
+  constructor(deps: SnapshotSenderDeps) {
+    this.#deps = deps;
+    this.#nextId = deps.counterBase + 1;
   }
 
   /** Whether no follower needs a snapshot from this replica. */
@@ -88,7 +121,7 @@ export class SnapshotSender {
 
   /** Queues a transfer to a follower, unless a sufficient one is already queued or in progress. */
   start({ to, indexMin }: SnapshotRequest): void {
-    const { clock, replica, queue, pacer } = this.#owner;
+    const { clock, replica, queue, pacer, shardId, transport } = this.#deps;
     const { term } = replica;
     const known = this.#followers.get(to);
     if (known !== undefined && this.#isStillSufficient(known, indexMin)) return;
@@ -104,11 +137,11 @@ export class SnapshotSender {
       progressMs: nowMs,
       retransmitMs: nowMs,
       notifiedMs: Number.NEGATIVE_INFINITY,
-      isResumable: levelSupports(this.#owner.versionOf(to), "resumableSnapshots"),
+      isResumable: levelSupports(transport.versionOf(to), "resumableSnapshots"),
       kind: replica.conf.voters.includes(to) ? "voter" : "learner",
-      shard: replica.options.shard,
+      shard: shardId,
       // A new node can do nothing without the system shard, which is small once it has no slots.
-      isSmall: replica.options.shard === SYSTEM_SHARD && replica.keyspace.ownership.count === 0,
+      isSmall: shardId === SYSTEM_SHARD && replica.keyspace.ownership.count === 0,
       get isSlow(): boolean {
         const { snapshot } = follower;
         if (snapshot === null || pacer.isLimitingSenders) return false;
@@ -128,7 +161,7 @@ export class SnapshotSender {
    * existing transfer is sufficient, and otherwise ends it.
    */
   #isStillSufficient(follower: FollowerTransfer, indexMin: number): boolean {
-    const { replica } = this.#owner;
+    const { replica } = this.#deps;
     const index = follower.snapshot?.stream.meta.index ?? Infinity;
     const isOfTerm = follower.term === replica.term;
     if (isOfTerm || (follower.isResumable && !follower.isElsewhere && index >= indexMin)) {
@@ -142,21 +175,21 @@ export class SnapshotSender {
 
   /** Starts a transfer when the queue admits it. */
   #begin(follower: FollowerTransfer): void {
-    const owner = this.#owner;
-    const { catchUp } = owner.replica;
+    const { clock, replica, stateBytes, blocksTransfers, report } = this.#deps;
+    const { catchUp } = replica;
     const { to, indexMin, term } = follower;
     invariant(follower.snapshot === null, "a follower is sent one snapshot at a time");
-    if (owner.blocksTransfers()) {
+    if (blocksTransfers()) {
       this.#end(follower, false, "this node must discard its corrupt data first");
       return;
     }
-    const stream = owner.stream(to);
+    const stream = this.#deps.stream(to);
     const { index } = stream.meta;
-    const nowMs = owner.clock.monotonicMs();
+    const nowMs = clock.monotonicMs();
     follower.id = this.#nextId++;
     follower.progressMs = follower.retransmitMs = nowMs;
     const fields = { id: follower.id, term, indexMin: Math.max(1, indexMin) };
-    follower.snapshot = new OutgoingSnapshot(stream, { ...fields, totalBytes: owner.stateBytes() });
+    follower.snapshot = new OutgoingSnapshot(stream, { ...fields, totalBytes: stateBytes() });
     follower.snapshot.speed.record(nowMs, 0);
     catchUp.reportSnapshotIndex(to, index);
     failpoints.reached?.("send.started");
@@ -168,7 +201,7 @@ export class SnapshotSender {
     history.attempts++;
     this.#history.set(to, history);
     const { attempts: attempt, why } = history;
-    owner.report("info", "sending a snapshot", { to, index, attempt, why });
+    report("info", "sending a snapshot", { to, index, attempt, why });
     this.#pump(follower, follower.snapshot);
   }
 
@@ -177,7 +210,7 @@ export class SnapshotSender {
     const follower = this.#followers.get(from);
     if (follower === undefined || follower.id !== status.stream || follower.id === 0) return;
     const { outcome, detail } = status;
-    const nowMs = this.#owner.clock.monotonicMs();
+    const nowMs = this.#deps.clock.monotonicMs();
     if (outcome === SnapshotOutcome.elsewhere) {
       follower.progressMs = nowMs;
       this.#deferToOtherSender(follower, status.index);
@@ -205,7 +238,7 @@ export class SnapshotSender {
    * that snapshot's index on.
    */
   #deferToOtherSender(follower: FollowerTransfer, index: number): void {
-    const { report, replica, queue } = this.#owner;
+    const { replica, queue, report } = this.#deps;
     const { to } = follower;
     if (!follower.isElsewhere) {
       follower.isElsewhere = true;
@@ -241,9 +274,9 @@ export class SnapshotSender {
 
   /** Aborts stalled transfers, and notifies queued followers. */
   tick(): void {
-    const nowMs = this.#owner.clock.monotonicMs();
+    const { replica, clock } = this.#deps;
+    const nowMs = clock.monotonicMs();
     for (const follower of this.#followers.values()) this.#check(follower, nowMs);
-    const { replica } = this.#owner;
     for (const to of this.#history.keys()) {
       const progress = replica.progressOf(to);
       if (progress !== null && hasCaughtUp(progress, replica.lastIndex)) this.#history.delete(to);
@@ -251,7 +284,7 @@ export class SnapshotSender {
   }
 
   #check(follower: FollowerTransfer, nowMs: number): void {
-    const { replica } = this.#owner;
+    const { replica } = this.#deps;
     const { snapshot, to, isElsewhere } = follower;
     if (replica.isLeader && replica.progressOf(to) === null) {
       this.#end(follower, false, `node ${to} is no longer a member`);
@@ -284,20 +317,20 @@ export class SnapshotSender {
    * so the Raft log is needed only after the applied index.
    */
   #wait(follower: FollowerTransfer, nowMs: number): void {
-    const { replica, send, nodeId } = this.#owner;
-    const { options, catchUp } = replica;
+    const { nodeId, transport, replica, shardId } = this.#deps;
+    const { catchUp } = replica;
     const { to, isResumable } = follower;
     catchUp.reportSnapshotIndex(to, replica.appliedIndex);
     if (!isResumable || nowMs - follower.notifiedMs < NOTIFY_INTERVAL_MS) return;
     follower.notifiedMs = nowMs;
     const detail = `node ${nodeId} is sending other snapshots first`;
     const { waiting: outcome } = SnapshotOutcome;
-    send(to, { ...emptyStatus, shard: options.shard, outcome, detail });
+    transport.send(to, { ...emptyStatus, shard: shardId, outcome, detail });
   }
 
   #pump(follower: FollowerTransfer, state: OutgoingSnapshot): void {
+    const { clock, transport, store, queue, pacer } = this.#deps;
     if (state.isPausing) return;
-    const { clock } = this.#owner;
     const startedMs = clock.monotonicMs();
     for (;;) {
       if (state.needsPiece && this.#waitsForDisk(follower, state)) return;
@@ -311,15 +344,15 @@ export class SnapshotSender {
         this.#end(follower, false, error.message);
         return;
       }
-      if (chunk === null || !this.#owner.send(follower.to, chunk)) return;
+      if (chunk === null || !transport.send(follower.to, chunk)) return;
       state.onSent();
       failpoints.reached?.("send.chunk.sent");
       // The whole state has been read, so the next transfer may start before this one is
       // acknowledged.
-      if (state.isEnded) this.#owner.queue.remove(follower);
-      const paced = this.#owner.pacer.onSent(chunk.data.length);
+      if (state.isEnded) queue.remove(follower);
+      const paced = pacer.onSent(chunk.data.length);
       if (paced === null && clock.monotonicMs() - startedMs < SEND_SLICE_MS) continue;
-      void this.#pause(follower, state, paced ?? this.#owner.store.yieldToLoop());
+      void this.#pause(follower, state, paced ?? store.yieldToLoop());
       return;
     }
   }
@@ -352,7 +385,7 @@ export class SnapshotSender {
   }
 
   #end(follower: FollowerTransfer, ok: boolean, detail: string): void {
-    const { replica, clock, report, queue, scheduleIteration } = this.#owner;
+    const { clock, replica, queue, scheduleIteration, report } = this.#deps;
     const { to, snapshot } = follower;
     failpoints.reached?.("send.ended");
     this.#followers.delete(to);
@@ -389,12 +422,12 @@ export class SnapshotSender {
   }
 
   #viewOf({ to, snapshot, isElsewhere }: FollowerTransfer): TransferView {
-    const { nodeId, clock, replica } = this.#owner;
+    const { clock, nodeId, shardId, stateBytes } = this.#deps;
     const attempt = this.#history.get(to)?.attempts ?? 0;
-    const common = { shard: replica.options.shard, from: nodeId, to, attempt };
+    const common = { shard: shardId, from: nodeId, to, attempt };
     if (snapshot === null) {
       const phase = isElsewhere ? "elsewhere" : "waits";
-      const totalBytes = isElsewhere ? 0 : this.#owner.stateBytes();
+      const totalBytes = isElsewhere ? 0 : stateBytes();
       return { ...common, phase, bytes: 0, totalBytes, bytesPerSecond: -1 };
     }
     const isLoading = snapshot.loadedBytes > 0;

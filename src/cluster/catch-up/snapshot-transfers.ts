@@ -1,73 +1,36 @@
 // The snapshot transfers of one replica: those that it sends to other nodes, and the one that it
 // receives. This file dispatches events to the sender and the receiver.
 import { SnapshotOutcome } from "../../transport/generated/messages.ts";
-import type { SnapshotChunk, SnapshotStatus } from "../../transport/peer-message.ts";
+import type { SnapshotStatus } from "../../transport/peer-message.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Replica } from "../../replica/replica.ts";
-import type { SnapshotFile, SnapshotStore } from "../../replica/snapshots/snapshot-store.ts";
-import type { ReplicaSnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
-import type { IncomingStateOwner } from "../../replica/snapshots/incoming-state.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
-import type { Applier } from "../../replica/apply/applier.ts";
-import { SnapshotReceiver } from "./snapshot-receiver.ts";
-import { SnapshotSender } from "./snapshot-sender.ts";
+import type { SnapshotReceiver } from "./snapshot-receiver.ts";
+import type { SnapshotSender } from "./snapshot-sender.ts";
 import type { TransferView } from "./transfer-view.ts";
-import type { TransferPacer } from "./transfer-pacer.ts";
-import type { TransferQueue } from "./transfer-queue.ts";
 
 /** The interval between snapshot requests to the leader, while no transfer is in progress. */
 const REQUEST_INTERVAL_MS = 5_000;
 
-/** What snapshot transfers need from the node and the shard. */
-export interface TransfersOwner {
-  readonly replica: Replica;
-  readonly store: SnapshotStore;
+interface SnapshotTransfersDeps {
   readonly clock: Clock;
-  readonly nodeId: number;
-  /** The queue that limits concurrent transfers. All shards of the node share it. */
-  readonly queue: TransferQueue;
-  /** Limits the rate of transfers. All shards of the node share it. */
-  readonly pacer: Pick<TransferPacer, "onSent" | "onReceived" | "isLimitingSenders">;
-  /** The base of this process's transfer IDs, so that they differ from those before a restart. */
-  readonly counterBase: number;
-  /** Returns the current state as a stream for a node. Later writes do not affect it. */
-  readonly stream: (to: number) => ReplicaSnapshotStream;
-  /** Returns the approximate size of a snapshot of the current state. */
-  readonly stateBytes: () => number;
-  /**
-   * Whether the state is about to change outside the Raft log, because corrupt keys are being
-   * discarded. No transfer may start until that change is durable.
-   */
-  readonly blocksTransfers: () => boolean;
-  /** Whether a snapshot may replace the state now. A split may still depend on that state. */
-  readonly mayInstall: () => boolean;
+  readonly replica: Replica;
+  readonly sender: SnapshotSender;
+  readonly receiver: SnapshotReceiver;
   /** Whether a local split is about to give the replica its state. */
   readonly expectsSplit: () => boolean;
-  /** Returns the protocol version of a peer, or 0 if it is not connected. */
-  readonly versionOf: (id: number) => number;
-  readonly newApplier: () => Applier;
-  /** Releases the resources of a state from {@link newApplier} that will not be installed. */
-  readonly release: (applier: Applier) => void;
-  /** With the disk engine, what is needed to load a state while it arrives. */
-  readonly disk?: IncomingStateOwner;
-  /** Makes a received snapshot the replica's newest one, and records its metadata in the WAL. */
-  readonly adopt: (file: SnapshotFile) => Promise<void>;
-  readonly send: (to: number, message: SnapshotChunk | SnapshotStatus) => boolean;
-  readonly scheduleIteration: () => void;
-  readonly report: NodeEnvironment["report"];
 }
 
 /** The transfers of one replica: any number of outgoing ones, and at most one incoming. */
 export class SnapshotTransfers {
-  readonly #owner: TransfersOwner;
   readonly sender: SnapshotSender;
   readonly receiver: SnapshotReceiver;
+  readonly #deps: SnapshotTransfersDeps;
   #requestedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(owner: TransfersOwner) {
-    this.#owner = owner;
-    this.sender = new SnapshotSender(owner);
-    this.receiver = new SnapshotReceiver(owner);
+  constructor(deps: SnapshotTransfersDeps) {
+    this.#deps = deps;
+    this.sender = deps.sender;
+    this.receiver = deps.receiver;
   }
 
   /** Whether no snapshot is being sent or received. */
@@ -88,7 +51,7 @@ export class SnapshotTransfers {
   onStatus(from: number, status: SnapshotStatus): void {
     if (status.outcome === SnapshotOutcome.waiting) this.receiver.onWaiting(from, status.detail);
     else if (status.outcome !== SnapshotOutcome.wanted) this.sender.onStatus(from, status);
-    else if (this.#owner.replica.serving) this.sender.start({ to: from, indexMin: 0 });
+    else if (this.#deps.replica.serving) this.sender.start({ to: from, indexMin: 0 });
   }
 
   onPeerDown(id: number): void {
@@ -103,7 +66,7 @@ export class SnapshotTransfers {
 
   /** Requests a snapshot while the replica has a log but no state. Called on every tick. */
   requestLostState(): void {
-    const { replica, clock, expectsSplit } = this.#owner;
+    const { clock, replica, expectsSplit } = this.#deps;
     const { isStateLost, leader, nodeId: id } = replica;
     if (!isStateLost || leader === 0 || leader === id || this.isReceiving || expectsSplit()) return;
     const nowMs = clock.monotonicMs();

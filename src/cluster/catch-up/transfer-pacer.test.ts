@@ -37,14 +37,14 @@ class Model {
       return longestMs;
     };
     const replica = Object.assign(this.#replica, { timing: { times: { takeLongestMs } } });
-    this.pacer = new TransferPacer({
-      environment: {
+    this.pacer = new TransferPacer(
+      {
         clock: { monotonicMs: () => this.#nowMs, wallMs: () => 0 },
         scheduler: { after, soon: () => {} },
       },
-      shards: new Map([[1, { transfers: this.#transfers, replica }]]),
-      heartbeats: { usage: () => ({ commandsPerSecond: this.commandsPerSecond }) },
-    });
+      new Map([[1, { transfers: this.#transfers, replica }]]),
+      () => this.commandsPerSecond,
+    );
   }
 
   /** Copies slots in steps of 5 ms, and returns the fraction of the time that they took. */

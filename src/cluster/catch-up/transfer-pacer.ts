@@ -2,8 +2,8 @@
 // that latency is well above its level without transfers, and rises again otherwise. The copying
 // of slots after a split is paced in the same way.
 import { limits } from "../../base/limits/limits.ts";
-import { type Clock, type Scheduler, sleep, yieldToLoop } from "../../platform/clock.ts";
-import { TICK_MS } from "../node-environment.ts";
+import { sleep, yieldToLoop } from "../../platform/clock.ts";
+import { TICK_MS, type NodeEnvironment } from "../node-environment.ts";
 import { SPEED_WINDOW_MS } from "./transfer-view.ts";
 
 /** The interval at which the rate is adjusted, based on the highest latency in that interval. */
@@ -22,15 +22,8 @@ const COPY_FRACTION_MIN = 0.2;
 /** Timers cannot wait for less than this. */
 const PAUSE_MS_MIN = 1;
 
-/** What the pacer needs from the node. */
-export interface TransferPacerOwner {
-  readonly environment: { readonly clock: Clock; readonly scheduler: Scheduler };
-  readonly shards: ReadonlyMap<number, PacedShard>;
-  readonly heartbeats: { usage(): { readonly commandsPerSecond: number } | undefined };
-}
-
-/** What the pacer needs from a shard. */
-export interface PacedShard {
+/** The measurements that the pacer takes of a shard. Its test supplies them from a model. */
+interface PacedShard {
   readonly transfers: { readonly isIdle: boolean };
   readonly replica: {
     readonly appliedIndex: number;
@@ -51,7 +44,9 @@ interface Flow {
 export class TransferPacer {
   /** The setting `transfer-rate-max`, in bytes per second for each direction. 0 means no limit. */
   rateMax = 0;
-  readonly #node: TransferPacerOwner;
+  readonly #environment: Pick<NodeEnvironment, "clock" | "scheduler">;
+  readonly #shards: ReadonlyMap<number, PacedShard>;
+  readonly #commandsPerSecond: () => number;
   readonly #outgoing = newFlow();
   readonly #incoming = newFlow();
   /** The bytes per second that the latency allows. */
@@ -67,13 +62,19 @@ export class TransferPacer {
   /** The sum of the shards' applied indexes at the start of the interval. */
   #applied = 0;
 
-  constructor(node: TransferPacerOwner) {
-    this.#node = node;
+  constructor(
+    environment: Pick<NodeEnvironment, "clock" | "scheduler">,
+    shards: ReadonlyMap<number, PacedShard>,
+    commandsPerSecond: () => number,
+  ) {
+    this.#environment = environment;
+    this.#shards = shards;
+    this.#commandsPerSecond = commandsPerSecond;
   }
 
   /** Whether pacing has lowered the measured speed of the outgoing transfers. */
   get isLimitingSenders(): boolean {
-    return this.#node.environment.clock.monotonicMs() - this.#outgoing.delayedMs < SPEED_WINDOW_MS;
+    return this.#environment.clock.monotonicMs() - this.#outgoing.delayedMs < SPEED_WINDOW_MS;
   }
 
   /** Counts a sent chunk. Returns null if the next may follow now, or else resolves when it may. */
@@ -88,14 +89,14 @@ export class TransferPacer {
 
   /** Returns the pause after a step in which slots were copied for `stepMs` milliseconds. */
   onCopied(stepMs: number): Promise<void> {
-    const { scheduler } = this.#node.environment;
+    const { scheduler } = this.#environment;
     const pauseMs = stepMs / this.#copyFraction - stepMs;
     this.#hasCopied = true;
     return pauseMs < PAUSE_MS_MIN ? yieldToLoop(scheduler) : sleep(scheduler, pauseMs);
   }
 
   #charge(flow: Flow, bytes: number): Promise<void> | null {
-    const { clock, scheduler } = this.#node.environment;
+    const { clock, scheduler } = this.#environment;
     const nowMs = clock.monotonicMs();
     const rate = Math.min(this.#rate, this.rateMax || Infinity);
     flow.bytes += bytes;
@@ -107,12 +108,12 @@ export class TransferPacer {
 
   /** Makes the time since the last tick not count as a delay, because the node was resting. */
   ignoreDelay(): void {
-    this.#tickedMs = this.#node.environment.clock.monotonicMs();
+    this.#tickedMs = this.#environment.clock.monotonicMs();
   }
 
   /** Called on every tick of the node. A late tick measures the delay of the event loop. */
   tick(): void {
-    const nowMs = this.#node.environment.clock.monotonicMs();
+    const nowMs = this.#environment.clock.monotonicMs();
     this.#loopDelayMs = Math.max(this.#loopDelayMs, nowMs - this.#tickedMs - TICK_MS);
     this.#tickedMs = nowMs;
     this.#intervalStartMs ??= nowMs;
@@ -129,7 +130,7 @@ export class TransferPacer {
     let latencyMs = this.#loopDelayMs;
     let isTransferring = bytes > 0 || this.#hasCopied;
     let applied = 0;
-    for (const { replica, transfers } of this.#node.shards.values()) {
+    for (const { replica, transfers } of this.#shards.values()) {
       latencyMs = Math.max(latencyMs, replica.timing.times.takeLongestMs());
       isTransferring ||= !transfers.isIdle;
       applied += replica.appliedIndex;
@@ -159,7 +160,7 @@ export class TransferPacer {
   }
 
   get #hasCommands(): boolean {
-    return (this.#node.heartbeats.usage()?.commandsPerSecond ?? 0) >= COMMANDS_PER_SECOND_MIN;
+    return this.#commandsPerSecond() >= COMMANDS_PER_SECOND_MIN;
   }
 }
 

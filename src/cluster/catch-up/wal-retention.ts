@@ -3,10 +3,9 @@
 // much as fits on the disk. See decision 0002.
 import { limits } from "../../base/limits/limits.ts";
 import type { Replica } from "../../replica/replica.ts";
-import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.ts";
-import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { LocalShards } from "../local-shards.ts";
 
 /** The interval at which the retention limit is recalculated. */
 const CHECK_INTERVAL_MS = 1_000;
@@ -23,34 +22,23 @@ interface BackupNeeds {
   seenMs: number;
 }
 
-/** What log retention needs from the node. */
-export interface WalRetentionOwner {
-  readonly environment: NodeEnvironment;
-  readonly shards: ReadonlyMap<number, WalRetentionShard>;
-  readonly shardSet: { dataBytesExcept(shard: WalRetentionShard | null): number };
-  readonly wal: Wal;
-}
-
-/** What log retention needs from a shard. */
-export interface WalRetentionShard {
-  readonly replica: Replica;
-  readonly snapshots: SnapshotManager;
-  readonly values: ValueFiles | null;
-}
-
 export class WalRetention {
-  readonly #node: WalRetentionOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #wal: Wal;
+  readonly #shards: LocalShards;
   #checkedMs = Number.NEGATIVE_INFINITY;
   /** When a member or a backup was last seen catching up from this node. */
   #servedMs = Number.NEGATIVE_INFINITY;
   /** By backup name. */
   readonly #backups = new Map<string, BackupNeeds>();
 
-  constructor(node: WalRetentionOwner) {
-    this.#node = node;
-    node.wal.history.onUnreadable = ({ message }) => {
+  constructor(environment: NodeEnvironment, wal: Wal, shards: LocalShards) {
+    this.#environment = environment;
+    this.#wal = wal;
+    this.#shards = shards;
+    wal.history.onUnreadable = ({ message }) => {
       const what = "cannot read the Raft log: a lagging follower will get a snapshot";
-      node.environment.report("warn", what, { error: message });
+      environment.report("warn", what, { error: message });
     };
   }
 
@@ -73,7 +61,7 @@ export class WalRetention {
 
   /** Retains the log of a split's target for the backups that will fetch the split's entry. */
   onSplit(source: number, target: number, index: number): void {
-    const sinceMs = this.#node.environment.clock.monotonicMs();
+    const sinceMs = this.#environment.clock.monotonicMs();
     for (const { from, inherited } of this.#backups.values()) {
       if (from.has(source) || inherited.has(source)) {
         inherited.set(target, { index: index + 1, sinceMs });
@@ -94,24 +82,22 @@ export class WalRetention {
   onBackupReads(name: string): void {
     const needs = this.#backups.get(name);
     if (needs === undefined) return;
-    const { environment, shards } = this.#node;
-    needs.seenMs = environment.clock.monotonicMs();
+    needs.seenMs = this.#environment.clock.monotonicMs();
     for (const [shard, index] of needs.from) {
-      if (index <= (shards.get(shard)?.snapshots.index ?? 0)) this.#servedMs = needs.seenMs;
+      if (index <= (this.#shards.get(shard)?.snapshots.index ?? 0)) this.#servedMs = needs.seenMs;
     }
   }
 
   /** Called on every tick of the node. */
   tick(): void {
-    const { environment, shards, shardSet, wal } = this.#node;
-    const nowMs = environment.clock.monotonicMs();
+    const nowMs = this.#environment.clock.monotonicMs();
     const isCheckDue = nowMs - this.#checkedMs >= CHECK_INTERVAL_MS;
-    for (const [shard, { replica }] of shards) {
+    for (const [shard, { replica }] of this.#shards) {
       let index = replica.log.neededIndex();
       for (const { from, inherited } of this.#backups.values()) {
         index = Math.min(index, from.get(shard) ?? inherited.get(shard)?.index ?? index);
       }
-      wal.history.setNeeded(shard, index);
+      this.#wal.history.setNeeded(shard, index);
       if (isCheckDue && hasMemberCatchingUp(replica)) this.#servedMs = nowMs;
     }
     if (!isCheckDue) return;
@@ -122,16 +108,16 @@ export class WalRetention {
       }
       if (from.size === 0 || nowMs - seenMs > limits.backupOfflineMsMax) this.#backups.delete(name);
     }
-    const reservedBytes = shardSet.dataBytesExcept(null);
+    const reservedBytes = this.#shards.dataBytesExcept(null);
     const isCatchingUp = nowMs - this.#servedMs <= limits.catchUpPauseMsMax;
     // With the disk engine, most of what a snapshot would send is in the value log, not in memory.
     let diskBytes = 0;
-    for (const { values } of shards.values()) diskBytes += values?.usedBytes ?? 0;
+    for (const { values } of this.#shards.values()) diskBytes += values?.usedBytes ?? 0;
     const bytesMax = Math.max(
       limits.catchUpLogBytesMin,
       Math.max(reservedBytes, diskBytes) / limits.dataBytesPerCatchUpLogByte,
     );
-    wal.history.setRetention({ bytesMax: isCatchingUp ? Infinity : bytesMax, reservedBytes });
+    this.#wal.history.setRetention({ bytesMax: isCatchingUp ? Infinity : bytesMax, reservedBytes });
   }
 }
 

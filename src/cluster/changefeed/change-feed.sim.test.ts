@@ -44,7 +44,7 @@ class FeedFixture {
   turnOn(number: number, keep = MUCH): void {
     const node = this.cluster.nodeOf(number);
     overrideFeatures(node.level, { hybridTimestamps: true });
-    node.sharding.mayMigrate = true;
+    node.policy.mayMigrate = true;
     node.retainedChanges.configure(keep);
   }
 
@@ -429,8 +429,8 @@ test("retries a reply until the requesting node is connected", async () => {
   const fixture = await FeedFixture.of(1);
   await fixture.write(2);
   const asked = fixture.cluster.nodeOf(2);
-  vi.spyOn(asked, "send").mockReturnValue(false);
-  vi.spyOn(asked, "versionOf").mockReturnValue(0);
+  vi.spyOn(asked.transport, "send").mockReturnValue(false);
+  vi.spyOn(asked.transport, "versionOf").mockReturnValue(0);
   const answer = fixture.cluster
     .nodeOf(1)
     .changeFeed.sources.remote.stretches(asked.identity.nodeId, 1);

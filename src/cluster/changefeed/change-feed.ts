@@ -7,7 +7,7 @@ import { entryPositionCommand, readEntryPosition } from "../../commands/internal
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { yieldToLoop, sleep } from "../../platform/clock.ts";
 import { argsOf } from "../../resp/args-builder.ts";
-import { catchUpWithSystemShard, cutShards, tryAgainError, type CutOwner } from "../backup/cut.ts";
+import { tryAgainError, type Cuts } from "../backup/cut.ts";
 import {
   decodePlan,
   PLAN_NAME,
@@ -15,8 +15,7 @@ import {
   SINGLE_SHARD_PLAN,
 } from "../rebalance/shard-plan.ts";
 import { bytesOf } from "../transactions/log-port.ts";
-import { ChangeReader, type ChangeReaderOwner } from "./change-reader.ts";
-import type { ChangeHolds } from "./change-holds.ts";
+import { ChangeReader } from "./change-reader.ts";
 import type { ChangeFilter, FeedStart } from "./feed-types.ts";
 import {
   amongShards,
@@ -27,10 +26,15 @@ import {
   startOf,
   tagOf,
 } from "./position.ts";
-import { ChangeSources, type ChangeSourcesOwner } from "./change-sources.ts";
-import type { Replica } from "../../replica/replica.ts";
-import type { ChangeRetention } from "./retained-changes.ts";
-import type { ShardHistory } from "./shard-history.ts";
+import type { ChangeSources } from "./change-sources.ts";
+import type { RetainedChanges } from "./retained-changes.ts";
+import type { HybridClock } from "../../replica/hybrid-clock.ts";
+import type { ApplyWaiters } from "../apply-waiters.ts";
+import type { Identity } from "../data-dir/identity.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { SlotMap } from "../routing/slot-map.ts";
+import type { ShardLogs } from "../transactions/shard-logs.ts";
 
 const NO_ARGUMENTS = argsOf([""]);
 const DISABLED_ERROR =
@@ -47,15 +51,17 @@ interface ShardAdvance {
   isRunning: boolean;
 }
 
-/** What the change feed needs from the node. */
-export interface ChangeFeedOwner extends ChangeSourcesOwner, ChangeReaderOwner, CutOwner {
-  readonly changeFeed: ChangeFeed;
-  readonly retainedChanges: {
-    readonly histories: ReadonlyMap<number, ShardHistory>;
-    readonly setting: ChangeRetention | null;
-    respect(holds: ChangeHolds): void;
-  };
-  readonly shards: ReadonlyMap<number, { readonly stalenessMs: number; readonly replica: Replica }>;
+interface ChangeFeedDeps {
+  readonly environment: NodeEnvironment;
+  readonly identity: Identity;
+  readonly hlc: HybridClock;
+  readonly shards: LocalShards;
+  readonly applyWaiters: ApplyWaiters;
+  readonly retainedChanges: RetainedChanges;
+  readonly slotMap: SlotMap;
+  readonly logs: ShardLogs;
+  readonly cuts: Cuts;
+  readonly changeSources: ChangeSources;
 }
 
 export class ChangeFeed {
@@ -63,7 +69,7 @@ export class ChangeFeed {
   readonly readers: Set<ChangeReader> = new Set();
   /** The short checksum of the cluster ID that is part of every change ID. */
   readonly tag: string;
-  readonly #node: ChangeFeedOwner;
+  readonly #deps: ChangeFeedDeps;
   readonly #advances = new Map<number, ShardAdvance>();
   #lastLookup: Promise<unknown> = Promise.resolve();
   #nextLookup: Promise<FeedPosition> | null = null;
@@ -72,23 +78,23 @@ export class ChangeFeed {
   #planText: string | undefined;
   #planIndex = -1;
 
-  constructor(node: ChangeFeedOwner) {
-    this.#node = node;
-    this.sources = new ChangeSources(node);
-    node.retainedChanges.respect(this.sources.holds);
-    this.tag = tagOf(node.identity.clusterId);
+  constructor(deps: ChangeFeedDeps) {
+    this.#deps = deps;
+    this.sources = deps.changeSources;
+    deps.retainedChanges.respect(this.sources.holds);
+    this.tag = tagOf(deps.identity.clusterId);
   }
 
   /** Whether `changefeed-retention` is enabled. */
   get isOn(): boolean {
-    return this.#node.retainedChanges.setting !== null;
+    return this.#deps.retainedChanges.setting !== null;
   }
 
   /**
    * The placement plan as of the last entry that the local replica of the system shard has applied.
    */
   get plan(): ShardPlan {
-    const { context, keyspace } = this.#node.system.replica.state;
+    const { context, keyspace } = this.#deps.shards.system.replica.state;
     if (context.systemIndex === this.#planIndex) return this.#plan;
     this.#planIndex = context.systemIndex;
     const text = readSystemValue(keyspace, PLAN_NAME);
@@ -98,7 +104,12 @@ export class ChangeFeed {
 
   /** @throws DbError `REFUSED` if `start.from` is not a valid ID. */
   open(filter: ChangeFilter, start: FeedStart): ChangeReader {
-    const reader = new ChangeReader(this.#node, filter, start);
+    const { environment, hlc, shards, applyWaiters, slotMap } = this.#deps;
+    const reader = new ChangeReader(
+      { environment, hlc, shards, applyWaiters, slotMap, changeFeed: this },
+      filter,
+      start,
+    );
     this.readers.add(reader);
     return reader;
   }
@@ -108,7 +119,7 @@ export class ChangeFeed {
    * 0 until all members support them (feature level 9).
    */
   get isReady(): boolean {
-    return this.isOn && this.#node.replicas.hlc.next() > 0;
+    return this.isOn && this.#deps.hlc.next() > 0;
   }
 
   /**
@@ -118,18 +129,17 @@ export class ChangeFeed {
    * @throws DbError `NO_FEED`, or `REFUSED` with `TRYAGAIN`.
    */
   async requireReady(): Promise<void> {
-    const node = this.#node;
-    if (node.replicas.hlc.next() === 0) throw tryAgainError(NOT_UPGRADED_ERROR);
+    if (this.#deps.hlc.next() === 0) throw tryAgainError(NOT_UPGRADED_ERROR);
     if (this.isOn) return;
-    await catchUpWithSystemShard(node);
+    await this.#deps.cuts.catchUpWithSystemShard();
     // The server reads the shared settings at the end of an event loop iteration.
-    await yieldToLoop(node.environment.scheduler);
+    await yieldToLoop(this.#deps.environment.scheduler);
     if (!this.isReady) throw new DbError("NO_FEED", DISABLED_ERROR);
   }
 
   /** The latest hybrid logical timestamp that this node has issued or received. */
   get latestMs(): number {
-    return this.#node.replicas.hlc.latestMs;
+    return this.#deps.hlc.latestMs;
   }
 
   /** Returns the ID of the position that {@link currentPosition} returns. */
@@ -158,23 +168,22 @@ export class ChangeFeed {
   }
 
   async #findCurrentPosition(): Promise<FeedPosition> {
-    const node = this.#node;
-    const { hlc } = node.replicas;
+    const { shards, cuts, retainedChanges } = this.#deps;
+    const hlc = this.#deps.hlc;
     if (this.#isClosed) throw tryAgainError("this node is shutting down");
     if (!this.isReady) await this.requireReady();
     const own = (): FeedPosition | null => {
-      const currentPosition =
-        node.retainedChanges.histories.get(SYSTEM_SHARD)?.currentPosition ?? null;
+      const currentPosition = retainedChanges.histories.get(SYSTEM_SHARD)?.currentPosition ?? null;
       const isSingleShard = this.plan.shards.length === 1;
-      const { hasLocks } = node.system.replica.keyspace.ownership;
+      const { hasLocks } = shards.system.replica.keyspace.ownership;
       return currentPosition !== null && isSingleShard && !hasLocks
         ? amongShards(currentPosition, SYSTEM_SHARD)
         : null;
     };
-    if (own() !== null && node.system.replica.readable()) return own()!;
+    if (own() !== null && shards.system.replica.readable()) return own()!;
     if (own() === null && this.plan.shards.length === 1) hlc.advance();
-    await catchUpWithSystemShard(node);
-    return own() ?? startOf((await cutShards(node, { awaitsParts: true })).timeMs + 1);
+    await cuts.catchUpWithSystemShard();
+    return own() ?? startOf((await cuts.cutShards({ awaitsParts: true })).timeMs + 1);
   }
 
   /**
@@ -204,27 +213,27 @@ export class ChangeFeed {
     const advance = this.#advances.get(shard) ?? { reachedMs: 0, wantedMs: 0, isRunning: false };
     this.#advances.set(shard, advance);
     // A time in the future comes from an invalid ID, and must not advance the hybrid logical clock.
-    const knownMs = Math.min(timeMs, this.#node.replicas.hlc.next() + 1);
+    const knownMs = Math.min(timeMs, this.#deps.hlc.next() + 1);
     advance.wantedMs = Math.max(advance.wantedMs, knownMs);
     if (advance.isRunning || !this.#isBehind(shard, advance)) return;
     advance.isRunning = true;
-    this.#advance(shard, advance).catch(this.#node.environment.onFatal);
+    this.#advance(shard, advance).catch(this.#deps.environment.onFatal);
   }
 
   #isBehind(shard: number, { reachedMs, wantedMs }: ShardAdvance): boolean {
-    const appliedMs = this.#node.shards.get(shard)?.replica.state.hlcMs ?? 0;
+    const appliedMs = this.#deps.shards.get(shard)?.replica.state.hlcMs ?? 0;
     return Math.max(reachedMs, appliedMs) < wantedMs && !this.#isClosed;
   }
 
   async #advance(shard: number, advance: ShardAdvance): Promise<void> {
-    const { environment, replicas, transactions } = this.#node;
+    const { environment, hlc, logs } = this.#deps;
     while (this.#isBehind(shard, advance)) {
       const { wantedMs } = advance;
       // Without this pause, readers could advance the timestamps faster than the wall clock.
-      if (replicas.hlc.next() < wantedMs) await sleep(environment.scheduler, 1);
+      if (hlc.next() < wantedMs) await sleep(environment.scheduler, 1);
       if (!this.#isBehind(shard, advance)) break;
-      replicas.hlc.observe(wantedMs);
-      const reply = bytesOf(await transactions.logs.run(shard, entryPositionCommand, NO_ARGUMENTS));
+      hlc.observe(wantedMs);
+      const reply = bytesOf(await logs.run(shard, entryPositionCommand, NO_ARGUMENTS));
       // Readers that still wait will call `advanceShard` again, and eventually time out.
       if (reply === null) break;
       advance.reachedMs = readEntryPosition(reply).hlcMs;

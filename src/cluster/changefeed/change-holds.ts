@@ -2,17 +2,10 @@
 // large value, and would otherwise have to start again. See docs/internals/change-feed.md.
 import { limits } from "../../base/limits/limits.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { DiskSpace } from "../resources/disk-space.ts";
 
 /** The minimum interval between two announcements, unless an earlier time is held. */
 const ANNOUNCE_MS = 1_000;
-
-/** What the holds need from the node. */
-export interface ChangeHoldsOwner {
-  readonly environment: NodeEnvironment;
-  readonly shardSet: {
-    readonly diskSpace: { readonly freeBytes: number; readonly lowBytes: number };
-  };
-}
 
 /** A request to keep all changes from `timeMs` on, until `endMs` on the monotonic clock. */
 interface Hold {
@@ -21,7 +14,8 @@ interface Hold {
 }
 
 export class ChangeHolds {
-  readonly #node: ChangeHoldsOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #diskSpace: DiskSpace;
   readonly #announce: (timeMs: number | null) => void;
   /** The holds of local consumers. Those of disconnected ones are merged by their last second. */
   readonly #local = new Map<object | number, Hold>();
@@ -30,8 +24,13 @@ export class ChangeHolds {
   #announced = { timeMs: Infinity, atMs: -Infinity };
 
   /** @param announce Sends the earliest local hold, or null for none, to the other nodes. */
-  constructor(node: ChangeHoldsOwner, announce: (timeMs: number | null) => void) {
-    this.#node = node;
+  constructor(
+    environment: NodeEnvironment,
+    diskSpace: DiskSpace,
+    announce: (timeMs: number | null) => void,
+  ) {
+    this.#environment = environment;
+    this.#diskSpace = diskSpace;
     this.#announce = announce;
   }
 
@@ -45,7 +44,7 @@ export class ChangeHolds {
    * most half of the space that the node can spare.
    */
   get bytesMax(): number {
-    const { freeBytes, lowBytes } = this.#node.shardSet.diskSpace;
+    const { freeBytes, lowBytes } = this.#diskSpace;
     if (freeBytes >= Number.MAX_SAFE_INTEGER) return limits.feedHeldBytesFallback;
     return Math.max(0, freeBytes - lowBytes);
   }
@@ -84,7 +83,7 @@ export class ChangeHolds {
   }
 
   get #nowMs(): number {
-    return this.#node.environment.clock.monotonicMs();
+    return this.#environment.clock.monotonicMs();
   }
 
   #send(timeMs: number): void {

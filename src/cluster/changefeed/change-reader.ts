@@ -15,7 +15,7 @@ import {
 } from "../../replica/changefeed/change-format.ts";
 import { tryAgainError } from "../backup/cut.ts";
 import type { ChangeFilter, FeedEvent, FeedStart } from "./feed-types.ts";
-import { MergedChanges, type MergedChangesOwner } from "./merged-changes.ts";
+import { MergedChanges } from "./merged-changes.ts";
 import type { SelectedChange } from "./selected-changes.ts";
 import {
   amongShards,
@@ -28,8 +28,12 @@ import {
   startOf,
 } from "./position.ts";
 import { cursorOfKey } from "./local-change-source.ts";
-import type { ShardPlan } from "../rebalance/shard-plan.ts";
-import type { ChangeSources } from "./change-sources.ts";
+import type { HybridClock } from "../../replica/hybrid-clock.ts";
+import type { ApplyWaiters } from "../apply-waiters.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { SlotMap } from "../routing/slot-map.ts";
+import type { ChangeFeed } from "./change-feed.ts";
 
 /** The delay before a request that cannot be served yet is retried. */
 const RETRY_MS = 20;
@@ -46,25 +50,17 @@ interface NextKeys {
   readonly cursor: number;
 }
 
-/** What a reader of the change feed needs from the node. */
-export interface ChangeReaderOwner extends MergedChangesOwner {
-  readonly changeFeed: {
-    readonly isReady: boolean;
-    readonly plan: ShardPlan;
-    readonly readers: Set<ChangeReader>;
-    readonly sources: ChangeSources;
-    readonly tag: string;
-    idAt(position: FeedPosition, cursor?: number | null): string;
-    oldest(): Promise<FeedPosition>;
-    currentPosition(): Promise<FeedPosition>;
-    advanceShard(shard: number, timeMs: number): void;
-    requireReady(): Promise<void>;
-  };
-  readonly router: { readonly map: { ownerOf(slot: number): number } };
+interface ChangeReaderDeps {
+  readonly environment: NodeEnvironment;
+  readonly hlc: HybridClock;
+  readonly shards: LocalShards;
+  readonly applyWaiters: ApplyWaiters;
+  readonly slotMap: SlotMap;
+  readonly changeFeed: ChangeFeed;
 }
 
 export class ChangeReader {
-  readonly #node: ChangeReaderOwner;
+  readonly #deps: ChangeReaderDeps;
   readonly #filter: ChangeFilter;
   readonly #wantsSnapshot: boolean;
   /**
@@ -87,20 +83,21 @@ export class ChangeReader {
   #isClosed = false;
 
   /** @throws DbError `REFUSED` if `from` is not a valid ID. */
-  constructor(node: ChangeReaderOwner, filter: ChangeFilter, { from, copy }: FeedStart) {
-    this.#node = node;
+  constructor(deps: ChangeReaderDeps, filter: ChangeFilter, { from, copy }: FeedStart) {
+    this.#deps = deps;
+    const { changeFeed } = deps;
     this.#filter = withShortPrefix(filter);
-    this.#lastEventMs = node.environment.clock.monotonicMs();
+    this.#lastEventMs = deps.environment.clock.monotonicMs();
     const parsed = from === null ? null : parseChangeId(from);
     this.#cursor = parsed?.cursor ?? null;
     this.#wantsSnapshot = copy || this.#cursor !== null;
     if (parsed === null) this.#start = "now";
     else if (comparePositions(parsed.position, startOf(0)) === 0)
       this.#start = copy ? "now" : "oldest";
-    else if ((parsed.tag ?? node.changeFeed.tag) !== node.changeFeed.tag) this.#start = "foreign";
+    else if ((parsed.tag ?? changeFeed.tag) !== changeFeed.tag) this.#start = "foreign";
     else {
       this.#start = parsed.position;
-      this.#lastId = node.changeFeed.idAt(parsed.position, parsed.cursor);
+      this.#lastId = changeFeed.idAt(parsed.position, parsed.cursor);
     }
   }
 
@@ -134,16 +131,16 @@ export class ChangeReader {
 
   close(): void {
     this.#isClosed = true;
-    this.#node.changeFeed.readers.delete(this);
+    this.#deps.changeFeed.readers.delete(this);
     this.#merged?.wake();
   }
 
   async #read(countMax: number, waitMs: number): Promise<void> {
-    const { changeFeed: feed, environment } = this.#node;
+    const { environment, changeFeed } = this.#deps;
     const endMs = environment.clock.monotonicMs() + waitMs;
     let present: FeedPosition | null = null;
     while (!this.#isClosed) {
-      if (!feed.isReady) await feed.requireReady();
+      if (!changeFeed.isReady) await changeFeed.requireReady();
       if (this.#start !== null) await this.#begin(this.#start);
       else if (this.#merged!.isTooOld) await this.#onTooOld();
       else if (this.#cursor !== null) this.#keys ??= await this.#fetchKeys(this.#cursor);
@@ -161,7 +158,7 @@ export class ChangeReader {
       if (isOver === true && merged.isConfirmed) return this.#emitPositionIfOld();
       if (hasCopied || (this.#cursor !== null && this.#keys === null)) continue;
       if (waitMs === 0 && present === null && this.#keys === null && merged.isConfirmed) {
-        present = await feed.currentPosition();
+        present = await changeFeed.currentPosition();
         continue;
       }
       const quietMs = this.#lastEventMs + limits.feedIdleRefreshMs - nowMs;
@@ -172,13 +169,17 @@ export class ChangeReader {
   }
 
   async #begin(start: FeedPosition | "now" | "oldest" | "foreign"): Promise<void> {
-    const { changeFeed: feed, environment } = this.#node;
+    const { environment, changeFeed } = this.#deps;
     if (start === "foreign") return this.#onTooOld();
     if (typeof start !== "string") return this.#beginAt(start);
     const endMs = environment.clock.monotonicMs() + limits.feedStallMsMax;
     // Retry, because other nodes may enable retention slightly later, and the oldest changes may be
     // deleted in the meantime.
-    while (!(await this.#tryAt(await (start === "now" ? feed.currentPosition() : feed.oldest())))) {
+    while (
+      !(await this.#tryAt(
+        await (start === "now" ? changeFeed.currentPosition() : changeFeed.oldest()),
+      ))
+    ) {
       this.#start = start;
       if (environment.clock.monotonicMs() > endMs)
         throw tryAgainError("not all shards retain changes yet");
@@ -190,7 +191,12 @@ export class ChangeReader {
 
   /** Starts reading at `position`. Returns false if the changes after it are not retained. */
   async #tryAt(position: FeedPosition): Promise<boolean> {
-    const merged = (this.#merged = new MergedChanges(this.#node, this.#filter, position));
+    const { environment, hlc, shards, applyWaiters, changeFeed } = this.#deps;
+    const merged = (this.#merged = new MergedChanges(
+      { environment, hlc, shards, applyWaiters, changeFeed },
+      this.#filter,
+      position,
+    ));
     while (!merged.isConfirmed && !merged.isTooOld && !this.#isClosed)
       await merged.fill(position, Infinity);
     this.#start = null;
@@ -198,14 +204,19 @@ export class ChangeReader {
   }
 
   #beginAt(position: FeedPosition): void {
-    this.#merged = new MergedChanges(this.#node, this.#filter, position);
+    const { environment, hlc, shards, applyWaiters, changeFeed } = this.#deps;
+    this.#merged = new MergedChanges(
+      { environment, hlc, shards, applyWaiters, changeFeed },
+      this.#filter,
+      position,
+    );
     this.#start = null;
   }
 
   async #onTooOld(): Promise<void> {
+    const { changeFeed } = this.#deps;
     if (this.#wantsSnapshot) return this.#begin((this.#start = "now"));
-    const { changeFeed: feed } = this.#node;
-    const oldest = feed.idAt(await feed.oldest());
+    const oldest = changeFeed.idAt(await changeFeed.oldest());
     const why = this.#start === "foreign" ? "; that ID belongs to another cluster" : "";
     const text = `TOOOLD changes before ${oldest} are no longer retained${why}`;
     throw new DbError("TOO_OLD", text, { oldest });
@@ -219,28 +230,28 @@ export class ChangeReader {
 
   /** Fetches the next keys of the initial snapshot. Returns null if the reader was closed. */
   async #fetchKeys(cursor: number): Promise<NextKeys | null> {
-    const { changeFeed: feed, environment, router } = this.#node;
+    const { environment, slotMap, changeFeed } = this.#deps;
     const { position } = this.#merged!;
     if (cursor === CURSOR_END) {
       // The reader has no commit marker for a transaction that was open at the snapshot's start, so
       // the snapshot must not end before that transaction's parts.
-      const at = this.#filter.wantsMarkers === true ? await feed.currentPosition() : position;
+      const at = this.#filter.wantsMarkers === true ? await changeFeed.currentPosition() : position;
       return { at, data: new Uint8Array(0), cursor };
     }
     const startMs = environment.clock.monotonicMs();
     await yieldToLoop(environment.scheduler);
     for (let pauseMs = 1; !this.#isClosed; pauseMs = Math.min(2 * pauseMs, RETRY_MS)) {
-      const shard = router.map.ownerOf(slotAndHash(cursor).slot);
+      const shard = slotMap.ownerOf(slotAndHash(cursor).slot);
       const after = inShard(position, shard);
-      const found = await feed.sources.keys({ shard, after, filter: this.#filter, cursor });
+      const found = await changeFeed.sources.keys({ shard, after, filter: this.#filter, cursor });
       if (found !== null) return { ...found, at: amongShards(found.until, shard) };
-      if (!feed.isReady) await feed.requireReady();
+      if (!changeFeed.isReady) await changeFeed.requireReady();
       if (environment.clock.monotonicMs() - startMs > limits.feedStallMsMax) {
         throw tryAgainError(`the keys of shard ${shard} cannot be read right now`);
       }
       // A replica that has just started recording changes cannot serve keys until it applies an
       // entry with a later timestamp, so cause one.
-      feed.advanceShard(shard, pauseMs < RETRY_MS ? after.timeMs : Infinity);
+      changeFeed.advanceShard(shard, pauseMs < RETRY_MS ? after.timeMs : Infinity);
       await sleep(environment.scheduler, pauseMs);
     }
     return null;
@@ -299,7 +310,7 @@ export class ChangeReader {
   }
 
   #cursorOf(key: Uint8Array): number {
-    return cursorOfKey(this.#node.system.replica.keyspace, key);
+    return cursorOfKey(this.#deps.shards.system.replica.keyspace, key);
   }
 
   #emitKeys({ data }: NextKeys): void {
@@ -318,11 +329,11 @@ export class ChangeReader {
   }
 
   #onIdle(): void {
-    const { changeFeed: feed, environment } = this.#node;
+    const { environment, changeFeed } = this.#deps;
     const merged = this.#merged!;
     this.#lastEventMs = environment.clock.monotonicMs();
     merged.advanceIdleShards();
-    const hasAdvanced = feed.idAt(merged.position, this.#cursor) !== this.#lastId;
+    const hasAdvanced = changeFeed.idAt(merged.position, this.#cursor) !== this.#lastId;
     if (hasAdvanced && merged.isConfirmed && !this.#isInTransaction) this.#emitControl("position");
   }
 
@@ -341,9 +352,9 @@ export class ChangeReader {
   }
 
   #emit(change: RecordedChange, cursor: number | null, more: boolean): void {
+    const { environment, changeFeed } = this.#deps;
     const { event, database, key, command, version } = change;
-    const { changeFeed: feed, environment } = this.#node;
-    const id = feed.idAt(this.#merged!.position, cursor);
+    const id = changeFeed.idAt(this.#merged!.position, cursor);
     if (this.#events.length === 0) this.#lastEventMs = environment.clock.monotonicMs();
     this.#events.push({ id, event, database, key, command, version, more });
     this.#lastId = id;

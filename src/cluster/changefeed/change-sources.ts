@@ -1,8 +1,8 @@
 // Routes a change feed request for one shard to a node that can serve it, preferring this node.
 import { limits } from "../../base/limits/limits.ts";
 import type { ClockReading } from "../../platform/clock.ts";
-import { RemoteChangeSources, type RemoteChangeSourcesOwner } from "./remote-change-sources.ts";
-import { ChangeHolds, type ChangeHoldsOwner } from "./change-holds.ts";
+import { RemoteChangeSources } from "./remote-change-sources.ts";
+import { ChangeHolds } from "./change-holds.ts";
 import type { Stretch } from "./change-files.ts";
 import type { SelectedChanges } from "./selected-changes.ts";
 import { compareInShard, END_POSITION, type ShardPosition } from "./position.ts";
@@ -11,11 +11,18 @@ import {
   type CopiedKeys,
   type KeysQuery,
   LocalChangeSource,
-  type LocalChangeSourceOwner,
 } from "./local-change-source.ts";
 import { type PartQuery, ValueParts } from "./value-parts.ts";
 import type { Identity } from "../data-dir/identity.ts";
-import type { RemoteShard } from "../routing/remote-shard.ts";
+import type { HybridClock } from "../../replica/hybrid-clock.ts";
+import type { PeerTransport } from "../../transport/peer-transport.ts";
+import type { Heartbeats } from "../heartbeats.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { MemberDirectory } from "../membership/member-directory.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { DiskSpace } from "../resources/disk-space.ts";
+import type { RemoteShards } from "../routing/remote-shards.ts";
+import type { RetainedChanges } from "./retained-changes.ts";
 
 /**
  * Why a request failed: no node retains the changes any more, or none can provide them right now.
@@ -26,37 +33,51 @@ interface NodeStretch extends Stretch {
   readonly node: number;
 }
 
-/** What the choice of a source of changes needs from the node. */
-export interface ChangeSourcesOwner
-  extends LocalChangeSourceOwner, RemoteChangeSourcesOwner, ChangeHoldsOwner {
-  readonly remoteShards: { readonly byId: ReadonlyMap<number, RemoteShard> };
+interface ChangeSourcesDeps {
+  readonly environment: NodeEnvironment;
   readonly identity: Identity;
+  readonly counterBase: number;
   readonly startedAt: ClockReading;
-  downtimeMs(id: number): number;
-  members(): readonly number[];
+  readonly hlc: HybridClock;
+  readonly transport: PeerTransport;
+  readonly shards: LocalShards;
+  readonly members: MemberDirectory;
+  readonly retainedChanges: RetainedChanges;
+  readonly diskSpace: DiskSpace;
+  readonly heartbeats: Heartbeats;
+  readonly remoteShards: RemoteShards;
 }
 
 export class ChangeSources {
   readonly remote: RemoteChangeSources;
   readonly parts: ValueParts;
   readonly holds: ChangeHolds;
-  readonly #node: ChangeSourcesOwner;
+  readonly #deps: ChangeSourcesDeps;
   readonly #local: LocalChangeSource;
   /** The remote node that served the last request, by shard. */
   readonly #lastNodes = new Map<number, number>();
   readonly #startedMs: number;
 
-  constructor(node: ChangeSourcesOwner) {
-    this.#node = node;
-    this.#local = new LocalChangeSource(node);
-    this.parts = new ValueParts(node);
+  constructor(deps: ChangeSourcesDeps) {
+    this.#deps = deps;
+    const { environment, shards } = deps;
+    this.#local = new LocalChangeSource(environment, shards, deps.retainedChanges);
+    this.parts = new ValueParts(environment, shards);
     // Any node may have the changes of some shard, or serve the consumer after a failover.
-    this.holds = new ChangeHolds(node, (timeMs) => {
-      for (const id of node.members())
-        if (id !== node.identity.nodeId) this.remote.hold(id, timeMs);
+    this.holds = new ChangeHolds(environment, deps.diskSpace, (timeMs) => {
+      for (const id of deps.members.ids())
+        if (id !== deps.identity.nodeId) this.remote.hold(id, timeMs);
     });
-    this.remote = new RemoteChangeSources(node, this.#local, this.parts, this.holds);
-    this.#startedMs = node.startedAt.monotonicMs;
+    this.remote = new RemoteChangeSources(
+      environment,
+      deps.counterBase,
+      deps.hlc,
+      deps.transport,
+      this.#local,
+      this.parts,
+      this.holds,
+    );
+    this.#startedMs = deps.startedAt.monotonicMs;
   }
 
   /** @param isRemoved Whether the shard has been removed from the cluster. */
@@ -71,7 +92,7 @@ export class ChangeSources {
     const { stretches, mayBeIncomplete } = await this.#survey(shard);
     const candidates = stretches.filter((each) => contains(each, after));
     for (const { node } of candidates) {
-      const isLocal = node === this.#node.identity.nodeId;
+      const isLocal = node === this.#deps.identity.nodeId;
       const reply = await (isLocal ? this.#local.changes(query) : this.remote.changes(node, query));
       if (reply === null) continue;
       if (!isLocal) this.#lastNodes.set(shard, node);
@@ -88,7 +109,7 @@ export class ChangeSources {
    * now.
    */
   async keys(query: KeysQuery): Promise<CopiedKeys | null> {
-    const { shards, remoteShards, identity } = this.#node;
+    const { identity, shards, remoteShards } = this.#deps;
     const { shard } = query;
     const leader = remoteShards.byId.get(shard)?.leader ?? shards.get(shard)?.replica.leader ?? 0;
     const found = this.#local.keys(query);
@@ -98,7 +119,7 @@ export class ChangeSources {
 
   /** Fetches a part of a large collection from a node. See {@link ValueParts.read}. */
   part(holder: number, query: PartQuery): Promise<Uint8Array | null> {
-    const isLocal = holder === this.#node.identity.nodeId;
+    const isLocal = holder === this.#deps.identity.nodeId;
     return isLocal ? this.parts.read(holder, query) : this.remote.part(holder, query);
   }
 
@@ -121,24 +142,23 @@ export class ChangeSources {
    * may return with more.
    */
   async #survey(shard: number): Promise<{ stretches: NodeStretch[]; mayBeIncomplete: boolean }> {
-    const node = this.#node;
     let mayBeIncomplete = false;
     const queryNode = async (id: number): Promise<NodeStretch[]> => {
-      const isLocal = id === node.identity.nodeId;
+      const isLocal = id === this.#deps.identity.nodeId;
       const found = isLocal ? this.#local.stretches(shard) : await this.remote.stretches(id, shard);
       mayBeIncomplete ||= found === null && this.#downtimeMs(id) < limits.feedUnavailableMsMax;
       return (found ?? []).map(({ after, until }) => ({ after, until, node: id }));
     };
-    const all = (await Promise.all(node.members().map(queryNode))).flat();
+    const all = (await Promise.all(this.#deps.members.ids().map(queryNode))).flat();
     const stretches = all.toSorted((left, right) => compareInShard(right.until, left.until));
     return { stretches, mayBeIncomplete };
   }
 
   #downtimeMs(id: number): number {
-    const downtimeMs = this.#node.downtimeMs(id);
+    const downtimeMs = this.#deps.heartbeats.downtimeMs(id);
     return downtimeMs >= 0
       ? downtimeMs
-      : this.#node.environment.clock.monotonicMs() - this.#startedMs;
+      : this.#deps.environment.clock.monotonicMs() - this.#startedMs;
   }
 }
 

@@ -23,8 +23,9 @@ import {
   slotAndHash,
 } from "./position.ts";
 import type { ShardHistory } from "./shard-history.ts";
-import type { Replica } from "../../replica/replica.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { RetainedChanges } from "./retained-changes.ts";
 
 /** A request for the changes immediately after a position. */
 export interface ChangesQuery {
@@ -58,20 +59,17 @@ export interface CopiedKeys extends SelectedChanges {
 const STEP_MS = 4;
 const NOTHING = new Uint8Array(0);
 
-/** What the local source of changes needs from the node. */
-export interface LocalChangeSourceOwner {
-  readonly environment: NodeEnvironment;
-  readonly retainedChanges: { readonly histories: ReadonlyMap<number, ShardHistory> };
-  readonly shards: ReadonlyMap<number, { readonly stalenessMs: number; readonly replica: Replica }>;
-}
-
 /** The request methods return null if this node cannot serve the request at the moment. */
 export class LocalChangeSource {
-  readonly #node: LocalChangeSourceOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #shards: LocalShards;
+  readonly #retainedChanges: RetainedChanges;
   readonly #out = new ChangeWriter();
 
-  constructor(node: LocalChangeSourceOwner) {
-    this.#node = node;
+  constructor(environment: NodeEnvironment, shards: LocalShards, retainedChanges: RetainedChanges) {
+    this.#environment = environment;
+    this.#shards = shards;
+    this.#retainedChanges = retainedChanges;
   }
 
   /**
@@ -79,7 +77,7 @@ export class LocalChangeSource {
    * replica is extending is reported as endless.
    */
   stretches(shard: number): Stretch[] {
-    const history = this.#node.retainedChanges.histories.get(shard);
+    const history = this.#retainedChanges.histories.get(shard);
     const all = history?.stretches() ?? [];
     const reached = history?.reached ?? null;
     if (reached === null) return all;
@@ -91,14 +89,14 @@ export class LocalChangeSource {
 
   async changes(query: ChangesQuery): Promise<SelectedChanges | null> {
     const { shard, after, until, waitMs } = query;
-    const history = this.#node.retainedChanges.histories.get(shard);
+    const history = this.#retainedChanges.histories.get(shard);
     const found = (await history?.read(after, query)) ?? null;
     if (found === null || found.data.length > 0) return found;
     const { reached } = history!;
     const hasMoved = compareInShard(found.until, after) > 0;
     if (reached === null || compareInShard(found.until, reached) < 0) {
       // Yield between blocks that have no matching changes.
-      await yieldToLoop(this.#node.environment.scheduler);
+      await yieldToLoop(this.#environment.scheduler);
       return found;
     }
     if (!this.#isFresh(shard)) return hasMoved ? found : null;
@@ -109,7 +107,7 @@ export class LocalChangeSource {
 
   #wait(history: ShardHistory, { filter, until, waitMs }: ChangesQuery): Promise<ShardPosition> {
     return new Promise((resolve) => {
-      const timer = this.#node.environment.scheduler.after(waitMs, () => {
+      const timer = this.#environment.scheduler.after(waitMs, () => {
         history.waiters.wake(waiter, history.reached!);
       });
       const wake = (quietUntil: ShardPosition): void => {
@@ -122,21 +120,18 @@ export class LocalChangeSource {
   }
 
   #isFresh(shard: number): boolean {
-    return (
-      (this.#node.shards.get(shard)?.stalenessMs ?? Infinity) <= limits.feedReplicaStalenessMsMax
-    );
+    return (this.#shards.get(shard)?.stalenessMs ?? Infinity) <= limits.feedReplicaStalenessMsMax;
   }
 
   keys({ shard, after, filter, cursor }: KeysQuery): CopiedKeys | null {
-    const { retainedChanges, shards, environment } = this.#node;
-    const until = retainedChanges.histories.get(shard)?.currentPosition ?? null;
-    const replica = shards.get(shard)?.replica;
+    const until = this.#retainedChanges.histories.get(shard)?.currentPosition ?? null;
+    const replica = this.#shards.get(shard)?.replica;
     if (until === null || replica === undefined || compareInShard(until, after) < 0) return null;
     const context = replica.localContext(0);
     // A part runs at a time as early as its lock, and may still find keys that have expired since.
     for (const { sinceMs } of openTxns(context.keyspace))
       context.keyspace.nowMs = Math.min(context.keyspace.nowMs, sinceMs);
-    const endMs = environment.clock.monotonicMs() + STEP_MS;
+    const endMs = this.#environment.clock.monotonicMs() + STEP_MS;
     const out = this.#out;
     out.buffer.recycle();
     try {
@@ -145,7 +140,7 @@ export class LocalChangeSource {
       for (const [at, { database, key, cursor: keyPosition }] of found.keys.entries()) {
         const isFull = out.buffer.length >= limits.feedFetchBytes;
         const mayEnd = at > 0 && keyPosition !== found.keys[at - 1]!.cursor;
-        if (mayEnd && (isFull || environment.clock.monotonicMs() > endMs)) {
+        if (mayEnd && (isFull || this.#environment.clock.monotonicMs() > endMs)) {
           return { data: out.buffer.share(), until, cursor: keyPosition };
         }
         writeCopy(out, context, database, key);

@@ -24,11 +24,11 @@ import {
   type ShardPosition,
   startOf,
 } from "./position.ts";
-import type { ReplicaSet } from "../../replica/replica-set.ts";
-import type { Replica } from "../../replica/replica.ts";
 import type { ApplyWaiters } from "../apply-waiters.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { ChangeSources } from "./change-sources.ts";
+import type { HybridClock } from "../../replica/hybrid-clock.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { ChangeFeed } from "./change-feed.ts";
 
 /** The delay before retrying a shard whose changes no node can provide at the moment. */
 const RETRY_MS = 50;
@@ -62,17 +62,12 @@ interface ShardInput {
   state: "new" | "answers" | "silent";
 }
 
-/** What the merging of changes needs from the node. */
-export interface MergedChangesOwner {
-  readonly applyWaiters: ApplyWaiters;
-  readonly changeFeed: {
-    readonly plan: ShardPlan;
-    readonly sources: ChangeSources;
-    advanceShard(shard: number, timeMs: number): void;
-  };
+interface MergedChangesDeps {
   readonly environment: NodeEnvironment;
-  readonly replicas: ReplicaSet;
-  readonly system: { readonly replica: Replica };
+  readonly hlc: HybridClock;
+  readonly shards: LocalShards;
+  readonly applyWaiters: ApplyWaiters;
+  readonly changeFeed: ChangeFeed;
 }
 
 export class MergedChanges {
@@ -80,7 +75,7 @@ export class MergedChanges {
   position: FeedPosition;
   /** Whether some changes after `position` are no longer retained. */
   isTooOld = false;
-  readonly #node: MergedChangesOwner;
+  readonly #deps: MergedChangesDeps;
   readonly #filter: ChangeFilter;
   readonly #inputs = new Map<number, ShardInput>();
   #plan: ShardPlan | null = null;
@@ -88,8 +83,8 @@ export class MergedChanges {
   /** How long the merge has waited for a shard without making progress. */
   #stalledMs = 0;
 
-  constructor(node: MergedChangesOwner, filter: ChangeFilter, position: FeedPosition) {
-    this.#node = node;
+  constructor(deps: MergedChangesDeps, filter: ChangeFilter, position: FeedPosition) {
+    this.#deps = deps;
     this.#filter = filter;
     this.position = position;
   }
@@ -143,7 +138,7 @@ export class MergedChanges {
     this.#followPlan();
     // A shard that the local placement plan does not list yet can only have changes after the
     // system shard's last applied timestamp, so the merge must not pass that.
-    let known = startOf(this.#node.system.replica.state.hlcMs + 1);
+    let known = startOf(this.#deps.shards.system.replica.state.hlcMs + 1);
     for (const { shard, until, endedMs } of this.#inputs.values()) {
       const own = amongShards(until.timeMs > (endedMs ?? Infinity) ? END_POSITION : until, shard);
       if (comparePositions(own, known) < 0) known = own;
@@ -152,7 +147,7 @@ export class MergedChanges {
   }
 
   #followPlan(): void {
-    const { plan } = this.#node.changeFeed;
+    const { plan } = this.#deps.changeFeed;
     if (plan === this.#plan) return;
     this.#plan = plan;
     const all = new Map<number, number | null>(
@@ -177,19 +172,19 @@ export class MergedChanges {
    * @throws DbError `REFUSED` with `TRYAGAIN` after `feedStallMsMax` without progress.
    */
   async fill(end: FeedPosition | null, waitMs: number): Promise<void> {
-    const { applyWaiters, changeFeed: feed, environment, system } = this.#node;
+    const { environment, shards, applyWaiters, changeFeed } = this.#deps;
     this.#followPlan();
     const inputs = [...this.#inputs.values()];
     const newest = inputs.flatMap(({ changes }): FeedPosition[] => changes.slice(0, 1));
     const needed = end ?? newest.toSorted(comparePositions).at(-1) ?? null;
     for (const input of inputs) this.#requestIfNeeded(input, needed);
-    const { state } = system.replica;
+    const { state } = shards.system.replica;
     const awaitsPlan = needed !== null && comparePositions(startOf(state.hlcMs + 1), needed) < 0;
-    if (awaitsPlan) feed.advanceShard(SYSTEM_SHARD, needed.timeMs);
+    if (awaitsPlan) changeFeed.advanceShard(SYSTEM_SHARD, needed.timeMs);
     const isBlocked = needed !== null || !this.isConfirmed;
     const [startMs, hlcMs] = [environment.clock.monotonicMs(), state.hlcMs];
     const hasUpdate = (): boolean =>
-      feed.plan !== this.#plan || (awaitsPlan && system.replica.state.hlcMs > hlcMs);
+      changeFeed.plan !== this.#plan || (awaitsPlan && shards.system.replica.state.hlcMs > hlcMs);
     const waiting = applyWaiters.wait(hasUpdate, isBlocked ? Math.min(waitMs, URGENT_MS) : waitMs);
     this.#wake = waiting.end;
     await waiting.done;
@@ -209,10 +204,10 @@ export class MergedChanges {
    * recent.
    */
   advanceIdleShards(): void {
-    const { changeFeed: feed, replicas } = this.#node;
-    const timeMs = replicas.hlc.next() - limits.feedIdleRefreshMs;
+    const { hlc, changeFeed } = this.#deps;
+    const timeMs = hlc.next() - limits.feedIdleRefreshMs;
     for (const { shard, endedMs } of this.#inputs.values()) {
-      if (endedMs === null) feed.advanceShard(shard, timeMs);
+      if (endedMs === null) changeFeed.advanceShard(shard, timeMs);
     }
   }
 
@@ -222,7 +217,7 @@ export class MergedChanges {
       return;
     const until = needed && inShard(needed, shard);
     const lacks = until !== null && compareInShard(input.until, until) < 0;
-    if (lacks && endedMs === null) this.#node.changeFeed.advanceShard(shard, until.timeMs);
+    if (lacks && endedMs === null) this.#deps.changeFeed.advanceShard(shard, until.timeMs);
     if (state !== "answers") this.#send(input, "isFetching", null, 0);
     else if (lacks) this.#send(input, "isFetching", until, URGENT_MS);
     else if (needed === null && !input.isPolling) {
@@ -236,7 +231,7 @@ export class MergedChanges {
     until: ShardPosition | null,
     ms: number,
   ): void {
-    const { changeFeed: feed, environment } = this.#node;
+    const { environment, changeFeed } = this.#deps;
     const { shard, until: after } = input;
     const bytesMax = Math.ceil(
       limits.feedFetchBytes / Math.max(1, this.#inputs.size / FULL_SIZE_REPLIES),
@@ -246,7 +241,7 @@ export class MergedChanges {
       // Shard 0 stands for removed shards that the plan no longer lists. No node has their changes,
       // so there is no need to wait for nodes that are down.
       const reply =
-        shard === 0 ? "tooOld" : await feed.sources.changes(query, input.endedMs !== null);
+        shard === 0 ? "tooOld" : await changeFeed.sources.changes(query, input.endedMs !== null);
       if (typeof reply !== "string") this.#addFetched(input, reply);
       // Ignore the failure if the other request to this shard has made progress in the meantime.
       else if (input.until === after) {

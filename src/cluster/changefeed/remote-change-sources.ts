@@ -15,9 +15,9 @@ import type {
   LocalChangeSource,
 } from "./local-change-source.ts";
 import type { PartQuery, ValueParts } from "./value-parts.ts";
-import type { ReplicaSet } from "../../replica/replica-set.ts";
-import type { MemberMessage } from "../../transport/peer-handler.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { HybridClock } from "../../replica/hybrid-clock.ts";
+import type { PeerTransport } from "../../transport/peer-transport.ts";
 
 /** The delay before a reply is sent again if the connection is full or not established yet. */
 const SEND_RETRY_MS = 10;
@@ -26,18 +26,11 @@ const EMPTY_REPLY = { isKnown: false, untilMs: 0, untilCount: 0, cursor: 0, rang
 
 type FeedRequestFields = Omit<FeedRequest, "kind" | "request">;
 
-/** What the exchange of changes with other nodes needs from the node. */
-export interface RemoteChangeSourcesOwner {
-  readonly counterBase: number;
-  readonly environment: NodeEnvironment;
-  readonly replicas: ReplicaSet;
-  send(to: number, message: MemberMessage): boolean;
-  versionOf(id: number): number;
-}
-
 /** The request methods return null if the other node cannot serve them or does not reply. */
 export class RemoteChangeSources {
-  readonly #node: RemoteChangeSourcesOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #hlc: HybridClock;
+  readonly #transport: PeerTransport;
   readonly #source: LocalChangeSource;
   readonly #parts: ValueParts;
   readonly #holds: ChangeHolds;
@@ -45,16 +38,21 @@ export class RemoteChangeSources {
   #lastRequest: number;
 
   constructor(
-    node: RemoteChangeSourcesOwner,
+    environment: NodeEnvironment,
+    counterBase: number,
+    hlc: HybridClock,
+    transport: PeerTransport,
     source: LocalChangeSource,
     parts: ValueParts,
     holds: ChangeHolds,
   ) {
+    this.#environment = environment;
+    this.#hlc = hlc;
+    this.#transport = transport;
     this.#holds = holds;
     this.#parts = parts;
-    this.#node = node;
     this.#source = source;
-    this.#lastRequest = node.counterBase;
+    this.#lastRequest = counterBase;
   }
 
   async stretches(to: number, shard: number): Promise<Stretch[] | null> {
@@ -90,19 +88,18 @@ export class RemoteChangeSources {
 
   /** Tells a node which changes this node's consumers hold. Null means none. */
   hold(to: number, timeMs: number | null): void {
-    if (!levelSupports(this.#node.versionOf(to), "feedHolds")) return;
+    if (!levelSupports(this.#transport.versionOf(to), "feedHolds")) return;
     const after = { timeMs: 0, count: 0 };
     const fields = requestOf({ shard: 0, after, filter: { database: null, prefix: NOTHING } });
     const hold = { timeMs: timeMs ?? 0 };
-    this.#node.send(to, { kind: "feedRequest", request: 0, ...fields, hold });
+    this.#transport.send(to, { kind: "feedRequest", request: 0, ...fields, hold });
   }
 
   #request(to: number, fields: FeedRequestFields): Promise<FeedReply | null> {
-    const node = this.#node;
     const request = ++this.#lastRequest;
     const isSent =
-      levelSupports(node.versionOf(to), "changeFeed") &&
-      node.send(to, { kind: "feedRequest", request, ...fields });
+      levelSupports(this.#transport.versionOf(to), "changeFeed") &&
+      this.#transport.send(to, { kind: "feedRequest", request, ...fields });
     if (!isSent) return Promise.resolve(null);
     return new Promise((resolve) => {
       const end = (reply: FeedReply | null): void => {
@@ -111,13 +108,13 @@ export class RemoteChangeSources {
         resolve(reply);
       };
       const timeoutMs = fields.waitMs + limits.feedReplicaStalenessMsMax;
-      const timer = node.environment.scheduler.after(timeoutMs, () => end(null));
+      const timer = this.#environment.scheduler.after(timeoutMs, () => end(null));
       this.#pending.set(request, { to, end });
     });
   }
 
   onReply(from: number, reply: FeedReply): void {
-    this.#node.replicas.hlc.observe(reply.hlcMs);
+    this.#hlc.observe(reply.hlcMs);
     const open = this.#pending.get(reply.request);
     if (open?.to === from) open.end({ ...reply, data: Buffer.from(reply.data ?? NOTHING) });
   }
@@ -130,17 +127,16 @@ export class RemoteChangeSources {
     if (request.hold !== undefined)
       return this.#holds.onAnnounced(from, request.hold.timeMs || null);
     const own = { ...request, prefix: Buffer.from(request.prefix ?? NOTHING) };
-    this.#serve(from, own).catch(this.#node.environment.onFatal);
+    this.#serve(from, own).catch(this.#environment.onFatal);
   }
 
   async #serve(to: number, fields: FeedRequest & { readonly prefix: Uint8Array }): Promise<void> {
-    const node = this.#node;
-    const { clock, scheduler } = node.environment;
+    const { clock, scheduler } = this.#environment;
     const result = await this.#buildReply(to, fields);
-    const hlcMs = node.replicas.hlc.latestMs;
+    const hlcMs = this.#hlc.latestMs;
     const reply: FeedReply = { kind: "feedReply", request: fields.request, hlcMs, ...result };
     const endMs = clock.monotonicMs() + limits.feedReplicaStalenessMsMax;
-    while (!node.send(to, reply) && clock.monotonicMs() < endMs) {
+    while (!this.#transport.send(to, reply) && clock.monotonicMs() < endMs) {
       await sleep(scheduler, SEND_RETRY_MS);
     }
   }

@@ -8,8 +8,8 @@ import type { ChangeFiles } from "./change-files.ts";
 import type { ChangeHolds } from "./change-holds.ts";
 import { ShardHistory } from "./shard-history.ts";
 import type { HybridClock } from "../../replica/hybrid-clock.ts";
-import type { Replica } from "../../replica/replica.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
+import type { LocalShards } from "../local-shards.ts";
 
 /** The value of the setting `changefeed-retention`. */
 export interface ChangeRetention {
@@ -26,20 +26,15 @@ export const RETAIN_ALL: ChangeRetention = { bytesMax: Infinity, ageMsMax: Infin
 const PARTS = 8;
 const CHECK_INTERVAL_MS = 250;
 
-/** What change retention needs from the node. */
-export interface RetainedChangesOwner {
-  readonly environment: NodeEnvironment;
-  readonly options: NodeOptions;
-  readonly hlc: HybridClock;
-  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-}
-
 export class RetainedChanges {
   /** By shard, including shards whose replicas have been removed from this node. */
   readonly histories: Map<number, ShardHistory> = new Map();
   /** Null if retention is disabled. */
   setting: ChangeRetention | null = null;
-  readonly #node: RetainedChangesOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #options: NodeOptions;
+  readonly #hlc: HybridClock;
+  readonly #shards: LocalShards;
   /**
    * The timestamp of each state machine at the time when it was created or loaded from a snapshot.
    */
@@ -51,8 +46,16 @@ export class RetainedChanges {
   #heldBytes = 0;
   #reportedMs = -Infinity;
 
-  constructor(node: RetainedChangesOwner) {
-    this.#node = node;
+  constructor(
+    environment: NodeEnvironment,
+    options: NodeOptions,
+    hlc: HybridClock,
+    shards: LocalShards,
+  ) {
+    this.#environment = environment;
+    this.#options = options;
+    this.#hlc = hlc;
+    this.#shards = shards;
   }
 
   /** The total size of the files of all shards. */
@@ -70,12 +73,12 @@ export class RetainedChanges {
   get #fileBytes(): number {
     // Files grow with the held changes, so that a small retention does not produce countless files.
     const bytesMax = (this.setting?.bytesMax ?? Infinity) + this.#heldBytes;
-    const shards = Math.max(1, this.#node.shards.size);
+    const shards = Math.max(1, this.#shards.size);
     return Math.min(limits.feedFileBytesMax, bytesMax / PARTS / shards);
   }
 
   get #directory(): string {
-    return `${this.#node.options.directory}/kept`;
+    return `${this.#options.directory}/kept`;
   }
 
   /**
@@ -83,7 +86,7 @@ export class RetainedChanges {
    * recording before its restart also records the replayed entries.
    */
   async load(): Promise<void> {
-    for (const name of await this.#node.environment.disk.list(this.#directory)) {
+    for (const name of await this.#environment.disk.list(this.#directory)) {
       const shard = /^shard-(\d+)$/.exec(name)?.[1];
       if (shard === undefined) continue;
       this.setting = RETAIN_ALL;
@@ -128,7 +131,7 @@ export class RetainedChanges {
     if (setting !== null) {
       // Recording can start only at the beginning of a hybrid logical millisecond, so advance the
       // clock to the next one.
-      if (!wasOn) this.#node.hlc.advance();
+      if (!wasOn) this.#hlc.advance();
       return this.#check();
     }
     this.#heldBytes = 0;
@@ -151,8 +154,7 @@ export class RetainedChanges {
   /** Called on every tick of the node. */
   tick(): void {
     if (this.setting === null) return;
-    if (this.#node.environment.clock.monotonicMs() - this.#checkedMs >= CHECK_INTERVAL_MS)
-      this.#check();
+    if (this.#environment.clock.monotonicMs() - this.#checkedMs >= CHECK_INTERVAL_MS) this.#check();
   }
 
   async close(): Promise<void> {
@@ -161,11 +163,10 @@ export class RetainedChanges {
   }
 
   #check(): void {
-    const { environment, shards } = this.#node;
     const { ageMsMax } = this.setting!;
-    this.#checkedMs = environment.clock.monotonicMs();
-    const nowMs = environment.clock.wallMs();
-    for (const [shard, { replica }] of shards) {
+    this.#checkedMs = this.#environment.clock.monotonicMs();
+    const nowMs = this.#environment.clock.wallMs();
+    for (const [shard, { replica }] of this.#shards) {
       const history = this.#historyOf(shard);
       const { state } = replica;
       history.fileBytes = this.#fileBytes;
@@ -182,7 +183,7 @@ export class RetainedChanges {
   }
 
   #mayRecord({ pausedUntilMs }: ShardHistory): boolean {
-    const nowMs = this.#node.environment.clock.monotonicMs();
+    const nowMs = this.#environment.clock.monotonicMs();
     return this.setting !== null && !this.#isLogFull && nowMs >= pausedUntilMs;
   }
 
@@ -204,7 +205,7 @@ export class RetainedChanges {
 
   /** Returns the closed files that exceed the retention, oldest first. */
   #expiredFiles({ bytesMax, ageMsMax }: ChangeRetention) {
-    const oldestMs = this.#node.environment.clock.wallMs() - ageMsMax;
+    const oldestMs = this.#environment.clock.wallMs() - ageMsMax;
     const shards = [...this.histories.values()].map(({ files }) => ({ files, at: 0 }));
     const nextOf = ({ files, at }: (typeof shards)[number]): ChangeFile => files.files[at]!;
     const expired: { files: ChangeFiles; file: ChangeFile }[] = [];
@@ -223,7 +224,7 @@ export class RetainedChanges {
   }
 
   #reportBrokenHold(): void {
-    const { clock, report } = this.#node.environment;
+    const { clock, report } = this.#environment;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#reportedMs < limits.feedRetentionPauseMs) return;
     this.#reportedMs = nowMs;
@@ -234,7 +235,7 @@ export class RetainedChanges {
     const known = this.histories.get(shard);
     if (known !== undefined) return known;
     const directory = `${this.#directory}/shard-${shard}`;
-    const made = new ShardHistory(shard, directory, this.#node.environment, this.#unwritten);
+    const made = new ShardHistory(shard, directory, this.#environment, this.#unwritten);
     made.fileBytes = this.#fileBytes;
     made.onFileEnded = () => this.#dropOldest();
     this.histories.set(shard, made);

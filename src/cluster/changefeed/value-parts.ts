@@ -11,7 +11,9 @@ import { findLive } from "../../replica/changefeed/whole-value.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { versionText } from "../../storage/reserved-versions.ts";
-import { endOfOwnedSlots, type LocalChangeSourceOwner } from "./local-change-source.ts";
+import { endOfOwnedSlots } from "./local-change-source.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
 
 /** A request for one part of a collection. */
 export interface PartQuery {
@@ -42,11 +44,13 @@ interface OpenTransfer {
 const NO_PARTS = Buffer.from("*0\r\n");
 
 export class ValueParts {
-  readonly #node: LocalChangeSourceOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #shards: LocalShards;
   readonly #open = new Map<string, OpenTransfer>();
 
-  constructor(node: LocalChangeSourceOwner) {
-    this.#node = node;
+  constructor(environment: NodeEnvironment, shards: LocalShards) {
+    this.#environment = environment;
+    this.#shards = shards;
   }
 
   /**
@@ -77,7 +81,7 @@ export class ValueParts {
 
   /** Returns null if the replica's state was discarded, together with its value log. */
   #stateOf({ shard }: PartQuery): ShardState | null {
-    const replica = this.#node.shards.get(shard)?.replica;
+    const replica = this.#shards.get(shard)?.replica;
     return replica === undefined || replica.isStateLost ? null : replica.state;
   }
 
@@ -117,7 +121,7 @@ export class ValueParts {
   }
 
   #renew(name: string, transfer: OpenTransfer): void {
-    const { scheduler } = this.#node.environment;
+    const { scheduler } = this.#environment;
     transfer.timer?.cancel();
     transfer.timer = scheduler.after(limits.valueTransferIdleMsMax, () => this.#end(name));
   }

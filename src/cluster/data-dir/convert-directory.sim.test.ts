@@ -23,8 +23,8 @@ afterEach(() => {
 async function nodeOf(engine: Engine): Promise<{ cluster: SimCluster; digests: string[] }> {
   const cluster = new SimCluster(11);
   await cluster.form(1, 1, { engine, cacheBytes: 1 });
-  const { sharding, router } = cluster.machine(1).node!.node;
-  sharding.mayMigrate = true;
+  const { sharding, router, policy } = cluster.machine(1).node!.node;
+  policy.mayMigrate = true;
   await cluster.world.settle(sharding.change((plan) => reshardedPlan(plan, 2, [1])));
   await cluster.until("both have slots", () => router.map.owners.length === 2);
   await write(cluster, 0);

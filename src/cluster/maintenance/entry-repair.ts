@@ -20,18 +20,21 @@ import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply } from "../../transport/peer-message.ts";
 import { levelSupports } from "../../base/features.ts";
 import { appliedVersionOf } from "./repair-reply.ts";
-import {
-  formatKeys,
-  OnlyReplica,
-  type OnlyReplicaOwner,
-  type OnlyReplicaShard,
-} from "./only-replica.ts";
+import { formatKeys, OnlyReplica } from "./only-replica.ts";
 import type { ResyncRepair } from "./resync-repair.ts";
 import type { Replica } from "../../replica/replica.ts";
-import type { MemberMessage } from "../../transport/peer-handler.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import { needsMerge } from "../../storage/disk/partial-leaf.ts";
 import { markLeafLost } from "../../storage/disk/lost-values.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.ts";
+import type { ValueFiles } from "../../storage/disk/value-files.ts";
+import type { PeerTransport } from "../../transport/peer-transport.ts";
+import type { SnapshotTransfers } from "../catch-up/snapshot-transfers.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { NodeCorruption } from "./node-corruption.ts";
+import type { ShardMaintenance } from "./shard-maintenance.ts";
+import type { SkippedEntries } from "./skipped-entries.ts";
 
 /**
  * The interval between requests once the first attempts have failed. It is also the request
@@ -74,28 +77,23 @@ interface PendingRequest {
   readonly sentMs: number;
 }
 
-/** What the repair of value log entries needs from the node. */
-export interface EntryRepairOwner extends OnlyReplicaOwner {
-  readonly corruption: {
-    repaired: number;
-    nextRequest(): number;
-    onFound(): void;
-  };
+interface EntryRepairDeps {
+  readonly environment: NodeEnvironment;
   readonly identity: Identity;
-  send(to: number, message: MemberMessage): boolean;
-  versionOf(id: number): number;
-  scheduleIteration(replica?: Replica): void;
-}
-
-/** What the repair of value log entries needs from a shard. */
-export interface EntryRepairShard extends OnlyReplicaShard {
-  readonly maintenance: { saveInBackground(isUrgent?: boolean): void };
-  readonly skipped: { onSkipped(index: number): void };
+  readonly transport: PeerTransport;
+  readonly replicas: ReplicaSet;
+  readonly corruption: NodeCorruption;
+  readonly shardId: number;
+  readonly replica: Replica;
+  readonly values: ValueFiles | null;
+  readonly snapshots: SnapshotManager;
+  readonly transfers: SnapshotTransfers;
+  readonly maintenance: ShardMaintenance;
+  readonly skipped: SkippedEntries;
 }
 
 export class EntryRepair {
-  readonly #node: EntryRepairOwner;
-  readonly #shard: EntryRepairShard;
+  readonly #deps: EntryRepairDeps;
   readonly #resync: ResyncRepair;
   readonly #onlyReplica: OnlyReplica;
   #store: KeyspaceStore;
@@ -115,20 +113,27 @@ export class EntryRepair {
   #savedMs = Number.NEGATIVE_INFINITY;
   readonly #lines = new Map<LogMessage, { sinceMs: number; count: number }>();
 
-  constructor(node: EntryRepairOwner, shard: EntryRepairShard, resync: ResyncRepair) {
-    this.#node = node;
-    this.#shard = shard;
+  constructor(deps: EntryRepairDeps, resync: ResyncRepair) {
+    this.#deps = deps;
+    const { environment, shardId, replica, values, snapshots, transfers } = deps;
     this.#resync = resync;
-    this.#store = shard.replica.keyspace.store;
-    this.#onlyReplica = new OnlyReplica(node, shard);
+    this.#store = replica.keyspace.store;
+    this.#onlyReplica = new OnlyReplica({
+      environment,
+      shardId,
+      replica,
+      values,
+      snapshots,
+      transfers,
+    });
   }
 
   /** Switches to the replica's current store, at startup or after a snapshot was installed. */
   attach(store: KeyspaceStore): void {
+    const { replica, skipped } = this.#deps;
     this.close();
     this.#store = store;
     const { reader } = store.residency!;
-    const { replica, skipped } = this.#shard;
     reader.onCorrupt = (corruptEntry) => (this.#store === store ? this.#begin(corruptEntry) : null);
     reader.onlyReplica = {
       isOnlyReplica: () => this.#others.length === 0,
@@ -164,7 +169,7 @@ export class EntryRepair {
   get #unrepairable(): PendingRepair[] {
     if (this.#repairs.size === 0 || !this.#onlyReplica.shouldDiscard(this.#repairs.size)) return [];
     const mayYetHelp = ({ outcomes }: PendingRepair, id: number): boolean => {
-      const version = this.#node.versionOf(id);
+      const version = this.#deps.transport.versionOf(id);
       return version === 0 || (levelSupports(version, "valueRepair") && !outcomes.has(id));
     };
     return [...this.#repairs.values()].filter((repair) => {
@@ -178,11 +183,11 @@ export class EntryRepair {
   }
 
   get #nowMs(): number {
-    return this.#node.environment.clock.monotonicMs();
+    return this.#deps.environment.clock.monotonicMs();
   }
 
   get #others(): number[] {
-    return this.#shard.replica.otherMembers();
+    return this.#deps.replica.otherMembers();
   }
 
   /**
@@ -190,7 +195,7 @@ export class EntryRepair {
    * replicas. It may be called in the middle of a command.
    */
   #begin(corruptEntry: CorruptEntry): Promise<void> | null {
-    const { scheduler } = this.#node.environment;
+    const { scheduler } = this.#deps.environment;
     let release = (): void => {};
     const ended = new Promise<void>((resolve) => (release = resolve));
     const [sinceMs, requests, outcomes] = [this.#nowMs, new Map(), new Map()];
@@ -208,7 +213,7 @@ export class EntryRepair {
     // The tree that has a corrupt page may be half changed until the command has ended.
     if (corruptEntry.page !== undefined || !this.#sendRequests(repair))
       scheduler.soon(() => this.#step(repair));
-    this.#node.scheduleIteration(this.#shard.replica);
+    this.#deps.replicas.scheduleIteration(this.#deps.replica);
     if (this.#others.length === 0) return null;
     scheduler.after(limits.repairWaitMsMax, release);
     return ended;
@@ -222,7 +227,7 @@ export class EntryRepair {
     const referrer = referrerOf(this.#store, corruptEntry);
     if (referrer?.ref !== 0) return false;
     if (unlessCorrupt(() => this.#store.table.loadLeaf(referrer.leaf)) !== null) return true;
-    const bytes = unlessCorrupt(() => this.#shard.values!.bytesAt(corruptEntry.location));
+    const bytes = unlessCorrupt(() => this.#deps.values!.bytesAt(corruptEntry.location));
     const keys = bytes === null ? null : salvageKeys(this.#store, corruptEntry, bytes, key);
     if (keys === null) return false;
     this.#isUnsaved = true;
@@ -254,7 +259,7 @@ export class EntryRepair {
    * do not answer, and the only voter cannot get a full resync.
    */
   isBeyondRepair(error: DbError): boolean {
-    if (!this.#shard.replica.isSoleVoter) return false;
+    if (!this.#deps.replica.isSoleVoter) return false;
     const { outcomes, sinceMs, awaitedSinceMs } = this.#repairs.get(error)!;
     // A dead learner cannot even be removed, because that entry would wait behind this one.
     if (this.#nowMs - awaitedSinceMs >= limits.learnerRepairWaitMsMax) return true;
@@ -264,7 +269,7 @@ export class EntryRepair {
       return outcome === RepairOutcome.repairChanged || outcome === RepairOutcome.repairTooLarge;
     };
     const isLate = this.#nowMs - sinceMs >= limits.repairWaitMsMax;
-    const { learners } = this.#shard.replica.conf;
+    const { learners } = this.#deps.replica.conf;
     return learners.every(isFinal) || (isLate && learners.some(isFinal));
   }
 
@@ -275,7 +280,7 @@ export class EntryRepair {
 
   /** Called on every tick of the shard. */
   tick(): void {
-    if (this.#shard.replica.isStateLost) return;
+    if (this.#deps.replica.isStateLost) return;
     if (this.#awaited !== null) this.#step(this.#awaited);
     if (this.#awaited !== null && this.isBeyondRepair(this.#awaited.corruptEntry.error))
       this.#resumeApplying();
@@ -288,7 +293,7 @@ export class EntryRepair {
       if (repair.isReported) due.push(repair);
       if (repair !== this.#awaited && this.#nowMs >= repair.dueMs) this.#step(repair);
     }
-    if (this.#store.pins.count === 0 && !this.#shard.snapshots.saving) {
+    if (this.#store.pins.count === 0 && !this.#deps.snapshots.saving) {
       for (const repair of due) this.#resolvePartial(repair);
       for (const repair of this.#unrepairable) {
         if (this.#onlyReplica.discard(this.#store, repair.corruptEntry)) this.#end(repair);
@@ -322,13 +327,14 @@ export class EntryRepair {
   }
 
   #step(repair: PendingRepair): void {
+    const { corruption, identity, transport } = this.#deps;
     const { corruptEntry, sinceMs, outcomes } = repair;
     if (this.#repairs.get(corruptEntry.error) !== repair || this.#resync.isTorn) return;
     // The scrub finds the entry in the shard that now has its slot.
-    if (isDetached(this.#store, corruptEntry)) this.#node.corruption.onFound();
+    if (isDetached(this.#store, corruptEntry)) corruption.onFound();
     // If the value's leaf is also corrupt, that now has its own repair, which must finish first.
     const outcome = unlessCorrupt(() => repairLocally(this.#store, corruptEntry)) ?? "needed";
-    if (outcome === "mended") this.#onRepaired(repair, this.#node.identity.nodeId);
+    if (outcome === "mended") this.#onRepaired(repair, identity.nodeId);
     if (outcome === "unused") this.#end(repair);
     if (outcome !== "needed") return;
     const isLate = this.#nowMs - sinceMs >= limits.repairWaitMsMax || this.#others.length === 0;
@@ -336,7 +342,7 @@ export class EntryRepair {
     this.#sendRequests(repair);
     if (!isLate) return;
     const helps = (id: number): boolean => {
-      const [lastOutcome, version] = [outcomes.get(id), this.#node.versionOf(id)];
+      const [lastOutcome, version] = [outcomes.get(id), transport.versionOf(id)];
       if (
         lastOutcome === RepairOutcome.repairTooLarge ||
         (version > 0 && !levelSupports(version, "valueRepair"))
@@ -349,7 +355,7 @@ export class EntryRepair {
     };
     if (this.#resync.tryResync(corruptEntry.error, helps) || repair.isReported) return;
     repair.isReported = true;
-    this.#node.corruption.onFound();
+    corruption.onFound();
     const text = "corrupt data: no replica can repair it, so commands that need it fail";
     this.#log("error", text, corruptEntry, {});
   }
@@ -359,8 +365,7 @@ export class EntryRepair {
    * the data on any of them. Returns false if a local repair (`repairLocally`) must be tried first.
    */
   #sendRequests(repair: PendingRepair): boolean {
-    const node = this.#node;
-    const { id: shard, replica } = this.#shard;
+    const { shardId, replica, transport, corruption } = this.#deps;
     const wanted = repairRequestFor(
       this.#store,
       repair.corruptEntry,
@@ -371,9 +376,10 @@ export class EntryRepair {
     for (const to of this.#others) {
       const before = repair.requests.get(to);
       if (before !== undefined && sentMs - before.sentMs < RETRY_MS) continue;
-      if (!levelSupports(node.versionOf(to), "valueRepair")) continue;
-      const request = node.corruption.nextRequest();
-      if (!node.send(to, { kind: "repairRequest", request, shard, ...wanted })) continue;
+      if (!levelSupports(transport.versionOf(to), "valueRepair")) continue;
+      const request = corruption.nextRequest();
+      if (!transport.send(to, { kind: "repairRequest", request, shard: shardId, ...wanted }))
+        continue;
       if (before !== undefined) this.#requests.delete(before.request);
       const pending = { request, repair, wanted, sentMs };
       repair.requests.set(to, pending);
@@ -402,8 +408,8 @@ export class EntryRepair {
 
   #onRepaired(repair: PendingRepair, from: number): void {
     this.#isUnsaved = true;
-    this.#node.corruption.repaired++;
-    this.#node.corruption.onFound();
+    this.#deps.corruption.repaired++;
+    this.#deps.corruption.onFound();
     this.#log("warn", "corrupt data: repaired", repair.corruptEntry, { from });
     this.#end(repair);
   }
@@ -417,13 +423,12 @@ export class EntryRepair {
   }
 
   #resumeApplying(): void {
-    const { replica } = this.#shard;
     this.#awaited = null;
-    replica.resumeApplying();
+    this.#deps.replica.resumeApplying();
   }
 
   #save(): void {
-    const { snapshots, maintenance } = this.#shard;
+    const { snapshots, maintenance } = this.#deps;
     // Wait for a running snapshot, because it may already have referred to the corrupt entry.
     const isRunning = (): boolean => snapshots.saving;
     if (isRunning() || this.#nowMs - this.#savedMs < SAVE_PAUSE_MS) return;
@@ -441,7 +446,7 @@ export class EntryRepair {
     }
     if (lines.count++ >= LINES_MAX) return;
     const { message: why, facts } = corruptEntry.error;
-    const all = { shard: this.#shard.id, slot: corruptEntry.slot, why, ...facts, ...more };
-    this.#node.environment.report(level, text, all);
+    const all = { shard: this.#deps.shardId, slot: corruptEntry.slot, why, ...facts, ...more };
+    this.#deps.environment.report(level, text, all);
   }
 }

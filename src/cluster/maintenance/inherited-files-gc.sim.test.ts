@@ -40,7 +40,7 @@ class SharingCluster extends ShardedCluster {
   static async filled(): Promise<SharingCluster> {
     const cluster = new SharingCluster(1);
     await cluster.form(3, 3, NODE);
-    for (const number of MACHINES) cluster.nodeOf(number).sharding.mayMigrate = true;
+    for (const number of MACHINES) cluster.nodeOf(number).policy.mayMigrate = true;
     for (let from = 0; from < KEYS; from += 20) {
       const keys = Array.from({ length: 20 }, (_, at) => from + at);
       const pairs = keys.flatMap((key) => [keyOf(key), valueOf(key)]);
@@ -131,7 +131,7 @@ class SharingCluster extends ShardedCluster {
     this.powerCut(1);
     const machine = this.boot(1, { node: NODE });
     await this.until("the node has started", () => machine.node !== null);
-    this.nodeOf(1).sharding.mayMigrate = true;
+    this.nodeOf(1).policy.mayMigrate = true;
   }
 }
 
@@ -199,16 +199,16 @@ test("nothing is rewritten while a replica has yet to leave, until space is shor
   const cluster = await SharingCluster.filled();
   await cluster.split();
   const { valueBytes, storage } = cluster;
-  const { splits, shardSet } = cluster.nodeOf(1);
+  const { splits, diskSpace } = cluster.nodeOf(1);
   splits.mayDiscardState = ({ id }) => id !== 4;
   await cluster.planAway(2, 3, 4);
   await cluster.untilRemoved(2, 3);
   await cluster.observeWrites();
   expect(cluster.peakBytes).toBeLessThan(valueBytes * 1.02);
   expect(cluster.valueBytes).toBeGreaterThan(cluster.liveBytes * 1.4);
-  storage.limitBytes = storage.usedBytes + shardSet.diskSpace.neededBytes * 1.6;
-  await cluster.until("space is low", () => shardSet.diskSpace.isLow);
-  await cluster.until("space has returned", () => !shardSet.diskSpace.isLow);
+  storage.limitBytes = storage.usedBytes + diskSpace.neededBytes * 1.6;
+  await cluster.until("space is low", () => diskSpace.isLow);
+  await cluster.until("space has returned", () => !diskSpace.isLow);
   expect(cluster.valueBytes).toBeLessThan(valueBytes);
 });
 
@@ -216,7 +216,7 @@ test("a full disk accepts data again after replicas have left", async () => {
   const cluster = await SharingCluster.filled();
   await cluster.split();
   const { storage } = cluster;
-  const { diskSpace } = cluster.nodeOf(1).shardSet;
+  const { diskSpace } = cluster.nodeOf(1);
   storage.limitBytes = storage.usedBytes + diskSpace.neededBytes * 0.7;
   await cluster.until("the disk is full", () => diskSpace.isFull);
   await cluster.planAway(2, 4);

@@ -4,12 +4,16 @@
 import type { Replica } from "../../replica/replica.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { Wal } from "../../wal/wal.ts";
-import type { ShardOrigin } from "../data-dir/shard-list.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import { isPlannedAt, type PlannedShard } from "../rebalance/shard-plan.ts";
+import { isPlannedAt } from "../rebalance/shard-plan.ts";
 import type { DiskSpace } from "../resources/disk-space.ts";
 import { diskBytesOf, type InheritedFile, inheritedFilesOf } from "../resources/shared-files.ts";
 import { BACKOFF_MS, GAIN_FRACTION_MIN, garbageOf, runRound, thresholdsFor } from "./gc-round.ts";
+import type { Identity } from "../data-dir/identity.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { MigrationSources } from "../rebalance/migration/migration-sources.ts";
+import type { LocalSplits } from "../rebalance/split/local-splits.ts";
+import type { Shard } from "../shard.ts";
 
 /** The interval between checks, unless disk space is low. */
 const CHECK_INTERVAL_MS = 250;
@@ -18,40 +22,22 @@ const GROWTH_FRACTION = 1 / 3;
 /** The fraction of the live data that justifies scanning all leaves, or saving snapshots. */
 const GAIN_FRACTION = 1 / 32;
 
-/** What the collection of inherited files needs from the node. */
-export interface InheritedFilesOwner {
+type File = InheritedFile<Shard>;
+
+interface InheritedFilesGcDeps {
   readonly environment: NodeEnvironment;
-  readonly identity: { readonly nodeId: number };
-  readonly shards: ReadonlyMap<number, InheritingShard>;
-  readonly shardSet: {
-    readonly diskSpace: DiskSpace;
-    readonly planned: ReadonlyMap<number, PlannedShard>;
-  };
-  readonly sharding: {
-    migrationSourceOf(shard: { readonly replica: Replica }): { readonly isBeingEmptied: boolean };
-  };
-  readonly splits: { isSettled(id: number): boolean };
+  readonly identity: Identity;
   readonly wal: Wal;
+  readonly shards: LocalShards;
+  readonly diskSpace: DiskSpace;
+  readonly splits: LocalSplits;
+  readonly migrationSources: MigrationSources;
 }
-
-/** What the collection of inherited files needs from a shard. */
-export interface InheritingShard {
-  readonly id: number;
-  readonly origin: ShardOrigin;
-  readonly replica: Replica;
-  readonly values: ValueFiles | null;
-  readonly maintenance: { saveInBackground(isUrgent?: boolean): void };
-  readonly transfers: { readonly isSending: boolean };
-  readonly valueMaintenance: { readonly spareBytes: number } | null;
-}
-
-type File = InheritedFile<InheritingShard>;
-type LocalReplica = Pick<InheritingShard, "id" | "replica">;
 
 export class InheritedFilesGc {
   /** Whether a pass is running, or its files are waiting for the snapshots that delete them. */
   isReclaiming = false;
-  readonly #node: InheritedFilesOwner;
+  readonly #deps: InheritedFilesGcDeps;
   #isRunning = false;
   #checkedMs = Number.NEGATIVE_INFINITY;
   /** The files of recent passes, with the time until which they are not tried again. */
@@ -61,8 +47,8 @@ export class InheritedFilesGc {
   /** The plan and the number of shards for which `markOldFiles` last ran. */
   #marked: readonly [planned: object | null, shards: number] = [null, 0];
 
-  constructor(node: InheritedFilesOwner) {
-    this.#node = node;
+  constructor(deps: InheritedFilesGcDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -70,60 +56,59 @@ export class InheritedFilesGc {
    * shard. Links alone would not reveal the files whose other links have been deleted.
    */
   markOldFiles(): void {
-    const { shards, shardSet } = this.#node;
-    if (this.#marked[0] === shardSet.planned && this.#marked[1] === shards.size) return;
-    this.#marked = [shardSet.planned, shards.size];
+    const { shards } = this.#deps;
+    if (this.#marked[0] === shards.planned && this.#marked[1] === shards.size) return;
+    this.#marked = [shards.planned, shards.size];
     const origins = [...shards.values()].map(({ origin }) => origin);
-    const known = [...origins, ...shardSet.planned.values()];
+    const known = [...origins, ...shards.planned.values()];
     if (known.every(({ splitFrom }) => splitFrom === undefined)) return;
     for (const { values } of shards.values()) values?.inheritOldFiles();
   }
 
   /** Returns whether a value log other than `own` has a link to a file. */
   isLinkedOutside(own: ValueFiles, number: number, identity: string): boolean {
-    return [...this.#node.shards.values()].some(
+    return [...this.#deps.shards.values()].some(
       ({ values }) => values !== own && values!.hasLinkTo(number, identity),
     );
   }
 
   /** Returns whether a replica has detached slots, or is part of a split that is not saved yet. */
-  isSplitting({ id, replica }: LocalReplica): boolean {
-    return replica.keyspace.store.detached !== null || !this.#node.splits.isSettled(id);
+  isSplitting(id: number, replica: Replica): boolean {
+    return replica.keyspace.store.detached !== null || !this.#deps.splits.isSettled(id);
   }
 
   /** Returns whether a replica is splitting, is being emptied, or is about to leave this node. */
-  isInTransition(shard: LocalReplica): boolean {
-    const planned = this.#node.shardSet.planned.get(shard.id);
-    if (planned !== undefined && !isPlannedAt(planned, this.#node.identity.nodeId)) return true;
-    return this.isSplitting(shard) || this.#node.sharding.migrationSourceOf(shard).isBeingEmptied;
+  isInTransition(id: number, replica: Replica): boolean {
+    const planned = this.#deps.shards.planned.get(id);
+    if (planned !== undefined && !isPlannedAt(planned, this.#deps.identity.nodeId)) return true;
+    return this.isSplitting(id, replica) || this.#deps.migrationSources.of(replica).isBeingEmptied;
   }
 
   /** Whether passes wait, because more garbage is about to appear, or transfers need the disk. */
   get #isPostponed(): boolean {
-    const { shards, shardSet } = this.#node;
-    if (shardSet.diskSpace.isLow) return false;
+    const { shards, diskSpace } = this.#deps;
+    if (diskSpace.isLow) return false;
     return [...shards.values()].some(
-      (shard) => shard.transfers.isSending || this.isInTransition(shard),
+      (shard) => shard.transfers.isSending || this.isInTransition(shard.id, shard.replica),
     );
   }
 
   get #liveBytes(): number {
     let bytes = 0;
-    for (const { values } of this.#node.shards.values()) bytes += values!.usedBytes;
+    for (const { values } of this.#deps.shards.values()) bytes += values!.usedBytes;
     return bytes;
   }
 
   /** The least garbage that is worth a pass. */
   get #gainBytesMin(): number {
-    const { shardSet, wal } = this.#node;
+    const { wal, diskSpace } = this.#deps;
     const bytes = wal.options.segmentBytes * GAIN_FRACTION_MIN;
-    return shardSet.diskSpace.isLow ? bytes : Math.max(bytes, this.#liveBytes * GAIN_FRACTION);
+    return diskSpace.isLow ? bytes : Math.max(bytes, this.#liveBytes * GAIN_FRACTION);
   }
 
   /** Starts a pass or snapshots if they are due. Called on every tick of the node. */
   tick(): void {
-    const { environment, shards, shardSet } = this.#node;
-    const { diskSpace } = shardSet;
+    const { environment, shards, diskSpace } = this.#deps;
     const nowMs = environment.clock.monotonicMs();
     this.markOldFiles();
     if (this.#isRunning || (!diskSpace.isLow && nowMs - this.#checkedMs < CHECK_INTERVAL_MS))
@@ -144,7 +129,7 @@ export class InheritedFilesGc {
 
   /** Starts the snapshots that delete unreferenced files. Returns false if none are due. */
   #deleteUnused(files: readonly File[]): boolean {
-    const { diskSpace } = this.#node.shardSet;
+    const { diskSpace } = this.#deps;
     const unused = files.filter(({ isUnused }) => isUnused);
     const isUrgent = this.isReclaiming || diskSpace.isLow;
     if (garbageOf(unused) <= (isUrgent ? 0 : this.#gainBytesMin)) return false;
@@ -158,7 +143,7 @@ export class InheritedFilesGc {
     const isQuiet = shardsOf(files).every(
       ({ replica }) => replica.keyspace.store.arena.segments.isIdle,
     );
-    const thresholds = thresholdsFor(this.#node.shardSet.diskSpace, isQuiet);
+    const thresholds = thresholdsFor(this.#deps.diskSpace, isQuiet);
     const liveBytes = files.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
     if (garbageOf(files) <= liveBytes * thresholds.garbageFraction) return [];
     const found = files.filter(
@@ -174,7 +159,7 @@ export class InheritedFilesGc {
    * later pass therefore also uses the space that the earlier ones have freed.
    */
   #choose(candidates: readonly File[]): File[] {
-    const diskBytes = diskBytesOf(this.#node.shards.values());
+    const diskBytes = diskBytesOf(this.#deps.shards.values());
     this.#peakBytes = Math.max(this.#peakBytes, diskBytes + this.#liveBytes * GROWTH_FRACTION);
     const spareBytes = this.#spareBytesFor(shardsOf(candidates));
     let leftBytes = Math.min(this.#peakBytes - diskBytes, spareBytes / 4);
@@ -189,14 +174,13 @@ export class InheritedFilesGc {
   }
 
   /** Returns the free disk space beyond what the next snapshot of any of these shards needs. */
-  #spareBytesFor(shards: readonly InheritingShard[]): number {
+  #spareBytesFor(shards: readonly Shard[]): number {
     return Math.min(...shards.map(({ valueMaintenance }) => valueMaintenance!.spareBytes));
   }
 
   /** Runs a round in each shard that has a link to one of the files, one shard at a time. */
   async #runPass(chosen: readonly File[]): Promise<void> {
-    const { environment, shards, shardSet } = this.#node;
-    const { diskSpace } = shardSet;
+    const { environment, shards, diskSpace } = this.#deps;
     this.#isRunning = this.isReclaiming = true;
     diskSpace.gcRounds++;
     for (const shard of shardsOf(chosen)) {
@@ -223,6 +207,6 @@ export class InheritedFilesGc {
   }
 }
 
-function shardsOf(files: readonly File[]): InheritingShard[] {
+function shardsOf(files: readonly File[]): Shard[] {
   return [...new Set(files.flatMap(({ shards }) => shards))];
 }

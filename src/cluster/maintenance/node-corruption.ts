@@ -5,74 +5,51 @@ import { ReplacedRecords } from "../../storage/disk/replaced-records.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
 import { SkippedWrites } from "../../replica/apply/skipped-writes.ts";
 import type { RepairReply, RepairRequest } from "../../transport/peer-message.ts";
-import { repairReplyTo, appliedVersionOf, type RepairReplyShard } from "./repair-reply.ts";
+import { repairReplyTo, appliedVersionOf } from "./repair-reply.ts";
 import { loadEntryKeys } from "./needed-keys.ts";
-import { Scrub, type ScrubOwner } from "./scrub.ts";
-import type { SkippedEntries } from "./skipped-entries.ts";
+import { Scrub } from "./scrub.ts";
 
-/** What corruption handling needs from the node. */
-export interface NodeCorruptionOwner extends ScrubOwner {
-  readonly counterBase: number;
-  readonly heartbeats: Heartbeats;
-  readonly options: NodeOptions;
-  readonly shards: ReadonlyMap<number, NodeCorruptionShard>;
-  send(to: number, message: MemberMessage): boolean;
-}
-
-/** What corruption handling needs from a shard. */
-export interface NodeCorruptionShard extends RepairReplyShard {
-  readonly id: number;
-  readonly skipped: SkippedEntries;
-  readonly transfers: SnapshotTransfers;
-  readonly values: ValueFiles | null;
-  readonly valueMaintenance: {
-    readonly isTorn: boolean;
-    readonly corruptEntries: number;
-    loadPages(entry: Entry): boolean;
-    onCorruption(entry: Entry, error: DbError): boolean;
-    onRepairReply(from: number, reply: RepairReply): void;
-    readonly hasLostSlots: boolean;
-    loadOrSkip(entry: Entry): boolean;
-    waitsForCache(index: number): boolean;
-    waitsForPins(entry: Entry): boolean;
-  } | null;
-}
-
-import type { DbError } from "../../base/errors.ts";
-import type { ValueFiles } from "../../storage/disk/value-files.ts";
-import type { MemberMessage } from "../../transport/peer-handler.ts";
-import type { SnapshotTransfers } from "../catch-up/snapshot-transfers.ts";
 import type { Heartbeats } from "../heartbeats.ts";
-import type { NodeOptions } from "../node-environment.ts";
+import type { NodeOptions, NodeEnvironment } from "../node-environment.ts";
+import type { ClockReading } from "../../platform/clock.ts";
+import type { PeerTransport } from "../../transport/peer-transport.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { Shard } from "../shard.ts";
+
+interface NodeCorruptionDeps {
+  readonly environment: NodeEnvironment;
+  readonly options: NodeOptions;
+  readonly counterBase: number;
+  readonly startedAt: ClockReading;
+  readonly transport: PeerTransport;
+  readonly shards: LocalShards;
+  readonly heartbeats: Heartbeats;
+}
 
 export class NodeCorruption {
   /** The number of value log entries that were repaired since the node started. */
   repaired = 0;
   /** Null with the memory engine. */
   readonly scrub: Scrub | null;
-  readonly #node: NodeCorruptionOwner;
+  readonly #deps: NodeCorruptionDeps;
   readonly #replacedRecords = new ReplacedRecords();
   #lastRequest: number;
 
-  constructor(node: NodeCorruptionOwner) {
-    this.#node = node;
-    this.#lastRequest = node.counterBase;
-    this.scrub = node.options.engine === "disk" ? new Scrub(node) : null;
+  constructor(deps: NodeCorruptionDeps) {
+    this.#deps = deps;
+    this.#lastRequest = deps.counterBase;
+    this.scrub =
+      deps.options.engine === "disk"
+        ? new Scrub(deps.environment, deps.startedAt, deps.shards)
+        : null;
   }
 
   /** The number of entries that are known to be corrupt and have not been repaired. */
   get corruptEntries(): number {
     let count = 0;
-    for (const { valueMaintenance } of this.#node.shards.values())
+    for (const { valueMaintenance } of this.#deps.shards.values())
       count += valueMaintenance?.corruptEntries ?? 0;
     return count;
-  }
-
-  /** The shards whose local replicas have discarded their state or are receiving a snapshot. */
-  get statelessShards(): number[] {
-    return [...this.#node.shards.values()]
-      .filter(({ replica, transfers }) => replica.isStateLost || transfers.isReceiving)
-      .map(({ id }) => id);
   }
 
   /**
@@ -80,7 +57,7 @@ export class NodeCorruption {
    * records that the entry may change, which lagging replicas may need for repairs. Returns false
    * if the entry must wait for pages from disk, for its skip record, or for a repair.
    */
-  mayApply(shard: NodeCorruptionShard, entry: Entry): boolean {
+  mayApply(shard: Shard, entry: Entry): boolean {
     const { replica, skipped } = shard;
     if (entry.type !== EntryType.normal) return true;
     if (skipped.blocksApplying || !this.#loadData(shard, entry)) return false;
@@ -92,11 +69,11 @@ export class NodeCorruption {
     return true;
   }
 
-  #loadData({ replica, valueMaintenance }: NodeCorruptionShard, entry: Entry): boolean {
+  #loadData({ replica, valueMaintenance }: Shard, entry: Entry): boolean {
+    const { environment, heartbeats } = this.#deps;
     const { data, index } = entry;
     const { state } = replica;
     const { keyspace } = state;
-    const { heartbeats, environment } = this.#node;
     const keeps = heartbeats.hasPeersOnDisk;
     if (valueMaintenance?.waitsForCache(index) === true) return false;
     if (!keeps && !keyspace.hasColdValues && valueMaintenance?.hasLostSlots !== true) return true;
@@ -122,12 +99,12 @@ export class NodeCorruption {
 
   onRequest(from: number, message: RepairRequest): void {
     const { request, shard } = message;
-    const reply = repairReplyTo(message, this.#node.shards.get(shard), this.#replacedRecords);
+    const reply = repairReplyTo(message, this.#deps.shards.get(shard), this.#replacedRecords);
     // The result can be ignored, because the requester retries.
-    this.#node.send(from, { kind: "repairReply", request, shard, ...reply });
+    this.#deps.transport.send(from, { kind: "repairReply", request, shard, ...reply });
   }
 
   onReply(from: number, reply: RepairReply): void {
-    this.#node.shards.get(reply.shard)?.valueMaintenance?.onRepairReply(from, reply);
+    this.#deps.shards.get(reply.shard)?.valueMaintenance?.onRepairReply(from, reply);
   }
 }

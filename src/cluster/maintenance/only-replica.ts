@@ -18,36 +18,29 @@ import { pageIn } from "../../storage/disk/page-entry.ts";
 
 const KEY_TEXT_MAX = 100;
 
-/** What the handling of corruption in the only replica needs from the node. */
-export interface OnlyReplicaOwner {
-  readonly environment: NodeEnvironment;
-}
-
-/** What the handling of corruption in the only replica needs from a shard. */
-export interface OnlyReplicaShard {
-  readonly id: number;
-  readonly replica: Replica;
-  readonly snapshots: SnapshotManager;
-  readonly transfers: SnapshotTransfers;
-  readonly values: ValueFiles | null;
-}
-
 /** Formats key names for the server log. */
 export function formatKeys(keys: readonly Buffer[]): string {
   return keys.map((key) => JSON.stringify(key.toString("utf8", 0, KEY_TEXT_MAX))).join(" ");
 }
 
+interface OnlyReplicaDeps {
+  readonly environment: NodeEnvironment;
+  readonly shardId: number;
+  readonly replica: Replica;
+  readonly values: ValueFiles | null;
+  readonly snapshots: SnapshotManager;
+  readonly transfers: SnapshotTransfers;
+}
+
 export class OnlyReplica {
+  readonly #deps: OnlyReplicaDeps;
   /** The number of corrupt entries that were discarded since the node started. */
   #discardedEntries = 0;
   /** The snapshot that was the newest when keys were last discarded, and so still contains them. */
   #outdated: { readonly snapshot: SnapshotFile | null } | null = null;
-  readonly #node: OnlyReplicaOwner;
-  readonly #shard: OnlyReplicaShard;
 
-  constructor(node: OnlyReplicaOwner, shard: OnlyReplicaShard) {
-    this.#node = node;
-    this.#shard = shard;
+  constructor(deps: OnlyReplicaDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -55,7 +48,7 @@ export class OnlyReplica {
    * because the replicas would then diverge.
    */
   get isUnsaved(): boolean {
-    return this.#outdated?.snapshot === this.#shard.snapshots.newest;
+    return this.#outdated?.snapshot === this.#deps.snapshots.newest;
   }
 
   /**
@@ -64,7 +57,7 @@ export class OnlyReplica {
    * because it suggests a missing file that an operator may still restore.
    */
   shouldDiscard(entries: number): boolean {
-    const { replica, transfers } = this.#shard;
+    const { replica, transfers } = this.#deps;
     const { conf, isLeader } = replica;
     if (!isLeader || !replica.isSoleVoter || conf.learners.length === 0) return false;
     if (this.#discardedEntries + entries > limits.discardedEntriesMax) return false;
@@ -77,7 +70,7 @@ export class OnlyReplica {
    * corrupt, which must be handled first, or if a transaction has locked its slot.
    */
   discard(store: KeyspaceStore, corruptEntry: CorruptEntry): boolean {
-    const { id: shard, snapshots, values } = this.#shard;
+    const { shardId, values, snapshots, environment } = this.#deps;
     const { db, slot, location, error } = corruptEntry;
     // A transaction's part must find the data on which it was evaluated.
     if (store.ownership.isLocked(slot) && !store.ownership.isMigrating(slot)) return false;
@@ -90,9 +83,15 @@ export class OnlyReplica {
     this.#outdated = { snapshot: snapshots.newest };
     const what = { database: store.databases.indexOf(db), slot, count: lost.count };
     const part = lost.elements === undefined ? {} : { elements: lost.elements };
-    const fields = { shard, ...what, ...part, keys: formatKeys(lost.keys), ...error.facts };
+    const fields = {
+      shard: shardId,
+      ...what,
+      ...part,
+      keys: formatKeys(lost.keys),
+      ...error.facts,
+    };
     const text = "corrupt data: keys discarded so that a new node can join";
-    this.#node.environment.report("error", text, fields);
+    environment.report("error", text, fields);
     return true;
   }
 }

@@ -177,7 +177,7 @@ test("a string that exceeds the cache stays in memory while it is in use", async
   const nodes = await Nodes.start(1);
   const { cluster } = nodes;
   const { stats } = nodes.storeOf(1).residency!;
-  const { busy } = nodes.node(1).shardSet.cache!;
+  const { busy } = nodes.node(1).cache!;
   expect(await cluster.run(1, "SETRANGE", "s", "2000000", "x")).toBe(":2000001\r\n");
   const append = async (times: number): Promise<void> => {
     for (let turn = 0; turn < times; turn++) {

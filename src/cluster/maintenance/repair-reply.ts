@@ -8,7 +8,7 @@ import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply, RepairRequest } from "../../transport/peer-message.ts";
-import type { Replica } from "../../replica/replica.ts";
+import type { Shard } from "../shard.ts";
 
 const OUTCOMES = {
   behind: RepairOutcome.repairUnavailable,
@@ -16,12 +16,6 @@ const OUTCOMES = {
   tooLong: RepairOutcome.repairTooLarge,
 } as const;
 const UNABLE = { outcome: RepairOutcome.repairUnavailable, records: undefined };
-
-/** What the reply to a repair request needs from a shard. */
-export interface RepairReplyShard {
-  readonly replica: Replica;
-  readonly valueMaintenance: { readonly isTorn: boolean } | null;
-}
 
 /** Returns the version of the records that the last applied entry has written. */
 export function appliedVersionOf({ appliedIndex, keyspace }: ShardState): number {
@@ -34,7 +28,7 @@ export function appliedVersionOf({ appliedIndex, keyspace }: ShardState): number
  */
 export function repairReplyTo(
   request: RepairRequest,
-  shard: RepairReplyShard | undefined,
+  shard: Shard | undefined,
   replacedRecords: ReplacedRecords,
 ): Pick<RepairReply, "outcome" | "records"> {
   if (shard === undefined || shard.valueMaintenance?.isTorn === true) return UNABLE;

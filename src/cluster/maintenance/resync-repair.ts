@@ -6,17 +6,15 @@ import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Heartbeats } from "../heartbeats.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { SicknessWatch } from "../sickness/sickness-watch.ts";
 
-/** What the repair by a full resync needs from the node. */
-export interface ResyncRepairOwner {
+interface ResyncRepairDeps {
   readonly environment: NodeEnvironment;
+  readonly replicas: ReplicaSet;
   readonly heartbeats: Heartbeats;
-  scheduleIteration(replica?: Replica): void;
-}
-
-/** What the repair by a full resync needs from a shard. */
-export interface ResyncRepairShard {
-  readonly id: number;
+  readonly sickness: SicknessWatch;
+  readonly shardId: number;
   readonly replica: Replica;
 }
 
@@ -25,16 +23,14 @@ export class ResyncRepair {
   isTorn = false;
   /** Why this replica needs the state of another voter, or null if it does not. */
   divergence: DbError | null = null;
-  readonly #shard: ResyncRepairShard;
-  readonly #node: ResyncRepairOwner;
+  readonly #deps: ResyncRepairDeps;
 
-  constructor(node: ResyncRepairOwner, shard: ResyncRepairShard) {
-    this.#shard = shard;
-    this.#node = node;
+  constructor(deps: ResyncRepairDeps) {
+    this.#deps = deps;
   }
 
   get isIdle(): boolean {
-    return !this.#shard.replica.isStateLost && this.divergence === null;
+    return !this.#deps.replica.isStateLost && this.divergence === null;
   }
 
   tick(): void {
@@ -49,13 +45,12 @@ export class ResyncRepair {
    * @returns False if neither is possible at the moment.
    */
   tryResync(error: DbError, helps: (id: number) => boolean): boolean {
-    const { id: shard, replica } = this.#shard;
-    const { heartbeats } = this.#node;
+    const { heartbeats, sickness, shardId, replica, replicas } = this.#deps;
     const others = replica.otherMembers();
     if (replica.isLeader) {
       const transferTarget = others.find((id) => {
-        const mayLead = replica.conf.voters.includes(id) && heartbeats.canLead(id);
-        return mayLead && !heartbeats.lacksState(id, shard) && helps(id);
+        const mayLead = replica.conf.voters.includes(id) && sickness.canLead(id);
+        return mayLead && !heartbeats.lacksState(id, shardId) && helps(id);
       });
       if (transferTarget === undefined || !replica.transferLeadership(transferTarget, "corruption"))
         return false;
@@ -63,10 +58,10 @@ export class ResyncRepair {
       if (replica.leader === 0 || !helps(replica.leader)) return false;
       // Only one replica resyncs at a time, because the leader may find corruption while it sends
       // its snapshot, and may need this replica's data to repair it.
-      if (others.some((id) => heartbeats.lacksState(id, shard))) return false;
+      if (others.some((id) => heartbeats.lacksState(id, shardId))) return false;
       this.#discardState(error);
     }
-    this.#node.scheduleIteration(replica);
+    replicas.scheduleIteration(replica);
     return true;
   }
 
@@ -75,18 +70,17 @@ export class ResyncRepair {
    * cannot be undone. Returns false, and discards nothing, for other errors or on the only voter.
    */
   onApplyFailed(error: unknown): boolean {
-    const { replica } = this.#shard;
-    if (!isValueCorruption(error) || replica.isSoleVoter) return false;
+    if (!isValueCorruption(error) || this.#deps.replica.isSoleVoter) return false;
     this.isTorn = true;
     this.#discardState(error);
     return true;
   }
 
   #discardState({ message, facts }: DbError): void {
-    const { id: shard, replica } = this.#shard;
+    const { shardId, replica, environment } = this.#deps;
     if (replica.isStateLost) return;
     const text = "corrupt data: resyncing from another replica";
-    this.#node.environment.report("error", text, { shard, why: message, ...facts });
+    environment.report("error", text, { shard: shardId, why: message, ...facts });
     replica.discardState();
   }
 }

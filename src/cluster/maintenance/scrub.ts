@@ -5,9 +5,9 @@ import { SLOT_COUNT } from "../../base/slot.ts";
 import { ScrubWalk } from "../../storage/disk/scrub-walk.ts";
 import { sleep } from "../../platform/clock.ts";
 import type { ClockReading } from "../../platform/clock.ts";
-import type { Replica } from "../../replica/replica.ts";
-import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { Shard } from "../shard.ts";
 
 /** After each step, the scrub pauses for this multiple of the step's duration. */
 const PAUSE_FACTOR = 3;
@@ -21,19 +21,6 @@ const START_DELAY_FRACTION = 1 / 1024;
 /** The maximum number of slots in one run, which limits the work of skipping empty slots. */
 const SLOTS_PER_TICK = 256;
 
-/** What the scrub needs from the node. */
-export interface ScrubOwner {
-  readonly environment: NodeEnvironment;
-  readonly shards: ReadonlyMap<number, ScrubShard>;
-  readonly startedAt: ClockReading;
-}
-
-/** What the scrub needs from a shard. */
-export interface ScrubShard {
-  readonly replica: Replica;
-  readonly values: ValueFiles | null;
-}
-
 /**
  * The wall clock determines which slot is due, so a restarted node continues where it stopped
  * without storing its progress. Slot counters keep increasing across rounds.
@@ -41,7 +28,8 @@ export interface ScrubShard {
 export class Scrub {
   /** The bytes read since the node started. */
   readBytes = 0;
-  readonly #node: ScrubOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #shards: LocalShards;
   readonly #roundMs = limits.scrubPeriodMs;
   readonly #startMs: number;
   /** The slot counter that was due at `#startMs`, including its fractional part. */
@@ -53,9 +41,10 @@ export class Scrub {
   #extraRounds = 0;
   #isRunning = false;
 
-  constructor(node: ScrubOwner) {
-    const { monotonicMs, wallMs } = node.startedAt;
-    this.#node = node;
+  constructor(environment: NodeEnvironment, startedAt: ClockReading, shards: LocalShards) {
+    this.#environment = environment;
+    this.#shards = shards;
+    const { monotonicMs, wallMs } = startedAt;
     this.#startMs = monotonicMs;
     this.#startSlot = (1 + (wallMs % this.#roundMs) / this.#roundMs) * SLOT_COUNT;
     this.#next = Math.floor(this.#startSlot - SLOT_COUNT * REWIND_FRACTION);
@@ -73,7 +62,7 @@ export class Scrub {
   }
 
   get #ageMs(): number {
-    return this.#node.environment.clock.monotonicMs() - this.#startMs;
+    return this.#environment.clock.monotonicMs() - this.#startMs;
   }
 
   get #due(): number {
@@ -92,7 +81,7 @@ export class Scrub {
     const end = (): void => {
       this.#isRunning = false;
     };
-    this.#run().then(end, this.#node.environment.onFatal);
+    this.#run().then(end, this.#environment.onFatal);
   }
 
   #isDue(): boolean {
@@ -103,7 +92,7 @@ export class Scrub {
   async #run(): Promise<void> {
     for (let left = SLOTS_PER_TICK; left > 0 && this.#isDue(); left--) {
       const slot = this.#next % SLOT_COUNT;
-      for (const shard of this.#node.shards.values()) {
+      for (const shard of this.#shards.values()) {
         if (shard.replica.keyspace.ownership.has(slot)) await this.#read(shard, slot);
       }
       if (++this.#next !== this.#immediateEnd) continue;
@@ -113,8 +102,8 @@ export class Scrub {
     }
   }
 
-  async #read({ replica, values }: ScrubShard, slot: number): Promise<void> {
-    const { clock, scheduler } = this.#node.environment;
+  async #read({ replica, values }: Shard, slot: number): Promise<void> {
+    const { clock, scheduler } = this.#environment;
     const { store } = replica.keyspace;
     const walk = new ScrubWalk(store, slot);
     const isCurrent = (): boolean => !values!.isClosed && replica.keyspace.store === store;

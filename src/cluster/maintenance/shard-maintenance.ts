@@ -14,6 +14,11 @@ import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { SnapshotTransfers } from "../catch-up/snapshot-transfers.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 import { ReplayCost, type ReplayMark } from "./replay-cost.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { DiskSpace } from "../resources/disk-space.ts";
+import type { MemoryLimit } from "../resources/memory-limit.ts";
+import type { ValueCache } from "./value-cache.ts";
 
 /** The time for compacting the keyspace's memory in one event loop iteration. */
 const COMPACTION_MS = 1;
@@ -75,36 +80,25 @@ const REPLAY_THROTTLE_MAX = 0.6;
  */
 const RETRY_MS = 2_000;
 
-/** What background maintenance needs from the node. */
-export interface ShardMaintenanceOwner {
+interface ShardMaintenanceDeps {
   readonly environment: NodeEnvironment;
-  readonly hasSpaceForSnapshots: boolean;
-  readonly isLogFull: boolean;
-  readonly isSavingSnapshot: boolean;
   readonly options: NodeOptions;
-  readonly shards: ReadonlyMap<number, MaintainedShard>;
-  readonly shardSet: {
-    readonly diskSpace: { readonly isLow: boolean; makeSpaceForSnapshots(): boolean };
-  };
-  scheduleIteration(replica?: Replica): void;
-}
-
-/** What background maintenance needs from a shard. */
-export interface MaintainedShard {
-  readonly expirer: Expirer;
-  readonly memory: { readonly cache: { check(): void } | null; tick(): void };
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly cache: ValueCache | null;
+  readonly diskSpace: DiskSpace;
   readonly replica: Replica;
-  readonly snapshots: SnapshotManager;
-  readonly transfers: SnapshotTransfers;
   readonly values: ValueFiles | null;
+  readonly snapshots: SnapshotManager;
+  readonly expirer: Expirer;
+  readonly memory: MemoryLimit;
+  readonly transfers: SnapshotTransfers;
 }
 
 /** Schedules the background work of one replica. */
 export class ShardMaintenance {
-  readonly #node: ShardMaintenanceOwner;
-  readonly #shard: MaintainedShard;
+  readonly #deps: ShardMaintenanceDeps;
   readonly #replica: Replica;
-  readonly #snapshots: SnapshotManager;
   readonly #replayCost: ReplayCost;
   /** The start of the last snapshot, and that of the last successful one. */
   #startedMark: ReplayMark;
@@ -143,16 +137,15 @@ export class ShardMaintenance {
    * @param startupLogBytes The size of the entries in the log at startup, which count as newly
    * appended.
    */
-  constructor(node: ShardMaintenanceOwner, shard: MaintainedShard, startupLogBytes: number) {
-    this.#node = node;
-    this.#shard = shard;
-    this.#replica = shard.replica;
-    this.#snapshots = shard.snapshots;
-    this.#replayCost = new ReplayCost(shard.replica);
+  constructor(deps: ShardMaintenanceDeps, startupLogBytes: number) {
+    this.#deps = deps;
+    const { replica } = deps;
+    this.#replica = replica;
+    this.#replayCost = new ReplayCost(replica);
     this.#startedMark = this.#savedMark = this.#replayCost.mark();
     this.#logBytesAtSnapshot = this.#savedLogBytes = -startupLogBytes;
-    this.#savedDataBytes = shard.replica.keyspace.stats().liveBytes;
-    this.#checkedSlots = shard.replica.keyspace.ownership.count;
+    this.#savedDataBytes = replica.keyspace.stats().liveBytes;
+    this.#checkedSlots = replica.keyspace.ownership.count;
   }
 
   /** The size of the Raft log that a snapshot would allow to be deleted. */
@@ -165,16 +158,16 @@ export class ShardMaintenance {
    * disk.
    */
   get #dueBytes(): number {
-    const bytes = this.#node.options.snapshotLogBytes;
-    return Math.max(bytes / this.#node.shards.size, Math.min(bytes, SHARE_BYTES_MIN));
+    const bytes = this.#deps.options.snapshotLogBytes;
+    return Math.max(bytes / this.#deps.shards.size, Math.min(bytes, SHARE_BYTES_MIN));
   }
 
   /** Starts any work that has become due after entries were applied. */
   afterApply(): void {
     this.isIdle = false;
     // A snapshot that writes are waiting for must not pause.
-    if (this.replayThrottle > 0) this.#snapshots.expedite();
-    this.#shard.memory.cache?.check();
+    if (this.replayThrottle > 0) this.#deps.snapshots.expedite();
+    this.#deps.cache?.check();
     this.#scheduleCompaction();
     const bytes = this.#replica.appends.appendedBytes - this.#logBytesAtSnapshot;
     // Balance the costs: saving a large state for a short log is wasteful, but a long log slows
@@ -186,14 +179,14 @@ export class ShardMaintenance {
 
   /** Returns the replay cost since a mark, as a fraction of the cost that makes a snapshot due. */
   #replayLoadSince(mark: ReplayMark): number {
-    if (this.#shard.values === null) return 0;
-    const shares = Math.min(this.#node.shards.size, READS_SHARES_MAX);
+    if (this.#deps.values === null) return 0;
+    const shares = Math.min(this.#deps.shards.size, READS_SHARES_MAX);
     return Math.max(this.#bytesLoadSince(mark), this.#readsLoadSince(mark, shares) / READS_DUE);
   }
 
   /** Returns the disk reads of a replay, as a fraction of one of several shares of their limit. */
   #readsLoadSince(mark: ReplayMark, shares: number): number {
-    const leastReads = this.#snapshots.view(0).lastBytes / SNAPSHOT_BYTES_PER_READ;
+    const leastReads = this.#deps.snapshots.view(0).lastBytes / SNAPSHOT_BYTES_PER_READ;
     return this.#replayCost.readsSince(mark) / Math.max(limits.replayReadsMax / shares, leastReads);
   }
 
@@ -202,13 +195,13 @@ export class ShardMaintenance {
     const bytes = this.#replayCost.bytesSince(mark);
     const dueBytes = this.#dueBytes * REPLAY_FRACTION;
     if (bytes <= dueBytes) return 0;
-    const { lastBytes } = this.#snapshots.view(0);
+    const { lastBytes } = this.#deps.snapshots.view(0);
     return bytes / Math.max(dueBytes, lastBytes * REPLAY_BYTES_PER_SNAPSHOT_BYTE);
   }
 
   /** The strength of the write throttle that lets a running snapshot bound the replay cost. */
   get replayThrottle(): number {
-    if (!this.#snapshots.saving) return 0;
+    if (!this.#deps.snapshots.saving) return 0;
     const bytes = this.#bytesLoadSince(this.#savedMark);
     const reads = this.#readsLoadSince(this.#savedMark, 1);
     const forBytes = (bytes - REPLAY_THROTTLE_FROM) / (REPLAY_THROTTLE_TO - REPLAY_THROTTLE_FROM);
@@ -222,25 +215,25 @@ export class ShardMaintenance {
   get unsavedBytes(): number {
     const { keyspace, appends } = this.#replica;
     const isSaved = appends.appendedBytes === this.#logBytesAtSnapshot;
-    const { lastOk, lastBytes } = this.#snapshots.view(0);
+    const { lastOk, lastBytes } = this.#deps.snapshots.view(0);
     if (isSaved && lastOk) return 0;
     const { liveBytes } = keyspace.stats();
     // With the disk engine, most cached data is already in the value log, and what a failed attempt
     // adds to it is not wasted.
-    return this.#shard.values === null ? liveBytes : Math.min(liveBytes, lastBytes);
+    return this.#deps.values === null ? liveBytes : Math.min(liveBytes, lastBytes);
   }
 
   /** The approximate size of a snapshot. For offloaded values, it contains only their locations. */
   get #stateBytes(): number {
     const { liveBytes } = this.#replica.keyspace.stats();
-    return Math.max(liveBytes, 2 * this.#snapshots.view(0).lastBytes);
+    return Math.max(liveBytes, 2 * this.#deps.snapshots.view(0).lastBytes);
   }
 
   /** The log size that makes a snapshot due for a quiet shard. */
   get #quietBytes(): number {
-    const { isIncremental } = this.#snapshots;
+    const { isIncremental } = this.#deps.snapshots;
     const bytes = isIncremental
-      ? Math.max(CHANGES_BYTES_MIN, this.#snapshots.view(0).lastBytes)
+      ? Math.max(CHANGES_BYTES_MIN, this.#deps.snapshots.view(0).lastBytes)
       : Math.max(this.#dueBytes, this.#stateBytes);
     return bytes / QUIET_DIVISOR;
   }
@@ -249,10 +242,11 @@ export class ShardMaintenance {
    * Called on every tick. A quiet shard saves a snapshot early, which makes the next start faster.
    */
   tick(): void {
-    this.#shard.memory.tick();
+    const { environment, diskSpace, snapshots, expirer, memory } = this.#deps;
+    memory.tick();
     if (this.#isPostponed) this.saveInBackground();
-    const nowMs = this.#node.environment.clock.monotonicMs();
-    if (!this.#shard.expirer.isBehind) this.#noExpiryMs = nowMs;
+    const nowMs = environment.clock.monotonicMs();
+    if (!expirer.isBehind) this.#noExpiryMs = nowMs;
     if (nowMs - this.#checkedMs < QUIET_MS) return;
     const { appendedBytes } = this.#replica.appends;
     const { count } = this.#replica.keyspace.ownership;
@@ -268,31 +262,31 @@ export class ShardMaintenance {
     this.#scheduleCompaction();
     if (!isQuiet) return;
     if (this.#mustFreeSpace) {
-      if (this.#node.shardSet.diskSpace.makeSpaceForSnapshots()) this.saveInBackground();
+      if (diskSpace.makeSpaceForSnapshots()) this.saveInBackground();
       return;
     }
     const bytes = appendedBytes - this.#logBytesAtSnapshot;
     if (bytes <= this.#quietBytes) {
-      this.isIdle = !this.#isCompacting && !this.#isPostponed && !this.#snapshots.saving;
+      this.isIdle = !this.#isCompacting && !this.#isPostponed && !snapshots.saving;
     } else this.saveInBackground();
   }
 
   /** Whether disk space is short, and a snapshot frees enough to justify using the reserve. */
   get #mustFreeSpace(): boolean {
-    const { isLogFull, shardSet } = this.#node;
+    const { diskSpace, values } = this.#deps;
     // A full WAL frees space only after all shards have saved a snapshot.
-    if (isLogFull && this.unsavedBytes > 0) return true;
-    if (!shardSet.diskSpace.isLow) return false;
+    if (diskSpace.isLogFull && this.unsavedBytes > 0) return true;
+    if (!diskSpace.isLow) return false;
     // Deleting offloaded data hardly changes the size in memory, but leaves value log files unused.
-    let obsoleteBytes = this.#shard.values?.unusedBytes ?? 0;
+    let obsoleteBytes = values?.unusedBytes ?? 0;
     if (this.unsavedBytes > 0) obsoleteBytes += this.#savedDataBytes + this.logBytes;
     const { liveBytes } = this.#replica.keyspace.stats();
     return obsoleteBytes > 2 * liveBytes + QUIET_BYTES;
   }
 
   get #yieldsToExpiry(): boolean {
-    if (!this.#shard.expirer.isBehind || this.#node.isLogFull) return false;
-    return this.#node.environment.clock.monotonicMs() - this.#noExpiryMs < EXPIRY_FIRST_MS;
+    if (!this.#deps.expirer.isBehind || this.#deps.diskSpace.isLogFull) return false;
+    return this.#deps.environment.clock.monotonicMs() - this.#noExpiryMs < EXPIRY_FIRST_MS;
   }
 
   /**
@@ -302,7 +296,7 @@ export class ShardMaintenance {
   #releaseProcessMemory(): void {
     bufferPool.age();
     let bytes = 0;
-    for (const { replica } of this.#node.shards.values()) bytes += replica.appends.appendedBytes;
+    for (const { replica } of this.#deps.shards.values()) bytes += replica.appends.appendedBytes;
     // A JavaScript garbage collection is expensive, so all shards must be quiet. This shard alone
     // is no indicator, because it has no slots in a large cluster.
     if (bytes - this.#checkedNodeBytes < QUIET_BYTES) collectDropped();
@@ -317,21 +311,22 @@ export class ShardMaintenance {
   }
 
   #save(pace: SnapshotPace | null): Promise<SnapshotFile> {
+    const { snapshots, environment, values } = this.#deps;
     const { appendedBytes } = this.#replica.appends;
     const { liveBytes } = this.#replica.keyspace.stats();
-    const joins = this.#snapshots.saving;
+    const joins = snapshots.saving;
     this.#logBytesAtSnapshot = appendedBytes;
     const mark = this.#replayCost.mark();
     if (!joins) this.#startedMark = mark;
-    const saving = this.#snapshots.save(pace);
+    const saving = snapshots.save(pace);
     const onSaved = (): void => {
       this.#savedMark = mark;
       this.#savedLogBytes = appendedBytes;
       this.#savedDataBytes = liveBytes;
     };
     const onFailed = (): void => {
-      if (this.#shard.values === null) return;
-      this.#retryMs = this.#node.environment.clock.monotonicMs() + RETRY_MS;
+      if (values === null) return;
+      this.#retryMs = environment.clock.monotonicMs() + RETRY_MS;
     };
     if (!joins) saving.then(onSaved, onFailed);
     return saving;
@@ -341,10 +336,10 @@ export class ShardMaintenance {
   #newPace(): SnapshotPace {
     const { appends } = this.#replica;
     return new SnapshotPace({
-      clock: this.#node.environment.clock,
+      clock: this.#deps.environment.clock,
       logBytes: () => appends.appendedBytes,
       dueBytes: Math.max(this.#dueBytes, this.#stateBytes / limits.stateBytesPerLogByte),
-      expectedBytes: this.#snapshots.view(0).lastBytes || this.#stateBytes,
+      expectedBytes: this.#deps.snapshots.view(0).lastBytes || this.#stateBytes,
     });
   }
 
@@ -356,10 +351,11 @@ export class ShardMaintenance {
    *   paced.
    */
   saveInBackground(isUrgent = false): void {
-    const { clock, report } = this.#node.environment;
-    if (isUrgent) this.#snapshots.expedite();
-    if (this.#snapshots.saving || this.#shard.transfers.isReceiving) return;
-    if (!this.#node.hasSpaceForSnapshots) return;
+    const { snapshots, environment, replicas, shards, diskSpace, values } = this.#deps;
+    const { clock, report } = environment;
+    if (isUrgent) snapshots.expedite();
+    if (snapshots.saving || this.#deps.transfers.isReceiving) return;
+    if (!diskSpace.hasSpaceForSnapshots) return;
     // A node that is starting should first apply its entries and serve clients.
     const replica = this.#replica;
     const { appliedIndex } = replica;
@@ -369,12 +365,12 @@ export class ShardMaintenance {
       replica.commitIndex - replica.log.appliedIndex > CATCHING_UP_ENTRIES || replica.leader === 0;
     if (this.#waitsForCatchUp) return;
     // Only one shard saves a snapshot at a time, because the shards share the disk.
-    const isBackingOff = this.#shard.values !== null && clock.monotonicMs() < this.#retryMs;
+    const isBackingOff = values !== null && clock.monotonicMs() < this.#retryMs;
     this.#isPostponed =
-      this.#node.isSavingSnapshot || isBackingOff || (!isUrgent && this.#yieldsToExpiry);
+      shards.isSavingSnapshot || isBackingOff || (!isUrgent && this.#yieldsToExpiry);
     if (this.#isPostponed) {
       this.isIdle = false;
-      this.#node.scheduleIteration(this.#replica);
+      replicas.scheduleIteration(this.#replica);
       return;
     }
     const startedMs = clock.monotonicMs();
@@ -398,7 +394,7 @@ export class ShardMaintenance {
     const { keyspace } = this.#replica;
     if (this.#isCompacting || !keyspace.needsCleaning || this.#yieldsToExpiry) return;
     this.#isCompacting = true;
-    this.#node.environment.scheduler.soon(() => {
+    this.#deps.environment.scheduler.soon(() => {
       this.#isCompacting = false;
       if (keyspace.cleanStep(COMPACTION_MS)) this.#scheduleCompaction();
     });

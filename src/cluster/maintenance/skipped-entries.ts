@@ -14,27 +14,23 @@ import {
   type StoredSkips,
 } from "../data-dir/skip-record.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.ts";
+import type { DiskSpace } from "../resources/disk-space.ts";
 
 /** The delay before a failed file operation is tried again. */
 const RETRY_MS = 1_000;
 const NONE: ReadonlySet<number> = new Set();
 
-/** What skipped entries need from the node. */
-export interface SkippedEntriesOwner {
+interface SkippedEntriesDeps {
   readonly environment: NodeEnvironment;
-  readonly shardSet: { readonly diskSpace: { makeSpaceForSnapshots(): boolean } };
-}
-
-/** What skipped entries need from a shard. */
-export interface SkippedEntriesShard {
-  readonly id: number;
+  readonly diskSpace: DiskSpace;
+  readonly shardId: number;
   readonly replica: Replica;
-  readonly snapshots: { readonly index: number };
+  readonly snapshots: SnapshotManager;
 }
 
 export class SkippedEntries {
-  readonly #node: SkippedEntriesOwner;
-  readonly #shard: SkippedEntriesShard;
+  readonly #deps: SkippedEntriesDeps;
   readonly #directory: string;
   /** The indexes of the records on disk, in ascending order. */
   #indexes: readonly number[];
@@ -49,18 +45,12 @@ export class SkippedEntries {
   #hasFailed = false;
   #isClosed = false;
 
-  constructor(
-    node: SkippedEntriesOwner,
-    shard: SkippedEntriesShard,
-    directory: string,
-    { indexes, records }: StoredSkips,
-  ) {
-    this.#node = node;
-    this.#shard = shard;
+  constructor(deps: SkippedEntriesDeps, directory: string, { indexes, records }: StoredSkips) {
+    this.#deps = deps;
     this.#directory = directory;
     this.#indexes = indexes;
     this.#records = new Map(records.map((record) => [record.index, record]));
-    shard.replica.withheldIndex = indexes.at(-1) ?? 0;
+    deps.replica.withheldIndex = indexes.at(-1) ?? 0;
   }
 
   /** Whether the next entry must wait until its record is durable. */
@@ -88,7 +78,7 @@ export class SkippedEntries {
 
   /** Called before an entry is applied without some of its writes. */
   onSkipped(index: number): void {
-    const { replica } = this.#shard;
+    const { replica } = this.#deps;
     this.#records.delete(index);
     this.#lastIndex = index;
     replica.withheldIndex = Math.max(replica.withheldIndex, index);
@@ -96,15 +86,15 @@ export class SkippedEntries {
 
   /** Removes the skipped entries from the log, so that a new replica gets a snapshot instead. */
   afterApply(): void {
-    const { log } = this.#shard.replica;
+    const { log } = this.#deps.replica;
     const index = this.#lastIndex;
     if (index >= log.firstIndex && index <= log.appliedIndex) log.compact(index);
   }
 
   tick(): void {
     const work = this.#working === null && !this.#isClosed ? this.#nextWork() : null;
-    if (work === null || this.#node.environment.clock.monotonicMs() < this.#retryMs) return;
-    this.#working = this.#run(work).catch(this.#node.environment.onFatal);
+    if (work === null || this.#deps.environment.clock.monotonicMs() < this.#retryMs) return;
+    this.#working = this.#run(work).catch(this.#deps.environment.onFatal);
   }
 
   async close(): Promise<void> {
@@ -124,19 +114,19 @@ export class SkippedEntries {
     if (pending !== null) return () => this.#savePending(pending);
     if (index > (indexes.at(-1) ?? 0))
       return () => this.#save({ index, entryChecksum: 0, offsets: NONE });
-    const isObsolete = indexes.length > 1 && indexes[0]! <= this.#shard.snapshots.index;
+    const isObsolete = indexes.length > 1 && indexes[0]! <= this.#deps.snapshots.index;
     return isObsolete ? () => this.#removeOldest() : null;
   }
 
   async #run(work: () => Promise<void>): Promise<void> {
-    const { environment, shardSet } = this.#node;
+    const { environment, diskSpace, shardId } = this.#deps;
     try {
       await work();
       this.#hasFailed = false;
     } catch (error) {
       if (error instanceof InvariantError) throw error;
-      if (isNoSpace(error)) shardSet.diskSpace.makeSpaceForSnapshots();
-      const fields = { shard: this.#shard.id, error: String(error) };
+      if (isNoSpace(error)) diskSpace.makeSpaceForSnapshots();
+      const fields = { shard: shardId, error: String(error) };
       if (!this.#hasFailed) environment.report("error", "cannot record skipped writes", fields);
       this.#hasFailed = true;
       this.#retryMs = environment.clock.monotonicMs() + RETRY_MS;
@@ -150,17 +140,17 @@ export class SkippedEntries {
     this.#records.set(record.index, record);
     this.#pending = null;
     if (this.#isClosed) return;
-    this.#shard.replica.resumeApplying();
+    this.#deps.replica.resumeApplying();
   }
 
   async #save(record: SkipRecord): Promise<void> {
-    await saveSkipRecord(this.#node.environment.disk, this.#directory, record);
+    await saveSkipRecord(this.#deps.environment.disk, this.#directory, record);
     this.#indexes = [...new Set([...this.#indexes, record.index])].sort((a, b) => a - b);
   }
 
   async #removeOldest(): Promise<void> {
     try {
-      await removeSkipRecord(this.#node.environment.disk, this.#directory, this.#indexes[0]!);
+      await removeSkipRecord(this.#deps.environment.disk, this.#directory, this.#indexes[0]!);
     } catch (error) {
       if (codeOf(error) !== "ENOENT") throw error;
     }

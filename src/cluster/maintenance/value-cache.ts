@@ -6,13 +6,12 @@ import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { Offloader } from "../../storage/disk/offloader.ts";
 import type { CacheLimit } from "../../storage/disk/value-log.ts";
 import { yieldToLoop } from "../../platform/clock.ts";
-import type { Replica } from "../../replica/replica.ts";
-import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
-import type { MemorySettings } from "../resources/memory-limit.ts";
 import type { TablePosition } from "../../storage/disk/leaf-walk.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 import { BusyValues } from "./busy-values.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { Shard } from "../shard.ts";
 
 /**
  * Offloading continues until usage is this fraction below the limit, so that not every write
@@ -64,33 +63,15 @@ interface CacheWaiter {
   readonly admit: () => void;
 }
 
-/** What the value cache needs from the node. */
-export interface ValueCacheOwner {
-  readonly environment: NodeEnvironment;
-  readonly options: NodeOptions;
-  readonly shards: ReadonlyMap<number, ValueCacheShard>;
-  readonly shardSet: {
-    readonly system: {
-      readonly memory: { readonly dataBytes: number; readonly settings: MemorySettings };
-    };
-  };
-}
-
-/** What the value cache needs from a shard. */
-export interface ValueCacheShard {
-  readonly memory: { readonly dataBytes: number; readonly settings: MemorySettings };
-  readonly replica: Replica;
-  readonly values: ValueFiles | null;
-  readonly transfers: { readonly receiver: { readonly memoryBytes: number } };
-}
-
 export class ValueCache implements CacheLimit {
   /** Whether loads must wait. This state always ends eventually, even if the disk fails. */
   isFull = false;
   /** How many times a load has had to wait since the node started. */
   waits = 0;
   readonly busy: BusyValues;
-  readonly #node: ValueCacheOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #options: NodeOptions;
+  readonly #shards: LocalShards;
   readonly #waiters: CacheWaiter[] = [];
   /**
    * The usage when nothing more could be offloaded, which then acts as the limit. 0 if the limit
@@ -111,14 +92,15 @@ export class ValueCache implements CacheLimit {
   #writesFromMs = Number.NEGATIVE_INFINITY;
   #stuckMs = STUCK_MS_MIN;
 
-  constructor(node: ValueCacheOwner) {
-    this.#node = node;
-    this.busy = new BusyValues(node.environment.clock);
+  constructor(environment: NodeEnvironment, options: NodeOptions, shards: LocalShards) {
+    this.#environment = environment;
+    this.#options = options;
+    this.#shards = shards;
+    this.busy = new BusyValues(environment.clock);
   }
 
   get limitBytes(): number {
-    const { options, shardSet } = this.#node;
-    return shardSet.system.memory.settings.maxMemoryBytes || options.cacheBytes;
+    return this.#shards.system.memory.settings.maxMemoryBytes || this.#options.cacheBytes;
   }
 
   /**
@@ -140,7 +122,7 @@ export class ValueCache implements CacheLimit {
 
   get #usedBytes(): number {
     let bytes = this.busy.count === 0 ? 0 : -this.busy.bytes;
-    for (const { memory, replica } of this.#node.shards.values()) {
+    for (const { memory, replica } of this.#shards.values()) {
       bytes += memory.dataBytes + replica.keyspace.store.residency!.reader.inFlightBytes;
     }
     return bytes;
@@ -152,7 +134,7 @@ export class ValueCache implements CacheLimit {
    */
   get #incomingBytes(): number {
     let bytes = 0;
-    for (const { transfers } of this.#node.shards.values()) bytes += transfers.receiver.memoryBytes;
+    for (const { transfers } of this.#shards.values()) bytes += transfers.receiver.memoryBytes;
     return Math.min(bytes, this.limitBytes * INCOMING_FRACTION_MAX);
   }
 
@@ -193,8 +175,8 @@ export class ValueCache implements CacheLimit {
   }
 
   #expireBusyLater(): void {
-    this.#node.environment.scheduler.after(BUSY_CHECK_MS, () => {
-      if ([...this.#node.shards.values()].every(({ values }) => values!.isClosed)) return;
+    this.#environment.scheduler.after(BUSY_CHECK_MS, () => {
+      if ([...this.#shards.values()].every(({ values }) => values!.isClosed)) return;
       this.busy.expire();
       if (!this.busy.isEmpty) this.#expireBusyLater();
       this.check();
@@ -219,7 +201,7 @@ export class ValueCache implements CacheLimit {
   }
 
   get #isBackingOff(): boolean {
-    return this.#node.environment.clock.monotonicMs() < this.#backoffUntilMs;
+    return this.#environment.clock.monotonicMs() < this.#backoffUntilMs;
   }
 
   /** Returns the bytes that can be added until the cache is full. */
@@ -236,7 +218,7 @@ export class ValueCache implements CacheLimit {
   #updateBackpressure(): void {
     if (this.#areReplicasPaused === this.isFull) return;
     this.#areReplicasPaused = this.isFull;
-    for (const { replica } of this.#node.shards.values()) replica.setBackpressure(this.isFull);
+    for (const { replica } of this.#shards.values()) replica.setBackpressure(this.isFull);
   }
 
   /** Resumes as many waiters as there is space for. */
@@ -252,7 +234,7 @@ export class ValueCache implements CacheLimit {
   }
 
   async #run(): Promise<void> {
-    const { clock, scheduler } = this.#node.environment;
+    const { clock, scheduler } = this.#environment;
     const progress = new Map<Offloader, OffloadProgress>();
     const startedMs = clock.monotonicMs();
     this.#isRunning = true;
@@ -280,7 +262,7 @@ export class ValueCache implements CacheLimit {
     // and no write failed. There may be no later write that would clear it.
     if (!isStuck || startedMs >= this.#writesFromMs) this.#hasFailed = false;
     this.#isFloorLasting = isStuck && !this.#hasFailed;
-    for (const { replica } of this.#node.shards.values()) {
+    for (const { replica } of this.#shards.values()) {
       const { keyspace } = replica;
       const isComing = keyspace.store.residency!.reader.inFlightBytes > 0;
       const mayShrink = isComing || keyspace.ownership.hasLocks || keyspace.stats().freesSoon;
@@ -289,10 +271,10 @@ export class ValueCache implements CacheLimit {
   }
 
   /** Picks the shard to offload from next. Returns undefined if nothing more can be offloaded. */
-  #nextShard(all: Map<Offloader, OffloadProgress>): ValueCacheShard | undefined {
-    let next: [ValueCacheShard, OffloadProgress] | undefined;
+  #nextShard(all: Map<Offloader, OffloadProgress>): Shard | undefined {
+    let next: [Shard, OffloadProgress] | undefined;
     let allBytes = 0;
-    for (const shard of this.#node.shards.values()) {
+    for (const shard of this.#shards.values()) {
       if (shard.values!.isClosed) continue;
       const offloader = shard.replica.keyspace.offloader!;
       const progress = all.get(offloader) ?? {
@@ -315,12 +297,8 @@ export class ValueCache implements CacheLimit {
     return next?.[0];
   }
 
-  async #offload(
-    shard: ValueCacheShard,
-    bytes: number,
-    all: Map<Offloader, OffloadProgress>,
-  ): Promise<void> {
-    const { clock } = this.#node.environment;
+  async #offload(shard: Shard, bytes: number, all: Map<Offloader, OffloadProgress>): Promise<void> {
+    const { clock } = this.#environment;
     const offloader = shard.replica.keyspace.offloader!;
     const progress = all.get(offloader)!;
     const includesUsed = offloader.scanCount - progress.scan >= FUTILE_SCANS_MAX;
@@ -351,7 +329,7 @@ export class ValueCache implements CacheLimit {
     this.#hasFailed = error !== null;
     if (this.#hasFailed === this.#hasLoggedFailure) return;
     this.#hasLoggedFailure = this.#hasFailed;
-    const { report } = this.#node.environment;
+    const { report } = this.#environment;
     if (error === null) report("info", "offloading to disk resumed", {});
     else report("error", "cannot offload values to disk", { error });
   }

@@ -18,6 +18,9 @@ import {
   thresholdsFor,
 } from "./gc-round.ts";
 import type { InheritedFilesGc } from "./inherited-files-gc.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { MemoryLimit } from "../resources/memory-limit.ts";
+import type { ShardMaintenance } from "./shard-maintenance.ts";
 
 /**
  * Thresholds for the overhead, which is garbage plus Raft log as a fraction of live data plus
@@ -50,37 +53,26 @@ const TRIES_MAX = 2;
  * rewriting a leaf turns its old image into garbage.
  */
 const FUTILE_ROUNDS_MAX = 3;
-/** What value log garbage collection needs from the node. */
-export interface ValueLogGcOwner {
-  readonly environment: NodeEnvironment;
-  readonly isSavingSnapshot: boolean;
-  readonly options: NodeOptions;
-  readonly shards: ReadonlyMap<number, ValueLogGcShard>;
-  readonly shardSet: { readonly diskSpace: DiskSpace; readonly inheritedFiles: InheritedFilesGc };
-  readonly wal: Wal;
-}
 
-/** What value log garbage collection needs from a shard. */
-export interface ValueLogGcShard {
-  readonly id: number;
-  readonly memory: { readonly dataBytes: number };
+interface ValueLogGcDeps {
+  readonly environment: NodeEnvironment;
+  readonly options: NodeOptions;
+  readonly wal: Wal;
+  readonly shards: LocalShards;
+  readonly diskSpace: DiskSpace;
+  readonly inheritedFiles: InheritedFilesGc;
+  readonly shardId: number;
   readonly replica: Replica;
   readonly snapshots: SnapshotManager;
-  readonly maintenance: {
-    readonly logBytes: number;
-    readonly replayThrottle: number;
-    saveInBackground(isUrgent?: boolean): void;
-  };
+  readonly memory: MemoryLimit;
+  readonly maintenance: ShardMaintenance;
 }
 
 export class ValueLogGc {
   /** Whether no work was due at the last check. */
   isIdle = false;
+  readonly #deps: ValueLogGcDeps;
   readonly #values: ValueFiles;
-  readonly #shard: ValueLogGcShard;
-  readonly #node: ValueLogGcOwner;
-  readonly #diskSpace: DiskSpace;
-  readonly #inheritedFiles: InheritedFilesGc;
   #isRunning = false;
   #isClosed = false;
   #backoffUntilMs = Number.NEGATIVE_INFINITY;
@@ -124,15 +116,12 @@ export class ValueLogGc {
   /** The garbage that rounds have proved unable to reclaim. */
   #unreclaimableBytes = 0;
 
-  constructor(values: ValueFiles, shard: ValueLogGcShard, node: ValueLogGcOwner) {
+  constructor(deps: ValueLogGcDeps, values: ValueFiles) {
+    this.#deps = deps;
     this.#values = values;
-    this.#shard = shard;
-    this.#node = node;
-    this.#diskSpace = node.shardSet.diskSpace;
-    values.onGrowth = (bytes) => this.#diskSpace.onGrowth(bytes);
-    this.#inheritedFiles = node.shardSet.inheritedFiles;
+    values.onGrowth = (bytes) => deps.diskSpace.onGrowth(bytes);
     values.isLinkedElsewhere = (number, identity) =>
-      this.#inheritedFiles.isLinkedOutside(values, number, identity);
+      deps.inheritedFiles.isLinkedOutside(values, number, identity);
   }
 
   close(): void {
@@ -146,14 +135,14 @@ export class ValueLogGc {
    * since.
    */
   get #dataBytes(): number {
-    return Math.max(this.#values.usedBytes, this.#shard.memory.dataBytes);
+    return Math.max(this.#values.usedBytes, this.#deps.memory.dataBytes);
   }
 
   /**
    * The disk usage of the value log and the Raft log, without garbage that cannot be collected now.
    */
   get #occupiedBytes(): number {
-    return this.#fileBytes + this.#shard.maintenance.logBytes - this.#stuckBytes;
+    return this.#fileBytes + this.#deps.maintenance.logBytes - this.#stuckBytes;
   }
 
   /** The size of the files. Of an inherited file, only this shard's live entries count. */
@@ -166,7 +155,7 @@ export class ValueLogGc {
    * deleted.
    */
   get #unsavedBytes(): number {
-    const { maintenance, memory } = this.#shard;
+    const { memory, maintenance } = this.#deps;
     const writtenBytes = Math.min(memory.dataBytes, maintenance.logBytes * BYTES_PER_LOG_BYTE);
     return Math.max(writtenBytes, this.#changedBytes);
   }
@@ -174,35 +163,35 @@ export class ValueLogGc {
   /** The part of `#unsavedBytes` that replaces entries that were live at the last snapshot. */
   get #changedBytes(): number {
     const invalidatedBytes = Math.max(0, this.#savedBytes - this.#values.usedBytes);
-    return Math.min(this.#shard.memory.dataBytes, invalidatedBytes);
+    return Math.min(this.#deps.memory.dataBytes, invalidatedBytes);
   }
 
   get #allowanceBytes(): number {
-    const { options, shards } = this.#node;
+    const { options, shards } = this.#deps;
     return (
       (ALLOWANCE_LOGS * Math.max(options.snapshotLogBytes, options.segmentBytes)) / shards.size
     );
   }
 
   get #gainBytesMin(): number {
-    return this.#node.wal.options.segmentBytes * GAIN_FRACTION_MIN;
+    return this.#deps.wal.options.segmentBytes * GAIN_FRACTION_MIN;
   }
 
   get #isQuiet(): boolean {
     // Throttled clients also write little, but that does not make the shard quiet.
-    if (this.#node.environment.clock.monotonicMs() - this.#throttledMs < THROTTLED_MS) return false;
-    return this.#shard.replica.keyspace.store.arena.segments.isIdle;
+    if (this.#deps.environment.clock.monotonicMs() - this.#throttledMs < THROTTLED_MS) return false;
+    return this.#deps.replica.keyspace.store.arena.segments.isIdle;
   }
 
   get #thresholds(): GcThresholds {
-    return thresholdsFor(this.#diskSpace, this.#isQuiet);
+    return thresholdsFor(this.#deps.diskSpace, this.#isQuiet);
   }
 
   /** Returns garbage plus Raft log as a fraction of live data plus allowance. */
   #overhead(): number {
     const [occupiedBytes, allowanceBytes] = [this.#occupiedBytes, this.#allowanceBytes];
     // A split takes away live data, and new shards take away allowance. Both are like a deletion.
-    const { size } = this.#node.shards;
+    const { size } = this.#deps.shards;
     if (this.#wasSplitting) this.#savedBytes = this.#values.usedBytes;
     if (this.#wasSplitting || size > this.#shardCount) this.#baselineBytes = Infinity;
     this.#shardCount = size;
@@ -216,39 +205,40 @@ export class ValueLogGc {
   }
 
   afterApply(): void {
-    this.#wasSplitting ||= this.#shard.replica.keyspace.store.detached !== null;
+    this.#wasSplitting ||= this.#deps.replica.keyspace.store.detached !== null;
     this.#updateThrottle();
-    if (!this.#shard.replica.throttle.isOn) return;
-    this.#throttledMs = this.#node.environment.clock.monotonicMs();
+    if (!this.#deps.replica.throttle.isOn) return;
+    this.#throttledMs = this.#deps.environment.clock.monotonicMs();
   }
 
   /** Sets the write throttle to the most that overhead, disk space or replay time require. */
   #updateThrottle(): void {
-    const { freeBytes, neededBytes } = this.#diskSpace;
+    const { diskSpace, inheritedFiles, replica, maintenance } = this.#deps;
+    const { freeBytes, neededBytes } = diskSpace;
     const forGarbage =
       (this.#overhead() - THROTTLE_OVERHEAD_MIN) / (THROTTLE_OVERHEAD_MAX - THROTTLE_OVERHEAD_MIN);
     // Even deletions use space before they free any. The throttle reaches its maximum when half of
     // the required space is left.
-    const isReclaiming = this.#isReclaiming || this.#inheritedFiles.isReclaiming;
+    const isReclaiming = this.#isReclaiming || inheritedFiles.isReclaiming;
     const forSpace = isReclaiming && neededBytes > 0 ? 1.5 - freeBytes / neededBytes : 0;
-    const forReplay = this.#shard.maintenance.replayThrottle;
+    const forReplay = maintenance.replayThrottle;
     const isOn = this.#canReclaim && !injectedBugs.writesNeverThrottled;
-    this.#shard.replica.throttle.set(isOn ? Math.max(forGarbage, forSpace, forReplay) : 0);
+    replica.throttle.set(isOn ? Math.max(forGarbage, forSpace, forReplay) : 0);
   }
 
   // ---- Scheduling
 
   /** Starts a round or a snapshot if one is due. Called on every tick of the shard. */
   tick(): void {
+    const { replica, snapshots, maintenance, inheritedFiles, environment, shardId } = this.#deps;
     if (this.#isClosed) return;
-    const { snapshots, maintenance, replica } = this.#shard;
-    const nowMs = this.#node.environment.clock.monotonicMs();
+    const nowMs = environment.clock.monotonicMs();
     const { count, lastOk } = snapshots.view(0);
     if (count !== this.#saves) [this.#saves, this.#savedBytes] = [count, this.#values.usedBytes];
     if (nowMs >= this.#triesUntilMs) this.#tries.clear();
     const isStuck = ({ number, usedBytes, isHeld }: ValueFileUsage): boolean =>
       isHeld || (usedBytes > 0 && (this.#tries.get(number) ?? 0) >= TRIES_MAX);
-    this.#inheritedFiles.markOldFiles();
+    inheritedFiles.markOldFiles();
     const all = this.#values.usage();
     const uses = all.filter(({ isInherited }) => !isInherited);
     this.#inheritedLiveBytes = all.reduce(
@@ -260,7 +250,7 @@ export class ValueLogGc {
     const isSaveDue = this.#isSaveDue(unusedBytes);
     const files = uses.filter((use) => !isStuck(use) && !use.isUnused);
     const candidates = this.#isRunning ? [] : this.#candidates(files);
-    if (unusedBytes > 0 || candidates.length > 0) this.#diskSpace.wantReserve();
+    if (unusedBytes > 0 || candidates.length > 0) this.#deps.diskSpace.wantReserve();
     if (isSaveDue) maintenance.saveInBackground(true);
     const isBackingOff = nowMs < this.#backoffUntilMs;
     const isPaused = isBackingOff || this.#isPostponed;
@@ -269,7 +259,7 @@ export class ValueLogGc {
     this.#canReclaim = !isPaused && lastOk;
     this.#isReclaiming = this.#isRunning || isSaveDue || snapshots.saving;
     this.#updateThrottle();
-    this.#wasSplitting = this.#inheritedFiles.isSplitting(this.#shard);
+    this.#wasSplitting = inheritedFiles.isSplitting(shardId, replica);
     const isDone = !this.#isReclaiming && candidates.length === 0;
     if (isDone) this.#leastBytes = Infinity;
     this.isIdle = isDone && this.#stuckBytes === 0 && !replica.throttle.isOn;
@@ -277,13 +267,14 @@ export class ValueLogGc {
 
   /** Whether rounds wait, because the data is about to leave or a split is unfinished. */
   get #isPostponed(): boolean {
-    return !this.#diskSpace.isLow && this.#inheritedFiles.isInTransition(this.#shard);
+    const { diskSpace, inheritedFiles, shardId, replica } = this.#deps;
+    return !diskSpace.isLow && inheritedFiles.isInTransition(shardId, replica);
   }
 
   #isSaveDue(unusedBytes: number): boolean {
-    const { freeBytes, neededBytes } = this.#diskSpace;
-    const { logBytes } = this.#shard.maintenance;
-    const unsavedBytes = this.#unsavedBytes * this.#node.shards.size;
+    const { freeBytes, neededBytes } = this.#deps.diskSpace;
+    const { logBytes } = this.#deps.maintenance;
+    const unsavedBytes = this.#unsavedBytes * this.#deps.shards.size;
     const fittingBytes = Math.max(freeBytes - neededBytes, Math.min(neededBytes, freeBytes) / 4);
     if (unsavedBytes > Math.max(fittingBytes, this.#gainBytesMin)) return true;
     const thresholds = this.#thresholds;
@@ -315,8 +306,12 @@ export class ValueLogGc {
    * any.
    */
   #mayBegin(unusedBytes: number): boolean {
-    if (this.#diskSpace.isLow) {
-      return unusedBytes === 0 && this.#diskSpace.gcRounds === 0 && !this.#node.isSavingSnapshot;
+    if (this.#deps.diskSpace.isLow) {
+      return (
+        unusedBytes === 0 &&
+        this.#deps.diskSpace.gcRounds === 0 &&
+        !this.#deps.shards.isSavingSnapshot
+      );
     }
     return unusedBytes <= (this.#allowanceBytes + this.#dataBytes) * BUSY.unusedFraction;
   }
@@ -326,8 +321,8 @@ export class ValueLogGc {
    * snapshot.
    */
   get spareBytes(): number {
-    const { lastBytes } = this.#shard.snapshots.view(0);
-    return this.#diskSpace.freeBytes - lastBytes - this.#unsavedBytes - this.#gainBytesMin;
+    const { lastBytes } = this.#deps.snapshots.view(0);
+    return this.#deps.diskSpace.freeBytes - lastBytes - this.#unsavedBytes - this.#gainBytesMin;
   }
 
   /**
@@ -356,7 +351,7 @@ export class ValueLogGc {
    */
   #isFutile(files: readonly ValueFileUsage[]): boolean {
     const bytes = files.reduce((sum, file) => sum + file.bytes, 0);
-    const { appendedBytes } = this.#shard.replica.appends;
+    const { appendedBytes } = this.#deps.replica.appends;
     if ((appendedBytes - this.#roundsLogBytes) * BYTES_PER_LOG_BYTE > this.#gainBytesMin) {
       this.#roundsLogBytes = appendedBytes;
       this.#leastBytes = Infinity;
@@ -371,14 +366,15 @@ export class ValueLogGc {
   // ---- Running a round
 
   #begin(candidates: readonly ValueFileUsage[], files: readonly ValueFileUsage[]): void {
-    const { clock, report } = this.#node.environment;
+    const { environment, diskSpace, replica } = this.#deps;
+    const { clock, report } = environment;
     const chosen = this.#choose(candidates);
     if (chosen.length === 0 || this.#isFutile(files)) return;
     this.#isRunning = true;
-    this.#diskSpace.gcRounds++;
+    diskSpace.gcRounds++;
     const end = (): void => {
       this.#isRunning = false;
-      this.#diskSpace.gcRounds--;
+      diskSpace.gcRounds--;
       if (this.#tries.size === 0) this.#triesUntilMs = clock.monotonicMs() + BACKOFF_MS;
       for (const { number, usedBytes } of chosen) {
         const isFutile = this.#values.usedBytesOf(number) * 2 > usedBytes;
@@ -391,12 +387,12 @@ export class ValueLogGc {
       report("error", "value log garbage collection failed", { error: String(error) });
     };
     const round = {
-      replica: this.#shard.replica,
+      replica,
       values: this.#values,
       files: new Set(chosen.map(({ number }) => number)),
       mayContinue: () => this.spareBytes > 0 && !this.#isPostponed,
       isCalm: () => false,
     };
-    void runRound(this.#node.environment, round).catch(fail).then(end);
+    void runRound(environment, round).catch(fail).then(end);
   }
 }

@@ -5,9 +5,9 @@ import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import { fetchAhead } from "../../replica/apply/look-ahead.ts";
 import type { RepairReply } from "../../transport/peer-message.ts";
-import { EntryRepair, type EntryRepairOwner, type EntryRepairShard } from "./entry-repair.ts";
-import { ResyncRepair, type ResyncRepairOwner, type ResyncRepairShard } from "./resync-repair.ts";
-import { ValueLogGc, type ValueLogGcOwner, type ValueLogGcShard } from "./value-log-gc.ts";
+import type { EntryRepair } from "./entry-repair.ts";
+import type { ResyncRepair } from "./resync-repair.ts";
+import type { ValueLogGc } from "./value-log-gc.ts";
 import { flushPages } from "./flush-pages.ts";
 import { NeededPages } from "./needed-pages.ts";
 import type { Replica } from "../../replica/replica.ts";
@@ -23,49 +23,36 @@ import { formatKeys } from "./only-replica.ts";
 import { loadEntryKeys, mayDropPinnedCorruption, watchesSlot } from "./needed-keys.ts";
 import type { SkippedEntries } from "./skipped-entries.ts";
 import type { ValueCache } from "./value-cache.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
 
-/** What value log maintenance needs from the node. */
-export interface ValueLogMaintenanceOwner
-  extends ValueLogGcOwner, ResyncRepairOwner, EntryRepairOwner {
-  readonly shards: ReadonlyMap<number, ValueLogMaintenanceShard>;
-}
-
-/** What value log maintenance needs from a shard. */
-export interface ValueLogMaintenanceShard
-  extends ValueLogGcShard, ResyncRepairShard, EntryRepairShard {
-  readonly maintenance: ValueLogGcShard["maintenance"];
-  readonly memory: ValueLogGcShard["memory"] & { readonly cache: ValueCache | null };
+interface ValueLogMaintenanceDeps {
+  readonly environment: NodeEnvironment;
+  readonly cache: ValueCache | null;
+  readonly replica: Replica;
   readonly skipped: SkippedEntries;
+  readonly gc: ValueLogGc;
+  readonly resync: ResyncRepair;
+  readonly entries: EntryRepair;
 }
 
 export class ValueLogMaintenance {
+  readonly #deps: ValueLogMaintenanceDeps;
   /** The last index of the Raft log at startup. Entries up to it are being replayed. */
   readonly #startupIndex: number;
   readonly #files: ValueFiles;
-  readonly #gc: ValueLogGc;
-  readonly #resync: ResyncRepair;
-  readonly #entries: EntryRepair;
-  readonly #skipped: SkippedEntries;
   readonly #replica: Replica;
-  readonly #node: ValueLogMaintenanceOwner;
-  readonly #cache: ValueCache | null;
   #cacheCheckedIndex = 0;
   #isWaitingForPins = false;
   #hasSkippedSteps = false;
   readonly #lostSlots = new Map<number, LostSlot>();
   #neededPages: NeededPages | null = null;
 
-  constructor(files: ValueFiles, shard: ValueLogMaintenanceShard, node: ValueLogMaintenanceOwner) {
-    const { replica } = shard;
+  constructor(deps: ValueLogMaintenanceDeps, files: ValueFiles) {
+    this.#deps = deps;
+    const { replica } = deps;
     this.#startupIndex = replica.lastIndex;
     this.#files = files;
     this.#replica = replica;
-    this.#node = node;
-    this.#cache = shard.memory.cache;
-    this.#gc = new ValueLogGc(files, shard, node);
-    this.#resync = new ResyncRepair(node, shard);
-    this.#entries = new EntryRepair(node, shard, this.#resync);
-    this.#skipped = shard.skipped;
     this.attach(replica.keyspace);
   }
 
@@ -75,26 +62,26 @@ export class ValueLogMaintenance {
   }
 
   onApplyFailed(error: unknown): boolean {
-    return this.#resync.onApplyFailed(error);
+    return this.#deps.resync.onApplyFailed(error);
   }
 
   /** Switches to the replica's current keyspace, at startup or after a snapshot was installed. */
   attach({ store }: ShardKeyspace): void {
-    this.#resync.isTorn = false;
+    this.#deps.resync.isTorn = false;
     this.#neededPages = null;
     this.#lostSlots.clear();
-    this.#resync.divergence = null;
-    this.#entries.attach(store);
+    this.#deps.resync.divergence = null;
+    this.#deps.entries.attach(store);
   }
 
   /** Whether corruption left an entry partly applied, so that none of the state may be used. */
   get isTorn(): boolean {
-    return this.#resync.isTorn;
+    return this.#deps.resync.isTorn;
   }
 
   /** The number of value log entries that are known to be corrupt and have not been repaired. */
   get corruptEntries(): number {
-    return this.#entries.count;
+    return this.#deps.entries.count;
   }
 
   /** Whether skipped writes may have removed keys, on which later entries can depend. */
@@ -104,7 +91,7 @@ export class ValueLogMaintenance {
 
   /** See {@link EntryRepair.blocksTransfers}. */
   get blocksTransfers(): boolean {
-    return this.#entries.blocksTransfers;
+    return this.#deps.entries.blocksTransfers;
   }
 
   /** Handles corrupt data that the next entry needs. Returns false if it waits for a repair. */
@@ -113,8 +100,8 @@ export class ValueLogMaintenance {
   }
 
   #waitsForRepair(error: DbError): boolean {
-    if (this.#entries.isBeyondRepair(error)) return false;
-    this.#entries.blockApplyOn(error);
+    if (this.#deps.entries.isBeyondRepair(error)) return false;
+    this.#deps.entries.blockApplyOn(error);
     return true;
   }
 
@@ -124,7 +111,7 @@ export class ValueLogMaintenance {
     // A leader with followers must not wait, but its write budget covers all its unapplied entries.
     if (index === this.#cacheCheckedIndex || (serving && !this.#replica.isAlone)) return false;
     this.#cacheCheckedIndex = index;
-    const space = this.#cache?.waitIfOverfull() ?? null;
+    const space = this.#deps.cache?.waitIfOverfull() ?? null;
     void space?.then(() => this.#resumeApplying());
     return space !== null;
   }
@@ -154,7 +141,7 @@ export class ValueLogMaintenance {
 
   /** Like `loadPages` on the only voter, which skips the operations that no repair can help. */
   loadOrSkip(entry: Entry): boolean {
-    const failed = this.#skipped.failedOperationsOf(entry);
+    const failed = this.#deps.skipped.failedOperationsOf(entry);
     const skipped = new Set(failed);
     if (!this.#findCorruptKeys(entry, skipped)) return false;
     let result = this.#needed.load(entry, !this.#hasLearners, skipped);
@@ -174,8 +161,8 @@ export class ValueLogMaintenance {
     if (mayBeApplied && (hasNewFailures || watchesSlot(entry.data, this.#lostSlots)))
       this.#skipSteps(entry, failed);
     else if (hasNewFailures) this.#failOperations(entry, skipped, failed);
-    else if (failed.size > 0) this.#entries.saveSoon();
-    return !this.#skipped.blocksApplying;
+    else if (failed.size > 0) this.#deps.entries.saveSoon();
+    return !this.#deps.skipped.blocksApplying;
   }
 
   /**
@@ -185,7 +172,7 @@ export class ValueLogMaintenance {
   #failOperations(entry: Entry, corrupt: ReadonlySet<number>, failed: ReadonlySet<number>): void {
     const view = viewOf(entry.data);
     const failing = [...corrupt].filter((at) => operationCommandId(view, at) !== CommandId.runPart);
-    if (failing.length > failed.size) this.#skipped.record(entry, new Set(failing));
+    if (failing.length > failed.size) this.#deps.skipped.record(entry, new Set(failing));
     else this.#skipSteps(entry, failed);
   }
 
@@ -195,8 +182,8 @@ export class ValueLogMaintenance {
 
   /** Prepares an entry whose writes may have been acknowledged, or applied by a learner. */
   #skipSteps(entry: Entry, failed: ReadonlySet<number>): void {
+    const { environment, skipped, resync } = this.#deps;
     const { state, options } = this.#replica;
-    const { environment } = this.#node;
     const { index } = entry;
     const steps = new CorruptSteps(state, {
       failed,
@@ -209,10 +196,10 @@ export class ValueLogMaintenance {
     if (count === 0) return;
     if (this.#hasLearners || (!this.#hasSkippedSteps && this.#changesMembersAfter(index))) {
       const text = "writes were skipped that other replicas may have applied";
-      this.#resync.divergence ??= new DbError("VALUE_CORRUPT", text, { index });
+      resync.divergence ??= new DbError("VALUE_CORRUPT", text, { index });
     }
     this.#hasSkippedSteps = true;
-    this.#skipped.onSkipped(index);
+    skipped.onSkipped(index);
     const keys = [...new Set(lostKeys.map((key) => formatKeys([key])))].join(" ");
     const fields = { shard: options.shard, index, count, keys };
     environment.report("error", "corrupt data: logged writes skipped", fields);
@@ -241,13 +228,13 @@ export class ValueLogMaintenance {
       if (corrupt === null) return true;
       const { error, at } = corrupt;
       const id = operationCommandId(view, at);
-      if (this.#hasLearners && !this.#entries.isBeyondRepair(error)) {
-        this.#entries.blockApplyOn(error);
+      if (this.#hasLearners && !this.#deps.entries.isBeyondRepair(error)) {
+        this.#deps.entries.blockApplyOn(error);
         return false;
       }
       // If the keys of a corrupt leaf were salvaged just before a crash, no snapshot has them.
       const mayBeAcknowledged = index <= this.#startupIndex || isFinalizeStep(id);
-      const isSalvaged = mayBeAcknowledged && this.#entries.salvageFor(error);
+      const isSalvaged = mayBeAcknowledged && this.#deps.entries.salvageFor(error);
       from = isSalvaged ? at : at + 1;
       // Slots must still be locked and unlocked, because the transaction may have committed.
       if (isSalvaged || (changesSlots(id) && id !== CommandId.runPart)) continue;
@@ -257,12 +244,12 @@ export class ValueLogMaintenance {
   }
 
   get #needed(): NeededPages {
-    return (this.#neededPages ??= new NeededPages(this.#replica.state, this.#node.environment));
+    return (this.#neededPages ??= new NeededPages(this.#replica.state, this.#deps.environment));
   }
 
   /** See {@link flushPages}. */
   flushPages(): Promise<void> | null {
-    return flushPages(this.#node.environment.scheduler, this.#replica, this.#files);
+    return flushPages(this.#deps.environment.scheduler, this.#replica, this.#files);
   }
 
   #resumeApplying(): void {
@@ -271,43 +258,43 @@ export class ValueLogMaintenance {
   }
 
   onRepairReply(from: number, reply: RepairReply): void {
-    this.#entries.onReply(from, reply);
+    this.#deps.entries.onReply(from, reply);
   }
 
   /** See {@link ValueLogGc.spareBytes}. */
   get spareBytes(): number {
-    return this.#gc.spareBytes;
+    return this.#deps.gc.spareBytes;
   }
 
   get isIdle(): boolean {
     if (this.#isWaitingForPins) return false;
-    return this.#gc.isIdle && this.#resync.isIdle && this.#entries.isIdle;
+    return this.#deps.gc.isIdle && this.#deps.resync.isIdle && this.#deps.entries.isIdle;
   }
 
   /** Called after entries have been applied. */
   afterApply(): void {
-    this.#gc.afterApply();
+    this.#deps.gc.afterApply();
   }
 
   /** Called on every tick of the shard. */
   tick(): void {
-    this.#gc.tick();
-    this.#resync.tick();
-    this.#entries.tick();
+    this.#deps.gc.tick();
+    this.#deps.resync.tick();
+    this.#deps.entries.tick();
     if (this.#isWaitingForPins) this.#resumeApplying();
   }
 
   /** Stops all maintenance and closes the value log. */
   async close(): Promise<void> {
-    this.#gc.close();
-    this.#entries.close();
+    this.#deps.gc.close();
+    this.#deps.entries.close();
     await this.#files.close();
   }
 
   /** Like `close`, but also deletes the value log files. */
   async clear(): Promise<void> {
-    this.#gc.close();
-    this.#entries.close();
+    this.#deps.gc.close();
+    this.#deps.entries.close();
     await this.#files.clear();
   }
 }

@@ -7,13 +7,15 @@ import type { AdminReply, AdminRequest } from "../../transport/peer-message.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { MembershipLeader } from "./membership-leader.ts";
 import { memberOf } from "./member-list.ts";
-import type { Membership } from "./membership.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { CommandTxns } from "../transactions/command-txns.ts";
 import type { LongScript } from "../../replica/scripts/long-script.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { RemoteShard } from "../routing/remote-shard.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { RemoteShards } from "../routing/remote-shards.ts";
+import type { MemberDirectory } from "./member-directory.ts";
+import type { TickWaiters } from "./tick-waiters.ts";
 
 /**
  * How long the leader waits for an operation to finish. A removal that takes longer is reported as
@@ -37,14 +39,16 @@ const RETRY_DELAY_MS = 50;
 
 const NOT_BUSY = "NOTBUSY No scripts in execution right now.";
 
-/** What an admin operation needs from the node. */
-export interface AdminOperationsOwner {
+interface AdminOperationsDeps {
   readonly environment: NodeEnvironment;
-  readonly remoteShards: { readonly byId: ReadonlyMap<number, RemoteShard> };
   readonly identity: Identity;
-  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-  readonly system: { readonly replica: Replica };
-  readonly transactions: { readonly commands: CommandTxns };
+  readonly transport: PeerTransport;
+  readonly shards: LocalShards;
+  readonly members: MemberDirectory;
+  readonly remoteShards: RemoteShards;
+  readonly commandTxns: CommandTxns;
+  readonly waiters: TickWaiters;
+  readonly membershipLeader: MembershipLeader;
 }
 
 /**
@@ -52,26 +56,15 @@ export interface AdminOperationsOwner {
  * error reply: `REFUSED` if nothing was done, or `UNCERTAIN` if the outcome is unknown.
  */
 export class AdminOperations {
-  readonly #node: AdminOperationsOwner;
-  readonly #transport: PeerTransport;
-  readonly #membershipLeader: MembershipLeader;
-  readonly #membership: Membership;
+  readonly #deps: AdminOperationsDeps;
 
-  constructor(
-    node: AdminOperationsOwner,
-    transport: PeerTransport,
-    membershipLeader: MembershipLeader,
-    membership: Membership,
-  ) {
-    this.#node = node;
-    this.#transport = transport;
-    this.#membershipLeader = membershipLeader;
-    this.#membership = membership;
+  constructor(deps: AdminOperationsDeps) {
+    this.#deps = deps;
   }
 
   /** Removes a node from the cluster. If it is the leader, leadership is transferred first. */
   async remove(id: number): Promise<void> {
-    if (this.#leader === id && this.#node.system.replica.conf.voters.length > 1) {
+    if (this.#leader === id && this.#deps.shards.system.replica.conf.voters.length > 1) {
       await this.transferLeadership(0);
     }
     await this.#request({
@@ -108,7 +101,7 @@ export class AdminOperations {
       dryRun: false,
     });
     const hasMoved = (): boolean => this.#leader !== 0 && this.#leader !== before;
-    await this.#membership.waitUntil(hasMoved, LEADER_MS_MAX);
+    await this.#deps.waiters.waitUntil(hasMoved, LEADER_MS_MAX);
     return this.#leader;
   }
 
@@ -128,7 +121,7 @@ export class AdminOperations {
 
   /** Returns one function per shard, which returns the ID of that shard's current leader. */
   #leaders(): (() => number)[] {
-    const { shards, remoteShards } = this.#node;
+    const { shards, remoteShards } = this.#deps;
     return [
       ...[...shards.values()].map(
         ({ replica }) =>
@@ -148,7 +141,7 @@ export class AdminOperations {
     if (action === AdminAction.killScript || action === AdminAction.killFunction) {
       return this.#killHere(action === AdminAction.killFunction);
     }
-    if (!this.#node.system.replica.serving) return reply(AdminOutcome.adminNotLeader);
+    if (!this.#deps.shards.system.replica.serving) return reply(AdminOutcome.adminNotLeader);
     if (action === AdminAction.transferLeadership) return this.#transferFromHere(nodeId);
     if (action !== AdminAction.removeNode)
       return rejectedReply("ERR this node's release does not support that admin operation");
@@ -156,17 +149,18 @@ export class AdminOperations {
   }
 
   async #removeHere(nodeId: number, dryRun: boolean): Promise<AdminReply> {
-    const { replica } = this.#node.system;
+    const { members, waiters, membershipLeader, shards } = this.#deps;
+    const { replica } = shards.system;
     const isDecided = (): boolean =>
       !replica.serving ||
-      memberOf(this.#membership.appliedList, nodeId) === undefined ||
-      this.#membershipLeader.remove(nodeId, true) === null;
-    await this.#membership.waitUntil(isDecided, REMOVAL_RETRY_MS_MAX);
+      memberOf(members.appliedList, nodeId) === undefined ||
+      membershipLeader.remove(nodeId, true) === null;
+    await waiters.waitUntil(isDecided, REMOVAL_RETRY_MS_MAX);
     if (!replica.serving) return reply(AdminOutcome.adminNotLeader);
-    const reason = this.#membershipLeader.remove(nodeId, dryRun);
+    const reason = membershipLeader.remove(nodeId, dryRun);
     if (reason !== null) return rejectedReply(`ERR ${reason}`);
-    const isRemoved = (): boolean => memberOf(this.#membership.appliedList, nodeId) === undefined;
-    if (dryRun || (await this.#membership.waitUntil(isRemoved, OPERATION_MS_MAX)))
+    const isRemoved = (): boolean => memberOf(members.appliedList, nodeId) === undefined;
+    if (dryRun || (await waiters.waitUntil(isRemoved, OPERATION_MS_MAX)))
       return reply(AdminOutcome.adminDone);
     return uncertain(
       `the removal of node ${nodeId} is not committed yet. It takes effect as soon as a quorum ` +
@@ -175,12 +169,12 @@ export class AdminOperations {
   }
 
   async #killHere(isFunction: boolean): Promise<AdminReply> {
-    const led = [...this.#node.shards.values()].filter(({ replica }) => replica.serving);
+    const led = [...this.#deps.shards.values()].filter(({ replica }) => replica.serving);
     if (led.length === 0) return reply(AdminOutcome.adminNotLeader);
     const kills: Promise<AdminReply>[] = [];
     let rejection: string | null = null;
     for (const { replica } of led) {
-      for (const txn of this.#node.transactions.commands.longScriptsOf(replica)) {
+      for (const txn of this.#deps.commandTxns.longScriptsOf(replica)) {
         const error = txn.scripts.kill(isFunction);
         if (error !== null) rejection ??= error;
         else
@@ -223,7 +217,7 @@ export class AdminOperations {
 
   async #awaitKill(isCommitted: () => boolean, isAbandoned: () => boolean): Promise<AdminReply> {
     const isDecided = (): boolean => isAbandoned() || isCommitted();
-    if (await this.#membership.waitUntil(isDecided, OPERATION_MS_MAX)) {
+    if (await this.#deps.waiters.waitUntil(isDecided, OPERATION_MS_MAX)) {
       return reply(isAbandoned() ? AdminOutcome.adminNotLeader : AdminOutcome.adminDone);
     }
     return uncertain(
@@ -233,11 +227,11 @@ export class AdminOperations {
   }
 
   async #transferFromHere(to: number): Promise<AdminReply> {
-    const { replica } = this.#node.system;
+    const { replica } = this.#deps.shards.system;
     if (to === replica.nodeId) return reply(AdminOutcome.adminDone);
     if (to !== 0 && !replica.conf.voters.includes(to))
       return rejectedReply(`ERR node ${to} is not a voter, so it cannot become the leader`);
-    if (await this.#membership.transferLeadership(OPERATION_MS_MAX, to))
+    if (await this.#deps.membershipLeader.transferLeadership(OPERATION_MS_MAX, to))
       return reply(AdminOutcome.adminDone);
     const who = to === 0 ? "no voter" : `node ${to}`;
     const does = to === 0 ? "can" : "cannot";
@@ -248,7 +242,7 @@ export class AdminOperations {
   }
 
   get #leader(): number {
-    return this.#node.system.replica.leader;
+    return this.#deps.shards.system.replica.leader;
   }
 
   /**
@@ -258,12 +252,12 @@ export class AdminOperations {
    *   leader.
    */
   async #request(request: AdminRequest, leaderOf = (): number => this.#leader): Promise<void> {
-    const { clock } = this.#node.environment;
+    const { clock } = this.#deps.environment;
     const isLed = (): boolean => leaderOf() !== 0;
     let endMs = Infinity;
     while (
       clock.monotonicMs() < endMs &&
-      (await this.#membership.waitUntil(isLed, LEADER_MS_MAX))
+      (await this.#deps.waiters.waitUntil(isLed, LEADER_MS_MAX))
     ) {
       const leader = leaderOf();
       const { outcome, detail } = await this.#sendTo(leader, request);
@@ -273,19 +267,19 @@ export class AdminOperations {
         throw new DbError(code, detail, { outcome });
       }
       endMs = Math.min(endMs, clock.monotonicMs() + LEADER_MS_MAX);
-      await this.#membership.waitUntil(() => leaderOf() !== leader, RETRY_DELAY_MS);
+      await this.#deps.waiters.waitUntil(() => leaderOf() !== leader, RETRY_DELAY_MS);
     }
     const advice = `start the nodes that are down. If their data is lost, see ${RUNBOOK}`;
     throw new DbError("REFUSED", `CLUSTERDOWN no leader was found: ${advice}`);
   }
 
   async #sendTo(leader: number, request: AdminRequest): Promise<AdminReply> {
-    if (leader === this.#node.identity.nodeId) return this.handleRequest(request);
-    const member = this.#membership.find(leader);
+    if (leader === this.#deps.identity.nodeId) return this.handleRequest(request);
+    const member = this.#deps.members.find(leader);
     if (member === undefined) return reply(AdminOutcome.adminNotLeader);
     try {
       const { host, peerPort } = member;
-      const response = await this.#transport.call(host, peerPort, request, REPLY_MS_MAX);
+      const response = await this.#deps.transport.call(host, peerPort, request, REPLY_MS_MAX);
       if (response.kind === "adminReply") return response;
       return uncertain(`node ${leader} sent an unexpected reply`);
     } catch (error) {

@@ -8,9 +8,9 @@ import type { CallReply } from "../../transport/peer-handler.ts";
 import type { JoinRequest } from "../../transport/peer-message.ts";
 import type { ConfStep } from "../../raft/types.ts";
 import { hasResponded, keepsLiveQuorum } from "./live-quorum.ts";
-import { isLagExcessive, type MemberLags } from "./member-lags.ts";
+import { isLagExcessive } from "./member-lags.ts";
 import { fromWire } from "./join.ts";
-import { joinReply, acceptedReply, type MembershipReplyOwner } from "./membership-replies.ts";
+import { joinReply, acceptedReply } from "./membership-replies.ts";
 import {
   demoteDownVoters,
   hasCaughtUp,
@@ -31,16 +31,16 @@ import {
   withMember,
   withoutMember,
 } from "./member-list.ts";
-import {
-  isNeededForRecovery,
-  mayVoteElsewhere,
-  removalRejection,
-  type RemovalCheckOwner,
-} from "./quorum-checks.ts";
+import type { QuorumChecks } from "./quorum-checks.ts";
 import { isAddressTaken, predecessorOf, withoutStaleSuccessors } from "./successors.ts";
-import type { Membership } from "./membership.ts";
-import type { Replica } from "../../replica/replica.ts";
-import type { FeatureSupport } from "../feature-level.ts";
+import type { FeatureLevel } from "../feature-level.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { Identity } from "../data-dir/identity.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { SicknessWatch } from "../sickness/sickness-watch.ts";
+import type { MemberDirectory } from "./member-directory.ts";
+import type { TickWaiters } from "./tick-waiters.ts";
 
 /** A join request that is still undecided after this time gets the reply `tryLater`. */
 const JOIN_MS_MAX = 4_000;
@@ -57,19 +57,21 @@ interface PendingJoin {
   readonly sinceMs: number;
 }
 
-/** What the leader's handling of membership changes needs from the node. */
-export interface MembershipLeaderOwner extends MembershipReplyOwner, RemovalCheckOwner {
-  readonly sickness: { isUnfit(id: number): boolean };
-  readonly level: FeatureSupport<"replicaPlacement" | "successors">;
-  readonly system: { readonly lags: MemberLags; readonly replica: Replica };
-  isStarting(id: number): boolean;
-  scheduleIteration(replica?: Replica): void;
+interface MembershipLeaderDeps {
+  readonly environment: NodeEnvironment;
+  readonly identity: Identity;
+  readonly level: FeatureLevel;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly members: MemberDirectory;
+  readonly sickness: SicknessWatch;
+  readonly quorum: QuorumChecks;
+  readonly waiters: TickWaiters;
 }
 
 /** Proposes membership changes while this node leads the system shard. */
 export class MembershipLeader {
-  readonly #node: MembershipLeaderOwner;
-  readonly #membership: Membership;
+  readonly #deps: MembershipLeaderDeps;
   readonly #pendingJoins: PendingJoin[] = [];
   /**
    * When each member last responded. It is cleared when leadership is lost, so a new leader starts
@@ -77,42 +79,41 @@ export class MembershipLeader {
    */
   readonly #respondedMs = new Map<number, number>();
 
-  constructor(node: MembershipLeaderOwner, membership: Membership) {
-    this.#node = node;
-    this.#membership = membership;
+  constructor(deps: MembershipLeaderDeps) {
+    this.#deps = deps;
   }
 
   /**
    * Handles a request to join or to change an address. Call it only while this node is serving as
    * leader.
    */
-  handleJoin(request: JoinRequest, reply: (response: CallReply) => void): void {
+  handleJoin(
+    request: JoinRequest,
+    reply: (response: CallReply) => void,
+    joinRejection: () => string | null,
+  ): void {
+    const { members, identity, environment } = this.#deps;
     const { nodeId } = request;
-    if (nodeId !== 0 && memberOf(this.#membership.appliedList, nodeId) === undefined) {
+    if (nodeId !== 0 && memberOf(members.appliedList, nodeId) === undefined) {
       const detail = `node ${nodeId} was removed from this cluster`;
       const advice = `${detail}. To add it again, start it with an empty data directory`;
-      const rejection = joinReply(
-        this.#node,
-        this.#membership.self,
-        JoinOutcome.joinRefused,
-        advice,
-      );
+      const rejection = joinReply(identity, members.self, JoinOutcome.joinRefused, advice);
       // The reply includes the node's ID only if the removal is certain. A partitioned leader may
       // simply have no record yet of a node that joined later.
       reply({
         ...rejection,
-        nodeId: hasRemoved(this.#membership.appliedList, nodeId) ? nodeId : 0,
+        nodeId: hasRemoved(members.appliedList, nodeId) ? nodeId : 0,
       });
       return;
     }
-    const isNew = findRequester(this.#membership.appliedList, request) === undefined;
-    const rejection = isNew ? this.#membership.joinRejection() : null;
+    const isNew = findRequester(members.appliedList, request) === undefined;
+    const rejection = isNew ? joinRejection() : null;
     if (rejection !== null) {
-      reply(joinReply(this.#node, this.#membership.self, JoinOutcome.joinRefused, rejection));
+      reply(joinReply(identity, members.self, JoinOutcome.joinRefused, rejection));
       return;
     }
     invariant(nodeId === 0 || !isNew, "a request with a node ID is accepted only from a member");
-    const sinceMs = this.#node.environment.clock.monotonicMs();
+    const sinceMs = environment.clock.monotonicMs();
     this.#pendingJoins.push({ request, reply, sinceMs });
     this.run(sinceMs);
   }
@@ -131,17 +132,22 @@ export class MembershipLeader {
    * one change, because Raft allows only one in flight.
    */
   run(nowMs: number): void {
+    const { members, environment } = this.#deps;
     this.#trackResponses(nowMs);
-    const { appliedList, self } = this.#membership;
     for (const pending of this.#pendingJoins.slice()) {
-      if (this.#processJoin(pending, appliedList, nowMs)) return;
+      if (this.#processJoin(pending, members.appliedList, nowMs)) return;
     }
-    const own = memberOf(appliedList, self.id);
-    if (own === undefined || !sameAddress(own, self)) {
-      this.#propose([], withMember(appliedList, { ...self, ...successorFields(own?.succeeds) }));
+    const own = memberOf(members.appliedList, members.self.id);
+    if (own === undefined || !sameAddress(own, members.self)) {
+      this.#propose(
+        [],
+        withMember(members.appliedList, { ...members.self, ...successorFields(own?.succeeds) }),
+      );
       return;
     }
-    const withoutStale = withoutStaleSuccessors(appliedList, (id) => this.#isResponsive(id));
+    const withoutStale = withoutStaleSuccessors(members.appliedList, (id) =>
+      this.#isResponsive(id),
+    );
     if (withoutStale !== null) {
       this.#propose([], withoutStale);
       return;
@@ -151,10 +157,10 @@ export class MembershipLeader {
     const steps = preferred.length > 0 ? preferred : demoteDownVoters(view);
     if (steps.length === 0 || !keepsLiveQuorum(view, steps, () => true)) return;
     const removed = steps.filter((step) => step.action === "remove");
-    const list = removed.reduce((left, step) => withoutMember(left, step.id), appliedList);
+    const list = removed.reduce((left, step) => withoutMember(left, step.id), members.appliedList);
     if (this.#propose(steps, list) !== null) return;
     const change = steps.map((step) => `${step.action} ${step.id}`).join(", ");
-    this.#node.environment.report("info", "membership changing", { change });
+    environment.report("info", "membership changing", { change });
   }
 
   /**
@@ -166,9 +172,45 @@ export class MembershipLeader {
     // A dry run does not reject the leader, because a real removal transfers leadership first.
     const plan = planRemoval(dryRun ? { ...view, leader: 0 } : view, id);
     if (plan.kind === "refused") return plan.reason;
-    const rejection = removalRejection(this.#node, id, plan.steps);
+    const rejection = this.#deps.quorum.removalRejection(id, plan.steps);
     if (rejection !== null || dryRun) return rejection;
-    return this.#propose(plan.steps, withoutMember(this.#membership.appliedList, id));
+    return this.#propose(plan.steps, withoutMember(this.#deps.members.appliedList, id));
+  }
+
+  /**
+   * Transfers the leadership of the system shard, and waits until another node leads.
+   *
+   * @param to The ID of the target, or 0 for the most up-to-date voter.
+   * @returns False if this node is still the leader, because there is no target or `timeoutMs` has
+   *   passed.
+   */
+  async transferLeadership(
+    timeoutMs: number,
+    to: number = 0,
+    cause: "operator" | "shutdown" = "operator",
+  ): Promise<boolean> {
+    const { shards, environment, replicas, waiters } = this.#deps;
+    const { replica } = shards.system;
+    const { clock } = environment;
+    if (!shards.system.replica.isLeader) return true;
+    const endMs = clock.monotonicMs() + timeoutMs;
+    while (clock.monotonicMs() < endMs) {
+      const leads = shards.system.replica.isLeader;
+      if (!leads && replica.leader !== 0 && replica.leader !== replica.nodeId) {
+        failpoints.reached?.("close.leaderTransfer.done");
+        return true;
+      }
+      if (leads && replica.elections.transferee === 0) {
+        const transferTarget = to === 0 ? this.transferTarget() : to;
+        if (transferTarget === 0) return false;
+        replica.transferLeadership(transferTarget, cause);
+        failpoints.reached?.("close.leaderTransfer.started");
+        replicas.scheduleIteration();
+      }
+      await waiters.nextTick();
+    }
+    replica.elections.abortTransfer();
+    return !shards.system.replica.isLeader;
   }
 
   /** Returns the best leadership transfer target, or 0 if there is none. */
@@ -187,7 +229,10 @@ export class MembershipLeader {
     const known = findRequester(list, request);
     if (known !== undefined && hasSameDetails(known, request)) {
       failpoints.reached?.("join.replied");
-      this.#respond(pending, acceptedReply(this.#node, this.#membership.self, list, known.id));
+      this.#respond(
+        pending,
+        acceptedReply(this.#deps.identity, this.#deps.members.self, list, known.id),
+      );
       return false;
     }
     const holder = this.#liveMemberAt(list, request, known);
@@ -204,7 +249,7 @@ export class MembershipLeader {
   }
 
   #tryLaterReply(detail: string): CallReply {
-    return joinReply(this.#node, this.#membership.self, JoinOutcome.tryLater, detail);
+    return joinReply(this.#deps.identity, this.#deps.members.self, JoinOutcome.tryLater, detail);
   }
 
   #respond(pending: PendingJoin, response: CallReply): void {
@@ -219,7 +264,7 @@ export class MembershipLeader {
     request: JoinRequest,
     known: Member | undefined,
   ): Member | undefined {
-    const { replica } = this.#node.system;
+    const { replica } = this.#deps.shards.system;
     const isAlive = (id: number): boolean =>
       id === replica.nodeId || replica.progressOf(id)?.active === true;
     return list.members.find(
@@ -247,14 +292,14 @@ export class MembershipLeader {
     failpoints.reached?.("join.proposed");
     const view = { node: id, address: `${address.host}:${address.peerPort}` };
     const message = known === undefined ? "node joining" : "node address changed";
-    this.#node.environment.report("info", message, view);
+    this.#deps.environment.report("info", message, view);
     return true;
   }
 
   #predecessorOf(list: ClusterMemberList, address: MemberAddress): number | undefined {
     // Until all members support successors (feature level 9), a leader of an earlier release might
     // not clear `succeeds` when the old member returns.
-    if (!this.#node.level.supports("successors")) return undefined;
+    if (!this.#deps.level.supports("successors")) return undefined;
     return predecessorOf(list, address, (id) => this.#silentMs(id) > DOWN_MS);
   }
 
@@ -262,7 +307,7 @@ export class MembershipLeader {
 
   /** Returns how long a member has been unresponsive during this node's current leadership. */
   #silentMs(id: number): number {
-    const { environment, identity } = this.#node;
+    const { environment, identity } = this.#deps;
     const nowMs = environment.clock.monotonicMs();
     return id === identity.nodeId ? 0 : nowMs - (this.#respondedMs.get(id) ?? nowMs);
   }
@@ -271,19 +316,20 @@ export class MembershipLeader {
    * Whether an unresponsive member has been replaced, and so should be removed from the cluster.
    */
   #isReplaced(id: number): boolean {
-    const { appliedList, replaceAfterMs } = this.#membership;
-    const old = memberOf(appliedList, id);
+    const { members, quorum, shards } = this.#deps;
+    const old = memberOf(members.appliedList, id);
     if (old === undefined) return false;
-    if (isAddressTaken(appliedList, old) || this.#isDisplaced(old))
-      return !isNeededForRecovery(this.#node, id);
-    const successor = appliedList.members.find(({ succeeds }) => succeeds === id);
-    if (successor === undefined || this.#silentMs(id) <= replaceAfterMs) return false;
-    const { replica } = this.#node.system;
+    if (isAddressTaken(members.appliedList, old) || this.#isDisplaced(old))
+      return !quorum.isNeededForRecovery(id);
+    const successor = members.appliedList.members.find(({ succeeds }) => succeeds === id);
+    if (successor === undefined || this.#silentMs(id) <= members.options.replaceAfterMs)
+      return false;
+    const { replica } = shards.system;
     const progress = replica.progressOf(successor.id);
     const isLive =
       successor.id === replica.nodeId || (!!progress && hasCaughtUp(progress, replica.lastIndex));
     // The member may still have its data, so it is removed only when it votes in no shard.
-    return isLive && !replica.conf.voters.includes(id) && !mayVoteElsewhere(this.#node, id);
+    return isLive && !replica.conf.voters.includes(id) && !quorum.mayVoteElsewhere(id);
   }
 
   /**
@@ -294,11 +340,13 @@ export class MembershipLeader {
   #isDisplaced(member: Member): boolean {
     const isLive = (other: Member): boolean =>
       samePeerAddress(other, member) && this.#isResponsive(other.id);
-    return this.#silentMs(member.id) > DOWN_MS && this.#membership.appliedList.members.some(isLive);
+    return (
+      this.#silentMs(member.id) > DOWN_MS && this.#deps.members.appliedList.members.some(isLive)
+    );
   }
 
   #isResponsive(id: number): boolean {
-    const { replica } = this.#node.system;
+    const { replica } = this.#deps.shards.system;
     return id === replica.nodeId || hasResponded(replica.progressOf(id));
   }
 
@@ -314,30 +362,32 @@ export class MembershipLeader {
       "the entry that removes a node also removes it from the member list",
     );
     const context = Buffer.from(encodeMemberList(list));
-    const outcome = this.#node.system.replica.changeMembers({ steps, context });
-    this.#node.scheduleIteration();
+    const outcome = this.#deps.shards.system.replica.changeMembers({ steps, context });
+    this.#deps.replicas.scheduleIteration();
     return outcome.kind === "proposed" ? null : outcome.detail;
   }
 
   /** Updates `#respondedMs`. A member that is loading its data counts as responsive. */
   #trackResponses(nowMs: number): void {
-    for (const { id } of this.#membership.appliedList.members) {
+    for (const { id } of this.#deps.members.appliedList.members) {
       const isResponsive =
-        this.#node.system.replica.progressOf(id)?.active === true || !this.#respondedMs.has(id);
-      if (isResponsive || this.#node.isStarting(id)) this.#respondedMs.set(id, nowMs);
+        this.#deps.shards.system.replica.progressOf(id)?.active === true ||
+        !this.#respondedMs.has(id);
+      if (isResponsive || this.#deps.members.isStarting(id)) this.#respondedMs.set(id, nowMs);
     }
   }
 
   #view(): MembershipView {
-    const { replica } = this.#node.system;
+    const { shards, members, sickness } = this.#deps;
+    const { replica } = shards.system;
     const { conf, lastIndex } = replica;
     const ids = [...new Set([...conf.voters, ...conf.learners])].filter(
       (id) => id !== replica.nodeId,
     );
     const progress = ids.flatMap((id) => replica.progressOf(id) ?? []);
     const inactive = progress.filter(({ active }) => !active).map(({ id }) => id);
-    const silent = inactive.filter((id) => this.#silentMs(id) > this.#membership.downAfterMs);
-    const lags = this.#node.system.lags.list();
+    const silent = inactive.filter((id) => this.#silentMs(id) > members.options.downAfterMs);
+    const lags = shards.system.lags.list();
     return {
       leader: replica.nodeId,
       conf,
@@ -346,9 +396,9 @@ export class MembershipLeader {
       down: new Set(silent),
       lagging: new Set(lags.filter(isLagExcessive).map(({ nodeId }) => nodeId)),
       replaced: new Set(inactive.filter((id) => this.#isReplaced(id))),
-      sick: new Set(ids.filter((id) => this.#node.sickness.isUnfit(id))),
-      draining: new Set(this.#node.shardSet.plan.drained),
-      failureDomainOf: this.#node.failureDomainOf,
+      sick: new Set(ids.filter((id) => sickness.isUnfit(id))),
+      draining: new Set(shards.plan.drained),
+      failureDomainOf: members.failureDomainOf,
     };
   }
 }

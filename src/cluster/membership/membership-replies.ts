@@ -9,23 +9,17 @@ import type { JoinReply, JoinRequest, StatusReply } from "../../transport/peer-m
 import { toWire } from "./join.ts";
 import type { ClusterMemberList, Member } from "./member-list.ts";
 
-/** What a reply to a join or status request needs from the node. */
-export interface MembershipReplyOwner {
-  readonly identity: Identity;
-  readonly system: { readonly replica: Replica };
-}
-
 import type { Replica } from "../../replica/replica.ts";
 import type { Identity } from "../data-dir/identity.ts";
 
 /** Builds a join reply that identifies the responding member, `self`, but assigns no node ID. */
 export function joinReply(
-  node: MembershipReplyOwner,
+  identity: Identity,
   self: Member,
   outcome: JoinReply["outcome"],
   detail: string,
 ): JoinReply {
-  const { clusterId } = node.identity;
+  const { clusterId } = identity;
   return { ...emptyJoinReply(outcome, detail), clusterId, members: [wireMember(self)] };
 }
 
@@ -46,14 +40,14 @@ export function emptyJoinReply(outcome: JoinReply["outcome"], detail: string): J
 
 /** Builds the leader's reply that accepts a node, once that node is in the member list. */
 export function acceptedReply(
-  node: MembershipReplyOwner,
+  identity: Identity,
   self: Member,
   list: ClusterMemberList,
   nodeId: number,
 ): JoinReply {
-  const { hashSeed, firstVoters } = node.identity;
+  const { hashSeed, firstVoters } = identity;
   const members = list.members.map(wireMember);
-  const reply = joinReply(node, self, JoinOutcome.joined, "");
+  const reply = joinReply(identity, self, JoinOutcome.joined, "");
   return { ...reply, nodeId, members, hashSeed, firstVoters };
 }
 
@@ -61,12 +55,12 @@ export function acceptedReply(
  * Builds a member's status reply, with its member list and the state of its system shard replica.
  */
 export function statusReply(
-  node: MembershipReplyOwner,
+  identity: Identity,
+  replica: Replica,
   self: Member,
   list: ClusterMemberList,
   release: string,
 ): StatusReply {
-  const { replica } = node.system;
   const { serving } = replica;
   const { voters, learners } = replica.conf;
   const shard = {
@@ -82,7 +76,7 @@ export function statusReply(
   };
   return {
     kind: "statusReply",
-    clusterId: node.identity.clusterId,
+    clusterId: identity.clusterId,
     nodeId: self.id,
     incarnation: 0,
     release,

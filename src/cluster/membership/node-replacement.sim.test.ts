@@ -23,8 +23,8 @@ class ReplacementCluster extends SimCluster {
 
   /** Enables the features that a server would enable at feature level 9. */
   enableFeatures(machine: number): void {
-    const { level, sharding } = this.nodeOf(machine);
-    sharding.mayMigrate = true;
+    const { level, policy } = this.nodeOf(machine);
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true, hybridTimestamps: true, successors: true });
   }
 

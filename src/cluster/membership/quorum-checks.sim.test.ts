@@ -19,9 +19,9 @@ class QuorumCluster extends SimCluster {
     await cluster.form(nodes, nodes === 4 ? 3 : nodes);
     await cluster.world.advance(2_000);
     for (let number = 1; number <= nodes; number++) {
-      const { level, identity, sharding } = cluster.machine(number).node!.node;
+      const { level, identity, policy } = cluster.machine(number).node!.node;
       cluster.#numbers.set(identity.nodeId, number);
-      sharding.mayMigrate = true;
+      policy.mayMigrate = true;
       overrideFeatures(level, { replicaPlacement: true });
     }
     return cluster;

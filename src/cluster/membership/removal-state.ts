@@ -2,18 +2,15 @@
 // node then rejects the commands of its clients.
 import { writeRemovalMarker } from "./rejoin.ts";
 
-/** What the handling of this node's removal needs from the node. */
-export interface RemovalOwner {
-  readonly environment: NodeEnvironment;
-  readonly identity: Identity;
-  readonly options: NodeOptions;
-  readonly router: { readonly rejections: { removalError: string | null } };
-}
-
 import type { Identity } from "../data-dir/identity.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 
 export class RemovalState {
+  /**
+   * The error for all operations, including reads, once this node has been removed from the
+   * cluster. Null while it is a member.
+   */
+  error: string | null = null;
   /** The message for health probes, or null while the node is a member. */
   message: string | null = null;
   /** Called when the state changes. The server sets it, so that it can reject commands. */
@@ -23,11 +20,20 @@ export class RemovalState {
    * node.
    */
   onMarkerWritten: () => void = () => {};
-  readonly #node: RemovalOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #identity: Identity;
+  readonly #options: NodeOptions;
   #mustWriteMarker: boolean;
 
-  constructor(node: RemovalOwner, rejoins: boolean) {
-    this.#node = node;
+  constructor(
+    environment: NodeEnvironment,
+    identity: Identity,
+    options: NodeOptions,
+    rejoins: boolean,
+  ) {
+    this.#environment = environment;
+    this.#identity = identity;
+    this.#options = options;
     this.#mustWriteMarker = rejoins;
   }
 
@@ -38,10 +44,9 @@ export class RemovalState {
   confirm(): void {
     if (!this.#mustWriteMarker) return;
     this.#mustWriteMarker = false;
-    const { identity, environment, options } = this.#node;
-    writeRemovalMarker(environment.disk, options.directory, identity).then(
+    writeRemovalMarker(this.#environment.disk, this.#options.directory, this.#identity).then(
       () => this.onMarkerWritten(),
-      environment.onFatal,
+      this.#environment.onFatal,
     );
   }
 
@@ -51,15 +56,14 @@ export class RemovalState {
    */
   set(isRemoved: boolean): void {
     if (isRemoved === (this.message !== null)) return;
-    const { identity, environment, router } = this.#node;
-    const node = identity.nodeId;
+    const node = this.#identity.nodeId;
     const summary = `node ${node} was removed from this cluster`;
     this.message = isRemoved ? `${summary} and should be stopped` : null;
-    router.rejections.removalError = isRemoved
-      ? `CLUSTERDOWN ${summary}: connect to another node`
-      : null;
+    this.error = isRemoved ? `CLUSTERDOWN ${summary}: connect to another node` : null;
     if (isRemoved) {
-      environment.report("error", "this node was removed from its cluster: stop it", { node });
+      this.#environment.report("error", "this node was removed from its cluster: stop it", {
+        node,
+      });
     }
     this.onChange();
   }

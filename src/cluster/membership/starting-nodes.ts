@@ -11,15 +11,6 @@ const REPLY_MS_MAX = 1_000;
 /** A status reply that is older than this is ignored. */
 const FRESH_MS = 3 * POLL_MS;
 
-/** What {@link StartingNodes} needs from the node. */
-export interface StartingNodesOwner {
-  readonly clock: Clock;
-  readonly clusterId: string;
-  readonly transport: Pick<PeerTransport, "isUp" | "call">;
-  /** A startup that has read nothing for this long counts as stuck. */
-  readonly stuckMs: number;
-}
-
 interface StartupProgress {
   readonly readBytes: number;
   /** When `readBytes` last changed. */
@@ -28,48 +19,58 @@ interface StartupProgress {
 }
 
 export class StartingNodes {
-  readonly #owner: StartingNodesOwner;
+  readonly #clock: Clock;
+  readonly #clusterId: string;
+  readonly #transport: Pick<PeerTransport, "call" | "isUp">;
+  /** A startup that has read nothing for this long counts as stuck. */
+  readonly #stuckMs: number;
   readonly #startups = new Map<number, StartupProgress>();
   /** The members with a status request in flight. */
   readonly #inFlight = new Set<number>();
   #polledMs = Number.NEGATIVE_INFINITY;
 
-  constructor(owner: StartingNodesOwner) {
-    this.#owner = owner;
+  constructor(
+    clock: Clock,
+    clusterId: string,
+    transport: Pick<PeerTransport, "call" | "isUp">,
+    stuckMs: number,
+  ) {
+    this.#clock = clock;
+    this.#clusterId = clusterId;
+    this.#transport = transport;
+    this.#stuckMs = stuckMs;
   }
 
   /** Whether a member has recently reported that it is starting, and is still making progress. */
   has(id: number): boolean {
     const startup = this.#startups.get(id);
-    if (startup === undefined || this.#owner.transport.isUp(id)) return false;
-    const nowMs = this.#owner.clock.monotonicMs();
-    return (
-      nowMs - startup.repliedMs < FRESH_MS && nowMs - startup.progressedMs < this.#owner.stuckMs
-    );
+    if (startup === undefined || this.#transport.isUp(id)) return false;
+    const nowMs = this.#clock.monotonicMs();
+    return nowMs - startup.repliedMs < FRESH_MS && nowMs - startup.progressedMs < this.#stuckMs;
   }
 
   /** Called on each tick of the node, with all other members. */
   tick(others: readonly Member[]): void {
-    const { clock, transport } = this.#owner;
-    const nowMs = clock.monotonicMs();
+    const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#polledMs < POLL_MS) return;
     this.#polledMs = nowMs;
     for (const member of others) {
-      if (transport.isUp(member.id)) this.#startups.delete(member.id);
+      if (this.#transport.isUp(member.id)) this.#startups.delete(member.id);
       else if (!this.#inFlight.has(member.id)) void this.#poll(member);
     }
   }
 
   async #poll({ id, host, peerPort }: Member): Promise<void> {
-    const { clock, clusterId, transport } = this.#owner;
     this.#inFlight.add(id);
     const request = { kind: "statusRequest", withShards: false } as const;
     // If the call fails, the member is presumably down.
-    const reply = await transport.call(host, peerPort, request, REPLY_MS_MAX).catch(() => null);
+    const reply = await this.#transport
+      .call(host, peerPort, request, REPLY_MS_MAX)
+      .catch(() => null);
     this.#inFlight.delete(id);
     if (reply?.kind !== "statusReply" || !reply.isStarting) return;
-    if (reply.nodeId !== id || reply.clusterId !== clusterId) return;
-    const repliedMs = clock.monotonicMs();
+    if (reply.nodeId !== id || reply.clusterId !== this.#clusterId) return;
+    const repliedMs = this.#clock.monotonicMs();
     const before = this.#startups.get(id);
     const { readBytes } = reply;
     const isStuck = before?.readBytes === readBytes;

@@ -13,14 +13,13 @@ import type { KeyEvent, KeyEvents } from "../../replica/notifications/key-events
 import { splitMarker } from "../../replica/notifications/migration-order.ts";
 import type { KeyUpdate, ShardWatch } from "../../transport/peer-message.ts";
 import { ShardEvents, type EventPosition } from "./shard-events.ts";
-import type { Replica } from "../../replica/replica.ts";
 import type { KeySignals } from "../../storage/key-signals.ts";
-import type { MemberMessage } from "../../transport/peer-handler.ts";
 import type { Identity } from "../data-dir/identity.ts";
-import type { ShardOrigin } from "../data-dir/shard-list.ts";
-import type { FeatureSupport } from "../feature-level.ts";
-import type { PlannedShard } from "../rebalance/shard-plan.ts";
-import type { RemoteShard } from "../routing/remote-shard.ts";
+import type { FeatureLevel } from "../feature-level.ts";
+import type { PeerTransport } from "../../transport/peer-transport.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { RemoteShards } from "../routing/remote-shards.ts";
+import type { SlotMap } from "../routing/slot-map.ts";
 
 /**
  * A subscription is renewed after this many ticks without a message. An idle leader sends empty
@@ -61,36 +60,26 @@ interface ShardSubscription {
   isBroken: boolean;
 }
 
-/** What the relay of key changes needs from the node. */
-export interface KeyRelayOwner {
-  readonly counterBase: number;
-  readonly remoteShards: {
-    readonly byId: ReadonlyMap<number, RemoteShard>;
-    readonly changes: number;
-  };
+interface KeyRelayDeps {
   readonly identity: Identity;
-  readonly router: { readonly map: { ownerOf(slot: number): number }; observeAll(): void };
-  readonly shards: ReadonlyMap<
-    number,
-    { readonly id: number; readonly origin: ShardOrigin; readonly replica: Replica }
-  >;
-  readonly level: FeatureSupport<"commandTxns">;
-  readonly shardSet: {
-    readonly isSharded: boolean;
-    readonly planned: ReadonlyMap<number, PlannedShard>;
-  };
+  readonly counterBase: number;
+  readonly level: FeatureLevel;
   readonly signals: KeySignals;
-  readonly system: { readonly replica: Replica };
-  send(to: number, message: MemberMessage): boolean;
+  readonly transport: PeerTransport;
+  readonly shards: LocalShards;
+  readonly remoteShards: RemoteShards;
+  readonly slotMap: SlotMap;
+  /** Called when the observers of the replicas must be wrapped again. */
+  readonly onWatchersChanged: () => void;
 }
 
 export class KeyRelay {
   readonly publisher: KeyPublisher;
+  readonly #deps: KeyRelayDeps;
   /** The listener for client-side caching, or null if no local client uses it. */
   #listener: ChangeListener | null = null;
   /** The sink for keyspace notifications, or null if no local client subscribes to them. */
   #eventSink: KeyEvents | null = null;
-  readonly #node: KeyRelayOwner;
   readonly #events = new Map<number, ShardEvents>();
   readonly #subscriptions = new Map<number, ShardSubscription>();
   /** The shards that existed when notifications were enabled, or that have been followed since. */
@@ -99,9 +88,13 @@ export class KeyRelay {
   /** A fingerprint of everything that the subscriptions depend on, as of their last update. */
   #fingerprint = "";
 
-  constructor(node: KeyRelayOwner) {
-    this.#node = node;
-    this.publisher = new KeyPublisher(node, (shard) => this.#events.get(shard));
+  constructor(deps: KeyRelayDeps) {
+    this.#deps = deps;
+    const { level, signals, transport, shards, onWatchersChanged } = deps;
+    this.publisher = new KeyPublisher(
+      { level, signals, transport, shards, onWatchersChanged },
+      (shard) => this.#events.get(shard),
+    );
   }
 
   /** Whether keyspace notifications are enabled. */
@@ -126,9 +119,7 @@ export class KeyRelay {
     if (eventSink === this.#eventSink) return;
     this.#eventSink = eventSink;
     this.#events.clear();
-    const existing = [...this.#node.shardSet.planned.values()].filter(
-      (it) => it.isPending !== true,
-    );
+    const existing = [...this.#deps.shards.planned.values()].filter((it) => it.isPending !== true);
     this.#knownShards = new Set(existing.map(({ id }) => id));
   }
 
@@ -140,19 +131,19 @@ export class KeyRelay {
     const events = this.#eventSink === null ? undefined : this.#eventsOf(shard, this.#eventSink);
     if (events === undefined) return this.publisher.wrapObserver(shard, other);
     events.other = other;
-    events.begin(this.#node.shards.get(shard)!.replica.appliedIndex);
+    events.begin(this.#deps.shards.get(shard)!.replica.appliedIndex);
     return this.publisher.wrapObserver(shard, events);
   }
 
   /** The system shard needs no relay, because every node has a replica of it. */
   #eventsOf(shard: number, eventSink: KeyEvents): ShardEvents | undefined {
-    if (shard === SYSTEM_SHARD || !this.#node.shardSet.isSharded) return undefined;
+    const { level, shards } = this.#deps;
+    if (shard === SYSTEM_SHARD || !shards.isSharded) return undefined;
     const known = this.#events.get(shard) ?? new ShardEvents(shard, eventSink);
     this.#events.set(shard, known);
     if (this.#knownShards.has(shard)) return known;
     this.#knownShards.add(shard);
-    const { shards, shardSet, level } = this.#node;
-    const source = (shardSet.planned.get(shard) ?? shards.get(shard)?.origin)?.splitFrom;
+    const source = (shards.planned.get(shard) ?? shards.get(shard)?.origin)?.splitFrom;
     if (source === undefined || !level.supports("commandTxns")) return known;
     eventSink.order.awaitSplit(shard, source);
     // The shard has served writes before this node has found its leader.
@@ -162,12 +153,12 @@ export class KeyRelay {
 
   /** Ends the waits for markers that a local replica has skipped, or whose shard is gone. */
   #markSkippedSplits({ order }: KeyEvents): void {
-    const { shards, shardSet } = this.#node;
+    const { shards } = this.#deps;
     for (const [target, source] of order.awaitedSplits) {
       const keyspace = shards.get(source)?.replica.keyspace;
       const hasPassed =
         keyspace === undefined
-          ? !shardSet.planned.has(source)
+          ? !shards.planned.has(source)
           : this.#events.get(source)?.needsRelay !== true && !maySplitOff(keyspace, target);
       if (hasPassed) order.add(splitMarker(target), source);
     }
@@ -176,6 +167,7 @@ export class KeyRelay {
   // ---- Subscribing to shard leaders
 
   onUpdate(from: number, { shard, stream, number, ...update }: KeyUpdate): void {
+    const { signals, shards } = this.#deps;
     const subscription = this.#subscriptions.get(shard);
     if (
       subscription === undefined ||
@@ -189,7 +181,6 @@ export class KeyRelay {
     }
     subscription.number++;
     subscription.silentTicks = 0;
-    const { signals } = this.#node;
     for (const slot of update.slots) signals.signal(slot);
     if (update.isAll) this.#listener?.changedAll();
     for (const { key, session } of update.writes) {
@@ -202,7 +193,7 @@ export class KeyRelay {
     });
     this.#events.get(shard)?.onRelayed(events, { index: update.index, count: update.count });
     this.#events.get(shard)?.takeOver(false);
-    this.#node.system.replica.onAnswered();
+    shards.system.replica.onAnswered();
   }
 
   /**
@@ -220,18 +211,18 @@ export class KeyRelay {
   #remoteShards(): Map<number, readonly [leader: number, term: number]> {
     const remote = new Map<number, readonly [number, number]>();
     for (const [id, events] of this.#events) {
-      const replica = this.#node.shards.get(id)?.replica;
+      const replica = this.#deps.shards.get(id)?.replica;
       if (events.needsRelay && replica !== undefined)
         remote.set(id, [replica.leader, replica.term]);
     }
-    for (const { id, leader, status } of this.#node.remoteShards.byId.values()) {
+    for (const { id, leader, status } of this.#deps.remoteShards.byId.values()) {
       remote.set(id, [leader, status?.term ?? 0]);
     }
     return remote;
   }
 
   #updateSubscriptions(): void {
-    const { signals, remoteShards } = this.#node;
+    const { signals, remoteShards, shards, slotMap } = this.#deps;
     if (remoteShards.byId.size + this.#subscriptions.size + this.#events.size === 0) return;
     const isWanted = signals.watchCount > 0 || this.#listener !== null || this.#eventSink !== null;
     if (!isWanted && this.#subscriptions.size === 0) {
@@ -241,7 +232,7 @@ export class KeyRelay {
     // This runs in every event loop iteration. There may be many remote shards, so the fingerprint
     // uses their change counter instead of listing their leaders.
     let leaders = `${remoteShards.changes}`;
-    for (const { id, replica } of this.#node.shards.values()) {
+    for (const { id, replica } of shards.values()) {
       const isBehind = this.#events.get(id)?.needsRelay;
       leaders +=
         isBehind === true ? ` ${id}:${replica.leader}:${replica.term}` : ` ${id}:${isBehind}`;
@@ -253,7 +244,7 @@ export class KeyRelay {
     const watched = signals.watchedSlots();
     let areAllSent = true;
     for (const [id, [leader, term]] of remote) {
-      const slots = watched.filter((slot) => this.#node.router.map.ownerOf(slot) === id);
+      const slots = watched.filter((slot) => slotMap.ownerOf(slot) === id);
       areAllSent = this.#subscribe(id, leader, term, slots) && areAllSent;
     }
     for (const [id, subscription] of this.#subscriptions)
@@ -267,7 +258,7 @@ export class KeyRelay {
   }
 
   #subscribe(shard: number, leader: number, term: number, slots: readonly number[]): boolean {
-    if (leader === 0 || leader === this.#node.identity.nodeId) return true;
+    if (leader === 0 || leader === this.#deps.identity.nodeId) return true;
     const events = this.#eventSink === null ? undefined : this.#eventsOf(shard, this.#eventSink);
     const needsEvents = this.#needsEvents(shard);
     const isTracked = this.#listener !== null;
@@ -282,14 +273,14 @@ export class KeyRelay {
     // Start a new stream when events are added to a subscription, because events that are in flight
     // for an earlier request would be duplicated.
     if (subscription === undefined || isOver || (needsEvents && !subscription.needsEvents)) {
-      const stream = this.#node.counterBase + ++this.#streams;
+      const stream = this.#deps.counterBase + ++this.#streams;
       const begun = { number: 0, fingerprint: "", needsEvents, silentTicks: 0, isBroken: false };
       subscription = { leader, term, stream, ...begun };
     } else if (subscription.fingerprint === request) return true;
     const { stream } = subscription;
     const place = events?.position ?? { index: 0, count: 0 };
     const message = { shard, slots, isTracked, stream, needsEvents, ...place };
-    if (!this.#node.send(leader, { kind: "shardWatch", ...message })) return false;
+    if (!this.#deps.transport.send(leader, { kind: "shardWatch", ...message })) return false;
     this.#subscriptions.set(shard, { ...subscription, fingerprint: request, needsEvents });
     return true;
   }
@@ -299,7 +290,7 @@ export class KeyRelay {
    */
   #unsubscribe(shard: number, { leader, stream }: ShardSubscription): void {
     const nothing = { slots: [], isTracked: false, needsEvents: false, index: 0, count: 0 };
-    this.#node.send(leader, { kind: "shardWatch", shard, stream, ...nothing });
+    this.#deps.transport.send(leader, { kind: "shardWatch", shard, stream, ...nothing });
     this.#subscriptions.delete(shard);
   }
 
@@ -326,8 +317,8 @@ export class KeyRelay {
 
   /** Called on every tick of the node. */
   tick(): void {
+    const { shards, remoteShards } = this.#deps;
     this.publisher.tick();
-    const { shards, remoteShards } = this.#node;
     for (const [id, events] of this.#events) {
       const replica = shards.get(id)?.replica;
       if (replica !== undefined) events.takeOver(replica.isLeader);
@@ -365,8 +356,11 @@ interface ShardSubscriber {
 }
 
 /** The subscribers of one shard that this node leads. */
-class WatchedShard implements ChangeListener {
-  readonly changes: KeyChangeObserver = new KeyChangeObserver(this);
+class WatchedShard {
+  readonly changes: KeyChangeObserver = new KeyChangeObserver({
+    changed: (key, origin) => this.changed(key, origin),
+    changedAll: () => this.changedAll(),
+  });
   /** By node ID. */
   readonly watchers = new Map<number, ShardSubscriber>();
 
@@ -386,17 +380,26 @@ class WatchedShard implements ChangeListener {
   }
 }
 
+interface KeyPublisherDeps {
+  readonly level: FeatureLevel;
+  readonly signals: KeySignals;
+  readonly transport: PeerTransport;
+  readonly shards: LocalShards;
+  /** Called when the observers of the replicas must be wrapped again. */
+  readonly onWatchersChanged: () => void;
+}
+
 /**
  * The leader's side of the relay. It sends each subscribed node the signaled slots, changed keys
  * and keyspace events that the node has requested.
  */
 export class KeyPublisher {
-  readonly #node: KeyRelayOwner;
+  readonly #deps: KeyPublisherDeps;
   readonly #eventsOf: (shard: number) => ShardEvents | undefined;
   readonly #watched = new Map<number, WatchedShard>();
 
-  constructor(node: KeyRelayOwner, eventsOf: (shard: number) => ShardEvents | undefined) {
-    this.#node = node;
+  constructor(deps: KeyPublisherDeps, eventsOf: (shard: number) => ShardEvents | undefined) {
+    this.#deps = deps;
     this.#eventsOf = eventsOf;
   }
 
@@ -410,7 +413,7 @@ export class KeyPublisher {
 
   onWatch(from: number, request: ShardWatch): void {
     const { shard, slots, isTracked, needsEvents, stream } = request;
-    const isLed = this.#node.shards.get(shard)?.replica.isLeader === true;
+    const isLed = this.#deps.shards.get(shard)?.replica.isLeader === true;
     const watched = this.#watched.get(shard) ?? new WatchedShard();
     const known = watched.watchers.get(from);
     const watcher = known?.stream === stream ? known : this.#begin(request);
@@ -424,7 +427,7 @@ export class KeyPublisher {
       watcher.isTracked = isTracked;
       watcher.needsEvents = needsEvents;
       watched.watchers.set(from, watcher);
-      for (const slot of slots) this.#node.signals.watch(slot);
+      for (const slot of slots) this.#deps.signals.watch(slot);
     }
     this.#updateWatched(shard, watched);
   }
@@ -453,7 +456,7 @@ export class KeyPublisher {
   }
 
   #removeSubscriber(watched: WatchedShard, node: number): void {
-    for (const slot of watched.watchers.get(node)?.slots ?? []) this.#node.signals.unwatch(slot);
+    for (const slot of watched.watchers.get(node)?.slots ?? []) this.#deps.signals.unwatch(slot);
     watched.watchers.delete(node);
   }
 
@@ -462,8 +465,8 @@ export class KeyPublisher {
     if (isNeeded === this.#watched.has(shard)) return;
     if (isNeeded) this.#watched.set(shard, watched);
     else this.#watched.delete(shard);
-    this.#node.signals.relay = this.#watched.size === 0 ? null : (slot) => this.#signal(slot);
-    this.#node.router.observeAll();
+    this.#deps.signals.relay = this.#watched.size === 0 ? null : (slot) => this.#signal(slot);
+    this.#deps.onWatchersChanged();
   }
 
   /** Marks a slot as changed for the subscribers that watch it. */
@@ -505,7 +508,7 @@ export class KeyPublisher {
     }));
     const slots = [...signalled];
     const message = { shard, slots, isAll, writes, stream, number, events: payload, ...position };
-    if (!this.#node.send(node, { kind: "keyUpdate", ...message })) return false;
+    if (!this.#deps.transport.send(node, { kind: "keyUpdate", ...message })) return false;
     if (buffered.length === 0) watcher.markers = [];
     signalled.clear();
     watcher.number++;
@@ -523,7 +526,7 @@ export class KeyPublisher {
    */
   tick(): void {
     for (const [shard, watched] of this.#watched) {
-      const isLed = this.#node.shards.get(shard)?.replica.isLeader === true;
+      const isLed = this.#deps.shards.get(shard)?.replica.isLeader === true;
       for (const [node, watcher] of watched.watchers) {
         if (!isLed || watcher.quietTicks++ > UNREACHABLE_TICKS_MAX)
           this.#removeSubscriber(watched, node);
@@ -535,11 +538,11 @@ export class KeyPublisher {
 
   /** Repeats the marker of each split once, because a subscription can start after the original. */
   #markSplits(source: number, { watchers }: WatchedShard): void {
-    const { shards, shardSet, level } = this.#node;
+    const { level, shards } = this.#deps;
     const listening = [...watchers.values()].filter(({ needsEvents }) => needsEvents);
     if (listening.length === 0 || !level.supports("commandTxns")) return;
     const { keyspace } = shards.get(source)!.replica;
-    for (const { id, splitFrom } of shardSet.planned.values()) {
+    for (const { id, splitFrom } of shards.planned.values()) {
       if (splitFrom !== source || maySplitOff(keyspace, id)) continue;
       for (const { markedSplits, markers } of listening) {
         if (!markedSplits.has(id)) markers.push(splitMarker(id));

@@ -78,8 +78,8 @@ test("every node gets each event once while replicas move and a node fails", asy
   const cluster = new SimCluster(41);
   await cluster.form(4, 3);
   for (const machine of MACHINES) {
-    const { level, sharding } = cluster.machine(machine).node!.node;
-    sharding.mayMigrate = true;
+    const { level, policy } = cluster.machine(machine).node!.node;
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   await spread(cluster, 2);

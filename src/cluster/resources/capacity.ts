@@ -3,7 +3,9 @@
 import type { NodeCapacity } from "../../transport/generated/messages.ts";
 import { FreeSpaceTrend } from "./free-space-trend.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { MemorySettings } from "./memory-limit.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { ValueCache } from "../maintenance/value-cache.ts";
+import type { DiskSpace } from "./disk-space.ts";
 
 const CHECK_INTERVAL_MS = 1_000;
 /**
@@ -21,22 +23,6 @@ export interface HostResources {
   readonly nodes: number;
 }
 
-/** What the capacity estimate needs from the node. */
-export interface CapacityOwner {
-  readonly environment: NodeEnvironment;
-  readonly shards: ReadonlyMap<
-    number,
-    { readonly memory: { readonly settings: MemorySettings; readonly storedBytes: number } }
-  >;
-  readonly shardSet: {
-    readonly cache: object | null;
-    readonly diskSpace: { readonly spareBytes: number };
-  };
-  readonly system: {
-    readonly memory: { readonly settings: MemorySettings; readonly storedBytes: number };
-  };
-}
-
 export class Capacity {
   /** Null until the host's resources are set. The node reports no capacity until then. */
   host: HostResources | null = null;
@@ -49,23 +35,33 @@ export class Capacity {
    * data, and a `leftMs` of 0 means that it is unknown or the data is not growing.
    */
   estimate: NodeCapacity | undefined = undefined;
-  readonly #node: CapacityOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #shards: LocalShards;
+  readonly #cache: ValueCache | null;
+  readonly #diskSpace: DiskSpace;
   readonly #trend = new FreeSpaceTrend();
   #checkedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(node: CapacityOwner) {
-    this.#node = node;
+  constructor(
+    environment: NodeEnvironment,
+    shards: LocalShards,
+    cache: ValueCache | null,
+    diskSpace: DiskSpace,
+  ) {
+    this.#environment = environment;
+    this.#shards = shards;
+    this.#cache = cache;
+    this.#diskSpace = diskSpace;
   }
 
   /** Called on every tick of the node. */
   tick(): void {
     if (this.host === null) return;
-    const { environment, shards } = this.#node;
-    const nowMs = environment.clock.monotonicMs();
+    const nowMs = this.#environment.clock.monotonicMs();
     if (nowMs - this.#checkedMs < CHECK_INTERVAL_MS) return;
     this.#checkedMs = nowMs;
     let heldBytes = 0;
-    for (const { memory } of shards.values()) heldBytes += Math.round(memory.storedBytes);
+    for (const { memory } of this.#shards.values()) heldBytes += Math.round(memory.storedBytes);
     const bytes = Math.max(1, Math.floor(this.#bytesOf(this.host, heldBytes)));
     if (bytes === Infinity) return;
     this.#trend.add(nowMs, -heldBytes);
@@ -79,12 +75,11 @@ export class Capacity {
    * yet.
    */
   #bytesOf({ memoryBytes, nodes }: HostResources, heldBytes: number): number {
-    const { shardSet, system } = this.#node;
-    const { maxMemoryBytes, maxDiskBytes } = system.memory.settings;
-    const isInMemory = shardSet.cache === null;
+    const { maxMemoryBytes, maxDiskBytes } = this.#shards.system.memory.settings;
+    const isInMemory = this.#cache === null;
     const limitBytes = (isInMemory ? maxMemoryBytes : maxDiskBytes) || Infinity;
     if (this.configuredBytes > 0) return Math.min(limitBytes, this.configuredBytes / nodes);
-    const diskBytes = heldBytes + (shardSet.diskSpace.spareBytes * DISK_FRACTION) / nodes;
+    const diskBytes = heldBytes + (this.#diskSpace.spareBytes * DISK_FRACTION) / nodes;
     const isUnlimited = isInMemory && limitBytes === Infinity;
     return Math.min(diskBytes, isUnlimited ? (memoryBytes * MEMORY_FRACTION) / nodes : limitBytes);
   }

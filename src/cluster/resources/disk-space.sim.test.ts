@@ -146,7 +146,7 @@ describe("a full disk", () => {
     await cluster.world.advance(2_000);
     const first = cluster.leader();
     const shorten = (number: number): void => {
-      const { neededBytes } = nodeOf(cluster, number).shardSet.diskSpace;
+      const { neededBytes } = nodeOf(cluster, number).diskSpace;
       storageOf(cluster, number).limitBytes =
         storageOf(cluster, number).usedBytes + neededBytes / 2;
     };
@@ -174,7 +174,7 @@ test("rejects writes while the value log cannot be written, and then recovers", 
 test("estimates the time left from the trend, ignoring temporary disk usage", async () => {
   const cluster = new SimCluster(1);
   await cluster.form(1, 1);
-  const [storage, { diskSpace }] = [storageOf(cluster), nodeOf(cluster).shardSet];
+  const [storage, { diskSpace }] = [storageOf(cluster), nodeOf(cluster)];
   diskSpace.isWatched = true;
   const pass = async (seconds: number, freeMibAt: (second: number) => number): Promise<void> => {
     for (let second = 0; second < seconds; second++) {

@@ -7,10 +7,10 @@ import { isNoSpace } from "../../wal/segment-pool.ts";
 import { ReserveFile } from "./reserve-file.ts";
 import { FreeSpaceTrend } from "./free-space-trend.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
-import type { SnapshotManager } from "../../replica/snapshots/snapshot-manager.ts";
-import type { ValueFiles } from "../../storage/disk/value-files.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { ValueCache } from "../maintenance/value-cache.ts";
 
 export type { ReserveFile };
 
@@ -47,27 +47,18 @@ const FILES_NEEDED = 3;
 const LOW_FACTOR = 2;
 const RESUME_FACTOR = 1.125;
 
-/** What disk space management needs from the node. */
-export interface DiskSpaceOwner {
+interface DiskSpaceDeps {
   readonly environment: NodeEnvironment;
   readonly options: NodeOptions;
-  readonly replicas: ReplicaSet;
-  readonly shards: ReadonlyMap<number, DiskSpaceShard>;
-  readonly shardSet: {
-    readonly cache: { readonly isStuckOnDisk: boolean } | null;
-    dataBytesExcept(shard: DiskSpaceShard | null): number;
-  };
   readonly wal: Wal;
-}
-
-/** What disk space management needs from a shard. */
-export interface DiskSpaceShard {
-  readonly snapshots: SnapshotManager;
-  readonly maintenance: { isIdle: boolean; readonly unsavedBytes: number };
-  readonly values: ValueFiles | null;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly cache: ValueCache | null;
 }
 
 export class DiskSpace {
+  /** Whether the WAL cannot be written, because its disk is full. */
+  isLogFull = false;
   /**
    * The free space that the node needs for its own work: snapshots, garbage collection and logging
    * deletions.
@@ -85,7 +76,7 @@ export class DiskSpace {
    * may.
    */
   gcRounds = 0;
-  readonly #node: DiskSpaceOwner;
+  readonly #deps: DiskSpaceDeps;
   readonly #trend = new FreeSpaceTrend();
   /** Null if the memory engine runs on a disk that has no size limit. */
   readonly #reserve: ReserveFile | null;
@@ -103,8 +94,8 @@ export class DiskSpace {
   #checkedLogBytes = 0;
   #isClosed = false;
 
-  constructor(node: DiskSpaceOwner, reserve: ReserveFile | null) {
-    this.#node = node;
+  constructor(deps: DiskSpaceDeps, reserve: ReserveFile | null) {
+    this.#deps = deps;
     this.#reserve = reserve;
   }
 
@@ -119,6 +110,18 @@ export class DiskSpace {
    */
   get freeBytes(): number {
     return Math.max(0, this.#balanceBytes);
+  }
+
+  /**
+   * False if the WAL disk is full and cannot hold the snapshots of all shards. The shards share the
+   * WAL, so saving only some of them would not shorten it, and would use up the space that it needs
+   * to continue.
+   */
+  get hasSpaceForSnapshots(): boolean {
+    if (!this.isLogFull) return true;
+    let bytes = 0;
+    for (const { maintenance } of this.#deps.shards.values()) bytes += maintenance.unsavedBytes;
+    return bytes <= this.#deps.wal.freeBytes;
   }
 
   /** The free space below which space is low. */
@@ -173,7 +176,7 @@ export class DiskSpace {
     if (reserve === null) return true;
     const marginBytes = this.#startBytes / SNAPSHOT_MARGIN_DIVISOR;
     let bytes = marginBytes;
-    for (const { maintenance } of this.#node.shards.values()) bytes += maintenance.unsavedBytes;
+    for (const { maintenance } of this.#deps.shards.values()) bytes += maintenance.unsavedBytes;
     if (bytes <= this.freeBytes) return true;
     // A file system frees whole blocks only, so releasing exactly what is missing is not enough.
     if (bytes <= this.freeBytes + reserve.bytes) this.#wantedBytes = bytes + marginBytes;
@@ -182,9 +185,9 @@ export class DiskSpace {
 
   /** Called on every tick of the node. */
   tick(): void {
+    const { environment, replicas } = this.#deps;
     const reserve = this.#reserve;
     if ((reserve === null && !this.isWatched) || this.#checking !== null || this.#isClosed) return;
-    const { environment, replicas } = this.#node;
     const nowMs = environment.clock.monotonicMs();
     const { appendedBytes } = replicas.log;
     const changes =
@@ -202,7 +205,7 @@ export class DiskSpace {
   }
 
   async #check(nowMs: number): Promise<void> {
-    const { environment, options } = this.#node;
+    const { environment, options } = this.#deps;
     const reserve = this.#reserve;
     try {
       if (reserve !== null) {
@@ -230,16 +233,16 @@ export class DiskSpace {
   }
 
   get #hasValueLog(): boolean {
-    return this.#node.options.engine === "disk";
+    return this.#deps.options.engine === "disk";
   }
 
   get #startBytes(): number {
-    return startBytesOf(this.#node.options);
+    return startBytesOf(this.#deps.options);
   }
 
   /** Returns the size that the reserve file should have. */
   #reserveBytes({ bytes }: ReserveFile): number {
-    const { environment, wal } = this.#node;
+    const { environment, wal } = this.#deps;
     if (environment.clock.monotonicMs() < this.#backoffUntilMs) return bytes;
     const keptBytes = STARTS * this.#startBytes;
     if (this.#wantsReserve && bytes > keptBytes) return keptBytes;
@@ -261,9 +264,9 @@ export class DiskSpace {
    * time, so only the shard that needs the most counts.
    */
   #needs(): number {
-    const { shards, shardSet, wal } = this.#node;
+    const { wal, shards } = this.#deps;
     const { segmentBytes } = wal.options;
-    if (!this.#hasValueLog) return segmentBytes + shardSet.dataBytesExcept(null);
+    if (!this.#hasValueLog) return segmentBytes + shards.dataBytesExcept(null);
     let most = 0;
     for (const { values, snapshots } of shards.values()) {
       // Allow twice the size of the last snapshot, because the next one may be larger.
@@ -274,12 +277,12 @@ export class DiskSpace {
   }
 
   #updateState(): void {
-    const { environment, shards, shardSet, replicas } = this.#node;
+    const { environment, replicas, shards, cache } = this.#deps;
     const { freeBytes, neededBytes, isLow } = this;
     const leastBytes = neededBytes * (this.#isUsedUp ? RESUME_FACTOR : 1);
     this.#isUsedUp =
       this.#hasValueLog && freeBytes < leastBytes && !injectedBugs.dataUsesDiskReserve;
-    const isFull = this.#isUsedUp || shardSet.cache?.isStuckOnDisk === true;
+    const isFull = this.#isUsedUp || cache?.isStuckOnDisk === true;
     if (isFull === this.isFull && isLow === this.#wasLow) return;
     if (isFull !== this.isFull) {
       const fields = { freeBytes, neededBytes };

@@ -19,6 +19,7 @@ import type { ValueCache } from "../maintenance/value-cache.ts";
 import type { Heartbeats } from "../heartbeats.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { LocalShards } from "../local-shards.ts";
 
 const FULL_PERMILLE = 1000;
 /**
@@ -65,24 +66,15 @@ export interface MemorySettings extends EvictionSettings {
   maxMemoryBytes: number;
 }
 
-/** What the memory limit needs from the node. */
-export interface MemoryOwner {
+interface MemoryLimitDeps {
   readonly environment: NodeEnvironment;
-  readonly heartbeats: Heartbeats;
   readonly replicas: ReplicaSet;
-  readonly shards: ReadonlyMap<number, MemoryShard>;
-  readonly shardSet: {
-    readonly cache: ValueCache | null;
-    dataBytesExcept(shard: MemoryShard | null): number;
-    hasVictimsElsewhere(shard: MemoryShard): boolean;
-  };
-  isExpirySuspended(): boolean;
-}
-
-/** What the memory limit needs from a shard. */
-export interface MemoryShard {
-  readonly memory: MemoryLimit;
+  readonly shards: LocalShards;
+  readonly cache: ValueCache | null;
+  readonly heartbeats: Heartbeats;
   readonly replica: Replica;
+  /** Whether expiration and eviction are suspended, as they are in a standby cluster. */
+  readonly isExpirySuspended: () => boolean;
 }
 
 /** The memory accounting and eviction of one replica. All replicas of a node share one limit. */
@@ -93,11 +85,10 @@ export class MemoryLimit {
    * set.
    */
   readonly access: AccessClocks;
+  readonly #deps: MemoryLimitDeps;
   readonly #replica: Replica;
   readonly #clock: Clock;
   readonly #peers: Heartbeats;
-  readonly #node: MemoryOwner;
-  readonly #shard: MemoryShard;
   readonly #evictor: Evictor;
   /** The node's cache with the disk engine, or null with the memory engine. */
   readonly cache: ValueCache | null;
@@ -105,17 +96,16 @@ export class MemoryLimit {
   /** The usage as a fraction of the limit at the last check, or 0 if no keys could be evicted. */
   #usedFraction = 0;
 
-  constructor(node: MemoryOwner, shard: MemoryShard) {
-    const { replica } = shard;
-    const { incarnation, identities } = node.replicas;
-    const { clock, random } = node.environment;
+  constructor(deps: MemoryLimitDeps) {
+    this.#deps = deps;
+    const { replica } = deps;
+    const { incarnation, identities } = deps.replicas;
+    const { clock, random } = deps.environment;
     this.#replica = replica;
     this.#clock = clock;
-    this.#peers = node.heartbeats;
-    this.#node = node;
-    this.#shard = shard;
+    this.#peers = deps.heartbeats;
     this.access = new AccessClocks(incarnation);
-    this.cache = node.shardSet.cache;
+    this.cache = deps.cache;
     if (this.cache !== null) replica.setBackpressure(false);
     const sessionId = identities.allocateForReplica("evictor", replica.options.shard);
     this.#evictor = new Evictor(replica, sessionId, this.settings, this.access, random);
@@ -172,7 +162,7 @@ export class MemoryLimit {
   }
 
   #tickAccess({ keys }: KeyspaceStats): void {
-    const cacheBytes = (this.cache?.limitBytes ?? Infinity) / Math.max(1, this.#node.shards.size);
+    const cacheBytes = (this.cache?.limitBytes ?? Infinity) / Math.max(1, this.#deps.shards.size);
     this.access.tick(this.#clock.monotonicMs(), Math.min(keys, cacheBytes / CACHE_BYTES_PER_CLOCK));
   }
 
@@ -230,7 +220,7 @@ export class MemoryLimit {
 
   get #allDiskBytes(): number {
     let bytes = 0;
-    for (const { memory } of this.#node.shards.values()) bytes += memory.diskBytes;
+    for (const { memory } of this.#deps.shards.values()) bytes += memory.diskBytes;
     return bytes;
   }
 
@@ -242,7 +232,7 @@ export class MemoryLimit {
     if (this.cache === null || maxDiskBytes === 0) return false;
     const bytes = this.#allDiskBytes;
     if (bytes <= maxDiskBytes) return false;
-    const all = [...this.#node.shards.values()];
+    const all = [...this.#deps.shards.values()];
     const evicts = all.some(({ memory }) => memory.#hasVictims(memory.#stats()));
     return !evicts || isFarAbove(bytes, maxDiskBytes);
   }
@@ -337,7 +327,7 @@ export class MemoryLimit {
     const [limitBytes, shardLimitBytes] = [this.#nodeLimitBytes(), this.#shardLimitBytes()];
     if (limitBytes === Infinity && shardLimitBytes === Infinity) return false;
     const stats = this.#stats();
-    if (this.#evicts(stats) || this.#node.shardSet.hasVictimsElsewhere(this.#shard)) {
+    if (this.#evicts(stats) || this.#deps.shards.hasVictimsElsewhere(this)) {
       // Ignore the memory pressure that peers have reported, because eviction may have relieved it
       // since.
       const ownBytes = dataBytes(stats);
@@ -370,8 +360,8 @@ export class MemoryLimit {
 
   /** The memory that the keys and values of the node's other shards use. */
   get #otherBytes(): number {
-    const { shards, shardSet } = this.#node;
-    return shards.size === 1 ? 0 : shardSet.dataBytesExcept(this.#shard);
+    const { shards } = this.#deps;
+    return shards.size === 1 ? 0 : shards.dataBytesExcept(this);
   }
 
   #pressurePermille(stats: KeyspaceStats): number {
@@ -380,7 +370,7 @@ export class MemoryLimit {
     if (maxMemoryBytes === 0 || this.cache !== null) return 0;
     // Without eviction, operations in flight count too, because nothing will make space for them.
     const used =
-      this.#evicts(stats) || this.#node.shardSet.hasVictimsElsewhere(this.#shard)
+      this.#evicts(stats) || this.#deps.shards.hasVictimsElsewhere(this)
         ? dataBytes(stats)
         : stats.liveBytes - stats.tokenBytes + this.#replica.pendingBytes;
     return Math.floor(((used + this.#otherBytes) * FULL_PERMILLE) / maxMemoryBytes);
@@ -398,7 +388,7 @@ export class MemoryLimit {
 
   #hasVictims(stats: KeyspaceStats): boolean {
     const rule = evictionRules[this.settings.maxMemoryPolicy];
-    return hasVictims(rule, stats) && !this.#node.isExpirySuspended();
+    return hasVictims(rule, stats) && !this.#deps.isExpirySuspended();
   }
 
   #stats(): KeyspaceStats {

@@ -73,7 +73,7 @@ test("above the limit, rejects new tokens but serves known tokens and other writ
   expect(count).toBe(11);
   expect(await once(node, "first")).toBe("$-1\r\n");
   expect(await cluster.run(node, "set", "other", "1")).toBe("+OK\r\n");
-  const { tokens } = cluster.machine(cluster.leader()).node!.node.shardSet;
+  const { tokens } = cluster.machine(cluster.leader()).node!.node;
   expect(tokens.rejectionOf(Buffer.from("new"), nobody)).toMatch(/^OOM /);
   expect(tokens.rejectionOf(Buffer.from("first"), nobody)).toBeNull();
   // After the tokens expire, their accounted memory returns to 0.
@@ -84,7 +84,7 @@ test("above the limit, rejects new tokens but serves known tokens and other writ
 
 test("reserves a quarter of the limit for other users", async () => {
   const of = (owner: string) => (): Uint8Array => Buffer.alloc(8, owner);
-  const { tokens } = cluster.machine(1).node!.node.shardSet;
+  const { tokens } = cluster.machine(1).node!.node;
   for (let token = 0; token < 9; token++) await once(1, `token-${token}`);
   const refusals = (): (string | null)[] =>
     ["a", "b"].map((owner) => tokens.rejectionOf(Buffer.from("new"), of(owner)));
@@ -98,7 +98,7 @@ test("limits tokens to a fraction of maxmemory if that is set", async () => {
   changeLimits({ tokenBytesMin: 3 * VALUE.length });
   const { memory } = systemOf(1);
   for (let token = 0; token < 5; token++) await once(1, `token-${token}`);
-  const { tokens } = cluster.machine(1).node!.node.shardSet;
+  const { tokens } = cluster.machine(1).node!.node;
   expect(tokens.rejectionOf(Buffer.from("new"), nobody)).toBeNull();
   memory.configure({ maxMemoryBytes: 100_000, ...evictionDefaults });
   expect(tokens.rejectionOf(Buffer.from("new"), nobody)).toMatch(/^OOM /);

@@ -12,8 +12,7 @@ import {
 import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import { Args } from "../../resp/args.ts";
 import { unscripted } from "../../commands/internal/script.ts";
-import type { Replica } from "../../replica/replica.ts";
-import type { MemorySettings } from "./memory-limit.ts";
+import type { Shard } from "../shard.ts";
 
 const LIMIT_ERROR =
   "OOM memory limit for idempotency token replies reached. Stored replies expire after 15 " +
@@ -32,20 +31,14 @@ const SAMPLES = 64;
 /** The number of checks for which an estimate is reused. */
 const ESTIMATE_USES = 100;
 
-/** What the limit on idempotency tokens needs from a shard. */
-export interface TokenMemoryShard {
-  readonly memory: { readonly settings: MemorySettings };
-  readonly replica: Replica;
-}
-
 export class TokenMemoryLimit {
-  readonly #shards: ReadonlyMap<number, TokenMemoryShard>;
+  readonly #shards: ReadonlyMap<number, Shard>;
   readonly #args = new Args();
   /** The cached estimate for the user that was checked last. */
   #estimate = { owner: "", share: 0, uses: 0 };
   #sampleCount = 0;
 
-  constructor(shards: ReadonlyMap<number, TokenMemoryShard>) {
+  constructor(shards: ReadonlyMap<number, Shard>) {
     this.#shards = shards;
   }
 

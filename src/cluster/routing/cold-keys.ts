@@ -8,10 +8,10 @@ import { visitKeys } from "../../commands/table.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import type { Args } from "../../resp/args.ts";
-import type { LocalShard } from "./local-shard.ts";
 import type { SlotMap } from "./slot-map.ts";
 import { fetchPage } from "./cold-pages.ts";
 import { mayChangeKeys, mayRemoveKeys } from "../../commands/key-removal.ts";
+import type { Shard } from "../shard.ts";
 
 /** The estimated memory for each key that a scan visits. */
 const SCANNED_KEY_BYTES = 128;
@@ -27,7 +27,7 @@ const PREFETCH_KEYS_MAX = 4_096;
 type ShardLookup = Pick<SlotMap, "only" | "shardAt">;
 
 /** Returns a lookup for a command that has already been routed to `shard`. */
-function lookupFor(shard: LocalShard): ShardLookup {
+function lookupFor(shard: Shard): ShardLookup {
   return { only: shard, shardAt: () => shard };
 }
 
@@ -125,7 +125,7 @@ export function coldBytesOf(
  * they are already in memory.
  */
 export function awaitKeys(
-  shard: LocalShard,
+  shard: Shard,
   need: KeyRequirements,
   database: number,
   args: Args,
@@ -145,7 +145,7 @@ export function awaitKeys(
 }
 
 /** Returns the local shard of a command's first key. */
-function firstShardOf(map: ShardLookup, need: KeyRequirements, args: Args): LocalShard | null {
+function firstShardOf(map: ShardLookup, need: KeyRequirements, args: Args): Shard | null {
   if (map.only !== null) return map.only;
   const index = visitKeys(need.keys, args, () => false);
   return index === 0

@@ -20,8 +20,10 @@ import type { QueuedOperation } from "./queued-operation.ts";
 import { type CommandRoute, type SlotMap, slotOwnersOf } from "./slot-map.ts";
 import { isError } from "../transactions/log-port.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
-import { type CrossShardBalancing, reportToBalancer } from "./cross-shard-feedback.ts";
+import { reportToBalancer } from "./cross-shard-feedback.ts";
 import { failureFor } from "../../replica/read-failure.ts";
+import type { KeyUseStats } from "../rebalance/colocation/key-use-stats.ts";
+import type { LargeGathers } from "../rebalance/colocation/large-gathers.ts";
 
 /** The components that run a cross-shard operation on the node of its client. */
 export interface CrossShardServices {
@@ -103,7 +105,8 @@ export async function runCrossShard(
   map: SlotMap,
   route: CommandRoute,
   operations: readonly QueuedOperation[],
-  balancing: CrossShardBalancing,
+  keyUse: KeyUseStats,
+  gathers: LargeGathers,
 ): Promise<readonly QueuedOperation[]> {
   const { bytes, command, slots, target, sequence, isWrite } = operations[0]!;
   const isAllKeysRead = readsAllKeys(command.id);
@@ -142,7 +145,7 @@ export async function runCrossShard(
   if (operations.length > 1 && gateway.logsCommands) {
     const rest = await runScriptsAcrossShards(operations, attempt);
     const answered = operations.length - (rest ?? operations).length;
-    if (undeclared !== null) balancing.loadStats.keyUse.addCrossing(undeclared.keys, answered);
+    if (undeclared !== null) keyUse.addCrossing(undeclared.keys, answered);
     if (rest !== null) return rest;
   }
   const isGone = (): boolean => target.isGone?.(sequence) === true;
@@ -156,7 +159,7 @@ export async function runCrossShard(
   };
   const outcome = await attempt(operation);
   if (outcome.outcome === "again") return operations;
-  const moving = reportToBalancer(balancing, operations[0]!, undeclared, outcome);
+  const moving = reportToBalancer(keyUse, gathers, operations[0]!, undeclared, outcome);
   if (moving !== null && (await moving)) return operations;
   if (outcome.outcome === "done") {
     target.rawReply(sequence, outcome.reply, !isWrite);

@@ -3,13 +3,17 @@
 import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { describeKey } from "../../commands/keys/describe-key.ts";
-import type { Scheduler } from "../../platform/clock.ts";
-import type { Replica } from "../../replica/replica.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { ReplicationProgress } from "../../transport/generated/messages.ts";
 import type { LeaderQuery, LeaderQueryReply } from "../../transport/peer-message.ts";
 import { levelSupports } from "../../base/features.ts";
+import type { PeerTransport } from "../../transport/peer-transport.ts";
+import type { Wal } from "../../wal/wal.ts";
+import type { Identity } from "../data-dir/identity.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import { measureLocalSlots } from "../rebalance/colocation/slot-sizes.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const EMPTY_QUERY = {
@@ -22,28 +26,23 @@ const EMPTY_QUERY = {
   syncs: false,
 };
 
-/** What the queries need from their node. */
-export interface LeaderQueriesOwner {
-  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-  readonly environment: { readonly scheduler: Scheduler; readonly onFatal: (error: Error) => void };
-  readonly balancer: {
-    readonly meter: { measureLocally(shard: number, slots: readonly number[]): Promise<number[]> };
-  };
-  readonly identity: { readonly nodeId: number };
-  readonly wal: { sync(): Promise<void> };
+interface LeaderQueriesDeps {
+  readonly environment: NodeEnvironment;
+  readonly identity: Identity;
   readonly counterBase: number;
-  versionOf(id: number): number;
-  send(to: number, message: LeaderQuery | LeaderQueryReply): boolean;
+  readonly wal: Wal;
+  readonly transport: PeerTransport;
+  readonly shards: LocalShards;
 }
 
 export class LeaderQueries {
-  readonly #node: LeaderQueriesOwner;
+  readonly #deps: LeaderQueriesDeps;
   readonly #open = new Map<number, (reply: LeaderQueryReply | null) => void>();
   #nextRequest: number;
 
-  constructor(node: LeaderQueriesOwner) {
-    this.#node = node;
-    this.#nextRequest = node.counterBase;
+  constructor(deps: LeaderQueriesDeps) {
+    this.#deps = deps;
+    this.#nextRequest = deps.counterBase;
   }
 
   /** Returns the current progress of those shards that the node leads, if it responds. */
@@ -60,10 +59,10 @@ export class LeaderQueries {
     id: number,
     progress: readonly ReplicationProgress[],
   ): Promise<readonly ReplicationProgress[]> {
-    if (id !== this.#node.identity.nodeId)
+    if (id !== this.#deps.identity.nodeId)
       return (await this.#ask(id, { progress, syncs: true }))?.progress ?? [];
     const logged = progress.flatMap(({ shard, index }) => {
-      const replica = this.#node.shards.get(shard)?.replica;
+      const replica = this.#deps.shards.get(shard)?.replica;
       if (replica === undefined || (index === 0 && !replica.serving)) return [];
       const { commitIndex } = replica;
       const { persistedIndex } = replica.log;
@@ -71,7 +70,7 @@ export class LeaderQueries {
       if (Math.min(commitIndex, persistedIndex) < wanted) return [];
       return { shard, index: wanted, replicas: 1 };
     });
-    if (logged.length > 0) await this.#node.wal.sync();
+    if (logged.length > 0) await this.#deps.wal.sync();
     return logged;
   }
 
@@ -96,22 +95,22 @@ export class LeaderQueries {
   }
 
   onMessage(from: number, message: LeaderQuery | LeaderQueryReply): void {
+    const { environment, identity, shards } = this.#deps;
     if (message.kind === "leaderQueryReply") this.#open.get(message.request)?.(message);
     else if (message.syncs) {
-      this.sync(this.#node.identity.nodeId, message.progress)
+      this.sync(identity.nodeId, message.progress)
         .then((progress) => this.#answer(from, message, { progress }))
-        .catch(this.#node.environment.onFatal);
+        .catch(environment.onFatal);
     } else if (message.slotShard === 0) this.#answer(from, message, {});
     else {
-      this.#node.balancer.meter
-        .measureLocally(message.slotShard, message.slots)
+      measureLocalSlots(shards, environment.scheduler, message.slotShard, message.slots)
         .then((slotBytes) => this.#answer(from, message, { slotBytes }))
-        .catch(this.#node.environment.onFatal);
+        .catch(environment.onFatal);
     }
   }
 
   #answer(from: number, query: LeaderQuery, results: Partial<LeaderQueryReply>): void {
-    this.#node.send(from, {
+    this.#deps.transport.send(from, {
       kind: "leaderQueryReply",
       request: query.request,
       progress: query.progress.flatMap((each) => this.#progressOf(each) ?? []),
@@ -122,7 +121,7 @@ export class LeaderQueries {
   }
 
   #progressOf({ shard, index: wanted }: ReplicationProgress): ReplicationProgress | null {
-    const replica = this.#node.shards.get(shard)?.replica;
+    const replica = this.#deps.shards.get(shard)?.replica;
     // Until a leader serves, its commit index may be below that of an acknowledged write.
     if (replica?.serving !== true) return null;
     const index = wanted === 0 ? replica.commitIndex : wanted;
@@ -133,7 +132,7 @@ export class LeaderQueries {
   }
 
   #descriptionOf({ keyShard, database, key = NO_BYTES }: LeaderQuery): string {
-    const replica = this.#node.shards.get(keyShard)?.replica;
+    const replica = this.#deps.shards.get(keyShard)?.replica;
     if (replica?.serving !== true || database >= DATABASE_COUNT) return "";
     if (!replica.keyspace.ownership.has(slotOfKey(key))) return "";
     const writer = new RespWriter(256);
@@ -145,11 +144,10 @@ export class LeaderQueries {
     to: number,
     query: Partial<Omit<LeaderQuery, "kind" | "request">>,
   ): Promise<LeaderQueryReply | null> {
-    const node = this.#node;
     const request = this.#nextRequest++;
     const isSent =
-      levelSupports(node.versionOf(to), "leaderQueries") &&
-      node.send(to, { kind: "leaderQuery", request, ...EMPTY_QUERY, ...query });
+      levelSupports(this.#deps.transport.versionOf(to), "leaderQueries") &&
+      this.#deps.transport.send(to, { kind: "leaderQuery", request, ...EMPTY_QUERY, ...query });
     if (!isSent) return Promise.resolve(null);
     return new Promise((resolve) => {
       const end = (reply: LeaderQueryReply | null): void => {
@@ -157,7 +155,9 @@ export class LeaderQueries {
         this.#open.delete(request);
         resolve(reply);
       };
-      const timer = node.environment.scheduler.after(limits.leaderQueryMsMax, () => end(null));
+      const timer = this.#deps.environment.scheduler.after(limits.leaderQueryMsMax, () =>
+        end(null),
+      );
       this.#open.set(request, end);
     });
   }

@@ -1,56 +1,58 @@
 // Connects the session queues to the rest of the node. It routes queued operations, and runs those
 // that span shards as a cross-shard transaction or as part of a batch of pipelines.
-import type { Clock } from "../../platform/clock.ts";
-import type { LogPort } from "../transactions/log-port.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
 import type { CrossShardPipeline } from "./session-queue.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
-import type { LocalShard } from "./local-shard.ts";
 import { PipelineBatcher } from "./pipeline-batcher.ts";
 import type { SessionQueuesHost } from "./session-queues.ts";
 import type { SharedLogFrame } from "./shared-log-frame.ts";
-import { runPipeline, runCrossShard, type CrossShardServices } from "./cross-shard-operations.ts";
-import type { CrossShardBalancing } from "./cross-shard-feedback.ts";
+import { runPipeline, runCrossShard } from "./cross-shard-operations.ts";
 import type { CommandRoute, RouteResolver, SlotMap } from "./slot-map.ts";
-import type { FeatureSupport } from "../feature-level.ts";
+import type { FeatureLevel } from "../feature-level.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { LargeGathers } from "../rebalance/colocation/large-gathers.ts";
+import type { LoadStats } from "../rebalance/planner/load-stats.ts";
+import type { Transactions } from "../transactions/transactions.ts";
 
-/** What the session queues need from their node to dispatch operations. */
-export interface QueueDispatcherOwner extends CrossShardBalancing {
-  readonly level: FeatureSupport<"readPipelines" | "pipelineBudgets">;
-  readonly environment: { readonly clock: Clock };
-  /** The system shard, which runs the commands that have no keys. */
-  readonly system: LocalShard;
-  readonly transactions: CrossShardServices & { readonly logs: LogPort };
+interface QueueDispatcherDeps {
+  readonly environment: NodeEnvironment;
+  readonly level: FeatureLevel;
+  readonly shards: LocalShards;
+  readonly transactions: Transactions;
+  readonly loadStats: LoadStats;
+  readonly gathers: LargeGathers;
 }
 
 export class QueueDispatcher implements SessionQueuesHost {
   readonly pipelines: PipelineBatcher;
   readonly frame: SharedLogFrame;
-  readonly #node: QueueDispatcherOwner;
+  readonly #deps: QueueDispatcherDeps;
   readonly #map: SlotMap;
   readonly #routes: RouteResolver;
 
   constructor(
-    node: QueueDispatcherOwner,
+    deps: QueueDispatcherDeps,
     map: SlotMap,
     routes: RouteResolver,
     frame: SharedLogFrame,
   ) {
-    this.#node = node;
+    this.#deps = deps;
+    const { level, transactions } = deps;
     this.#map = map;
     this.#routes = routes;
     this.frame = frame;
     this.pipelines = new PipelineBatcher({
-      level: node.level,
-      now: () => node.environment.clock.monotonicMs(),
-      logs: () => node.transactions.logs,
+      level,
+      now: () => deps.environment.clock.monotonicMs(),
+      logs: () => transactions.logs,
       runTransaction: (operations, budgetCode) =>
-        runPipeline(node.transactions, map, operations, budgetCode),
+        runPipeline(transactions, map, operations, budgetCode),
     });
   }
 
   readonly route = ({ slots }: QueuedOperation): CommandRoute =>
-    this.#routes.ofSlots(slots, this.#node.system);
+    this.#routes.ofSlots(slots, this.#deps.shards.system);
 
   readonly only = (): ShardEndpoint | null => this.#map.only;
 
@@ -62,7 +64,14 @@ export class QueueDispatcher implements SessionQueuesHost {
     operations: readonly QueuedOperation[],
     route: CommandRoute,
   ): Promise<readonly QueuedOperation[]> {
-    return runCrossShard(this.#node.transactions, this.#map, route, operations, this.#node);
+    return runCrossShard(
+      this.#deps.transactions,
+      this.#map,
+      route,
+      operations,
+      this.#deps.loadStats.keyUse,
+      this.#deps.gathers,
+    );
   }
 
   runPipeline(pipeline: CrossShardPipeline): Promise<readonly QueuedOperation[]> {
@@ -70,6 +79,6 @@ export class QueueDispatcher implements SessionQueuesHost {
   }
 
   onAnswered(): void {
-    this.#node.system.replica.onAnswered();
+    this.#deps.shards.system.replica.onAnswered();
   }
 }

@@ -6,19 +6,13 @@ import type { CommandContext, DataCommand, ReadTime } from "../../commands/comma
 import type { LongReadRequest, StaleSource } from "../../replica/reads/long-reads.ts";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import type { Args } from "../../resp/args.ts";
-import type { FeatureSupport } from "../feature-level.ts";
+import type { FeatureLevel } from "../feature-level.ts";
 import { confirmLeaders } from "../transactions/confirm-leaders.ts";
-import { type LogPort, SHARD_REMOVED } from "../transactions/log-port.ts";
-import type { LocalShard } from "./local-shard.ts";
+import { SHARD_REMOVED } from "../transactions/log-port.ts";
 import { keySlotsOf, type RouteResolver, type SlotMap } from "./slot-map.ts";
-
-/** What the routing of reads needs of its node. */
-export interface ReadRouterOwner {
-  readonly level: FeatureSupport<"leaderCoordination">;
-  readonly shards: ReadonlyMap<number, LocalShard>;
-  readonly system: LocalShard;
-  readonly transactions: { readonly logs: LogPort };
-}
+import type { LocalShards } from "../local-shards.ts";
+import type { Shard } from "../shard.ts";
+import type { ShardLogs } from "../transactions/shard-logs.ts";
 
 /** A long read with its mode. */
 export interface RoutedRead extends LongReadRequest {
@@ -29,13 +23,23 @@ export interface RoutedRead extends LongReadRequest {
 type Submit = (read: LongReadRequest, isLogged: boolean) => void;
 
 export class ReadRouter {
-  readonly #node: ReadRouterOwner;
+  readonly #level: FeatureLevel;
+  readonly #shards: LocalShards;
+  readonly #logs: ShardLogs;
   readonly #map: SlotMap;
   readonly #routes: RouteResolver;
   readonly #submit: Submit;
 
-  constructor(node: ReadRouterOwner, routes: RouteResolver, submit: Submit) {
-    this.#node = node;
+  constructor(
+    level: FeatureLevel,
+    shards: LocalShards,
+    logs: ShardLogs,
+    routes: RouteResolver,
+    submit: Submit,
+  ) {
+    this.#level = level;
+    this.#shards = shards;
+    this.#logs = logs;
     this.#map = routes.map;
     this.#routes = routes;
     this.#submit = submit;
@@ -49,7 +53,7 @@ export class ReadRouter {
     args: Args,
   ): CommandContext | null {
     const { only } = this.#map;
-    const shard = only ?? this.#routes.of(command, args, this.#node.system);
+    const shard = only ?? this.#routes.of(command, args, this.#shards.system);
     if (typeof shard === "string" || shard.replica === null) return null;
     const { replica } = shard;
     // Each shard has its own lease and its own clock.
@@ -92,30 +96,30 @@ export class ReadRouter {
     else if (consistency === "stale")
       shard.longReads.submitStale(read, this.#staleSource(shard, ageMsMax));
     // Members of the earliest releases may not know the entry that confirms a leader.
-    else if (!this.#node.level.supports("leaderCoordination")) this.#submit(read, true);
+    else if (!this.#level.supports("leaderCoordination")) this.#submit(read, true);
     else void this.#submitConfirmed(shard, { ...read, args: read.args.copy() });
   }
 
-  #submitToLeader({ longReads }: LocalShard, read: LongReadRequest): void {
+  #submitToLeader({ longReads }: Shard, read: LongReadRequest): void {
     const { command, database, args, target, sequence } = read;
     if (!longReads.trySubmit(command, database, args, target, sequence)) this.#submit(read, false);
   }
 
   /** In the Raft log, a long read would block the event loop of every replica. */
-  async #submitConfirmed(shard: LocalShard, read: LongReadRequest): Promise<void> {
-    const failure = await confirmLeaders(this.#node.transactions.logs, [shard.id]);
+  async #submitConfirmed(shard: Shard, read: LongReadRequest): Promise<void> {
+    const failure = await confirmLeaders(this.#logs, [shard.id]);
     const hasMoved = this.#localShardFor(read.command, read.args) !== shard;
     if (hasMoved || failure === SHARD_REMOVED) this.#submit(read, true);
     else if (failure === null) this.#submitToLeader(shard, read);
     else read.target.failReply(read.sequence, failure);
-    this.#node.system.replica.onAnswered();
+    this.#shards.system.replica.onAnswered();
   }
 
-  #staleSource(shard: LocalShard, ageMsMax: number): StaleSource {
+  #staleSource(shard: Shard, ageMsMax: number): StaleSource {
     const { replica } = shard;
     const { state } = replica;
     const isIntact = (): boolean =>
-      this.#node.shards.get(shard.id) === shard && replica.state === state && !replica.isStateLost;
+      this.#shards.get(shard.id) === shard && replica.state === state && !replica.isStateLost;
     return {
       isIntact,
       contextFor: ({ command, database, args }) =>
@@ -124,28 +128,23 @@ export class ReadRouter {
           : null,
       submitToLeader: (read) => {
         this.#submit(read, false);
-        this.#node.system.replica.onAnswered();
+        this.#shards.system.replica.onAnswered();
       },
     };
   }
 
   /** Returns the local shard that owns all keys of a command, or null if there is none. */
-  #localShardFor(command: DataCommand, args: Args): LocalShard | null {
+  #localShardFor(command: DataCommand, args: Args): Shard | null {
     const { only } = this.#map;
     if (only !== null) return only;
-    const route = this.#routes.of(command, args, this.#node.system);
+    const route = this.#routes.of(command, args, this.#shards.system);
     if (typeof route === "string" || route.replica === null) return null;
-    return this.#node.shards.get(route.id) ?? null;
+    return this.#shards.get(route.id) ?? null;
   }
 }
 
 /** Whether a replica has all keys of a read, in a state that is recent enough. */
-function servesStale(
-  shard: LocalShard,
-  ageMsMax: number,
-  command: DataCommand,
-  args: Args,
-): boolean {
+function servesStale(shard: Shard, ageMsMax: number, command: DataCommand, args: Args): boolean {
   const { replica } = shard;
   const { keyspace } = replica;
   const isBounded = ageMsMax !== Infinity;
@@ -163,6 +162,6 @@ function servesStale(
   return isOwned && ((isSingle && !isBounded) || !replica.blocksRead(command, args));
 }
 
-function staleContextOf({ replica }: LocalShard, database: number): CommandContext {
+function staleContextOf({ replica }: Shard, database: number): CommandContext {
   return replica.readContext({ unixMs: replica.clock.staleMs() }, database);
 }

@@ -42,7 +42,7 @@ test("leaders evict for a full node only in the shards that it has replicas of",
   }
   await cluster.world.advance(3_000);
   expect(await cluster.run(1, "exists", ...free)).toBe(":40\r\n");
-  const bytes = full.shardSet.dataBytesExcept(null);
+  const bytes = full.shards.dataBytesExcept(null);
   expect(bytes).toBeGreaterThan(LIMIT_BYTES / 2);
   expect(bytes).toBeLessThan(LIMIT_BYTES * 1.1);
 });

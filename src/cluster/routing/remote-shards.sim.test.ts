@@ -39,7 +39,7 @@ function replicasAt(cluster: SimCluster, machine: number): number[] {
 async function shardedCluster(seed: number): Promise<SimCluster> {
   const cluster = new SimCluster(seed);
   await cluster.form(4, 3);
-  for (const machine of MACHINES) cluster.machine(machine).node!.node.sharding.mayMigrate = true;
+  for (const machine of MACHINES) cluster.machine(machine).node!.node.policy.mayMigrate = true;
   await change(cluster, (plan) => reshardedPlan(plan, 3, [1, 2, 3]));
   await cluster.until("slots are spread", () => {
     const { map } = cluster.machine(1).node!.node.router;
@@ -190,7 +190,7 @@ test("moves replicas away and back under load without losing writes", async () =
 
 test("does not re-create a shard that returns to all its initial voters", async () => {
   const cluster = await shardedCluster(25);
-  const first = cluster.machine(1).node!.node.shardSet.planned.get(2)!.voters;
+  const first = cluster.machine(1).node!.node.shards.planned.get(2)!.voters;
   const far = MACHINES.find((machine) => !first.includes(nodeOf(cluster, machine)))!;
   const others = MACHINES.filter((machine) => machine !== far);
   for (let key = 0; key < 20; key++) await cluster.run(1, "set", `key${key}`, "1");
@@ -226,8 +226,8 @@ test("places replicas automatically, and again when the replication factor chang
   const machines = [...MACHINES, 5];
   await cluster.form(5, 5);
   for (const machine of machines) {
-    const { level, sharding } = cluster.machine(machine).node!.node;
-    sharding.mayMigrate = true;
+    const { level, policy } = cluster.machine(machine).node!.node;
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   const spread = async (copies: number): Promise<void> => {

@@ -7,55 +7,34 @@ import { type ForwardResponse, RequestIds } from "../../replica/forwarding/leade
 import { failOrderedRetries } from "../../replica/forwarding/ordered-retries.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ShardUpdate } from "../../transport/peer-message.ts";
-import type { FeatureSupport } from "../feature-level.ts";
+import type { FeatureLevel } from "../feature-level.ts";
 import { RemoteShard, type RemoteShardHost } from "./remote-shard.ts";
 import { type ReceivedShardStatus, receivedStatusOf } from "./shard-status.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { ForwardedOperation } from "../../replica/forwarding/outstanding.ts";
 import type { Batch } from "../../replica/operations/batch.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { Shard } from "../shard.ts";
+import type { ForwardSender } from "./forward-sender.ts";
 
 /** A leader confirms its status more often than this, so an older status update has expired. */
 const STATUS_MS_MAX = 5_000;
 
-/** A shard with a replica on this node. */
-interface ForwardingShard {
-  readonly id: number;
-  readonly replica: Replica;
-  readonly forwarder: Forwarder;
-}
-
-/** The messages with which operations are forwarded, and the versions that peers understand. */
-interface ForwardingPeers {
-  sendForward(shard: number, to: number, term: number, operation: ForwardedOperation): boolean;
-  reportAbandoned(shard: number, to: number, requests: readonly number[]): void;
-  acceptsParts(node: number): boolean;
-  supportsOutcomes(node: number): boolean;
-}
-
-/** What the remote shards need of their node. */
-export interface RemoteShardsOwner {
-  readonly environment: { readonly clock: Clock };
-  /** The base of this run's request numbers, which differs after a restart. */
+interface RemoteShardsDeps {
+  readonly environment: NodeEnvironment;
   readonly counterBase: number;
-  readonly shards: ReadonlyMap<number, ForwardingShard>;
-  readonly system: { readonly replica: Replica };
-  /** The placement plan: the highest shard number so far, and the current shards by number. */
-  readonly shardSet: {
-    readonly plan: { readonly lastId: number };
-    readonly planned: ReadonlyMap<number, unknown>;
-  };
-  readonly peers: ForwardingPeers;
-  readonly level: FeatureSupport<"loggedReads" | "loggedJsonReads">;
-  /** Routes operations again that a shard has not run. */
-  readonly router: { reroute(batch: Batch): void };
-  scheduleIteration(replica: Replica): void;
-  /** Updates the slot map with `moved`, or rebuilds it if that is absent. */
-  onShardStatus(moved?: MigratedSlots): void;
+  readonly level: FeatureLevel;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly forwards: ForwardSender;
+  readonly reroute: (batch: Batch) => void;
+  /** Called when slots have moved. Without `moved`, the slot map must be rebuilt. */
+  readonly onShardStatus: (moved?: MigratedSlots) => void;
 }
 
 export class RemoteShards {
   readonly byId: Map<number, RemoteShard> = new Map();
-  readonly #node: RemoteShardsOwner;
+  readonly #deps: RemoteShardsDeps;
   readonly #forwarders = new Map<number, Forwarder>();
   readonly requestIds: RequestIds;
   /** Increases when a remote shard is added or removed, or its leader or term changes. */
@@ -74,15 +53,15 @@ export class RemoteShards {
   readonly #host: RemoteShardHost = {
     activate: (remote) => {
       this.#inUse.add(remote);
-      this.#node.scheduleIteration(this.#node.system.replica);
+      this.#deps.replicas.scheduleIteration(this.#deps.shards.system.replica);
     },
-    isIsolated: () => this.#node.system.replica.isIsolated,
-    monotonicMs: () => this.#node.environment.clock.monotonicMs(),
+    isIsolated: () => this.#deps.shards.system.replica.isIsolated,
+    monotonicMs: () => this.#deps.environment.clock.monotonicMs(),
   };
 
-  constructor(node: RemoteShardsOwner) {
-    this.#node = node;
-    this.requestIds = new RequestIds(node.counterBase);
+  constructor(deps: RemoteShardsDeps) {
+    this.#deps = deps;
+    this.requestIds = new RequestIds(deps.counterBase);
   }
 
   /** The forwarders by shard, including those of shards that have a local replica. */
@@ -97,23 +76,23 @@ export class RemoteShards {
 
   /** Returns the forwarder that tracks the operations in flight to a shard's leader. */
   forwarderOf(id: number): Forwarder {
+    const { environment, forwards, level, reroute } = this.#deps;
     const known = this.#forwarders.get(id);
     if (known !== undefined) return known;
-    const { environment, peers } = this.#node;
     const made = new Forwarder(
       {
-        forward: (to, term, operation) => peers.sendForward(id, to, term, operation),
-        cancel: (to, requests) => peers.reportAbandoned(id, to, requests),
-        reportsUndeclaredAsText: (node) => !peers.acceptsParts(node),
-        rejectsAsText: (node) => !peers.supportsOutcomes(node),
+        forward: (to, term, operation) => forwards.sendForward(id, to, term, operation),
+        cancel: (to, requests) => forwards.reportAbandoned(id, to, requests),
+        reportsUndeclaredAsText: (node) => !forwards.acceptsParts(node),
+        rejectsAsText: (node) => !forwards.supportsOutcomes(node),
         hasSameResultInLog: ({ group }) =>
-          this.#node.level.supports(group === "json" ? "loggedJsonReads" : "loggedReads"),
+          level.supports(group === "json" ? "loggedJsonReads" : "loggedReads"),
       },
       () => environment.clock.monotonicMs(),
       this.requestIds,
       (batch) => {
         this.byId.get(id)?.onStaleRoute(batch.epoch);
-        this.#node.router.reroute(batch);
+        reroute(batch);
       },
     );
     this.#forwarders.set(id, made);
@@ -126,7 +105,7 @@ export class RemoteShards {
   onStatus(from: number, message: ShardUpdate): void {
     const { shard: id, term, index } = message;
     if (id === SYSTEM_SHARD || isLater(this.#statuses.get(id), term, index)) return;
-    const status = receivedStatusOf(from, message, this.#node.environment.clock.monotonicMs());
+    const status = receivedStatusOf(from, message, this.#deps.environment.clock.monotonicMs());
     if (status !== null) this.#applyStatus(id, status);
   }
 
@@ -141,7 +120,7 @@ export class RemoteShards {
       const [id, term, index] = [confirmed[at]!, confirmed[at + 1]!, confirmed[at + 2]!];
       const known = this.#statuses.get(id);
       if (known?.leader === from && known.term === term && known.index === index) {
-        this.#applyStatus(id, { ...known, atMs: this.#node.environment.clock.monotonicMs() });
+        this.#applyStatus(id, { ...known, atMs: this.#deps.environment.clock.monotonicMs() });
       } else if (!isLater(known, term, index)) this.#missingStatusFrom.add(from);
     }
   }
@@ -152,10 +131,10 @@ export class RemoteShards {
   }
 
   #applyStatus(id: number, status: ReceivedShardStatus): void {
-    const { shards, shardSet } = this.#node;
+    const { shards, onShardStatus } = this.#deps;
     this.#statuses.set(id, status);
     // The shard has been removed, or belongs to a plan that this node has not applied yet.
-    if (!shardSet.planned.has(id)) return;
+    if (!shards.planned.has(id)) return;
     const shard = shards.get(id);
     if (shard !== undefined && !this.byId.has(id)) {
       const isNeeded = needsProxy(shard.replica, status, status.atMs);
@@ -170,14 +149,14 @@ export class RemoteShards {
     if (known !== null && haveSameSlots(known, status)) return;
     // While the leader stays the same, its slot versions only increase, so they can be merged
     // without rebuilding the slot map.
-    this.#node.onShardStatus(known === null || isSameLeader ? status.slots : undefined);
+    onShardStatus(known === null || isSameLeader ? status.slots : undefined);
   }
 
   /**
    * Handles the reply to a forwarded request. Returns its shard, or 0 if the request is unknown.
    */
   onResponse(from: number, request: number, response: ForwardResponse): number {
-    for (const { id, forwarder } of this.#node.shards.values()) {
+    for (const { id, forwarder } of this.#deps.shards.values()) {
       if (forwarder.onResponse(from, request, response)) return id;
     }
     for (const { id } of this.#inUse) {
@@ -207,8 +186,8 @@ export class RemoteShards {
 
   /** Adds and removes remote shards after a change of the placement plan. */
   onPlanChanged(): void {
-    const { shards, shardSet } = this.#node;
-    const { planned, plan } = shardSet;
+    const { shards, onShardStatus } = this.#deps;
+    const { planned, plan } = shards;
     for (const id of planned.keys()) if (!shards.has(id)) this.#remoteOf(id);
     for (const id of this.byId.keys()) if (!planned.has(id)) this.forget(id);
     for (const [id, status] of this.#statuses) {
@@ -216,7 +195,7 @@ export class RemoteShards {
       // The status update arrived before the plan that contains its shard.
       else if (this.byId.get(id)?.status === null) this.#applyStatus(id, status);
     }
-    this.#node.onShardStatus();
+    onShardStatus();
   }
 
   /** Drops a shard that has been removed from the cluster, and reroutes its pending operations. */
@@ -224,15 +203,14 @@ export class RemoteShards {
     const forwarder = this.forwarderOf(id);
     this.#remove(id);
     this.#forwarders.delete(id);
-    for (const batch of forwarder.takeUnanswered())
-      this.#node.router.reroute(failOrderedRetries(batch));
+    for (const batch of forwarder.takeUnanswered()) this.#deps.reroute(failOrderedRetries(batch));
   }
 
   /**
    * Returns whether a shard's leader has confirmed that this node is no longer a member, so that
    * the local replica may be deleted.
    */
-  isRemovedFrom(shard: ForwardingShard): boolean {
+  isRemovedFrom(shard: Shard): boolean {
     const { replica } = shard;
     const status = this.byId.get(shard.id)?.status;
     if (!status || isMember(replica.nodeId, status) || shard.replica.hasLeaderWork) return false;
@@ -244,7 +222,7 @@ export class RemoteShards {
   }
 
   /** Forwards the pending operations of a local replica that is being deleted. */
-  takeOverFrom({ id, replica }: ForwardingShard): void {
+  takeOverFrom({ id, replica }: Shard): void {
     const remote = this.#remoteOf(id);
     this.#forwardQueued(replica, remote);
   }
@@ -252,14 +230,14 @@ export class RemoteShards {
   /** Removes the `RemoteShard` proxies of shards whose local replica can route operations again. */
   removeUnneeded(): void {
     if (this.byId.size === 0) return;
-    const nowMs = this.#node.environment.clock.monotonicMs();
-    for (const { id, replica } of this.#node.shards.values()) {
+    const nowMs = this.#deps.environment.clock.monotonicMs();
+    for (const { id, replica } of this.#deps.shards.values()) {
       const remote = this.byId.get(id);
       if (remote === undefined || needsProxy(replica, remote.status, nowMs)) continue;
       this.#remove(id);
       if (replica.serving)
         for (const batch of this.forwarderOf(id).takeUnanswered()) replica.reroute(batch);
-      this.#node.onShardStatus();
+      this.#deps.onShardStatus();
     }
   }
 
@@ -272,11 +250,11 @@ export class RemoteShards {
   tick(): boolean {
     if (this.byId.size === 0) return false;
     this.removeUnneeded();
-    const nowMs = this.#node.environment.clock.monotonicMs();
+    const nowMs = this.#deps.environment.clock.monotonicMs();
     let answered = false;
     for (const remote of this.#inUse) {
       answered = remote.tick(nowMs) || answered;
-      if (remote.isUnused && !this.#node.shards.has(remote.id)) this.#inUse.delete(remote);
+      if (remote.isUnused && !this.#deps.shards.has(remote.id)) this.#inUse.delete(remote);
     }
     return answered;
   }
@@ -285,7 +263,7 @@ export class RemoteShards {
   get pendingBytes(): number {
     let bytes = 0;
     for (const remote of this.#inUse) {
-      if (this.#node.shards.has(remote.id)) continue;
+      if (this.#deps.shards.has(remote.id)) continue;
       bytes += remote.openBytes + this.forwarderOf(remote.id).pendingBytes;
     }
     return bytes;

@@ -2,7 +2,7 @@
 // queues it if it must wait or spans shards. While one shard owns all slots, which is the common
 // case, routing costs almost nothing. See docs/internals/routing.md.
 import { coldBytesOf, fetchKeys } from "./cold-keys.ts";
-import { OperationLimit, WriteRejections, type WriteRejectionsOwner } from "./write-rejections.ts";
+import type { OperationLimit, WriteRejections } from "./write-rejections.ts";
 import type {
   CommandContext,
   CommandObserver,
@@ -24,41 +24,42 @@ import { timedFrom } from "../../replica/apply/operation-timer.ts";
 import type { Args } from "../../resp/args.ts";
 import type { RemoteShards } from "./remote-shards.ts";
 import { SharedDataRecovery } from "../shared-data-recovery.ts";
-import type { LocalShard } from "./local-shard.ts";
 import { SharedLogFrame } from "./shared-log-frame.ts";
-import { QueueDispatcher, type QueueDispatcherOwner } from "./queue-dispatcher.ts";
-import { ReadRouter, type ReadRouterOwner, type RoutedRead } from "./read-router.ts";
+import { QueueDispatcher } from "./queue-dispatcher.ts";
+import { ReadRouter, type RoutedRead } from "./read-router.ts";
 import { SessionQueues } from "./session-queues.ts";
-import { RouteResolver, SlotMap } from "./slot-map.ts";
+import { RouteResolver, type SlotMap } from "./slot-map.ts";
 import { notExecuted } from "../../replica/outcome.ts";
-import type { FeatureSupport } from "../feature-level.ts";
+import type { FeatureLevel } from "../feature-level.ts";
+import type { Wal } from "../../wal/wal.ts";
+import type { Heartbeats } from "../heartbeats.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { RemovalState } from "../membership/removal-state.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { KeyRelay } from "../pubsub/key-relay.ts";
+import type { LargeGathers } from "../rebalance/colocation/large-gathers.ts";
+import type { LoadStats } from "../rebalance/planner/load-stats.ts";
+import type { SlotLoads } from "../rebalance/planner/slot-loads.ts";
+import type { Shard } from "../shard.ts";
+import type { ShardLogs } from "../transactions/shard-logs.ts";
+import type { Transactions } from "../transactions/transactions.ts";
 
-/** Receives samples of the use of hash slots, for the balancer. */
-interface SlotUseCounter {
-  add(slot: number, isCrossSlot: boolean, weight: number): void;
-}
-
-/** Relays changes of keys between this node and nodes that have other shards. */
-interface ChangeRelay {
-  listen(listener: ChangeListener | null, events: KeyEvents | null): void;
-  /** Returns the observer for a shard: `other`, combined with the relay's own if it has one. */
-  wrapObserver(shard: number, other: CommandObserver | null): CommandObserver | null;
-}
-
-interface LongWorkAnnouncer {
-  announceLongWork(): void;
-}
-
-/** What the router needs of its node, apart from what it passes on to its components. */
-interface RouterOwner {
-  readonly level: FeatureSupport<"longOperations">;
-  readonly shards: ReadonlyMap<number, LocalShard>;
-  readonly system: LocalShard;
+interface RouterDeps {
+  readonly environment: NodeEnvironment;
+  readonly level: FeatureLevel;
+  readonly wal: Wal;
+  readonly shards: LocalShards;
+  readonly removal: RemovalState;
+  readonly heartbeats: Heartbeats;
   readonly remoteShards: RemoteShards;
-  readonly loadStats: { readonly loads: SlotUseCounter };
-  readonly heartbeats: LongWorkAnnouncer;
-  readonly keyRelay: ChangeRelay;
-  readonly wal: { readonly pendingBytes: number };
+  readonly slotMap: SlotMap;
+  readonly keyRelay: KeyRelay;
+  readonly operationLimit: OperationLimit;
+  readonly rejections: WriteRejections;
+  readonly logs: ShardLogs;
+  readonly transactions: Transactions;
+  readonly loadStats: LoadStats;
+  readonly gathers: LargeGathers;
 }
 
 export class Router {
@@ -66,44 +67,51 @@ export class Router {
   readonly operationLimit: OperationLimit;
   readonly rejections: WriteRejections;
   readonly pipelines: QueueDispatcher["pipelines"];
-  readonly #shards: ReadonlyMap<number, LocalShard>;
+  readonly #shards: ReadonlyMap<number, Shard>;
   readonly #remoteShards: RemoteShards;
-  readonly #relay: ChangeRelay;
-  readonly #system: LocalShard;
+  readonly #relay: KeyRelay;
+  readonly #removal: RemovalState;
+  readonly #system: Shard;
   readonly #sharedData: SharedDataRecovery;
   readonly #routes: RouteResolver;
   readonly #reads: ReadRouter;
   readonly #queues: SessionQueues;
   readonly #frame: SharedLogFrame;
-  readonly #loads: SlotUseCounter;
-  readonly #heartbeats: LongWorkAnnouncer;
+  readonly #loads: SlotLoads;
+  readonly #heartbeats: Heartbeats;
   #observer: CommandObserver | null = null;
   #timedFrom = timedFrom(appliedCommands.all, false);
   #openMax: number | null = null;
   #isMuted = false;
 
-  constructor(node: RouterOwner & ReadRouterOwner & QueueDispatcherOwner & WriteRejectionsOwner) {
-    const { shards, system, environment } = node;
-    this.operationLimit = new OperationLimit(node.level);
-    this.rejections = new WriteRejections(node);
+  constructor(deps: RouterDeps) {
+    const { environment, level, shards, transactions, loadStats, gathers } = deps;
+    this.operationLimit = deps.operationLimit;
+    this.rejections = deps.rejections;
+    this.#removal = deps.removal;
     this.#shards = shards;
-    this.#system = system;
-    this.#sharedData = new SharedDataRecovery(system.replica);
-    this.#remoteShards = node.remoteShards;
-    this.#loads = node.loadStats.loads;
-    this.#heartbeats = node.heartbeats;
-    this.#relay = node.keyRelay;
-    this.map = new SlotMap(shards, this.#remoteShards.byId);
+    this.#system = shards.system;
+    this.#sharedData = new SharedDataRecovery(shards.system.replica);
+    this.#remoteShards = deps.remoteShards;
+    this.#loads = loadStats.loads;
+    this.#heartbeats = deps.heartbeats;
+    this.#relay = deps.keyRelay;
+    this.map = deps.slotMap;
     this.#routes = new RouteResolver(this.map);
-    this.#reads = new ReadRouter(node, this.#routes, (read, isLogged) => {
+    this.#reads = new ReadRouter(level, shards, deps.logs, this.#routes, (read, isLogged) => {
       this.submit(read.command, isLogged, read.database, read.args, read.target, read.sequence);
     });
     this.#frame = new SharedLogFrame({
       replicas: shards,
-      logPendingBytes: () => node.wal.pendingBytes,
+      logPendingBytes: () => deps.wal.pendingBytes,
       reroute: (batch) => this.#queues.reroute(batch),
     });
-    const dispatcher = new QueueDispatcher(node, this.map, this.#routes, this.#frame);
+    const dispatcher = new QueueDispatcher(
+      { environment, level, shards, transactions, loadStats, gathers },
+      this.map,
+      this.#routes,
+      this.#frame,
+    );
     this.pipelines = dispatcher.pipelines;
     this.#queues = new SessionQueues(dispatcher, () => environment.clock.monotonicMs());
   }
@@ -194,7 +202,7 @@ export class Router {
     target: ReplyTarget,
     sequence: number,
   ): void {
-    const rejection = this.rejections.removalError ?? this.operationLimit.rejectionOfArgs(args);
+    const rejection = this.#removal.error ?? this.operationLimit.rejectionOfArgs(args);
     if (rejection !== null) {
       target.failReply(sequence, notExecuted(rejection));
       return;
@@ -281,7 +289,7 @@ export class Router {
   // ---- Events from the node
 
   /** Called after a shard has applied entries. Returns whether its slot ownership has changed. */
-  onApplied(shard: LocalShard): boolean {
+  onApplied(shard: Shard): boolean {
     const hasChanged = this.map.syncWith(shard);
     if (hasChanged) this.observeAll();
     return hasChanged;
@@ -400,7 +408,7 @@ export class Router {
     return Math.min(least, this.#queues.openMax(this.#system.replica.conf.voters.length));
   }
 
-  #least(of: (shard: LocalShard) => number): number {
+  #least(of: (shard: Shard) => number): number {
     const { only } = this.map;
     if (only !== null) return of(only);
     let least = Infinity;

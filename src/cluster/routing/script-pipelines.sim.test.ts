@@ -29,7 +29,7 @@ test.each([1, 2])("pipelined scripts run once and in order, seed %i", async (see
   const cluster = new SimCluster(seed);
   await cluster.form(3, 3);
   const divide = async (count: number): Promise<void> => {
-    for (const number of VOTERS) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+    for (const number of VOTERS) cluster.machine(number).node!.node.policy.mayMigrate = true;
     const { sharding } = cluster.machine(cluster.leader()).node!.node;
     void sharding.change((plan) => reshardedPlan(plan, count, VOTERS));
     await cluster.world.advance(20);
@@ -82,7 +82,7 @@ test("scripts can use undeclared keys while the cluster is sharded and merged", 
   const cluster = new SimCluster(5);
   await cluster.form(3, 3);
   const { node } = cluster.machine(cluster.leader()).node!;
-  for (const number of VOTERS) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+  for (const number of VOTERS) cluster.machine(number).node!.node.policy.mayMigrate = true;
   const replies: string[] = [];
   let sent = 0;
   for (const count of [3, 1, 2, 1]) {
@@ -102,7 +102,7 @@ test("scripts can use undeclared keys while the cluster is sharded and merged", 
 test("does not mistake a script's error for an internal reply between nodes", async () => {
   const cluster = new SimCluster(6);
   await cluster.form(3, 3);
-  for (const number of VOTERS) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+  for (const number of VOTERS) cluster.machine(number).node!.node.policy.mayMigrate = true;
   const { sharding } = cluster.machine(cluster.leader()).node!.node;
   await cluster.world.settle(sharding.change((plan) => reshardedPlan(plan, 3, VOTERS)));
   await cluster.world.advance(3_000);

@@ -7,13 +7,15 @@ import {
   type NumberPair,
 } from "../../commands/internal/end-sessions.ts";
 import type { Forwarder } from "../../replica/forwarding/forwarder.ts";
-import { type LogPort, numberOf } from "../transactions/log-port.ts";
+import { numberOf } from "../transactions/log-port.ts";
 import { invariant } from "../../base/invariant.ts";
-import type { Clock } from "../../platform/clock.ts";
-import type { Replica } from "../../replica/replica.ts";
-import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
 import type { WriterSession } from "../../replica/forwarding/outstanding.ts";
-import type { FeatureSupport } from "../feature-level.ts";
+import type { FeatureLevel } from "../feature-level.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { ShardLogs } from "../transactions/shard-logs.ts";
+import type { RemoteShards } from "./remote-shards.ts";
 
 /** The interval between reports. */
 const REPORT_MS = 1_000;
@@ -27,32 +29,28 @@ const CLIENT_BYTES_MIN = 256;
 
 type Pairs = readonly NumberPair[];
 
-/** What a node must provide to report to shards which of its sessions have ended. */
-export interface SessionEndsOwner {
-  readonly level: FeatureSupport<"sessionEnds">;
-  readonly environment: { readonly clock: Clock; readonly onFatal: (error: Error) => void };
-  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-  readonly remoteShards: {
-    readonly forwarders: ReadonlyMap<number, Forwarder>;
-    readonly inUse: Iterable<{ readonly id: number }>;
-  };
-  readonly replicas: { readonly identities: WriterIdentities };
-  readonly transactions: { readonly logs: LogPort };
+interface SessionEndsDeps {
+  readonly environment: NodeEnvironment;
+  readonly level: FeatureLevel;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly remoteShards: RemoteShards;
+  readonly logs: ShardLogs;
 }
 
 export class SessionEnds {
-  readonly #node: SessionEndsOwner;
+  readonly #deps: SessionEndsDeps;
   /** The shards for which a report is in flight. */
   readonly #inFlight = new Set<number>();
   #reportedMs = 0;
 
-  constructor(node: SessionEndsOwner) {
-    this.#node = node;
+  constructor(deps: SessionEndsDeps) {
+    this.#deps = deps;
   }
 
   /** Sends the reports that are due. Called on every node tick. */
   tick(): void {
-    const { remoteShards, replicas, environment, shards } = this.#node;
+    const { environment, replicas, shards, remoteShards, level } = this.#deps;
     const { forwarders } = remoteShards;
     const nowMs = environment.clock.monotonicMs();
     const isDue = nowMs - this.#reportedMs >= REPORT_MS;
@@ -62,7 +60,7 @@ export class SessionEnds {
         return [...forwarders.values()].some((forwarder) => forwarder.isWaiting(identity));
       });
     }
-    if (!this.#node.level.supports("sessionEnds")) return;
+    if (!level.supports("sessionEnds")) return;
     // Between intervals, check only active shards. There may be many others, and they gain no
     // replies.
     const ids = isDue
@@ -83,7 +81,7 @@ export class SessionEnds {
   }
 
   #report(shard: number, { writers }: Forwarder): void {
-    const { identities } = this.#node.replicas;
+    const { identities } = this.#deps.replicas;
     const gone: number[] = [];
     const acknowledged: [number, number][] = [];
     const reported: [session: number, writer: WriterSession, isGone: boolean][] = [];
@@ -106,16 +104,15 @@ export class SessionEnds {
   #start(shard: number, ended: Pairs, acknowledged: Pairs, onDone: () => void): void {
     invariant(!this.#inFlight.has(shard), "at most one report to a shard is in flight");
     this.#inFlight.add(shard);
-    this.#send(shard, ended, acknowledged, onDone).catch(this.#node.environment.onFatal);
+    this.#send(shard, ended, acknowledged, onDone).catch(this.#deps.environment.onFatal);
   }
 
   /**
    * Sends a report. If its outcome is unknown, `onDone` is not called, so the next one repeats it.
    */
   async #send(shard: number, ended: Pairs, acknowledged: Pairs, onDone: () => void): Promise<void> {
-    const { logs } = this.#node.transactions;
     const args = endSessionsArguments(ended, acknowledged);
-    const outcome = await logs.run(shard, endSessionsCommand, args);
+    const outcome = await this.#deps.logs.run(shard, endSessionsCommand, args);
     this.#inFlight.delete(shard);
     if (numberOf(outcome) !== null) onDone();
   }

@@ -9,7 +9,7 @@ const COMMANDS = 90;
 async function shardedCluster(): Promise<SimCluster> {
   const cluster = new SimCluster(11);
   await cluster.form(3, 3);
-  for (const number of VOTERS) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+  for (const number of VOTERS) cluster.machine(number).node!.node.policy.mayMigrate = true;
   const { sharding } = cluster.machine(cluster.leader()).node!.node;
   await cluster.world.settle(sharding.change((plan) => reshardedPlan(plan, 3, VOTERS)));
   await cluster.until("all shards have their slots", () =>

@@ -10,8 +10,13 @@ import { SYSTEM_SHARD, type MigratedSlots } from "../../storage/ownership.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import type { ConfState } from "../../raft/types.ts";
 import type { ShardUpdate } from "../../transport/peer-message.ts";
-import type { Clock } from "../../platform/clock.ts";
 import type { Replica } from "../../replica/replica.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { PeerTransport } from "../../transport/peer-transport.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { MigrationSources } from "../rebalance/migration/migration-sources.ts";
+import type { Shard } from "../shard.ts";
 
 /** The interval at which a status update is resent to nodes that may not have it. */
 const RESEND_MS = 1_000;
@@ -86,45 +91,29 @@ interface SentStatus {
   sentMs: number;
 }
 
-/** A local shard, with the values that its status updates report. */
-export interface ReportedShard {
-  readonly id: number;
-  readonly replica: Replica;
-  readonly memory: { readonly storedBytes: number; readonly addressedPermille: number };
-}
-
-/** What a node must provide to send status updates for the shards that it leads. */
-export interface ShardStatusOwner {
-  readonly environment: { readonly clock: Clock };
-  readonly replicas: { isPostponed(replica: Replica): boolean };
-  readonly shards: ReadonlyMap<number, ReportedShard>;
-  readonly system: { readonly replica: Replica };
-  readonly shardSet: { readonly plan: { readonly shards: readonly unknown[] } };
-  /** `oversizedSlots` lists the slots of a shard that are too large to migrate. */
-  readonly sharding: {
-    migrationSourceOf(shard: ReportedShard): { readonly oversizedSlots: readonly number[] };
-  };
-  /** Returns the protocol version of a peer, or 0 if it is not connected. */
-  versionOf(node: number): number;
-  /** Returns false if the message could not be sent. */
-  send(to: number, message: ShardUpdate): boolean;
+interface ShardStatusSenderDeps {
+  readonly environment: NodeEnvironment;
+  readonly transport: PeerTransport;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly migrationSources: MigrationSources;
 }
 
 /** Sends status updates for the shards that this node leads. */
 export class ShardStatusSender {
-  readonly #node: ShardStatusOwner;
+  readonly #deps: ShardStatusSenderDeps;
   /** The latest status update of each shard. */
   readonly #sent = new Map<number, SentStatus>();
   /** For each shard, the nodes that have been voters since its configuration was last settled. */
   readonly #recentVoters = new Map<number, Set<number>>();
 
-  constructor(node: ShardStatusOwner) {
-    this.#node = node;
+  constructor(deps: ShardStatusSenderDeps) {
+    this.#deps = deps;
   }
 
   /** Sends the status updates that are due. Called on every node tick. */
   tick(): void {
-    const { replicas, shards } = this.#node;
+    const { replicas, shards } = this.#deps;
     for (const id of this.#sent.keys()) if (!shards.has(id)) this.#sent.delete(id);
     if (shards.size === 1) return;
     for (const shard of shards.values()) {
@@ -133,17 +122,17 @@ export class ShardStatusSender {
   }
 
   /** Sends a shard's status update if its state has changed or a resend is due. */
-  update(shard: ReportedShard): void {
+  update(shard: Shard): void {
+    const { environment, shards } = this.#deps;
     if (shard.id === SYSTEM_SHARD) return;
     const needed = this.#removedVotersStillNeeded(shard);
     if (!shard.replica.serving) {
       this.#sent.delete(shard.id);
       return;
     }
-    const { system, environment } = this.#node;
     const { term, conf } = shard.replica;
     const { epoch, migratedSlots } = shard.replica.keyspace.ownership;
-    const members = system.replica.conf;
+    const members = shards.system.replica.conf;
     const nowMs = environment.clock.monotonicMs();
     let sent = this.#sent.get(shard.id);
     const lacking =
@@ -169,11 +158,11 @@ export class ShardStatusSender {
   }
 
   get #statsIntervalMs(): number {
-    return Math.max(1, this.#node.shardSet.plan.shards.length / STATS_PER_SECOND) * RESEND_MS;
+    return Math.max(1, this.#deps.shards.plan.shards.length / STATS_PER_SECOND) * RESEND_MS;
   }
 
   #renew(
-    shard: ReportedShard,
+    shard: Shard,
     routingState: RoutingState,
     recipients: readonly number[],
     nowMs: number,
@@ -182,7 +171,7 @@ export class ShardStatusSender {
     const before = this.#sent.get(shard.id);
     const status = shardStatusOf(
       shard,
-      this.#node.sharding.migrationSourceOf(shard).oversizedSlots,
+      this.#deps.migrationSources.of(shard.replica).oversizedSlots,
     );
     const isSame = before !== undefined && JSON.stringify(before.status) === JSON.stringify(status);
     const keptBy = new Set(isSame ? recipients.filter((id) => before.keptBy.has(id)) : []);
@@ -198,7 +187,7 @@ export class ShardStatusSender {
    * their replicas. If this leader fails before the remaining voters know that the change is
    * committed, they need the removed voters to elect the next leader.
    */
-  #removedVotersStillNeeded({ id, replica }: ReportedShard): readonly number[] {
+  #removedVotersStillNeeded({ id, replica }: Shard): readonly number[] {
     const { conf } = replica;
     const voted = this.#recentVoters.get(id) ?? new Set();
     this.#recentVoters.set(id, voted);
@@ -224,7 +213,7 @@ export class ShardStatusSender {
   validStatusesFor(node: number): number[] {
     const valid: number[] = [];
     for (const [id, { status, keptBy, routingState }] of this.#sent) {
-      const replica = this.#node.shards.get(id)?.replica;
+      const replica = this.#deps.shards.get(id)?.replica;
       const isValid = replica?.serving === true && replica.conf === routingState.conf;
       if (isValid && keptBy.has(node)) valid.push(id, status.term, status.index);
     }
@@ -235,8 +224,9 @@ export class ShardStatusSender {
     sent.sentMs = nowMs;
     for (const id of sent.recipients) {
       if (sent.keptBy.has(id)) continue;
-      const version = this.#node.versionOf(id);
-      const isSent = levelSupports(version, "shardStatus") && this.#node.send(id, sent.status);
+      const version = this.#deps.transport.versionOf(id);
+      const isSent =
+        levelSupports(version, "shardStatus") && this.#deps.transport.send(id, sent.status);
       if (isSent && levelSupports(version, "keptShardStatus")) sent.keptBy.add(id);
     }
   }
@@ -245,7 +235,7 @@ export class ShardStatusSender {
 /**
  * Returns the voters that have acknowledged nothing to this leader, and so may be unaware of it.
  */
-function votersWithoutReplica({ replica }: ReportedShard): readonly number[] {
+function votersWithoutReplica({ replica }: Shard): readonly number[] {
   return replica.conf.voters.filter(
     (id) => id !== replica.nodeId && replica.progressOf(id)?.match === 0,
   );
@@ -260,7 +250,7 @@ function isSameRoutingState(left: RoutingState, right: RoutingState): boolean {
 
 /** Builds the status update of a shard that this node leads. */
 export function shardStatusOf(
-  { id, replica, memory }: ReportedShard,
+  { id, replica, memory }: Shard,
   largeSlots: readonly number[] = [],
 ): ShardUpdate {
   const { state } = replica;

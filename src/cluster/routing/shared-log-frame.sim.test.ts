@@ -18,7 +18,7 @@ async function shardedNode(seed: number, sync: WalSync): Promise<SimCluster> {
   const cluster = new SimCluster(seed);
   await cluster.form(1, 1, { sync });
   const { node } = cluster.machine(1).node!;
-  node.sharding.mayMigrate = true;
+  node.policy.mayMigrate = true;
   const changed = node.sharding.change((plan) => reshardedPlan(plan, SHARDS, [1]));
   expect(await cluster.world.settle(changed)).toBeNull();
   await cluster.until("all have slots", () => node.router.map.owners.length === SHARDS);

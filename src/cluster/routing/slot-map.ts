@@ -4,20 +4,20 @@
 import { NO_SLOT, SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { SYSTEM_SHARD, type MigratedSlots, type SlotOwnership } from "../../storage/ownership.ts";
 import type { RemoteShard } from "./remote-shard.ts";
-import type { LocalShard } from "./local-shard.ts";
 import type { SlotOwners } from "../transactions/cross-shard-operation.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { usesUndeclaredKeys, visitSlots } from "../../commands/internal/operation-keys.ts";
 import type { Args } from "../../resp/args.ts";
+import type { Shard } from "../shard.ts";
 
 export class SlotMap {
   /** The local shard that owns all slots, or null if there is none. */
-  only: LocalShard | null;
+  only: Shard | null = null;
   /** Increases with each update of the map. */
   version = 0;
-  readonly #shards: ReadonlyMap<number, LocalShard>;
+  readonly #shards: ReadonlyMap<number, Shard>;
   readonly #remoteShards: ReadonlyMap<number, RemoteShard>;
   readonly #owners = new Uint32Array(SLOT_COUNT).fill(SYSTEM_SHARD);
   /** The version of each slot's latest known migration. */
@@ -28,18 +28,22 @@ export class SlotMap {
   readonly #known = new Map<number, { readonly of: SlotOwnership; readonly changes: number }>();
 
   /** @param remote The shards that have no usable replica on this node. */
-  constructor(shards: ReadonlyMap<number, LocalShard>, remote: ReadonlyMap<number, RemoteShard>) {
+  constructor(shards: ReadonlyMap<number, Shard>, remote: ReadonlyMap<number, RemoteShard>) {
     this.#shards = shards;
     this.#remoteShards = remote;
-    this.only = shards.get(SYSTEM_SHARD)!;
-    for (const shard of shards.values()) this.syncWith(shard);
+  }
+
+  /** Reads the slots of the recovered replicas. Call it once, before anything is routed. */
+  load(): void {
+    this.only = this.#shards.get(SYSTEM_SHARD)!;
+    for (const shard of this.#shards.values()) this.syncWith(shard);
   }
 
   /**
    * Merges a local shard's ownership after it has applied entries. Returns whether that had
    * changed.
    */
-  syncWith(shard: LocalShard): boolean {
+  syncWith(shard: Shard): boolean {
     const { ownership } = shard.replica.keyspace;
     const { changes } = ownership;
     const known = this.#known.get(shard.id);
@@ -67,7 +71,7 @@ export class SlotMap {
   }
 
   /** Returns the shard that owns a slot, or null if this node has no replica of it. */
-  shardAt(slot: number): LocalShard | null {
+  shardAt(slot: number): Shard | null {
     return this.#shards.get(this.ownerOf(slot)) ?? null;
   }
 

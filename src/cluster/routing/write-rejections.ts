@@ -1,11 +1,18 @@
 // Decides whether a write must be rejected for lack of disk space or memory, or because it is too
 // large. The errors state which node has reached which limit, and what to do about it.
 import { bytesText } from "../../base/sizes.ts";
-import type { Replica } from "../../replica/replica.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { operationBytes } from "../../commands/internal/operation.ts";
 import type { Args } from "../../resp/args.ts";
 import type { FeatureSupport } from "../feature-level.ts";
+import type { Wal } from "../../wal/wal.ts";
+import type { Identity } from "../data-dir/identity.ts";
+import type { Heartbeats, NodeMemoryPressure } from "../heartbeats.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { MemberDirectory } from "../membership/member-directory.ts";
+import type { RemovalState } from "../membership/removal-state.ts";
+import type { DiskSpace } from "../resources/disk-space.ts";
+import type { Shard } from "../shard.ts";
 
 const LOG_FULL = "writes are rejected until disk space is freed. Reads still work";
 const DISK_FULL = "delete keys or free up disk space. Deletions and reads still work";
@@ -26,64 +33,22 @@ function residentMemoryHint(bytes: number): string {
   return `The disk engine must keep ${bytesText(bytes)} in memory (${what}): raise maxmemory`;
 }
 
-/** How close a node is to its memory limit. */
-interface MemoryPressure {
-  readonly nodeId: number;
-  /** The used part of the limit, in thousandths. */
-  readonly permille: number;
-  readonly maxMemoryBytes: number;
-}
-
-/** A local shard with the limits that can cause its writes to be rejected. */
-interface LimitedShard {
-  readonly replica: Replica;
-  readonly memory: {
-    readonly settings: { readonly maxMemoryBytes: number };
-    readonly cache: { readonly stuckBytes: number; readonly isStuckOnDisk: boolean } | null;
-    readonly isAtMaxDisk: boolean;
-    readonly isLimited: boolean;
-    readonly isAddressSpaceFull: boolean;
-    readonly pressurePermille: number;
-    rejectsWrites(neededBytes: number): boolean;
-  };
-}
-
-/** What the heartbeats report about the disks and the memory of the nodes. */
-interface ReportedCapacity {
-  readonly hasFullLogs: boolean;
-  readonly hasFullDisks: boolean;
-  isLogFull(node: number): boolean;
-  isDiskFull(node: number): boolean;
-  /** Returns the peer with a replica of this shard that is closest to its memory limit. */
-  fullest(shard: number): MemoryPressure | null;
-}
-
-/** What a node must provide to decide whether a write is rejected, and to explain why. */
-export interface WriteRejectionsOwner {
-  readonly identity: { readonly nodeId: number };
-  readonly shards: ReadonlyMap<number, LimitedShard>;
-  readonly system: LimitedShard;
-  readonly shardSet: { readonly diskSpace: { readonly isFull: boolean } };
-  readonly wal: { readonly hasReserveSpace: boolean };
-  readonly heartbeats: ReportedCapacity;
-  /** Returns the name of a node for an error message. */
-  readonly nameOf: (id: number) => string;
-  members(): readonly number[];
+interface WriteRejectionsDeps {
+  readonly identity: Identity;
+  readonly wal: Wal;
+  readonly shards: LocalShards;
+  readonly members: MemberDirectory;
+  readonly removal: RemovalState;
+  readonly diskSpace: DiskSpace;
+  readonly heartbeats: Heartbeats;
 }
 
 /** The admission checks for writes on one node. */
 export class WriteRejections {
-  readonly #node: WriteRejectionsOwner;
-  /** True if this node's write-ahead log cannot grow. */
-  isLogFull = false;
-  /**
-   * The error for all operations, including reads, once this node has been removed from the
-   * cluster. Null while it is a member.
-   */
-  removalError: string | null = null;
+  readonly #deps: WriteRejectionsDeps;
 
-  constructor(node: WriteRejectionsOwner) {
-    this.#node = node;
+  constructor(deps: WriteRejectionsDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -94,16 +59,15 @@ export class WriteRejections {
    * @param isFlush The write is `FLUSHALL` or `FLUSHDB`, which may use the reserve of a full log.
    */
   of(growsMemory: boolean, neededBytes?: () => number, isFlush = false): string | null {
-    if (this.removalError !== null) return this.removalError;
-    if (isFlush && this.#node.wal.hasReserveSpace) return null;
-    if (this.isLogFull || this.#node.heartbeats.hasFullLogs) {
+    const { diskSpace, heartbeats, removal, wal } = this.#deps;
+    if (removal.error !== null) return removal.error;
+    if (isFlush && wal.hasReserveSpace) return null;
+    if (diskSpace.isLogFull || heartbeats.hasFullLogs) {
       const rejection = this.#logRejection();
       if (rejection !== null) return rejection;
     }
     if (!growsMemory) return null;
-    const { shardSet, heartbeats } = this.#node;
-    const rejection =
-      shardSet.diskSpace.isFull || heartbeats.hasFullDisks ? this.#diskRejection() : null;
+    const rejection = diskSpace.isFull || heartbeats.hasFullDisks ? this.#diskRejection() : null;
     return rejection ?? this.#memoryRejection(neededBytes);
   }
 
@@ -114,22 +78,25 @@ export class WriteRejections {
    */
   mayExceedLimit(neededBytes: number): boolean {
     if (this.of(false) !== null || this.#diskRejection() !== null) return false;
-    for (const { memory } of this.#node.shards.values()) {
+    for (const { memory } of this.#deps.shards.values()) {
       if (memory.isAddressSpaceFull || memory.cache?.isStuckOnDisk === true) return false;
     }
-    return neededBytes <= (this.#node.system.memory.settings.maxMemoryBytes || Infinity);
+    return neededBytes <= (this.#deps.shards.system.memory.settings.maxMemoryBytes || Infinity);
   }
 
   #logRejection(): string | null {
-    const full = this.#blockingVoters((id) => this.#node.heartbeats.isLogFull(id), this.isLogFull);
+    const full = this.#blockingVoters(
+      (id) => this.#deps.heartbeats.isLogFull(id),
+      this.#deps.diskSpace.isLogFull,
+    );
     return (
       full && `MISCONF the write-ahead log disk${this.#onNodesText(full)} is full: ${LOG_FULL}`
     );
   }
 
   #diskRejection(): string | null {
-    const { shardSet, heartbeats } = this.#node;
-    const full = this.#blockingVoters((id) => heartbeats.isDiskFull(id), shardSet.diskSpace.isFull);
+    const { diskSpace, heartbeats } = this.#deps;
+    const full = this.#blockingVoters((id) => heartbeats.isDiskFull(id), diskSpace.isFull);
     return full && this.#diskError(full);
   }
 
@@ -145,7 +112,7 @@ export class WriteRejections {
    * @returns The full voters of that shard, or null if there is no such shard.
    */
   #blockingVoters(isFull: (id: number) => boolean, isFullHere: boolean): number[] | null {
-    for (const { replica } of this.#node.shards.values()) {
+    for (const { replica } of this.#deps.shards.values()) {
       if (!replica.isLeader) continue;
       const { voters } = replica.conf;
       const full = voters.filter(isFull);
@@ -155,20 +122,20 @@ export class WriteRejections {
   }
 
   #onNodesText(ids: readonly number[]): string {
-    return this.#isSingleNode ? "" : ` on ${ids.map(this.#node.nameOf).join(" and ")}`;
+    return this.#isSingleNode ? "" : ` on ${ids.map(this.#deps.members.nameOf).join(" and ")}`;
   }
 
   get #isSingleNode(): boolean {
-    return this.#node.members().length < 2;
+    return this.#deps.members.ids().length < 2;
   }
 
   #memoryRejection(neededBytes: (() => number) | undefined): string | null {
-    const { system, shards, identity } = this.#node;
-    const { cache, settings } = system.memory;
+    const { identity, shards } = this.#deps;
+    const { cache, settings } = shards.system.memory;
     if (cache !== null && settings.maxMemoryBytes > 0 && cache.stuckBytes > 0) {
       return `${OUT_OF_MEMORY} ${residentMemoryHint(cache.stuckBytes)}`;
     }
-    if (system.memory.isAtMaxDisk) return AT_MAX_DISK;
+    if (shards.system.memory.isAtMaxDisk) return AT_MAX_DISK;
     let bytes: number | undefined;
     for (const shard of shards.values()) {
       const { isLimited, isAddressSpaceFull } = shard.memory;
@@ -184,10 +151,10 @@ export class WriteRejections {
   }
 
   /** Names the node that is closest to its memory limit, because it limits the whole shard. */
-  #causeText({ memory, replica }: LimitedShard): string {
+  #causeText({ memory, replica }: Shard): string {
+    const { identity, members, heartbeats } = this.#deps;
     if (this.#isSingleNode) return "";
-    const { heartbeats, identity, nameOf } = this.#node;
-    const own: MemoryPressure = {
+    const own: NodeMemoryPressure = {
       nodeId: identity.nodeId,
       permille: memory.pressurePermille,
       maxMemoryBytes: memory.settings.maxMemoryBytes,
@@ -197,7 +164,7 @@ export class WriteRejections {
     if (fullest.permille < FULL_PERMILLE_MIN) return "";
     // Nodes of earlier releases do not report their limit. COMPAT(beside 0.2.0)
     const limit = fullest.maxMemoryBytes === 0 ? "" : ` (${bytesText(fullest.maxMemoryBytes)})`;
-    return ` Cause: ${nameOf(fullest.nodeId)} has reached its maxmemory${limit}`;
+    return ` Cause: ${members.nameOf(fullest.nodeId)} has reached its maxmemory${limit}`;
   }
 }
 

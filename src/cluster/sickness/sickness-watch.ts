@@ -9,12 +9,16 @@ import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { type NodeVitals, Sickness } from "../../transport/generated/messages.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { Heartbeats } from "../heartbeats.ts";
-import { type NodeEnvironment, TICK_MS } from "../node-environment.ts";
+import { type NodeEnvironment, TICK_MS, type NodeOptions } from "../node-environment.ts";
 import { CommitWatch } from "./commit-watch.ts";
 import { Diagnosis, RULES } from "./diagnosis.ts";
 import { LinkMeter } from "./link-meter.ts";
 import { Vitals } from "./vitals.ts";
 import type { WatchedDisk } from "./watched-disk.ts";
+import type { Identity } from "../data-dir/identity.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { MemberDirectory } from "../membership/member-directory.ts";
+import type { DiskSpace } from "../resources/disk-space.ts";
 
 /** A peer's vitals count for this long. */
 const FRESH_MS = 5_000;
@@ -37,28 +41,27 @@ export const SICKNESS_NAMES: readonly string[] = [
   "slow network",
 ];
 
-/** What {@link SicknessWatch} needs from the node. */
-export interface SicknessOwner {
-  readonly environment: NodeEnvironment;
-  readonly identity: { readonly nodeId: number };
-  readonly options: { readonly electionTicks: number };
-  readonly heartbeats: Heartbeats;
-  readonly replicas: ReplicaSet;
-  readonly wal: Wal;
-  readonly isLogFull: boolean;
-  readonly isSavingSnapshot: boolean;
-  members(): readonly number[];
-}
-
 interface Peer {
   readonly link: LinkMeter;
   readonly vitals: NodeVitals;
   readonly atMs: number;
 }
 
+interface SicknessWatchDeps {
+  readonly environment: NodeEnvironment;
+  readonly identity: Identity;
+  readonly options: NodeOptions;
+  readonly wal: Wal;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly members: MemberDirectory;
+  readonly diskSpace: DiskSpace;
+  readonly heartbeats: Heartbeats;
+}
+
 export class SicknessWatch {
   readonly vitals: Vitals;
-  readonly #node: SicknessOwner;
+  readonly #deps: SicknessWatchDeps;
   readonly #disk: WatchedDisk;
   readonly #diagnosis = new Diagnosis();
   readonly #commits = new CommitWatch();
@@ -67,8 +70,8 @@ export class SicknessWatch {
   readonly #transfersMs = new Map<number, number>();
   #wasStalled = false;
 
-  constructor(node: SicknessOwner, disk: WatchedDisk) {
-    this.#node = node;
+  constructor(deps: SicknessWatchDeps, disk: WatchedDisk) {
+    this.#deps = deps;
     this.#disk = disk;
     this.vitals = new Vitals(disk);
   }
@@ -90,14 +93,19 @@ export class SicknessWatch {
     return vitals !== undefined && (vitals.sickness !== Sickness.notSick || vitals.stalledMs > 0);
   }
 
+  /** Whether a peer is a suitable leadership transfer target. */
+  canLead(id: number): boolean {
+    return this.#deps.heartbeats.isEligible(id) && !this.isUnfit(id);
+  }
+
   /** Whether every local shard has a working quorum without this node. */
   get isDispensable(): boolean {
-    return this.#node.replicas.all.every((replica) => this.#workingQuorumOf(replica).length > 0);
+    return this.#deps.replicas.all.every((replica) => this.#workingQuorumOf(replica).length > 0);
   }
 
   /** Returns the vitals of this node or a peer. Undefined if the peer has sent none recently. */
   vitalsOf(id: number): NodeVitals | undefined {
-    if (id === this.#node.identity.nodeId) return this.vitalsFor(id);
+    if (id === this.#deps.identity.nodeId) return this.vitalsFor(id);
     const peer = this.#peers.get(id);
     return peer !== undefined && this.#nowMs - peer.atMs < FRESH_MS ? peer.vitals : undefined;
   }
@@ -134,7 +142,7 @@ export class SicknessWatch {
 
   /** Called on each tick of the node. */
   tick(): void {
-    const { replicas } = this.#node;
+    const { replicas } = this.#deps;
     const nowMs = this.#nowMs;
     const before = this.#diagnosis.sickness;
     const isDue = this.vitals.tick(nowMs, replicas.isResting);
@@ -151,7 +159,7 @@ export class SicknessWatch {
   }
 
   get #nowMs(): number {
-    return this.#node.environment.clock.monotonicMs();
+    return this.#deps.environment.clock.monotonicMs();
   }
 
   #freshPeers(nowMs: number): Peer[] {
@@ -160,12 +168,12 @@ export class SicknessWatch {
 
   #checkStall(nowMs: number): void {
     const stalledMs = Math.round(this.diskStalledMs);
-    const { report } = this.#node.environment;
+    const { report } = this.#deps.environment;
     if (stalledMs > 0) {
       if (!this.#wasStalled) report("error", "disk stalled", { stalledMs });
-      const peers = this.#node
-        .members()
-        .filter((id) => this.#node.heartbeats.isEligible(id))
+      const peers = this.#deps.members
+        .ids()
+        .filter((id) => this.#deps.heartbeats.isEligible(id))
         .map((id) => this.vitalsOf(id));
       this.#diagnosis.onStall(nowMs, stalledMs, peers);
     } else if (this.#wasStalled) report("info", "disk stall ended", {});
@@ -173,22 +181,27 @@ export class SicknessWatch {
   }
 
   #checkSecond(nowMs: number): void {
-    const { replicas, isSavingSnapshot } = this.#node;
+    const { replicas, shards } = this.#deps;
     const fresh = this.#freshPeers(nowMs);
     const peers = fresh.map(({ vitals }) => vitals);
     const { netMs, isBusy, runningMs } = this.vitals.takeSample(fresh.map(({ link }) => link));
-    this.#diagnosis.onSecond(nowMs, netMs, { isBusy, isSavingSnapshot }, peers);
+    this.#diagnosis.onSecond(
+      nowMs,
+      netMs,
+      { isBusy, isSavingSnapshot: shards.isSavingSnapshot },
+      peers,
+    );
     this.#commits.check(replicas.all, runningMs);
     if (peers.length > 0 && !this.#wasStalled) this.#probe([...peers, this.vitalsFor(0)]);
   }
 
   /** While any disk is slow, an idle node uses its own, so that there is something to compare. */
   #probe(all: readonly NodeVitals[]): void {
-    const { wal, replicas, isLogFull, environment } = this.#node;
+    const { environment, wal, replicas, diskSpace } = this.#deps;
     const isSlow = (usec: number, symptom: "wal" | "read"): boolean =>
       usec >= 1000 * limits[RULES[symptom].limit];
     const isWanted = this.#needsIdleProbe || all.some(({ walUsec }) => isSlow(walUsec, "wal"));
-    if (isWanted && !wal.writing && !isLogFull) {
+    if (isWanted && !wal.writing && !diskSpace.isLogFull) {
       wal.repeatHardState(SYSTEM_SHARD);
       void replicas.syncLog();
     }
@@ -202,11 +215,11 @@ export class SicknessWatch {
   get #needsIdleProbe(): boolean {
     const leadsTtls = ({ serving, state, hasOneVoter }: Replica): boolean =>
       serving && state.holdsExpiries && !hasOneVoter;
-    return this.vitals.isWalIdle && this.#node.replicas.all.some(leadsTtls);
+    return this.vitals.isWalIdle && this.#deps.replicas.all.some(leadsTtls);
   }
 
   #logChange(isSick: boolean): void {
-    const { report } = this.#node.environment;
+    const { report } = this.#deps.environment;
     if (!isSick) return report("info", "node has recovered and can lead again", {});
     failpoints.reached?.("sickness.detected");
     const cause = SICKNESS_NAMES[this.#diagnosis.sickness]!;
@@ -218,7 +231,7 @@ export class SicknessWatch {
   #electionFactor(isSick: boolean): number {
     const expectedMs = Math.min(this.vitals.expectedWalMs, ELECTION_WRITE_MS_MAX);
     const writeMs = Math.max(expectedMs, this.#disk.wal.overdueMs);
-    const needed = (ELECTION_WRITES * writeMs) / (this.#node.options.electionTicks * TICK_MS);
+    const needed = (ELECTION_WRITES * writeMs) / (this.#deps.options.electionTicks * TICK_MS);
     return Math.max(isSick ? SICK_ELECTION_FACTOR : 1, needed);
   }
 
@@ -226,7 +239,7 @@ export class SicknessWatch {
   #workingQuorumOf({ conf }: Replica): readonly number[] {
     const { voters, votersOutgoing } = conf;
     const works = (id: number): boolean =>
-      this.#node.heartbeats.isEligible(id) && !this.vitalsOf(id)?.stalledMs;
+      this.#deps.heartbeats.isEligible(id) && !this.vitalsOf(id)?.stalledMs;
     const isQuorum = (ids: readonly number[]): boolean => ids.filter(works).length > ids.length / 2;
     const hasQuorum = isQuorum(voters) && (votersOutgoing.length === 0 || isQuorum(votersOutgoing));
     return hasQuorum ? voters.filter(works) : [];
@@ -247,7 +260,7 @@ export class SicknessWatch {
     if (to === undefined) return;
     this.#transfersMs.set(shard, nowMs);
     const fields = { shard, to, cause: SICKNESS_NAMES[this.#diagnosis.sickness]! };
-    this.#node.environment.report("warn", "node is sick: transferring leadership", fields);
+    this.#deps.environment.report("warn", "node is sick: transferring leadership", fields);
     replica.transferLeadership(to, "sick");
     failpoints.reached?.("sickness.transferring");
   }

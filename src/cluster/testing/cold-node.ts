@@ -49,7 +49,7 @@ export class ColdNode {
       encodePlan(withNewShards(SINGLE_SHARD_PLAN, 1, [1])),
     );
     await cluster.until("a second shard", () => node.shards.get(2)?.replica.serving === true);
-    node.sharding.mayMigrate = true;
+    node.policy.mayMigrate = true;
     await cluster.world.settle(node.sharding.change((plan) => reshardedPlan(plan, 2, [1])));
     await cluster.until("both have slots", () => node.router.map.owners.length === 2);
   }

@@ -17,7 +17,7 @@ export class ShardedCluster extends SimCluster {
   static async of(seed: number, count = 3): Promise<ShardedCluster> {
     const cluster = new ShardedCluster(seed);
     await cluster.form(3, 3);
-    for (const number of MACHINES) cluster.nodeOf(number).sharding.mayMigrate = true;
+    for (const number of MACHINES) cluster.nodeOf(number).policy.mayMigrate = true;
     await cluster.changePlan((plan) => reshardedPlan(plan, count, MACHINES));
     const shards = Array.from({ length: count }, (_, at) => at + 1);
     const hasShare = (number: number, shard: number): boolean =>

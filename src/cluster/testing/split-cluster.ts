@@ -30,7 +30,7 @@ export class SplitCluster extends ShardedCluster {
     const disk = { cacheBytes: 300_000, snapshotLogBytes: 64 * 1024 };
     cluster.options = { engine, ...(engine === "disk" && disk) };
     await cluster.form(3, 3, cluster.options);
-    for (const number of MACHINES) cluster.nodeOf(number).sharding.mayMigrate = true;
+    for (const number of MACHINES) cluster.nodeOf(number).policy.mayMigrate = true;
     const client = cluster.client(cluster.leader());
     const writes = Array.from({ length: KEYS }, (_, at) =>
       client.run("SET", `k${at}`, valueOf(at)),
@@ -43,7 +43,7 @@ export class SplitCluster extends ShardedCluster {
   async restart(number: number): Promise<void> {
     const machine = this.boot(number, { join: [1], node: this.options });
     await this.until("the node has started", () => machine.node !== null);
-    this.nodeOf(number).sharding.mayMigrate = true;
+    this.nodeOf(number).policy.mayMigrate = true;
   }
 
   split(): Promise<void> {

@@ -27,7 +27,7 @@ async function shardedCluster(seed: number, count: number): Promise<SimCluster> 
   const cluster = new SimCluster(seed);
   cluster.features = { commandTxns: true };
   await cluster.form(3, 3);
-  for (const number of VOTERS) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+  for (const number of VOTERS) cluster.machine(number).node!.node.policy.mayMigrate = true;
   const { sharding } = cluster.machine(cluster.leader()).node!.node;
   await cluster.world.settle(sharding.change((plan) => reshardedPlan(plan, count, VOTERS)));
   await cluster.until("all shards have their slots", () =>
@@ -67,7 +67,7 @@ test("blind writes do not transfer the old values, however large they are", asyn
   for (const key of keys) await cluster.run(1, "sadd", key, "x".repeat(5000));
   await cluster.run(1, "expire", "key1", "1000");
   changeLimits({ txnPrepareBytesMax: 4096 });
-  cluster.machine(2).node!.node.balancer.mode = "off";
+  cluster.machine(2).node!.node.policy.mode = "off";
   expect(await cluster.run(2, "sunionstore", ...keys)).toMatch(
     /^-ERR .* contain more than 4.* KiB/,
   );

@@ -14,33 +14,34 @@ import { TxnGroups } from "./txn-groups.ts";
 import { TxnCounts, type TxnHost } from "./txn-host.ts";
 import type { LogPort } from "./log-port.ts";
 import type { TxnCoordinator } from "./txn-coordinator.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { TxnIds } from "./txn-ids.ts";
 
-/** What these transactions need of their node. */
-export interface CommandTxnsOwner {
+interface CommandTxnsDeps {
   readonly environment: NodeEnvironment;
-  readonly identity: { readonly hashSeed: readonly [number, number] };
-  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-  readonly replicas: TxnHost["settings"];
-  readonly transactions: { readonly gateway: TxnHost["requestIds"] };
-  readonly router: { readonly map: SlotMap };
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly slotMap: SlotMap;
+  readonly txnIds: TxnIds;
 }
 
 export class CommandTxns {
   readonly counts: TxnCounts = new TxnCounts();
   readonly empty: EmptyShard;
-  readonly #node: CommandTxnsOwner;
+  readonly #deps: CommandTxnsDeps;
   readonly #port: LogPort;
   readonly #pacer: TxnPacer;
   /** The latest coordinator of each replica, with its requests. */
   readonly #groups = new WeakMap<Replica, { coordinator: TxnCoordinator; groups: TxnGroups }>();
   #isClosed = false;
 
-  constructor(node: CommandTxnsOwner, port: LogPort) {
-    const isOnlyVoter = (): boolean => node.shards.get(SYSTEM_SHARD)!.replica.hasOneVoter;
-    this.#node = node;
+  constructor(deps: CommandTxnsDeps, port: LogPort, empty: EmptyShard) {
+    this.#deps = deps;
+    const isOnlyVoter = (): boolean => deps.shards.get(SYSTEM_SHARD)!.replica.hasOneVoter;
     this.#port = port;
-    this.#pacer = new TxnPacer(node.environment.scheduler, isOnlyVoter);
-    this.empty = new EmptyShard(node.identity.hashSeed);
+    this.#pacer = new TxnPacer(deps.environment.scheduler, isOnlyVoter);
+    this.empty = empty;
   }
 
   /** Answers `evaluateCommand` on a shard's leader. */
@@ -51,12 +52,12 @@ export class CommandTxns {
 
   /** Returns the scheduler for the requests of a coordinator. */
   groupsOf(replica: Replica, coordinator: TxnCoordinator): TxnGroups {
+    const { environment, replicas, shards, slotMap, txnIds } = this.#deps;
     const known = this.#groups.get(replica);
     if (known?.coordinator === coordinator) return known.groups;
-    const { environment, replicas, router, shards } = this.#node;
     const host: TxnHost = {
       port: this.#port,
-      requestIds: this.#node.transactions.gateway,
+      requestIds: txnIds,
       scheduler: environment.scheduler,
       scripts: replica.scripts,
       counts: this.counts,
@@ -66,7 +67,7 @@ export class CommandTxns {
       onFatal: environment.onFatal,
       localReplica: (shard) => this.#localReplica(shard),
       hasMissEvents: () => this.#port.hasMissEvents?.() === true,
-      slotOwners: () => slotOwnersOf(router.map),
+      slotOwners: () => slotOwnersOf(slotMap),
       isLeading: () =>
         !this.#isClosed &&
         replica.isLeader &&
@@ -79,7 +80,7 @@ export class CommandTxns {
   }
 
   #localReplica(shard: number): EvaluatingReplica | null {
-    const replica = this.#node.shards.get(shard)?.replica;
+    const replica = this.#deps.shards.get(shard)?.replica;
     if (replica === undefined || replica.isStateLost || this.#isClosed) return null;
     const { state, isLeader, writeBytesMax } = replica;
     return { state, isLeader, budgetBytes: writeBytesMax };

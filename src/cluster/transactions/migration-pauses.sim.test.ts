@@ -35,7 +35,7 @@ async function reshard(cluster: SimCluster, count: number): Promise<() => boolea
 async function migratingCluster(): Promise<{ cluster: SimCluster; isEven: () => boolean }> {
   const cluster = new SimCluster(1);
   await cluster.form(3, 3);
-  for (const number of MACHINES) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+  for (const number of MACHINES) cluster.machine(number).node!.node.policy.mayMigrate = true;
   await cluster.run(1, "mset", ...Array.from({ length: KEYS }, (_, at) => [`k${at}`, "1"]).flat());
   await cluster.until("two shards", await reshard(cluster, 2));
   // Make the migration as slow as if the slots contained much data.
@@ -103,8 +103,9 @@ test("pipelines of writes are rarely split up during a migration", async () => {
 test("a pause request does not wait behind requests for slots", async () => {
   const { cluster } = await migratingCluster();
   for (const number of MACHINES) {
-    const { sharding } = cluster.machine(number).node!.node;
-    vi.spyOn(sharding, "exportSlots").mockReturnValue(new Promise(() => {}));
+    const { migrationSources, shards } = cluster.machine(number).node!.node;
+    for (const { replica } of shards.values())
+      vi.spyOn(migrationSources.of(replica), "exportSlots").mockReturnValue(new Promise(() => {}));
   }
   const args = exportArguments({ txn: coordinatorTxnId(0, 1, 0), version: 0, slots: [] });
   let isAnswered = false;

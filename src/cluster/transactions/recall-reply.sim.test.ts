@@ -13,7 +13,7 @@ test.each([1, 2, 3, 4, 5, 6, 7])(
   async (seed) => {
     const cluster = new SimCluster(seed);
     await cluster.form(3, 3);
-    for (const number of VOTERS) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+    for (const number of VOTERS) cluster.machine(number).node!.node.policy.mayMigrate = true;
     const leader = cluster.leader();
     const asking = VOTERS.find((number) => number !== leader)!;
     const { node } = cluster.machine(leader).node!;

@@ -5,11 +5,7 @@ import { MigrationPauses } from "./migration-pauses.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { CommandId } from "../../commands/ids.ts";
-import {
-  readSlotRequest,
-  readTxnRequest,
-  type SlotRequest,
-} from "../../commands/internal/leader-requests.ts";
+import { readSlotRequest, readTxnRequest } from "../../commands/internal/leader-requests.ts";
 import { committedTxns } from "../../commands/internal/txn-records.ts";
 import {
   cleanUpArguments,
@@ -30,36 +26,31 @@ import { Args } from "../../resp/args.ts";
 import { TxnGateway } from "./txn-gateway.ts";
 import { TxnCoordinator } from "./txn-coordinator.ts";
 import { TxnFinalizer, TxnRecovery } from "./txn-finalizer.ts";
-import { ShardLogs, type ShardDirectory } from "./shard-logs.ts";
+import type { ShardLogs } from "./shard-logs.ts";
 import { isStatus, termOf } from "../../commands/internal/txn-format.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
-import type { FeatureSupport } from "../feature-level.ts";
-import { CommandTxns, type CommandTxnsOwner } from "./command-txns.ts";
+import type { FeatureLevel } from "../feature-level.ts";
+import { CommandTxns } from "./command-txns.ts";
+import { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { Identity } from "../data-dir/identity.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { KeyRelay } from "../pubsub/key-relay.ts";
+import type { MigrationSources } from "../rebalance/migration/migration-sources.ts";
+import type { SlotMap } from "../routing/slot-map.ts";
 
 const RECOVERY_SCAN_MS = 250;
 
-/** What cross-shard transactions need of their node. */
-export interface TransactionsOwner {
-  readonly level: FeatureSupport<"leaderCoordination" | "commandTxns">;
-  readonly keyRelay: { readonly hasEvents: boolean; readonly hasMissEvents: boolean };
+interface TransactionsDeps {
   readonly environment: NodeEnvironment;
-  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-  readonly shardSet: ShardDirectory & { readonly isSharded: boolean };
-  readonly replicas: {
-    readonly identities: WriterIdentities;
-    readonly workMax: number;
-    readonly semantics: number;
-    isTicked(replica: Replica): boolean;
-  };
-  readonly router: {
-    /** Rejects an operation that is too large for the Raft log. */
-    readonly operationLimit: { rejectionOfArgs(args: Args): string | null };
-  };
-  /** Answers the request of a slot migration's target shard. */
-  readonly sharding: {
-    exportSlots(replica: Replica, wanted: SlotRequest): Promise<Uint8Array | null>;
-  };
+  readonly identity: Identity;
+  readonly level: FeatureLevel;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly slotMap: SlotMap;
+  readonly keyRelay: KeyRelay;
+  readonly logs: ShardLogs;
+  readonly migrationSources: MigrationSources;
 }
 
 export class Transactions {
@@ -67,26 +58,19 @@ export class Transactions {
   readonly migrationPauses: MigrationPauses;
   readonly logs: ShardLogs;
   readonly commands: CommandTxns;
-  readonly #node: TransactionsOwner;
+  readonly #deps: TransactionsDeps;
   readonly #finalizer: TxnFinalizer;
   readonly #recovery: TxnRecovery;
   readonly #coordinators = new WeakMap<Replica, TxnCoordinator>();
   #scannedMs = 0;
 
-  constructor(node: TransactionsOwner & CommandTxnsOwner) {
-    const { shardSet, environment, replicas } = node;
+  constructor(deps: TransactionsDeps) {
+    this.#deps = deps;
+    const { environment, replicas, shards, slotMap } = deps;
     const { identities } = replicas;
-    this.#node = node;
-    this.logs = new ShardLogs(
-      shardSet,
-      identities,
-      environment.clock,
-      (args) => node.router.operationLimit.rejectionOfArgs(args),
-      () => node.keyRelay.hasMissEvents,
-    );
-    this.commands = new CommandTxns(node, this.logs);
+    this.logs = deps.logs;
     const reads = {
-      empty: this.commands.empty,
+      empty: new EmptyShard(deps.identity.hashSeed),
       random: environment.random,
       clock: environment.clock,
       get workMax() {
@@ -96,7 +80,7 @@ export class Transactions {
         return replicas.semantics;
       },
       get reading() {
-        return node.shards.get(SYSTEM_SHARD)!.replica.state.reading;
+        return shards.get(SYSTEM_SHARD)!.replica.state.reading;
       },
     };
     const own = identities.allocate("coordinator");
@@ -113,8 +97,13 @@ export class Transactions {
       this.#finalizer,
       own,
       reads,
-      node.level,
-      node.keyRelay,
+      deps.level,
+      deps.keyRelay,
+    );
+    this.commands = new CommandTxns(
+      { environment, replicas, shards, slotMap, txnIds: this.gateway.ids },
+      this.logs,
+      reads.empty,
     );
     this.migrationPauses = new MigrationPauses(this.logs, reads.clock);
     this.#recovery = new TxnRecovery(this.#finalizer);
@@ -154,7 +143,7 @@ export class Transactions {
     // of a batch.
     Promise.resolve()
       .then(() => this.#serve(replica, bytes, target, sequence))
-      .catch(this.#node.environment.onFatal);
+      .catch(this.#deps.environment.onFatal);
   }
 
   async #serve(
@@ -182,11 +171,16 @@ export class Transactions {
       // Do not queue a pause request behind exports, or the pause would expire before it is
       // renewed.
       if (wanted.slots.length === 0) sendReply(target, sequence, new Uint8Array(0));
-      else sendReply(target, sequence, await this.#node.sharding.exportSlots(replica, allowed));
+      else
+        sendReply(
+          target,
+          sequence,
+          await this.#deps.migrationSources.of(replica).exportSlots(allowed),
+        );
     } else {
       invariant(id === CommandId.transact, "any other request to a leader is a transaction");
       const request = readTxnRequest(args);
-      const mayBeGrouped = request.flags.keysOnly && this.#node.level.supports("commandTxns");
+      const mayBeGrouped = request.flags.keysOnly && this.#deps.level.supports("commandTxns");
       let result: Outcome;
       if (request.logsCommands === true)
         result = await this.commands.groupsOf(replica, coordinator).runRequest(request);
@@ -234,15 +228,15 @@ export class Transactions {
 
   /** Retries steps, requests pauses and runs the recovery timer. Called on every node tick. */
   tick(): void {
-    const { shards, shardSet, environment, replicas } = this.#node;
+    const { environment, replicas, shards, level } = this.#deps;
     // This is needed even with one shard, because a change of the plan waits for a leader here.
     this.logs.tick();
-    if (this.#node.level.supports("leaderCoordination")) this.migrationPauses.tick();
+    if (level.supports("leaderCoordination")) this.migrationPauses.tick();
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#scannedMs < RECOVERY_SCAN_MS) return;
     this.#scannedMs = nowMs;
     // Skip the scan with a single shard, unless a late step has left a lock or a record in it.
-    if (!shardSet.isSharded && this.isIdle(shards.get(SYSTEM_SHARD)!)) return;
+    if (!shards.isSharded && this.isIdle(shards.get(SYSTEM_SHARD)!)) return;
     void this.#finalizer.cleanUp();
     void this.gateway.legacy.retryUnconfirmed();
     const led = [...shards].filter(

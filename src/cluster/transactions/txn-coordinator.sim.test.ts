@@ -89,7 +89,7 @@ test("a shard whose leader has a full disk exports slots but imports none", asyn
   await cluster.transferLeadership(2, full);
   await cluster.transferLeadership(3, cluster.leader());
   const before = cluster.slotsAt(full, 2);
-  cluster.nodeOf(full).router.rejections.isLogFull = true;
+  cluster.nodeOf(full).diskSpace.isLogFull = true;
   // Otherwise it would transfer leadership to a node with free disk space.
   internalsOf(cluster.replicaAt(full, 2)).raft.transferLeadership = () => false;
   await cluster.changePlan((plan) =>
@@ -102,7 +102,7 @@ test("a shard whose leader has a full disk exports slots but imports none", asyn
 test("releases a lock that a late prepare has left in the only remaining shard", async () => {
   const cluster = await ShardedCluster.of(1, 2);
   await cluster.changePlan((plan) => withoutShard(plan, 2)!);
-  const isOne = (number: number): boolean => !cluster.nodeOf(number).shardSet.isSharded;
+  const isOne = (number: number): boolean => !cluster.nodeOf(number).shards.isSharded;
   await cluster.until("one is left", () => MACHINES.every(isOne));
   const loan = { ...coordinatorTxnId(2, 1, 1_000), below: Infinity };
   const args = prepareArguments(loan, 2, { keys: [Buffer.from("key")], system: [] });

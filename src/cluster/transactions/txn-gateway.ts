@@ -11,12 +11,7 @@ import {
   requestTxnCommand,
   type TxnRequest,
 } from "../../commands/internal/leader-requests.ts";
-import {
-  budgetCodeOf,
-  isStatus,
-  type TxnHeader,
-  TxnStatus,
-} from "../../commands/internal/txn-format.ts";
+import { budgetCodeOf, isStatus, TxnStatus } from "../../commands/internal/txn-format.ts";
 import { type NamedKeys, namedKeys, readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import { encodedOperation } from "../../commands/internal/operation.ts";
 import { ReadPurpose } from "../../commands/internal/read-keys.ts";
@@ -25,7 +20,7 @@ import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
 import type { Outcome } from "../../replica/outcome.ts";
 import { AllKeysReader, NEEDS_LOCKS } from "./all-keys.ts";
-import { LegacyTxns, type TxnIdAllocator } from "./legacy/legacy-txns.ts";
+import { LegacyTxns } from "./legacy/legacy-txns.ts";
 import { runWithUndeclared } from "./legacy/legacy-attempts.ts";
 import {
   groupByShard,
@@ -42,6 +37,7 @@ import type { CrossShardOperation, SlotOwners } from "./cross-shard-operation.ts
 import { readVersions } from "./read-versions.ts";
 import { txnTooLarge } from "./txn-coordinator.ts";
 import type { FeatureSupport } from "../feature-level.ts";
+import { TxnIds } from "./txn-ids.ts";
 
 /**
  * Commands that read no values, so participants need not send any. The same applies to blind
@@ -64,15 +60,12 @@ const WRONG_SHARD = Uint8Array.of(TxnStatus.wrongShard);
  */
 export type CrossShardOutcome = Outcome | typeof AGAIN;
 
-export class TxnGateway implements TxnIdAllocator {
+export class TxnGateway {
+  readonly ids: TxnIds;
   readonly legacy: LegacyTxns;
   readonly #port: LogPort;
-  readonly #identity: number;
   readonly #level: FeatureSupport<"leaderCoordination" | "commandTxns">;
   readonly #notifications: { readonly hasEvents: boolean };
-  #lastNumber = 0;
-  /** The numbers of the requests that a shard may still receive, in ascending order. */
-  readonly #open = new Set<number>();
   readonly #keyReads: CrossShardReader;
   readonly #admission: RequestAdmission;
   readonly #allKeys: AllKeysReader;
@@ -91,23 +84,11 @@ export class TxnGateway implements TxnIdAllocator {
     this.#notifications = notifications;
     this.#level = level;
     this.#port = port;
-    this.#identity = identity;
-    this.legacy = new LegacyTxns(port, finalizer, this);
+    this.ids = new TxnIds(identity);
+    this.legacy = new LegacyTxns(port, finalizer, this.ids);
     this.#keyReads = new CrossShardReader(port, host);
     this.#admission = new RequestAdmission(host.clock);
     this.#allKeys = new AllKeysReader(port, host.random, host.clock);
-  }
-
-  open(): TxnHeader {
-    const number = ++this.#lastNumber;
-    const [below = number] = this.#open;
-    invariant(below <= number, "an open request is never reported as finished");
-    this.#open.add(number);
-    return { owner: this.#identity, number, below };
-  }
-
-  close({ number }: TxnHeader): void {
-    invariant(this.#open.delete(number), "a request is closed only once");
   }
 
   /**
@@ -209,14 +190,14 @@ export class TxnGateway implements TxnIdAllocator {
   }
 
   async #requestFromCoordinator(transaction: Omit<TxnRequest, "requestId">): Promise<Outcome> {
-    const requestId = this.open();
+    const requestId = this.ids.open();
     const { shard: coordinatorShard } = transaction.shards.at(-1)!;
     const outcome = await this.#port.run(
       coordinatorShard,
       requestTxnCommand,
       txnRequestArguments(requestId, transaction),
     );
-    this.close(requestId);
+    this.ids.close(requestId);
     if (outcome === SHARD_REMOVED) return { outcome: "done", reply: WRONG_SHARD, usec: 0 };
     if (outcome.outcome !== "done") return outcome;
     const reply = bytesOf(outcome);

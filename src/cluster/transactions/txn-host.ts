@@ -4,8 +4,8 @@ import type { TxnPacer } from "../../replica/cross-shard/txn-pacer.ts";
 import type { LocalData } from "../../replica/cross-shard/txn-run.ts";
 import type { ScriptRunner } from "../../replica/scripts/script-runner.ts";
 import type { SlotOwners } from "./cross-shard-operation.ts";
-import type { TxnIdAllocator } from "./legacy/legacy-txns.ts";
 import type { LogPort } from "./log-port.ts";
+import type { TxnIds } from "./txn-ids.ts";
 
 /** The counters of the transactions that a node has coordinated. */
 export class TxnCounts {
@@ -23,7 +23,7 @@ export class TxnCounts {
 /** The services for one coordinator shard. */
 export interface TxnHost extends LocalData {
   readonly port: LogPort;
-  readonly requestIds: TxnIdAllocator;
+  readonly requestIds: TxnIds;
   readonly scheduler: Scheduler;
   /** It also provides the clock and the random numbers. */
   readonly scripts: ScriptRunner;

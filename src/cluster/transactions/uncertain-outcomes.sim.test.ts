@@ -57,11 +57,11 @@ test("replies UNCERTAIN if the coordinator's next leader has a full disk", async
   cluster.kill(old);
   cluster.world.fabric.healAll();
   const { node } = cluster.machine(next).node!;
-  node.router.rejections.isLogFull = true;
+  node.diskSpace.isLogFull = true;
   internalsOf(cluster.replicaAt(next, 3)).raft.campaign();
   node.scheduleIteration();
   expect(await cluster.world.settle(reply, 60_000)).toMatch(/^-UNCERTAIN /);
-  node.router.rejections.isLogFull = false;
+  node.diskSpace.isLogFull = false;
   cluster.boot(old);
   await cluster.world.advance(8_000);
   expect(await cluster.run(me, "mget", first, second)).toBe("*2\r\n$3\r\nnew\r\n$3\r\nnew\r\n");
@@ -85,8 +85,7 @@ test.each([false, true])(
     await cluster.until("keys are lent", () => participant.keyspace.ownership.hasLocks);
     const last = deciding.lastIndex;
     await cluster.until("the home has them", () => deciding.lastIndex > last);
-    for (const number of MACHINES)
-      cluster.machine(number).node!.node.router.rejections.isLogFull = true;
+    for (const number of MACHINES) cluster.machine(number).node!.node.diskSpace.isLogFull = true;
     await cluster.world.advance(3 * limits.txnStatusQueryMs);
     expect(participant.keyspace.ownership.hasLocks).toBe(is);
   },

@@ -190,9 +190,9 @@ const remove = route({
     if (left.length === nodes.length) throw new Problem("NOT_FOUND", "there is no such node");
     const online = left.filter((node) => node.isOnline).length;
     const rest = `remaining nodes: ${left.length} (${online} online)`;
-    const name = context.cluster.node.nameOf(id);
+    const name = context.cluster.node.memberDirectory.nameOf(id);
     const warning = left.length < 3 ? ", which is too few for failover" : "";
-    const notice = context.cluster.node.balancer.guard.removalWarningFor(id);
+    const notice = context.cluster.node.guard.removalWarningFor(id);
     const effect = `${name} leaves the cluster; ${rest}${warning}${notice ? `; ${notice}` : ""}`;
     if (call.query.dryRun)
       return dryRunResult(effect, context.cluster.membership.admin.checkRemoval(id));
@@ -223,7 +223,7 @@ const transfer = route({
   example: '-X POST "$URL/v1/cluster/transfer?dryRun=true"',
   run: async (call) => {
     const { to, dryRun } = call.query;
-    const { nameOf } = call.context.cluster.node;
+    const { nameOf } = call.context.cluster.node.memberDirectory;
     const { report } = call.context.server.node;
     const { leader } = report.shards()[0]!;
     const candidates = report

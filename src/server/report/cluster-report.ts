@@ -173,7 +173,7 @@ export class ClusterReporter {
   }
 
   #ownState(): Pick<NodeReport, "version" | "freeBytes" | "downMs"> {
-    const { freeBytes } = this.#cluster.node.shardSet.diskSpace;
+    const { freeBytes } = this.#cluster.node.diskSpace;
     return {
       version: this.#version,
       freeBytes: freeBytes === Infinity ? null : freeBytes,

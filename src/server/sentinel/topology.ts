@@ -50,7 +50,7 @@ export function readTopology({ node, membership, transport }: ClusterNode): Topo
       return { nodeId: id, host, port, isUp, silentMs };
     });
   const { id: nodeId, host, clientPort: port } = membership.self;
-  const isMember = membership.removalMessage === null;
+  const isMember = membership.removal.message === null;
   const self = { nodeId, host, port, isUp: isMember && isUsable(nodeId), silentMs: 0 };
   const nodes = [...others, self].toSorted((left, right) => left.nodeId - right.nodeId);
   const leader = nodes.find((each) => each.nodeId === replica.leader);

@@ -137,17 +137,18 @@ test("sets that move together share the capacity of a node", async () => {
   const sized = [16_000, 16_001, 0, 1].map((slot) => ({ slot, shard: slot > 1 ? 3 : 1, bytes: 6 }));
   const capacities = new Map([[3, { bytes: 100, heldBytes: 80, leftMs: 0, cores: 2 }]]);
   let sick: number | undefined = 3;
-  const keeper = new SetKeeper({
-    guard: { sickTargetOf: () => sick },
-    mode: "auto",
-    waitFactor: 0,
-    meter: { measure: () => Promise.resolve(sized) },
-    sizeView: () => ({ capacities }),
-    apply: (_before, change) => {
-      ({ plan } = change);
-      return Promise.resolve();
-    },
-  });
+  const unused = {
+    members: [],
+    splitBytes: 0,
+    failureDomainOf: () => expect.unreachable(),
+    sizeOf: () => expect.unreachable(),
+  };
+  const keeper = new SetKeeper(
+    { waitFactor: 0, sizeView: () => ({ ...unused, plan, capacities }) },
+    { sickTargetOf: () => sick },
+    { rebalance: async (_before, change) => void (plan = change.plan) },
+    { measure: () => Promise.resolve(sized) },
+  );
   await keeper.check(plan, [[0, 16_000]], 0);
   expect([keeper.obstacle, ...ownersOf(plan, [0])]).toEqual(["node 3 is sick", 1]);
   sick = undefined;

@@ -1,35 +1,16 @@
 // Brings the slots of a command together in one shard, if it would otherwise have to gather too
 // much data from several. The client's node changes the placement plan, and the command waits.
 import { limits } from "../../../base/limits/limits.ts";
-import type { NodeCapacity } from "../../../transport/generated/messages.ts";
-import type { FeatureSupport } from "../../feature-level.ts";
+import type { FeatureLevel } from "../../feature-level.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import { pendingSplitsOf, plannedOwners, type ShardPlan } from "../shard-plan.ts";
-import type { KeyUseStats } from "./key-use-stats.ts";
 import { withSlotsTogether } from "./slot-moves.ts";
 import type { SlotMeter } from "./slot-sizes.ts";
-
-/** What bringing slots together needs from the node. */
-export interface ColocationOwner {
-  readonly environment: NodeEnvironment;
-  readonly level: FeatureSupport<"colocation">;
-  readonly loadStats: { readonly keyUse: KeyUseStats };
-  readonly router: { readonly map: { ownerOf(slot: number): number } };
-  readonly sharding: { readonly isMigrationEnabled: boolean };
-  readonly shardSet: { readonly plan: ShardPlan };
-}
-
-/** What bringing slots together needs from the balancer. */
-export interface ColocatingBalancer {
-  readonly mode: string;
-  readonly meter: Pick<SlotMeter, "measure">;
-  sizeView(plan: ShardPlan): { readonly capacities: ReadonlyMap<number, NodeCapacity | undefined> };
-  /** Replaces the plan `before`, unless it has changed, and records that in the history. */
-  apply(
-    before: ShardPlan,
-    change: { readonly kind: "colocate"; readonly reason: string; readonly plan: ShardPlan },
-  ): Promise<void>;
-}
+import type { LocalShards } from "../../local-shards.ts";
+import type { SlotMap } from "../../routing/slot-map.ts";
+import type { PlanWriter } from "../plan-writer.ts";
+import type { LoadStats } from "../planner/load-stats.ts";
+import type { ShardingPolicy } from "../planner/sharding-policy.ts";
 
 interface WaitingCommand {
   readonly slots: readonly number[];
@@ -37,17 +18,26 @@ interface WaitingCommand {
   readonly resolve: (isTogether: boolean) => void;
 }
 
+interface LargeGathersDeps {
+  readonly environment: NodeEnvironment;
+  readonly level: FeatureLevel;
+  readonly shards: LocalShards;
+  readonly slotMap: SlotMap;
+  readonly loadStats: LoadStats;
+  readonly policy: ShardingPolicy;
+  readonly planWriter: PlanWriter;
+  readonly meter: SlotMeter;
+}
+
 export class LargeGathers {
-  readonly #node: ColocationOwner;
-  readonly #balancer: ColocatingBalancer;
+  readonly #deps: LargeGathersDeps;
   readonly #waiting = new Set<WaitingCommand>();
   /** All attempts of an operation share one deadline, because its slots may be separated again. */
   readonly #deadlines = new WeakMap<object, number>();
   #isPlanning = false;
 
-  constructor(node: ColocationOwner, balancer: ColocatingBalancer) {
-    this.#node = node;
-    this.#balancer = balancer;
+  constructor(deps: LargeGathersDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -56,7 +46,7 @@ export class LargeGathers {
    * @param operation Identifies the operation. It must be the same object in all attempts.
    */
   bringTogether(operation: object, slots: readonly number[]): Promise<boolean> {
-    const nowMs = this.#node.environment.clock.monotonicMs();
+    const nowMs = this.#deps.environment.clock.monotonicMs();
     const earlierMs = this.#deadlines.get(operation);
     const untilMs = earlierMs ?? nowMs + limits.gatherWaitMsMax;
     this.#deadlines.set(operation, untilMs);
@@ -71,9 +61,9 @@ export class LargeGathers {
   }
 
   #obstacle({ slots }: WaitingCommand): string | null {
-    const { level, sharding } = this.#node;
-    if (this.#balancer.mode !== "on") return `the setting balance is ${this.#balancer.mode}`;
-    if (!level.supports("colocation") || !sharding.isMigrationEnabled)
+    const { level, policy } = this.#deps;
+    if (policy.mode !== "on") return `the setting balance is ${policy.mode}`;
+    if (!level.supports("colocation") || !policy.isMigrationEnabled)
       return "the upgrade of the cluster is not complete";
     const { slotSetSlotsMax } = limits;
     return slots.length > slotSetSlotsMax ? `it uses more than ${slotSetSlotsMax} slots` : null;
@@ -89,7 +79,7 @@ export class LargeGathers {
       }
     }
     if (this.#waiting.size === 0 || this.#isPlanning) return;
-    const { plan } = this.#node.shardSet;
+    const { plan } = this.#deps.shards;
     if (pendingSplitsOf(plan).length > 0 || plan.recovery !== undefined) return;
     const next = this.#nextToPlan(plannedOwners(plan));
     if (next === null) return;
@@ -98,7 +88,7 @@ export class LargeGathers {
       .finally(() => {
         this.#isPlanning = false;
       })
-      .catch(this.#node.environment.onFatal);
+      .catch(this.#deps.environment.onFatal);
   }
 
   /** Returns the oldest command that needs a change, and takes no slot away from an older one. */
@@ -117,9 +107,9 @@ export class LargeGathers {
   async #plan(before: ShardPlan, command: WaitingCommand): Promise<void> {
     const { slots } = command;
     const sets = (before.sets ?? []).filter((set) => set.some((slot) => slots.includes(slot)));
-    const sized = await this.#balancer.meter.measure([...new Set([...slots, ...sets.flat()])]);
+    const sized = await this.#deps.meter.measure([...new Set([...slots, ...sets.flat()])]);
     if (sized === null || !this.#waiting.has(command)) return;
-    const { capacities } = this.#balancer.sizeView(before);
+    const { capacities } = this.#deps.policy.sizeView(before);
     let plan = withSlotsTogether(before, sized, capacities, limits.slotBytesMax);
     if (typeof plan === "string") {
       // Dividing a set makes other commands slower, but this one would fail.
@@ -128,17 +118,17 @@ export class LargeGathers {
     }
     const reason = `a command needs the large values of ${slots.length} slots in one shard`;
     if (typeof plan === "string") this.#fail(command, plan);
-    else await this.#balancer.apply(before, { kind: "colocate", reason, plan });
+    else await this.#deps.planWriter.rebalance(before, { kind: "colocate", reason, plan });
   }
 
   #areTogether({ slots }: WaitingCommand): boolean {
-    const { map } = this.#node.router;
+    const map = this.#deps.slotMap;
     return slots.every((slot) => map.ownerOf(slot) === map.ownerOf(slots[0]!));
   }
 
   #fail(command: WaitingCommand, reason: string): void {
     this.#waiting.delete(command);
-    this.#node.loadStats.keyUse.addGatherFailure(reason);
+    this.#deps.loadStats.keyUse.addGatherFailure(reason);
     command.resolve(false);
   }
 }

@@ -3,10 +3,12 @@
 import { hasUnknownOrigin } from "../planner/load-recommendations.ts";
 import { plannedOwners, type ShardPlan, type SlotSet } from "../shard-plan.ts";
 import type { SlotPair } from "./key-use-stats.ts";
-import type { ColocatingBalancer } from "./large-gathers.ts";
 import { withSlotsTogether } from "./slot-moves.ts";
 import { withPairs } from "./slot-sets.ts";
-import type { SizedSlot } from "./slot-sizes.ts";
+import type { SizedSlot, SlotMeter } from "./slot-sizes.ts";
+import type { CapacityGuard } from "../placement/capacity-guard.ts";
+import type { PlanWriter } from "../plan-writer.ts";
+import type { ShardingPolicy } from "../planner/sharding-policy.ts";
 
 /** How long related slots must be apart before they move. Each attempt doubles the wait. */
 const STABLE_MS = 30_000;
@@ -28,23 +30,28 @@ export function dividedSetsOf(plan: ShardPlan, pairs: readonly SlotPair[]): Slot
   );
 }
 
-/** What keeping sets together needs from the balancer. */
-export interface SetBalancer extends ColocatingBalancer {
-  readonly waitFactor: number;
-  readonly guard: { sickTargetOf(plan: ShardPlan): number | undefined };
-}
-
 export class SetKeeper {
   /** Why the last attempt left a set divided, as a clause, or null. */
   obstacle: string | null = null;
-  readonly #balancer: SetBalancer;
+  readonly #policy: Pick<ShardingPolicy, "sizeView" | "waitFactor">;
+  readonly #guard: Pick<CapacityGuard, "sickTargetOf">;
+  readonly #planWriter: Pick<PlanWriter, "rebalance">;
+  readonly #meter: Pick<SlotMeter, "measure">;
   /** The number of consecutive checks that found a divided set. */
   #dividedSeconds = 0;
   #waitMs = STABLE_MS;
   #attemptMs = 0;
 
-  constructor(balancer: SetBalancer) {
-    this.#balancer = balancer;
+  constructor(
+    policy: Pick<ShardingPolicy, "sizeView" | "waitFactor">,
+    guard: Pick<CapacityGuard, "sickTargetOf">,
+    planWriter: Pick<PlanWriter, "rebalance">,
+    meter: Pick<SlotMeter, "measure">,
+  ) {
+    this.#policy = policy;
+    this.#guard = guard;
+    this.#planWriter = planWriter;
+    this.#meter = meter;
   }
 
   /** Starts a change if one is due. Called once per second while no slots are moving. */
@@ -56,7 +63,7 @@ export class SetKeeper {
       if (nowMs - this.#attemptMs > STABLE_MS_MAX) this.#waitMs = STABLE_MS;
       return null;
     }
-    if (++this.#dividedSeconds * 1000 < this.#waitMs * this.#balancer.waitFactor) return null;
+    if (++this.#dividedSeconds * 1000 < this.#waitMs * this.#policy.waitFactor) return null;
     this.#dividedSeconds = 0;
     this.#attemptMs = nowMs;
     this.#waitMs = Math.min(STABLE_MS_MAX, this.#waitMs * 2);
@@ -64,9 +71,9 @@ export class SetKeeper {
   }
 
   async #unite(before: ShardPlan, sets: SlotSet[], divided: readonly SlotSet[]): Promise<void> {
-    const sized = await this.#balancer.meter.measure(divided.flat());
+    const sized = await this.#meter.measure(divided.flat());
     if (sized === null) return;
-    const { capacities } = this.#balancer.sizeView(before);
+    const { capacities } = this.#policy.sizeView(before);
     let plan: ShardPlan = { ...before, sets };
     let count = 0;
     const planned: SizedSlot[] = [];
@@ -79,8 +86,9 @@ export class SetKeeper {
       else [plan, count] = [next, count + set.length];
     }
     const reason = `clients often use ${count} slots together that were in different shards`;
-    const sick = this.#balancer.guard.sickTargetOf(plan);
+    const sick = this.#guard.sickTargetOf(plan);
     if (sick !== undefined) this.obstacle = `node ${sick} is sick`;
-    else if (count > 0) await this.#balancer.apply(before, { kind: "colocate", reason, plan });
+    else if (count > 0)
+      await this.#planWriter.rebalance(before, { kind: "colocate", reason, plan });
   }
 }

@@ -2,12 +2,16 @@
 // ones. It measures a few slots at a time, because that visits all their keys.
 import { limits } from "../../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import { yieldToLoop } from "../../../platform/clock.ts";
+import { yieldToLoop, type Scheduler } from "../../../platform/clock.ts";
 import { slotExportBytesOf } from "../../../replica/apply/slot-export.ts";
-import type { Replica } from "../../../replica/replica.ts";
 import { isValueCorruption } from "../../../storage/disk/value-log.ts";
 import { readLeavesAhead } from "../../../storage/slots/slot-read-ahead.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
+import type { Identity } from "../../data-dir/identity.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { LeaderQueries } from "../../routing/leader-queries.ts";
+import type { SlotMap } from "../../routing/slot-map.ts";
+import type { LoadStats } from "../planner/load-stats.ts";
 
 /** A slot with its present owner, and the size of the data that its migration would send. */
 export interface SizedSlot {
@@ -16,37 +20,25 @@ export interface SizedSlot {
   readonly bytes: number;
 }
 
-/** What the measurement of slots needs from the node. */
-export interface SlotMeterOwner {
+interface SlotMeterDeps {
   readonly environment: NodeEnvironment;
-  readonly identity: { readonly nodeId: number };
-  readonly loadStats: { groupOf(id: number): { readonly leader: number } };
-  readonly router: { readonly map: { ownerOf(slot: number): number } };
-  readonly shards: ReadonlyMap<
-    number,
-    { readonly replica: Replica; readonly values: { readonly isClosed: boolean } | null }
-  >;
-  readonly peers: {
-    readonly leaderQueries: {
-      slotBytes(
-        leader: number,
-        shard: number,
-        slots: readonly number[],
-      ): Promise<readonly number[]>;
-    };
-  };
+  readonly identity: Identity;
+  readonly shards: LocalShards;
+  readonly slotMap: SlotMap;
+  readonly loadStats: LoadStats;
+  readonly leaderQueries: LeaderQueries;
 }
 
 export class SlotMeter {
-  readonly #node: SlotMeterOwner;
+  readonly #deps: SlotMeterDeps;
 
-  constructor(node: SlotMeterOwner) {
-    this.#node = node;
+  constructor(deps: SlotMeterDeps) {
+    this.#deps = deps;
   }
 
   /** Returns the slots from the largest to the smallest, or null if a leader did not report. */
   async measure(slots: readonly number[]): Promise<SizedSlot[] | null> {
-    const owners = slots.map((slot) => this.#node.router.map.ownerOf(slot));
+    const owners = slots.map((slot) => this.#deps.slotMap.ownerOf(slot));
     const sized: SizedSlot[] = [];
     for (const shard of new Set(owners)) {
       const left = slots.filter((_, at) => owners[at] === shard);
@@ -61,38 +53,43 @@ export class SlotMeter {
   }
 
   #request(shard: number, slots: readonly number[]): Promise<readonly number[]> {
-    const { loadStats, identity, peers } = this.#node;
+    const { identity, loadStats, leaderQueries, environment, shards } = this.#deps;
     const { leader } = loadStats.groupOf(shard);
-    if (leader === identity.nodeId) return this.measureLocally(shard, slots);
-    return peers.leaderQueries.slotBytes(leader, shard, slots);
+    if (leader === identity.nodeId)
+      return measureLocalSlots(shards, environment.scheduler, shard, slots);
+    return leaderQueries.slotBytes(leader, shard, slots);
   }
+}
 
-  /** Returns the sizes of the first slots. It stops after much data, or at a slot that it lacks. */
-  async measureLocally(id: number, slots: readonly number[]): Promise<number[]> {
-    const { shards, environment } = this.#node;
-    await yieldToLoop(environment.scheduler);
-    const shard = shards.get(id);
-    if (shard === undefined) return [];
-    const { state } = shard.replica;
-    const canRead = (slot: number): boolean =>
-      shards.get(id)?.replica.state === state &&
-      shard.values?.isClosed !== true &&
-      slot < SLOT_COUNT &&
-      state.keyspace.ownership.has(slot);
-    const sizes: number[] = [];
-    let total = 0;
-    try {
-      for (const slot of slots) {
-        if (canRead(slot)) await readLeavesAhead(state.keyspace.store, [slot], 0);
-        if (!canRead(slot)) break;
-        sizes.push(slotExportBytesOf(state, slot));
-        total += sizes.at(-1)!;
-        if (total >= limits.slotGroupBytesMax) break;
-      }
-    } catch (error) {
-      // The read has reported the entry for repair. Until then, its slot cannot migrate.
-      if (!isValueCorruption(error)) throw error;
+/** Returns the sizes of the first slots. It stops after much data, or at a slot that it lacks. */
+export async function measureLocalSlots(
+  shards: LocalShards,
+  scheduler: Scheduler,
+  id: number,
+  slots: readonly number[],
+): Promise<number[]> {
+  await yieldToLoop(scheduler);
+  const shard = shards.get(id);
+  if (shard === undefined) return [];
+  const { state } = shard.replica;
+  const canRead = (slot: number): boolean =>
+    shards.get(id)?.replica.state === state &&
+    shard.values?.isClosed !== true &&
+    slot < SLOT_COUNT &&
+    state.keyspace.ownership.has(slot);
+  const sizes: number[] = [];
+  let total = 0;
+  try {
+    for (const slot of slots) {
+      if (canRead(slot)) await readLeavesAhead(state.keyspace.store, [slot], 0);
+      if (!canRead(slot)) break;
+      sizes.push(slotExportBytesOf(state, slot));
+      total += sizes.at(-1)!;
+      if (total >= limits.slotGroupBytesMax) break;
     }
-    return sizes;
+  } catch (error) {
+    // The read has reported the entry for repair. Until then, its slot cannot migrate.
+    if (!isValueCorruption(error)) throw error;
   }
+  return sizes;
 }

@@ -21,34 +21,31 @@ import { bytesOf, numberOf } from "../../transactions/log-port.ts";
 import { slotsIn, withOrphans, withRecovered } from "./recovery-plan.ts";
 import type { Orphans, ShardPlan, ShardRecovery } from "../shard-plan.ts";
 import { SurvivingReplica } from "./surviving-replica.ts";
-import type { ReplicaSet } from "../../../replica/replica-set.ts";
-import type { Replica } from "../../../replica/replica.ts";
 import type { Identity } from "../../data-dir/identity.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import type { ShardLogs } from "../../transactions/shard-logs.ts";
-import type { PlanChange } from "./sharding.ts";
+import type { HybridClock } from "../../../replica/hybrid-clock.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { MemberDirectory } from "../../membership/member-directory.ts";
+import type { SlotMap } from "../../routing/slot-map.ts";
+import type { ShardSet } from "../../shard-set.ts";
+import type { PlanWriter } from "../plan-writer.ts";
 
 /** The pause before a step that made no progress is tried again. */
 const RETRY_MS = 250;
 /** The maximum number of dropped client locks that one line of the server log lists. */
 const LOGGED_LOCKS_MAX = 1_000;
 
-/** What the recovery of abandoned shards needs from the node. */
-export interface ShardRecoveriesOwner {
+interface ShardRecoveriesDeps {
   readonly environment: NodeEnvironment;
   readonly identity: Identity;
-  readonly replicas: ReplicaSet;
-  readonly router: { readonly map: { versionOf(slot: number): number } };
-  readonly sharding: { change(update: PlanChange): Promise<string | null> };
-  readonly shardSet: {
-    readonly byId: ReadonlyMap<number, object>;
-    readonly isChanging: boolean;
-    readonly plan: ShardPlan;
-    retiredReplica(id: number): Replica | null;
-  };
-  readonly system: { readonly replica: Replica };
-  readonly transactions: { readonly logs: ShardLogs };
-  members(): readonly number[];
+  readonly hlc: HybridClock;
+  readonly shards: LocalShards;
+  readonly members: MemberDirectory;
+  readonly slotMap: SlotMap;
+  readonly logs: ShardLogs;
+  readonly planWriter: PlanWriter;
+  readonly shardSet: ShardSet;
 }
 
 /**
@@ -56,7 +53,7 @@ export interface ShardRecoveriesOwner {
  * data.
  */
 export class ShardRecoveries {
-  readonly #node: ShardRecoveriesOwner;
+  readonly #deps: ShardRecoveriesDeps;
   /** The surviving replica of each abandoned shard, or null if the replica cannot be used. */
   readonly #survivors = new Map<number, SurvivingReplica | null>();
   /**
@@ -66,20 +63,20 @@ export class ShardRecoveries {
   readonly #adopted = new Map<number, Set<number>>();
   #nextMs = 0;
 
-  constructor(node: ShardRecoveriesOwner) {
-    this.#node = node;
+  constructor(deps: ShardRecoveriesDeps) {
+    this.#deps = deps;
   }
 
   /** Advances the recoveries in the placement plan. Called on every node tick. */
   tick(): void {
-    const { shardSet, environment } = this.#node;
+    const { environment, shards } = this.#deps;
     const { clock, onFatal } = environment;
-    if (shardSet.plan.recovery === undefined) {
+    if (shards.plan.recovery === undefined) {
       this.#survivors.clear();
       this.#adopted.clear();
     } else if (clock.monotonicMs() >= this.#nextMs) {
       this.#nextMs = Infinity;
-      this.#advance(shardSet.plan)
+      this.#advance(shards.plan)
         .finally(() => {
           this.#nextMs = clock.monotonicMs() + RETRY_MS;
         })
@@ -88,9 +85,9 @@ export class ShardRecoveries {
   }
 
   async #advance(plan: ShardPlan): Promise<void> {
-    const { system, identity, sharding, replicas, environment } = this.#node;
+    const { environment, identity, hlc, shards, planWriter, members } = this.#deps;
     const { recovery = [] } = plan;
-    const leads = system.replica.serving;
+    const leads = shards.system.replica.serving;
     if (leads && recovery.some(({ orphans }) => orphans === undefined)) {
       await this.#findOrphans(plan);
     }
@@ -98,13 +95,12 @@ export class ShardRecoveries {
       const { shard, successor, source = 0, orphans } = each;
       if (orphans === undefined) continue;
       if (source === identity.nodeId) await this.#adoptFromReplica(each, orphans);
-      else if (leads && !this.#node.members().includes(source))
-        await this.#adoptEmpty(each, orphans);
+      else if (leads && !members.ids().includes(source)) await this.#adoptEmpty(each, orphans);
       if (!leads || this.#unadoptedSlots(each, orphans).length > 0) continue;
       failpoints.reached?.("recovery.slots.complete");
-      const rejection = await sharding.change((present) =>
+      const rejection = await planWriter.change((present) =>
         isSame(present.recovery, recovery)
-          ? withRecovered(present, shard, replicas.hlc.next())
+          ? withRecovered(present, shard, hlc.next())
           : "the placement plan has changed",
       );
       if (rejection === null) environment.report("warn", "shard abandoned", { shard, successor });
@@ -116,34 +112,34 @@ export class ShardRecoveries {
    * the plan, so it makes no progress until all lost shards are abandoned.
    */
   async #findOrphans(plan: ShardPlan): Promise<void> {
-    const { transactions, sharding } = this.#node;
+    const { logs, planWriter } = this.#deps;
     const args = abandonArguments(
       plan.recovery!.flatMap(({ shard, targets = [] }) => [shard].concat(targets)),
     );
     const outcomes = await Promise.all(
-      plan.shards.map(({ id }) => transactions.logs.run(id, abandonShardsCommand, args)),
+      plan.shards.map(({ id }) => logs.run(id, abandonShardsCommand, args)),
     );
     const replies = outcomes.map(bytesOf).filter((reply) => reply !== null);
     if (replies.length < outcomes.length) return;
     failpoints.reached?.("recovery.orphans.found");
     const recovery = withOrphans(plan, replies.map(readKnownOwners));
-    await sharding.change((present) =>
+    await planWriter.change((present) =>
       isSame(present.recovery, plan.recovery) ? { ...present, recovery } : present,
     );
   }
 
   #unadoptedSlots({ successor }: ShardRecovery, { slots, version }: Orphans): number[] {
-    const { map } = this.#node.router;
+    const map = this.#deps.slotMap;
     const adopted = this.#adopted.get(successor);
     return slotsIn(slots).filter((slot) => map.versionOf(slot) < version && !adopted?.has(slot));
   }
 
   /** Sends the data of this node's replica. Slots that the replica lacks are then adopted empty. */
   async #adoptFromReplica(recovery: ShardRecovery, orphans: Orphans): Promise<void> {
-    const { shardSet, environment } = this.#node;
+    const { environment, shards, shardSet } = this.#deps;
     const { shard, successor, targets = [] } = recovery;
     // Wait until the replica has been taken out of service.
-    if ([shard, ...targets].some((id) => shardSet.byId.has(id)) || shardSet.isChanging) return;
+    if ([shard, ...targets].some((id) => shards.has(id)) || shardSet.isChanging) return;
     let dropped: DroppedLock[] = [];
     try {
       const survivor = this.#survivorOf(recovery);
@@ -177,13 +173,13 @@ export class ShardRecoveries {
       return database === 0 ? name : `${name} in database ${database}`;
     });
     const fields = { shard, count: locks.length, keys: names.join(", ") };
-    this.#node.environment.report("warn", "held locks are not recovered", fields);
+    this.#deps.environment.report("warn", "held locks are not recovered", fields);
   }
 
   #survivorOf({ shard, targets = [] }: ShardRecovery): SurvivingReplica | null {
+    const { environment, identity, shardSet } = this.#deps;
     const known = this.#survivors.get(shard);
     if (known !== undefined) return known;
-    const { shardSet, environment, identity } = this.#node;
     const replica = shardSet.retiredReplica(shard);
     if (replica === null) throw new DbError("REFUSED", "this node no longer has the replica");
     // The replica may have applied its split after the operator's request.
@@ -205,7 +201,7 @@ export class ShardRecoveries {
       const slots = this.#unadoptedSlots(recovery, orphans).slice(0, limits.slotGroupSlotsMax);
       if (slots.length === 0) return;
       // The system shard owns none of these slots, so exporting them yields no keys.
-      const { keyspace, sessions } = this.#node.system.replica.state;
+      const { keyspace, sessions } = this.#deps.shards.system.replica.state;
       const delivery = {
         version: 0,
         timeMs: 0,
@@ -219,7 +215,7 @@ export class ShardRecoveries {
   }
 
   async #adopt(successor: number, orphans: Orphans, delivery: SlotDelivery): Promise<boolean> {
-    const { environment, transactions } = this.#node;
+    const { environment, logs } = this.#deps;
     const nowMs = environment.clock.wallMs();
     const args = adoptArguments({
       ...delivery,
@@ -229,7 +225,7 @@ export class ShardRecoveries {
       timeMs: Math.max(delivery.timeMs, Math.floor(nowMs)),
       arrivals: delivery.arrivals.map(({ slot }) => ({ slot, ownerVersion: orphans.version })),
     });
-    const outcome = await transactions.logs.run(successor, importSlotsCommand, args);
+    const outcome = await logs.run(successor, importSlotsCommand, args);
     if (numberOf(outcome) !== 1) return false;
     failpoints.reached?.("recovery.slots.adopted");
     const adopted = this.#adopted.get(successor) ?? new Set();

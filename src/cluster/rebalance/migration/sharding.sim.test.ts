@@ -39,7 +39,7 @@ async function untilResharded(
 }
 
 function allowMigrations(cluster: SimCluster, machines: readonly number[]): void {
-  for (const number of machines) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+  for (const number of machines) cluster.machine(number).node!.node.policy.mayMigrate = true;
 }
 
 test("shards three nodes, serves commands, and merges the shards again", async () => {
@@ -126,8 +126,8 @@ test("a node with the only replica of a shard must be drained before its removal
   await cluster.form(4, 3);
   const nodeOf = (machine: number) => cluster.machine(machine).node!.node;
   for (const machine of [1, 2, 3, 4]) {
-    const { level, sharding } = nodeOf(machine);
-    sharding.mayMigrate = true;
+    const { level, policy } = nodeOf(machine);
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   const leader = cluster.leader();
@@ -148,7 +148,7 @@ test("a node with the only replica of a shard must be drained before its removal
   expect(await cluster.world.settle(drained)).toBeNull();
   await cluster.until("it may go", () => membership.remove(nodeId) === null, 60_000);
   await cluster.until("it is gone", () => node.members().length === 3);
-  const isTold = (): boolean => cluster.machine(going).node!.membership.removalMessage !== null;
+  const isTold = (): boolean => cluster.machine(going).node!.membership.removal.message !== null;
   await cluster.until("it knows", isTold, 20_000);
   cluster.kill(going);
   for (let key = 0; key < 20; key++) {
@@ -180,8 +180,8 @@ test("does not remove a node whose vote a shard needs while another voter is dow
   const machines = [1, 2, 3, 4, 5];
   const nodeOf = (machine: number) => cluster.machine(machine).node!.node;
   for (const machine of machines) {
-    const { level, sharding } = nodeOf(machine);
-    sharding.mayMigrate = true;
+    const { level, policy } = nodeOf(machine);
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   const leader = cluster.leader();

@@ -18,19 +18,20 @@ test.each([
   [8_501, 3],
 ])("with %i of 10,000 bytes in use, the full target is %s", (heldBytes, full) => {
   const guard = new CapacityGuard({
-    failureDomainOf: (id) => ({ host: `${id}`, zone: "" }),
+    members: { ids: () => [2, 3], failureDomainOf: (id) => ({ host: `${id}`, zone: "" }) },
     heartbeats: { isDiskFull: () => false, isLogFull: () => false },
     level: { supports: () => true },
     loadStats: {
-      sizeOf: () => ({ bytes: 1_000, isSplitting: false }),
-      groupOf: (id) => ({ members: [id] }),
+      sizeOf: () => ({ bytes: 1_000, isSplitting: false, addressedPermille: 0, largeSlots: [] }),
+      groupOf: (id) => ({ leader: id, members: [id] }),
       capacityOf: () => ({ bytes: 10_000, heldBytes, leftMs: 0, cores: 1 }),
     },
-    router: { map: { ownerOf: (slot) => (slot < 8192 ? 2 : 3) } },
-    shardSet: { plan: PLAN, cache: null, capacity: { host: {} } },
+    slotMap: { ownerOf: (slot) => (slot < 8192 ? 2 : 3) },
+    cache: null,
+    capacity: { host: { memoryBytes: 0, cores: 1, nodes: 1 } },
     sickness: { isUnfit: () => false, vitalsOf: () => undefined },
-    system: { memory: { settings: { ...evictionDefaults, maxMemoryBytes: 0 } } },
-    members: () => [2, 3],
+    shards: { plan: PLAN },
+    memory: { settings: { ...evictionDefaults, maxMemoryBytes: 0 } },
   });
   expect(guard.fullTargetOf(PLAN)).toBe(full);
   expect(guard.mayImport(3, 2)).toBe(full === undefined);

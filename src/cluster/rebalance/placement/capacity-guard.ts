@@ -2,33 +2,24 @@
 // data, and reports what has to wait. See docs/internals/balancer.md.
 import { limits } from "../../../base/limits/limits.ts";
 import { evictionRules } from "../../../replica/expiry/eviction-policy.ts";
-import type { NodeCapacity, NodeVitals } from "../../../transport/generated/messages.ts";
-import type { FeatureSupport } from "../../feature-level.ts";
-import type { MemorySettings } from "../../resources/memory-limit.ts";
+import type { NodeCapacity } from "../../../transport/generated/messages.ts";
+import type { FeatureLevel } from "../../feature-level.ts";
 import type { ShardPlan } from "../shard-plan.ts";
-import { type DataFlow, DataLayout, type ShardStats } from "./data-layout.ts";
-import { countHosts, type FailureDomainOf } from "./failure-domains.ts";
+import { type DataFlow, DataLayout } from "./data-layout.ts";
+import { countHosts } from "./failure-domains.ts";
 import { eligibleNodesOf, type PlacementBudget, placeReplicas } from "./place-replicas.ts";
+import type { Heartbeats } from "../../heartbeats.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { ValueCache } from "../../maintenance/value-cache.ts";
+import type { MemberDirectory } from "../../membership/member-directory.ts";
+import type { Capacity } from "../../resources/capacity.ts";
+import type { MemoryLimit } from "../../resources/memory-limit.ts";
+import type { SlotMap } from "../../routing/slot-map.ts";
+import type { SicknessWatch } from "../../sickness/sickness-watch.ts";
+import type { LoadStats } from "../planner/load-stats.ts";
 
 /** Nodes with equal shares differ by about this fraction of their capacity. */
 const USAGE_SPREAD = 0.02;
-
-/** What the capacity guard needs from the node. */
-export interface CapacityGuardOwner {
-  readonly failureDomainOf: FailureDomainOf;
-  readonly heartbeats: { isDiskFull(id: number): boolean; isLogFull(id: number): boolean };
-  readonly level: FeatureSupport<"replicationFactor">;
-  readonly loadStats: ShardStats & { capacityOf(id: number): NodeCapacity | undefined };
-  readonly router: { readonly map: { ownerOf(slot: number): number } };
-  readonly shardSet: {
-    readonly plan: ShardPlan;
-    readonly cache: object | null;
-    readonly capacity: { readonly host: object | null };
-  };
-  readonly sickness: { isUnfit(id: number): boolean; vitalsOf(id: number): NodeVitals | undefined };
-  readonly system: { readonly memory: { readonly settings: MemorySettings } };
-  members(): readonly number[];
-}
 
 /** What the cluster cannot do for lack of capacity. */
 export interface CapacityShortage {
@@ -43,17 +34,30 @@ export interface CapacityShortage {
   readonly isCache: boolean;
 }
 
-export class CapacityGuard {
-  readonly #node: CapacityGuardOwner;
+interface CapacityGuardDeps {
+  readonly level: Pick<FeatureLevel, "supports">;
+  readonly shards: Pick<LocalShards, "plan">;
+  readonly members: Pick<MemberDirectory, "failureDomainOf" | "ids">;
+  readonly memory: Pick<MemoryLimit, "settings">;
+  readonly cache: ValueCache | null;
+  readonly capacity: Pick<Capacity, "host">;
+  readonly heartbeats: Pick<Heartbeats, "isDiskFull" | "isLogFull">;
+  readonly sickness: Pick<SicknessWatch, "isUnfit" | "vitalsOf">;
+  readonly slotMap: Pick<SlotMap, "ownerOf">;
+  readonly loadStats: Pick<LoadStats, "capacityOf" | "groupOf" | "sizeOf">;
+}
 
-  constructor(node: CapacityGuardOwner) {
-    this.#node = node;
+export class CapacityGuard {
+  readonly #deps: CapacityGuardDeps;
+
+  constructor(deps: CapacityGuardDeps) {
+    this.#deps = deps;
   }
 
   /** Returns what the nodes can accept now. It is valid for one placement of `plan`. */
   budgetFor(plan: ShardPlan): PlacementBudget {
     const layout = this.#layoutOf(plan);
-    const free = new Map(this.#node.members().map((id) => [id, this.#freeBytesOf(id, layout)]));
+    const free = new Map(this.#deps.members.ids().map((id) => [id, this.#freeBytesOf(id, layout)]));
     const isUnmeasured = (shard: number): boolean =>
       this.#hasCapacities && layout.flowsInto(shard).some(({ holders }) => holders.length === 0);
     return {
@@ -61,14 +65,14 @@ export class CapacityGuard {
       wasExceeded: false,
       addedBytesOf: (shard, node) => layout.addedBytesOf(shard, node),
       freeBytesOf: (shard, node) => (isUnmeasured(shard) ? null : (free.get(node) ?? null)),
-      holdersOf: (shard) => this.#node.loadStats.groupOf(shard).members,
-      isSick: (node) => this.#node.sickness.isUnfit(node),
+      holdersOf: (shard) => this.#deps.loadStats.groupOf(shard).members,
+      isSick: (node) => this.#deps.sickness.isUnfit(node),
     };
   }
 
   /** Whether all replicas of shard `target` can store the next group of slots from `source`. */
   mayImport(target: number, source: number): boolean {
-    const { plan } = this.#node.shardSet;
+    const { plan } = this.#deps.shards;
     if (!this.#hasCapacities || isFullyReplicated(plan)) return true;
     const layout = this.#layoutOf(plan);
     const flow = layout.flowsInto(target).find((each) => each.source === source);
@@ -77,10 +81,10 @@ export class CapacityGuard {
 
   /** Returns a sick node to which the slot migrations of `plan` would send data, if any. */
   sickTargetOf(plan: ShardPlan): number | undefined {
-    const { sickness, shardSet } = this.#node;
-    const sick = this.#node.members().filter((id) => sickness.isUnfit(id));
-    if (sick.length === 0 || plan.lastId > shardSet.plan.lastId) return undefined;
-    const [before, after] = [this.#layoutOf(shardSet.plan), this.#layoutOf(plan)];
+    const { shards, sickness, members } = this.#deps;
+    const sick = members.ids().filter((id) => sickness.isUnfit(id));
+    if (sick.length === 0 || plan.lastId > shards.plan.lastId) return undefined;
+    const [before, after] = [this.#layoutOf(shards.plan), this.#layoutOf(plan)];
     return sick.find((id) => after.plannedBytesOf(id) > before.plannedBytesOf(id));
   }
 
@@ -93,7 +97,7 @@ export class CapacityGuard {
     const layout = this.#layoutOf(plan);
     const arriving = new Map<number, number>();
     for (const { id } of plan.shards) {
-      for (const node of new Set(this.#node.loadStats.groupOf(id).members))
+      for (const node of new Set(this.#deps.loadStats.groupOf(id).members))
         arriving.set(node, (arriving.get(node) ?? 0) + layout.addedBytesOf(id, node));
     }
     const isFull = ([node, bytes]: [number, number]): boolean =>
@@ -103,15 +107,15 @@ export class CapacityGuard {
 
   /** Returns a clause that warns an operator if the data of `plan` does not fit, or else null. */
   warningFor(plan: ShardPlan): string | null {
+    const { shards, loadStats } = this.#deps;
     if (!this.#hasCapacities) return null;
-    const { shardSet, failureDomainOf } = this.#node;
-    const members = this.#node.members();
+    const members = this.#deps.members.ids();
     const budget = { ...this.budgetFor(plan), mayEvict: false };
     const placed = placeReplicas(
       plan,
       members,
-      shardSet.plan.lastId,
-      failureDomainOf,
+      shards.plan.lastId,
+      this.#deps.members.failureDomainOf,
       true,
       budget,
     );
@@ -119,7 +123,7 @@ export class CapacityGuard {
     const isOverfilled = (id: number): boolean => {
       const kept = placed.shards.filter(({ nodes = members }) => nodes.includes(id));
       const bytes = kept.reduce((sum, shard) => sum + layout.bytesOf(shard.id), 0);
-      const capacity = this.#node.loadStats.capacityOf(id)?.bytes ?? Infinity;
+      const capacity = loadStats.capacityOf(id)?.bytes ?? Infinity;
       return layout.plannedBytesOf(id) > 0 && bytes > capacity * fillFraction();
     };
     if (this.#waitingShardsOf(placed).length === 0 && !members.some(isOverfilled)) return null;
@@ -130,15 +134,15 @@ export class CapacityGuard {
 
   /** Returns the warning for the removal of a node, which moves the same data as its drain. */
   removalWarningFor(id: number): string | null {
-    const { shardSet, failureDomainOf } = this.#node;
-    const plan = { ...shardSet.plan, drained: [...(shardSet.plan.drained ?? []), id] };
-    const staying = eligibleNodesOf(plan, this.#node.members(), failureDomainOf);
+    const { shards, members } = this.#deps;
+    const plan = { ...shards.plan, drained: [...(shards.plan.drained ?? []), id] };
+    const staying = eligibleNodesOf(plan, members.ids(), members.failureDomainOf);
     return staying.length === 0 || isFullyReplicated(plan) ? null : this.warningFor(plan);
   }
 
   /** Returns null if the capacities are not known, or if every node stores all data anyway. */
   shortage(): CapacityShortage | null {
-    const { plan } = this.#node.shardSet;
+    const { plan } = this.#deps.shards;
     if (!this.#hasCapacities || isFullyReplicated(plan)) return null;
     const layout = this.#layoutOf(plan);
     const waitingShards = this.#waitingShardsOf(plan);
@@ -156,23 +160,23 @@ export class CapacityGuard {
 
   /** Whether all members report their capacity while they are up. */
   get #hasCapacities(): boolean {
-    const { shardSet, level } = this.#node;
-    return shardSet.capacity.host !== null && level.supports("replicationFactor");
+    const { level, capacity } = this.#deps;
+    return capacity.host !== null && level.supports("replicationFactor");
   }
 
   get #isCache(): boolean {
-    const { maxMemoryPolicy, maxMemoryBytes, maxDiskBytes } = this.#node.system.memory.settings;
-    const limitBytes = this.#node.shardSet.cache === null ? maxMemoryBytes : maxDiskBytes;
+    const { maxMemoryPolicy, maxMemoryBytes, maxDiskBytes } = this.#deps.memory.settings;
+    const limitBytes = this.#deps.cache === null ? maxMemoryBytes : maxDiskBytes;
     return limitBytes > 0 && evictionRules[maxMemoryPolicy].from === "all";
   }
 
   #layoutOf(plan: ShardPlan): DataLayout {
-    return new DataLayout(plan, this.#node.loadStats, this.#node.router.map);
+    return new DataLayout(plan, this.#deps.loadStats, this.#deps.slotMap);
   }
 
   /** Returns null if the node is down, or its disk is full or stalled. */
   #freeBytesOf(id: number, layout: DataLayout): number | null {
-    const { loadStats, heartbeats, sickness } = this.#node;
+    const { heartbeats, sickness, loadStats } = this.#deps;
     if (!this.#hasCapacities) return Infinity;
     const capacity = loadStats.capacityOf(id);
     if (capacity === undefined || (sickness.vitalsOf(id)?.stalledMs ?? 0) > 0) return null;
@@ -189,21 +193,23 @@ export class CapacityGuard {
   #fitsAllData(id: number, { bytes }: NodeCapacity, layout: DataLayout): boolean {
     const { totalBytes } = layout;
     if (totalBytes === 0 || totalBytes > bytes * (1 + USAGE_SPREAD)) return false;
-    return this.#node.members().some((peer) => {
+    return this.#deps.members.ids().some((peer) => {
       if (peer === id || layout.storedBytesOf(peer) < totalBytes) return false;
-      return (this.#node.loadStats.capacityOf(peer)?.bytes ?? Infinity) <= bytes;
+      return (this.#deps.loadStats.capacityOf(peer)?.bytes ?? Infinity) <= bytes;
     });
   }
 
   #highestUsage(): number {
-    const known = this.#node.members().flatMap((id) => this.#node.loadStats.capacityOf(id) ?? []);
+    const known = this.#deps.members
+      .ids()
+      .flatMap((id) => this.#deps.loadStats.capacityOf(id) ?? []);
     return Math.max(...known.map(({ heldBytes, bytes }) => heldBytes / bytes));
   }
 
   #fullTargetsOf(target: number, { bytes, holders }: DataFlow, layout: DataLayout): number[] {
+    const { heartbeats, loadStats } = this.#deps;
     // The balancer migrates no slots to a full node, so in a cache, an operator has asked for this.
     if (this.#isCache) return [];
-    const { loadStats, heartbeats } = this.#node;
     const groupBytes = Math.min(bytes, limits.slotGroupBytesMax);
     return loadStats.groupOf(target).members.filter((id) => {
       if (holders.includes(id)) return false;
@@ -212,9 +218,9 @@ export class CapacityGuard {
   }
 
   #waitingShardsOf(plan: ShardPlan): number[] {
-    const { failureDomainOf } = this.#node;
-    const eligible = new Set(eligibleNodesOf(plan, this.#node.members(), failureDomainOf));
-    const wanted = Math.min(plan.copies ?? Infinity, countHosts(eligible, failureDomainOf));
+    const { members } = this.#deps;
+    const eligible = new Set(eligibleNodesOf(plan, members.ids(), members.failureDomainOf));
+    const wanted = Math.min(plan.copies ?? Infinity, countHosts(eligible, members.failureDomainOf));
     return plan.shards
       .filter(({ nodes }) => nodes && nodes.filter((id) => eligible.has(id)).length < wanted)
       .map(({ id }) => id);
@@ -222,18 +228,21 @@ export class CapacityGuard {
 
   /** Tries the failure of each host, if there is a spare one. Large replicas are placed first. */
   #irreplaceableNodes(plan: ShardPlan, layout: DataLayout): number[] {
-    const { failureDomainOf, loadStats } = this.#node;
-    const up = eligibleNodesOf(plan, this.#node.members(), failureDomainOf)
+    const { members, loadStats } = this.#deps;
+    const up = eligibleNodesOf(plan, members.ids(), members.failureDomainOf)
       .filter((id) => loadStats.capacityOf(id) !== undefined)
       .map((id) => {
         const freeBytes = (this.#freeBytesOf(id, layout) ?? 0) - layout.plannedBytesOf(id);
-        return { id, host: failureDomainOf(id).host, freeBytes };
+        return { id, host: members.failureDomainOf(id).host, freeBytes };
       });
     const allHosts = new Set(up.map(({ host }) => host));
     if (allHosts.size <= (plan.copies ?? Infinity)) return [];
     const shards = plan.shards
       .map(({ id, nodes = [] }) => {
-        return { bytes: layout.bytesOf(id), hosts: nodes.map((at) => failureDomainOf(at).host) };
+        return {
+          bytes: layout.bytesOf(id),
+          hosts: nodes.map((at) => members.failureDomainOf(at).host),
+        };
       })
       .toSorted((left, right) => right.bytes - left.bytes);
     const isRepairable = (failed: string): boolean => {

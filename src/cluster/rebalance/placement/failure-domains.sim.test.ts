@@ -17,8 +17,8 @@ test("three zones of two nodes survive the failure of a whole zone", async () =>
   const zonesOf = (ids: readonly number[]): string[] => [...new Set(ids.map(zoneOf))].toSorted();
   const machines = [1, 2, 3, 4, 5, 6];
   for (const machine of machines) {
-    const { level, sharding } = nodeOf(machine);
-    sharding.mayMigrate = true;
+    const { level, policy } = nodeOf(machine);
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   await cluster.until("five voters, at most two in a zone", () => {
@@ -71,8 +71,8 @@ test("nodes on one host have one vote and one replica, and replace each other", 
   expect(new Set(cluster.voters(1).map(hostOf)).size).toBe(3);
   const nodeOf = (machine: number) => cluster.machine(machine).node!.node;
   for (const machine of machines) {
-    const { level, sharding } = nodeOf(machine);
-    sharding.mayMigrate = true;
+    const { level, policy } = nodeOf(machine);
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   const { sharding } = nodeOf(cluster.leader());

@@ -78,7 +78,7 @@ test.each([1, ...repeats(2, 3)])(
 
 test("leaders are balanced although a slot is too large to migrate", async () => {
   const cluster = await shardedCluster(7, 3);
-  for (const number of MACHINES) cluster.machine(number).node!.node.sharding.mayMigrate = true;
+  for (const number of MACHINES) cluster.machine(number).node!.node.policy.mayMigrate = true;
   const slot = slotOfKey(Buffer.from("large"));
   const planSlotAt = async (shard: number): Promise<void> => {
     const plan = withSlotsAt(cluster.machine(1).node!.node.shardSet.plan, shard, [[slot, slot]])!;
@@ -145,8 +145,8 @@ test("chooses a transfer only if it improves the balance", () => {
 test("a drained node leads nothing and keeps only the system shard", async () => {
   const cluster = await shardedCluster(4);
   for (const number of MACHINES) {
-    const { level, sharding } = cluster.machine(number).node!.node;
-    sharding.mayMigrate = true;
+    const { level, policy } = cluster.machine(number).node!.node;
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   const leader = cluster.leader();

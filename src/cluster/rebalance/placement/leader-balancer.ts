@@ -4,15 +4,15 @@
 import { invariant } from "../../../base/invariant.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
-import { isLagExcessive, type MemberLags } from "../../membership/member-lags.ts";
+import { isLagExcessive } from "../../membership/member-lags.ts";
 import { hasCaughtUp } from "../../membership/membership-rules.ts";
-import type { Replica } from "../../../replica/replica.ts";
-import type { SnapshotTransfers } from "../../catch-up/snapshot-transfers.ts";
 import type { Identity } from "../../data-dir/identity.ts";
-import type { Heartbeats } from "../../heartbeats.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
-import type { RemoteShard } from "../../routing/remote-shard.ts";
-import type { ShardPlan } from "../shard-plan.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { RemoteShards } from "../../routing/remote-shards.ts";
+import type { Shard } from "../../shard.ts";
+import type { SicknessWatch } from "../../sickness/sickness-watch.ts";
+import type { Sharding } from "../migration/sharding.ts";
 
 const CHECK_MS = 250;
 /**
@@ -39,29 +39,6 @@ const RETRY_MS = 60_000;
 export interface TransferCandidate<S> {
   readonly shard: S;
   readonly transferTargets: readonly number[];
-}
-
-/** What leader balancing needs from the node. */
-export interface LeaderBalancerOwner {
-  readonly environment: NodeEnvironment;
-  readonly remoteShards: {
-    readonly byId: ReadonlyMap<number, RemoteShard>;
-    readonly changes: number;
-  };
-  readonly heartbeats: Heartbeats;
-  readonly identity: Identity;
-  readonly sharding: { isMigrating(shard: LeaderBalancerShard): boolean };
-  readonly shards: ReadonlyMap<number, LeaderBalancerShard>;
-  readonly shardSet: { readonly plan: ShardPlan };
-  readonly system: { readonly replica: Replica };
-}
-
-/** What leader balancing needs from a shard. */
-export interface LeaderBalancerShard {
-  readonly id: number;
-  readonly lags: MemberLags;
-  readonly replica: Replica;
-  readonly transfers: SnapshotTransfers;
 }
 
 /**
@@ -125,13 +102,22 @@ export function chooseIndirectTransfer<S>(
  * Returns whether a shard counts toward its leader's load. A system shard without slots does not,
  * or its leader would be the only node that serves no keys.
  */
-export function countsAsLoad({ id, replica }: LeaderBalancerShard): boolean {
+export function countsAsLoad({ id, replica }: Shard): boolean {
   const isEmpty = id === SYSTEM_SHARD && replica.keyspace.ownership.count === 0;
   return !isEmpty || replica.leader === 0;
 }
 
+interface LeaderBalancerDeps {
+  readonly environment: NodeEnvironment;
+  readonly identity: Identity;
+  readonly shards: LocalShards;
+  readonly sickness: SicknessWatch;
+  readonly remoteShards: RemoteShards;
+  readonly sharding: Sharding;
+}
+
 export class LeaderBalancer {
-  readonly #node: LeaderBalancerOwner;
+  readonly #deps: LeaderBalancerDeps;
   #checkedMs = Number.NEGATIVE_INFINITY;
   /** A fingerprint of the leaders from which {@link #leaderCounts} was counted. */
   #fingerprint = "";
@@ -142,20 +128,20 @@ export class LeaderBalancer {
   /** The time of the last transfer. It is reset when any leader changes. */
   #triedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(node: LeaderBalancerOwner) {
-    this.#node = node;
+  constructor(deps: LeaderBalancerDeps) {
+    this.#deps = deps;
   }
 
   /** Transfers leadership if that improves the balance. Called on every node tick. */
   tick(): void {
-    const { shards, remoteShards, environment } = this.#node;
+    const { environment, shards, remoteShards, identity } = this.#deps;
     if (shards.size + remoteShards.byId.size === 1 && !this.#isDrained) return;
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#checkedMs < CHECK_MS) return;
     this.#checkedMs = nowMs;
     this.#recount(nowMs);
     if (this.#leaderCounts.has(0) || nowMs - this.#triedMs < RETRY_MS) return;
-    const { nodeId } = this.#node.identity;
+    const { nodeId } = identity;
     const counts = this.#counts();
     const waitMs =
       STEADY_MS + this.#rankIn(counts) * Math.min(STAGGER_MS, STAGGER_TOTAL_MS_MAX / counts.size);
@@ -176,19 +162,19 @@ export class LeaderBalancer {
 
   #indirectTransfer(
     counts: ReadonlyMap<number, number>,
-  ): { readonly shard: LeaderBalancerShard; readonly transferTarget: number } | null {
-    const { shards, remoteShards, heartbeats, identity } = this.#node;
+  ): { readonly shard: Shard; readonly transferTarget: number } | null {
+    const { identity, shards, sickness, remoteShards } = this.#deps;
     const { nodeId } = identity;
     if ((counts.get(nodeId) ?? 0) - Math.min(...counts.values()) < 2) return null;
     const local = [...shards.values()]
       .filter(({ id }) => id !== SYSTEM_SHARD && !remoteShards.byId.has(id))
       .map(({ replica }) => ({ leader: replica.leader, voters: replica.conf.voters }));
     const remote = [...remoteShards.byId.values()].flatMap(({ status }) => status ?? []);
-    const able = new Map([...counts].filter(([id]) => id === nodeId || heartbeats.canLead(id)));
+    const able = new Map([...counts].filter(([id]) => id === nodeId || sickness.canLead(id)));
     return chooseIndirectTransfer(nodeId, able, this.#candidates(), [...local, ...remote]);
   }
 
-  #transfer({ replica, id }: LeaderBalancerShard, transferTarget: number): void {
+  #transfer({ replica, id }: Shard, transferTarget: number): void {
     invariant(transferTarget !== replica.nodeId, "leadership is transferred to another node");
     invariant(
       replica.conf.voters.includes(transferTarget),
@@ -198,12 +184,12 @@ export class LeaderBalancer {
     const message = this.#isDrained
       ? "transferring leadership to drain this node"
       : "transferring leadership to balance leaders";
-    this.#node.environment.report("info", message, { shard: id, to: transferTarget });
+    this.#deps.environment.report("info", message, { shard: id, to: transferTarget });
   }
 
   /** Counts the leaders again if any of them may have changed. */
   #recount(nowMs: number): void {
-    const { shards, remoteShards } = this.#node;
+    const { shards, remoteShards } = this.#deps;
     const here = [...shards.values()].filter(
       (shard) => !remoteShards.byId.has(shard.id) && countsAsLoad(shard),
     );
@@ -222,24 +208,24 @@ export class LeaderBalancer {
   }
 
   #counts(): Map<number, number> {
-    const { conf } = this.#node.system.replica;
+    const { conf } = this.#deps.shards.system.replica;
     const counts = new Map([...membersOf(conf)].map((id) => [id, 0]));
     for (const [id, count] of this.#leaderCounts) counts.set(id, count);
     // An infinite count makes a drained node transfer all its shards and receive none.
-    for (const id of this.#node.shardSet.plan.drained ?? []) counts.set(id, Infinity);
+    for (const id of this.#deps.shards.plan.drained ?? []) counts.set(id, Infinity);
     return counts;
   }
 
   get #isDrained(): boolean {
-    const { shardSet, identity } = this.#node;
-    return shardSet.plan.drained?.includes(identity.nodeId) === true;
+    const { identity, shards } = this.#deps;
+    return shards.plan.drained?.includes(identity.nodeId) === true;
   }
 
   /**
    * Returns how many nodes act before this one: those that lead more, with ties going to lower IDs.
    */
   #rankIn(counts: ReadonlyMap<number, number>): number {
-    const { nodeId } = this.#node.identity;
+    const { nodeId } = this.#deps.identity;
     const own = counts.get(nodeId) ?? 0;
     let before = 0;
     for (const [id, count] of counts) if (count > own || (count === own && id < nodeId)) before++;
@@ -250,8 +236,8 @@ export class LeaderBalancer {
    * Yields the shards that can be transferred now. The system shard stays unless this node is
    * drained, because its leader does work for all shards.
    */
-  *#candidates(): Generator<TransferCandidate<LeaderBalancerShard>> {
-    const { shards, sharding, heartbeats } = this.#node;
+  *#candidates(): Generator<TransferCandidate<Shard>> {
+    const { shards, sickness, sharding } = this.#deps;
     for (const shard of shards.values()) {
       const { replica, lags, id } = shard;
       if (
@@ -273,7 +259,7 @@ export class LeaderBalancer {
       const transferTargets = replica.conf.voters.filter((node) => {
         const progress = node === replica.nodeId ? null : replica.progressOf(node);
         if (!progress || late.has(node) || !hasCaughtUp(progress, replica.lastIndex)) return false;
-        return heartbeats.canLead(node);
+        return sickness.canLead(node);
       });
       yield { shard, transferTargets };
     }

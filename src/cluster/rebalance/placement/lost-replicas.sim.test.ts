@@ -12,8 +12,8 @@ test("replaces the replicas of a lost node, and rebalances when it returns", asy
   await cluster.form(5, 5);
   const nodeOf = (machine: number) => cluster.machine(machine).node!.node;
   for (const machine of MACHINES) {
-    const { level, sharding } = nodeOf(machine);
-    sharding.mayMigrate = true;
+    const { level, policy } = nodeOf(machine);
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   const leader = cluster.leader();
@@ -35,7 +35,7 @@ test("replaces the replicas of a lost node, and rebalances when it returns", asy
 
   cluster.boot(lost);
   await cluster.until("it is back", () => cluster.machine(lost).node !== null);
-  nodeOf(lost).sharding.mayMigrate = true;
+  nodeOf(lost).policy.mayMigrate = true;
   overrideFeatures(nodeOf(lost).level, { replicaPlacement: true });
   await cluster.until(
     "it has its share again",
@@ -49,8 +49,8 @@ test("a node does not alternate between lost and back if down-after is short", a
   const cluster = new SimCluster(32);
   await cluster.form(5, 5);
   for (const machine of MACHINES) {
-    const { level, sharding } = cluster.machine(machine).node!.node;
-    sharding.mayMigrate = true;
+    const { level, sharding, policy } = cluster.machine(machine).node!.node;
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
     sharding.downAfterMs = 2_000;
   }
@@ -72,8 +72,8 @@ test("replaces a new shard if most of its planned nodes are lost", async () => {
   const cluster = new SimCluster(7);
   await cluster.form(5, 5);
   const allow = (machine: number): void => {
-    const { level, sharding } = cluster.machine(machine).node!.node;
-    sharding.mayMigrate = true;
+    const { level, sharding, policy } = cluster.machine(machine).node!.node;
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
     sharding.downAfterMs = 6_000;
   };

@@ -8,7 +8,7 @@ test("demotes a fourth voter that an interrupted replica move left behind", asyn
   const cluster = new SimCluster(33);
   await cluster.form(4, 3);
   const nodes = [1, 2, 3, 4].map((machine) => cluster.machine(machine).node!.node);
-  for (const { sharding } of nodes) sharding.mayMigrate = true;
+  for (const { policy } of nodes) policy.mayMigrate = true;
   const { sharding } = cluster.machine(cluster.leader()).node!.node;
   const changed = sharding.change((plan) => reshardedPlan(plan, 2, [1, 2, 3]));
   expect(await cluster.world.settle(changed)).toBeNull();

@@ -5,7 +5,7 @@ import { maySplitOff } from "../../../commands/internal/split-shard.ts";
 import { membersOf } from "../../../raft/conf-change.ts";
 import type { ElectionCause, ConfState, ConfStep } from "../../../raft/types.ts";
 import { keepsLiveQuorum } from "../../membership/live-quorum.ts";
-import { isLagExcessive, type MemberLags } from "../../membership/member-lags.ts";
+import { isLagExcessive } from "../../membership/member-lags.ts";
 import {
   hasSurplusVoter,
   transferTargetOf,
@@ -17,71 +17,59 @@ import {
 import { nextPlacementStep } from "./placement-steps.ts";
 import type { FailureDomainOf } from "./failure-domains.ts";
 
-/** What replica placement needs from the node. */
-export interface ShardMembersOwner {
-  readonly environment: NodeEnvironment;
-  readonly sickness: { isUnfit(id: number): boolean };
-  readonly shards: ReadonlyMap<number, ShardMembersShard>;
-  readonly shardSet: {
-    readonly plan: ShardPlan;
-    readonly planned: ReadonlyMap<number, PlannedShard>;
-  };
-  readonly failureDomainOf: FailureDomainOf;
-  readonly system: { readonly replica: Replica };
-  downtimeMs(id: number): number;
-  scheduleIteration(replica?: Replica): void;
-}
-
-/** What replica placement needs from a shard. */
-export interface ShardMembersShard {
-  readonly id: number;
-  readonly lags: MemberLags;
-  readonly replica: Replica;
-}
-
-import type { Replica } from "../../../replica/replica.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
-import { pendingSplitsOf, type PlannedShard, type ShardPlan } from "../shard-plan.ts";
+import { pendingSplitsOf } from "../shard-plan.ts";
+import type { ReplicaSet } from "../../../replica/replica-set.ts";
+import type { Heartbeats } from "../../heartbeats.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { MemberDirectory } from "../../membership/member-directory.ts";
+import type { Shard } from "../../shard.ts";
+import type { SicknessWatch } from "../../sickness/sickness-watch.ts";
+
+interface ShardMembersDeps {
+  readonly environment: NodeEnvironment;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly members: MemberDirectory;
+  readonly heartbeats: Heartbeats;
+  readonly sickness: SicknessWatch;
+}
 
 export class ShardMembers {
-  readonly #node: ShardMembersOwner;
+  readonly #deps: ShardMembersDeps;
   readonly #downAfterMs: number;
   readonly #startedMs: number;
 
   /** @param downAfterMs A voter that is unresponsive for this long is replaced by a learner. */
-  constructor(node: ShardMembersOwner, downAfterMs: number) {
-    this.#node = node;
+  constructor(deps: ShardMembersDeps, downAfterMs: number) {
+    this.#deps = deps;
     this.#downAfterMs = downAfterMs;
-    this.#startedMs = node.environment.clock.monotonicMs();
+    this.#startedMs = deps.environment.clock.monotonicMs();
   }
 
   /**
    * Proposes the next membership change in each shard that this node leads. Called on every tick.
    */
   tick(): void {
-    const { shards, shardSet, system } = this.#node;
+    const { shards } = this.#deps;
     if (shards.size === 1) return;
-    const { replica } = system;
+    const { replica } = shards.system;
     // A node that has not applied the system shard's latest entries would use a stale member list.
     if (replica.leader === 0 || replica.log.appliedIndex < replica.commitIndex) return;
     const members = replica.members();
     for (const shard of shards.values()) {
       if (shard.id === SYSTEM_SHARD || !shard.replica.serving) continue;
-      const { nodes } = shardSet.planned.get(shard.id) ?? {};
+      const { nodes } = shards.planned.get(shard.id) ?? {};
       this.#reconcile(shard, members, nodes?.filter((id) => members.has(id)) ?? []);
     }
   }
 
   /** @param wanted The nodes that should have replicas. Empty means all members. */
-  #reconcile(
-    shard: ShardMembersShard,
-    members: ReadonlySet<number>,
-    wanted: readonly number[],
-  ): void {
+  #reconcile(shard: Shard, members: ReadonlySet<number>, wanted: readonly number[]): void {
     const { replica } = shard;
     if (replica.conf.votersOutgoing.length > 0) return;
     const holders = wanted.length > 0 ? new Set(wanted) : members;
-    if (isSettled(replica.conf, holders, this.#node.failureDomainOf)) return;
+    if (isSettled(replica.conf, holders, this.#deps.members.failureDomainOf)) return;
     const view = this.#membershipViewOf(shard);
     // A leader cannot remove itself, so a node that has left the cluster transfers leadership.
     if (!members.has(replica.nodeId)) {
@@ -99,9 +87,9 @@ export class ShardMembers {
     replica.changeMembers({ steps, context: new Uint8Array(0) });
   }
 
-  #isAboutToSplit(shard: ShardMembersShard): boolean {
+  #isAboutToSplit(shard: Shard): boolean {
     const { keyspace } = shard.replica;
-    return pendingSplitsOf(this.#node.shardSet.plan).some(
+    return pendingSplitsOf(this.#deps.shards.plan).some(
       ({ id, splitFrom }) => splitFrom === shard.id && maySplitOff(keyspace, id),
     );
   }
@@ -113,7 +101,7 @@ export class ShardMembers {
    */
   transferAllLeadership(): boolean {
     let isDone = true;
-    for (const shard of this.#node.shards.values()) {
+    for (const shard of this.#deps.shards.values()) {
       if (shard.id === SYSTEM_SHARD || !shard.replica.isLeader) continue;
       if (this.#transferLeadership(shard, this.#membershipViewOf(shard), "shutdown"))
         isDone = false;
@@ -121,20 +109,16 @@ export class ShardMembers {
     return isDone;
   }
 
-  #transferLeadership(
-    { replica }: ShardMembersShard,
-    view: MembershipView,
-    cause: ElectionCause,
-  ): boolean {
+  #transferLeadership({ replica }: Shard, view: MembershipView, cause: ElectionCause): boolean {
     const transferTarget = transferTargetOf(view);
     if (transferTarget === 0) return false;
     if (replica.elections.transferee === 0) replica.transferLeadership(transferTarget, cause);
-    this.#node.scheduleIteration(replica);
+    this.#deps.replicas.scheduleIteration(replica);
     return true;
   }
 
   #stepsToPlannedNodes(
-    shard: ShardMembersShard,
+    shard: Shard,
     wanted: readonly number[],
     view: MembershipView,
   ): readonly ConfStep[] {
@@ -142,7 +126,7 @@ export class ShardMembers {
     if (next === null) return voterSteps(view);
     if (next.kind === "steps") return next.steps;
     const progress = view.progress.filter(({ id }) => wanted.includes(id));
-    const isDrained = this.#node.shardSet.plan.drained?.includes(shard.replica.nodeId);
+    const isDrained = this.#deps.shards.plan.drained?.includes(shard.replica.nodeId);
     this.#transferLeadership(shard, { ...view, progress }, isDrained ? "drain" : "membership");
     return [];
   }
@@ -158,7 +142,7 @@ export class ShardMembers {
     return voterSteps(view);
   }
 
-  #membershipViewOf({ replica, lags }: ShardMembersShard): MembershipView {
+  #membershipViewOf({ replica, lags }: Shard): MembershipView {
     const { conf, lastIndex } = replica;
     const others = replica.otherMembers();
     const progress = others.flatMap((id) => replica.progressOf(id) ?? []);
@@ -175,15 +159,15 @@ export class ShardMembers {
           .filter(isLagExcessive)
           .map(({ nodeId }) => nodeId),
       ),
-      sick: new Set(others.filter((id) => this.#node.sickness.isUnfit(id))),
+      sick: new Set(others.filter((id) => this.#deps.sickness.isUnfit(id))),
       replaced: new Set(),
-      failureDomainOf: this.#node.failureDomainOf,
+      failureDomainOf: this.#deps.members.failureDomainOf,
     };
   }
 
   #isSilent(id: number): boolean {
-    const { environment } = this.#node;
-    const silentMs = this.#node.downtimeMs(id);
+    const { environment, heartbeats } = this.#deps;
+    const silentMs = heartbeats.downtimeMs(id);
     const sinceStartMs = environment.clock.monotonicMs() - this.#startedMs;
     return (silentMs === -1 ? sinceStartMs : silentMs) > this.#downAfterMs;
   }

@@ -24,7 +24,7 @@ async function loadedCluster(pattern: LoadPattern): Promise<SimCluster> {
   const { clock } = cluster.machine(leader).node!.node.environment;
   for (const number of MEMBERS) {
     const { node } = cluster.machine(number).node!;
-    node.sharding.mayMigrate = true;
+    node.policy.mayMigrate = true;
     overrideFeatures(node.level, { shardSplits: true });
     const isLeader = (): boolean => node.system.replica.isLeader;
     let [busyMs, lastMs] = [0, clock.monotonicMs()];
@@ -55,8 +55,8 @@ test("shards a busy cluster so that the shards have equal load", async () => {
     const counts = slotsOf(cluster);
     return counts.length === 3 && counts.every((count) => count > 500);
   });
-  const { balancer } = cluster.machine(2).node!.node;
-  expect(balancer.changes()).toMatchObject([
+  const { balancer, planWriter } = cluster.machine(2).node!.node;
+  expect(planWriter.balanceChanges()).toMatchObject([
     { change: "divide", reason: "node 1 is 90% busy, and 2 of 3 nodes have spare CPU capacity" },
   ]);
   await cluster.until("all is at rest", () => balancer.recommendation() === "the load is balanced");
@@ -79,7 +79,7 @@ test("rebalances within a minute if a tenth of the slots get 90% of the load", a
     });
     return hot.every((count) => count > tenth * 0.27 && count < tenth * 0.4);
   });
-  expect(node.balancer.changes().map(({ change }) => change)).toEqual(["even"]);
+  expect(node.planWriter.balanceChanges().map(({ change }) => change)).toEqual(["even"]);
 });
 
 test("restarts its wait after an operator changes the plan", async () => {
@@ -91,13 +91,13 @@ test("restarts its wait after an operator changes the plan", async () => {
   await cluster.until("it is nearly sure", () => clock.wallMs() > beganMs + 12_000);
   await cluster.world.settle(node.sharding.change((plan) => withNewShards(plan, 1, MEMBERS)));
   const changedMs = clock.wallMs();
-  await cluster.until("it acts", () => node.balancer.changes().length > 0);
-  expect(node.balancer.changes()[0]!.atMs - changedMs).toBeGreaterThanOrEqual(10_000);
+  await cluster.until("it acts", () => node.planWriter.balanceChanges().length > 0);
+  expect(node.planWriter.balanceChanges()[0]!.atMs - changedMs).toBeGreaterThanOrEqual(10_000);
 });
 
 test("only logs its recommendation in advise mode", async () => {
   const cluster = await loadedCluster(firstSlots(SLOT_COUNT));
-  for (const number of MEMBERS) cluster.machine(number).node!.node.balancer.mode = "advise";
+  for (const number of MEMBERS) cluster.machine(number).node!.node.policy.mode = "advise";
   const { lines } = cluster.machine(cluster.leader());
   await cluster.until("it says so", () =>
     lines.some(({ message }) => message === "balancer: rebalancing recommended"),

@@ -19,9 +19,9 @@ async function filled(part: number, maxMemoryPolicy: EvictionPolicy): Promise<Si
   for (let key = 0; key < 20; key++) await cluster.run(1, "set", `${key}`, "x".repeat(20_000));
   await cluster.untilConverged();
   for (const number of [1, 2, 3]) {
-    const { level, sharding, system } = cluster.machine(number).node!.node;
+    const { level, system, policy } = cluster.machine(number).node!.node;
     const { memory } = system;
-    sharding.replicationFactor = 3;
+    policy.replicationFactor = 3;
     overrideFeatures(level, { replicationFactor: true });
     const maxMemoryBytes = Math.ceil(memory.dataBytes / part);
     memory.configure({ ...memory.settings, maxMemoryBytes, maxMemoryPolicy });

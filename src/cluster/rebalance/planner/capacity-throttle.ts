@@ -1,11 +1,13 @@
 // Throttles writes after hosts have joined a cluster whose memory is nearly full. Until the added
 // hosts have taken their share of the data, writes are delayed so that they need not be rejected.
 import { limits } from "../../../base/limits/limits.ts";
-import { countHosts, type FailureDomainOf } from "../placement/failure-domains.ts";
-import type { Replica } from "../../../replica/replica.ts";
+import { countHosts } from "../placement/failure-domains.ts";
 import type { Heartbeats } from "../../heartbeats.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
-import type { MemorySettings } from "../../resources/memory-limit.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { ValueCache } from "../../maintenance/value-cache.ts";
+import type { MemberDirectory } from "../../membership/member-directory.ts";
+import type { ShardingPolicy } from "./sharding-policy.ts";
 
 /**
  * The memory usage at which throttling starts, and at which it is strongest, in thousandths of
@@ -14,27 +16,17 @@ import type { MemorySettings } from "../../resources/memory-limit.ts";
 const PERMILLE_MIN = 850;
 const PERMILLE_MAX = 970;
 
-/** What the write throttle needs from the node. */
-export interface CapacityThrottleOwner {
+interface CapacityThrottleDeps {
   readonly environment: NodeEnvironment;
+  readonly shards: LocalShards;
+  readonly members: MemberDirectory;
+  readonly cache: ValueCache | null;
   readonly heartbeats: Heartbeats;
-  readonly sharding: { readonly replicationFactor: number | null };
-  readonly shards: ReadonlyMap<number, CapacityThrottleShard>;
-  readonly shardSet: { readonly cache: object | null };
-  readonly failureDomainOf: FailureDomainOf;
-  readonly system: { readonly replica: Replica };
-  members(): readonly number[];
-}
-
-/** What the write throttle needs from a shard. */
-export interface CapacityThrottleShard {
-  readonly id: number;
-  readonly memory: { readonly pressurePermille: number; readonly settings: MemorySettings };
-  readonly replica: Replica;
+  readonly policy: ShardingPolicy;
 }
 
 export class CapacityThrottle {
-  readonly #node: CapacityThrottleOwner;
+  readonly #deps: CapacityThrottleDeps;
   #conf: unknown = null;
   #hosts = Infinity;
   #movesLeft = 0;
@@ -42,8 +34,8 @@ export class CapacityThrottle {
   #progressMs = Number.NEGATIVE_INFINITY;
   #isOn = false;
 
-  constructor(node: CapacityThrottleOwner) {
-    this.#node = node;
+  constructor(deps: CapacityThrottleDeps) {
+    this.#deps = deps;
   }
 
   /**
@@ -53,9 +45,9 @@ export class CapacityThrottle {
    * @param isRebalancing True if the balancer distributes data automatically.
    */
   tick(movesLeft: number, isRebalancing: boolean): void {
-    const { environment, heartbeats, shards, shardSet } = this.#node;
+    const { environment, shards, cache, heartbeats } = this.#deps;
     // The disk engine has its own throttle, and applies backpressure when its cache is full.
-    if (shardSet.cache !== null) return;
+    if (cache !== null) return;
     const nowMs = environment.clock.monotonicMs();
     const isWaiting = nowMs - this.#progressMs < limits.capacityWaitMsMax;
     if (this.#hasGrown() || (isWaiting && movesLeft < this.#movesLeft)) this.#progressMs = nowMs;
@@ -79,14 +71,14 @@ export class CapacityThrottle {
    * factor.
    */
   #hasGrown(): boolean {
-    const { sharding, failureDomainOf, system } = this.#node;
-    const { replica } = system;
+    const { shards, members, policy } = this.#deps;
+    const { replica } = shards.system;
     // Ignore the membership changes that are replayed from the Raft log at startup.
     if (replica.conf === this.#conf || replica.leader === 0) return false;
     this.#conf = replica.conf;
     const before = this.#hosts;
-    const eligible = this.#node.members().filter((id) => failureDomainOf(id).isReplica !== true);
-    this.#hosts = countHosts(eligible, failureDomainOf);
-    return this.#hosts > Math.max(before, sharding.replicationFactor ?? Infinity);
+    const eligible = members.ids().filter((id) => members.failureDomainOf(id).isReplica !== true);
+    this.#hosts = countHosts(eligible, members.failureDomainOf);
+    return this.#hosts > Math.max(before, policy.replicationFactor ?? Infinity);
   }
 }

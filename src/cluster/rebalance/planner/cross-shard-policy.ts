@@ -1,61 +1,54 @@
 // The balancer's response to cross-shard operations: it keeps related slots together, undoes splits
 // that hurt despite that, and tells the operator what else would help.
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import type { KeyUse } from "../../../transport/generated/messages.ts";
 import { relatedPairsOf, type SlotPair } from "../colocation/key-use-stats.ts";
-import { type ColocationOwner, LargeGathers } from "../colocation/large-gathers.ts";
-import {
-  dividedSetsOf,
-  mayColocate,
-  type SetBalancer,
-  SetKeeper,
-} from "../colocation/set-keeper.ts";
+import { dividedSetsOf, mayColocate, SetKeeper } from "../colocation/set-keeper.ts";
 import { withPairs } from "../colocation/slot-sets.ts";
 import type { ShardPlan } from "../shard-plan.ts";
 import { slotOwnersIn } from "./choose-splits.ts";
 import {
   hasUnknownOrigin,
-  type NodeLoadStats,
   type PlanRecommendation,
-  type SlotDemand,
   UNKNOWN_ORIGIN,
 } from "./load-recommendations.ts";
 import type { SizeView } from "./size-recommendations.ts";
 import { isShardingCostly, recommendUndo, undonePlan } from "./undo-splits.ts";
+import type { FeatureLevel } from "../../feature-level.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { NodeEnvironment } from "../../node-environment.ts";
+import type { SlotMeter } from "../colocation/slot-sizes.ts";
+import type { CapacityGuard } from "../placement/capacity-guard.ts";
+import type { PlanWriter } from "../plan-writer.ts";
+import type { LoadStats } from "./load-stats.ts";
+import type { ShardingPolicy } from "./sharding-policy.ts";
 
 /** How long an obstacle that only a measurement of all slots can find is assumed to last. */
 const OBSTACLE_MS = 3_600_000;
 const USE_HASH_TAG = "Give keys that are used together the same hash tag, such as {jobs}";
 
-/** What the policy needs from the node. */
-export type CrossShardPolicyOwner = ColocationOwner & {
-  readonly loadStats: {
-    clusterKeyUse(): KeyUse;
-    demand(): SlotDemand;
-    nodes(): readonly NodeLoadStats[];
-  };
-};
-
-interface PolicyBalancer extends SetBalancer {
-  sizeView(plan: ShardPlan): SizeView;
+interface CrossShardPolicyDeps {
+  readonly environment: NodeEnvironment;
+  readonly level: FeatureLevel;
+  readonly shards: LocalShards;
+  readonly loadStats: LoadStats;
+  readonly policy: ShardingPolicy;
+  readonly guard: CapacityGuard;
+  readonly planWriter: PlanWriter;
+  readonly meter: SlotMeter;
 }
 
 export class CrossShardPolicy {
-  readonly gathers: LargeGathers;
-  readonly #node: CrossShardPolicyOwner;
-  readonly #balancer: PolicyBalancer;
+  readonly #deps: CrossShardPolicyDeps;
   readonly #sets: SetKeeper;
   #undoObstacle = { reason: "", untilMs: Number.NEGATIVE_INFINITY };
 
-  constructor(node: CrossShardPolicyOwner, balancer: PolicyBalancer) {
-    this.#node = node;
-    this.#balancer = balancer;
-    this.#sets = new SetKeeper(balancer);
-    this.gathers = new LargeGathers(node, balancer);
+  constructor(deps: CrossShardPolicyDeps) {
+    this.#deps = deps;
+    this.#sets = new SetKeeper(deps.policy, deps.guard, deps.planWriter, deps.meter);
   }
 
   #pairs(): SlotPair[] {
-    const { level, loadStats } = this.#node;
+    const { level, loadStats } = this.#deps;
     if (!level.supports("colocation")) return [];
     const use = loadStats.clusterKeyUse();
     return use.pairs.length === 0 ? [] : relatedPairsOf(use, loadStats.demand().loads);
@@ -69,12 +62,12 @@ export class CrossShardPolicy {
 
   /** See {@link SetKeeper.check}. */
   uniteSets(nowMs: number): Promise<void> | null {
-    return this.#sets.check(this.#node.shardSet.plan, this.#pairs(), nowMs);
+    return this.#sets.check(this.#deps.shards.plan, this.#pairs(), nowMs);
   }
 
   /** Returns a merge, or its obstacle as a clause, or null if the sharding does not hurt. */
   recommendUndo(view: SizeView): PlanRecommendation | string | null {
-    const { level, loadStats, environment } = this.#node;
+    const { environment, level, loadStats } = this.#deps;
     if (!level.supports("colocation") || slotOwnersIn(view.plan).length === 1) return null;
     const use = loadStats.clusterKeyUse();
     if (!isShardingCostly(use)) return null;
@@ -85,8 +78,8 @@ export class CrossShardPolicy {
 
   /** Measures all slots, and returns the plan that merges the shards, or the obstacle. */
   async planUndo(plan: ShardPlan): Promise<ShardPlan | string> {
-    const { clock } = this.#node.environment;
-    const slots = await this.#balancer.meter.measure([...Array(SLOT_COUNT).keys()]);
+    const { clock } = this.#deps.environment;
+    const slots = await this.#deps.meter.measure([...Array(SLOT_COUNT).keys()]);
     if (slots === null) return "a shard did not report the sizes of its slots";
     const result = undonePlan(plan, slots, clock.wallMs());
     if (typeof result === "string")
@@ -100,8 +93,8 @@ export class CrossShardPolicy {
   }
 
   #outlook(): string[] {
-    const { plan } = this.#node.shardSet;
-    if (this.#balancer.mode !== "on")
+    const { plan } = this.#deps.shards;
+    if (this.#deps.policy.mode !== "on")
       return ["To let the balancer keep them in one shard, run CONFIG SET balance on"];
     const sentences: string[] = [];
     if (dividedSetsOf(plan, this.#pairs()).length > 0) {
@@ -110,7 +103,7 @@ export class CrossShardPolicy {
       if (obstacle === null) return ["The balancer will move related slots to one shard"];
       sentences.push(`Related slots stay apart, because ${obstacle}`);
     }
-    const undo = this.recommendUndo(this.#balancer.sizeView(plan));
+    const undo = this.recommendUndo(this.#deps.policy.sizeView(plan));
     if (typeof undo === "string") sentences.push(`The shards are not merged, because ${undo}`);
     else if (undo !== null) sentences.push("If this continues, the balancer will merge the shards");
     return sentences;

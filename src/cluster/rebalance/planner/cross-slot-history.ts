@@ -3,13 +3,13 @@
 // while clients send other commands, because a quiet period says nothing about the application.
 import { limits } from "../../../base/limits/limits.ts";
 import { readSystemValue, systemSetCommand } from "../../../commands/internal/system.ts";
-import type { Replica } from "../../../replica/replica.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { SYSTEM_DATABASE } from "../../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
-import type { FeatureSupport } from "../../feature-level.ts";
+import type { FeatureLevel } from "../../feature-level.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import type { ShardLogs } from "../../transactions/shard-logs.ts";
+import type { LocalShards } from "../../local-shards.ts";
 
 /**
  * How a command uses its keys. The names are stored.
@@ -31,16 +31,11 @@ interface StoredUse {
   readonly age: number;
 }
 
-/** What the history needs from the node. */
-export interface CrossSlotHistoryOwner {
-  readonly environment: NodeEnvironment;
-  readonly level: FeatureSupport<"crossSlotHistory">;
-  readonly system: { readonly replica: Replica };
-  readonly transactions: { readonly logs: ShardLogs };
-}
-
 export class CrossSlotHistory {
-  readonly #node: CrossSlotHistoryOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #level: FeatureLevel;
+  readonly #shards: LocalShards;
+  readonly #logs: ShardLogs;
   readonly #name: string;
   readonly #periodsKept: number;
   /** A use that this node has seen, and that the stored record may not cover. */
@@ -50,8 +45,17 @@ export class CrossSlotHistory {
   #text = "";
   #commands = 0;
 
-  constructor(node: CrossSlotHistoryOwner, kind: CrossSlotKind) {
-    this.#node = node;
+  constructor(
+    environment: NodeEnvironment,
+    level: FeatureLevel,
+    shards: LocalShards,
+    logs: ShardLogs,
+    kind: CrossSlotKind,
+  ) {
+    this.#environment = environment;
+    this.#level = level;
+    this.#shards = shards;
+    this.#logs = logs;
     this.#name = `cross-slot-${kind}`;
     this.#periodsKept = PERIODS_KEPT[kind];
   }
@@ -71,13 +75,13 @@ export class CrossSlotHistory {
    * @param commands The number of commands that this node has served since the last call.
    */
   tick(commands: number): void {
-    if (this.#isSaving || !this.#node.level.supports("crossSlotHistory")) return;
+    if (this.#isSaving || !this.#level.supports("crossSlotHistory")) return;
     const text = this.#read();
     const isNew = text !== this.#text;
     this.#commands = isNew ? 0 : this.#commands + commands;
     this.#text = text;
     const stored = decode(text);
-    const sinceMs = this.#node.environment.clock.wallMs();
+    const sinceMs = this.#environment.clock.wallMs();
     // The record may come from a node whose clock is ahead, so a future time is not due.
     const isDue = stored !== null && sinceMs - stored.sinceMs >= limits.crossSlotPeriodMs;
     if (this.#unsaved !== null) {
@@ -91,19 +95,18 @@ export class CrossSlotHistory {
 
   /** Compares and sets. If that fails, the next tick finds the record outdated and tries again. */
   #save(use: StoredUse | null): void {
-    const { transactions, environment } = this.#node;
     const args = argsOf(["", this.#name, use === null ? "" : JSON.stringify(use), this.#text]);
     this.#isSaving = true;
-    transactions.logs
+    this.#logs
       .run(SYSTEM_SHARD, systemSetCommand, args, SYSTEM_DATABASE)
       .finally(() => {
         this.#isSaving = false;
       })
-      .catch(environment.onFatal);
+      .catch(this.#environment.onFatal);
   }
 
   #read(): string {
-    return readSystemValue(this.#node.system.replica.keyspace, this.#name) ?? "";
+    return readSystemValue(this.#shards.system.replica.keyspace, this.#name) ?? "";
   }
 }
 

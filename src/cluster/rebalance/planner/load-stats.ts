@@ -7,15 +7,18 @@ import type { NodeLoad } from "../../../transport/peer-message.ts";
 import type { SlotDemand, NodeLoadStats } from "./load-recommendations.ts";
 import type { ShardSize } from "./size-recommendations.ts";
 import { addRates, SlotLoads, type SlotRates } from "./slot-loads.ts";
-import type { Replica } from "../../../replica/replica.ts";
-import type { MemberMessage } from "../../../transport/peer-handler.ts";
 import type { Identity } from "../../data-dir/identity.ts";
 import type { Heartbeats } from "../../heartbeats.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
-import type { RemoteShard } from "../../routing/remote-shard.ts";
 import { isSplitting } from "../../routing/shard-status.ts";
 import { KeyUseStats, sumOfKeyUses } from "../colocation/key-use-stats.ts";
-import type { MigrationSource } from "../migration/migration-source.ts";
+import type { PeerTransport } from "../../../transport/peer-transport.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { MemberDirectory } from "../../membership/member-directory.ts";
+import type { Capacity } from "../../resources/capacity.ts";
+import type { RemoteShards } from "../../routing/remote-shards.ts";
+import type { SlotMap } from "../../routing/slot-map.ts";
+import type { MigrationSources } from "../migration/migration-sources.ts";
 
 const SECOND_MS = 1_000;
 /** The interval at which a node sends its statistics. */
@@ -35,31 +38,23 @@ interface ReceivedLoad {
   readonly keyUse: KeyUse | undefined;
 }
 
-/** What the collection of load statistics needs from the node. */
-export interface LoadStatsOwner {
+interface LoadStatsDeps {
   readonly environment: NodeEnvironment;
-  readonly remoteShards: { readonly byId: ReadonlyMap<number, RemoteShard> };
-  readonly heartbeats: Heartbeats;
   readonly identity: Identity;
-  readonly router: { readonly map: { ownerOf(slot: number): number } };
-  readonly sharding: { migrationSourceOf(shard: LoadStatsShard): MigrationSource };
-  readonly shards: ReadonlyMap<number, LoadStatsShard>;
-  readonly shardSet: { readonly capacity: { readonly estimate: NodeCapacity | undefined } };
-  members(): readonly number[];
-  send(to: number, message: MemberMessage): boolean;
-  versionOf(id: number): number;
-}
-
-/** What the collection of load statistics needs from a shard. */
-export interface LoadStatsShard {
-  readonly memory: { readonly addressedPermille: number; readonly storedBytes: number };
-  readonly replica: Replica;
+  readonly transport: PeerTransport;
+  readonly shards: LocalShards;
+  readonly members: MemberDirectory;
+  readonly capacity: Capacity;
+  readonly heartbeats: Heartbeats;
+  readonly remoteShards: RemoteShards;
+  readonly slotMap: SlotMap;
+  readonly migrationSources: MigrationSources;
 }
 
 export class LoadStats {
   /** The load from this node's clients, regardless of which node runs their commands. */
   readonly loads: SlotLoads = new SlotLoads();
-  readonly keyUse: KeyUseStats = new KeyUseStats((slot) => this.#node.router.map.ownerOf(slot));
+  readonly keyUse: KeyUseStats = new KeyUseStats((slot) => this.#deps.slotMap.ownerOf(slot));
   /**
    * Returns the total busy time of the event loop. The default returns 0, and is replaced where the
    * time can be measured.
@@ -71,20 +66,20 @@ export class LoadStats {
    */
   hostOf: (id: number) => string = (id) => `${id}`;
   busyPermille = 0;
-  readonly #node: LoadStatsOwner;
+  readonly #deps: LoadStatsDeps;
   readonly #received = new Map<number, ReceivedLoad>();
   #secondAtMs = 0;
   #sentAtMs = 0;
   /** Samples of the total busy time, of which the oldest is about `BUSY_WINDOW_MS` old. */
   readonly #samples: { readonly atMs: number; readonly busyMs: number }[] = [];
 
-  constructor(node: LoadStatsOwner) {
-    this.#node = node;
+  constructor(deps: LoadStatsDeps) {
+    this.#deps = deps;
   }
 
   /** Samples the load each second and sends it periodically. Called on every node tick. */
   tick(): void {
-    const nowMs = this.#node.environment.clock.monotonicMs();
+    const nowMs = this.#deps.environment.clock.monotonicMs();
     if (nowMs - this.#secondAtMs < SECOND_MS) return;
     this.#secondAtMs = nowMs;
     this.loads.tick();
@@ -107,13 +102,13 @@ export class LoadStats {
   }
 
   #broadcast(): void {
+    const { identity, transport, members } = this.#deps;
     const keyUse = this.keyUse.report();
     if (this.busyPermille < SEND_PERMILLE_MIN && !this.#isOfInterest(keyUse)) return;
-    const { identity } = this.#node;
-    const others = this.#node
-      .members()
+    const others = members
+      .ids()
       .filter(
-        (id) => id !== identity.nodeId && levelSupports(this.#node.versionOf(id), "loadReports"),
+        (id) => id !== identity.nodeId && levelSupports(transport.versionOf(id), "loadReports"),
       );
     if (others.length === 0) return;
     const { commands, crossSlotCommands, slots } = this.loads.rates();
@@ -126,7 +121,7 @@ export class LoadStats {
       isMapped: this.loads.isMapped,
       keyUse,
     };
-    for (const id of others) this.#node.send(id, message);
+    for (const id of others) transport.send(id, message);
   }
 
   /** While any operations cross shards, all others are needed to compute their share. */
@@ -137,7 +132,7 @@ export class LoadStats {
 
   /** Returns how the clients of all nodes use keys together. */
   clusterKeyUse(): KeyUse {
-    const received = this.#node.members().flatMap((id) => this.#recentLoadOf(id)?.keyUse ?? []);
+    const received = this.#deps.members.ids().flatMap((id) => this.#recentLoadOf(id)?.keyUse ?? []);
     return sumOfKeyUses([this.keyUse.report(), ...received]);
   }
 
@@ -149,7 +144,7 @@ export class LoadStats {
     for (let at = 0; at + 1 < slots.length; at += 2) {
       if (slots[at]! < SLOT_COUNT) rates.set(slots[at]!, slots[at + 1]!);
     }
-    const atMs = this.#node.environment.clock.monotonicMs();
+    const atMs = this.#deps.environment.clock.monotonicMs();
     this.#received.set(from, {
       atMs,
       busyPermille,
@@ -161,8 +156,10 @@ export class LoadStats {
 
   /** Returns the statistics of the members that are up. */
   nodes(): readonly NodeLoadStats[] {
-    const { nodeId } = this.#node.identity;
-    const up = this.#node.members().filter((id) => id === nodeId || this.#node.versionOf(id) !== 0);
+    const { nodeId } = this.#deps.identity;
+    const up = this.#deps.members
+      .ids()
+      .filter((id) => id === nodeId || this.#deps.transport.versionOf(id) !== 0);
     return up.map((id) => {
       const [host, cores] = [this.hostOf(id), this.capacityOf(id)?.cores ?? 0];
       if (id === nodeId) {
@@ -180,13 +177,13 @@ export class LoadStats {
 
   /** Returns the capacity of a member, or undefined if it has not reported it recently. */
   capacityOf(id: number): NodeCapacity | undefined {
-    const { identity, shardSet, heartbeats } = this.#node;
-    return id === identity.nodeId ? shardSet.capacity.estimate : heartbeats.capacityOf(id);
+    const { identity, capacity, heartbeats } = this.#deps;
+    return id === identity.nodeId ? capacity.estimate : heartbeats.capacityOf(id);
   }
 
   /** Returns the size of a shard, from its leader's status update or from the local replica. */
   sizeOf(id: number): ShardSize & { readonly isSplitting: boolean } {
-    const { shards, remoteShards, sharding } = this.#node;
+    const { shards, remoteShards, migrationSources } = this.#deps;
     const status = remoteShards.byId.get(id)?.status;
     if (status) return status;
     const shard = shards.get(id);
@@ -196,14 +193,14 @@ export class LoadStats {
     return {
       bytes,
       addressedPermille,
-      largeSlots: sharding.migrationSourceOf(shard).oversizedSlots,
+      largeSlots: migrationSources.of(shard.replica).oversizedSlots,
       isSplitting: isSplitting(shard.replica),
     };
   }
 
   /** Returns a shard's leader, or 0 if it is unknown, and the nodes that have its replicas. */
   groupOf(id: number): { readonly leader: number; readonly members: readonly number[] } {
-    const { shards, remoteShards } = this.#node;
+    const { shards, remoteShards } = this.#deps;
     const status = remoteShards.byId.get(id)?.status;
     if (status) return { leader: status.leader, members: [...status.voters, ...status.learners] };
     const replica = shards.get(id)?.replica;
@@ -214,7 +211,7 @@ export class LoadStats {
   demand(): SlotDemand {
     const loads = new Float64Array(SLOT_COUNT);
     let [commands, crossSlotCommands] = [0, 0];
-    const received = this.#node.members().flatMap((id) => this.#recentLoadOf(id)?.rates ?? []);
+    const received = this.#deps.members.ids().flatMap((id) => this.#recentLoadOf(id)?.rates ?? []);
     for (const rates of [this.loads.rates(), ...received]) {
       addRates(loads, rates);
       commands += rates.commands;
@@ -227,7 +224,7 @@ export class LoadStats {
 
   #recentLoadOf(id: number): ReceivedLoad | null {
     const received = this.#received.get(id);
-    const nowMs = this.#node.environment.clock.monotonicMs();
+    const nowMs = this.#deps.environment.clock.monotonicMs();
     return received !== undefined && nowMs - received.atMs <= FRESH_MS ? received : null;
   }
 }

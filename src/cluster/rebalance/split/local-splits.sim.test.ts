@@ -174,7 +174,7 @@ test("the shards of a single node are not idle while a slow split moves their da
   const cluster = new SplitCluster(6);
   await cluster.form(1, 1);
   const node = cluster.nodeOf(1);
-  node.sharding.mayMigrate = true;
+  node.policy.mayMigrate = true;
   const client = cluster.client(1);
   const writes = Array.from({ length: KEYS }, (_, at) => client.run("SET", `k${at}`, valueOf(at)));
   await cluster.world.settle(Promise.all(writes));

@@ -13,11 +13,14 @@ import { type Entry, EntryType } from "../../../raft/types.ts";
 import type { Applier } from "../../../replica/apply/applier.ts";
 import { SPLIT_TERM, splitIn, type SplitTargets } from "../../../replica/apply/split-state.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import type { SnapshotManager } from "../../../replica/snapshots/snapshot-manager.ts";
-import type { ValueFiles } from "../../../storage/disk/value-files.ts";
-import type { ShardOrigin } from "../../data-dir/shard-list.ts";
 import { type NodeEnvironment, TICK_MS } from "../../node-environment.ts";
 import { WaitingTargets } from "./waiting-targets.ts";
+import type { ReplicaSet } from "../../../replica/replica-set.ts";
+import type { TransferPacer } from "../../catch-up/transfer-pacer.ts";
+import type { WalRetention } from "../../catch-up/wal-retention.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { ShardSet } from "../../shard-set.ts";
+import type { Shard } from "../../shard.ts";
 
 /** The time for freeing the source's memory after each step of adoption. */
 const CLEANING_MS = 1;
@@ -26,33 +29,10 @@ const ELECTION_MS_MAX = 2_000;
 /** The delay before a target's first snapshot is tried again. */
 const RETRY_MS = 1_000;
 
-/** What splits need from a shard. */
-export interface SplitShard {
-  readonly id: number;
-  readonly origin: ShardOrigin;
-  readonly replica: Replica;
-  readonly values: ValueFiles | null;
-  readonly memory: { readonly storedBytes: number };
-  readonly snapshots: SnapshotManager;
-  readonly maintenance: { save(): Promise<unknown>; saveInBackground(): void };
-}
-
-/** What splits need from the node. */
-export interface LocalSplitsOwner {
-  readonly environment: NodeEnvironment;
-  readonly shards: ReadonlyMap<number, SplitShard>;
-  readonly shardSet: {
-    readonly walRetention: { onSplit(source: number, target: number, index: number): void };
-    readonly transferPacer: { onCopied(stepMs: number): Promise<void> };
-    prepareSplitTargets(origins: readonly ShardOrigin[]): boolean;
-  };
-  scheduleIteration(replica?: Replica): void;
-}
-
 /** A replica that a split has created on this node, and that has no durable snapshot yet. */
 interface NewReplica {
-  readonly shard: SplitShard;
-  readonly source: SplitShard;
+  readonly shard: Shard;
+  readonly source: Shard;
   /** The index of the split's entry. */
   readonly index: number;
   /** Resolves when all slots have been adopted, or when the node shuts down. */
@@ -63,10 +43,19 @@ interface NewReplica {
   campaigns: boolean;
 }
 
+interface LocalSplitsDeps {
+  readonly environment: NodeEnvironment;
+  readonly replicas: ReplicaSet;
+  readonly shards: LocalShards;
+  readonly transferPacer: TransferPacer;
+  readonly walRetention: WalRetention;
+  readonly prepareSplitTargets: ShardSet["prepareSplitTargets"];
+}
+
 export class LocalSplits {
   /** The replicas that are waiting for a split to give them their first state. */
   readonly waiting: WaitingTargets;
-  readonly #node: LocalSplitsOwner;
+  readonly #deps: LocalSplitsDeps;
   readonly #created = new Map<number, NewReplica>();
   /** The sources that cannot apply their next entry yet, because it is a split. */
   readonly #paused = new Set<Replica>();
@@ -76,9 +65,9 @@ export class LocalSplits {
   #savesFromMs = 0;
   #isClosed = false;
 
-  constructor(node: LocalSplitsOwner) {
-    this.#node = node;
-    this.waiting = new WaitingTargets(node);
+  constructor(deps: LocalSplitsDeps) {
+    this.#deps = deps;
+    this.waiting = new WaitingTargets(deps.environment, deps.replicas, deps.shards);
   }
 
   /** Whether the data directory has a snapshot of every replica that a split has created. */
@@ -92,7 +81,7 @@ export class LocalSplits {
   }
 
   /** Estimates the size of the slots that a target has yet to adopt, from its source's size. */
-  unadoptedBytesOf({ id, replica }: SplitShard): number {
+  unadoptedBytesOf({ id, replica }: Shard): number {
     const source = this.#created.get(id)?.source;
     const { adoption } = replica.keyspace.store;
     if (source === undefined || adoption === null) return 0;
@@ -100,7 +89,7 @@ export class LocalSplits {
   }
 
   /** Returns whether a shard's replica may be deleted, or its state be replaced by a snapshot. */
-  mayDiscardState({ id, replica }: SplitShard): boolean {
+  mayDiscardState({ id, replica }: Shard): boolean {
     if (replica.keyspace.store.adoption !== null) return false;
     return this.#dependentsOf(id).length === 0 && !this.waiting.dependOnReplayOf(id);
   }
@@ -114,7 +103,7 @@ export class LocalSplits {
    * Returns whether the replica of a removed shard may be stopped. One that has lost its first
    * state gets it back first, because an abandoned shard may be recovered from it.
    */
-  mayRemove(shard: SplitShard): boolean {
+  mayRemove(shard: Shard): boolean {
     const { origin, replica } = shard;
     const isAwaiting = replica.isStateLost && this.waiting.dependOnReplayOf(origin.splitFrom ?? 0);
     return !isAwaiting && this.mayDiscardState(shard);
@@ -130,55 +119,57 @@ export class LocalSplits {
    * Called before each entry is applied. A split must wait until the empty replicas of its targets
    * exist, and until the previous split no longer depends on the source.
    */
-  mayApply({ id, replica }: SplitShard, { type, data }: Entry): boolean {
+  mayApply({ id, replica }: Shard, { type, data }: Entry): boolean {
     const split = type === EntryType.normal ? splitIn(data) : null;
     if (split === null || !isSplitPossible(replica.keyspace, split)) return true;
     const needed = split.voters.includes(replica.nodeId) ? split.targets : [];
     const origins = needed.map(({ shard }) => ({ id: shard, voters: [], splitFrom: id }));
-    if (this.#node.shardSet.prepareSplitTargets(origins) && this.isSettled(id)) return true;
+    if (this.#deps.prepareSplitTargets(origins) && this.isSettled(id)) return true;
     failpoints.reached?.("split.paused");
     this.#paused.add(replica);
     return false;
   }
 
   /** Returns the targets for the state machine of a source. */
-  targetsFor(source: SplitShard): SplitTargets {
+  targetsFor(sourceId: number): SplitTargets {
+    const source = (): Shard => this.#deps.shards.get(sourceId)!;
     return {
-      emptyStateOf: (id, index) => this.#emptyStateOf(source, id, index),
-      onCreated: (id, split) => this.#onCreated(source, this.#node.shards.get(id)!, split),
+      emptyStateOf: (id, index) => this.#emptyStateOf(source(), id, index),
+      onCreated: (id, split) => this.#onCreated(source(), this.#deps.shards.get(id)!, split),
     };
   }
 
-  #emptyStateOf(source: SplitShard, id: number, index: number): Applier | null {
-    const target = this.#node.shards.get(id);
+  #emptyStateOf(source: Shard, id: number, index: number): Applier | null {
+    const target = this.#deps.shards.get(id);
     if (target?.origin.splitFrom !== source.id || target.origin.wasDropped === true) return null;
     const state = target.replica.emptyStateFor(index);
     if (state === null) return null;
     return target.values?.canBorrowFrom(source.values!) === false ? null : state;
   }
 
-  #onCreated(source: SplitShard, shard: SplitShard, { voters }: ShardSplit): void {
+  #onCreated(source: Shard, shard: Shard, { voters }: ShardSplit): void {
+    const { environment, replicas, walRetention } = this.#deps;
     const { replica, values, snapshots } = shard;
     const { appliedIndex: index, keyspace } = replica;
     values?.borrowWhileAdopting(source.values!, keyspace.store.adoption);
     snapshots.startAfter(index);
     // A running snapshot would keep the source from freeing the slots, which doubles their memory.
     source.snapshots.restart();
-    this.#node.shardSet.walRetention.onSplit(source.id, shard.id, index);
+    walRetention.onSplit(source.id, shard.id, index);
     replica.startFromSplit({ index, term: SPLIT_TERM, conf: { ...EMPTY_CONF, voters } });
-    const fromMs = this.#node.environment.clock.monotonicMs() + ELECTION_MS_MAX;
+    const fromMs = environment.clock.monotonicMs() + ELECTION_MS_MAX;
     const adopted = this.#adoptions.then(() => this.#adopt(source, shard, fromMs));
-    this.#adoptions = adopted.catch(this.#node.environment.onFatal);
+    this.#adoptions = adopted.catch(environment.onFatal);
     const campaigns = source.replica.isLeader || replica.isSoleVoter;
     this.#created.set(shard.id, { shard, source, index, adopted, isInstalling: true, campaigns });
-    this.#node.scheduleIteration(replica);
+    replicas.scheduleIteration(replica);
     const fields = { shard: shard.id, from: source.id, slots: keyspace.ownership.count };
-    this.#node.environment.report("info", "shard split off", fields);
+    environment.report("info", "shard split off", fields);
     failpoints.reached?.("split.target.created");
   }
 
   /** Returns true, once, if the state that the Raft core installs is the one from a split. */
-  takeFirstState({ id }: SplitShard, index: number): boolean {
+  takeFirstState({ id }: Shard, index: number): boolean {
     const created = this.#created.get(id);
     if (created?.isInstalling !== true) return false;
     created.isInstalling = false;
@@ -186,23 +177,23 @@ export class LocalSplits {
   }
 
   /** Called after a replica has applied entries or installed a state. */
-  onApplied(shard: SplitShard): void {
+  onApplied(shard: Shard): void {
     const created = this.#created.get(shard.id);
     if (created === undefined || created.isInstalling) return;
     this.waiting.deliverHeld(shard);
     if (!created.campaigns) return;
     created.campaigns = false;
     if (shard.replica.leader === 0) shard.replica.elections.campaign();
-    this.#node.scheduleIteration(shard.replica);
+    this.#deps.replicas.scheduleIteration(shard.replica);
   }
 
   // ---- adoption and first snapshots
 
   /** @param fromMs The time from which adoption no longer waits for the first elections. */
-  async #adopt(source: SplitShard, { replica }: SplitShard, fromMs: number): Promise<void> {
+  async #adopt(source: Shard, { replica }: Shard, fromMs: number): Promise<void> {
+    const { environment, transferPacer } = this.#deps;
     const { keyspace } = source.replica;
     const { store } = replica.keyspace;
-    const { environment, shardSet } = this.#node;
     const { clock, scheduler } = environment;
     // Clients are waiting for these elections, and each of their messages would wait for a step.
     while (!this.#isClosed && clock.monotonicMs() < fromMs && this.#isElecting(source)) {
@@ -210,7 +201,7 @@ export class LocalSplits {
     }
     let startedMs = clock.monotonicMs();
     while (store.adoption !== null) {
-      await shardSet.transferPacer.onCopied(clock.monotonicMs() - startedMs);
+      await transferPacer.onCopied(clock.monotonicMs() - startedMs);
       if (this.#isClosed) return;
       startedMs = clock.monotonicMs();
       // Copy only as fast as the source releases its memory, or the node would need twice as much.
@@ -221,7 +212,7 @@ export class LocalSplits {
   }
 
   /** Returns whether a target of a source has yet to apply the first entry of a leader. */
-  #isElecting({ id }: SplitShard): boolean {
+  #isElecting({ id }: Shard): boolean {
     return this.#targetsOf(id).some(({ shard }) => shard.replica.state.appliedTerm === SPLIT_TERM);
   }
 
@@ -229,7 +220,7 @@ export class LocalSplits {
    * Returns what must finish before a replica's snapshot starts, or null if it may start now. A
    * source's snapshot lets its log discard the split, so its targets must be saved first.
    */
-  beforeSave(shard: SplitShard): Promise<void> | null {
+  beforeSave(shard: Shard): Promise<void> | null {
     const { replica } = shard;
     const { log } = replica;
     if (replica.appliedIndex < log.appliedIndex) return Promise.reject(noStateError(shard));
@@ -252,13 +243,13 @@ export class LocalSplits {
     // A save that began before the split does not count, so a second one can be necessary.
     for (let saves = 0; this.#created.get(shard.id) === created; saves++) {
       if (shard.snapshots.index >= index) this.#created.delete(shard.id);
-      else if (this.#node.shards.get(shard.id) !== shard) throw closedError();
+      else if (this.#deps.shards.get(shard.id) !== shard) throw closedError();
       else if (shard.replica.isStateLost || saves === 2) throw noStateError(shard);
       else await shard.maintenance.save();
     }
     failpoints.reached?.("split.target.saved");
     // The source's snapshot frees its log and its value log files, and shortens the next start.
-    if (this.isSettled(source.id) && this.#node.shards.get(source.id) === source) {
+    if (this.isSettled(source.id) && this.#deps.shards.get(source.id) === source) {
       source.maintenance.saveInBackground();
     }
   }
@@ -266,7 +257,7 @@ export class LocalSplits {
   /** Called on every tick of the node. */
   tick(): void {
     this.resumePaused();
-    const { clock, report } = this.#node.environment;
+    const { clock, report } = this.#deps.environment;
     if (this.#created.size === 0 || clock.monotonicMs() < this.#savesFromMs) return;
     const created = [...this.#created.values()];
     // Adoption comes first, because it is what frees memory.
@@ -283,7 +274,7 @@ export class LocalSplits {
   /** Lets the sources that are waiting at a split check again whether they may apply it. */
   resumePaused(): void {
     for (const replica of this.#paused) {
-      if (this.#node.shards.get(replica.options.shard)?.replica !== replica) continue;
+      if (this.#deps.shards.get(replica.options.shard)?.replica !== replica) continue;
       replica.resumeApplying();
     }
     this.#paused.clear();
@@ -300,7 +291,7 @@ export class LocalSplits {
   }
 }
 
-function noStateError({ id }: SplitShard): DbError {
+function noStateError({ id }: Shard): DbError {
   return new DbError("REFUSED", `TRYAGAIN this node's replica of shard ${id} has no data yet`);
 }
 

@@ -3,39 +3,43 @@
 import { limits } from "../../../base/limits/limits.ts";
 import { mayMigrate } from "../../../commands/internal/migration-steps.ts";
 import { maySplitOff } from "../../../commands/internal/split-shard.ts";
-import type { Clock } from "../../../platform/clock.ts";
 import type { SplitRequest } from "../../../replica/operations/split-gate.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import { pendingSplitsOf, type ShardPlan, slotVersionOf } from "../shard-plan.ts";
-
-/** What proposing splits needs from the node. */
-export interface SplitProposalsOwner {
-  readonly environment: { readonly clock: Clock };
-  readonly shards: ReadonlyMap<number, { readonly replica: Replica }>;
-  readonly shardSet: { readonly plan: ShardPlan };
-  readonly splits: { isSettled(shard: number): boolean };
-  scheduleIteration(replica?: Replica): void;
-}
+import { pendingSplitsOf, slotVersionOf } from "../shard-plan.ts";
+import type { ReplicaSet } from "../../../replica/replica-set.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { NodeEnvironment } from "../../node-environment.ts";
+import type { LocalSplits } from "./local-splits.ts";
 
 export class SplitProposals {
-  readonly #node: SplitProposalsOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #replicas: ReplicaSet;
+  readonly #shards: LocalShards;
+  readonly #splits: LocalSplits;
   /** For each source that is ready to split, the time of its next attempt. */
   #attemptsMs = new Map<number, number>();
 
-  constructor(node: SplitProposalsOwner) {
-    this.#node = node;
+  constructor(
+    environment: NodeEnvironment,
+    replicas: ReplicaSet,
+    shards: LocalShards,
+    splits: LocalSplits,
+  ) {
+    this.#environment = environment;
+    this.#replicas = replicas;
+    this.#shards = shards;
+    this.#splits = splits;
   }
 
   /** Called on every tick of the node. */
   tick(): void {
-    const { environment, shards, shardSet } = this.#node;
-    const pending = pendingSplitsOf(shardSet.plan);
+    const pending = pendingSplitsOf(this.#shards.plan);
     if (pending.length + this.#attemptsMs.size === 0) return;
-    const nowMs = environment.clock.monotonicMs();
+    const nowMs = this.#environment.clock.monotonicMs();
     const before = this.#attemptsMs;
     this.#attemptsMs = new Map();
     for (const source of new Set(pending.map(({ splitFrom }) => splitFrom!))) {
-      const replica = shards.get(source)?.replica;
+      const replica = this.#shards.get(source)?.replica;
       const request = replica === undefined ? null : this.#requestFor(replica);
       if (replica === undefined || request === null) continue;
       // The first attempt waits too, so that the followers have created their empty replicas.
@@ -44,20 +48,19 @@ export class SplitProposals {
       this.#attemptsMs.set(source, isDue ? nowMs + limits.splitAttemptMs : dueMs);
       if (isDue) replica.split.request(request);
       // An attempt that waits for a lock must notice when its time is up.
-      if (replica.split.isActive) this.#node.scheduleIteration(replica);
+      if (replica.split.isActive) this.#replicas.scheduleIteration(replica);
     }
   }
 
   /** Returns the split that a replica should propose, or null if it cannot propose one now. */
   #requestFor({ serving, keyspace, options }: Replica): SplitRequest | null {
-    const { shards, shardSet, splits } = this.#node;
-    if (!serving || !splits.isSettled(options.shard)) return null;
-    const planned = pendingSplitsOf(shardSet.plan).filter(
+    if (!serving || !this.#splits.isSettled(options.shard)) return null;
+    const planned = pendingSplitsOf(this.#shards.plan).filter(
       ({ id, splitFrom }) => splitFrom === options.shard && maySplitOff(keyspace, id),
     );
-    if (planned.length === 0 || !planned.every(({ id }) => shards.has(id))) return null;
+    if (planned.length === 0 || !planned.every(({ id }) => this.#shards.has(id))) return null;
     const { ownership } = keyspace;
-    const version = slotVersionOf(shardSet.plan);
+    const version = slotVersionOf(this.#shards.plan);
     // A target gets any of its other slots by migration afterward.
     const targets = planned.map(({ id, slots: ranges }) => {
       const slots: number[] = [];

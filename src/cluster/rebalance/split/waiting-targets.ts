@@ -3,29 +3,17 @@
 // and would otherwise send it data that it already has. See docs/internals/shard-splits.md.
 import { limits } from "../../../base/limits/limits.ts";
 import { maySplitOff } from "../../../commands/internal/split-shard.ts";
-import type { Clock } from "../../../platform/clock.ts";
 import type { Message } from "../../../raft/types.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import type { ShardOrigin } from "../../data-dir/shard-list.ts";
+import type { ReplicaSet } from "../../../replica/replica-set.ts";
+import type { LocalShards } from "../../local-shards.ts";
+import type { NodeEnvironment } from "../../node-environment.ts";
+import type { Shard } from "../../shard.ts";
 
 /**
  * The number of Raft messages that are held for a replica. Raft resends older ones if necessary.
  */
 const HELD_MESSAGES_MAX = 8;
-
-/** A shard whose replica may be waiting. */
-export interface WaitingShard {
-  readonly id: number;
-  readonly origin: ShardOrigin;
-  readonly replica: Replica;
-}
-
-/** What waiting replicas need from the node. */
-export interface WaitingTargetsOwner {
-  readonly environment: { readonly clock: Clock };
-  readonly shards: ReadonlyMap<number, WaitingShard>;
-  scheduleIteration(replica?: Replica): void;
-}
 
 /** The wait of a replica whose shard has become active on other nodes. */
 interface Wait {
@@ -36,11 +24,15 @@ interface Wait {
 }
 
 export class WaitingTargets {
-  readonly #node: WaitingTargetsOwner;
+  readonly #environment: NodeEnvironment;
+  readonly #replicas: ReplicaSet;
+  readonly #shards: LocalShards;
   readonly #waits = new Map<number, Wait>();
 
-  constructor(node: WaitingTargetsOwner) {
-    this.#node = node;
+  constructor(environment: NodeEnvironment, replicas: ReplicaSet, shards: LocalShards) {
+    this.#environment = environment;
+    this.#replicas = replicas;
+    this.#shards = shards;
   }
 
   /**
@@ -48,10 +40,10 @@ export class WaitingTargets {
    * source is making progress toward the split. Call it only once the shard is active on other
    * nodes.
    */
-  expectsSplit(target: WaitingShard): boolean {
+  expectsSplit(target: Shard): boolean {
     const source = this.#sourceOf(target);
     if (source === null) return false;
-    const nowMs = this.#node.environment.clock.monotonicMs();
+    const nowMs = this.#environment.clock.monotonicMs();
     const wait = this.#waits.get(target.id) ?? { sourceIndex: -1, sinceMs: 0, messages: [] };
     this.#waits.set(target.id, wait);
     if (wait.sourceIndex !== source.appliedIndex) {
@@ -61,7 +53,7 @@ export class WaitingTargets {
   }
 
   /** Holds a message for a replica that has no Raft log and expects a split. Returns if it did. */
-  tryHold(target: WaitingShard, message: Message): boolean {
+  tryHold(target: Shard, message: Message): boolean {
     if (target.replica.lastIndex > 0 || !this.expectsSplit(target)) return false;
     const { messages } = this.#waits.get(target.id)!;
     if (messages.push(message) > HELD_MESSAGES_MAX) messages.shift();
@@ -69,12 +61,12 @@ export class WaitingTargets {
   }
 
   /** Passes the held messages to a replica that has its first state. */
-  deliverHeld({ id, replica }: WaitingShard): void {
+  deliverHeld({ id, replica }: Shard): void {
     const wait = this.#waits.get(id);
     if (wait === undefined) return;
     this.forget(id);
     for (const message of wait.messages) replica.onMessage(message);
-    this.#node.scheduleIteration(replica);
+    this.#replicas.scheduleIteration(replica);
   }
 
   forget(id: number): void {
@@ -87,7 +79,7 @@ export class WaitingTargets {
    * could not be elected without its state.
    */
   dependOnReplayOf(id: number): boolean {
-    return [...this.#node.shards.values()].some((target) => {
+    return [...this.#shards.values()].some((target) => {
       const source = target.origin.splitFrom === id ? this.#sourceOf(target) : null;
       const { isStateLost } = target.replica;
       const { appliedIndex } = target.replica.log;
@@ -96,9 +88,9 @@ export class WaitingTargets {
   }
 
   /** Returns the local replica that can still give a replica its first state, or null. */
-  #sourceOf({ id, origin: { splitFrom, wasDropped }, replica }: WaitingShard): Replica | null {
+  #sourceOf({ id, origin: { splitFrom, wasDropped }, replica }: Shard): Replica | null {
     if (splitFrom === undefined || wasDropped === true || replica.appliedIndex > 0) return null;
-    const source = this.#node.shards.get(splitFrom)?.replica;
+    const source = this.#shards.get(splitFrom)?.replica;
     if (source === undefined || source.isStateLost) return null;
     return maySplitOff(source.keyspace, id) ? source : null;
   }

@@ -14,23 +14,17 @@ import { type TxnResult, type TxnFinalizer, UNCHANGED } from "../txn-finalizer.t
 import type { Outcome } from "../../../replica/outcome.ts";
 import { scriptedIf } from "../../../commands/internal/applied-commands.ts";
 import { prepareAll } from "../txn-coordinator.ts";
-
-/** Allocates the IDs of a gateway's transactions. */
-export interface TxnIdAllocator {
-  open(): TxnHeader;
-  /** Marks a transaction as finished, once no shard is waiting for it. */
-  close(txn: TxnHeader): void;
-}
+import type { TxnIds } from "../txn-ids.ts";
 
 export class LegacyTxns {
   readonly #port: LogPort;
   readonly #finalizer: TxnFinalizer;
-  readonly #ids: TxnIdAllocator;
+  readonly #ids: TxnIds;
   /** A retry for each transaction with unconfirmed participants. It resolves to true on success. */
   readonly #unconfirmed = new Fifo<() => Promise<boolean>>();
   #isRetrying = false;
 
-  constructor(port: LogPort, finalizer: TxnFinalizer, ids: TxnIdAllocator) {
+  constructor(port: LogPort, finalizer: TxnFinalizer, ids: TxnIds) {
     this.#port = port;
     this.#finalizer = finalizer;
     this.#ids = ids;

@@ -280,7 +280,7 @@ export class GroupHarness extends ShardNetwork {
     const ownPlacement = (): Placement => (term === this.termOf(own) ? "leader" : "follower");
     const host: TxnHost = {
       port: this,
-      requestIds: this.#gateway,
+      requestIds: this.#gateway.ids,
       scheduler: this.time,
       scripts: this.scripts,
       counts: this.counts,

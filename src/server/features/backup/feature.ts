@@ -9,7 +9,6 @@ import {
   encodeBackupStatus,
 } from "../../../cluster/backup/backup-status-record.ts";
 import { BackupSource } from "../../../cluster/backup/backup-source.ts";
-import { makeCut } from "../../../cluster/backup/cut.ts";
 import type { ClusterNode } from "../../../cluster/cluster-node.ts";
 import { SHARDS_MAX } from "../../../cluster/rebalance/shard-plan.ts";
 import { integerArgument } from "../../../commands/arguments.ts";
@@ -118,7 +117,7 @@ function cut(session: Session, args: Args, reply: ReplyWriter): void {
   }
   replyWith(session, () => {
     if (!level.supports("hybridTimestamps")) throw new DbError("REFUSED", LEVEL_TOO_LOW);
-    return makeCut(clusterOf(session), level.current, isPartial ? without : undefined);
+    return clusterOf(session).node.cuts.makeCut(level.current, isPartial ? without : undefined);
   });
 }
 
@@ -164,7 +163,20 @@ function begin(session: Session, args: Args, reply: ReplyWriter): void {
   replyWith(session, () => {
     const [cluster, backups] = [clusterOf(session), session.server.get(BackupSessions)];
     backups.onClosed(session);
-    backups.sources.set(session, new BackupSource(cluster, name));
+    backups.sources.set(
+      session,
+      new BackupSource(
+        {
+          environment: cluster.node.environment,
+          identity: cluster.node.identity,
+          replicas: cluster.node.replicas,
+          shards: cluster.node.shards,
+          walRetention: cluster.node.walRetention,
+          cuts: cluster.node.cuts,
+        },
+        name,
+      ),
+    );
     const { clusterId, nodeId } = cluster.node.identity;
     return { clusterId, nodeId };
   });

@@ -266,10 +266,12 @@ export class RedisReplicas implements FeaturePart {
       throw tryAgainError(
         "this command requires a higher feature level. Finish upgrading all nodes first",
       );
-    requireAllShards(node);
+    requireAllShards(node.shards, node.identity);
     return this.#syncQueue.run(node, async () => {
       link.requireOpen();
-      const cut = await PinnedCut.create(node, link.isReplica);
+      const { environment, identity, shards, corruption, router, cuts } = node;
+      const deps = { environment, identity, shards, corruption, router, cuts };
+      const cut = await PinnedCut.create(deps, link.isReplica);
       try {
         // The system data contains the function libraries.
         systemData.refresh();

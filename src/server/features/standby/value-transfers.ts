@@ -2,7 +2,7 @@
 // connection has at most one transfer.
 import { DbError } from "../../../base/errors.ts";
 import { slotOfKey } from "../../../base/slot.ts";
-import { commitNoOp, tryAgainError, whenApplied } from "../../../cluster/backup/cut.ts";
+import { tryAgainError } from "../../../cluster/backup/cut.ts";
 import type { PartQuery } from "../../../cluster/changefeed/value-parts.ts";
 import type { KvorumNode } from "../../../cluster/node.ts";
 import { integerArgument } from "../../../commands/arguments.ts";
@@ -62,9 +62,9 @@ export class ValueTransfers implements FeaturePart {
     this.onClosed(session);
     const shard = node.router.map.ownerOf(slotOfKey(key));
     // The value must reflect every change that the feed has delivered, from whichever replica.
-    const { index } = await commitNoOp(node, shard);
+    const { index } = await node.cuts.commitNoOp(shard);
     const leader = node.remoteShards.byId.get(shard)?.leader;
-    if (leader === undefined) await whenApplied(node, shard, index);
+    if (leader === undefined) await node.cuts.whenApplied(shard, index);
     const [holder, transfer] = [leader ?? node.identity.nodeId, ++this.#lastTransfer];
     if (!session.closed)
       this.#bySession.set(session, { shard, database, key, index, transfer, holder });

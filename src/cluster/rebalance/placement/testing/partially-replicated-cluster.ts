@@ -14,8 +14,8 @@ export async function partiallyReplicatedCluster(seed: number, copies = 1): Prom
   const cluster = new SimCluster(seed);
   await cluster.form(4, 3);
   for (const machine of MACHINES) {
-    const { level, sharding } = cluster.machine(machine).node!.node;
-    sharding.mayMigrate = true;
+    const { level, policy } = cluster.machine(machine).node!.node;
+    policy.mayMigrate = true;
     overrideFeatures(level, { replicaPlacement: true });
   }
   const { sharding } = cluster.machine(cluster.leader()).node!.node;

@@ -1,0 +1,58 @@
+// The shards that have a replica on this node, by ID, and the placement plan. Most components read
+// this table. After the recovered replicas are added, only `ShardSet` decides what it contains.
+import { SYSTEM_SHARD } from "../storage/ownership.ts";
+import { type PlannedShard, SINGLE_SHARD_PLAN, type ShardPlan } from "./rebalance/shard-plan.ts";
+import type { MemoryLimit } from "./resources/memory-limit.ts";
+import type { Shard } from "./shard.ts";
+
+export class LocalShards extends Map<number, Shard> {
+  /** The placement plan as of the last entry that this node has applied in the system shard. */
+  plan: ShardPlan = SINGLE_SHARD_PLAN;
+  /** The shards of `plan` by ID. */
+  planned: ReadonlyMap<number, PlannedShard> = new Map([
+    [SYSTEM_SHARD, SINGLE_SHARD_PLAN.shards[0]!],
+  ]);
+  #system: Shard | undefined;
+
+  /** The system shard, which stores the data that all nodes share. It is added first, and stays. */
+  get system(): Shard {
+    return (this.#system ??= this.get(SYSTEM_SHARD)!);
+  }
+
+  setPlan(plan: ShardPlan): void {
+    this.plan = plan;
+    this.planned = new Map(plan.shards.map((shard) => [shard.id, shard]));
+  }
+
+  /** Whether there are other shards than the system shard. */
+  get isSharded(): boolean {
+    return this.size > 1 || this.plan.shards.length > 1;
+  }
+
+  /**
+   * Returns the size of the data in memory of all local replicas except `own`. Null excludes
+   * none.
+   */
+  dataBytesExcept(own: MemoryLimit | null): number {
+    let bytes = 0;
+    for (const each of this.values()) if (each.memory !== own) bytes += each.memory.dataBytes;
+    return bytes;
+  }
+
+  hasVictimsElsewhere(own: MemoryLimit): boolean {
+    for (const other of this.values()) {
+      if (other.memory !== own && other.memory.hasVictims) return true;
+    }
+    return false;
+  }
+
+  /** Whether any local replica is saving a snapshot. */
+  get isSavingSnapshot(): boolean {
+    for (const { snapshots } of this.values()) if (snapshots.saving) return true;
+    return false;
+  }
+
+  led(): Shard[] {
+    return [...this.values()].filter(({ replica }) => replica.isLeader);
+  }
+}
