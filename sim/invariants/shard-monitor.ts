@@ -352,7 +352,8 @@ export class ShardMonitor {
       replica.pendingBytes > PENDING_BYTES_MAX ||
       internalsOf(replica).raft.logBytes > LOG_MEMORY_BYTES_MAX
     ) {
-      const text = `${machine.name}: ${replica.pendingBytes} pending, log ${internalsOf(replica).raft.logBytes}`;
+      const { logBytes } = internalsOf(replica).raft;
+      const text = `${machine.name}: ${replica.pendingBytes} pending, log ${logBytes}`;
       this.#onViolation("memory is bounded", text);
     }
   }
