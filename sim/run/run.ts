@@ -2,7 +2,7 @@
 // checks liveness and the client histories. Invariants are checked after every event.
 import { CORRUPT_VALUE_TEXT, DbError } from "../../src/base/errors.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
-import { bufferPool } from "../../src/base/buffer-pool.ts";
+import { enableStrictChecks } from "../../src/base/testing/strict-checks.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { Trace } from "../../src/platform/simulated/trace.ts";
@@ -102,7 +102,7 @@ export class SimRun {
    * @param without The faults to omit. Omitted limits must already have been removed from the plan.
    */
   constructor(plan: SimPlan, transcript: Transcript, without: Omissions = new Set()) {
-    bufferPool.enableStrictMode();
+    enableStrictChecks();
     this.#plan = plan;
     this.#transcript = transcript;
     this.#world = new SimWorld(plan.seed);

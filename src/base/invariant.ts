@@ -1,4 +1,4 @@
-// Assertions that stay enabled in production. A violated invariant is a bug, and stops the node.
+// Assertions. A violated invariant is a bug, and stops the node.
 
 /** Thrown by {@link invariant}. Only the top-level handler of the process should catch it. */
 export class InvariantError extends Error {
@@ -24,3 +24,14 @@ export class InvariantError extends Error {
 export function invariant(condition: boolean, message: string): asserts condition {
   if (!condition) throw new InvariantError(message);
 }
+
+/**
+ * Has {@link invariant} only in tests and in the simulator. Use it if a condition is expensive, is
+ * on a hot path, or depends on stored or received data. The condition must have no side effects.
+ *
+ * @example
+ * strict.invariant?.(isSorted(entries), "entries are in hash order");
+ */
+export const strict: { invariant: ((condition: boolean, message: string) => void) | null } = {
+  invariant: null,
+};

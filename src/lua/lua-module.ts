@@ -49,7 +49,6 @@ export interface LuaModule {
   _lua_getinfo(state: Pointer, what: Pointer, record: Pointer): number;
   _lua_getstack(state: Pointer, depth: number, record: Pointer): number;
   _lua_getfield(state: Pointer, index: number, name: Pointer): void;
-  _lua_gettop(state: Pointer): number;
   _lua_gettable(state: Pointer, index: number): void;
   _lua_insert(state: Pointer, index: number): void;
   _lua_isnumber(state: Pointer, index: number): number;
@@ -83,7 +82,6 @@ export interface LuaModule {
   _lua_tolstring(state: Pointer, index: number, bytes: Pointer): Pointer;
   _lua_tonumber(state: Pointer, index: number): number;
   _lua_topointer(state: Pointer, index: number): Pointer;
-  _lua_type(state: Pointer, index: number): number;
 }
 
 /** The part of the global `WebAssembly` object that is used. */

@@ -1,5 +1,6 @@
 // The leader's shard clock, which determines when keys expire. It is never behind the applied
 // entries, and reads never see a key expire beyond the upper bound that those have replicated.
+import { strict } from "../base/invariant.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { injectedBugs } from "../base/injected-bugs.ts";
 import { type Clock, type ClockReading, readClock } from "../platform/clock.ts";
@@ -199,6 +200,7 @@ export class ShardClock {
   stamp(header: EntryHeader): void {
     const nowMs = this.nowMs();
     if (this.#lastIndex <= this.#state().appliedIndex) this.#inFlightMs = nowMs;
+    strict.invariant?.(nowMs >= this.#floorMs, "the time of entries never decreases");
     this.#floorMs = nowMs;
     header.timeMs = nowMs;
     header.upperBoundMs = nowMs + this.#headroomMs(nowMs);
@@ -212,6 +214,10 @@ export class ShardClock {
    * or `unfreeze` is called. No other entry may be in flight.
    */
   freeze(): void {
+    strict.invariant?.(
+      this.#lastIndex <= this.#state().appliedIndex,
+      "no entry is in flight when the clock freezes",
+    );
     this.#isFrozen = true;
   }
 

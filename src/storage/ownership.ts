@@ -1,6 +1,6 @@
 // Records which hash slots a shard owns, which of them are locked, and which shards own the others.
 // This is only metadata. `storage/slots/slot-migrator.ts` migrates the keys.
-import { invariant } from "../base/invariant.ts";
+import { invariant, strict } from "../base/invariant.ts";
 import { SLOT_COUNT } from "../base/slot.ts";
 
 /** The system shard. It initially owns all slots, and all other shards start with none. */
@@ -206,6 +206,10 @@ export class Ownership {
   }
 
   unlock({ move, slots }: SlotLock): void {
+    strict.invariant?.(
+      this.#locks.get(move)?.slots.length === slots.length,
+      "a lock is released once, with all its slots",
+    );
     for (const slot of slots) this.#locked[slot] = 0;
     this.#locks.delete(move);
     this.releases++;

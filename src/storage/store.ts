@@ -1,7 +1,7 @@
 // Holds the components of a keyspace, and implements the basic operations on one record: locating,
 // creating, overwriting and releasing it.
 import { copyBytes } from "../base/bytes.ts";
-import { invariant } from "../base/invariant.ts";
+import { invariant, strict } from "../base/invariant.ts";
 import { SLOT_COUNT, slotOf } from "../base/slot.ts";
 import {
   type KeyListener,
@@ -288,6 +288,15 @@ export class KeyspaceStore {
     return this.pins.count === 0 || !this.pins.isNeeded(db, this.slot, this.keyHash, ref);
   }
 
+  #mayChange(ref: Ref): boolean {
+    if (this.isTentative) return this.undo.created.has(ref);
+    if (this.pins.count === 0) return true;
+    const { arena } = this;
+    const key = [arena.views[ref >>> 16]!, arena.keyOffset(ref), arena.keyLength(ref)] as const;
+    const db = this.byId[arena.databaseOf(ref)]!;
+    return !this.pins.isNeeded(db, slotOf(...key), this.hashOf(...key), ref);
+  }
+
   /** Sets the kind, value length, expiration time and version of a record in place. */
   overwrite(
     db: StoredDatabase,
@@ -296,6 +305,7 @@ export class KeyspaceStore {
     valueLength: number,
     expireAtMs: number,
   ): void {
+    strict.invariant?.(this.#mayChange(ref), "no pin or rollback needs an overwritten record");
     const words = this.arena.words[ref >>> 16]!;
     const base = (ref & 0xffff) << 2;
     const head = words[base]!;
@@ -452,6 +462,7 @@ export class KeyspaceStore {
    * is otherwise freed at the next change.
    */
   releaseRecord(db: StoredDatabase, ref: Ref): void {
+    strict.invariant?.(!this.isTentative, "tentative writes free no earlier record");
     this.freePending();
     if (this.pins.count > 0 && this.pins.retain(db, this.slot, this.keyHash, ref)) return;
     this.#pendingFree = ref;

@@ -1,7 +1,7 @@
 // Tentative writes: a series of changes that `commit` makes final, or that `rollback` reverts with
 // an undo log. Scripts and atomic transactions run on them.
 import { RecordType, type Ref } from "./keyspace.ts";
-import { invariant } from "../base/invariant.ts";
+import { invariant, strict } from "../base/invariant.ts";
 import { linkExpiry, unlinkExpiry } from "./expiry/expiry-links.ts";
 import type { KeyspaceStore } from "./store.ts";
 import type { StoredDatabase } from "./tables/database.ts";
@@ -154,7 +154,7 @@ function undoFlush(store: KeyspaceStore, at: number): void {
   const { undo, databases } = store;
   const number = undo.newRefs[at]!;
   const old = undo.databases[at]!;
-  // Later writes have already been undone, so the replacement database is empty.
+  strict.invariant?.(databases[number]!.keys === 0, "writes after a flush are undone before it");
   store.byId[databases[number]!.id] = undefined;
   databases[number] = old;
   old.dropped = false;

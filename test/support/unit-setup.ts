@@ -1,11 +1,10 @@
 // Runs before each file of in-process tests.
 import { configureGlobal } from "fast-check";
-import { bufferPool } from "../../src/base/buffer-pool.ts";
+import { enableStrictChecks } from "../../src/base/testing/strict-checks.ts";
 import { propertyRuns } from "./scale.ts";
 
 /** The default of fast-check. */
 const PROPERTY_RUNS = 100;
 
-// Make any use of a buffer after its release fail.
-bufferPool.enableStrictMode();
+enableStrictChecks();
 configureGlobal(propertyRuns(PROPERTY_RUNS));

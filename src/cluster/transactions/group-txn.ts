@@ -1,5 +1,6 @@
 // Drives the transaction of a group of requests through its attempts and its commit, and answers
 // the requests. See docs/internals/cross-shard-transactions.md.
+import { invariant, strict } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { commitPartsCommand, decisionArguments } from "../../commands/internal/txn-decision.ts";
 import { type TxnHeader, TxnStatus } from "../../commands/internal/txn-format.ts";
@@ -93,6 +94,7 @@ export class GroupTxn {
 
   /** Returns `TxnStatus.done` if no further attempt is needed. */
   async #attempt(mode: "noWait" | "ordered" | "all"): Promise<number> {
+    invariant(this.state === "running", "no attempt follows a proposed commit");
     const attempt = new TxnAttempt(this.#host, this.#coordinator, this.#plan);
     const end = await attempt.run(mode);
     if (typeof end !== "number" && "run" in end) return this.#commit(attempt.locks, end);
@@ -148,6 +150,7 @@ export class GroupTxn {
       const own = unassigned.splice(0, member.operations.length);
       return own.length === 0 ? [] : [{ member, own, reply: member.replyOf(own) }];
     });
+    strict.invariant?.(unassigned.length === 0, "every result belongs to a request");
     const requests = decided.map(({ member, own, reply }) => ({
       requestId: member.request.requestId,
       reply: storedReplyOf(reply, own),
@@ -176,6 +179,7 @@ export class GroupTxn {
   }
 
   #onCommitted(results: readonly OperationResult[]): void {
+    invariant(this.state === "committing", "a commit is reported once, after it was proposed");
     this.state = "committed";
     this.#host.counts.commits++;
     for (const result of results) this.#report(result);

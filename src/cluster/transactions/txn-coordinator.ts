@@ -2,7 +2,7 @@
 // commits only in the term in which it started, so the leader can track in memory which ones can
 // still commit. See docs/internals/cross-shard-transactions.md.
 import { failpoints } from "../../base/failpoints.ts";
-import { invariant } from "../../base/invariant.ts";
+import { invariant, strict } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import {
   commitArguments,
@@ -101,6 +101,10 @@ export class TxnCoordinator {
    */
   end(id: TxnId, participants: readonly number[], end: TxnResult | null): Promise<unknown> {
     invariant(this.#running.has(id.number), "a transaction ends only once");
+    strict.invariant?.(
+      termOf(id) === this.term,
+      "only the leader that began a transaction ends it",
+    );
     if (end === null) {
       failpoints.reached?.("txn.undecided");
       return Promise.all(

@@ -26,7 +26,7 @@ import {
   runPartCommand,
 } from "../../commands/internal/txn-part.ts";
 import { bytesOf, numberOf, SHARD_REMOVED, type LogPort } from "./log-port.ts";
-import { invariant } from "../../base/invariant.ts";
+import { invariant, strict } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { preparedTxns, committedTxns } from "../../commands/internal/txn-records.ts";
 import type { Keyspace } from "../../storage/keyspace.ts";
@@ -74,6 +74,10 @@ export class TxnFinalizer {
     if (injectedBugs.txnRecordDeletedEarly) await this.#cleanUpAt(coordinatorShard, [txn]);
     const isConfirmed = (await Promise.all(responses)).every(Boolean);
     if (!isConfirmed || outcomes.length === 0) return isConfirmed;
+    strict.invariant?.(
+      outcomes.every(({ shard }) => participants.includes(shard)),
+      "a transaction record is deleted only after all its parts are confirmed",
+    );
     const finalized = this.#finalized.get(coordinatorShard) ?? [];
     finalized.push(txn);
     this.#finalized.set(coordinatorShard, finalized);

@@ -1,4 +1,5 @@
 // The locks of one attempt of a cross-shard transaction.
+import { invariant } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import {
@@ -67,6 +68,7 @@ export class TxnLocks implements LockedSlots {
    * shards in ascending order. Returns null on success.
    */
   async acquire(slots: ReadonlySet<number>, waits: boolean): Promise<Obstacle | null> {
+    invariant(!waits || this.participants.size === 0, "an extension never waits");
     const byShard = new Map<number, number[]>();
     for (const slot of slots) {
       const shard = this.#map.shardOf(slot);
@@ -84,6 +86,7 @@ export class TxnLocks implements LockedSlots {
 
   /** Locks all slots of all shards, instead of {@link acquire}. */
   async acquireAll(): Promise<Obstacle | null> {
+    invariant(this.participants.size === 0, "a transaction waits for all slots without locks");
     const shards = this.#map.shards.map((shard): [number, number[]] => [shard, []]);
     const obstacle = await this.#lockInOrder(shards, { ...NO_FLAGS, allSlots: true });
     return obstacle ?? (this.hasAll ? null : TxnStatus.wrongShard);

@@ -1,5 +1,6 @@
 // The replicated state machine of a shard. It applies Raft log entries to the keyspace, and runs
 // unlogged reads at their position between the writes.
+import { strict } from "../../base/invariant.ts";
 import { earliestExpiryMs } from "../../storage/expiry/due-keys.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
@@ -192,6 +193,7 @@ export class Applier {
    */
   apply(index: number, term: number, data: Uint8Array, batch: Batch | null): void {
     failpoints.reached?.("apply.before");
+    strict.invariant?.(!this.keyspace.store.isTentative, "no entry is applied tentatively");
     this.expectBytes(data.length);
     const view = viewOf(data);
     const header = this.#header;
@@ -219,6 +221,7 @@ export class Applier {
       if (!isComplete) this.context.recorder?.reset();
       this.changes?.endEntry(index, isComplete);
     }
+    strict.invariant?.(!keyspace.store.isTentative, "an entry ends its tentative writes");
     keyspace.writeIndex = index;
     if (keyspace.store.hasReservedWrites) endReservedWrites(keyspace.store);
     keyspace.prefetch.reset();
@@ -245,6 +248,7 @@ export class Applier {
   }
 
   #setReadTime(nowMs: number): void {
+    strict.invariant?.(!this.keyspace.store.isTentative, "no read sees tentative writes");
     this.reading.nowMs = nowMs;
     this.keyspace.nowMs = nowMs;
   }

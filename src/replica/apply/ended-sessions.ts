@@ -1,5 +1,6 @@
 // The IDs of sessions whose clients have disconnected, stored compactly as ranges. No operation of
 // these sessions may run again, so their replies need not be stored.
+import { strict } from "../../base/invariant.ts";
 
 /** An inclusive range of session IDs, with the time of the entry that last reported it as ended. */
 export interface EndedRange {
@@ -33,6 +34,7 @@ export class EndedSessions {
       high = Math.max(high, range.last);
       newestMs = Math.max(newestMs, range.nowMs);
     }
+    strict.invariant?.(!this.has(low - 1) && !this.has(high + 1), "ended ranges never touch");
     this.#ranges.splice(from, end - from, { first: low, last: high, nowMs: newestMs });
   }
 

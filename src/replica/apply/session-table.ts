@@ -1,5 +1,6 @@
 // Applies retried writes exactly once, like the client sessions of the Raft dissertation. The table
 // stores each reply under its session ID and sequence number. See docs/internals/retried-writes.md.
+import { strict } from "../../base/invariant.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
@@ -232,6 +233,7 @@ export class SessionTable {
   }
 
   #store(record: SessionRecord, sequence: number, reply: Uint8Array, slot: number): void {
+    strict.invariant?.(!record.replies.has(sequence), "a retried write runs at most once");
     const isKept =
       reply.length <= SHORT_REPLY_BYTES_MAX ||
       this.#replyBytes + reply.length <= limits.longRepliesBytesMax;
@@ -293,11 +295,18 @@ export class SessionTable {
    * @param bytesMax A larger result is split into several tables, each of which is valid by itself.
    */
   encode(slots: ReadonlySet<number> | null = null, bytesMax: number = Infinity): Uint8Array[] {
+    strict.invariant?.(slots !== null || this.#hasExactCounts(), "all replies are counted");
     const parts = splitSessions(this.#partsOf(slots), bytesMax);
     const ranges = slots === null ? this.#ended.ranges : [];
     return [...parts].map((part, at) =>
       encodeSessions(this.#sweptAtMs, part, at === 0 ? ranges : []),
     );
+  }
+
+  #hasExactCounts(): boolean {
+    const all = [...this.#sessions.values()].flatMap(({ replies }) => [...replies.values()]);
+    const total = all.reduce((sum, { bytes }) => sum + bytes.length, 0);
+    return all.length === this.#replies && total === this.#replyBytes;
   }
 
   *#partsOf(slots: ReadonlySet<number> | null): Generator<SessionPart> {

@@ -1,5 +1,6 @@
 // Applies a shard split to the state machines of its source and its targets. A target's first state
 // depends only on the source's state at the split's entry. See docs/internals/shard-splits.md.
+import { strict } from "../../base/invariant.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -53,6 +54,7 @@ export function splitState(source: Applier, split: ShardSplit): void {
 }
 
 function initializeTarget(source: Applier, target: Applier, slots: readonly number[]): void {
+  strict.invariant?.(target.appliedIndex === 0, "a split never replaces a target's state");
   const { keyspace } = target;
   const { adoption } = keyspace.store;
   if (adoption !== null) adoption.onLongWork = target.context.onLongWork;

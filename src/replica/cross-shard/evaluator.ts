@@ -1,5 +1,6 @@
 // Evaluates commands of a cross-shard transaction on one replica: it runs them on tentative writes,
 // which are always rolled back. See docs/internals/cross-shard-transactions.md.
+import { strict } from "../../base/invariant.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { isBlind } from "../../commands/blind-writes.ts";
@@ -212,6 +213,7 @@ export class Evaluator {
 
   #apply(command: DataCommand, meter: WriteMeter | null): number {
     const { context } = this;
+    strict.invariant?.(context.keyspace.store.isTentative, "evaluated writes are tentative");
     const { pages } = context.keyspace;
     const run = (): void => {
       if (meter === null) command.apply(context, this.#args, capture);

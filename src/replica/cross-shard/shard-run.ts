@@ -1,5 +1,6 @@
 // One shard in one run of a cross-shard transaction. If the local replica has the locked state, it
 // evaluates the calls. Otherwise their results are remembered, or guessed and verified afterward.
+import { invariant, strict } from "../../base/invariant.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
@@ -148,6 +149,9 @@ export class ShardRun {
   /** Encodes the writes as the shard's part. */
   part(): Uint8Array {
     const { lock, pinned } = this.terms;
+    invariant(lock !== null, "only a locked shard has a part");
+    strict.invariant?.(pinned.timeMs >= lock.timeMs, "a part's time is not before its lock");
+    strict.invariant?.(this.#evaluator === null, "evaluated writes end before the commit");
     const { writes } = this.graph;
     const checksum = writes.reduce(
       (sum, { result }) => crc32(result!.reply, 0, result!.reply.length, sum),
@@ -156,8 +160,8 @@ export class ShardRun {
     return packPart(
       {
         ...pinned,
-        lockNumber: lock!.lockNumber,
-        lockIndex: lock!.index,
+        lockNumber: lock.lockNumber,
+        lockIndex: lock.index,
         checksum,
         reservedVersion: this.reservedVersion,
       },

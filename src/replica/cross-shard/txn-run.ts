@@ -1,7 +1,7 @@
 // One run of a cross-shard transaction: it sends each call to its shard, and collects the writes.
 // A run may commit only if it has used no unlocked slot and no wrong guess.
 import { injectedBugs } from "../../base/injected-bugs.ts";
-import { invariant } from "../../base/invariant.ts";
+import { invariant, strict } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -217,6 +217,8 @@ export class TxnRun implements ShardedData {
   /** Encodes the parts of the shards that have writes. */
   parts(): TxnOutcome[] {
     invariant(this.unlocked.size === 0, "a committed run has used only locked slots");
+    strict.invariant?.(this.guessedShards.length === 0, "a committed run has no guessed replies");
+    strict.invariant?.(!this.isIncomplete, "a committed run has skipped no calls");
     return [...new Set(this.#written)].map((shard) => ({
       shard: shard.terms.shard,
       changes: shard.part(),

@@ -1,5 +1,6 @@
 // The forwarder's bookkeeping: unanswered operations in per-session queues, and the sessions for
 // which a shard stores replies in its session table.
+import { strict } from "../../base/invariant.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { markOrderedRetry, operationCommandId } from "../../commands/internal/operation.ts";
 import { isScripted } from "../../commands/internal/script.ts";
@@ -131,6 +132,10 @@ export class OutstandingOperation implements ForwardedOperation {
   /** Records an attempt that the transport has accepted. */
   noteSent(): void {
     const { queue } = this;
+    strict.invariant?.(
+      !this.isWrite || queue.readsInFlight === 0,
+      "no write is sent while a read of its session could run again",
+    );
     this.wasResent ||= this.wasSent && this.attempts > 0;
     this.attempts++;
     this.needsSending = false;
@@ -302,6 +307,10 @@ export class OutstandingQueue {
   }
 
   remove(operation: OutstandingOperation): void {
+    strict.invariant?.(
+      (operation.before?.after ?? this.oldest) === operation,
+      "an operation leaves its queue only once",
+    );
     const { before, after } = operation;
     if (before === null) this.oldest = after;
     else before.after = after;
@@ -312,6 +321,10 @@ export class OutstandingQueue {
     if (operation.isWrite && operation.attempts > 0)
       this.lastWritten = Math.max(this.lastWritten, operation.sequence);
     if (operation.isLarge) this.large--;
+    strict.invariant?.(
+      this.oldest !== null || (this.unsent === 0 && this.readsInFlight === 0 && this.large === 0),
+      "an empty queue counts no operations",
+    );
   }
 }
 

@@ -1,5 +1,6 @@
 // Appends the entries, hard state and snapshot metadata of each Raft `Ready` to the write-ahead log
 // (WAL), and notifies the Raft core when they are durable.
+import { strict } from "../../base/invariant.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { type Entry, EntryType, type HardState, type Ready } from "../../raft/types.ts";
@@ -89,6 +90,7 @@ export class Persister {
   #persistWithHardState(log: ReplicaLog, hard: HardState, entries: readonly Entry[]): void {
     const shard = this.#shard;
     const { term, vote, commit } = hard;
+    strict.invariant?.(term >= (entries.at(-1)?.term ?? 0), "a term precedes its entries");
     let writtenCommit = entries.length === 0 ? commit : Math.min(commit, entries[0]!.index - 1);
     log.appendHardState(shard, term, vote, writtenCommit);
     for (let i = 0; i < entries.length; i++) {
@@ -126,6 +128,8 @@ export class PersistQueue {
   }
 
   push(frame: number, write: number): void {
+    strict.invariant?.(frame >= (this.#frames.at(-1) ?? 0), "frames are queued in order");
+    strict.invariant?.(write > (this.#writes.at(-1) ?? -1), "writes are queued in order");
     this.#frames.push(frame);
     this.#writes.push(write);
   }

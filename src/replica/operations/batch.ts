@@ -1,5 +1,6 @@
 // A batch: the operations that become one Raft log entry or are forwarded together, with their
 // encoded bytes and the targets of their replies.
+import { strict } from "../../base/invariant.ts";
 import { WIDE_ZERO } from "../../base/zero.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -208,6 +209,7 @@ export class Batch {
    * large entry takes over the batch's buffer, and a small one is copied into pooled memory.
    */
   seal(header: EntryHeader): Uint8Array {
+    strict.invariant?.(this.loggedCount <= COUNT_MAX, "every position fits into a version");
     header.operations = this.loggedCount;
     const buffer = this.#bufferFor(LOGGED);
     const { bytes, view, length } = buffer;

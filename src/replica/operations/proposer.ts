@@ -2,7 +2,7 @@
 // seeds, runs scripts so that their effects can be logged, and delays small batches.
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
-import { invariant } from "../../base/invariant.ts";
+import { invariant, strict } from "../../base/invariant.ts";
 import { hasOneVoter } from "../../raft/conf-change.ts";
 import { type ConfState, type Entry, EntryType } from "../../raft/types.ts";
 import type { Raft } from "../../raft/raft-core.ts";
@@ -338,6 +338,7 @@ export class Proposer {
    * it.
    */
   propose(batch: Batch): number {
+    strict.invariant?.(batch.scripts === 0, "only the effects of scripts are logged");
     return this.#proposeData(batch.seal(this.#newHeader()));
   }
 
@@ -345,6 +346,10 @@ export class Proposer {
    * Proposes an entry with one operation that needs no reply. Returns false if that is rejected.
    */
   proposeAlone(operation: Uint8Array): boolean {
+    strict.invariant?.(
+      this.#raft.appliedIndex === this.#raft.lastIndex,
+      "a split is proposed after all earlier entries are applied",
+    );
     const data = Buffer.alloc(ENTRY_HEADER_BYTES + operation.length);
     if (this.#raft.proposalRejection(data.length) !== null) return false;
     writeEntryHeader(viewOf(data), { ...this.#newHeader(), operations: 1 });
@@ -365,6 +370,7 @@ export class Proposer {
   }
 
   #proposeData(data: Uint8Array): number {
+    strict.invariant?.(this.longScript === null, "nothing is proposed during a long script");
     const index = this.#raft.propose(data);
     invariant(index !== 0, "the Raft core accepts a proposal for which it reported no rejection");
     this.#clock.proposed(index);

@@ -1,5 +1,6 @@
 // Serves the linearizable reads that had to be queued. They run under the leader lease if it is
 // valid. Otherwise, their replies are withheld until a quorum confirms the leadership (ReadIndex).
+import { strict } from "../../base/invariant.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { emptyHeader, readEntryHeader } from "../apply/entry-header.ts";
@@ -110,6 +111,7 @@ export class QueuedReads {
     failpoints.reached?.("reads.confirmed");
     this.#waiting.delete(context);
     const { batch, replies } = waiting;
+    strict.invariant?.(replies.length === batch.count, "each withheld read has one reply");
     let place = 0;
     batch.replyTargets.forEach((_kind, target, sequence) => {
       target.rawReply(sequence, replies[place++]!, true);

@@ -1,5 +1,6 @@
 // The nodes of the B+ trees of large collections: their layout, allocation, copy-on-write and
 // release.
+import { strict } from "../../base/invariant.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { Arena } from "../records/arena.ts";
 import { OWN_BUFFER_CLASS, PAGE_BYTES, pageClassOf, Pages } from "../records/pages.ts";
@@ -223,6 +224,7 @@ export class TreeNodes {
 
   /** Puts the contents of a page into memory, and returns their leaf. A rollback keeps it. */
   cachePage(handle: number, entries: Uint8Array): number {
+    strict.invariant?.(this.handles.leafOf(handle) === 0, "a page is in memory at most once");
     const leaf = this.#fill(this.#allocate(entries.length, UNSHARED), entries, this.count(handle));
     this.handles.setLeaf(handle, leaf);
     return leaf;
@@ -252,6 +254,7 @@ export class TreeNodes {
   }
 
   endIo(handle: number): void {
+    strict.invariant?.(this.handles.isBusy(handle), "the I/O of a page ends only once");
     this.handles.countUser(handle, -1);
     if (this.handles.has(handle, PageFlag.released)) this.#free(handle);
   }
@@ -289,6 +292,7 @@ export class TreeNodes {
     const pageClass = count >>> CLASS_SHIFT;
     if (pageClass === OWN_BUFFER_CLASS || pageClass === HANDLE_CLASS) return false;
     if (used > PAGE_BYTES[pageClass]! - NODE_HEADER_BYTES) return false;
+    strict.invariant?.(this.isWritable(ref) || this.generation === 0, "pinned nodes never change");
     words[base + WORD_USED] = used;
     words[base + WORD_COUNT] = count + 1;
     return true;
@@ -337,6 +341,7 @@ export class TreeNodes {
 
   /** Schedules a detached tree to be freed incrementally. Not allowed during tentative writes. */
   freeLater(root: number, height: number): void {
+    strict.invariant?.(this.#tentativeGeneration === -1, "tentative writes free no tree");
     this.#detached.push({ end: this.generation, refs: [root], heights: [height] });
   }
 

@@ -1,6 +1,7 @@
 // The value log of one shard on disk: append-only files that are deleted once nothing in them is
 // referenced. The files have no index, because records store the locations. A snapshot is durable
 // only if the entries that it refers to are.
+import { strict } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { Buffer } from "node:buffer";
 import type { Compression } from "../../base/compression.ts";
@@ -291,6 +292,7 @@ export class ValueFiles implements ValueLog {
 
   async write(entries: Uint8Array, { file, offset }: EntryLocation): Promise<void> {
     const target = this.#fileOf(file);
+    strict.invariant?.(offset >= target.settledBytes, "the settled part of a file never changes");
     target.writing++;
     try {
       await this.#track(() => writeAll(target.file, entries, offset));
@@ -526,6 +528,7 @@ export class ValueFiles implements ValueLog {
       const found = this.#files.get(number);
       // Records may have started to refer to the file's last entries since it was listed.
       if (found === undefined || found.holders > 0 || this.usedBytesOf(number) > 0) continue;
+      strict.invariant?.(found !== this.#current, "the current file is never deleted");
       this.#files.delete(number);
       this.diskBytes -= found.bytes;
       if (found.isInherited) this.inheritedBytes -= found.bytes;

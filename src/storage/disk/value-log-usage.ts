@@ -1,5 +1,6 @@
 // Reads and writes the location field of a record, which points to its value in the value log, and
 // counts the referenced bytes in each value log file.
+import { strict } from "../../base/invariant.ts";
 import type { Ref } from "../keyspace.ts";
 import type { Arena } from "../records/arena.ts";
 import type { EntryLocation, ValueLocation } from "./value-log.ts";
@@ -93,6 +94,7 @@ export class ValueLogUsage {
     this.bytes += bytes;
     if (this.#last.file !== file) this.#last = this.#counterOf(file);
     this.#last.bytes += bytes;
+    strict.invariant?.(this.#last.bytes >= 0, "a value log reference is released only once");
   }
 
   #counterOf(file: number): FileCounter {
@@ -106,6 +108,7 @@ export class ValueLogUsage {
 
   /** Drops the counter of a file that has been deleted. */
   forget(file: number): void {
+    strict.invariant?.(this.bytesIn(file) === 0, "nothing refers to a deleted value log file");
     this.#byFile.delete(file);
     if (this.#last.file === file) this.#last = { file: 0, bytes: 0 };
   }

@@ -1,5 +1,6 @@
 // The expiration index, which finds expired records without scanning the others. It is a
 // hierarchical timing wheel whose lists are linked through the records.
+import { strict } from "../../base/invariant.ts";
 import type { Arena } from "../records/arena.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import { WORD_NEXT, WORD_PREVIOUS } from "../records/record.ts";
@@ -66,6 +67,7 @@ export class ExpiryIndex {
 
   /** Adds a record, which must have a time field. */
   link(ref: number, expireAtMs: number, nowMs: number): void {
+    strict.invariant?.(this.#arena.hasTimeField(ref), "an expiring record has a time field");
     if (this.count === 0) this.#setBase(Math.floor(nowMs / TICK_MS));
     this.count++;
     this.#push(ref, this.#listFor(expireAtMs));

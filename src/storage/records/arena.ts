@@ -37,6 +37,7 @@ import {
   WORD_VERSION_HIGH,
   WORD_VERSION_LOW,
 } from "./record.ts";
+import { invariant, strict } from "../../base/invariant.ts";
 import { SegmentKind, Segments, STRIPE_UNITS, UNIT_BYTES } from "./segments.ts";
 import { ValueLogUsage, typeInLog } from "../disk/value-log-usage.ts";
 import { copyBytes } from "../../base/bytes.ts";
@@ -133,6 +134,7 @@ export class Arena {
   retire(ref: number): void {
     const units = this.unitsOf(ref);
     const head = this.words[ref >>> 16]![(ref & 0xffff) << 2]!;
+    strict.invariant?.((head & TYPE_MASK) !== 0, "a record is freed only once");
     if ((head & FLAG_BEFORE_IMAGE) !== 0) this.beforeImageUnits -= units;
     if ((head & FLAG_LOCATION) !== 0) this.logUsage.drop(this, ref);
     if (this.isLarge(ref, units)) {
@@ -394,6 +396,7 @@ export class Arena {
 
   /** Marks a segment as being evacuated. The caller must unlist its dead records. */
   drain(first: number): void {
+    invariant(first !== this.#current, "no record is allocated in a segment that is evacuated");
     this.drains[first] = 1;
   }
 

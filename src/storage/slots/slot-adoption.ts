@@ -1,6 +1,7 @@
 // The target's side of a shard split. The target owns its slots at once, and adopts each of them,
 // which means that it copies the slot's tables from the source's memory, when the slot is first
 // used or in a background step. See docs/internals/shard-splits.md.
+import { strict } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
@@ -68,6 +69,7 @@ export class SlotAdoption {
     copier.longBytes = copier.copiedBytes + limits.longWorkBytes;
     for (const [from, to] of this.#pairs) {
       const root = from.roots[slot]!;
+      strict.invariant?.(root === 0 || to.roots[slot] === 0, "a slot is adopted before any write");
       if (root !== 0) to.roots[slot] = copier.copy(root, to);
     }
     this.#detached.release(slot);

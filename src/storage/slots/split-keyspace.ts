@@ -1,6 +1,6 @@
 // Splits slots off a keyspace in a time that does not depend on the number of their keys. The data
 // follows later: see `SlotAdoption` and `DetachedSlots`.
-import { invariant } from "../../base/invariant.ts";
+import { invariant, strict } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { DetachedSlots } from "./detached-slots.ts";
@@ -33,6 +33,10 @@ export function splitKeyspace(
   source.adoption?.step(Infinity);
   source.detached?.finishAdoption();
   const leaving = parts.flatMap(({ slots }) => slots);
+  strict.invariant?.(
+    leaving.every((slot) => ownership.has(slot)),
+    "a split takes only slots that its source owns",
+  );
   // A snapshot omits the epoch until a slot has changed owners, so it must not change before that.
   if (leaving.length > 0) ownership.epoch++;
   for (const { shard, slots } of parts) {

@@ -1,6 +1,6 @@
 // A point-in-time view of one database, for reads that take several event loop iterations.
 import { equalBytes } from "../../base/bytes.ts";
-import { invariant } from "../../base/invariant.ts";
+import { invariant, strict } from "../../base/invariant.ts";
 import { slotOf } from "../../base/slot.ts";
 import type { KeyVisitor, Ref } from "../keyspace.ts";
 import type { StoredDatabase } from "../tables/database.ts";
@@ -73,6 +73,7 @@ export class PinnedDatabase {
    * there may be more keys.
    */
   walk(limit: number, visit: KeyVisitor): boolean {
+    strict.invariant?.(!this.#store.isTentative, "no view is scanned during tentative writes");
     const pin = this.#pin;
     let steps = limit;
     this.#store.freePending();

@@ -1,7 +1,7 @@
 // The hash tables that index keys, using extendible hashing. Each slot has one leaf page, or a
 // directory that selects a leaf by the leading bits of the hash.
 import { compareBytes } from "../../base/bytes.ts";
-import { invariant } from "../../base/invariant.ts";
+import { invariant, strict } from "../../base/invariant.ts";
 import type { Arena } from "../records/arena.ts";
 import type { StoredDatabase } from "./database.ts";
 import type { TableGrowth } from "./table-growth.ts";
@@ -179,6 +179,7 @@ export class HashTable {
     addToTotal(this.#words, database.roots[slot]!, leaf, 1);
     const words = this.#words[leaf >>> 16]!;
     const base = (leaf & 0xffff) << 2;
+    strict.invariant?.(!hasAbsent(words, leaf), "a partial leaf has only the keys of its image");
     const count = words[base + WORD_COUNT]! + 1;
     const capacity = words[base + WORD_CAPACITY]!;
     const position = this.position;

@@ -1,5 +1,6 @@
 // The layout of hash table pages. A leaf has entries in hash order with gaps between them (ordered
 // linear probing). See the diagram in docs/internals/keyspace.md.
+import { invariant, strict } from "../../base/invariant.ts";
 
 /**
  * The lowest byte of a page's first word. A `cold` page represents a leaf whose records are only in
@@ -159,15 +160,23 @@ export function layOut(
   from: number,
   count: number,
 ): void {
+  strict.invariant?.(isInHashOrder(source, from, count), "entries are in hash order");
   words[base + WORD_CAPACITY] = capacity;
   words[base + WORD_COUNT] = count;
   let buckets = Math.min(BUCKETS_MAX, capacity - Math.min(12, 1 + (capacity >>> 3)));
   for (;;) {
     words[base + WORD_BUCKETS] = buckets;
     if (tryLayOut(words, base, capacity, source, from, count)) return;
+    invariant(buckets !== 1, "the entries of a leaf leave its last position empty");
     words.fill(0, base + PAGE_HEADER_WORDS, base + PAGE_HEADER_WORDS + capacity * 2);
     buckets = Math.max(1, buckets - Math.max(1, buckets >>> 3));
   }
+}
+
+function isInHashOrder(source: Int32Array, from: number, count: number): boolean {
+  for (let at = from + 2; at < from + count * 2; at += 2)
+    if (source[at - 2]! >>> 0 > source[at]! >>> 0) return false;
+  return true;
 }
 
 function tryLayOut(
