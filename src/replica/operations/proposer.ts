@@ -164,6 +164,8 @@ export class Proposer {
   proposeOpen(operations: OperationQueue, applier: Applier): number {
     const { open } = operations;
     this.canContinue = false;
+    // The slot gate can requeue writes ahead of a running script, which would invalidate its reads.
+    if (this.longScript !== null && this.longScript.batch !== open) this.abortLongScript();
     if (open.isLong) return this.#proposeLong(open, applier);
     if (!this.#canPropose(operations)) return 0;
     if (this.budget.bytesMax() === Infinity) return this.#proposeAdmitted(operations, applier);
@@ -263,7 +265,6 @@ export class Proposer {
    */
   #proposeLong(batch: Batch, applier: Applier): number {
     const { appliedIndex, lastIndex } = this.#raft;
-    if (this.longScript !== null && this.longScript.batch !== batch) this.abortLongScript();
     if (this.longScript === null) {
       if (appliedIndex !== lastIndex || this.#raft.proposalRejection(batch.bytes) !== null)
         return 0;
@@ -290,10 +291,7 @@ export class Proposer {
     return longScript.entryIndex;
   }
 
-  /**
-   * Aborts the long script without any effect, because this node is no longer leader or is
-   * stopping. Its batch stays open, and is handled like any other.
-   */
+  /** Aborts the long script without any effect. Its batch stays queued, and runs again. */
   abortLongScript(): void {
     if (this.longScript === null) return;
     this.longScript.end();
