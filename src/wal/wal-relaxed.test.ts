@@ -22,6 +22,18 @@ describe("the WAL with relaxed syncing", () => {
     },
   );
 
+  test("a requested sync covers the records that are still queued", async () => {
+    const machine = new WalHarness(3, { sync: "no" });
+    const open = await machine.open();
+    for (let index = 1; index <= 4; index++)
+      open.wal.appendEntry(1, 1, index, 0, patternBytes(900, index));
+    const synced = open.wal.sync();
+    open.wal.flush();
+    await machine.world.settle(synced);
+    machine.host.powerCut();
+    expect((await machine.open()).replayed.shard(1).last).toBe(4);
+  });
+
   test("writes records appended during close before the close frame", async () => {
     for (let step = 0; step < 40; step++) {
       const machine = new WalHarness(step, { sync: "no" });

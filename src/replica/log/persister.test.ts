@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { type Entry, EntryType, type HardState, type Ready } from "../../raft/types.ts";
 import type { Raft } from "../../raft/raft-core.ts";
-import { Persister } from "./persister.ts";
+import { Persister, PersistQueue } from "./persister.ts";
 import type { ReplicaLog } from "../replica-host.ts";
 
 class Log implements ReplicaLog {
@@ -95,4 +95,13 @@ describe("Persister", () => {
   test("writes only entries if the hard state is unchanged", () => {
     expect(persist({ hardState: null, entries: [entry(4)] })).toEqual(["entry 4/2"]);
   });
+});
+
+test("a queue that never empties keeps each write with its frame", () => {
+  const queue = new PersistQueue();
+  for (let frame = 1; frame <= 2_000; frame++) queue.push(frame, 2 * frame);
+  expect([1_500, 1_500, 1_501, 2_000].map((frame) => queue.takeUpTo(frame))).toEqual([
+    3_000, 0, 3_002, 4_000,
+  ]);
+  expect(queue.empty).toBe(true);
 });

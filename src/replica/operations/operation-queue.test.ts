@@ -93,6 +93,23 @@ describe("the operation queue", () => {
     expect(sequencesOf(operations.takeReads())).toEqual([0]);
   });
 
+  test("a lone read overtakes a long script, and only other sessions get BUSY", () => {
+    const { operations, target, add } = setUp();
+    const reader = Object.assign(new Target(), { sessionId: 2, openOperations: 1 });
+    const writer = Object.assign(new Target(), { sessionId: 3, openOperations: 1 });
+    add(0, true);
+    add(1, true);
+    add(2, false);
+    operations.add(COMMAND, false, true, 0, argsOf([]), reader, 3);
+    operations.add(COMMAND, true, true, 0, argsOf([]), writer, 4);
+    operations.isolateLongScript(1);
+    expect([operations.takeOpen(), operations.takeOpen()].map(sequencesOf)).toEqual([[3], [0]]);
+    expect(operations.open.isLong).toBe(true);
+    expect(operations.rejectWaiting("BUSY")).toBe(true);
+    expect([target.failed, writer.failed]).toEqual([[], [[4, "BUSY"]]]);
+    expect(takeAll(operations)).toEqual([1, 2]);
+  });
+
   test("retries overwritten batches in their original order, before later ones", () => {
     const { operations, add } = setUp();
     add(0, true);
