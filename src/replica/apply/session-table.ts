@@ -304,7 +304,7 @@ export class SessionTable {
   }
 
   #hasExactCounts(): boolean {
-    const all = [...this.#sessions.values()].flatMap(({ replies }) => [...replies.values()]);
+    const all = [...this.#sessions.values()].flatMap(({ replies }) => Array.from(replies.values()));
     const total = all.reduce((sum, { bytes }) => sum + bytes.length, 0);
     return all.length === this.#replies && total === this.#replyBytes;
   }
