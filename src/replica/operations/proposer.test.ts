@@ -9,6 +9,7 @@ import { resolveRaftConfig } from "../../raft/raft-config.ts";
 import { Raft } from "../../raft/raft-core.ts";
 import { emptyHeader } from "../apply/entry-header.ts";
 import { HybridClock } from "../hybrid-clock.ts";
+import { noServices } from "../scripts/script-services.ts";
 import { ShardClock } from "../shard-clock.ts";
 import { ShardTester, TesterTarget } from "../testing/shard-tester.ts";
 import { OperationQueue } from "./operation-queue.ts";
@@ -33,7 +34,8 @@ test("a long script starts over if a waiting write is requeued ahead of it", asy
     }
   };
   const threadEvents: string[] = [];
-  const proposer = new Proposer(raft, new ShardClock(clock, () => applier), {
+  const host = {
+    scriptServices: noServices,
     clock,
     random,
     threads: {
@@ -47,7 +49,14 @@ test("a long script starts over if a waiting write is requeued ahead of it", asy
     workMax: emptyHeader().workMax,
     semantics: emptyHeader().semantics,
     hlc: new HybridClock(clock, { supports: () => true }),
-  });
+  };
+  const proposer = new Proposer(
+    raft,
+    new ShardClock(clock, () => applier),
+    host,
+    () => Infinity,
+    () => {},
+  );
   const operations = new OperationQueue(clock);
   const add = (name: string, ...words: string[]): void =>
     operations.add(
