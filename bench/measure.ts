@@ -1,10 +1,10 @@
 // Measures several servers side by side. The speed of a shared host changes within a second, so the
 // servers take short turns, and only figures of the same round are divided by each other.
+import { withDeadline } from "../test/support/resp-connection.ts";
 import { Histogram } from "./load/histogram.ts";
 import { threadCpuSeconds } from "./proc.ts";
 import { BUSIEST, CPU_TIME, P50, P99, type Samples, THROUGHPUT } from "./report/results.ts";
 import type { Fixture, Run, Scenario, Server } from "./run.ts";
-import { withTimeout } from "./servers/deadline.ts";
 import { infoFields } from "./servers/resp-control.ts";
 import type { Product } from "./servers/server.ts";
 
@@ -58,10 +58,14 @@ export class Round {
   operations = 0;
 
   async takeTurn({ driver, pids }: Pick<Target, "driver" | "pids">, ms: number): Promise<void> {
-    await withTimeout(TURN_TIMEOUT_MS, Promise.resolve(driver.prepare?.()));
+    await withDeadline(Promise.resolve(driver.prepare?.()), TURN_TIMEOUT_MS, "no answer");
     const before = pids.map((pid) => threadCpuSeconds([pid]));
     const startMs = performance.now();
-    this.operations += await withTimeout(TURN_TIMEOUT_MS, driver.run(ms, this.#latencies));
+    this.operations += await withDeadline(
+      driver.run(ms, this.#latencies),
+      TURN_TIMEOUT_MS,
+      "no answer",
+    );
     this.#ms += performance.now() - startMs;
     for (const [at, pid] of pids.entries()) {
       this.#cpuSeconds[at] = (this.#cpuSeconds[at] ?? 0) + threadCpuSeconds([pid]) - before[at]!;
@@ -140,9 +144,10 @@ export async function interleave(
     }
     return samples;
   } finally {
-    await withTimeout(
-      CLOSE_TIMEOUT_MS,
+    await withDeadline(
       Promise.all(targets.map(async ({ driver }) => driver.close())),
+      CLOSE_TIMEOUT_MS,
+      "no answer",
     );
   }
 }

@@ -1,8 +1,8 @@
 // What scenarios share: the options, the products, and servers that stay warm between scenarios.
+import { withConnection } from "../test/support/resp-connection.ts";
 import type { Options } from "./options.ts";
 import type { Samples } from "./report/results.ts";
 import { Children } from "./servers/children.ts";
-import { withClient } from "./servers/resp-control.ts";
 import type { Contender, Deployment, Product, Setup } from "./servers/server.ts";
 import { expectSlowSyncs } from "./servers/slow-sync.ts";
 
@@ -87,7 +87,7 @@ export class Run {
     const server = { ...deployment, name, port: await deployment.leaderPort() };
     await fixture.load?.(server, this);
     if (fixture.hasSlowSyncs === true) {
-      await withClient(server.port, (client) =>
+      await withConnection(server.port, (client) =>
         expectSlowSyncs(name, () => client.request("INCR", "syncs")),
       );
     }

@@ -1,6 +1,7 @@
 // The load generator process of `npm run large`. Each client repeatedly connects to a node, writes
 // a few values, checks that a read returns its last acknowledged write, and disconnects.
 import { setTimeout as pause } from "node:timers/promises";
+import { Failover } from "../../test/support/failover.ts";
 import { RespConnection } from "../../test/support/resp-connection.ts";
 
 /** The message from the parent process that starts the load. */
@@ -60,29 +61,28 @@ function report(): LoadReport {
   return stats;
 }
 
-async function runConnection(port: number, client: number, counts: Counts): Promise<void> {
-  const connection = await RespConnection.open(port);
+async function runConnection(
+  connection: RespConnection,
+  client: number,
+  counts: Counts,
+): Promise<void> {
   connections++;
-  try {
-    for (let at = 0; at < WRITES_PER_CONNECTION && !pace.isEnding; at++) {
-      await acquireWriteSlot();
-      const count = ++counts.tried;
-      const startedMs = performance.now();
-      const reply = await connection.call("SET", `client:${client}`, `${count} ${padding}`);
-      longestMs = Math.max(longestMs, performance.now() - startedMs);
-      if (reply.kind === "error") throw new Error(reply.text);
-      counts.done = count;
-      writes++;
-    }
-    const { kind, text } = await connection.call("GETRANGE", `client:${client}`, 0, 15);
-    if (kind === "error") throw new Error(text);
-    // The reply for a missing key is empty.
-    const found = Number.parseInt(text, 10) || 0;
-    if (found < counts.done && wrong.length < WRONG_MAX) {
-      wrong.push(`client:${client} has ${found}, ${counts.done} was acknowledged`);
-    }
-  } finally {
-    connection.close();
+  for (let at = 0; at < WRITES_PER_CONNECTION && !pace.isEnding; at++) {
+    await acquireWriteSlot();
+    const count = ++counts.tried;
+    const startedMs = performance.now();
+    const reply = await connection.call("SET", `client:${client}`, `${count} ${padding}`);
+    longestMs = Math.max(longestMs, performance.now() - startedMs);
+    if (reply.kind === "error") throw new Error(reply.text);
+    counts.done = count;
+    writes++;
+  }
+  const { kind, text } = await connection.call("GETRANGE", `client:${client}`, 0, 15);
+  if (kind === "error") throw new Error(text);
+  // The reply for a missing key is empty.
+  const found = Number.parseInt(text, 10) || 0;
+  if (found < counts.done && wrong.length < WRONG_MAX) {
+    wrong.push(`client:${client} has ${found}, ${counts.done} was acknowledged`);
   }
 }
 
@@ -93,9 +93,11 @@ interface Counts {
 
 async function runClient({ ports }: LoadTask, client: number): Promise<void> {
   const counts = { tried: 0, done: 0 };
-  for (let place = client; !pace.isEnding; place++) {
+  const failover = new Failover(RespConnection, ports, client);
+  while (!pace.isEnding) {
     try {
-      await runConnection(ports[place % ports.length]!, client, counts);
+      await failover.with((connection) => runConnection(connection, client, counts));
+      failover.close();
     } catch (error) {
       const word = (error as Error).message.split(" ")[0]!;
       errors[word] = (errors[word] ?? 0) + 1;

@@ -1,9 +1,8 @@
 // Prepares a RESP server's keyspace before a measurement. Sets or deletes a range of keys, each
 // exactly once, with value lengths that depend only on the seed.
-import { connect, type Socket } from "node:net";
-import { once } from "node:events";
 import { keyOf, randomSource, respCommand, SCATTER_PRIME, valueOf } from "./keys.ts";
-import { ReplyScanner, type ReplyErrors } from "./reply-scanner.ts";
+import { PipelineConnection } from "./pipelines.ts";
+import type { ReplyErrors } from "./reply-scanner.ts";
 
 const CONNECTIONS = 8;
 const PIPELINE_COMMANDS = 128;
@@ -48,10 +47,8 @@ export async function tallyCommands(
   integerMin = 0,
 ): Promise<ReplyErrors> {
   const tally: ReplyErrors = { errors: 0, firstError: "" };
-  const scanners = Array.from({ length: CONNECTIONS }, () => {
-    return new ReplyScanner(tally, { bulkBytes: -1, integerMin });
-  });
-  await Promise.all(scanners.map((scanner) => sendOnConnection(port, commands, scanner)));
+  const connections = await PipelineConnection.open(port, CONNECTIONS, { integerMin }, tally);
+  await Promise.all(connections.map((connection) => sendOnConnection(connection, commands)));
   return tally;
 }
 
@@ -90,27 +87,17 @@ export function* scatter(count: number): Generator<number> {
 }
 
 async function sendOnConnection(
-  port: number,
+  connection: PipelineConnection,
   commands: Generator<string>,
-  scanner: ReplyScanner,
 ): Promise<void> {
-  const socket: Socket = connect({ port, host: "127.0.0.1", noDelay: true });
-  let waitingFor = 0;
-  const sendNext = (): void => {
-    let burst = "";
-    for (; waitingFor < PIPELINE_COMMANDS; waitingFor++) {
+  for (;;) {
+    let [burst, replies] = ["", 0];
+    for (; replies < PIPELINE_COMMANDS; replies++) {
       const next = commands.next();
       if (next.done) break;
       burst += next.value;
     }
-    if (waitingFor === 0) socket.end();
-    else socket.write(burst, "latin1");
-  };
-  socket.on("connect", sendNext);
-  socket.on("data", (bytes) => {
-    waitingFor -= scanner.feed(bytes, bytes.length);
-    if (waitingFor === 0) sendNext();
-  });
-  await once(socket, "close");
-  if (waitingFor > 0) throw new Error("the server closed a connection within a pipeline");
+    if (replies === 0) return connection.close();
+    await connection.send({ bytes: Buffer.from(burst, "latin1"), replies });
+  }
 }

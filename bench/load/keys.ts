@@ -1,6 +1,7 @@
 // Generates the keys, values and encoded requests of the benchmarks. They are the same for every
 // server.
 import { createHash } from "node:crypto";
+import { bulkArray } from "../../src/resp/testing/encoding.ts";
 
 /** The size of every key: `key:` and twelve digits, as in `redis-benchmark -r`. */
 export const KEY_BYTES = 16;
@@ -35,8 +36,7 @@ export function valueOf(length: number, salt: number): string {
 
 /** Encodes a command as a RESP array of bulk strings. */
 export function respCommand(...args: string[]): string {
-  const parts = args.map((arg) => `$${Buffer.byteLength(arg)}\r\n${arg}\r\n`);
-  return `*${args.length}\r\n${parts.join("")}`;
+  return bulkArray(args);
 }
 
 /** The exponent that YCSB uses. */

@@ -1,7 +1,7 @@
 // Sends pipelines that were encoded in advance, and checks their replies without parsing them.
 import { connect, type Socket } from "node:net";
 import { respCommand } from "./keys.ts";
-import { type Expectation, ReplyScanner } from "./reply-scanner.ts";
+import { type Expectation, type ReplyErrors, ReplyScanner } from "./reply-scanner.ts";
 
 const readBuffer = Buffer.allocUnsafeSlow(1 << 20);
 
@@ -28,20 +28,21 @@ interface Waiter {
   readonly reject: (error: Error) => void;
 }
 
-/** A connection with any number of pipelines in flight. A wrong reply closes it. */
+/** A connection with any number of pipelines in flight. */
 export class PipelineConnection {
   readonly #socket: Socket;
   readonly #waiters: Waiter[] = [];
   #sent = 0;
   #error: Error | null = null;
 
-  private constructor(port: number, expected: Expectation) {
-    const tally = { errors: 0, firstError: "" };
+  private constructor(port: number, expected: Expectation, tolerated?: ReplyErrors) {
+    const tally = tolerated ?? { errors: 0, firstError: "" };
     const scanner = new ReplyScanner(tally, expected);
     let received = 0;
     const callback = (length: number, bytes: Uint8Array): boolean => {
       received += scanner.feed(bytes, length);
-      if (tally.errors > 0) this.#fail(new Error(`a wrong reply: ${tally.firstError}`));
+      if (tally.errors > 0 && tolerated === undefined)
+        this.#fail(new Error(`a wrong reply: ${tally.firstError}`));
       while ((this.#waiters[0]?.end ?? Infinity) <= received) this.#waiters.shift()!.resolve();
       return true;
     };
@@ -51,13 +52,21 @@ export class PipelineConnection {
     this.#socket.on("close", () => this.#fail(new Error("the connection was closed")));
   }
 
-  /** Opens `count` connections, and waits until the server has answered a `PING` on each. */
+  /**
+   * Opens `count` connections, and waits until the server has answered a `PING` on each.
+   *
+   * @param tolerated Counts the wrong replies. Without it, a wrong reply closes its connection.
+   */
   static async open(
     port: number,
     count: number,
     { bulkBytes = -1, integerMin = 0 }: Partial<Expectation> = {},
+    tolerated?: ReplyErrors,
   ): Promise<PipelineConnection[]> {
-    const all = Array.from({ length: count }, () => new this(port, { bulkBytes, integerMin }));
+    const all = Array.from(
+      { length: count },
+      () => new this(port, { bulkBytes, integerMin }, tolerated),
+    );
     await Promise.all(all.map((connection) => connection.send(pipelineOf([["PING"]]))));
     return all;
   }

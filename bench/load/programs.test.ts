@@ -1,7 +1,7 @@
 // Tests the code that talks to other programs: etcd's messages and RESP replies.
 import { describe, expect, test } from "vitest";
+import { plain, ReplyReader } from "../../test/support/reply.ts";
 import { putRequest, rangedKeys, keysRequest, memberStatus } from "./etcd-messages.ts";
-import { parseReply, RespError } from "./resp-client.ts";
 
 describe("etcd message encoding", () => {
   test("encodes a put as a gRPC frame with key = 1 and value = 2", () => {
@@ -40,7 +40,7 @@ describe("etcd message encoding", () => {
   });
 });
 
-describe("parseReply", () => {
+describe("ReplyReader", () => {
   test.each([
     { text: "+OK\r\n", reply: "OK" },
     { text: ":-3\r\n", reply: -3 },
@@ -48,19 +48,16 @@ describe("parseReply", () => {
     { text: "$-1\r\n", reply: null },
     { text: "*2\r\n$1\r\na\r\n*1\r\n:1\r\n", reply: ["a", [1]] },
     { text: "*-1\r\n", reply: null },
+    { text: "-LOADING wait\r\n", reply: new Error("LOADING wait") },
   ])("$text", ({ text, reply }) => {
-    expect(parseReply(Buffer.from(text), 0)).toEqual({ reply, end: text.length });
+    const reader = new ReplyReader(Buffer.from(text));
+    expect([plain(reader.next()!), reader.at]).toEqual([reply, text.length]);
     for (let cut = 0; cut < text.length; cut++) {
-      expect(parseReply(Buffer.from(text.slice(0, cut)), 0)).toBeNull();
+      expect(new ReplyReader(Buffer.from(text.slice(0, cut))).next()).toBeNull();
     }
   });
 
-  test("returns an error reply as a value instead of throwing", () => {
-    const parsed = parseReply(Buffer.from("-LOADING wait\r\n"), 0);
-    expect(parsed?.reply).toEqual(new RespError("LOADING wait"));
-  });
-
   test("rejects input that is not a RESP reply", () => {
-    expect(() => parseReply(Buffer.from("hello\r\n"), 0)).toThrow(RangeError);
+    expect(() => new ReplyReader(Buffer.from("hello\r\n")).next()).toThrow("not a RESP reply");
   });
 });

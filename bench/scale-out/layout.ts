@@ -1,7 +1,7 @@
 // Interprets the reply of KV.SHARD LIST: which nodes store which share of the data, and which slots
 // have changed shards.
 import { SLOT_COUNT } from "../../src/base/slot.ts";
-import type { Reply } from "../load/resp-client.ts";
+import type { PlainReply } from "../../test/support/reply.ts";
 
 export interface Shard {
   readonly id: number;
@@ -20,8 +20,8 @@ export interface Layout {
 }
 
 /** Parses the reply of KV.SHARD LIST. */
-export function parseShards(reply: Reply): Shard[] {
-  return (fieldsOf(reply).get("shards") as Reply[]).map(fieldsOf).map((fields) => ({
+export function parseShards(reply: PlainReply): Shard[] {
+  return (fieldsOf(reply).get("shards") as PlainReply[]).map(fieldsOf).map((fields) => ({
     id: fields.get("id") as number,
     leader: fields.get("leader") as number,
     voters: fields.get("voters") as number[],
@@ -33,8 +33,8 @@ export function parseShards(reply: Reply): Shard[] {
   }));
 }
 
-function fieldsOf(reply: Reply): Map<Reply, Reply> {
-  const list = reply as Reply[];
+function fieldsOf(reply: PlainReply): Map<PlainReply, PlainReply> {
+  const list = reply as PlainReply[];
   return new Map(list.flatMap((name, at) => (at % 2 === 0 ? [[name, list[at + 1]!]] : [])));
 }
 

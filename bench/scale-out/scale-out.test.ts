@@ -54,7 +54,7 @@ test("loopback traffic excludes packet headers", () => {
 test("the size of the data includes the keys and the list", () => {
   const options = readOptions(["--mb", "1", "--value-bytes", "84", "--list-mb", "2"]);
   expect(options).toMatchObject({ keys: 10_000, listItems: 2000, dataBytes: 3e6 });
-  expect(() => readOptions(["--engine", "tape"])).toThrow("--engine: tape is not one of");
+  expect(() => readOptions(["--engine", "tape"])).toThrow(/^--engine: tape /);
 });
 
 test("a split that several nodes log counts once, at its earliest time", () => {

@@ -1,10 +1,12 @@
 // The data set of the scale-out benchmark, the paced writes to it, and its verification.
 import { randomBytes } from "node:crypto";
+import { Failover } from "../../test/support/failover.ts";
+import { plain, type PlainReply } from "../../test/support/reply.ts";
+import { RespConnection, withConnection } from "../../test/support/resp-connection.ts";
 import { tallyCommands } from "../load/fill.ts";
 import { keyOf, respCommand } from "../load/keys.ts";
-import { type Reply, RespClient, RespError } from "../load/resp-client.ts";
 import { pause } from "../servers/children.ts";
-import { request, withClient } from "../servers/resp-control.ts";
+import { request } from "../servers/resp-control.ts";
 import { LIST_ITEM_BYTES, type ScaleOutOptions } from "./options.ts";
 
 const WRITERS = 8;
@@ -88,7 +90,7 @@ export class Workload {
       Math.floor((at * keys) / SAMPLED_KEYS),
     );
     const numbers = [...new Set([...this.#versions.keys(), ...samples])];
-    return withClient(port, async (client) => {
+    return withConnection(port, async (client) => {
       const isIntact = async (number: number): Promise<boolean> => {
         const found = await read(client, "GET", keyOf(number));
         const versions = this.#versions.get(number) ?? [0];
@@ -123,7 +125,7 @@ export class Workload {
   async #write(writer: number, port: number): Promise<void> {
     const { keys, valueBytes, writesPerSecond } = this.#options;
     const intervalMs = (1000 * WRITERS) / writesPerSecond;
-    let client: RespClient | null = null;
+    const client = new Failover(RespConnection, [port]);
     await pause((writer * intervalMs) / WRITERS);
     while (this.#isWriting) {
       const version = this.#nextVersion++;
@@ -132,28 +134,26 @@ export class Workload {
       const startMs = performance.now();
       let error: string | null = null;
       try {
-        client ??= await RespClient.open(port);
-        await client.request("SET", keyOf(number), this.#valueOf(number, version, valueBytes));
+        const value = this.#valueOf(number, version, valueBytes);
+        await client.with((connection) => connection.request("SET", keyOf(number), value));
         this.#versions.set(number, [version]);
       } catch (failure) {
         error = (failure as Error).message;
         this.#versions.set(number, [...(this.#versions.get(number) ?? [0]), version]);
-        client?.close();
-        client = null;
       }
       const ms = performance.now() - startMs;
       this.writes.push({ startMs, ms, error });
       await pause(Math.max(0, intervalMs - ms));
     }
-    client?.close();
+    client.close();
   }
 }
 
 /** Sends a read, and retries it after an error reply. */
-async function read(client: RespClient, ...args: string[]): Promise<Reply> {
+async function read(client: RespConnection, ...args: string[]): Promise<PlainReply> {
   for (let attempt = 1; ; attempt++) {
-    const reply = await client.send(...args);
-    if (!(reply instanceof RespError)) return reply;
+    const reply = plain(await client.call(...args));
+    if (!(reply instanceof Error)) return reply;
     if (attempt === ATTEMPTS_MAX) throw reply;
     await pause(RETRY_MS);
   }

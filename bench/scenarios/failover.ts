@@ -1,12 +1,12 @@
 // Kills the leader under load, measures the time until a write is acknowledged again, and checks
 // that no acknowledged write is lost.
+import { Failover } from "../../test/support/failover.ts";
+import { RespConnection, withDeadline } from "../../test/support/resp-connection.ts";
 import { EtcdClient } from "../load/etcd-client.ts";
-import { RespClient } from "../load/resp-client.ts";
 import { repeated, type Sample } from "../measure.ts";
 import { SECONDS } from "../report/results.ts";
 import type { Run, Scenario, Server } from "../run.ts";
 import { pause, until } from "../servers/children.ts";
-import { withTimeout } from "../servers/deadline.ts";
 import { withEtcd } from "../servers/etcd.ts";
 import { request } from "../servers/resp-control.ts";
 
@@ -34,28 +34,25 @@ class Writers {
   }
 
   async #run({ product, ports }: Server, prefix: string, first: number): Promise<void> {
-    for (let node = first; !this.#isStopped; node++) {
-      let client: EtcdClient | RespClient | undefined;
+    const connector = product === "etcd" ? EtcdClient : RespConnection;
+    const client = new Failover<EtcdClient | RespConnection>(connector, ports, first);
+    while (!this.#isStopped) {
       try {
-        client = await (product === "etcd" ? EtcdClient : RespClient).open(
-          ports[node % ports.length]!,
-        );
-        while (!this.#isStopped) await this.#write(client, `${prefix}${this.#keys++}`);
+        await client.with((connection) => this.#write(connection, `${prefix}${this.#keys++}`));
       } catch {
         // The node is down or has no leader. The write was not acknowledged, so it may be lost.
-        await pause(WRITE_PACE_MS);
       }
-      client?.close();
+      await pause(WRITE_PACE_MS);
     }
+    client.close();
   }
 
-  async #write(client: EtcdClient | RespClient, key: string): Promise<void> {
+  async #write(client: EtcdClient | RespConnection, key: string): Promise<void> {
     const sentMs = performance.now();
     const write =
       client instanceof EtcdClient ? client.put(key, key) : client.request("SET", key, key);
-    await withTimeout<unknown>(WRITE_TIMEOUT_MS, write);
+    await withDeadline<unknown>(write, WRITE_TIMEOUT_MS, "no reply");
     this.acknowledged.push({ key, sentMs, repliedMs: performance.now() });
-    await pause(WRITE_PACE_MS);
   }
 }
 

@@ -1,28 +1,16 @@
 // Control requests that work on both Redis and Kvorum: readiness, role, INFO fields and saving.
-import { RespClient, RespError, type Reply } from "../load/resp-client.ts";
+import type { PlainReply } from "../../test/support/reply.ts";
+import { withConnection } from "../../test/support/resp-connection.ts";
 import { until } from "./children.ts";
 
-/** Runs `use` with a temporary connection to `port`. */
-export async function withClient<T>(
-  port: number,
-  use: (client: RespClient) => Promise<T>,
-): Promise<T> {
-  const client = await RespClient.open(port);
-  try {
-    return await use(client);
-  } finally {
-    client.close();
-  }
-}
-
 /** Sends one command on a temporary connection. Throws on an error reply. */
-export async function request(port: number, ...args: string[]): Promise<Reply> {
-  return withClient(port, (client) => client.request(...args));
+export async function request(port: number, ...args: string[]): Promise<PlainReply> {
+  return withConnection(port, (client) => client.request(...args));
 }
 
 /** Returns false if PING gets an error such as LOADING. Throws if the connection fails. */
 export async function respondsToPing(port: number): Promise<boolean> {
-  return !((await withClient(port, (client) => client.send("PING"))) instanceof RespError);
+  return (await withConnection(port, (client) => client.call("PING"))).kind !== "error";
 }
 
 /** Returns the first element of the ROLE reply: `master` or `slave`. */
@@ -44,9 +32,8 @@ export async function findLeaderPort(ports: readonly number[]): Promise<number> 
 
 /** Returns the fields of an INFO section, or an empty map if INFO returns an error. */
 export async function infoFields(port: number, section: string): Promise<Map<string, string>> {
-  const text = await withClient(port, (client) => client.send("INFO", section));
-  if (text instanceof RespError) return new Map();
-  return parseInfo(String(text));
+  const { kind, text } = await withConnection(port, (client) => client.call("INFO", section));
+  return kind === "error" ? new Map() : parseInfo(text);
 }
 
 /** Parses `name:value` lines, and skips headings that start with `#`. */

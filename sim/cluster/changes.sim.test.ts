@@ -119,7 +119,7 @@ test("invalid requests are rejected with a specific error", async () => {
   );
   expect(await site.send("XREAD", "STREAMS", name, "5-0")).toMatch(/^TOOOLD changes before \d+-/);
   expect(await site.send("KV.CHANGES", "FROM", "yesterday")).toMatch(/invalid change ID/);
-  expect(await site.send("KV.CHANGES", "COUNT", "0")).toMatch(/^ERR/);
+  expect(await site.send("KV.CHANGES", "COUNT", "0")).toMatch(/^ERR value is not an integer/);
   for (const wrong of ["1kb", "5m", "1gb 2gb", "0h", "yes"]) {
     expect(await site.send("CONFIG", "SET", "log-keep", wrong)).toMatch(/"4gb 24h"/);
   }

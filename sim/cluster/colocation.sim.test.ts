@@ -156,7 +156,9 @@ test("a busy leader splits for a shared connection only if its client can route"
 test("shard-split-size splits a single node", async () => {
   const site = await impatientCluster(1);
   await site.pipeline(Array.from({ length: 140 }, (_, at) => ["SET", `${at}`, "v".repeat(10_000)]));
-  expect(await site.sendTo(site.leader, "CONFIG", "SET", "shard-split-size", "1")).toMatch(/^ERR/);
+  expect(await site.sendTo(site.leader, "CONFIG", "SET", "shard-split-size", "1")).toMatch(
+    /^ERR .*'shard-split-size'.* between 1048576 /,
+  );
   await site.command("CONFIG SET shard-split-size 1mb");
   await site.advance(10_000);
   expect(ownerCount(site)).toBe(2);

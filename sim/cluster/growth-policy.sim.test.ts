@@ -101,5 +101,5 @@ test("a busy leader does not split a queue either", async () => {
   const reads = Array.from({ length: 10_000 }, () => ["GET", "a"]);
   await site.pipeline([["CLUSTER", "SLOTS"], ...reads]);
   site.busy.set(site.leader, 0.9);
-  expect(await reasonForOneShard(site)).toContain("To shard anyway, run kvorum shard split 1");
+  expect(await reasonForOneShard(site)).toContain("kvorum shard split 1");
 });

@@ -268,7 +268,7 @@ test("the primary checks requests for parts, and releases abandoned transfers", 
   const part = (client: typeof one, line: string) =>
     primary.reply(client.call("KV.FOLLOW", "PART", ...line.split(" ")));
   expect(await part(primary.client("u"), "0 list 1")).toMatch(/^NOPERM/);
-  expect(await part(one, "16 list 1")).toMatch(/^ERR/);
+  expect(await part(one, "16 list 1")).toMatch(/^ERR value is not an integer/);
   expect(await part(one, "0 list 2")).toMatch(/must start with part 1/);
   expect(await part(one, "0 missing 1")).toEqual([]);
   expect(await part(one, "0 list 1")).toHaveLength(4);

@@ -2,6 +2,7 @@
 import type { Scheduler } from "../../src/platform/clock.ts";
 import type { Connection, Network } from "../../src/platform/network.ts";
 import { ReplyReader, type ReplyValue } from "../../src/resp/reply-reader.ts";
+import { encodeCommand } from "../../src/resp/testing/encoding.ts";
 
 /** The platform on which a client runs, which is a simulated host or the real one. */
 export interface ClientProcess {
@@ -158,9 +159,4 @@ export function repliedCommands(commands: readonly (readonly string[])[]): boole
 /** Returns the number of replies to expect. A subscription command gets one for each channel. */
 function replyCountOf([name, ...args]: readonly string[]): number {
   return name!.endsWith("SUBSCRIBE") ? args.length : 1;
-}
-
-function encodeCommand(args: readonly string[]): Buffer {
-  const parts = args.map((arg) => `$${Buffer.byteLength(arg, "latin1")}\r\n${arg}\r\n`);
-  return Buffer.from(`*${args.length}\r\n${parts.join("")}`, "latin1");
 }

@@ -2,15 +2,12 @@
 // followers, address changes and the removal of members.
 import { describe, expect, test, onTestFinished } from "vitest";
 import { changeLimits } from "../base/limits/limits.ts";
+import { bulk } from "../resp/testing/encoding.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 import { seedsFrom } from "../../test/support/scale.ts";
 import { internalsOf } from "../replica/testing/internals.ts";
 
 const OK = "+OK\r\n";
-
-function bulk(text: string): string {
-  return `$${text.length}\r\n${text}\r\n`;
-}
 
 /** Returns machines 1 to 3 without `number`. */
 function others(number: number): number[] {

@@ -1,13 +1,10 @@
 // Tests how simulated nodes form a cluster: as a single node, by joining, and by bootstrapping.
 import { describe, expect, test } from "vitest";
+import { bulk } from "../resp/testing/encoding.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 import { seedsFrom } from "../../test/support/scale.ts";
 
 const OK = "+OK\r\n";
-
-function bulk(text: string): string {
-  return `$${text.length}\r\n${text}\r\n`;
-}
 
 describe("forming a cluster", () => {
   test("a node without --join creates a single-node cluster and serves clients", async () => {

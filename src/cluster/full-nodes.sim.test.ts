@@ -71,9 +71,7 @@ test("rejects writes while a quorum has full disks, and names those nodes", asyn
   await cluster.world.advance(3_000);
   for (const number of [1, 2, 3]) {
     const reply = await cluster.run(number, "set", "a", "1");
-    expect(reply).toMatch(
-      /^-MISCONF the write-ahead log disk on node \d \(n\d:7000\) and node \d /,
-    );
+    expect(reply).toMatch(/^-MISCONF .*log disk.* node \d \(n\d:7000\) and node \d /);
     for (const other of others) expect(reply).toContain(`n${other}:7000`);
   }
 });

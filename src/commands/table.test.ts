@@ -1,7 +1,6 @@
 // Tests the lookup of commands by name and ID, and that the IDs in existing Raft logs do not
 // change.
 import { describe, expect, test } from "vitest";
-import { InvariantError } from "../base/invariant.ts";
 import { appliedCommands } from "./internal/applied-commands.ts";
 import { CommandId } from "./ids.ts";
 import { CommandTable, dataCommands } from "./table.ts";
@@ -114,13 +113,13 @@ describe("CommandTable", () => {
   });
 
   test("rejects a duplicate name or ID", () => {
-    expect(() => new CommandTable([{ name: "a" }, { name: "a" }])).toThrow(InvariantError);
+    expect(() => new CommandTable([{ name: "a" }, { name: "a" }])).toThrow(/named a$/);
     const twice = [
       { name: "a", id: 1 },
       { name: "b", id: 1 },
     ];
-    expect(() => new CommandTable(twice)).toThrow(InvariantError);
-    expect(() => new CommandTable([{ name: "a", id: 65536 }])).toThrow(InvariantError);
+    expect(() => new CommandTable(twice)).toThrow(/ID 1$/);
+    expect(() => new CommandTable([{ name: "a", id: 65536 }])).toThrow("1 to 65535");
   });
 
   test("finds each of many similar names", () => {

@@ -79,22 +79,37 @@ test("sorts a long table like a short one, and reports values that cannot be com
 
 describe("scripts that exhaust memory", () => {
   test.each([
-    "return ('x'):rep(1e9)",
-    "local s = 'x' while true do s = s .. s end",
-    "local t = {} while true do t[#t + 1] = {} end",
-    "local t = {} while true do t[#t + 1] = ('x'):rep(1e5) .. #t end",
-    "local t = {} for i = 1, 1e5 do t[i] = ('x'):rep(1e4) end return table.concat(t)",
-    "return (('x'):rep(1e5):gsub('x', ('y'):rep(1e5)))",
-    "return cjson.encode({[2 ^ 40] = 1, [1] = 1})",
-    "cjson.encode_sparse_array(true, 0) return #cjson.encode({[250000000] = 1})",
-    "local t = {} for i = 1, 1e5 do t[i] = i end t[1] = t return t",
-    "local t = {} for i = 1, 1e5 do t[i] = i end t[1] = t return cjson.encode(t)",
-    "local s = ('x'):rep(1e6) local t = {} for i = 1, 1e3 do t[i] = s end return t",
-    "local s = ('x'):rep(1e6) local t = {} for i = 1, 1e3 do t[i] = s end return cjson.encode(t)",
-    "return cmsgpack.unpack('\\221\\255\\255\\255\\255')",
-    "return struct.pack(('i32'):rep(2e6), 1)",
-  ])("%s", (script) => {
-    expect(run(script)).toMatch(/^-/);
+    ["return ('x'):rep(1e9)", "not enough memory"],
+    ["local s = 'x' while true do s = s .. s end", "not enough memory"],
+    ["local t = {} while true do t[#t + 1] = {} end", "not enough memory"],
+    ["local t = {} while true do t[#t + 1] = ('x'):rep(1e5) .. #t end", "not enough memory"],
+    [
+      "local t = {} for i = 1, 1e5 do t[i] = ('x'):rep(1e4) end return table.concat(t)",
+      "not enough memory",
+    ],
+    ["return (('x'):rep(1e5):gsub('x', ('y'):rep(1e5)))", "not enough memory"],
+    ["return cjson.encode({[2 ^ 40] = 1, [1] = 1})", "excessively sparse"],
+    [
+      "cjson.encode_sparse_array(true, 0) return #cjson.encode({[250000000] = 1})",
+      "not enough memory",
+    ],
+    ["local t = {} for i = 1, 1e5 do t[i] = i end t[1] = t return t", "lua stack limit"],
+    [
+      "local t = {} for i = 1, 1e5 do t[i] = i end t[1] = t return cjson.encode(t)",
+      "excessive nesting",
+    ],
+    [
+      "local s = ('x'):rep(1e6) local t = {} for i = 1, 1e3 do t[i] = s end return t",
+      "reply exceeds",
+    ],
+    [
+      "local s = ('x'):rep(1e6) local t = {} for i = 1, 1e3 do t[i] = s end return cjson.encode(t)",
+      "not enough memory",
+    ],
+    ["return cmsgpack.unpack('\\221\\255\\255\\255\\255')", "Missing bytes"],
+    ["return struct.pack(('i32'):rep(2e6), 1)", "bad argument #3"],
+  ])("%s", (script, cause) => {
+    expect(run(script)).toMatch(new RegExp(`^-ERR .*${cause}`));
     expectHealth();
   });
 

@@ -16,6 +16,7 @@ import {
   unauthenticatedLimits,
 } from "./parser.ts";
 import { propertyRuns } from "../../test/support/scale.ts";
+import { bulk } from "./testing/encoding.ts";
 
 /** The padding around the input, which is filled with bytes that must never be read. */
 const MARGIN = 7;
@@ -57,7 +58,6 @@ function parseAll(input: string | Uint8Array, limits: RequestLimits = defaultLim
   }
 }
 
-const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 const encode = (...words: string[]): string => `*${words.length}\r\n${words.map(bulk).join("")}`;
 const protocolError = (text: string): string => `Protocol error: ${text}`;
 

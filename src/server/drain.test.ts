@@ -1,6 +1,7 @@
 // Tests how a server drains its clients before shutdown.
 import { beforeEach, describe, expect, test } from "vitest";
 import { ShardKeyspace } from "../storage/shard-keyspace.ts";
+import { NODE_STOPPING } from "../resp/error-replies.ts";
 import { drain } from "./drain.ts";
 import { ServerTester, type TestClient } from "./testing/server-tester.ts";
 
@@ -40,7 +41,7 @@ describe("drain", () => {
       await tester.world.advance(80);
       client.command("GET", "foo");
       tester.settle();
-      expect(client.replies()).toBe("-CLUSTERDOWN this node stops: ask another one");
+      expect(client.replies()).toBe(`-${NODE_STOPPING}`);
       expect(drained).toBe(false);
     }
     client.command("QUIT");

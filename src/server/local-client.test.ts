@@ -51,8 +51,8 @@ describe("LocalClient", () => {
     const [tester, client] = await open();
     const waiting = client.call("put", "key");
     tester.server.sessions.get(1)!.destroy();
-    await expect(waiting).rejects.toThrow("closed before the reply arrived");
-    await expect(client.call("PING")).rejects.toThrow("closed before the reply arrived");
+    await expect(waiting).rejects.toMatchObject({ code: "DISCONNECTED" });
+    await expect(client.call("PING")).rejects.toMatchObject({ code: "DISCONNECTED" });
     expect([client.open, tester.server.sessions.size]).toEqual([false, 0]);
   });
 

@@ -5,7 +5,7 @@ import { describe, expect, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
 import * as wire from "./generated/messages.ts";
 import type { RaftMessage } from "./peer-message.ts";
-import { ProtoReader, ProtoWriter } from "./proto.ts";
+import { MalformedMessage, ProtoReader, ProtoWriter } from "./proto.ts";
 import { raftMessageBytesMax, RaftMessageReader, writeRaftMessage } from "./raft-codec.ts";
 import { raftMessage, uint53 } from "./testing/arbitraries.ts";
 
@@ -135,7 +135,7 @@ describe("Raft message codec", () => {
     { name: "a varint past the end", bytes: Uint8Array.of(16, 5, 24, 0x80) },
     { name: "field number 0", bytes: Uint8Array.of(16, 5, 0, 1, 1) },
   ])("rejects $name", ({ bytes }) => {
-    expect(() => decode(bytes)).toThrow(Error);
+    expect(() => decode(bytes)).toThrow(MalformedMessage);
   });
 });
 

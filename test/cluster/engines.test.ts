@@ -181,7 +181,7 @@ describe("fails with an actionable error", () => {
   test("when converting while a server is running", async () => {
     const server = await KvorumServer.start(lab, SINGLE_NODE);
     const { code, error } = kvorum("convert", server.data, "--engine", "disk");
-    expect([code, error]).toEqual([1, expect.stringContaining("in use by another process")]);
+    expect([code, error]).toEqual([1, expect.stringContaining("[EBUSY]")]);
     await server.stop();
   });
 

@@ -117,8 +117,10 @@ test("a read beyond the staleness bound goes to the leader, and fails without on
   await replica.with(async (connection) => {
     expect(await connection.send("KV.CONSISTENCY", "stale", "3000")).toBe("+OK");
     expect(await connection.send("KV.CONSISTENCY")).toBe('"stale"');
-    expect(await connection.send("KV.CONSISTENCY", "fresh")).toMatch(/^-ERR/);
-    expect(await connection.send("KV.CONSISTENCY", "stale", "soon")).toMatch(/^-ERR/);
+    expect(await connection.send("KV.CONSISTENCY", "fresh")).toMatch(/^-ERR .*linearizable/);
+    expect(await connection.send("KV.CONSISTENCY", "stale", "soon")).toMatch(
+      /^-ERR .*milliseconds/,
+    );
     leader.program.signal("SIGSTOP");
     const stoppedMs = Date.now();
     expect(await connection.send("GET", "a")).toBe('"2"');

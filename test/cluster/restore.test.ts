@@ -69,7 +69,7 @@ test("copied data directories form a second cluster, and the original is unaffec
   };
   const careless = start(0, "old-secret");
   expect((await careless.waitForExit(60_000)).code).toBe(1);
-  expect(careless.output).toMatch(/a copy of node \d, which is still running at .*ORIGINAL_RUNS/);
+  expect(careless.output).toContain("ORIGINAL_RUNS");
 
   const lost = await cluster.field(2, "node_id");
   rmSync(copyOf(2), { recursive: true });

@@ -6,6 +6,7 @@ import { pipeline } from "node:stream";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { show } from "../support/reply.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { type ShardList, runShardCli, reshard, SteadyLoad, runCli } from "../support/shards.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
@@ -20,12 +21,14 @@ async function fill(port: number): Promise<void> {
   connection.close();
 }
 
-/** Returns the keys that are missing or have a wrong value. */
+/** Returns the keys that are missing or have a wrong value, each with its reply. */
 async function missing(port: number): Promise<string[]> {
   const connection = await RespConnection.open(port);
   const replies = await connection.pipeline(KEYS.map((key) => ["GET", key]));
   connection.close();
-  return KEYS.filter((key, at) => replies[at]!.text !== `value of ${key}`);
+  return KEYS.flatMap((key, at) =>
+    replies[at]!.text === `value of ${key}` ? [] : [`${key}: ${show(replies[at]!)}`],
+  );
 }
 
 function slotCounts({ shards }: ShardList): number[] {
@@ -100,9 +103,7 @@ test("a command fails if the placement plan changes while it waits", async () =>
   );
   await expect(failure).rejects.toMatchObject({
     code: 1,
-    stderr: expect.stringContaining(
-      "changed while this command was waiting: shards have from 7808 to 8576 slots",
-    ),
+    stderr: expect.stringMatching(/plan changed.* 7808 to 8576 .*\[NOT_DIVIDED]/),
   });
 });
 
@@ -118,9 +119,7 @@ test("an oversized slot migrates only after it shrinks, and does not block other
   const list = async (): Promise<number[]> =>
     slotCounts(JSON.parse(await runShardCli(port, "list --json")) as ShardList);
   expect(await list()).toEqual([4097, 4095, 4096, 4096]);
-  expect(await runCli(port, "status")).toMatch(
-    /too large to migrate: its largest key is "\{big\}:\d+"/,
-  );
+  expect(await runCli(port, "status")).toMatch(/too large.* "\{big\}:\d+"/);
   await server.with((connection) => connection.call("DEL", ...names.slice(1)));
   await expect.poll(list, { timeout: 60_000 }).toEqual([4096, 4096, 4096, 4096]);
 });
@@ -169,7 +168,7 @@ test("a node is drained under load and then removed", async () => {
   const name = await cluster.field(2, "node_name");
   const load = new SteadyLoad([port, cluster.nodes[1]!.port]);
   const said = await runCli(port, `node drain ${id} --yes`);
-  expect(said).toBe(`node ${id} is drained. To remove it, run kvorum node remove ${id}\n`);
+  expect(said).toMatch(new RegExp(`^node ${id} .* kvorum node remove ${id}\n$`));
   const list = async (): Promise<string> => cluster.send(0, "KV.SHARD", "LIST");
   const emptied = `"drained" *[:${id}]`;
   expect(await list()).toContain(emptied);

@@ -59,7 +59,5 @@ test("a port that is in use is reported immediately", async () => {
   const second = await KvorumServer.prepare(lab, { flags: ["--port", String(first.port)] });
   const program = second.launch();
   expect((await program.waitForExit()).code).toBe(1);
-  expect(program.output).toContain(
-    `${first.port}. If another Kvorum node runs on this host, use --port 7000`,
-  );
+  expect(program.output).toMatch(new RegExp(`EADDRINUSE.*${first.port}.* --port 7000`));
 });

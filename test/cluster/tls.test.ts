@@ -189,5 +189,5 @@ test("an incomplete TLS configuration is reported before startup", async () => {
   const failure = await run(process.execPath, args, { env: inheritedEnv }).catch(
     (error: { stderr: string }) => error,
   );
-  expect(failure.stderr).toContain("--tls-cert-file and --tls-key-file must be used together");
+  expect(failure.stderr).toMatch(/--tls-cert-file and --tls-key-file .*\[BAD_CONFIG]/);
 });

@@ -78,9 +78,8 @@ test("two workers share the slots, and a killed worker is restarted", async () =
   const [first, own] = [await connect(port + 1), (await second.call("CLIENT", "ID")).text];
   expect(Number((await first.call("CLIENT", "ID")).text) % 2).toBe(1);
   expect(Number(own) % 2).toBe(0);
-  expect((await first.call("CLIENT", "KILL", "ID", own)).text).toBe(
-    `ERR client ${own} is connected to worker 2 on this host. ` +
-      `Send the command to that worker, on port ${port + 2}`,
+  expect((await first.call("CLIENT", "KILL", "ID", own)).text).toMatch(
+    new RegExp(`^ERR client ${own} .* worker 2 .* port ${port + 2}$`),
   );
   first.close();
   const { text } = await second.call("INFO", "server");
@@ -200,7 +199,7 @@ test("SHUTDOWN stops all workers, and all data is present after a restart", asyn
 
   const alone = start();
   expect((await alone.exited).code).toBe(1);
-  expect(alone.output).toContain("found the data of more workers");
+  expect(alone.output).toContain("[BAD_CONFIG]");
   expect(alone.output).toContain("Start with --workers 2");
 
   const again = start("--workers", "2");

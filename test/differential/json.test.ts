@@ -11,12 +11,13 @@
 import { afterAll, expect, test } from "vitest";
 import { Children } from "../../bench/servers/children.ts";
 import { kvrocks } from "../../bench/servers/kvrocks.ts";
-import { RespClient, RespError } from "../../bench/load/resp-client.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { CommandTester } from "../../src/commands/testing/command-tester.ts";
 import { ErrorText, SimpleText } from "../../src/commands/testing/reply-recorder.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { newerPeer } from "../support/redis-server.ts";
+import { plain } from "../support/reply.ts";
+import { RespConnection } from "../support/resp-connection.ts";
 import { counts } from "../support/scale.ts";
 
 const COMMANDS = counts.differentialJsonCommands;
@@ -79,7 +80,7 @@ const GENERATORS: readonly (() => string[])[] = [
 
 /** Removes the known differences from a reply. Only the outermost array is sorted. */
 function normalize(reply: unknown, isOutermost = true): unknown {
-  if (reply instanceof ErrorText || reply instanceof RespError) return "an error";
+  if (reply instanceof ErrorText || reply instanceof Error) return "an error";
   if (reply instanceof SimpleText) return reply.simple;
   if (typeof reply === "string" && /^[[{]/.test(reply))
     return normalize(JSON.parse(reply), isOutermost);
@@ -103,7 +104,7 @@ function normalizeReply(name: string, reply: unknown): unknown {
  * Runs one random command on both servers, starting from the same document. Returns the
  * differences.
  */
-async function compare(tester: CommandTester, client: RespClient): Promise<string[]> {
+async function compare(tester: CommandTester, client: RespConnection): Promise<string[]> {
   const [name = "", ...words] = pick(GENERATORS)();
   const ask = (command: string, ...rest: string[]): unknown =>
     tester.run(`json.${command}`, "k", ...rest);
@@ -113,9 +114,9 @@ async function compare(tester: CommandTester, client: RespClient): Promise<strin
   if (name === "DEL" || name === "FORGET") ask("set", "$", "{}", "NX");
   const text = ask("get");
   const [, theirs, theirText] = await Promise.all([
-    client.send("JSON.SET", "k", "$", before),
-    client.send(`JSON.${name}`, "k", ...words),
-    client.send("JSON.GET", "k"),
+    client.call("JSON.SET", "k", "$", before).then(plain),
+    client.call(`JSON.${name}`, "k", ...words).then(plain),
+    client.call("JSON.GET", "k").then(plain),
   ]);
   const got = JSON.stringify([normalizeReply(name, ours), normalize(text)]);
   if (got === JSON.stringify([normalizeReply(name, theirs), normalize(theirText)])) return [];
@@ -129,7 +130,7 @@ test.skipIf(program === null)(`matches Kvrocks on ${COMMANDS} random commands`, 
   const children = new Children();
   const peer = { ...kvrocks, program: program! };
   try {
-    const client = await RespClient.open(
+    const client = await RespConnection.open(
       await (await peer.start(children, { fsync: "no", cacheMb: 64 })).leaderPort(),
     );
     const tester = new CommandTester();

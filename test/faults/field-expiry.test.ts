@@ -41,7 +41,7 @@ test("three nodes agree on what has expired", async () => {
     return replies.every(({ text }) => Number(text) < SMALL_BYTES);
   });
   expect(await reader.send("EXISTS", "h0", "h1")).toBe(":1");
-  expect(await reader.send("HKEYS", "h1")).toMatch(/stays/);
+  expect(await reader.send("HKEYS", "h1")).toBe('*["stays"]');
   reader.close();
   await cluster.restart(old);
   await cluster.untilHealthy();

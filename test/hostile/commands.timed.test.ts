@@ -195,8 +195,8 @@ describe("client input in errors, logs and client lists", () => {
 
   test("the error for an invalid user name is a single line", async () => {
     await server.with(async (connection) => {
-      expect((await connection.call("AUTH", EVIL[0]!, "x")).kind).toBe("error");
-      expect((await connection.call("HELLO", "3", "AUTH", EVIL[1]!, "x")).kind).toBe("error");
+      expect(await connection.send("AUTH", EVIL[0]!, "x")).toMatch(/^-WRONGPASS /);
+      expect(await connection.send("HELLO", "3", "AUTH", EVIL[1]!, "x")).toMatch(/^-WRONGPASS /);
       expect(await connection.send("ECHO", "in step")).toBe('"in step"');
     });
   });
@@ -207,7 +207,9 @@ describe("client input in errors, logs and client lists", () => {
         expect(await connection.send("CLIENT", "SETNAME", name)).toMatch(
           /^-ERR Client names cannot/,
         );
-        expect(await connection.send("CLIENT", "SETINFO", "LIB-NAME", name)).toMatch(/^-ERR/);
+        expect(await connection.send("CLIENT", "SETINFO", "LIB-NAME", name)).toMatch(
+          /^-ERR lib-name cannot contain/i,
+        );
       }
       const list = (await connection.call("CLIENT", "LIST")).text.trimEnd().split("\n");
       expect(list.every((line) => /^id=\d+ addr=\S+ /.test(line))).toBe(true);
@@ -225,9 +227,13 @@ describe("client input in errors, logs and client lists", () => {
       server,
       async () => {
         await server.with(async (connection) => {
-          for (const args of [[long], ["SET", "a", "b", long], ["EXPIRE", "a", "1", long]]) {
+          for (const [error, ...args] of [
+            ["unknown command", long],
+            ["syntax error", "SET", "a", "b", long],
+            ["Unsupported option", "EXPIRE", "a", "1", long],
+          ]) {
             const reply = await connection.call(...args);
-            expect(reply.kind).toBe("error");
+            expect(show(reply)).toContain(`-ERR ${error}`);
             expect(reply.text.length).toBeLessThan(2000);
           }
           for (const name of ["CLIENT", "CONFIG", "COMMAND", "CLUSTER"]) {

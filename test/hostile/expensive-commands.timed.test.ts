@@ -3,6 +3,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { bulkArray } from "../../src/resp/testing/encoding.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { Lab } from "../support/lab.ts";
 import { timeLimit } from "../support/time-limit.ts";
@@ -31,10 +32,7 @@ let cluster: ProcessCluster;
 
 /** Encodes the commands, followed by a PING whose reply marks the end. */
 function bytesOf(lines: readonly CommandArgs[]): Buffer {
-  const texts = lines.map(
-    (words) => `*${words.length}\r\n${words.map((one) => `$${one.length}\r\n${one}\r\n`).join("")}`,
-  );
-  return Buffer.from(`${texts.join("")}PING ${END}`, "latin1");
+  return Buffer.from(`${lines.map(bulkArray).join("")}PING ${END}`, "latin1");
 }
 
 /**

@@ -2,6 +2,7 @@
 // commands that an import sends.
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { bulk } from "../../src/resp/testing/encoding.ts";
 import { ReplyReader } from "../support/reply.ts";
 
 /** The data and behavior of a {@link FakeRedis}. */
@@ -117,8 +118,4 @@ export class FakeRedis {
     });
     return ["# Server", "redis_version:6.0.16", "# Keyspace", ...lines, ""].join("\r\n");
   }
-}
-
-function bulk(text: string): string {
-  return `$${text.length}\r\n${text}\r\n`;
 }

@@ -226,7 +226,7 @@ describe("rejected input changes nothing", () => {
     appendFileSync(increment, encode(["MULTI"]));
     expect(await refusalOf(path)).toMatch(/incr.aof is truncated: .* redis-check-aof --fix/);
     rmSync(increment);
-    expect(await refusalOf(path)).toMatch(/incr.aof is listed in the manifest, but does not exist/);
+    expect(await refusalOf(path)).toMatch(/incr.aof .*manifest.*\[BAD_FILE]/);
     expect(await refusalOf(join(directory, "none"))).toMatch(/file .*none does not exist/);
   });
 

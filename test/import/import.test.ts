@@ -168,7 +168,7 @@ describe.skipIf(!isInstalled("redis-server"))("importing from a real Redis", () 
 
   test("reports wrong addresses and passwords", async () => {
     const own = `redis://127.0.0.1:${kvorum.port}`;
-    expect((await run(own))[1]).toContain("belongs to the same cluster as the target");
+    expect((await run(own))[1]).toMatch(/same cluster.*\[REFUSED]/);
     expect((await run(url, "-p", String(redis.port)))[1]).toContain("is not a Kvorum server");
     expect((await run("redis://127.0.0.1:1"))[1]).toContain("Redis: cannot connect to 127.0.0.1:1");
     expect((await run(`${url}/9`))[1]).toContain("has no keys in database 9");

@@ -2,7 +2,6 @@
 // as the pods, while a client writes. Each test builds on the state that the previous one left.
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { readRunningStatus } from "../../src/cli/cluster/cluster-status.ts";
 import { callOrThrow } from "../../src/client/replies.ts";
@@ -13,12 +12,12 @@ import { Lab, repository } from "../support/lab.ts";
 import { scale } from "../support/scale.ts";
 import { ControlPlane } from "./control-plane.ts";
 import { CHART, DeployPrograms, NAMESPACE } from "./deploy-programs.ts";
+import { writeToEndpoints } from "./endpoint-writer.ts";
 import { FakeKubelet, type RunningPod } from "./fake-kubelet.ts";
 import { type KubeObject, type Labels, secretOf } from "./objects.ts";
 import { PodHost } from "./pod-host.ts";
 
 const SOON = { timeout: 180_000, interval: 250 };
-const WRITE_PAUSE_MS = 200;
 /** These writes take several times as long as a hook that does not wait. */
 const WRITES_WHILE_HELD = 25;
 const IS_LONG = scale === "release";
@@ -51,21 +50,6 @@ function at<T>({ sandbox }: RunningPod, use: (client: RespClient) => Promise<T>)
   const tls = { ca, cert: undefined, key: undefined, rejectUnauthorized: true, servername };
   const password = atob(generated["password"]!);
   return withAddress({ host: sandbox.ip, port: host.portFor(6379), password, user: "", tls }, use);
-}
-
-/** Writes keys continuously, rotating over the pods that are ready. */
-async function write(): Promise<void> {
-  for (let count = 0; ; count++) {
-    await pause(WRITE_PAUSE_MS);
-    if (!isWriting) return;
-    const pods = kubelet.endpoints();
-    if (pods.length === 0) continue;
-    const key = `key-${count}`;
-    const sent = at(pods[count % pods.length]!, (client) => client.call("SET", key, key));
-    // Null if the pod has exited, in which case the write may or may not have been applied.
-    const reply = await sent.catch(() => null);
-    if (reply !== null && textOf(reply) === "OK") acknowledged.push(key);
-  }
 }
 
 async function expectWrites(count: number): Promise<void> {
@@ -198,7 +182,7 @@ describe.skipIf(deployTool("kube-apiserver") === null)("a release", () => {
     expect(await apply({})).toContain(`Clients connect to ${NAME}.${NAMESPACE}.svc:6379 with TLS`);
     generated = await storedSecret();
     expect(new Set(Object.values(generated)).size).toBe(3);
-    writing = write();
+    writing = writeToEndpoints(() => (isWriting ? kubelet.endpoints() : null), at, acknowledged);
     await expectHealthy(3, 3);
     expect((await at(podOf(0), readRunningStatus)).diskBytes).not.toBeNull();
   });

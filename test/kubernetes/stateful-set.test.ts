@@ -2,7 +2,6 @@
 // client writes. Each test builds on the state that the previous one left.
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, expect, onTestFailed, test } from "vitest";
 import { readRunningStatus } from "../../src/cli/cluster/cluster-status.ts";
 import { readShards } from "../../src/cli/cluster/shard-list.ts";
@@ -10,11 +9,11 @@ import { callOrThrow } from "../../src/client/replies.ts";
 import { type RespClient, withAddress } from "../../src/client/resp-client.ts";
 import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
 import { Lab, repository } from "../support/lab.ts";
+import { writeToEndpoints } from "./endpoint-writer.ts";
 import { FakeStatefulSet, type Pod, SECRET } from "./fake-stateful-set.ts";
 import { scale } from "../support/scale.ts";
 
 const SOON = { timeout: 180_000, interval: 250 };
-const WRITE_PAUSE_MS = 200;
 const IS_LONG = scale === "release";
 
 let lab: Lab;
@@ -26,7 +25,7 @@ const acknowledged: string[] = [];
 beforeAll(async () => {
   lab = new Lab();
   set = await FakeStatefulSet.open(lab);
-  writing = write();
+  writing = writeToEndpoints(() => (isWriting ? set.endpoints() : null), at, acknowledged);
 });
 afterAll(async () => {
   isWriting = false;
@@ -38,21 +37,6 @@ afterAll(async () => {
 function at<T>(pod: Pod, use: (client: RespClient) => Promise<T>): Promise<T> {
   const port = set.portOf(set.manifest.clients.spec.ports[0]!.targetPort);
   return withAddress({ host: pod.ip, port, password: SECRET.password, user: "", tls: null }, use);
-}
-
-/** Writes keys continuously, rotating over the endpoints of the client service. */
-async function write(): Promise<void> {
-  for (let count = 0; ; count++) {
-    await pause(WRITE_PAUSE_MS);
-    if (!isWriting) return;
-    const pods = set.endpoints();
-    if (pods.length === 0) continue;
-    const key = `key-${count}`;
-    const sent = at(pods[count % pods.length]!, (client) => client.call("SET", key, key));
-    // Null if the pod has exited, in which case the write may or may not have been applied.
-    const reply = await sent.catch(() => null);
-    if (reply !== null && textOf(reply) === "OK") acknowledged.push(key);
-  }
 }
 
 async function idOf(ordinal: number): Promise<number> {

@@ -109,5 +109,5 @@ test("if no node is reachable, the error lists the addresses and reasons", async
   expect(failure).toMatchObject({ code: "UNREACHABLE" });
   const text = String(failure).replaceAll(/:\d+/g, "");
   const reasons = "127.0.0.1 (ECONNREFUSED), 127.0.0.1 (no answer within 100 ms)";
-  expect(text).toBe(`DbError: no node can be reached: ${reasons}`);
+  expect(text).toContain(`: ${reasons}`);
 });

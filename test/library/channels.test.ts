@@ -106,7 +106,7 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     const late = db.subscribe("news", { signal: stop.signal });
     await expect(late.ready).rejects.toThrow("enough");
     await expect(late.next()).rejects.toThrow("enough");
-    expect(() => db.subscribe([])).toThrow("requires at least one channel");
+    expect(() => db.subscribe([])).toThrow(expect.objectContaining({ code: "BAD_CALL" }));
 
     const other = await make();
     const left = other.subscribe("news");

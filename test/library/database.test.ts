@@ -196,6 +196,7 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
       ["INCR", "a"],
     ]);
     expect(replies).toEqual(["OK", expect.any(DbError), 2]);
+    expect(replies[1]).toMatchObject({ code: "WRONGTYPE" });
     expect(
       await db.batch(
         [

@@ -1,7 +1,7 @@
 // Tests `db.script`, which wraps a Lua script in a typed function: reloading, idempotency tokens,
 // and use in batches and transactions. The tests run both embedded and over a socket.
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { connect, type Database, DbError, open } from "../../src/index.ts";
+import { connect, type Database, open } from "../../src/index.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 
@@ -109,7 +109,10 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
   test("propagates errors from the script and from the reply parser", async () => {
     const broken = db.script("return redis.error_reply('SOLDOUT nothing left')");
     await expect(broken({ keys: [], args: [] })).rejects.toMatchObject({ code: "SOLDOUT" });
-    await expect(db.script("no Lua")({ keys: [], args: [] })).rejects.toThrow(DbError);
+    await expect(db.script("no Lua")({ keys: [], args: [] })).rejects.toMatchObject({
+      code: "ERR",
+      message: expect.stringContaining("Error compiling script"),
+    });
     const text = db.script("return 'text'", { keys: [], args: [], reply: leftOf });
     await expect(text({})).rejects.toThrow('no number is left: "text"');
   });

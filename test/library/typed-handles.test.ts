@@ -86,7 +86,7 @@ describe.each([
     expect([await json.get(), await hours()]).toEqual([{ a: 2 }, Infinity]);
     await expect(json.set(1, { ttlMs: 0 })).rejects.toMatchObject({ code: "BAD_CALL" });
     await db.set("j", "text");
-    await expect(json.set(1, { ttlMs: 1 })).rejects.toBeInstanceOf(Error);
+    await expect(json.set(1, { ttlMs: 1 })).rejects.toMatchObject({ code: "WRONGTYPE" });
     expect(await hours()).toBe(Infinity);
   });
 });

@@ -57,6 +57,7 @@ describe.each(["useRealTimers", "useFakeTimers"])("%s", (timers) => {
     await db.set("bytes", Uint8Array.of(0, 255));
     expect([...(await db.getBytes("bytes"))]).toEqual([0, 255]);
     await expect(db.incr("name")).rejects.toBeInstanceOf(DbError);
+    await expect(db.incr("name")).rejects.toThrow("not an integer");
     await db.close();
   });
   test("a virtual clock", async () => {

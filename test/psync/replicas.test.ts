@@ -140,7 +140,7 @@ describe.skipIf(!hasRedis)("a disk engine node without a change feed", () => {
 
   it("rejects unsupported requests, and users that cannot read all keys", async () => {
     const other = await server.connect();
-    expect(await other.send("SYNC")).toContain("REPLCONF capa eof first, or use kvorum export");
+    expect(await other.send("SYNC")).toMatch(/^-ERR .*REPLCONF capa eof.*kvorum export/);
     expect(await other.send("REPLCONF", "capa")).toContain("syntax");
     expect(await other.send("REPLCONF", "other", "1")).toContain("Unrecognized");
     await runCommands(other, "REPLCONF capa eof");
@@ -155,10 +155,10 @@ describe.skipIf(!hasRedis)("a disk engine node without a change feed", () => {
     await runCommands(client, "ACL SETUSER some on nopass +@all ~some:*");
     await runCommands(client, "ACL SETUSER reader on nopass +@all -@admin ~*");
     await runCommands(other, "RESET", "REPLCONF capa eof", "AUTH some x");
-    expect(await other.send("SYNC")).toContain("permission to read all keys");
+    expect(await other.send("SYNC")).toMatch(/^-NOPERM .*\(%R~\*\)/);
     await client.call("ACL", "SETUSER", "some", "(+ping ~*)");
-    expect(await other.send("SYNC")).toContain("permission to read all keys");
-    expect(await other.send("PSYNC", "?", "-1")).toContain("permission to read all keys");
+    expect(await other.send("SYNC")).toMatch(/^-NOPERM .*\(%R~\*\)/);
+    expect(await other.send("PSYNC", "?", "-1")).toMatch(/^-NOPERM .*\(%R~\*\)/);
     expect((await other.call("KV.FOLLOW", "SOURCE")).items[2]!.text).toBe("read all keys");
     await runCommands(other, "AUTH reader x");
     expect(await other.send("SYNC")).toContain("NOPERM");

@@ -6,7 +6,7 @@ import { freePort } from "../../bench/servers/ports.ts";
 import { ensureShards, defaultNodes, defaultShards, untilVoters } from "./sharded-mode.ts";
 import { type Lab, repository } from "./lab.ts";
 import type { ExitStatus, Program } from "./program.ts";
-import { RespConnection } from "./resp-connection.ts";
+import { RespConnection, withConnection } from "./resp-connection.ts";
 
 /** The `kvorum` executable. `KVORUM_BIN` lets tests run another build. */
 export const kvorumPath: string = process.env["KVORUM_BIN"] ?? join(repository, "bin", "kvorum");
@@ -233,11 +233,6 @@ export class KvorumServer {
 
   /** Runs `use` with a new connection, and closes the connection afterward. */
   async with<T>(use: (connection: RespConnection) => Promise<T>): Promise<T> {
-    const connection = await this.connect();
-    try {
-      return await use(connection);
-    } finally {
-      connection.close();
-    }
+    return withConnection(this.port, use);
   }
 }

@@ -136,6 +136,16 @@ export class ReplyReader {
   }
 }
 
+/** A RESP2 reply as a JavaScript value. */
+export type PlainReply = string | number | null | Error | PlainReply[];
+
+export function plain({ kind, text, items }: Reply): PlainReply {
+  if (kind === "array") return items.map(plain);
+  if (kind === "error") return new Error(text);
+  if (kind === "integer") return Number(text);
+  return kind === "null" ? null : text;
+}
+
 /** Formats a reply's type and value: `+OK`, `-ERR no`, `:5`, `"bytes"`, `nil$`, `*[:1 :2]`. */
 export function show(reply: Reply): string {
   switch (reply.kind) {

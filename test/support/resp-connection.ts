@@ -1,8 +1,8 @@
-// A raw RESP client for tests. It sends exactly the bytes that it is given, and reads replies one
-// at a time.
+// A raw RESP client for tests and benchmarks. It sends exactly the bytes that it is given, and
+// reads replies one at a time.
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { type Reply, ReplyReader, show } from "./reply.ts";
+import { plain, type PlainReply, type Reply, ReplyReader, show } from "./reply.ts";
 import { TimeoutError } from "./time-limit.ts";
 
 const REPLY_MS_MAX = 120_000;
@@ -42,7 +42,7 @@ export class RespConnection {
       });
     });
     socket.setTimeout(REPLY_MS_MAX, () => {
-      if (this.#waiters.length > 0) socket.destroy(new Error("no reply within 30 s"));
+      if (this.#waiters.length > 0) socket.destroy(new Error(`no reply within ${REPLY_MS_MAX} ms`));
     });
   }
 
@@ -91,6 +91,13 @@ export class RespConnection {
     return show(await this.call(...args));
   }
 
+  /** Sends one command and returns its reply as a value. @throws Error for an error reply. */
+  async request(...args: Argument[]): Promise<PlainReply> {
+    const reply = plain(await this.call(...args));
+    if (reply instanceof Error) throw reply;
+    return reply;
+  }
+
   /** Sends all commands in one write, and returns their replies. */
   async pipeline(commands: readonly (readonly Argument[])[]): Promise<Reply[]> {
     this.socket.write(Buffer.concat(commands.map(encode)));
@@ -135,6 +142,19 @@ export class RespConnection {
   #fail(error: Error): void {
     this.#failure ??= error;
     for (const waiter of this.#waiters.splice(0)) waiter.reject(this.#failure);
+  }
+}
+
+/** Runs `use` with a temporary connection to `port`. */
+export async function withConnection<T>(
+  port: number,
+  use: (connection: RespConnection) => Promise<T>,
+): Promise<T> {
+  const connection = await RespConnection.open(port);
+  try {
+    return await use(connection);
+  } finally {
+    connection.close();
   }
 }
 

@@ -4,13 +4,14 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, test, vi } from "vitest";
 import { LATEST_LEVEL } from "../../src/base/features.ts";
+import { Failover } from "../support/failover.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { type ListedShard, shardsIn } from "../support/sharded-mode.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { commandOf, missingHistory } from "../support/releases.ts";
 import type { Reply } from "../support/reply.ts";
-import type { RespConnection } from "../support/resp-connection.ts";
+import { RespConnection } from "../support/resp-connection.ts";
 import { reshard } from "../support/shards.ts";
 
 const RELEASE = "0.2.0";
@@ -62,8 +63,7 @@ class Transfers {
   }
 
   async #run(client: number): Promise<void> {
-    let place = client;
-    let connection: RespConnection | null = null;
+    const failover = new Failover(RespConnection, this.#cluster.ports, client);
     for (let count = 1; !this.#isStopping; count++) {
       const [from, to] = [(count + client) % ACCOUNTS.length, (count * 5) % ACCOUNTS.length];
       const commands = [
@@ -76,15 +76,8 @@ class Transfers {
       ];
       // The transfer is retried until it is acknowledged, and must count once.
       for (;;) {
-        let replies: Reply[] = [];
-        try {
-          connection ??= await this.#cluster.connect(place++ % this.#cluster.nodes.length);
-          replies = await connection.pipeline(commands);
-        } catch {
-          // The node is down.
-          connection?.close();
-          connection = null;
-        }
+        // A node that is down gives no replies.
+        const replies = await failover.with((each) => each.pipeline(commands)).catch(() => []);
         if (this.#isDone(replies, count)) break;
         await pause(10);
       }
@@ -92,7 +85,7 @@ class Transfers {
       this.balances[to]! += count;
       this.counts[client] = count;
     }
-    connection?.close();
+    failover.close();
   }
 
   #isDone(replies: readonly Reply[], count: number): boolean {
@@ -107,12 +100,7 @@ class Transfers {
 }
 
 async function call(cluster: ProcessCluster, place: number, ...words: string[]): Promise<Reply> {
-  const connection = await cluster.connect(place);
-  try {
-    return await connection.call(...words);
-  } finally {
-    connection.close();
-  }
+  return cluster.nodes[place]!.with((connection) => connection.call(...words));
 }
 
 async function change(cluster: ProcessCluster, place: number, ...words: string[]): Promise<void> {

@@ -3,6 +3,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, describe, expect, test } from "vitest";
 import { LATEST_LEVEL } from "../../src/base/features.ts";
+import { Failover } from "../support/failover.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -64,23 +65,23 @@ class Workload {
   }
 
   async #run(client: number): Promise<void> {
-    let place = client;
-    let connection: RespConnection | null = null;
+    const failover = new Failover(RespConnection, this.#cluster.ports, client);
     while (!this.#isStopping) {
       const count = this.#counts[client]!++;
       const [key, value] = [`key:${client}:${count % 500}`, `${count}`];
       const [gone, field] = [`field:${(count * 7) % FIELDS}`, `field:${count % FIELDS}`];
       for (let isDone = false; !isDone;) {
         try {
-          connection ??= await this.#cluster.connect(place++ % this.#cluster.nodes.length);
           // These writes are retried until they succeed. The INCR must count once across leader
           // changes.
-          const replies = await connection.pipeline([
-            ["SET", key, value],
-            ["HDEL", `hash:${client}`, gone],
-            ["HSET", `hash:${client}`, field, value],
-            ["KV.ONCE", `${client}:${count}`, "INCR", "once"],
-          ]);
+          const replies = await failover.with((connection) =>
+            connection.pipeline([
+              ["SET", key, value],
+              ["HDEL", `hash:${client}`, gone],
+              ["HSET", `hash:${client}`, field, value],
+              ["KV.ONCE", `${client}:${count}`, "INCR", "once"],
+            ]),
+          );
           const errors = replies.filter(({ kind }) => kind === "error");
           this.errors.push(...errors.map(({ text }) => text));
           isDone = errors.length === 0;
@@ -89,8 +90,7 @@ class Workload {
           this.errors.push(String(error));
         }
         if (isDone) continue;
-        connection?.close();
-        connection = null;
+        failover.close();
         await pause(10);
       }
       this.written.set(key, value);
@@ -98,7 +98,7 @@ class Workload {
       this.fields[client]!.set(field, value);
       this.increments++;
     }
-    connection?.close();
+    failover.close();
   }
 }
 

@@ -23,12 +23,13 @@ test("rejects the directory of a node that was still waiting to join", async () 
   for (const paths of [[survivor, waiting], [waiting]]) {
     await expect(openSource(paths, {})).rejects.toMatchObject({
       code: "NOT_A_DATA_DIRECTORY",
-      message:
-        `${waiting} has no data, because its node was still waiting to join: ` +
-        "omit it, and specify the directories of the other nodes",
+      facts: { directory: waiting },
+      message: expect.stringMatching(/\bjoin\b/),
     });
   }
-  await expect(openSource([survivor, directory("empty")], {})).rejects.toThrow(
-    /empty is not a data directory: .* omit those of nodes that have lost their data$/,
-  );
+  await expect(openSource([survivor, directory("empty")], {})).rejects.toMatchObject({
+    code: "NOT_A_DATA_DIRECTORY",
+    facts: { directory: expect.stringMatching(/empty$/) },
+    message: expect.stringMatching(/ lost /),
+  });
 });

@@ -12,13 +12,15 @@ function loadingNode(totalBytes: number): RespClient {
 }
 
 test("the error for a node without data refers to other nodes and the runbook", async () => {
-  await expect(readRunningStatus(loadingNode(0))).rejects.toThrow(
-    /^this node has no data, .*Connect to a node that still has its data.*disaster-recovery\.md$/,
-  );
+  await expect(readRunningStatus(loadingNode(0))).rejects.toMatchObject({
+    code: "NO_STATUS",
+    message: expect.stringMatching(/no data.*disaster-recovery\.md$/),
+  });
 });
 
 test("the error for a node that is loading does not refer to the runbook", async () => {
-  await expect(readRunningStatus(loadingNode(100))).rejects.toThrow(
-    /12 s left\. Wait, or connect to another node$/,
-  );
+  await expect(readRunningStatus(loadingNode(100))).rejects.toMatchObject({
+    code: "NO_STATUS",
+    message: expect.stringMatching(/12 s left(?!.*disaster-recovery)/),
+  });
 });

@@ -111,9 +111,12 @@ describe("checkDirectory", () => {
   test("rejects a directory that does not exist", async () => {
     const cluster = new SimCluster(8);
     const { disk, scheduler } = cluster.world.host("n1").start();
-    await expect(cluster.world.settle(checkDirectory(disk, scheduler, "/nowhere"))).rejects.toThrow(
-      "is empty or does not exist",
-    );
+    await expect(
+      cluster.world.settle(checkDirectory(disk, scheduler, "/nowhere")),
+    ).rejects.toMatchObject({
+      code: "NOT_A_DATA_DIRECTORY",
+      message: expect.stringMatching(/^\/nowhere .*empty/),
+    });
   });
 });
 

@@ -116,5 +116,8 @@ test("discards nothing if the shard has other replicas", async () => {
   await cluster.world.settle(cluster.machine(1).node!.node.saveSnapshot());
   cluster.kill(1);
   corrupt(cluster, valueOf(1));
-  await expect(repair(cluster)).rejects.toThrow("Shard 1 was not changed because other nodes");
+  await expect(repair(cluster)).rejects.toMatchObject({
+    code: "VALUE_CORRUPT",
+    message: expect.stringMatching(/Shard 1 .*`kvorum snapshot`/),
+  });
 });

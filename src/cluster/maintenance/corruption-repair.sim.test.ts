@@ -8,6 +8,7 @@ import { injectBug } from "../../base/testing/inject-bug.ts";
 import { dataCommands } from "../../commands/table.ts";
 import { diskAbortOf } from "../../replica/scripts/script-run.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
+import { bulk } from "../../resp/testing/encoding.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
 import { valueFileNameOf } from "../../storage/disk/value-files.ts";
 import type { EntryLocation } from "../../storage/disk/value-log.ts";
@@ -30,7 +31,6 @@ const UNREPAIRABLE = "corrupt data: no replica can repair it, so commands that n
  */
 const keyOf = (number: number): string => `{a}${number}`;
 const valueOf = (number: number): string => `${number}:`.padEnd(number % 3 === 0 ? 20 : 900, "x");
-const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 
 class Trio {
   readonly cluster = new SimCluster(5);

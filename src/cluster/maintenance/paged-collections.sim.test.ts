@@ -3,6 +3,7 @@
 import { afterEach, assert, beforeEach, expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
+import { bulk } from "../../resp/testing/encoding.ts";
 import { LeafCursor } from "../../storage/collections/leaf-cursor.ts";
 import type { RootIndex } from "../../storage/collections/tree-roots.ts";
 import { discardCorruptKeys } from "../../storage/disk/discard-corrupt.ts";
@@ -19,7 +20,6 @@ const REPAIRED = "corrupt data: repaired";
 const RESYNCING = "corrupt data: resyncing from another replica";
 
 const nameOf = (at: number): string => `${at}:`.padEnd(60, "x");
-const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 const NAMES = Array.from({ length: COUNT }, (_, at) => nameOf(at));
 
 beforeEach(() => changeLimits({ pagedValueBytesMin: 4_096, pageBytesMax: 1_024 }));

@@ -55,7 +55,8 @@ test.each([1, 2])("accounts for %i concurrent appends that fail on a full disk",
     await files.append(Buffer.alloc(100));
     host.storage.limitBytes = host.storage.usedBytes;
     const appends = Array.from({ length: count }, () => files.append(Buffer.alloc(10_000)));
-    for (const { status } of await Promise.allSettled(appends)) expect(status).toBe("rejected");
+    for (const result of await Promise.allSettled(appends))
+      expect(result).toMatchObject({ reason: { code: "ENOSPC" } });
     host.storage.limitBytes = Infinity;
     const { offset, length } = await files.append(Buffer.alloc(100));
     expect.soft(reportedBytes).toBe(files.diskBytes);

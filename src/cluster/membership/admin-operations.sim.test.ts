@@ -83,9 +83,10 @@ describe("leadership transfer", () => {
     await expect(cluster.world.settle(acts(asked!).transferLeadership(goneId))).rejects.toThrow(
       `TRYAGAIN node ${goneId} cannot take over`,
     );
-    await expect(cluster.world.settle(acts(asked!).transferLeadership(9))).rejects.toThrow(
-      "ERR node 9 is not a voter, so it cannot become the leader",
-    );
+    await expect(cluster.world.settle(acts(asked!).transferLeadership(9))).rejects.toMatchObject({
+      code: "REFUSED",
+      message: expect.stringMatching(/^ERR node 9 .*voter/),
+    });
     expect(await cluster.untilLeader()).toBe(leader);
   });
 
@@ -139,8 +140,9 @@ describe("node removal", () => {
     cluster.boot(1);
     await cluster.untilLeader();
     const { admin } = cluster.machine(1).node!.membership;
-    await expect(cluster.world.settle(admin.remove(1))).rejects.toThrow(
-      "the node is the only voter",
-    );
+    await expect(cluster.world.settle(admin.remove(1))).rejects.toMatchObject({
+      code: "REFUSED",
+      message: expect.stringMatching(/only voter/),
+    });
   });
 });

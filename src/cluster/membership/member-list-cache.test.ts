@@ -26,7 +26,7 @@ describe("the member list cache file", () => {
     for (let bit = 0; bit < (whole.length - 1) * 8; bit++) {
       const bytes = Uint8Array.from(whole);
       bytes[bit >> 3]! ^= 1 << (bit & 7);
-      expect(() => decodeCacheFile(bytes), `bit ${bit}`).toThrow(/./);
+      expect(() => decodeCacheFile(bytes), `bit ${bit}`).toThrow("is corrupt");
     }
   });
 
@@ -36,6 +36,8 @@ describe("the member list cache file", () => {
     expect(() => decodeCacheFile(Buffer.from(text.replace('"host"', '"hosu"')))).toThrow(
       "is corrupt",
     );
-    expect(() => decodeCacheFile(Buffer.from(text.replace('"members"', '"nembers"')))).toThrow(/./);
+    expect(() => decodeCacheFile(Buffer.from(text.replace('"members"', '"nembers"')))).toThrow(
+      "is corrupt",
+    );
   });
 });

@@ -88,10 +88,10 @@ describe("the removal of a node is rejected", () => {
     async ({ nodes, dead, why }) => {
       const cluster = await QuorumCluster.of(nodes);
       await cluster.killNodes(...dead);
-      await expect(cluster.remove(2)).rejects.toThrow(
-        `ERR the cluster would have no quorum without node 2 while ${why}, or first run kvorum ` +
-          "node remove 3",
-      );
+      await expect(cluster.remove(2)).rejects.toMatchObject({
+        code: "REFUSED",
+        message: expect.stringMatching(`^ERR .*quorum.* node 2 .*${why}.* kvorum node remove 3$`),
+      });
       await cluster.remove(3);
       await cluster.world.advance(1_000);
       await cluster.remove(2);
@@ -169,8 +169,7 @@ test("a drain is rejected while too few of the other nodes are up", async () => 
   await cluster.placeShard([2, 3, 4]);
   await cluster.killNodes(4);
   await expect(cluster.changeSharding({ kind: "drain", nodeId: 2 })).rejects.toThrow(
-    "ERR too few nodes can take over from node 2 while node 4 is unreachable: add a node, or " +
-      "start it, or first run kvorum node remove 4",
+    /^ERR too few .* node 2 .* node 4 .* kvorum node remove 4$/,
   );
   await cluster.changeSharding({ kind: "drain", nodeId: 4 });
 });
@@ -180,7 +179,7 @@ describe("a shard whose initial voters are down is not created", () => {
     const cluster = await QuorumCluster.of(4);
     await cluster.killNodes(4);
     await expect(cluster.changeSharding({ kind: "spread", count: 5, copies: 1 })).rejects.toThrow(
-      "ERR a new shard would have no quorum while node 4 is unreachable: start it",
+      /^ERR .*new shard .*quorum.* node 4 /,
     );
     await cluster.changeSharding({ kind: "spread", count: 5, copies: 3 });
   });

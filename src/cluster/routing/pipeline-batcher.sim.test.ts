@@ -3,6 +3,7 @@
 import { afterEach, expect, test } from "vitest";
 import { type Failpoint, failpoints } from "../../base/failpoints.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
+import { bulk } from "../../resp/testing/encoding.ts";
 import { ShardedCluster, MACHINES } from "../testing/sharded-cluster.ts";
 import { overrideFeatures } from "../testing/features.ts";
 import { internalsOf } from "../../replica/testing/internals.ts";
@@ -47,7 +48,6 @@ function send(cluster: ShardedCluster, ...pipelines: Lines[]): Promise<string[][
   return cluster.world.settle(Promise.all(sent));
 }
 
-const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 const gets = (keys: readonly string[]): Lines => keys.map((key) => ["get", key]);
 
 test("batches the pipelines of many connections, and gives each its own replies", async () => {

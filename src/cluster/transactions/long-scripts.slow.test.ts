@@ -6,6 +6,7 @@ import { loadScripts } from "../../lua/loaded-engine.ts";
 import { nodeClock } from "../../platform/system/node-clock.ts";
 import { nodeScheduler } from "../../platform/system/node-scheduler.ts";
 import type { TxnScripts } from "../../replica/cross-shard/txn-scripts.ts";
+import { ALL_LOCKED_TOO_LONG } from "../../replica/cross-shard/txn-scripts.ts";
 import { noServices } from "../../replica/scripts/script-services.ts";
 import { GroupHarness } from "./testing/group-harness.ts";
 import { script } from "./testing/group-mix.ts";
@@ -132,7 +133,7 @@ test("a script that locks all slots for too long is aborted, and the next one wa
     return harness.unansweredCount === 0;
   });
   expect(time.monotonicMs() - allLockedSinceMs).toBeLessThan(2 * limits.txnAllLockedMsMax);
-  expect(await reply).toMatch(/^-ERR.*locked all shards for longer/u);
+  expect(await reply).toContain(ALL_LOCKED_TOO_LONG);
 
   harness.expectsAborts = false;
   const next = harness.send(script("return #redis.call('keys', 'none')", KEYS));

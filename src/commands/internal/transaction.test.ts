@@ -1,7 +1,6 @@
 // Tests EXEC, WATCH against every kind of change, the encoding of watch lists, and corrupt
 // transactions.
 import { beforeEach, describe, expect, test } from "vitest";
-import { DbError } from "../../base/errors.ts";
 import { appliedCommands } from "./applied-commands.ts";
 import {
   CommandTester,
@@ -252,7 +251,9 @@ describe("corrupt transactions", () => {
     ["a nested transaction", [none, step, nested]],
     ["a command with too few arguments", [none, step, encodeStep(["SET", "b"])]],
   ])("rejects %s before anything changes", (_name, words) => {
-    expect(() => tester.apply(execCommand, words)).toThrow(DbError);
+    expect(() => tester.apply(execCommand, words)).toThrow(
+      expect.objectContaining({ code: "BAD_ENTRY" }),
+    );
     expect(tester.run("dbsize")).toBe(0);
   });
 });

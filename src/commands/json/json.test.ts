@@ -170,14 +170,22 @@ describe("JSON", () => {
     expect(runJson(tester, "get")).toBe(stored);
   });
 
-  it.each(["", "{", "[1,]", "01", '"\\x"', '"\n"', '"\xff"', "{a:1}", "1 1", "nul"])(
-    "rejects %j",
-    (given) => {
-      const tester = new CommandTester();
-      expect(runJson(tester, "set", "$", given)).toMatch(/^-ERR /);
-      expect(run(tester, "exists", "k")).toBe(0);
-    },
-  );
+  it.each([
+    ["", "EOF"],
+    ["{", "EOF"],
+    ["[1,]", "expected value"],
+    ["01", "trailing characters"],
+    ['"\\x"', "invalid escape"],
+    ['"\n"', "control character"],
+    ['"\xff"', "JSON must be valid UTF-8"],
+    ["{a:1}", "key must be a string"],
+    ["1 1", "trailing characters"],
+    ["nul", "expected value"],
+  ])("rejects %j", (given, cause) => {
+    const tester = new CommandTester();
+    expect(runJson(tester, "set", "$", given)).toContain(`-ERR ${cause}`);
+    expect(run(tester, "exists", "k")).toBe(0);
+  });
 
   it("rejects lone surrogates", () => {
     const tester = shop();

@@ -78,8 +78,10 @@ describe.each([
           [old, second],
         ]);
       expect([...plainValues(await both(value.toUpperCase()))]).toEqual([[name, value]]);
-      await expect(both(other)).rejects.toMatchObject({ code: "BAD_CONFIG" });
-      await expect(both(other)).rejects.toThrow(`"${old}" is the old name of "${name}"`);
+      await expect(both(other)).rejects.toMatchObject({
+        code: "BAD_CONFIG",
+        message: expect.stringMatching(`"${old}" .* "${name}"`),
+      });
     });
 
     test("an invalid value is reported under the name that was used", async () => {
@@ -124,8 +126,8 @@ describe.each([
     const tester = await startServer();
     const client = tester.connect();
     const before = client.ask(`CONFIG GET ${name}`);
-    expect(await tester.replyOf(client, `CONFIG SET ${old} ${other} ${name} ${value}`)).toContain(
-      `'${old}' is the old name of '${name}', and their values differ`,
+    expect(await tester.replyOf(client, `CONFIG SET ${old} ${other} ${name} ${value}`)).toMatch(
+      new RegExp(`^-ERR CONFIG SET failed .* - '${old}' .* '${name}'`),
     );
     expect(client.ask(`CONFIG GET ${name}`)).toBe(before);
     expect(await tester.replyOf(client, `CONFIG SET ${old} ${value} ${name} ${value}`)).toBe("+OK");

@@ -18,7 +18,8 @@ describe.runIf(process.platform === "linux")("the lock of a shared directory", (
     const lock = await lockShared(directory, "NFS");
     await expect(lockShared(directory, "NFS")).rejects.toMatchObject({
       code: "EBUSY",
-      message: `${directory} is in use by process ${process.pid} on ${hostname()}`,
+      facts: { directory },
+      message: expect.stringContaining(`${process.pid} on ${hostname()}`),
     });
     lock.release();
     (await lockShared(directory, "NFS")).release();

@@ -19,7 +19,7 @@ import { type OperationEffects, SCRIPT_STOPPED, TxnScript } from "./txn-script.t
 const CHECK_MS = 20;
 /** The time that a simple call of a script takes on one shard. */
 const ONE_SHARD_CALL_MS = 0.002;
-const ALL_LOCKED_TOO_LONG =
+export const ALL_LOCKED_TOO_LONG: string =
   "ERR the script was aborted and had no effect: it has locked all shards for longer than " +
   "busy-reply-threshold. Process fewer keys in each call, or raise that setting";
 

@@ -6,6 +6,7 @@ import { evictionDefaults } from "../../replica/expiry/eviction-policy.ts";
 import { readInteger, readMemory } from "../config/values.ts";
 import { parameters } from "../server.ts";
 import { ServerTester } from "../testing/server-tester.ts";
+import { NO_REWRITE } from "./config.ts";
 
 const failed = (name: string, why: string): string =>
   `-ERR CONFIG SET failed (possibly related to argument '${name}') - ${why}`;
@@ -227,9 +228,7 @@ describe("CONFIG", () => {
 
   test("REWRITE suggests an alternative", async () => {
     const reply = (await ServerTester.start()).connect().ask("CONFIG REWRITE");
-    expect(reply).toMatch(
-      /^-ERR CONFIG REWRITE is not supported\. To persist a setting, add it to the file/,
-    );
+    expect(reply).toContain(NO_REWRITE);
   });
 
   test("GET returns a map in RESP3", async () => {
@@ -398,7 +397,9 @@ describe("parsing of values", () => {
   test.each(["", "-1", "1.5mb", "mb", "1tb", "1 mb", "1e3", "0x10", "9".repeat(40), "1mb "])(
     "rejects %j as a memory value",
     (text) => {
-      expect(readMemory(text, 0, 2 ** 53 - 1)).toHaveProperty("error");
+      expect(readMemory(text, 0, 2 ** 53 - 1)).toEqual({
+        error: "argument must be a memory value",
+      });
     },
   );
 

@@ -34,7 +34,7 @@ import { container, echoed, argumentText } from "./family.ts";
  */
 const DEFERRED = "later";
 const VALUE_BYTES_MAX = 4096;
-const NO_REWRITE =
+export const NO_REWRITE: string =
   "ERR CONFIG REWRITE is not supported. To persist a setting, add it to the file passed with " +
   "--config, or set its KVORUM_... environment variable";
 

@@ -3,7 +3,7 @@
 import { describe, expect, test } from "vitest";
 import { limits } from "../../base/limits/limits.ts";
 import { SlowLog } from "../features/slow-log/feature.ts";
-import { AccessControl } from "../features/acl/access-control.ts";
+import { TOO_MANY_LOGINS, AccessControl } from "../features/acl/access-control.ts";
 import { ServerTester } from "../testing/server-tester.ts";
 
 const PASSWORD = "s3cret";
@@ -242,9 +242,7 @@ describe("AUTH", () => {
     guess(tester, "10.1.1.1", 200);
     // A user that has authenticated from this address has a separate limit on failed attempts, and
     // the guesses have used it up too.
-    expect(tester.connect("10.1.1.1").ask(`AUTH ${PASSWORD}`)).toContain(
-      "too many failed authentication attempts",
-    );
+    expect(tester.connect("10.1.1.1").ask(`AUTH ${PASSWORD}`)).toContain(TOO_MANY_LOGINS);
     expect(tester.connect("10.1.1.2").ask(`AUTH ${PASSWORD}`)).toBe("+OK");
     tester.advance(500);
     expect(tester.connect("10.1.1.1").ask(`AUTH ${PASSWORD}`)).toBe("+OK");
@@ -257,9 +255,7 @@ describe("AUTH", () => {
       tester.connect("10.1.1.1").send(`AUTH admin wrong${each}\r\n`);
     }
     expect(tester.connect("10.1.1.1").ask(`AUTH ${PASSWORD}`)).toBe("+OK");
-    expect(tester.connect("10.1.1.1").ask(`AUTH admin wrong`)).toContain(
-      "too many failed authentication attempts",
-    );
+    expect(tester.connect("10.1.1.1").ask(`AUTH admin wrong`)).toContain(TOO_MANY_LOGINS);
   });
 
   test("truncates the user names of failed attempts in the ACL log", async () => {
@@ -305,7 +301,7 @@ describe("AUTH", () => {
     for (const [each, client] of clients.entries()) client.send(`AUTH wrong${each}\r\n`);
     const refused = clients.filter((client) => client.closed);
     expect(refused.length).toBe(70 - limits.loginGuessesMax);
-    expect(refused[0]!.replies()).toContain("-ERR too many failed authentication attempts");
+    expect(refused[0]!.replies()).toContain(TOO_MANY_LOGINS);
     tester.advance(3_000);
     const late = tester.connect("10.9.9.9");
     expect(late.ask(`AUTH ${PASSWORD}`)).toBe("+OK");

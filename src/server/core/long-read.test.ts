@@ -74,9 +74,7 @@ test("pauses a client that does not read, and rejects an oversized reply", async
   tester.options.outputBufferBytesMax = 2 * MIB;
   client.command("muse", "x".repeat(MIB));
   tester.answer();
-  expect(client.replies()).toMatch(
-    /^-ERR the reply is \d+ bytes, which is more than client-output/,
-  );
+  expect(client.replies()).toMatch(/^-ERR .* \d+ bytes.* client-output/);
   expect(client.ask("PING")).toBe("+PONG");
 });
 

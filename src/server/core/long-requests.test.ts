@@ -2,7 +2,7 @@
 // may share.
 import { afterEach, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
-import { encodeCommand } from "../../resp/command-encoder.ts";
+import { encodeCommand } from "../../resp/testing/encoding.ts";
 import { ServerTester } from "../testing/server-tester.ts";
 
 const MIB = 1024 * 1024;

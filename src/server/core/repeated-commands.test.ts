@@ -1,7 +1,8 @@
 // Tests that the fast path for repeated commands skips no check that depends on the arguments.
 import { expect, test } from "vitest";
 import { payloadOf } from "../../commands/testing/payloads.ts";
-import { encodeCommand, ServerTester } from "../testing/server-tester.ts";
+import { encodeCommand } from "../../resp/testing/encoding.ts";
+import { ServerTester } from "../testing/server-tester.ts";
 
 /** Pipelines a command ten times with 2,000 bytes of free memory. Counts the accepted writes. */
 async function acceptedOf(words: readonly string[]): Promise<{ normal: number; fast: number }> {

@@ -2,7 +2,8 @@
 // fake command `put` is a write, and `see` is a read.
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { encodeCommand, ServerTester, type TestClient } from "../testing/server-tester.ts";
+import { encodeCommand } from "../../resp/testing/encoding.ts";
+import { ServerTester, type TestClient } from "../testing/server-tester.ts";
 import { TOO_MANY_CLIENTS } from "../../resp/error-replies.ts";
 import { propertyRuns } from "../../../test/support/scale.ts";
 

@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { SINGLE_SHARD_PLAN } from "../../cluster/rebalance/shard-plan.ts";
 import { EventLog } from "./event-log.ts";
 import type { Observation } from "./observation.ts";
+import type { ClusterEvent } from "./types.ts";
 
 const node = (id: number, isOnline = true, isVoter = true) => ({ id, isOnline, isVoter });
 const led = (leader: number | null, term: number, nodes = [1, 2, 3]) => ({
@@ -23,7 +24,7 @@ const healthy: Observation = {
 };
 
 /** Applies one change per second, and returns the resulting events, oldest first. */
-function textsAfter(...changes: Partial<Observation>[]): string[] {
+function eventsAfter(...changes: Partial<Observation>[]): ClusterEvent[] {
   let [state, nowMs] = [healthy, 0];
   const timers: (() => void)[] = [];
   const after = (_ms: number, run: () => void) => {
@@ -35,8 +36,14 @@ function textsAfter(...changes: Partial<Observation>[]): string[] {
     [state, nowMs] = [{ ...state, ...change }, nowMs + 1000];
     timers.pop()!();
   }
-  const events = log.list(true).filter(({ atMs }) => atMs > 0);
-  return events.map(({ text, reason }) => (reason ? `${text}: ${reason}` : text)).toReversed();
+  return log
+    .list(true)
+    .filter(({ atMs }) => atMs > 0)
+    .toReversed();
+}
+
+function textsAfter(...changes: Partial<Observation>[]): string[] {
+  return eventsAfter(...changes).map(({ text, reason }) => (reason ? `${text}: ${reason}` : text));
 }
 
 test("reports no events without changes", () => expect(textsAfter({})).toEqual([]));
@@ -53,9 +60,9 @@ test("reports changes in membership and node status", () => {
 });
 
 test("gives a leader change a cause only when a node reports one", () => {
-  expect(textsAfter(led(null, 1), led(2, 2))).toEqual([
-    "Shard 3 has no leader",
-    "Node 2 leads shard 3: No cause has been reported to this node",
+  expect(eventsAfter(led(null, 1), led(2, 2))).toMatchObject([
+    { level: "warn", text: "Shard 3 has no leader" },
+    { text: "Node 2 leads shard 3", cause: "unknown" },
   ]);
   expect(textsAfter(led(2, 2), reported("sick"))).toEqual([
     "Node 2 leads shard 3: Node 1 was sick",
@@ -64,9 +71,9 @@ test("gives a leader change a cause only when a node reports one", () => {
 
 test("many leader changes form one group, and displace no other events", () => {
   const changes = Array.from({ length: 1100 }, (_, at) => led(1 + (at % 3), 2 + at));
-  expect(textsAfter(sick("slow disk"), reported("balance"), ...changes)).toEqual([
-    "Node 2 is sick: It has a slow disk",
-    "1000 leader changes: The balancer distributed the leaders evenly",
+  expect(eventsAfter(sick("slow disk"), reported("balance"), ...changes)).toMatchObject([
+    { kind: "node", cause: "sick", reason: expect.stringContaining("slow disk") },
+    { text: "1000 leader changes", cause: "balance" },
   ]);
 });
 
@@ -83,9 +90,9 @@ test("distinguishes replica moves from repairs", () => {
     lost: [3],
     shards: [{ id: 3, voters: [], slots: [], nodes: [1, 2, 4] }],
   };
-  expect(textsAfter({ plan }, led(1, 1, [1, 2, 3, 4]), led(1, 1, [1, 2, 4]))).toEqual([
-    "Node 3 counts as lost: It has been down for longer than down-after",
-    "2 replica changes: Node 3 counts as lost",
+  expect(eventsAfter({ plan }, led(1, 1, [1, 2, 3, 4]), led(1, 1, [1, 2, 4]))).toMatchObject([
+    { kind: "repair", cause: "lost", text: expect.stringMatching(/^Node 3 /) },
+    { kind: "repair", cause: "lost", text: "2 replica changes" },
   ]);
 });
 

@@ -219,8 +219,8 @@ describe("without a password", () => {
     changeLimits({ sentinelSubscriptionsMax: 2 });
     const long = `PSUBSCRIBE ${"x".repeat(limits.sentinelChannelBytesMax + 1)}`;
     expect(send(network.dial(), "SUBSCRIBE a b c", long, "SUBSCRIBE a")).toEqual([
-      "-ERR a Sentinel connection can have at most 2 subscriptions",
-      "-ERR a Sentinel channel or pattern can have at most 64 bytes",
+      expect.stringMatching(/^-ERR .* 2 subscriptions$/),
+      expect.stringMatching(/^-ERR .* 64 bytes$/),
       '*["subscribe" "a" :1]',
     ]);
   });

@@ -5,6 +5,7 @@ import { ChannelRelay } from "../../cluster/pubsub/channel-relay.ts";
 import { dataCommands } from "../../commands/table.ts";
 import { SimWorld } from "../../platform/simulated/sim-world.ts";
 import { WriterIdentities } from "../../replica/forwarding/writer-identities.ts";
+import { encodeCommand } from "../../resp/testing/encoding.ts";
 import type { Feature } from "../core/feature.ts";
 import { RespServer } from "../core/resp-server.ts";
 import { defaultServerOptions, type RespServerOptions } from "../core/server-options.ts";
@@ -74,12 +75,6 @@ export class TestClient {
   get closed(): boolean {
     return !this.connection.open;
   }
-}
-
-/** Encodes a command as a RESP array. The arguments are latin1 text. */
-export function encodeCommand(words: readonly string[]): Buffer {
-  const parts = words.map((text) => `$${text.length}\r\n${text}\r\n`);
-  return Buffer.from(`*${words.length}\r\n${parts.join("")}`, "latin1");
 }
 
 /** A server with all its commands, whose whole environment the test controls. */

@@ -19,7 +19,7 @@ test("stripe numbers freed by shared segments serve large buffers, and vice vers
     while (segments.usedStripes < NUMBERS)
       shared.push(segments.allocateSegment(SegmentKind.records));
     expect(() => segments.allocateLarge(LARGE_BYTES, SegmentKind.large)).toThrow(
-      "more data than it can address",
+      expect.objectContaining({ code: "MEMORY_ADDRESS_LIMIT" }),
     );
     for (const first of shared) segments.freeSegment(first);
     expect(segments.usedStripes).toBe(0);

@@ -201,8 +201,9 @@ test("does not remove a node whose vote a shard needs while another voter is dow
   cluster.kill(dead);
   await cluster.world.advance(5_000);
   const said = cluster.machine(leader).node!.membership.remove(healthyId!);
-  expect(said).toBe(
-    `shard 2 cannot change its membership without node ${healthyId} while node ${deadId} is ` +
-      `unreachable: first run kvorum node drain ${healthyId}`,
+  expect(said).toMatch(
+    new RegExp(
+      `^shard 2 .* node ${healthyId} .* node ${deadId} .* kvorum node drain ${healthyId}$`,
+    ),
   );
 });

@@ -191,10 +191,7 @@ test("gives each worker a shard regardless of load, and empties the system shard
   const machines = ["a", "a", "b", "b"];
   const calm = [10, 10, 10, 10];
   const advice = recommend({ busy: calm, machines, hasWorkers: true }) as PlanRecommendation;
-  expect(advice).toMatchObject({
-    kind: "workers",
-    reason: "4 nodes share hosts, and sharding lets them use all CPU cores",
-  });
+  expect(advice).toMatchObject({ kind: "workers", reason: expect.stringMatching(/^4 nodes /) });
   const [first, ...others] = advice.plan.shards;
   expect(first!.slots).toEqual([]);
   expect(others.map((shard) => plannedSlotCount(shard))).toEqual([4096, 4096, 4096, 4096]);

@@ -102,14 +102,18 @@ test("entries stay pending when the dead-letter stream runs out of IDs", () => {
     xnack {a}x g fatal ids 4 1 2 3 4 tries 1 deadletter dead
     xlen {a}x`);
   expect(reply).toBe(":2\r\n");
-  expect(tester.run("xnack {a}x g fatal ids 1 4 tries 1 deadletter dead")).toMatch(/^-ERR/u);
+  expect(tester.run("xnack {a}x g fatal ids 1 4 tries 1 deadletter dead")).toMatch(
+    /^-ERR No ID is available/u,
+  );
   tester.compareData();
 });
 
 test("JSON.MSET reports a wrong type before an earlier document that becomes too deep", () => {
   const tester = newTester();
   const deep = "[".repeat(limits.jsonDepthMax) + "]".repeat(limits.jsonDepthMax);
-  expect(tester.run(`set s v\njson.set {a}j . {}\njson.set {a}j .a ${deep}`)).toMatch(/^-ERR/u);
+  expect(tester.run(`set s v\njson.set {a}j . {}\njson.set {a}j .a ${deep}`)).toMatch(
+    /^-ERR recursion limit/u,
+  );
   expect(tester.run(`json.mset {a}j .a ${deep} s . 1`)).toMatch(/^-WRONGTYPE/u);
 });
 
@@ -118,7 +122,7 @@ test("the work limit applies", () => {
   tester.run("rpush l 1 2 3\nsadd s 1 2 3");
   tester.workMax = 2;
   for (const line of ["lmovem l {a}l left left count 3 obo", "sunion s {a}s"])
-    expect(tester.run(line)).toMatch(/^-ERR/u);
+    expect(tester.run(line)).toMatch(/^-ERR .*'command-work-max'/u);
 });
 
 test("the work on gathered values is counted, and announced if it is long", () => {

@@ -33,7 +33,7 @@ import { storeUsers } from "./configured-users.ts";
 
 /** The prefix of user records in the system data. */
 const PREFIX = "user:";
-const TOO_MANY_LOGINS =
+export const TOO_MANY_LOGINS =
   "ERR too many failed authentication attempts from this address, try again later";
 const WRONG_PASSWORD = "WRONGPASS invalid username-password pair or user is disabled.";
 const ALL_PERMISSIONS = ["~*", "&*", "+@all"];

@@ -2,6 +2,7 @@
 // change.
 import { expect, test } from "vitest";
 import type { Connection } from "../../../platform/network.ts";
+import { USERS_NOT_LOADED } from "../../core/system-data.ts";
 import { restartWithUsers } from "../../testing/restart-with-users.ts";
 import type { TestClient } from "../../testing/server-tester.ts";
 
@@ -22,7 +23,7 @@ test.each([
 ])("%s is rejected, and does not run later", async (line) => {
   const { tester, replayLog } = await restartWithUsers([BOSS, "default off"]);
   const client = tester.connect();
-  expect(client.ask(line)).toMatch(/^-CLUSTERDOWN this node has not loaded its users yet/);
+  expect(client.ask(line)).toBe(`-${USERS_NOT_LOADED}`);
   replayLog();
   expect([tester.backend.open, tester.node.calls]).toEqual([[], []]);
   expect(client.ask(line)).toBe("-NOAUTH Authentication required.");

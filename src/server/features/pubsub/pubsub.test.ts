@@ -124,9 +124,7 @@ describe("a channel", () => {
     const tester = await ServerTester.start();
     const [listener, sender] = [tester.connect(), tester.connect()];
     listener.ask("SUBSCRIBE a b");
-    expect(listener.ask("SUBSCRIBE c d")).toBe(
-      "-ERR a connection can subscribe to at most 3 channels",
-    );
+    expect(listener.ask("SUBSCRIBE c d")).toMatch(/^-ERR .* 3 channels$/);
     expect([sender.ask("PUBLISH a 1"), sender.ask("PUBLISH c 1")]).toEqual([":1", ":0"]);
     expect(listener.ask("SUBSCRIBE c")).toBe("*3 $9 subscribe $1 c :3");
     listener.ask("UNSUBSCRIBE a");

@@ -83,7 +83,7 @@ async function startWith(...errors: string[]): Promise<[message: unknown, attemp
 
 test("a busy primary is retried until it gives another reply", async () => {
   const outcome = await startWith("TRYAGAIN busy", "LOADING data", "NOFEED");
-  expect(outcome).toEqual([expect.stringContaining("the change feed is disabled"), 3]);
+  expect(outcome).toEqual([expect.stringContaining("CONFIG SET changefeed-retention"), 3]);
 });
 
 test("a primary that stays busy is retried with backoff, for a limited time", async () => {

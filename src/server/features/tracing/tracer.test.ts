@@ -140,7 +140,9 @@ test.each([
 test("an unsampled parent produces no span, and an invalid one is rejected", async () => {
   const { client, collected } = await start(0);
   expect(client.ask(`KV.TRACE ${PARENT.slice(0, -1)}0`)).toBe("+OK");
-  expect(client.ask(`KV.TRACE 00-${"0".repeat(32)}-00f067aa0ba902b7-01`)).toMatch(/^-ERR/);
+  expect(client.ask(`KV.TRACE 00-${"0".repeat(32)}-00f067aa0ba902b7-01`)).toMatch(
+    /^-ERR invalid traceparent/,
+  );
   client.ask("SEE a");
   expect(await collected()).toEqual([]);
 });

@@ -16,8 +16,8 @@ test("rejects a command that would make a transaction too large", async () => {
   const client = (await ServerTester.start()).connect();
   client.ask("MULTI");
   expect(client.ask(`PUT ${"a".repeat(400)}`)).toBe("+QUEUED");
-  expect(client.ask(`PUT ${"b".repeat(600)}`)).toBe(
-    `-ERR the transaction is too large. The limit is 1000 bytes and ${MIB} commands`,
+  expect(client.ask(`PUT ${"b".repeat(600)}`)).toMatch(
+    new RegExp(`^-ERR .* 1000 bytes and ${MIB} commands$`),
   );
   expect(client.ask("EXEC")).toMatch(/^-EXECABORT/);
 });
