@@ -1,5 +1,6 @@
 // Tests how the HTTP API responds to clients without credentials or permissions, and how access
 // ends after a logout or an ACL change.
+import { setImmediate as turn, setTimeout as pause } from "node:timers/promises";
 import { afterEach, expect, test } from "vitest";
 import type { HttpRoute } from "./route.ts";
 import { allRoutes } from "./routes/all-routes.ts";
@@ -81,17 +82,13 @@ test("a failed login is delayed without delaying a successful one", async () => 
     });
   const wrong = who("wrong");
   expect((await who("pw")).status).toBe(200);
-  expect(await Promise.race([wrong, tester.runUntil(pause(50))])).toBe("nothing yet");
+  expect(await Promise.race([wrong, tester.runUntil(pause(50, "nothing yet"))])).toBe(
+    "nothing yet",
+  );
   // On a busy host the request may arrive only now, so advance the clock until it is answered.
   tester.msPerIteration = 1;
   expect((await wrong).status).toBe(401);
 });
-
-async function pause(ms: number): Promise<string> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, ms, "nothing yet");
-  });
-}
 
 test.each([
   ["the permission", ["-cluster"]],
@@ -113,8 +110,10 @@ test.each([
   const last = next();
   tester.tester.advance(1_000);
   // After a password change, the old password is checked again and fails with a delay.
-  await tester.runUntil(pause(10));
-  tester.tester.advance(2_000);
+  for (let ms = 0; ms < 2_000; ms += 100) {
+    await tester.runUntil(turn());
+    tester.tester.advance(100);
+  }
   expect(await last).toBe("the end");
 });
 

@@ -104,11 +104,13 @@ test("a pause blocks the clients of all workers until any worker ends it", async
 
 test("concurrent PAUSE and UNPAUSE leave all workers in the same state", async () => {
   const [first, second, near, far] = [await at(1), await at(2), await at(1), await at(2)];
+  const own = [await connect(port + 1), await connect(port + 2)];
   // Each worker receives its own command before it is notified of the other worker's.
   await whileStopped(server.pid, async () => {
     first.write("CLIENT PAUSE 600000 WRITE\r\n");
     second.write("CLIENT UNPAUSE\r\n");
-    await pause(200);
+    await expect.poll(() => own[0]!.send("CLIENT", "LIST")).toContain("cmd=client|pause");
+    await expect.poll(() => own[1]!.send("CLIENT", "LIST")).toContain("cmd=client|unpause");
   });
   await Promise.all([first.read(), second.read()]);
   for (const each of [near, far]) each.write("SET crossed 1\r\n");

@@ -1,7 +1,6 @@
 // Tests clients of a sharded cluster. Redis Cluster clients and the Kvorum library must find the
 // right node for each key, and no client may get a CROSSSLOT error.
 import { spawnSync } from "node:child_process";
-import { setTimeout as pause } from "node:timers/promises";
 import { Cluster } from "ioredis";
 import { createCluster } from "redis";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -137,7 +136,6 @@ test("the library learns the slot map, so its commands need no forwarding", asyn
     const division = reshard(1);
     for (let key = 0; key < 60; key++) await db.incr(`db:${key}`);
     await division;
-    await pause(100);
     for (let key = 0; key < 60; key++) expect(await db.get(`db:${key}`)).toBe(`${key + 1}`);
   } finally {
     await db.close();

@@ -15,7 +15,7 @@ import {
   writeSync,
 } from "node:fs";
 import { dirname, join, relative } from "node:path";
-import { setTimeout as pause } from "node:timers/promises";
+import { vi } from "vitest";
 import { KvorumServer, kvorumPath } from "../support/kvorum-server.ts";
 import type { Lab } from "../support/lab.ts";
 import type { ExitStatus } from "../support/program.ts";
@@ -27,8 +27,6 @@ const BEFORE_SNAPSHOT = 200;
 const AFTER_SNAPSHOT = 60;
 /** Exceeds the maximum size of a WAL frame, so that the value spans several frames. */
 const LONG_VALUE_BYTES = 9_000_000;
-/** The WAL seals its last frame after 20 ms without writes. This wait leaves a margin. */
-const SEALED_AFTER_MS = 300;
 
 /** The key of the last write, which has a WAL frame to itself. */
 export const LAST_KEY = "the-last-write";
@@ -81,9 +79,9 @@ export class KilledNode {
         await write(`b:${index}`, `value-${index}`);
       await write("long", "0123456789".repeat(LONG_VALUE_BYTES / 10));
       await write("c", "c");
-      await pause(SEALED_AFTER_MS);
+      await untilSealed(server.data);
       await write(LAST_KEY, "last");
-      await pause(SEALED_AFTER_MS);
+      await untilSealed(server.data);
     });
     await server.kill();
     // Spare WAL files would only slow down copying.
@@ -203,4 +201,12 @@ async function saveSnapshot(connection: RespConnection): Promise<void> {
 
 function expectOk(reply: string): void {
   if (reply !== "+OK") throw new Error(reply);
+}
+
+/** Waits for the seal that an idle WAL appends. A file can be renamed while it is being listed. */
+async function untilSealed(data: string): Promise<void> {
+  const check = (): void => {
+    if (mapLog(data).frames.at(-1)?.isSeal !== true) throw new Error("the WAL is not sealed");
+  };
+  await vi.waitFor(check, { timeout: 60_000 });
 }

@@ -1,4 +1,4 @@
-// Locates the frames in the write-ahead log (WAL) of a stopped node, using the production parser,
+// Locates the frames in the write-ahead log (WAL) of a node, using the production parser,
 // so that tests can corrupt specific frames.
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -35,7 +35,7 @@ export interface LogMap {
   readonly frames: readonly MappedFrame[];
 }
 
-/** Reads the WAL of a data directory. The node must not be running. */
+/** Reads the WAL of a data directory. A running node can change it meanwhile. */
 export function mapLog(data: string): LogMap {
   const directory = join(data, "log");
   const segments: { path: string; number: number; frames: MappedFrame[] }[] = [];

@@ -5,6 +5,9 @@ import { Lab } from "../support/lab.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { setDiskDelay, SLOW_DISK_OPTIONS } from "../support/slow-disks.ts";
 
+/** The watchdog thread starts and learns its peers on a timer, and reports neither. */
+const WATCHDOG_START_MS = 3_000;
+
 test.each([0, 15])(
   "a leader whose disk took %i ms and then hangs is replaced and exits",
   async (ms) => {
@@ -16,15 +19,13 @@ test.each([0, 15])(
       flags,
       nodeOptions: SLOW_DISK_OPTIONS,
     });
-    await pause(3_000);
+    await pause(WATCHDOG_START_MS);
     const leader = await cluster.leaseholder();
     const [sick, healthy] = [cluster.nodes[leader]!, cluster.others(leader)[0]!];
     setDiskDelay(sick, ms);
-    await pause(50);
     expect(await cluster.send(healthy, "INCR", "count")).toBe(":1");
     const idle = await sick.connect();
     setDiskDelay(sick, Infinity);
-    await pause(50);
     for (const count of [2, 3, 4])
       expect(await cluster.send(healthy, "INCR", "count")).toBe(`:${count}`);
     await expect.poll(() => sick.program.output).toContain("disk stalled");
@@ -48,10 +49,9 @@ test("the cluster resumes by itself after all disks have hung", async () => {
   onTestFinished(() => lab.close());
   const flags = ["--disk-stall-exit-ms", "4000"];
   const cluster = await ProcessCluster.start(lab, { flags, nodeOptions: SLOW_DISK_OPTIONS });
-  await pause(3_000);
+  await pause(WATCHDOG_START_MS);
   const leader = await cluster.leaseholder();
   for (const node of cluster.nodes) setDiskDelay(node, Infinity);
-  await pause(50);
   (await cluster.connect(leader)).write("SET first 1\r\n");
   await pause(7_000);
   for (const node of cluster.nodes) setDiskDelay(node, 0);
@@ -70,7 +70,6 @@ test("a single node with a hung disk closes connections, and serves again afterw
   // The WAL is sealed in the thread pool. The next write is a blocking call if the disk is fast.
   await pause(1_500);
   setDiskDelay(node, Infinity);
-  await pause(50);
   for (const key of ["during the hang", "on a later connection"]) {
     const client = await node.connect();
     client.write(`SET "${key}" 1\r\n`);

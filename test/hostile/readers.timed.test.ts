@@ -1,4 +1,5 @@
 // Tests clients that request a lot of data without reading it, and requests at the size limits.
+import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
@@ -99,7 +100,7 @@ describe("a client that does not read", () => {
     const chunk = Buffer.concat(Array.from({ length: 50_000 }, () => refused));
     for (let sent = 0; sent < 20 && !connection.isClosed; sent++) {
       if (!connection.socket.write(chunk))
-        await Promise.race([drainedOrClosed(connection), pauseMs(200)]);
+        await Promise.race([drainedOrClosed(connection), pause(200)]);
     }
     expect((memoryOf(locked) - before) / MIB).toBeLessThan(60);
     expect(await locked.with((other) => other.send("AUTH", "secret"))).toBe("+OK");
@@ -346,8 +347,4 @@ function drainedOrClosed({ socket }: RespConnection): Promise<void> {
     socket.once("drain", () => resolve());
     socket.once("close", () => resolve());
   });
-}
-
-function pauseMs(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

@@ -17,10 +17,11 @@ test("reports a stall of the first command after a rest, but not the rest itself
     await connection.call("CONFIG", "RESETSTAT");
     await pause(IDLE_MS);
     expect(await connection.send("DEBUG", "SLEEP", STALL_MS / 1000)).toBe("+OK");
-    await pause(100);
-    const { text } = await connection.call("INFO", "everything");
-    const stallMs = Number(/event_loop_stall_ms_max:([\d.]+)/.exec(text)?.[1]);
-    expect(stallMs).toBeGreaterThan(STALL_MS - 50);
-    expect(stallMs).toBeLessThan(IDLE_MS / 2);
+    const stallMs = async (): Promise<number> => {
+      const { text } = await connection.call("INFO", "everything");
+      return Number(/event_loop_stall_ms_max:([\d.]+)/.exec(text)?.[1]);
+    };
+    await expect.poll(stallMs, { timeout: 5_000 }).toBeGreaterThan(STALL_MS - 50);
+    expect(await stallMs()).toBeLessThan(IDLE_MS / 2);
   });
 });

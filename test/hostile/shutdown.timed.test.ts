@@ -1,5 +1,6 @@
 // Tests what stops a node and what does not: signals, unwritable output streams, and a trace
 // collector that hangs.
+import { setTimeout as pause } from "node:timers/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
@@ -18,12 +19,6 @@ beforeAll(() => {
   lab = new Lab();
 });
 afterAll(async () => lab.close());
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => {
-    setTimeout(resolve, ms);
-  });
-}
 
 test("ignores signals that do not request a shutdown", async () => {
   const server = await KvorumServer.start(lab);

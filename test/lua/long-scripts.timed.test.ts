@@ -1,10 +1,11 @@
 // Tests long-running scripts from a client's perspective: the node stays responsive, and SCRIPT
 // KILL stops them.
+import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { ProcessCluster } from "../support/process-cluster.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
-import { type Argument, RespConnection } from "../support/resp-connection.ts";
+import { type Argument, RespConnection, withConnection } from "../support/resp-connection.ts";
 import { timeLimit } from "../support/time-limit.ts";
 import { repeats } from "../support/scale.ts";
 
@@ -23,26 +24,20 @@ beforeAll(() => {
 
 afterAll(() => lab.close());
 
-async function pause(ms: number): Promise<void> {
-  await new Promise((resolve) => {
-    setTimeout(resolve, ms);
-  });
-}
-
 /** Sends one command on a new connection. */
 async function send(port: number, ...words: Argument[]): Promise<string> {
-  const connection = await RespConnection.open(port);
-  try {
-    return await connection.send(...words);
-  } finally {
-    connection.close();
-  }
+  return withConnection(port, (connection) => connection.send(...words));
+}
+
+/** Waits until a script runs outside the event loop. The other kind of KILL does not stop it. */
+async function untilRunning(port: number): Promise<void> {
+  await expect.poll(() => send(port, "FUNCTION", "KILL"), { interval: 10 }).toBe(BUSY);
 }
 
 /** Starts an endless script, and returns once it is running outside the event loop. */
 async function startEndless(port: number, source = ENDLESS): Promise<Promise<string>[]> {
   const reply = send(port, "EVAL", source, 0);
-  await pause(THRESHOLD_MS + timeLimit(200));
+  await untilRunning(port);
   return [reply];
 }
 
@@ -124,6 +119,8 @@ describe.each(LAYOUTS)("$name", ({ nodes }) => {
     { where: "Redis commands", source: "while true do redis.pcall('INCR', 'trace') end" },
   ])("SCRIPT KILL stops a loop in $where", async ({ source }) => {
     const [reply] = await startEndless(ports[0]!, source);
+    // The script must run for a while, so that the kill finds it inside of its loop.
+    await pause(THRESHOLD_MS + timeLimit(200));
     expect(await send(ports[0]!, "SCRIPT", "KILL")).toBe("+OK");
     expect(await reply).toBe(KILLED);
     expect(await send(ports[0]!, "EXISTS", "trace")).toBe(":0");
@@ -153,9 +150,8 @@ describe.each(LAYOUTS)("$name", ({ nodes }) => {
       redis.register_function('endless', function() while true do end end)`;
     await send(ports[0]!, "FUNCTION", "LOAD", "REPLACE", library);
     const reply = send(ports[0]!, "FCALL", "endless", 0);
-    await pause(THRESHOLD_MS + timeLimit(200));
     const busy = BUSY.replace("SCRIPT KILL", "FUNCTION KILL");
-    expect(await send(ports[0]!, "SCRIPT", "KILL")).toBe(busy);
+    await expect.poll(() => send(ports[0]!, "SCRIPT", "KILL")).toBe(busy);
     expect(await send(ports[0]!, "FUNCTION", "KILL")).toBe("+OK");
     expect(await reply).toBe("-ERR Script killed by user with FUNCTION KILL.");
   });
@@ -163,7 +159,7 @@ describe.each(LAYOUTS)("$name", ({ nodes }) => {
   test("a script continues after its client disconnects", async () => {
     const connection = await RespConnection.open(ports[0]!);
     connection.write("EVAL \"for i = 1, 3e7 do end redis.call('SET', 'left', 'done')\" 0\r\n");
-    await pause(150);
+    await untilRunning(ports[0]!);
     connection.close();
     await expect.poll(() => send(ports[0]!, "GET", "left"), { timeout: 20_000 }).toBe('"done"');
   });
@@ -182,7 +178,7 @@ describe.each([
       for i = 1, 1.5e8 do end
       return redis.call('INCR', 'runs')`;
     const reply = send(first, "EVAL", source, 0);
-    await pause(700);
+    await untilRunning(leader);
     process.kill(Number(processId), signal);
     expect(await reply).toBe(":2");
     for (const port of [first, second]) expect(await send(port, "GET", "runs")).toBe('"2"');
@@ -206,7 +202,7 @@ test("SCRIPT KILL does not reply OK if the script can still run on another leade
 test("SHUTDOWN stops a single node despite an endless script", async () => {
   const server = await KvorumServer.start(lab);
   const reply = send(server.port, "EVAL", ENDLESS, 0).catch(() => "gone");
-  await pause(300);
+  await untilRunning(server.port);
   const shutdown = send(server.port, "SHUTDOWN", "NOSAVE").catch(() => "gone");
   await server.program.exited;
   await Promise.all([reply, shutdown]);

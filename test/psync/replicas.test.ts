@@ -184,8 +184,9 @@ describe.skipIf(!hasRedis)("a node with a change feed", () => {
     for (let breaks = 0; breaks < 2; breaks++) {
       await expect.poll(() => field(client, "redis_replica0"), SOON).toContain("state=online");
       await runCommands(client, "SELECT 2", `INCR breaks`, "FUNCTION FLUSH", "SELECT 0");
-      await pause(30);
-      await runCommands(replica, "CLIENT KILL TYPE master");
+      await runCommands(replica, "SELECT 2");
+      await expect.poll(() => replica.send("GET", "breaks"), SOON).toBe(`"${breaks + 1}"`);
+      await runCommands(replica, "SELECT 0", "CLIENT KILL TYPE master");
       await runCommands(client, "SELECT 2", `RPUSH list ${breaks}`, "SELECT 0");
       await expect.poll(() => field(replica, "master_link_status"), SOON).toBe("up");
     }

@@ -5,13 +5,9 @@ const fs = require("node:fs");
 const POLL_MS = 20;
 const file = `${process.argv[process.argv.indexOf("--data") + 1]}.delay`;
 const sleeper = new Int32Array(new SharedArrayBuffer(4));
-let [delayMs, readAtMs] = [0, -Infinity];
 
 function currentDelayMs() {
-  if (performance.now() - readAtMs < POLL_MS) return delayMs;
-  readAtMs = performance.now();
-  delayMs = fs.existsSync(file) ? Number(fs.readFileSync(file, "utf8")) : 0;
-  return delayMs;
+  return fs.existsSync(file) ? Number(fs.readFileSync(file, "utf8")) : 0;
 }
 
 function later(run) {
@@ -22,7 +18,8 @@ function later(run) {
 }
 
 function block() {
-  while (currentDelayMs() === Infinity) Atomics.wait(sleeper, 0, 0, POLL_MS);
+  let delayMs;
+  while ((delayMs = currentDelayMs()) === Infinity) Atomics.wait(sleeper, 0, 0, POLL_MS);
   Atomics.wait(sleeper, 0, 0, delayMs);
 }
 

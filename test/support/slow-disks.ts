@@ -8,7 +8,7 @@ export const SLOW_DISK_OPTIONS: readonly string[] = [
   fileURLToPath(new URL("slow-disk.cjs", import.meta.url)),
 ];
 
-/** Sets the delay of each disk call, from about 20 ms later. With `Infinity`, the calls hang. */
+/** Sets the delay of each later disk call. With `Infinity`, the calls hang. */
 export function setDiskDelay({ data }: { readonly data: string }, ms: number): void {
   writeFileSync(`${data}.next`, `${ms}`);
   renameSync(`${data}.next`, `${data}.delay`);
