@@ -15,7 +15,8 @@ import {
   writeSync,
 } from "node:fs";
 import { dirname, join, relative } from "node:path";
-import { vi } from "vitest";
+import { setTimeout as pause } from "node:timers/promises";
+import { codeOf } from "../../src/base/errors.ts";
 import { KvorumServer, kvorumPath } from "../support/kvorum-server.ts";
 import type { Lab } from "../support/lab.ts";
 import type { ExitStatus } from "../support/program.ts";
@@ -203,10 +204,15 @@ function expectOk(reply: string): void {
   if (reply !== "+OK") throw new Error(reply);
 }
 
-/** Waits for the seal that an idle WAL appends. A file can be renamed while it is being listed. */
+/** Waits for the seal that an idle WAL appends. */
 async function untilSealed(data: string): Promise<void> {
-  const check = (): void => {
-    if (mapLog(data).frames.at(-1)?.isSeal !== true) throw new Error("the WAL is not sealed");
-  };
-  await vi.waitFor(check, { timeout: 60_000 });
+  for (const endMs = performance.now() + 60_000; performance.now() < endMs; await pause(50)) {
+    try {
+      if (mapLog(data).frames.at(-1)?.isSeal === true) return;
+    } catch (error) {
+      // The node can rename a file after it was listed.
+      if (codeOf(error) !== "ENOENT") throw error;
+    }
+  }
+  throw new Error("the WAL was not sealed");
 }

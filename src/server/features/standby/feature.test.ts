@@ -67,7 +67,7 @@ async function startWith(...errors: string[]): Promise<[message: unknown, attemp
   const server = {
     environment: { connect: async () => ({ send, close() {} }) },
     node: { identity: { clusterId: "own" } },
-    level: { has: () => true },
+    level: { supports: () => true },
     clock: { monotonicMs: () => nowMs },
     scheduler: {
       after(delayMs: number, run: () => void): void {
