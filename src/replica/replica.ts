@@ -385,6 +385,8 @@ export class Replica extends ReplicaFacade {
     // A running long script has already been admitted, and no slot is locked or unlocked while it
     // runs.
     const isRunning = this.operations.open === this.proposer.longScript?.batch;
+    // The gate may recycle the batch of a script that is no longer first.
+    if (!isRunning) this.proposer.abortLongScript();
     if (!isRunning && (this.splitGate.isDraining || !this.slotGate.admitOpen())) {
       // If the batch waits for earlier reads, it is not blocked, because they run in this
       // iteration.
