@@ -149,10 +149,11 @@ export class Balancer {
    * migration made for capacity.
    */
   #recommendByLoad(view: SizeView): PlanRecommendation | string {
-    const { loadStats, policy, guard, crossShard } = this.#deps;
+    const { loadStats, policy, crossShard } = this.#deps;
     const { plan, failureDomainOf } = view;
     const undo = this.#replicasLeft > 0 ? null : crossShard.recommendUndo(view);
-    if (undo !== null && typeof undo !== "string") return undo;
+    if (undo !== null && typeof undo !== "string" && this.#shortageOf(undo.plan) === null)
+      return undo;
     const nodes = loadStats.nodes().filter(({ id }) => failureDomainOf(id).isReplica !== true);
     const ids = nodes.map(({ id }) => id);
     const hasWorkers = countHosts(ids, failureDomainOf) < ids.length;
@@ -175,8 +176,8 @@ export class Balancer {
       return "replicas are being moved";
     if (recommendation.kind === "join" && !fitsInOneShard(view))
       return "the data is too large for one shard";
-    const full = guard.fullTargetOf(recommendation.plan);
-    if (full !== undefined) return `${recommendation.reason}, but node ${full} lacks the capacity`;
+    const shortage = this.#shortageOf(recommendation.plan);
+    if (shortage !== null) return `${recommendation.reason}, but ${shortage}`;
     if (recommendation.kind !== "even") return recommendation;
     const after = highestUsage(view, recommendation.plan);
     const nearsCapacity =
@@ -265,9 +266,15 @@ export class Balancer {
     return STABLE_MS[kind] * 2 ** tries.length;
   }
 
+  #shortageOf(plan: ShardPlan): string | null {
+    const full = this.#deps.guard.fullTargetOf(plan);
+    return full === undefined ? null : `node ${full} lacks the capacity`;
+  }
+
   async #undo(before: ShardPlan, recommendation: PlanRecommendation): Promise<void> {
     const { environment, policy, planWriter, crossShard } = this.#deps;
-    const plan = await crossShard.planUndo(before);
+    const planned = await crossShard.planUndo(before);
+    const plan = typeof planned === "string" ? planned : (this.#shortageOf(planned) ?? planned);
     if (typeof plan === "string")
       environment.report("info", "balancer: change not applied", { why: plan });
     else if (policy.mode === "on") await planWriter.rebalance(before, { ...recommendation, plan });
