@@ -28,7 +28,7 @@ async function run(site: ClusterFixture, lines: string, machine: Machine = site.
 }
 
 async function start(onDisk: "all" | "none" = "none"): Promise<BackupFixture> {
-  const site = await BackupFixture.of(1, { onDisk, cacheBytes: 1 });
+  const site = await BackupFixture.of(1, { onDisk });
   await site.beginResharding(2);
   await site.advance(5_000);
   return site;

@@ -173,7 +173,7 @@ test.each(["none", "all"] as const)(
   "a part that runs after the cut is sent exactly once (on disk: %s)",
   async (onDisk) => {
     changeLimits({ pagedValueBytesMin: 4_096, pageBytesMax: 1_024, changeValueBytesMax: 8_192 });
-    const site = await ChangeFeedFixture.withRetention(1, 2, "1mb", 1, { onDisk, cacheBytes: 1 });
+    const site = await ChangeFeedFixture.withRetention(1, 2, "1mb", 1, { onDisk });
     const old = Array.from({ length: 300 }, (_, at) => `old${at}`.padEnd(60, "x"));
     await site.send("RPUSH", "b", ...old, "popped");
     // The next fencing token of this lock does not follow from the clock.

@@ -158,7 +158,7 @@ describe.each(LAYOUTS)("$name", ({ nodes }) => {
 
   test("a script continues after its client disconnects", async () => {
     const connection = await RespConnection.open(ports[0]!);
-    connection.write("EVAL \"for i = 1, 3e7 do end redis.call('SET', 'left', 'done')\" 0\r\n");
+    connection.write("EVAL \"for i = 1, 1.5e8 do end redis.call('SET', 'left', 'done')\" 0\r\n");
     await untilRunning(ports[0]!);
     connection.close();
     await expect.poll(() => send(ports[0]!, "GET", "left"), { timeout: 20_000 }).toBe('"done"');
