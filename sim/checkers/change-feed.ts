@@ -1,5 +1,6 @@
 // Checks that the change feed is a single history for all readers and for the changes that nodes
 // retain. Each position identifies one change, and no reader skips a change that it must receive.
+import { latin1 } from "../../src/base/bytes.ts";
 import { crc32 } from "../../src/base/checksum.ts";
 import {
   comparePositions,
@@ -33,11 +34,6 @@ export interface FeedStep {
 
 const ARGS_MAX = 3;
 const ARG_BYTES_MAX = 40;
-
-/** Decodes bytes as one character each. */
-export function latin1(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("latin1");
-}
 
 /** Returns the summary of a change that the checker records. */
 export function summarizeChange(

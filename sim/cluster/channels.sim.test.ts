@@ -9,6 +9,7 @@ import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { generatePlan } from "../run/plan.ts";
 import { Fleet } from "./fleet.ts";
 import type { RunningServer } from "./server.ts";
+import { textOf } from "./testing/cluster-fixture.ts";
 
 const world = new SimWorld(1);
 let fleet: Fleet;
@@ -31,11 +32,6 @@ async function listener(node: number): Promise<{ client: LocalClient; heard: str
   client.onPush = (push) => heard.push(textOf(push));
   await world.settle(client.call("HELLO", "3"));
   return { client, heard };
-}
-
-function textOf(value: ReplyValue): string {
-  if ("items" in value) return value.items.map(textOf).join(" ");
-  return "bytes" in value ? value.bytes.toString() : "text" in value ? value.text : value.kind;
 }
 
 describe("a published message", () => {

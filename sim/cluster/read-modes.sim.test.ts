@@ -4,13 +4,13 @@ import { limits } from "../../src/base/limits/limits.ts";
 import { beforeAll, describe, expect, test, vi } from "vitest";
 import { slotOfKey } from "../../src/base/slot.ts";
 import { ClusterNode } from "../../src/cluster/cluster-node.ts";
-import type { KvorumNode } from "../../src/cluster/node.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import type { LocalClient } from "../../src/server/local-client.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
 import type { ServerKnobs } from "./server.ts";
 import { ClusterFixture, plain } from "./testing/cluster-fixture.ts";
+import { nodeOf } from "./testing/split-steps.ts";
 
 type Version = "old" | "new";
 
@@ -50,10 +50,6 @@ const LAYOUTS = [
   { name: "one shard", shards: 1 },
   { name: "four shards", shards: 4 },
 ];
-
-function nodeOf({ server }: Machine): KvorumNode {
-  return server!.cluster.node;
-}
 
 class ReadFixture extends ClusterFixture {
   /** The node that leads the shards of both hash tags. */

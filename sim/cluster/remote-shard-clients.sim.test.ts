@@ -13,6 +13,7 @@ import { generatePlan } from "../run/plan.ts";
 import { Fleet } from "./fleet.ts";
 import type { Machine } from "./machine.ts";
 import { overrideFeatures } from "../../src/cluster/testing/features.ts";
+import { textOf } from "./testing/cluster-fixture.ts";
 
 const world = new SimWorld(5);
 let machines: readonly Machine[];
@@ -56,11 +57,6 @@ beforeAll(async () => {
   const [one, other] = [2, 3, 4].filter((id) => !shards.has(id));
   keys = [keyIn((id) => id === one), keyIn((id) => id === other), keyIn((id) => shards.has(id))];
 });
-
-function textOf(value: ReplyValue): string {
-  if ("items" in value) return value.items.map(textOf).join(" ");
-  return "bytes" in value ? value.bytes.toString() : "text" in value ? value.text : value.kind;
-}
 
 function client(): LocalClient {
   return new LocalClient(remoteMachine.server!.resp, { remote: "test", user: "default" });

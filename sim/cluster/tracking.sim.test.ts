@@ -6,12 +6,12 @@ import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import { cutAll, isolate } from "../../src/platform/simulated/link-patterns.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
-import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import { LocalClient } from "../../src/server/local-client.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { generatePlan } from "../run/plan.ts";
 import { Fleet } from "./fleet.ts";
 import type { Machine } from "./machine.ts";
+import { textOf } from "./testing/cluster-fixture.ts";
 
 let world: SimWorld;
 let fleet: Fleet;
@@ -31,11 +31,6 @@ beforeEach(async () => {
 });
 
 afterEach(() => changeLimits({}));
-
-function textOf(value: ReplyValue): string {
-  if ("items" in value) return value.items.map(textOf).join(" ");
-  return "bytes" in value ? value.bytes.toString() : "text" in value ? value.text : value.kind;
-}
 
 function clientAt({ server }: Machine): LocalClient {
   return new LocalClient(server!.resp, { remote: "test", user: "default" });

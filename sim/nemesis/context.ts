@@ -5,7 +5,7 @@ import { Lab } from "../../test/support/lab.ts";
 import { ProcessCluster } from "../../test/support/process-cluster.ts";
 import { Clients } from "./clients.ts";
 import { CLOCK_FAULTS, FakeClocks, findFaketime } from "./faults/clocks.ts";
-import { type NodeSelection, pick } from "./faults/fault.ts";
+import type { NodeSelection } from "./faults/fault.ts";
 import type { Settings } from "./options.ts";
 import type { Profile } from "./profiles.ts";
 import { Report } from "./report.ts";
@@ -64,7 +64,7 @@ export class NemesisContext {
     const { cluster } = this;
     this.clients = new Clients(this.random.fork(), {
       ports: () => cluster.others(this.outage ?? -1).map((index) => cluster.nodes[index]!.port),
-      replyTimeoutMs: pick(this.random, REPLY_TIMEOUTS_MS),
+      replyTimeoutMs: this.random.pick(REPLY_TIMEOUTS_MS),
       stallMs: profile.stallMs,
     });
   }
@@ -90,9 +90,9 @@ export class NemesisContext {
   async reserve(which: NodeSelection, random: SimRandom): Promise<readonly number[]> {
     const { cluster } = this;
     if (which === "none") return [];
-    let indexes = [pick(random, cluster.others())];
+    let indexes = [random.pick(cluster.others())];
     if (which === "free") indexes = cluster.others(...this.#reserved);
-    else if (which === "two") indexes.push(pick(random, cluster.others(...indexes)));
+    else if (which === "two") indexes.push(random.pick(cluster.others(...indexes)));
     else if (which === "leader" || random.chance(0.5)) {
       indexes = [(await cluster.findLeaseholder()) ?? indexes[0]!];
     }

@@ -1,6 +1,7 @@
 // Runs change feed readers concurrently with the workloads and faults. Once the cluster is idle,
 // the readers consume the remaining changes, and the state that they rebuild is compared with the
 // cluster's data.
+import { latin1 } from "../../src/base/bytes.ts";
 import { changeLimits, limits } from "../../src/base/limits/limits.ts";
 import { comparePositions, parseChangeId } from "../../src/cluster/changefeed/position.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
@@ -9,14 +10,9 @@ import { CLIENT_PORT } from "../cluster/server.ts";
 import { SKEW_MS_MAX } from "../faults/clocks.ts";
 import type { FaultRecord } from "../faults/fault-scheduler.ts";
 import { RetentionMonitor } from "../invariants/retained-changes.ts";
-import { checkKeyVersions, latin1, summarizeChange } from "../checkers/change-feed.ts";
+import { checkKeyVersions, summarizeChange } from "../checkers/change-feed.ts";
 import { FeedReader } from "../workloads/feed-reader.ts";
-import {
-  type ChangeFeedWorkload,
-  OWN_DATABASES,
-  pick,
-  currentFeedId,
-} from "../workloads/change-feed.ts";
+import { type ChangeFeedWorkload, OWN_DATABASES, currentFeedId } from "../workloads/change-feed.ts";
 import { WorkloadClient } from "../workloads/client.ts";
 import type { PhaseContext } from "./catch-up.ts";
 import { dataOf, keyspacesOf, linesOf, nameOf } from "./cluster-data.ts";
@@ -72,7 +68,7 @@ export class ChangeFeedRun {
     // ahead.
     if (this.#random.chance(AHEAD_CHANCE) && !plan.workloads.includes("backup")) {
       this.#phase.log(`the hybrid logical timestamp is ${AHEAD_MS} ms ahead`);
-      const { hlc } = pick(this.#random, fleet.serving).server!.cluster.node.replicas;
+      const { hlc } = this.#random.pick(fleet.serving).server!.cluster.node.replicas;
       hlc.observe(Math.floor(fleet.world.clock.wallMs()) + AHEAD_MS);
     }
     for (let left = this.#random.between(...READERS); left > 0; left--) this.#addReader();
@@ -151,18 +147,18 @@ export class ChangeFeedRun {
       servers: () => fleet.names.map((host) => ({ host, port: CLIENT_PORT })),
       nowMs: () => 0,
       nextClientNumber: () => ++this.#connections,
-      replyTimeoutMs: pick(random, [4_000, 20_000]),
+      replyTimeoutMs: random.pick([4_000, 20_000]),
       faultFreeId: () => null,
     });
     // The first reader consumes all changes from the start.
     const isFirst = number === 1;
     const options = {
-      database: isFirst ? null : pick(random, [null, null, 0, 0, OWN_DATABASES[0]!]),
-      prefix: isFirst ? "" : pick(random, PREFIXES),
+      database: isFirst ? null : random.pick([null, null, 0, 0, OWN_DATABASES[0]!]),
+      prefix: isFirst ? "" : random.pick(PREFIXES),
       copy: !isFirst && random.chance(0.7),
     };
     const { startId } = this.#workload;
-    const from = isFirst ? startId : pick(random, options.copy ? [null] : [startId, "0", null]);
+    const from = isFirst ? startId : random.pick(options.copy ? [null] : [startId, "0", null]);
     const name = `reader ${number} ${JSON.stringify(options)}`;
     const start = { from, isComplete: from === startId };
     const reader = new FeedReader(name, client, this.#workload, options, start);
@@ -174,11 +170,11 @@ export class ChangeFeedRun {
 
   async #read(reader: FeedReader, client: WorkloadClient): Promise<void> {
     const { random } = client;
-    const thinkMs = pick(random, [1, 30, 300]);
-    await client.sleep(random.between(0, pick(random, [0, 1_000, 10_000])));
+    const thinkMs = random.pick([1, 30, 300]);
+    await client.sleep(random.between(0, random.pick([0, 1_000, 10_000])));
     while (!this.#isPaused) {
-      const waitMs = pick(random, [0, 20, 500, 3_000]);
-      const count = await reader.read(pick(random, [1, 5, 100, 1_000]), waitMs);
+      const waitMs = random.pick([0, 20, 500, 3_000]);
+      const count = await reader.read(random.pick([1, 5, 100, 1_000]), waitMs);
       if (random.chance(0.1)) client.disconnect();
       if (random.chance(0.02)) reader.rewind();
       if (reader.options.copy && random.chance(0.01)) reader.restart();

@@ -13,7 +13,6 @@ import { SKEW_MS_MAX } from "../faults/clocks.ts";
 import { failpointFault, FAILPOINT_FAULT, type FailpointMeter } from "../faults/failpoints.ts";
 import { FAULT_CLASSES, FaultContext, type FaultKind } from "../faults/fault-context.ts";
 import { FaultScheduler } from "../faults/fault-scheduler.ts";
-import { pick } from "../workloads/change-feed.ts";
 import { plainReply, WorkloadClient } from "../workloads/client.ts";
 import { STANDBY_COUNTERS, STANDBY_PAIR, STANDBY_VALUES } from "../workloads/standby.ts";
 import type { PhaseContext } from "./catch-up.ts";
@@ -76,7 +75,7 @@ export class StandbyRun {
 
   /** Forms the standby cluster, before the workloads start. */
   async form(): Promise<void> {
-    await this.#fleet.form(pick(this.#random, [1, 3]), true);
+    await this.#fleet.form(this.#random.pick([1, 3]), true);
     for (const { host } of this.#fleet.machines) host.storage.latencyMs = this.#phase.plan.diskMs;
   }
 
@@ -133,7 +132,7 @@ export class StandbyRun {
       if (left !== right || left! < highest)
         this.#phase.reportFinding(`after ${highest}, a client read ${left} and ${right}`);
       highest = left!;
-      await this.#checkWhole(client, pick(client.random, [STANDBY_COUNTERS, STANDBY_VALUES]));
+      await this.#checkWhole(client, client.random.pick([STANDBY_COUNTERS, STANDBY_VALUES]));
     }
   }
 

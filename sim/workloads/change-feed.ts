@@ -1,9 +1,10 @@
 // Writes that are hard for the change feed: across shards, in other databases, and on whole
 // databases. This workload also collects the observations of the readers, which
 // `sim/run/change-feed.ts` runs concurrently.
+import { latin1 } from "../../src/base/bytes.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { InvariantName } from "../invariants/names.ts";
-import { checkFeedSteps, latin1, type FeedStep } from "../checkers/change-feed.ts";
+import { checkFeedSteps, type FeedStep } from "../checkers/change-feed.ts";
 import type { CheckResult } from "../checkers/history.ts";
 import { eventOf, FeedReader, type FeedReadOptions, type FeedObserver } from "./feed-reader.ts";
 import { allSucceeded, type WorkloadClient } from "./client.ts";
@@ -44,7 +45,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
    */
   constructor(random: SimRandom, isOnlyWorkload: boolean) {
     this.retention = random.chance(TINY_RETENTION_CHANCE)
-      ? pick(random, TINY_RETENTIONS)
+      ? random.pick(TINY_RETENTIONS)
       : AMPLE_RETENTION;
     this.#isOnlyWorkload = isOnlyWorkload;
   }
@@ -57,7 +58,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
   async step(client: WorkloadClient): Promise<number> {
     const { random } = client;
     if (random.chance(0.1)) return this.#writeAndReadFeed(client);
-    const database = random.chance(0.3) ? pick(random, OWN_DATABASES) : 0;
+    const database = random.chance(0.3) ? random.pick(OWN_DATABASES) : 0;
     const commands = Array.from({ length: random.between(1, COMMANDS_MAX) }, () =>
       this.#command(random, database),
     );
@@ -94,7 +95,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
       this.#hasSwapped = true;
       return ["SWAPDB", ...OWN_DATABASES.map(String)];
     }
-    return pick(random, [
+    return random.pick([
       ["SET", key(), value],
       ["SET", key(), value, "PX", ttlMs],
       ["INCR", key()],
@@ -103,7 +104,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
       ["MSET", key(), value, key(), value, key(), value],
       ["DEL", key(), key()],
       ["RENAME", key(), key()],
-      ["MOVE", key(), `${pick(random, OWN_DATABASES)}`],
+      ["MOVE", key(), `${random.pick(OWN_DATABASES)}`],
       ["RPUSH", list(), value],
       ["RPUSH", list(), value],
       ["LMOVE", list(), list(), "LEFT", "RIGHT"],
@@ -137,11 +138,6 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
     }
     return 3;
   }
-}
-
-/** Returns a random element. */
-export function pick<T>(random: SimRandom, of: readonly T[]): T {
-  return of[random.between(0, of.length - 1)]!;
 }
 
 /** Returns a feed ID that is after all writes acknowledged so far. */

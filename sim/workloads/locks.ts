@@ -1,5 +1,5 @@
 // Clients acquire, wait for, renew, release or abandon a few locks. They also share one rate limit.
-import type { ReplyValue } from "../../src/resp/reply-reader.ts";
+import { type ReplyValue, itemsOf } from "../../src/resp/reply-reader.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import type { CheckResult } from "../checkers/history.ts";
 import {
@@ -148,8 +148,4 @@ async function runTransaction(
 ): Promise<readonly ReplyValue[]> {
   const result = await client.send(["MULTI"], ...commands, ["EXEC"]);
   return allSucceeded(result) ? itemsOf(result.replies?.at(-1)) : [];
-}
-
-function itemsOf(reply: ReplyValue | undefined): readonly ReplyValue[] {
-  return reply !== undefined && "items" in reply ? reply.items : [];
 }

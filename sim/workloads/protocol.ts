@@ -8,7 +8,6 @@ import type { InvariantName } from "../invariants/names.ts";
 import { allSucceeded, type WorkloadClient } from "./client.ts";
 import { hasSmallReplyTable, isReplyTableFull, QUEUED_REPLIES_ERROR } from "./error-replies.ts";
 import { printReply } from "./version-history.ts";
-import { pickOne } from "./versioned-data.ts";
 import type { Workload } from "./workload.ts";
 
 /** An inline command and its reply. */
@@ -104,7 +103,7 @@ export class ProtocolWorkload implements Workload {
     const own = await client.connectAnother();
     if (own === null) return 0;
     const step = { client, own, key: `protocol:${++this.#steps}` };
-    await pickOne(client.random, [
+    await client.random.pick([
       () => this.#converse(step),
       () => this.#converse(step),
       () => this.#end(step),
@@ -127,7 +126,7 @@ export class ProtocolWorkload implements Workload {
   }
 
   async #converse({ own, key }: Step): Promise<void> {
-    const exchanges = pickOne(own.random, conversationsOf(key));
+    const exchanges = own.random.pick(conversationsOf(key));
     const text = exchanges.map(([line]) => `${line}\r\n`).join("");
     const expected = exchanges.map(([, reply]) => reply);
     this.#compare(own, text, await own.sendText(text, expected.length), expected);
@@ -135,7 +134,7 @@ export class ProtocolWorkload implements Workload {
 
   /** Nothing runs after the input that ends a connection. */
   async #end({ client, own, key }: Step): Promise<void> {
-    const [input, ...expected] = pickOne(own.random, ENDINGS);
+    const [input, ...expected] = own.random.pick(ENDINGS);
     if (!allSucceeded(await own.send(["INCR", key]))) return;
     // Wait for a reply that must not come, until the server closes the connection.
     const replies = await own.sendText(`${input}INCR ${key}\r\n`, expected.length + 1);
@@ -214,7 +213,7 @@ export class ProtocolWorkload implements Workload {
     if (this.#pausedUntilMs === Infinity) return;
     this.#pausedUntilMs = Infinity;
     const ms = random.between(5, PAUSE_MS_MAX);
-    const mode = pickOne(random, ["WRITE", "ALL"]);
+    const mode = random.pick(["WRITE", "ALL"]);
     const writer = await client.connectAnother(own.server!);
     const isConnected = writer !== null && allSucceeded(await writer.send(["PING"]));
     const paused = await own.send(["CLIENT", "PAUSE", `${ms}`, mode]);

@@ -15,7 +15,6 @@ import {
 } from "./version-history.ts";
 import {
   counters,
-  pickOne,
   plainRequest,
   scoredElements,
   stream,
@@ -112,12 +111,12 @@ export class ReadModeWorkload implements Workload {
   #pipeline(client: WorkloadClient, isClusterClient: boolean): (DataRequest | ReadMode)[] {
     const { random } = client;
     // Most pipelines only read, because a read behind a write goes to the leader in any mode.
-    const writeChance = pickOne(random, [0, 0, 0, 0.3, 0.9]);
+    const writeChance = random.pick([0, 0, 0, 0.3, 0.9]);
     const pipeline: (DataRequest | ReadMode)[] = [this.#pickMode(client)];
-    let data = random.chance(SPREAD_CHANCE) ? this.#spread : pickOne(random, this.#data);
+    let data = random.chance(SPREAD_CHANCE) ? this.#spread : random.pick(this.#data);
     for (let left = random.between(1, PIPELINE_MAX); left > 0; left--) {
       if (random.chance(0.15)) pipeline.push(this.#pickMode(client));
-      if (!random.chance(REPEAT_CHANCE)) data = pickOne(random, this.#data);
+      if (!random.chance(REPEAT_CHANCE)) data = random.pick(this.#data);
       const next = this.#history.generate(client, data, random.chance(writeChance));
       if (!isClusterClient || !next.request.isKeyless) pipeline.push(next);
     }
@@ -130,14 +129,14 @@ export class ReadModeWorkload implements Workload {
       ageMsMax,
     });
     const allowanceMs = 2 * this.#skewMs;
-    const ageMs = pickOne(random, AGES_MS);
+    const ageMs = random.pick(AGES_MS);
     const bounded = named(ageMs + allowanceMs, "stale", `${ageMs}`);
     const readOnly = {
       commands: [["READWRITE"], ["READONLY"]],
       ageMsMax: server?.isReadReplica === true ? READ_REPLICA_AGE_MS + allowanceMs : 0,
     };
     const latest = [DEFAULT_MODE, named(0, "linearizable"), named(0, "quorum")];
-    return pickOne(random, [...latest, bounded, bounded, named(Infinity, "stale"), readOnly]);
+    return random.pick([...latest, bounded, bounded, named(Infinity, "stale"), readOnly]);
   }
 
   /** Checks that no slot has two masters. */

@@ -5,7 +5,6 @@ import type { CheckResult, Finding } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import { allSucceeded, outcomeOf, type WorkloadClient } from "./client.ts";
 import { printReply } from "./version-history.ts";
-import { pickOne } from "./versioned-data.ts";
 import type { Workload } from "./workload.ts";
 
 type Command = readonly string[];
@@ -93,7 +92,7 @@ export class RestrictedUserWorkload implements Workload {
       this.#expect(outcomeOf(reply) !== "ok", "a wrong password was accepted", name);
     }
     const auth = ["AUTH", name, PASSWORD];
-    const login = pickOne(random, [auth, ["HELLO", "2", ...auth], ["HELLO", "3", ...auth]]);
+    const login = random.pick([auth, ["HELLO", "2", ...auth], ["HELLO", "3", ...auth]]);
     const startMs = session.nowMs();
     const { replies } = await session.send(login, ["ACL", "WHOAMI"]);
     if (replies === null) return false;
@@ -127,7 +126,7 @@ export class RestrictedUserWorkload implements Workload {
     const probes = sessions.map(async (session, at) => {
       // A session whose queued command failed is still in its transaction.
       const reset = areQueued[at]! ? [] : [["DISCARD"]];
-      const denied = areQueued[at]! ? [["EXEC"]] : pickOne(random, ACCESSES)(revoked, DENIED);
+      const denied = areQueued[at]! ? [["EXEC"]] : random.pick(ACCESSES)(revoked, DENIED);
       const reply = (await session.send(...reset, ...denied)).replies?.at(-1);
       const text = `${denied.flat().join(" ")} on ${session.server?.host}: ${printReply(reply)}`;
       const isUsed = outcomeOf(reply) === "ok" && !isDenial(reply!);
@@ -140,7 +139,7 @@ export class RestrictedUserWorkload implements Workload {
 
   /** Uses the user's new key, and then returns to the default user. */
   async #useGranted(session: WorkloadClient, key: string): Promise<void> {
-    const access = pickOne(session.random, ACCESSES)(key, "allowed");
+    const access = session.random.pick(ACCESSES)(key, "allowed");
     const { replies } = await session.send(...access, ["RESET"], ["ACL", "WHOAMI"]);
     if (replies === null) return;
     const shown = replies.map(printReply).join(", ");

@@ -7,7 +7,6 @@ import { SHORT_SOURCE_BYTES } from "../../src/replica/scripts/source-reader.ts";
 import { type CounterOperation, checkCounters } from "../checkers/counters.ts";
 import type { CheckResult, Finding } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
-import { pick } from "./change-feed.ts";
 import { outcomeOf, plainReply, type WorkloadClient } from "./client.ts";
 import type { Workload } from "./workload.ts";
 
@@ -62,11 +61,11 @@ export class ScriptHostWorkload implements Workload {
   async step(client: WorkloadClient): Promise<number> {
     const { random } = client;
     if (random.chance(LARGE_SOURCE_CHANCE)) {
-      const reply = (await client.send(pick(random, INVALID_LOADS))).replies?.[0];
+      const reply = (await client.send(random.pick(INVALID_LOADS))).replies?.[0];
       if (outcomeOf(reply) === "ok") this.#report("an invalid source was accepted", reply!);
       return 1;
     }
-    const command = ["EVAL", scriptOf(pick(random, ASSERTIONS)), "1", KEY];
+    const command = ["EVAL", scriptOf(random.pick(ASSERTIONS)), "1", KEY];
     const commands = Array.from({ length: random.between(1, PIPELINE_MAX) }, () => command);
     const { replies, ...times } = await client.send(...commands);
     for (const at of commands.keys()) {

@@ -5,7 +5,6 @@ import { itemsOf, type ReplyValue } from "../../src/resp/reply-reader.ts";
 import { type CounterOperation, checkCounters } from "../checkers/counters.ts";
 import type { CheckResult, Finding } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
-import { pick } from "./change-feed.ts";
 import { allSucceeded, outcomeOf, plainReply } from "./client.ts";
 import type { SendResult, WorkloadClient } from "./client.ts";
 import type { Workload } from "./workload.ts";
@@ -59,12 +58,12 @@ export class TransactionWorkload implements Workload {
   }
 
   async #incrementPair(client: WorkloadClient): Promise<number> {
-    const pair = pick(client.random, PAIRS);
+    const pair = client.random.pick(PAIRS);
     const [left, right] = pair;
     const multi = [["MULTI"], ["INCR", left], ["INCR", right], ["EXEC"]];
     const commands = client.random.chance(0.05)
       ? [["EVAL", LISTING, "2", left, right]]
-      : pick(client.random, [
+      : client.random.pick([
           multi,
           multi,
           [["EVAL", DECLARED, "2", left, right]],
@@ -77,17 +76,13 @@ export class TransactionWorkload implements Workload {
 
   async #raiseHighest(client: WorkloadClient): Promise<number> {
     const { random } = client;
-    const seen = await client.send(...pick(random, WATCH_COMMANDS), ["MGET", ...WATCHED]);
+    const seen = await client.send(...random.pick(WATCH_COMMANDS), ["MGET", ...WATCHED]);
     if (!allSucceeded(seen)) {
       client.disconnect();
       return 1;
     }
     const next = Math.max(...numbersOf(seen.replies!.at(-1))) + 1;
-    const result = await client.send(
-      ["MULTI"],
-      ["SET", pick(random, WATCHED), `${next}`],
-      ["EXEC"],
-    );
+    const result = await client.send(["MULTI"], ["SET", random.pick(WATCHED), `${next}`], ["EXEC"]);
     if (result.replies?.at(-1)?.kind !== "nil") this.#record(client, result, HIGHEST, () => next);
     return 2;
   }

@@ -33,10 +33,6 @@ const INCREMENT_UNDECLARED =
   "local all = {redis.call('INCR', KEYS[1])} " +
   "for at, key in ipairs(ARGV) do all[at + 1] = redis.call('INCR', key) end return all";
 
-export function pickOne<T>(random: SimRandom, of: readonly T[]): T {
-  return of[random.between(0, of.length - 1)]!;
-}
-
 /** Returns the version if there are `count` values and all are equal. A missing value is 0. */
 function common(values: readonly number[], count: number): VersionRange | null {
   const first = values[0] ?? Number.NaN;
@@ -109,7 +105,7 @@ export function counters(name: string, keys: readonly string[]): VersionedData {
     name,
     setup: [],
     write: (random) => (random.chance(0.15) ? scriptWrite(keys) : plainWrite),
-    read: (random) => pickOne(random, reads),
+    read: (random) => random.pick(reads),
   };
 }
 

@@ -109,3 +109,8 @@ export function getUint53(view: DataView, at: number): number {
   const low = view.getUint32(at, true);
   return high === 0 ? low : high * TWO_POW_32 + low;
 }
+
+/** Returns bytes as text, with one character for each byte. */
+export function latin1({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString("latin1");
+}

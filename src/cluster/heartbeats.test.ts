@@ -82,22 +82,7 @@ function setUp(offsets: readonly number[]): { owner: Owner; heartbeats: Heartbea
   const owner = new Owner();
   const heartbeats = new Heartbeats(owner.clock, { has: () => false }, owner, owner);
   offsets.forEach((offset, index) => {
-    const data = {
-      wallMs: owner.nowMs + offset,
-      memoryPressurePermille: 0,
-      maxMemoryBytes: 0,
-      isLogFull: false,
-      isDiskFull: false,
-      usage: undefined,
-      capacity: undefined,
-      lags: [],
-      isShuttingDown: false,
-      isBusy: false,
-      statelessShards: [],
-      isOnDisk: false,
-      sentinelPort: 0,
-      defersSyncs: false,
-    };
+    const data = { ...FULL, wallMs: owner.nowMs + offset, memoryPressurePermille: 0 };
     heartbeats.onHeartbeat(index + 2, data);
   });
   return { owner, heartbeats };

@@ -100,8 +100,6 @@ export class KvorumNode {
    * that a late reply to an earlier run cannot be mistaken for a reply to this one.
    */
   readonly counterBase: number;
-  /** When the node began to recover its data. */
-  readonly startedAt: RecoveredNode["startedAt"];
   /** Wakes the clients that are blocked on keys, in any shard. */
   readonly signals: KeySignals;
   /** Limits how many snapshots are sent to other nodes at a time. */
@@ -167,7 +165,6 @@ export class KvorumNode {
     this.identity = identity;
     this.#lock = directory.lock;
     const counterBase = (this.counterBase = recovered.incarnation * 2 ** 20);
-    this.startedAt = startedAt;
     this.level = level;
     this.wal = wal;
     this.#trust = recovered.trust;

@@ -8,6 +8,7 @@ import { AdminOutcome, type AdminReply } from "../transport/generated/messages.t
 import type { PeerHandler } from "../transport/peer-handler.ts";
 import { PeerTransport } from "../transport/peer-transport.ts";
 import { internalsOf } from "../replica/testing/internals.ts";
+import { raftMessageOf } from "../transport/testing/harness.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 const OUTSIDER_ID = 99;
@@ -54,22 +55,11 @@ test.each([
 ])("$name", async ({ refused, term }) => {
   const { cluster, outsider } = await connectOutsider(() => refused);
   const { raft } = internalsOf(cluster.machine(1).node!.node.system.replica);
-  outsider.sendRaft(1, 1, {
-    type: MessageType.heartbeat,
-    from: OUTSIDER_ID,
-    to: 1,
-    term: TERM,
-    logTerm: 0,
-    index: 0,
-    commit: 0,
-    entries: [],
-    reject: false,
-    rejectHint: 0,
-    rejectHintTerm: 0,
-    context: 0,
-    round: 1,
-    snapshot: null,
-  });
+  outsider.sendRaft(
+    1,
+    1,
+    raftMessageOf({ type: MessageType.heartbeat, from: OUTSIDER_ID, to: 1, term: TERM, round: 1 }),
+  );
   await cluster.world.advance(200);
   expect(raft.term).toBe(term);
 });

@@ -1,26 +1,12 @@
 // Tests which entries count as durable, and which held messages a completed write releases.
 import { describe, expect, test } from "vitest";
+import { raftMessageOf } from "../transport/testing/harness.ts";
 import { Durability } from "./durability.ts";
 import { MessageType } from "./types.ts";
 import type { MessageDraft } from "./types.ts";
 
 function ack(index: number): MessageDraft {
-  return {
-    type: MessageType.appendResponse,
-    from: 2,
-    to: 1,
-    term: 1,
-    logTerm: 0,
-    index,
-    commit: 0,
-    entries: [],
-    reject: false,
-    rejectHint: 0,
-    rejectHintTerm: 0,
-    context: 0,
-    round: 0,
-    snapshot: null,
-  };
+  return raftMessageOf({ type: MessageType.appendResponse, from: 2, to: 1, index });
 }
 
 describe("Durability", () => {

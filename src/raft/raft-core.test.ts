@@ -1,6 +1,7 @@
 // Tests the contract between the Raft core and the shell that drives it. Scenarios with several
 // nodes are in test/raft.
 import { describe, expect, test } from "vitest";
+import { raftMessageOf } from "../transport/testing/harness.ts";
 import { EMPTY_CONF } from "./conf-change.ts";
 import { encodeConf } from "./conf-codec.ts";
 import { Raft } from "./raft-core.ts";
@@ -37,22 +38,7 @@ function coreOf(initial: Partial<InitialState> = {}, config: Partial<RaftConfig>
 }
 
 function message(given: Partial<Message> & { readonly type: MessageType }): Message {
-  return {
-    from: 2,
-    to: 1,
-    term: 1,
-    logTerm: 0,
-    index: 0,
-    commit: 0,
-    entries: [],
-    reject: false,
-    rejectHint: 0,
-    rejectHintTerm: 0,
-    context: 0,
-    round: 0,
-    snapshot: null,
-    ...given,
-  };
+  return raftMessageOf({ from: 2, to: 1, ...given });
 }
 
 /** Processes all pending work as if the disk were instant, and returns the sent messages. */

@@ -2,11 +2,10 @@
 import { describe, expect, test } from "vitest";
 import { injectBug } from "../base/testing/inject-bug.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
-import { ShardKeyspace } from "../storage/shard-keyspace.ts";
-import { type Message, MessageType } from "../raft/types.ts";
+import { MessageType } from "../raft/types.ts";
 import { Args } from "../resp/args.ts";
 import { NullReplyWriter } from "../resp/reply-writer.ts";
-import { Applier } from "./apply/applier.ts";
+import { raftMessageOf } from "../transport/testing/harness.ts";
 import { LeaderLease, LeaseGuard } from "./reads/lease.ts";
 import { OperationQueue } from "./operations/operation-queue.ts";
 import type { ReplyTarget } from "./reply-target.ts";
@@ -15,23 +14,16 @@ import { ShardClock } from "./shard-clock.ts";
 import { ReplicaSnapshotStream } from "./snapshots/snapshot-stream.ts";
 import { SnapshotInstaller } from "./snapshots/snapshot-manager.ts";
 import type { Failure } from "./outcome.ts";
+import { newApplier } from "./testing/sample-state.ts";
 
-const VOTE: Message = {
+const VOTE = raftMessageOf({
   type: MessageType.vote,
   from: 2,
   to: 1,
   term: 5,
   logTerm: 4,
   index: 9,
-  commit: 0,
-  entries: [],
-  reject: false,
-  rejectHint: 0,
-  rejectHintTerm: 0,
-  context: 0,
-  round: 0,
-  snapshot: null,
-};
+});
 
 class Target implements ReplyTarget {
   readonly protocol = 2;
@@ -60,10 +52,6 @@ function connection(): { operations: OperationQueue; target: Target; add: (word:
     operations.add(command, word === "set", true, 0, args, target, sequence++);
   };
   return { operations, target, add };
-}
-
-function newApplier(): Applier {
-  return new Applier(new ShardKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
 }
 
 describe("injected bugs", () => {

@@ -21,6 +21,12 @@ export function plain(reply: ReplyValue): PlainValue {
   return "text" in reply ? reply.text : null;
 }
 
+/** Returns a reply as text, with spaces between its items. */
+export function textOf(value: ReplyValue): string {
+  if ("items" in value) return value.items.map(textOf).join(" ");
+  return "bytes" in value ? value.bytes.toString() : "text" in value ? value.text : value.kind;
+}
+
 export class ClusterFixture {
   readonly world: SimWorld;
   readonly knobs: ServerKnobs;

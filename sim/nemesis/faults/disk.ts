@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { codeOf } from "../../../src/base/errors.ts";
 import type { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
 import type { NemesisContext } from "../context.ts";
-import { type ActiveFault, type Fault, fault, pick } from "./fault.ts";
+import { type ActiveFault, type Fault, fault } from "./fault.ts";
 
 const BALLAST = "ballast";
 const MIB = 1024 * 1024;
@@ -32,7 +32,7 @@ function fillDisks(context: NemesisContext, _: unknown, random: SimRandom): Acti
     context.report.announce("SKIPPED: full disks need separate file systems; see --dir");
     return null;
   }
-  const full = random.chance(0.3) ? own : [pick(random, own)];
+  const full = random.chance(0.3) ? own : [random.pick(own)];
   const undo = (): void => {
     for (const directory of full) rmSync(join(directory, BALLAST), { force: true });
   };
@@ -53,7 +53,7 @@ function flipBits(data: string, count: number, random: SimRandom): number {
   const files = names.filter((name) => name.endsWith(".values"));
   let flipped = 0;
   for (let left = count; left > 0 && files.length > 0; left--) {
-    if (flipIn(join(directory, pick(random, files)), random)) flipped++;
+    if (flipIn(join(directory, random.pick(files)), random)) flipped++;
   }
   return flipped;
 }

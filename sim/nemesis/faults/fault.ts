@@ -51,8 +51,3 @@ export function fault(
 ): Fault {
   return { name, weight, inject, reserves, forMs };
 }
-
-/** Returns a random element of a list that is not empty. */
-export function pick<T>(random: SimRandom, list: readonly T[]): T {
-  return list[random.between(0, list.length - 1)]!;
-}

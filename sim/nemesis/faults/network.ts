@@ -2,7 +2,7 @@
 // failed router. Some faults are one-way, so that two nodes disagree about which are reachable.
 import type { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
 import type { NemesisContext } from "../context.ts";
-import { type ActiveFault, type Fault, fault, type FaultSchedule, pick } from "./fault.ts";
+import { type ActiveFault, type Fault, fault, type FaultSchedule } from "./fault.ts";
 
 const FOR_MS = [200, 6_000] as const;
 const PAIR_FOR_MS = [500, 8_000] as const;
@@ -17,10 +17,11 @@ const RESETS_MAX = 6;
 function partition(name: string, weight: number, variants: readonly string[]): Fault {
   const inject: Fault["inject"] = async (context, _, random) => {
     const { cluster, outage } = context;
-    const leader = (await cluster.findLeaseholder()) ?? pick(random, cluster.others(outage ?? -1));
-    const a = pick(random, cluster.others(leader, outage ?? -1));
+    const leader = (await cluster.findLeaseholder()) ?? random.pick(cluster.others(outage ?? -1));
+    const a = random.pick(cluster.others(leader, outage ?? -1));
     const roles: Record<string, number> = { L: leader, A: a, B: cluster.others(leader, a)[0]! };
-    const links = pick(random, variants)
+    const links = random
+      .pick(variants)
       .split(" ")
       .map(([from, to]) => [roles[from!]!, roles[to!]!] as const);
     await cluster.refreshIds();

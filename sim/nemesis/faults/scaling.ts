@@ -2,7 +2,7 @@
 import type { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
 import type { ListedShard } from "../../../test/support/sharded-mode.ts";
 import type { NemesisContext } from "../context.ts";
-import { type ActiveFault, fault, type FaultSchedule, pick } from "./fault.ts";
+import { type ActiveFault, fault, type FaultSchedule } from "./fault.ts";
 
 /** The nodes that are never removed. */
 const PERMANENT = [0, 1, 2];
@@ -36,7 +36,7 @@ async function removeNodes(context: NemesisContext, added: AddedNodes): Promise<
   const { cluster, report } = context;
   const random = context.random.fork();
   const hasLeft = async (id: number): Promise<boolean> => {
-    const command = cluster.decommission(id, pick(random, PERMANENT));
+    const command = cluster.decommission(id, random.pick(PERMANENT));
     if ((await command.waitForExit(STEP_MS_MAX)).code === 0) return true;
     report.log(`decommissioning node ${id} failed: ${command.output.trim()}`);
     // The node may have been removed, and the reply lost because the contacted node was killed.
@@ -80,7 +80,7 @@ async function runCycle(context: NemesisContext, random: SimRandom): Promise<voi
   const ids = [...added.values()].flat();
   report.announce(`nodes ${ids.join(" ")} have joined`);
   const haveReplicas = async (): Promise<ListedShard[] | null> => {
-    const index = pick(random, PERMANENT);
+    const index = random.pick(PERMANENT);
     const shards = await cluster.shards(index);
     // The transfers between accounts span slots, so the balancer does not make the first split.
     if (shards.length === 1) await cluster.call(index, "KV.SHARD", "COPIES", "3");
@@ -94,7 +94,7 @@ async function runCycle(context: NemesisContext, random: SimRandom): Promise<voi
   if (shards.length < SHARDS_MAX) {
     // The cluster may reject the request, or the node may be down.
     const { id } = shards.reduce((most, each) => (each.slotCount > most.slotCount ? each : most));
-    const reply = await cluster.call(pick(random, PERMANENT), "KV.SHARD", "SPLIT", `${id}`);
+    const reply = await cluster.call(random.pick(PERMANENT), "KV.SHARD", "SPLIT", `${id}`);
     report.announce(`KV.SHARD SPLIT ${id}: ${reply?.text ?? "no reply"}`);
   }
   await removeNodes(context, added);

@@ -2,7 +2,7 @@
 // may be down.
 import { SLOT_COUNT } from "../../../src/base/slot.ts";
 import type { SimRandom } from "../../../src/platform/simulated/sim-random.ts";
-import { type Fault, fault, type FaultSchedule, pick } from "./fault.ts";
+import { type Fault, fault, type FaultSchedule } from "./fault.ts";
 
 const MOVED_SLOTS_MAX = 3_000;
 /** No shard is added once the cluster has this many. */
@@ -14,7 +14,7 @@ type Request = (random: SimRandom, ids: number[], initial: number) => (string | 
 
 function operation(name: string, weight: number, request: Request): Fault {
   return fault(name, weight, async ({ cluster, settings, report, outage }, _, random) => {
-    const index = pick(random, cluster.others(outage ?? -1));
+    const index = random.pick(cluster.others(outage ?? -1));
     const ids = (await cluster.shards(index)).map(({ id }) => id);
     const args = ids.length === 0 ? null : request(random, ids, settings.shards);
     if (args === null) return null;
@@ -31,16 +31,16 @@ export const RESHARDING: FaultSchedule = {
     operation("reshard", 4, (random, _, initial) => ["SPREAD", random.between(1, initial + 1)]),
     operation("add a shard", 2, (_, ids) => (ids.length < SHARDS_MAX ? ["ADD"] : null)),
     operation("split a shard", 3, (random, ids) =>
-      ids.length < SHARDS_MAX ? ["SPLIT", pick(random, ids)] : null,
+      ids.length < SHARDS_MAX ? ["SPLIT", random.pick(ids)] : null,
     ),
     operation("remove a shard", 2, (random, ids) => {
       const others = ids.filter((id) => id !== SYSTEM_SHARD);
-      return others.length > 0 ? ["REMOVE", pick(random, others)] : null;
+      return others.length > 0 ? ["REMOVE", random.pick(others)] : null;
     }),
     operation("migrate slots", 5, (random, ids) => {
       const first = random.between(0, SLOT_COUNT - 1);
       const last = Math.min(SLOT_COUNT - 1, first + random.between(0, MOVED_SLOTS_MAX));
-      return ["MOVE", pick(random, ids), `${first}-${last}`];
+      return ["MOVE", random.pick(ids), `${first}-${last}`];
     }),
   ],
 };

@@ -4,7 +4,6 @@ import { itemsOf, textOf } from "../../../src/resp/reply-reader.ts";
 import { allSucceeded } from "../../workloads/client.ts";
 import type { RealClient } from "../clients.ts";
 import type { NemesisContext, Task } from "../context.ts";
-import { pick } from "../faults/fault.ts";
 import { type History, HISTORY_PREFIX, type Operation, readContents, record } from "./history.ts";
 
 export const COUNTER_PREFIX: string = `${HISTORY_PREFIX}counter:`;
@@ -61,14 +60,14 @@ export class Ledger implements Task {
     const oldestMs = Date.now() - REPEAT_AGE_MS_MAX;
     this.#increments = this.#increments.filter(({ sentMs }) => sentMs > oldestMs);
     if (this.#increments.length === 0 || !random.chance(REPEAT_CHANCE)) return;
-    await send(pick(random, this.#increments));
+    await send(random.pick(this.#increments));
     this.#context.report.count("increments repeated with their tokens");
   }
 
   async #transfer(client: RealClient, operations: Operation[]): Promise<void> {
     const { random } = client;
-    const from = pick(random, ACCOUNTS);
-    const to = pick(random, ACCOUNTS.toSpliced(ACCOUNTS.indexOf(from), 1));
+    const from = random.pick(ACCOUNTS);
+    const to = random.pick(ACCOUNTS.toSpliced(ACCOUNTS.indexOf(from), 1));
     const amount = random.between(1, 100);
     const changes = [this.#add(from, -amount), this.#add(to, amount)];
     const exec = this.#once("EXEC");

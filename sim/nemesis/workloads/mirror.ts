@@ -1,6 +1,6 @@
 // Builds a mirror of the recorded keys from the change feed, and compares it with the history.
+import { latin1 } from "../../../src/base/bytes.ts";
 import type { FeedEvent } from "../../../src/cluster/changefeed/feed-types.ts";
-import { latin1 } from "../../checkers/change-feed.ts";
 import { type FeedObserver, FeedReader } from "../../workloads/feed-reader.ts";
 import type { RealClient } from "../clients.ts";
 import type { NemesisContext, Task } from "../context.ts";

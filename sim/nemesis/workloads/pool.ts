@@ -10,7 +10,7 @@ import type { Workload } from "../../workloads/workload.ts";
 import { generateWorkloads } from "../../workloads/workloads.ts";
 import type { RealClient } from "../clients.ts";
 import type { NemesisContext, Task } from "../context.ts";
-import { type MsRange, pick } from "../faults/fault.ts";
+import type { MsRange } from "../faults/fault.ts";
 import { MarkWorkload } from "./marks.ts";
 
 /** The pause after each step limits concurrency, which determines the cost of checking. */
@@ -89,7 +89,7 @@ export class WorkloadPool implements Task {
       if (!(await client.ensureConnected())) continue;
       const { prefix, workloads, steps } = this.#segment;
       client.prefix = prefix;
-      const step = pick(random, workloads).step(client);
+      const step = random.pick(workloads).step(client);
       steps.add(step);
       await step;
       steps.delete(step);

@@ -1,7 +1,7 @@
 // Records the steps of cross-shard transactions and slot migrations that take effect while a
 // shard's log is replayed, and those that its snapshot still has a record of. See
 // docs/internals/cross-shard-transactions.md.
-import { viewOf } from "../../base/bytes.ts";
+import { latin1, viewOf } from "../../base/bytes.ts";
 import type { CommandContext, CommandObserver, DataCommand } from "../../commands/command.ts";
 import { commitTxnCommand, readCommit } from "../../commands/internal/txn-commit.ts";
 import {
@@ -195,7 +195,7 @@ export class StepRecorder implements CommandObserver {
     const prepareRecord = preparedTxn(keyspace, txn);
     if (isRepeated || prepareRecord === null) return;
     const keys: string[] = [];
-    for (let at = FIRST_PREPARED_KEY; at < args.count; at++) keys.push(textOf(args.bytesAt(at)));
+    for (let at = FIRST_PREPARED_KEY; at < args.count; at++) keys.push(latin1(args.bytesAt(at)));
     const names = { keys, hasAllKeys: prepareRecord.lock === ALL_SLOTS_TXN_LOCK };
     // A late duplicate of the step must not hide that the snapshot held the first lock.
     if (this.steps.prepared.get(txnName(txn))?.hlcMs === null) return;
@@ -331,10 +331,6 @@ export class StepRecorder implements CommandObserver {
 
 function namesOf({ bytes, offsets, lengths, keys }: TxnKeyNames, hasAllKeys: boolean): KeyNames {
   const textAt = (at: number, place: number): string =>
-    textOf(bytes.subarray(at, at + lengths[place]!));
+    latin1(bytes.subarray(at, at + lengths[place]!));
   return { keys: offsets.slice(0, keys).map(textAt), hasAllKeys };
-}
-
-function textOf(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.length).toString("latin1");
 }

@@ -1,5 +1,6 @@
 // Runs the parts of committed transactions that a shard had not run at a consistent cut, on a copy
 // of their keys. See docs/internals/redis-replicas.md.
+import { latin1 } from "../../base/bytes.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
@@ -28,7 +29,7 @@ export class PendingParts {
     // On a standby, these are the numbers by which a part skips the changes that were applied.
     const tokens = named.flatMap((each) => each.tokens).map(({ name }) => name);
     const fences = [...new Set(keys.map(slotOfKey))].map(fenceKeyOf).flatMap(systemNamesFor);
-    this.#names = new Set([...keys, ...fences, ...tokens].map(nameOf));
+    this.#names = new Set([...keys, ...fences, ...tokens].map(latin1));
   }
 
   /**
@@ -47,7 +48,7 @@ export class PendingParts {
 
   /** Whether a part may use a key with this name, in any database. */
   uses(key: Uint8Array): boolean {
-    return this.#names.has(nameOf(key));
+    return this.#names.has(latin1(key));
   }
 
   /** Which kinds of elements the parts' commands may give a TTL. */
@@ -92,8 +93,4 @@ export class PendingParts {
 function mayExpireElements({ replay }: DataCommand): boolean {
   if (typeof replay !== "object") return false;
   return replay.kind === "expiresElements" || "elementArgs" in replay;
-}
-
-function nameOf(key: Uint8Array): string {
-  return Buffer.from(key).toString("latin1");
 }

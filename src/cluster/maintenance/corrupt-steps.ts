@@ -1,7 +1,7 @@
 // Replays a Raft log entry that needs corrupt data on the only replica of a shard. The commands
 // that need the data are skipped, the keys that they may change become corrupt, and all other
 // commands are applied. See docs/internals/corruption.md.
-import { viewOf } from "../../base/bytes.ts";
+import { latin1, viewOf } from "../../base/bytes.ts";
 import type { DbError } from "../../base/errors.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { applyObserved, integerArgument } from "../../commands/arguments.ts";
@@ -135,8 +135,8 @@ export class CorruptSteps implements StepFilter {
 
   onUnreadable(key: Uint8Array, error: DbError, isLeafCorrupt: boolean): void {
     if (!isChecksumMismatch(error)) throw error;
-    this.#unreadable.set(nameOf(key), error);
-    if (isLeafCorrupt) this.#unwritable.set(nameOf(key), error);
+    this.#unreadable.set(latin1(key), error);
+    if (isLeafCorrupt) this.#unwritable.set(latin1(key), error);
   }
 
   addLostKeys(names: readonly Uint8Array[], changes: Uint8Array): Uint8Array {
@@ -246,8 +246,8 @@ export class CorruptSteps implements StepFilter {
       return;
     }
     const written = this.#scratchKeys.find((each) => isSame(each, database, key));
-    const ofValue = written === undefined ? this.#unreadable.get(nameOf(key)) : written.error;
-    const error = this.#unwritable.get(nameOf(key)) ?? (withValue ? ofValue : null);
+    const ofValue = written === undefined ? this.#unreadable.get(latin1(key)) : written.error;
+    const error = this.#unwritable.get(latin1(key)) ?? (withValue ? ofValue : null);
     if (error) throw error;
   }
 
@@ -294,8 +294,4 @@ export class CorruptSteps implements StepFilter {
 
 function isSame(known: DatabaseKey, database: number, key: Uint8Array): boolean {
   return known.database === database && known.key.equals(key);
-}
-
-function nameOf(key: Uint8Array): string {
-  return Buffer.from(key).toString("latin1");
 }

@@ -3,13 +3,17 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { RecordType } from "../../storage/keyspace.ts";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import {
+  type CommandCase,
+  runLines,
+  caseRunner,
+  SYNTAX,
+  NOT_INTEGER,
+  WRONG_TYPE,
+} from "../testing/run-lines.ts";
 
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const BAD_OFFSET = "-ERR bit offset is not an integer or out of range";
 const BAD_BIT = "-ERR bit is not an integer or out of range";
-const SYNTAX = "-ERR syntax error";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 const BAD_TYPE =
   "-ERR Invalid bitfield type. Use something like i16 u8. " +
   "Note that u64 is not supported but i64 is.";
@@ -19,11 +23,7 @@ beforeEach(() => {
   tester = new CommandTester();
 });
 
-function testCases(cases: Record<string, CommandCase[]>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 /** Arguments that are not valid bit offsets. */
 const INVALID_OFFSETS = [

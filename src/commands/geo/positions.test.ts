@@ -1,13 +1,11 @@
 // Tests GEOADD, GEODIST, GEOHASH and GEOPOS. The expected replies come from redis-server.
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { caseRunner, SYNTAX, WRONG_TYPE } from "../testing/run-lines.ts";
 import { NIL_ARRAY } from "../testing/reply-recorder.ts";
 
-const SYNTAX = "-ERR syntax error";
 const NOT_A_FLOAT = "-ERR value is not a valid float";
 const BAD_UNIT = "-ERR unsupported unit provided. please use M, KM, FT, MI";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 const PALERMO = ["13.36138933897018433", "38.11555639549629859"];
 
@@ -18,11 +16,7 @@ beforeEach(() => {
   tester.run("set", "s", "v");
 });
 
-function testCases(cases: Readonly<Record<string, CommandCase[]>>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 describe("GEOADD", () => {
   testCases({

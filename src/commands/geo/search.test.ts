@@ -2,10 +2,8 @@
 // redis-server.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { caseRunner, SYNTAX, NOT_INTEGER, WRONG_TYPE } from "../testing/run-lines.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_AN_INTEGER = "-ERR value is not an integer or out of range";
 const NOT_A_FLOAT = "-ERR value is not a valid float";
 const BAD_RADIUS = "-ERR need numeric radius";
 const BAD_UNIT = "-ERR unsupported unit provided. please use M, KM, FT, MI";
@@ -16,7 +14,6 @@ const NO_CENTER = "-ERR exactly one of FROMMEMBER or FROMLONLAT can be specified
 const NO_SHAPE = "-ERR exactly one of BYRADIUS and BYBOX can be specified for GEOSEARCH";
 const STORE_AND_WITH =
   "-ERR STORE option in GEORADIUS is not compatible with WITHDIST, WITHHASH and WITHCOORD options";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 const PALERMO = ["13.36138933897018433", "38.11555639549629859"];
 const CATANIA = ["15.08726745843887329", "37.50266842333162032"];
@@ -30,11 +27,7 @@ beforeEach(() => {
   tester.run("set", "s", "v");
 });
 
-function testCases(cases: Readonly<Record<string, CommandCase[]>>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 describe("GEOSEARCH", () => {
   testCases({
@@ -81,7 +74,7 @@ describe("GEOSEARCH", () => {
       ["GEOSEARCH g BYRADIUS 1 m ASC ASC", NO_CENTER],
       ["GEOSEARCH g FROMMEMBER P BYRADIUS 1 m ANY", ANY_ALONE],
       ["GEOSEARCH g FROMMEMBER P BYRADIUS 1 m COUNT 0", BAD_COUNT],
-      ["GEOSEARCH g FROMMEMBER P BYRADIUS 1 m COUNT x", NOT_AN_INTEGER],
+      ["GEOSEARCH g FROMMEMBER P BYRADIUS 1 m COUNT x", NOT_INTEGER],
       ["GEOSEARCH g FROMMEMBER P BYRADIUS 1 m COUNT", SYNTAX],
       ["GEOSEARCH g FROMMEMBER P BYRADIUS -1 m", "-ERR radius cannot be negative"],
       ["GEOSEARCH g FROMMEMBER P BYRADIUS x m", BAD_RADIUS],

@@ -3,11 +3,15 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { EXPIRED_FIELDS_MAX } from "../internal/expire-keys.ts";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, type ReplyMismatch, runLines } from "../testing/run-lines.ts";
+import {
+  type CommandCase,
+  type ReplyMismatch,
+  runLines,
+  NOT_INTEGER,
+  WRONG_TYPE,
+} from "../testing/run-lines.ts";
 import { RecordedMap } from "../testing/reply-recorder.ts";
 
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const NEGATIVE = "-ERR invalid expire time, must be >= 0";
 const TOO_FEW = "-ERR wrong number of arguments";
 const NO_FIELDS = "-ERR missing FIELDS argument";

@@ -1,14 +1,12 @@
 // Tests HRANDFIELD and HSCAN.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, SYNTAX, NOT_INTEGER } from "../testing/run-lines.ts";
 import type { Recorded } from "../testing/reply-recorder.ts";
 
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const OUT_OF_RANGE = "-ERR value is out of range";
 const BOUNDS =
   "-ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
-const SYNTAX = "-ERR syntax error";
 
 let tester: CommandTester;
 beforeEach(() => {

@@ -1,11 +1,9 @@
 // Tests the basic hash commands. The expected replies come from redis-server.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, NOT_INTEGER, WRONG_TYPE } from "../testing/run-lines.ts";
 import { RecordedMap } from "../testing/reply-recorder.ts";
 
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const OVERFLOW = "-ERR increment or decrement would overflow";
 const NO_FIELDS_WORD = "-ERR Mandatory argument FIELDS is missing or not at the right position";
 const BAD_FIELD_COUNT = "-ERR Number of fields must be a positive integer";

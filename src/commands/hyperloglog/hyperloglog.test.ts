@@ -2,11 +2,10 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { RecordType } from "../../storage/keyspace.ts";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { runLines, caseRunner, WRONG_TYPE } from "../testing/run-lines.ts";
 
 const NO_HYPERLOGLOG = "-WRONGTYPE Key is not a valid HyperLogLog string value.";
 const CORRUPT = "-INVALIDOBJ Corrupted HLL object detected";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 /** The header of a sparse value whose cached cardinality is stale. */
 const SPARSE = `HYLL\x01${"\0".repeat(10)}\x80`;
@@ -21,11 +20,7 @@ beforeEach(() => {
   tester = new CommandTester();
 });
 
-function testCases(cases: Record<string, CommandCase[]>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 function addMany(key: string, from: number, to: number): void {
   const elements = Array.from({ length: to - from }, (_, place) => `element-${from + place}`);

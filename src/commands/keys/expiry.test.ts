@@ -1,9 +1,8 @@
 // Tests EXPIRE and TTL with their variants, and how other commands treat an expired key.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, NOT_INTEGER } from "../testing/run-lines.ts";
 
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const MIXED = "-ERR NX and XX, GT or LT options at the same time are not compatible";
 
 let tester: CommandTester;

@@ -3,10 +3,8 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { RecordType } from "../../storage/keyspace.ts";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, SYNTAX, NOT_INTEGER } from "../testing/run-lines.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const NOT_INT32 = "-ERR value is out of range, value must between -2147483648 and 2147483647";
 const BAD_DATABASE = "-ERR DB index is out of range";
 const SAME = "-ERR source and destination objects are the same";

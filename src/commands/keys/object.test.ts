@@ -2,12 +2,10 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
 import { fill, type TestValue } from "../testing/fill.ts";
-import { failure, type CommandCase, runLines } from "../testing/run-lines.ts";
+import { failure, type CommandCase, runLines, SYNTAX, NOT_INTEGER } from "../testing/run-lines.ts";
 import { RecordType } from "../../storage/keyspace.ts";
 import { AccessClocks } from "../../storage/records/access-clocks.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const NO_FREQUENCY =
   "-ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that " +
   "when switching between policies at runtime LRU and LFU data will take some time to adjust.";

@@ -4,10 +4,8 @@ import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester, type TestArgument } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, SYNTAX, NOT_INTEGER } from "../testing/run-lines.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const BAD_CURSOR = "-ERR invalid cursor";
 
 let tester: CommandTester;

@@ -2,10 +2,8 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { runLines } from "../testing/run-lines.ts";
+import { runLines, SYNTAX } from "../testing/run-lines.ts";
 import { propertyRuns } from "../../../test/support/scale.ts";
-
-const SYNTAX = "-ERR syntax error";
 
 test("moves up to COUNT elements, and either EXACTLY that many or none", () => {
   const lines = runLines(new CommandTester(), [

@@ -2,11 +2,9 @@
 // redis-server.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, SYNTAX, WRONG_TYPE } from "../testing/run-lines.ts";
 import { NIL_ARRAY } from "../testing/reply-recorder.ts";
 
-const SYNTAX = "-ERR syntax error";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 const NOT_POSITIVE = "-ERR value is out of range, must be positive";
 const BAD_KEY_COUNT = "-ERR numkeys should be greater than 0";
 const BAD_COUNT = "-ERR count should be greater than 0";

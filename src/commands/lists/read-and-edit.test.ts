@@ -2,12 +2,15 @@
 // from redis-server.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester, type TestArgument } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import {
+  type CommandCase,
+  runLines,
+  SYNTAX,
+  NOT_INTEGER,
+  WRONG_TYPE,
+} from "../testing/run-lines.ts";
 import { NIL_ARRAY } from "../testing/reply-recorder.ts";
 
-const SYNTAX = "-ERR syntax error";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const BAD_INDEX = "-ERR index out of range";
 
 const INVALID_INTEGERS: readonly TestArgument[] = [

@@ -11,14 +11,12 @@ import {
   stringOf,
   ziplistOf,
 } from "../testing/payloads.ts";
-import { failure, type CommandCase, runLines } from "../testing/run-lines.ts";
+import { failure, type CommandCase, runLines, SYNTAX, NOT_INTEGER } from "../testing/run-lines.ts";
 import { OK } from "../testing/reply-recorder.ts";
 
 const BAD_FORMAT = "ERR Bad data format";
 const BAD_FOOTER = "ERR DUMP payload version or checksum are wrong";
 const BUSY = "-BUSYKEY Target key name already exists.";
-const SYNTAX = "-ERR syntax error";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const BAD_TTL = "-ERR Invalid TTL value, must be >= 0";
 const BAD_IDLE_TIME = "-ERR Invalid IDLETIME value, must be >= 0";
 const BAD_FREQUENCY = "-ERR Invalid FREQ value, must be >= 0 and <= 255";

@@ -1,14 +1,12 @@
 // Tests the intersection, union and difference of sets against JavaScript implementations.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, SYNTAX, WRONG_TYPE } from "../testing/run-lines.ts";
 import { RecordedSet } from "../testing/reply-recorder.ts";
 
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 const BAD_KEY_COUNT = "-ERR numkeys should be greater than 0";
 const TOO_MANY_KEYS = "-ERR Number of keys can't be greater than number of args";
 const NEGATIVE_LIMIT = "-ERR LIMIT can't be negative";
-const SYNTAX = "-ERR syntax error";
 
 let tester: CommandTester;
 beforeEach(() => {

@@ -1,15 +1,18 @@
 // Tests the basic set commands. The expected replies come from redis-server.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import {
+  type CommandCase,
+  runLines,
+  SYNTAX,
+  NOT_INTEGER,
+  WRONG_TYPE,
+} from "../testing/run-lines.ts";
 import { RecordedSet } from "../testing/reply-recorder.ts";
 
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const NOT_POSITIVE = "-ERR value is out of range, must be positive";
 const BOUNDS =
   "-ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
-const SYNTAX = "-ERR syntax error";
 const ODD_NAMES = ["", "__proto__", "\0", "\r\n", "constructor", "\xff\xfe", "x".repeat(5000)];
 
 let tester: CommandTester;

@@ -2,13 +2,10 @@
 // of Redis.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { runLines, caseRunner, SYNTAX, NOT_INTEGER, WRONG_TYPE } from "../testing/run-lines.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_AN_INTEGER = "-ERR value is not an integer or out of range";
 const BAD_WEIGHT = "-ERR weight value is not a float";
 const BAD_LIMIT = "-ERR LIMIT can't be negative";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 let tester: CommandTester;
 beforeEach(() => {
@@ -21,11 +18,7 @@ beforeEach(() => {
   tester.run("set", "s", "v");
 });
 
-function testCases(cases: Readonly<Record<string, CommandCase[]>>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 testCases({
   ZUNION: [
@@ -101,8 +94,8 @@ testCases({
     ["ZINTER -1 x", "-ERR at least 1 input key is needed for 'zinter' command"],
     ["ZDIFFSTORE y 0 x", "-ERR at least 1 input key is needed for 'zdiffstore' command"],
     ["ZINTERCARD 0 x", "-ERR at least 1 input key is needed for 'zintercard' command"],
-    ["ZUNION a x", NOT_AN_INTEGER],
-    ["ZUNION 9223372036854775808 x", NOT_AN_INTEGER],
+    ["ZUNION a x", NOT_INTEGER],
+    ["ZUNION 9223372036854775808 x", NOT_INTEGER],
     ["ZUNION 2 x", SYNTAX],
     ["ZUNION 9223372036854775807 x", SYNTAX],
     ["ZUNION 2 x s", WRONG_TYPE],

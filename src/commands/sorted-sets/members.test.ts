@@ -2,18 +2,15 @@
 // replies are those of Redis.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { caseRunner, SYNTAX, NOT_INTEGER, WRONG_TYPE } from "../testing/run-lines.ts";
 import { NIL_ARRAY } from "../testing/reply-recorder.ts";
 
-const SYNTAX = "-ERR syntax error";
 const NOT_A_FLOAT = "-ERR value is not a valid float";
-const NOT_AN_INTEGER = "-ERR value is not an integer or out of range";
 const NOT_A_NUMBER = "-ERR resulting score is not a number (NaN)";
 const BAD_SCORES = "-ERR min or max is not a float";
 const BAD_MEMBERS = "-ERR min or max not valid string range item";
 const XX_AND_NX = "-ERR XX and NX options at the same time are not compatible";
 const GT_LT_NX = "-ERR GT, LT, and/or NX options at the same time are not compatible";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 let tester: CommandTester;
 beforeEach(() => {
@@ -21,11 +18,7 @@ beforeEach(() => {
   tester.reply.protocol = 2;
 });
 
-function testCases(cases: Readonly<Record<string, CommandCase[]>>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 describe("ZADD", () => {
   testCases({
@@ -170,8 +163,8 @@ describe("ZREM and ZREMRANGEBY*", () => {
       ["ZREMRANGEBYRANK z -1 -1", 1],
       ["ZREMRANGEBYRANK z 5 9", 0],
       ["ZREMRANGEBYRANK z 1 0", 0],
-      ["ZREMRANGEBYRANK z x 0", NOT_AN_INTEGER],
-      ["ZREMRANGEBYRANK z 0 1e3", NOT_AN_INTEGER],
+      ["ZREMRANGEBYRANK z x 0", NOT_INTEGER],
+      ["ZREMRANGEBYRANK z 0 1e3", NOT_INTEGER],
       ["ZRANGE z 0 -1", ["a", "d"]],
       ["ZREMRANGEBYRANK z -9223372036854775808 9223372036854775807", 2],
       ["EXISTS z", 0],

@@ -2,16 +2,14 @@
 // readiness that the blocking ones report to the server.
 import { beforeEach, describe, expect, test } from "vitest";
 import { argsOf, CommandTester, blockingSpecOf } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { caseRunner, SYNTAX, WRONG_TYPE } from "../testing/run-lines.ts";
 import { ErrorText, NIL_ARRAY } from "../testing/reply-recorder.ts";
 import { sortedSetCommands } from "./sorted-set-commands.ts";
 
-const SYNTAX = "-ERR syntax error";
 const NOT_POSITIVE = "-ERR value is out of range, must be positive";
 const BAD_KEY_COUNT = "-ERR numkeys should be greater than 0";
 const BAD_COUNT = "-ERR count should be greater than 0";
 const NOT_A_TIMEOUT = "-ERR timeout is not a float or out of range";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 let tester: CommandTester;
 beforeEach(() => {
@@ -21,11 +19,7 @@ beforeEach(() => {
   tester.run("set", "s", "v");
 });
 
-function testCases(cases: Readonly<Record<string, CommandCase[]>>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 describe("ZPOPMIN and ZPOPMAX", () => {
   testCases({

@@ -1,16 +1,13 @@
 // Tests ZRANGE, its variants and ZRANGESTORE. The expected replies are those of Redis.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { runLines, caseRunner, SYNTAX, NOT_INTEGER, WRONG_TYPE } from "../testing/run-lines.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_AN_INTEGER = "-ERR value is not an integer or out of range";
 const BAD_SCORES = "-ERR min or max is not a float";
 const BAD_MEMBERS = "-ERR min or max not valid string range item";
 const LIMIT_OF_RANKS =
   "-ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX";
 const SCORES_OF_MEMBERS = "-ERR syntax error, WITHSCORES not supported in combination with BYLEX";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 let tester: CommandTester;
 beforeEach(() => {
@@ -21,11 +18,7 @@ beforeEach(() => {
   tester.run("set", "s", "v");
 });
 
-function testCases(cases: Readonly<Record<string, CommandCase[]>>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 describe("lexicographic ranges over unequal scores, as in Redis's small sets", () => {
   beforeEach(() => {
@@ -96,8 +89,8 @@ describe("rank ranges", () => {
         [rank, "1"],
         ["1", rank],
       ]) {
-        expect(runLines(tester, [[["ZRANGE", "z", ...words], NOT_AN_INTEGER]])).toEqual([]);
-        expect(runLines(tester, [[["ZREVRANGE", "s", ...words], NOT_AN_INTEGER]])).toEqual([]);
+        expect(runLines(tester, [[["ZRANGE", "z", ...words], NOT_INTEGER]])).toEqual([]);
+        expect(runLines(tester, [[["ZREVRANGE", "s", ...words], NOT_INTEGER]])).toEqual([]);
       }
     },
   );
@@ -130,8 +123,8 @@ describe("score ranges", () => {
       ["ZRANGEBYSCORE z x 1", BAD_SCORES],
       ["ZRANGE z 1 [2 BYSCORE", BAD_SCORES],
       ["ZRANGEBYSCORE z 1 2 LIMIT 0", SYNTAX],
-      ["ZRANGEBYSCORE z 1 2 LIMIT x 1", NOT_AN_INTEGER],
-      ["ZRANGEBYSCORE z 1 2 LIMIT 0 9223372036854775808", NOT_AN_INTEGER],
+      ["ZRANGEBYSCORE z 1 2 LIMIT x 1", NOT_INTEGER],
+      ["ZRANGEBYSCORE z 1 2 LIMIT 0 9223372036854775808", NOT_INTEGER],
       ["ZRANGEBYSCORE z 1 2 BYSCORE", SYNTAX],
       ["ZRANGEBYSCORE z 1 2 REV", SYNTAX],
       ["ZRANGEBYSCORE s x 2", BAD_SCORES],
@@ -177,7 +170,7 @@ describe("ZRANGE options", () => {
       ["ZRANGE z 0 1 REV FOO", SYNTAX],
       ["ZREVRANGE z 0 1 REV", SYNTAX],
       ["ZREVRANGE z 0 1 BYSCORE", SYNTAX],
-      ["ZRANGE s 0 x", NOT_AN_INTEGER],
+      ["ZRANGE s 0 x", NOT_INTEGER],
       ["ZRANGE s 0 1", WRONG_TYPE],
       ["ZRANGE none 0 1", []],
     ],
@@ -221,7 +214,7 @@ describe("ZRANGESTORE", () => {
     ],
     "rejects invalid arguments before any change": [
       ["ZRANGESTORE d z 0 1 WITHSCORES", SYNTAX],
-      ["ZRANGESTORE d z 0 x", NOT_AN_INTEGER],
+      ["ZRANGESTORE d z 0 x", NOT_INTEGER],
       ["ZRANGESTORE d z 0 1 LIMIT 0 1", LIMIT_OF_RANKS],
       ["ZRANGESTORE d s 0 1", WRONG_TYPE],
       ["ZRANGESTORE z s 0 1", WRONG_TYPE],

@@ -1,12 +1,9 @@
 // Tests ZRANDMEMBER and ZSCAN, and compares large sorted sets with a model after random commands.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { caseRunner, SYNTAX, NOT_INTEGER, WRONG_TYPE } from "../testing/run-lines.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_AN_INTEGER = "-ERR value is not an integer or out of range";
 const OUT_OF_RANGE = "-ERR value is out of range";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 let tester: CommandTester;
 beforeEach(() => {
@@ -16,11 +13,7 @@ beforeEach(() => {
   tester.run("set", "s", "v");
 });
 
-function testCases(cases: Readonly<Record<string, CommandCase[]>>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 describe("ZRANDMEMBER", () => {
   testCases({
@@ -36,7 +29,7 @@ describe("ZRANDMEMBER", () => {
       ["ZRANDMEMBER none -3 WITHSCORES", []],
     ],
     "rejects invalid arguments": [
-      ["ZRANDMEMBER z x", NOT_AN_INTEGER],
+      ["ZRANDMEMBER z x", NOT_INTEGER],
       ["ZRANDMEMBER z 1 FOO", SYNTAX],
       ["ZRANDMEMBER z 1 WITHSCORES FOO", SYNTAX],
       [
@@ -91,7 +84,7 @@ describe("ZSCAN", () => {
       ["ZSCAN z 18446744073709551616", "-ERR invalid cursor"],
       ["ZSCAN s 0", WRONG_TYPE],
       ["ZSCAN z 0 COUNT 0", SYNTAX],
-      ["ZSCAN z 0 COUNT x", NOT_AN_INTEGER],
+      ["ZSCAN z 0 COUNT x", NOT_INTEGER],
       ["ZSCAN z 0 COUNT", SYNTAX],
       ["ZSCAN z 0 TYPE zset", SYNTAX],
     ],

@@ -2,12 +2,16 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester, type TestArgument } from "../testing/command-tester.ts";
 import { fill, storedValueOf } from "../testing/fill.ts";
-import { failure, type CommandCase, runLines } from "../testing/run-lines.ts";
+import {
+  failure,
+  type CommandCase,
+  runLines,
+  SYNTAX,
+  NOT_INTEGER,
+  WRONG_TYPE,
+} from "../testing/run-lines.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const NOT_NUMBERS = "-ERR One or more scores can't be converted into double";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 let tester: CommandTester;
 beforeEach(() => {

@@ -1,11 +1,9 @@
 // Tests XDELEX and XACKDEL against the documentation of Redis 8.2.
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, caseRunner, SYNTAX, WRONG_TYPE } from "../testing/run-lines.ts";
 import { NIL_ARRAY } from "../testing/reply-recorder.ts";
 
-const SYNTAX = "-ERR syntax error";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 const INVALID_ID = "-ERR Invalid stream ID specified as stream command argument";
 const NO_COUNT = "-ERR Number of IDs must be a positive integer";
 const NO_MATCH = "-ERR The `numids` parameter must match the number of arguments";
@@ -28,11 +26,7 @@ beforeEach(() => {
   tester.run("xack", "s", "h", "2");
 });
 
-function testCases(cases: Record<string, CommandCase[]>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 const PENDING_ALL: CommandCase[] = [
   ["XPENDING s g", [4, "2-0", "5-0", [["c", "4"]]]],

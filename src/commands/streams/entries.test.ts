@@ -2,12 +2,16 @@
 // redis-server.
 import { beforeEach, describe, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import {
+  type CommandCase,
+  runLines,
+  caseRunner,
+  SYNTAX,
+  NOT_INTEGER,
+  WRONG_TYPE,
+} from "../testing/run-lines.ts";
 import { NIL_ARRAY, RecordedMap } from "../testing/reply-recorder.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 const INVALID_ID = "-ERR Invalid stream ID specified as stream command argument";
 const TOO_SMALL =
   "-ERR The ID specified in XADD is equal or smaller than the target stream top item";
@@ -25,11 +29,7 @@ beforeEach(() => {
   tester.reply.protocol = 2;
 });
 
-function testCases(cases: Record<string, CommandCase[]>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 /**
  * Returns entries `from` to `to` of a stream with IDs 1-0, 2-0, ... and the number in field `n`.

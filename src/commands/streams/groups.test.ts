@@ -4,12 +4,16 @@ import * as fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import {
+  type CommandCase,
+  runLines,
+  caseRunner,
+  SYNTAX,
+  NOT_INTEGER,
+  WRONG_TYPE,
+} from "../testing/run-lines.ts";
 import { NIL_ARRAY, type Recorded, RecordedMap } from "../testing/reply-recorder.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 const INVALID_ID = "-ERR Invalid stream ID specified as stream command argument";
 const NO_KEY =
   "-ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to " +
@@ -28,11 +32,7 @@ beforeEach(() => {
   tester.reply.protocol = 2;
 });
 
-function testCases(cases: Record<string, CommandCase[]>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 function meaningless(id: string): string {
   return (

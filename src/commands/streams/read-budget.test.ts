@@ -2,7 +2,7 @@
 // reply across all streams.
 import { beforeEach, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, NOT_INTEGER } from "../testing/run-lines.ts";
 import { NIL_ARRAY, type Recorded } from "../testing/reply-recorder.ts";
 
 /** The size in a reply of an entry such as `1-0`, `n`, `1`. */
@@ -24,7 +24,6 @@ const START: CommandCase[] = ["a", "b", "c"].flatMap((name): CommandCase[] => [
   [`XADD ${name} 3-0 n 3`, "3-0"],
   [`XGROUP CREATE ${name} g 0`, "+OK"],
 ]);
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 
 const cases: Record<string, CommandCase[]> = {
   "XREAD returns at most MAXCOUNT entries across all streams": [

@@ -8,14 +8,13 @@ import { PayloadWriter } from "../rdb/payload-writer.ts";
 import { SEMANTICS_OF, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { visitKeys } from "../table.ts";
 import { argsOf, CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, WRONG_TYPE } from "../testing/run-lines.ts";
 import { NIL_ARRAY, type Recorded } from "../testing/reply-recorder.ts";
 import { xnackCommand } from "./xnack.ts";
 import { xreadgroupCommand } from "./xreadgroup.ts";
 
 const NOW = 1_700_000_000_000;
 const MAX = 2n ** 63n - 1n;
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 const CLAIM = "XREADGROUP GROUP g d CLAIM 1000";
 
 let tester: CommandTester;

@@ -4,10 +4,9 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { RecordType } from "../../storage/keyspace.ts";
 import { INT64_MAX, INT64_MIN } from "../integers.ts";
 import { CommandTester } from "../testing/command-tester.ts";
-import { failure, type CommandCase, runLines } from "../testing/run-lines.ts";
+import { failure, type CommandCase, runLines, NOT_INTEGER } from "../testing/run-lines.ts";
 import { propertyRuns } from "../../../test/support/scale.ts";
 
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const OVERFLOW = "-ERR increment or decrement would overflow";
 const NOT_FLOAT = "-ERR value is not a valid float";
 

@@ -1,10 +1,9 @@
 // Tests the sums, bounds, TTL options and errors of INCREX, as in Redis 8.8.
 import { beforeEach, expect, test } from "vitest";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, SYNTAX } from "../testing/run-lines.ts";
 
 const MAX = 9_223_372_036_854_775_807n;
-const SYNTAX = "-ERR syntax error";
 const BOUNDS = "-ERR LBOUND can't be greater than UBOUND";
 /** Twice this value overflows a long double. */
 const BIG = String(2n ** 16383n);

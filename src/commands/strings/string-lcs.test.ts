@@ -2,11 +2,9 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { RecordType } from "../../storage/keyspace.ts";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import { type CommandCase, runLines, SYNTAX, NOT_INTEGER } from "../testing/run-lines.ts";
 import { type Recorded, RecordedMap } from "../testing/reply-recorder.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
 const NO_STRINGS = "-ERR The specified keys must contain string values";
 
 let tester: CommandTester;

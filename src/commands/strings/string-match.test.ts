@@ -2,11 +2,15 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { RecordType } from "../../storage/keyspace.ts";
 import { CommandTester } from "../testing/command-tester.ts";
-import { type CommandCase, runLines } from "../testing/run-lines.ts";
+import {
+  type CommandCase,
+  runLines,
+  caseRunner,
+  SYNTAX,
+  NOT_INTEGER,
+  WRONG_TYPE,
+} from "../testing/run-lines.ts";
 
-const SYNTAX = "-ERR syntax error";
-const NOT_INTEGER = "-ERR value is not an integer or out of range";
-const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 const BAD_DIGEST = "-ERR must be exactly 16 hexadecimal characters";
 
 /** The digests of "hello" and of the empty string. */
@@ -19,11 +23,7 @@ beforeEach(() => {
   tester = new CommandTester();
 });
 
-function testCases(cases: Record<string, CommandCase[]>): void {
-  test.each(Object.entries(cases))("%s", (_name, lines) =>
-    expect(runLines(tester, lines)).toEqual([]),
-  );
-}
+const testCases = caseRunner(() => tester);
 
 describe("SET with IFEQ, IFNE, IFDEQ, IFDNE", () => {
   testCases({

@@ -1,8 +1,13 @@
 // Runs a list of commands and compares their replies with the expected ones, for table-driven
 // tests.
 import { isDeepStrictEqual } from "node:util";
+import { expect, test } from "vitest";
 import type { CommandTester, TestArgument } from "./command-tester.ts";
 import { ErrorText, type Recorded, SimpleText } from "./reply-recorder.ts";
+
+export const SYNTAX = "-ERR syntax error";
+export const NOT_INTEGER = "-ERR value is not an integer or out of range";
+export const WRONG_TYPE = "-WRONGTYPE Operation against a key holding the wrong kind of value";
 
 /**
  * A command and its expected reply. The command is an array of arguments, or a line that is split
@@ -30,6 +35,15 @@ export function runLines(tester: CommandTester, lines: readonly CommandCase[]): 
     mismatches.push({ command: words.join(" ").slice(0, 200), wanted, got });
   }
   return mismatches;
+}
+
+/** Returns a function that defines one test for each named list of lines. */
+export function caseRunner(tester: () => CommandTester) {
+  return (cases: Readonly<Record<string, CommandCase[]>>): void => {
+    test.each(Object.entries(cases))("%s", (_name, lines) =>
+      expect(runLines(tester(), lines)).toEqual([]),
+    );
+  };
 }
 
 /** Returns an error reply with this text. */

@@ -55,6 +55,11 @@ export class SimRandom implements Random {
     return min + Math.floor(this.fraction() * (max - min + 1));
   }
 
+  /** Returns one of the items, of which there must be at least one. */
+  pick<T>(items: readonly T[]): T {
+    return items[this.between(0, items.length - 1)]!;
+  }
+
   /** Returns true with the given probability, from 0 to 1. */
   chance(probability: number): boolean {
     return this.fraction() < probability;

@@ -11,13 +11,12 @@ import {
   validatedAtMs,
 } from "../../commands/internal/read-keys.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
-import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { encodeWithOrigin, OperationBuffer } from "../../commands/internal/operation.ts";
 import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
+import { newApplier } from "../testing/sample-state.ts";
 import { SkippedWrites } from "./skipped-writes.ts";
-import { Applier } from "./applier.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
 import { emptyHeader, ENTRY_HEADER_BYTES } from "./entry-header.ts";
 import type { ReplyTarget } from "../reply-target.ts";
@@ -73,10 +72,6 @@ function bulkOf(replies: Uint8Array): Uint8Array | null {
   if (length === undefined) return null;
   const from = length.length + 3;
   return replies.subarray(from, from + Number(length));
-}
-
-function newApplier(): Applier {
-  return new Applier(new ShardKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
 }
 
 describe("Applier", () => {

@@ -10,28 +10,19 @@ import { CommandTester } from "../../commands/testing/command-tester.ts";
 import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { Applier } from "../apply/applier.ts";
+import { META } from "../testing/sample-state.ts";
 import {
   encodeMeta,
   magicOf,
   makeSection,
   Section,
   SECTION_HEADER_BYTES,
-  type SnapshotMeta,
 } from "./snapshot-file.ts";
 import { ReplicaSnapshotStream } from "./snapshot-stream.ts";
 import { SnapshotInstaller } from "./snapshot-manager.ts";
 import { propertyRuns } from "../../../test/support/scale.ts";
 
 const CHUNK_BYTES = 1_500;
-const META: SnapshotMeta = {
-  shard: 1,
-  index: 7,
-  term: 2,
-  timeMs: 5,
-  ceilingMs: 0,
-  conf: { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
-  members: "",
-};
 
 /** Writes keys of many types, with TTLs, a consumer group and a deletion. */
 function fill(tester: CommandTester): void {

@@ -3,36 +3,15 @@ import { afterEach, expect, test } from "vitest";
 import { viewOf } from "../../base/bytes.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
-import { appliedCommands } from "../../commands/internal/applied-commands.ts";
-import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { Applier } from "../apply/applier.ts";
 import { readSessions } from "../apply/session-format.ts";
 import type { SessionTable } from "../apply/session-table.ts";
-import {
-  magicOf,
-  Section,
-  SECTION_HEADER_BYTES,
-  SectionParser,
-  type SnapshotMeta,
-} from "./snapshot-file.ts";
+import { META, newApplier } from "../testing/sample-state.ts";
+import { magicOf, Section, SECTION_HEADER_BYTES, SectionParser } from "./snapshot-file.ts";
 import { ReplicaSnapshotStream } from "./snapshot-stream.ts";
 import { SnapshotInstaller } from "./snapshot-manager.ts";
 
 afterEach(() => changeLimits({}));
-
-const META: SnapshotMeta = {
-  shard: 1,
-  index: 7,
-  term: 2,
-  timeMs: 5,
-  ceilingMs: 0,
-  conf: { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
-  members: "",
-};
-
-function emptyState(): Applier {
-  return new Applier(new ShardKeyspace({ seed0: 1, seed1: 2 }), appliedCommands);
-}
 
 /** Adds `count` sessions with one reply each, and one session with `count` replies. */
 function fill(table: SessionTable, count: number, replyBytes: number): void {
@@ -57,7 +36,7 @@ function formatOf([head]: readonly Uint8Array[]): number {
 }
 
 function load(pieces: readonly Uint8Array[]): Applier {
-  const state = emptyState();
+  const state = newApplier();
   const installer = new SnapshotInstaller(state);
   for (const piece of pieces) installer.add(piece);
   expect(installer.finish()).toEqual(META);
@@ -71,7 +50,7 @@ function oneSection(table: SessionTable): Buffer {
   header.writeUInt32LE(Section.sessions, 0);
   header.writeUInt32LE(payload.length, 4);
   header.writeUInt32LE(crc32(header, 0, 8, crc32(payload, 0, payload.length)), 8);
-  const [head, _sessions, ...rest] = piecesOf(emptyState());
+  const [head, _sessions, ...rest] = piecesOf(newApplier());
   return Buffer.concat([head!, header, payload, ...rest]);
 }
 
@@ -82,7 +61,7 @@ function cut(bytes: Buffer, length: number): Uint8Array[] {
 
 test("splits a large table across sections, and loads all of it", () => {
   changeLimits({ snapshotSectionBytesMax: 2_000 });
-  const state = emptyState();
+  const state = newApplier();
   fill(state.sessions, 300, 40);
   const pieces = piecesOf(state);
   const tables = pieces.filter((piece) => viewOf(piece).getUint32(0, true) === Section.sessions);
@@ -95,11 +74,11 @@ test("splits a large table across sections, and loads all of it", () => {
   expect(sessions.replyBytes).toBe(state.sessions.replyBytes);
   // Releases that support only one sessions section reject this format, but read all other files.
   expect(formatOf(pieces)).toBe(4);
-  expect(formatOf(piecesOf(emptyState()))).toBe(2);
+  expect(formatOf(piecesOf(newApplier()))).toBe(2);
 });
 
 test("reads a legacy sessions section that exceeds the size limit", () => {
-  const { sessions } = emptyState();
+  const { sessions } = newApplier();
   fill(sessions, 40, 30);
   const expected = sessions.encode();
   const stream = oneSection(sessions);
@@ -115,7 +94,7 @@ test("reads a legacy sessions section that exceeds the size limit", () => {
 });
 
 test("reads a legacy sessions section of more than 64 MiB", () => {
-  const { sessions } = emptyState();
+  const { sessions } = newApplier();
   fill(sessions, 200_000, 250);
   const stream = oneSection(sessions);
   expect(stream.length).toBeGreaterThan(limits.snapshotSectionBytesMax);

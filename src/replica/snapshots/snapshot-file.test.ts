@@ -1,6 +1,7 @@
 // Tests the encoding of snapshot sections, and parsing them with arbitrary chunking and corruption.
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { META } from "../testing/sample-state.ts";
 import {
   encodeEnd,
   encodeMeta,
@@ -10,15 +11,6 @@ import {
   SectionParser,
 } from "./snapshot-file.ts";
 
-const META = {
-  shard: 1,
-  index: 7,
-  term: 2,
-  timeMs: 5,
-  ceilingMs: 0,
-  conf: { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
-  members: "",
-};
 const STREAM: Buffer = Buffer.concat([
   magicOf(1),
   encodeMeta(META),

@@ -122,11 +122,6 @@ export function argumentText(args: Args, index: number): string {
   return Buffer.from(args.bytesAt(index).subarray(0, WORD_BYTES_MAX)).toString("latin1");
 }
 
-/** Converts bytes to text with one character per byte (latin1). */
-export function textOf({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString("latin1");
-}
-
 /** Writes latin1 text as a bulk string. */
 export function writeBytes(text: string, reply: ReplyWriter): void {
   const bytes = Buffer.from(text, "latin1");

@@ -1,9 +1,9 @@
 // The channels and patterns to which one client of the Sentinel port has subscribed.
-import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { globMatches } from "../../commands/glob.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
+import { writeBytes } from "../commands/family.ts";
 
 /** The prefix of a command's name: `p` for patterns, and none for channels. */
 export type SubscriptionKind = "" | "p";
@@ -54,7 +54,7 @@ export class Subscriptions {
       if (!globMatches(glob, 0, glob.length, text, 0, text.length)) continue;
       reply.push(4);
       reply.bulkText("pmessage");
-      writeName(pattern, reply);
+      writeBytes(pattern, reply);
       reply.bulkText(channel);
       reply.bulkText(message);
     }
@@ -64,16 +64,11 @@ export class Subscriptions {
     reply.push(3);
     reply.bulkText(action);
     if (name === null) reply.nil();
-    else writeName(name, reply);
+    else writeBytes(name, reply);
     reply.integer(this.count);
   }
 }
 
 function namesIn(args: Args): string[] {
   return Array.from({ length: args.count - 1 }, (_, at) => args.text(at + 1));
-}
-
-function writeName(name: string, reply: ReplyWriter): void {
-  const bytes = Buffer.from(name, "latin1");
-  reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
 }

@@ -1,5 +1,6 @@
 // A test harness for the cross-shard transactions that log commands. It drives the real `TxnGroups`
 // with local, lagging and absent replicas, and compares every reply with `SerialReference`.
+import { latin1 } from "../../../base/bytes.ts";
 import { invariant, InvariantError } from "../../../base/invariant.ts";
 import { slotOfKey } from "../../../base/slot.ts";
 import {
@@ -16,14 +17,10 @@ import {
   decidedRequestsOf,
   decidedTxnOf,
 } from "../../../commands/internal/txn-decision.ts";
-import {
-  afterTxnHeader,
-  isStatus,
-  type TxnId,
-  TxnStatus,
-} from "../../../commands/internal/txn-format.ts";
+import { afterTxnHeader, isStatus, TxnStatus } from "../../../commands/internal/txn-format.ts";
 import { lockTxnCommand, slotsAddedBy } from "../../../commands/internal/txn-lock.ts";
 import { PartResult, runPartCommand } from "../../../commands/internal/txn-part.ts";
+import { txnName } from "../../../commands/internal/txn-pending.ts";
 import { preparedTxn } from "../../../commands/internal/txn-records.ts";
 import { LATEST_SEMANTICS } from "../../../base/features.ts";
 import { encodeStep, type TestArgument } from "../../../commands/testing/command-tester.ts";
@@ -46,7 +43,7 @@ import type { TxnCoordinator } from "../txn-coordinator.ts";
 import { TxnGroups } from "../txn-groups.ts";
 import { TxnCounts, type TxnHost } from "../txn-host.ts";
 import { HarnessTime } from "./harness-time.ts";
-import { SerialReference, textOf } from "./serial-reference.ts";
+import { SerialReference } from "./serial-reference.ts";
 import {
   asBulk,
   type InFlightStep,
@@ -132,7 +129,7 @@ export class GroupHarness extends ShardNetwork {
     this.#unanswered.add(sent);
     const outcome = await sent;
     this.#unanswered.delete(sent);
-    return outcome.outcome === "done" ? textOf(outcome.reply) : outcome.outcome;
+    return outcome.outcome === "done" ? latin1(outcome.reply) : outcome.outcome;
   }
 
   /** Sends writes that reach their coordinator in order, in one event loop iteration. */
@@ -152,7 +149,7 @@ export class GroupHarness extends ShardNetwork {
   /** Runs a command immediately in the shard of its first argument, which must not be locked. */
   runLocally(words: Words): string {
     const shard = this.map.shardOf(slot(String(words[1])));
-    return textOf(this.apply({ ...decodeCall(encodeStep(words), 2), shard, onReply: null }));
+    return latin1(this.apply({ ...decodeCall(encodeStep(words), 2), shard, onReply: null }));
   }
 
   isLocked(key: string): boolean {
@@ -248,7 +245,7 @@ export class GroupHarness extends ShardNetwork {
     coordinator: TxnCoordinator,
     request: TxnRequest,
   ): Promise<Outcome> {
-    const name = nameOf(request.requestId);
+    const name = txnName(request.requestId);
     const known = this.#requests.get(name) ?? {
       request,
       reply: null,
@@ -259,7 +256,7 @@ export class GroupHarness extends ShardNetwork {
     const runner = request.logsCommands === true ? this.#groupsOf(coordinator) : coordinator;
     const outcome = await runner.runRequest(request);
     if (outcome.outcome !== "done" || this.expectsAborts) return outcome;
-    if (!isStatus(outcome.reply)) same(textOf(outcome.reply), known.reply, "a reply");
+    if (!isStatus(outcome.reply)) same(latin1(outcome.reply), known.reply, "a reply");
     return outcome;
   }
 
@@ -269,7 +266,7 @@ export class GroupHarness extends ShardNetwork {
     const [, command, args] = step;
     const reply = command === requestTxnCommand ? bytesOf(outcome) : null;
     if (reply === null || !isStatus(reply) || reply[0] === TxnStatus.outcomeUnknown) return outcome;
-    const known = this.#requests.get(nameOf(readTxnRequest(args).requestId))!;
+    const known = this.#requests.get(txnName(readTxnRequest(args).requestId))!;
     if (known.hasChangedData) this.onFatal(new InvariantError(RUNS_ONCE));
     known.isRejected = true;
     return outcome;
@@ -341,25 +338,21 @@ export class GroupHarness extends ShardNetwork {
     this.reference.setTime(args.view.getFloat64(afterTxnHeader(args), true), slots);
     // A receipt belongs to no request.
     const requests = decidedRequestsOf(args).filter((it) =>
-      this.#requests.has(nameOf(it.requestId)),
+      this.#requests.has(txnName(it.requestId)),
     );
     this.committed.push(requests.map((decided) => this.#runOnReference(decided)));
   }
 
   #runOnReference({ requestId, reply: stored }: DecidedRequest): string {
-    const known = this.#requests.get(nameOf(requestId))!;
+    const known = this.#requests.get(txnName(requestId))!;
     invariant(known.reply === null && !known.isRejected, RUNS_ONCE);
     const { keyspace } = this.reference.shard.leader;
     const [before, call] = [keyspace.digest(), decodeCall(known.request.operation, 2)];
     // The reply of a script pipeline starts with the number of scripts that have run.
-    known.reply = this.reference.run(call, parseInt(textOf(stored).slice(1), 10) || Infinity);
+    known.reply = this.reference.run(call, parseInt(latin1(stored).slice(1), 10) || Infinity);
     known.hasChangedData = keyspace.digest() !== before;
     if (!isStatus(stored))
-      same(textOf(stored), known.reply, `the stored reply of ${call.command.name}`);
+      same(latin1(stored), known.reply, `the stored reply of ${call.command.name}`);
     return known.reply;
   }
-}
-
-function nameOf({ owner, number }: TxnId): string {
-  return `${owner}/${number}`;
 }

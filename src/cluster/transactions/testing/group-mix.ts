@@ -1,4 +1,5 @@
 // Generates random operations on a few contended keys, and random faults, for `GroupHarness`.
+import { latin1 } from "../../../base/bytes.ts";
 import { invariant } from "../../../base/invariant.ts";
 import { OWNER_BYTES, STAMP_BYTES, STAMP_SLOT_BYTES } from "../../../commands/internal/once.ts";
 import { namedKeys } from "../../../commands/internal/operation-keys.ts";
@@ -12,7 +13,6 @@ import {
 import { decodeCall } from "../../../replica/cross-shard/sharded-data.ts";
 import { slot } from "../../../replica/testing/migration-scenario.ts";
 import type { GroupHarness, Words } from "./group-harness.ts";
-import { textOf } from "./serial-reference.ts";
 import { watchedIn } from "./txn-harness.ts";
 
 /** The number of keys of each kind: `n` for counters that never expire, `s`, `l`, `t` and `h`. */
@@ -67,7 +67,7 @@ export function watch(harness: GroupHarness, keys: readonly string[]): Uint8Arra
       return shards.map(({ leader }) => watchedIn(leader.keyspace, Buffer.from(key)));
     });
   const [list, twin] = [0, 1].map((at) => encodeWatchList(versions.map((pair) => pair[at]!)));
-  harness.reference.watchLists.set(textOf(list!), twin!);
+  harness.reference.watchLists.set(latin1(list!), twin!);
   return list!;
 }
 

@@ -1,5 +1,6 @@
 // A single shard that runs each operation at the moment of its commit. That moment is between the
 // request and the reply, so shards that agree with it are strictly serializable.
+import { latin1 } from "../../../base/bytes.ts";
 import { invariant } from "../../../base/invariant.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { CommandId } from "../../../commands/ids.ts";
@@ -12,11 +13,6 @@ import {
 } from "../../../replica/cross-shard/sharded-data.ts";
 import { ShardTester } from "../../../replica/testing/shard-tester.ts";
 import { same } from "../../../storage/testing/same.ts";
-
-/** Returns bytes as a string with one character for each. */
-export function textOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes).toString("latin1");
-}
 
 export class SerialReference {
   readonly shard: ShardTester = new ShardTester(1);
@@ -62,7 +58,7 @@ export class SerialReference {
 
   #withOwnVersions(call: ClientCall): ClientCall {
     const [id, words] = [unscripted(call.command.id), wordsOf(call)];
-    if (id === CommandId.exec) words[0] = this.watchLists.get(textOf(words[0]!)) ?? words[0]!;
+    if (id === CommandId.exec) words[0] = this.watchLists.get(latin1(words[0]!)) ?? words[0]!;
     if (id === CommandId.stampedOnce)
       words[2] = encodeCall(this.#withOwnVersions(decodeCall(words[2]!, 2)));
     return { ...call, args: argsOf(words) };

@@ -1,11 +1,12 @@
 // The rule that copies the sources of a command to a scratch keyspace, and runs the command there.
+import { latin1 } from "../../../base/bytes.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { StoredEvent } from "../../../commands/internal/value-transfer.ts";
 import type { GatherRule } from "../../../commands/rules.ts";
 import { numberAt } from "../../../resp/reply-parts.ts";
 import { RecordType } from "../../../storage/keyspace.ts";
 import { checked, type CommandRun } from "./command-run.ts";
-import { contentOf, contentsOf, elementsOf, textOf } from "./replies.ts";
+import { contentOf, contentsOf, elementsOf } from "./replies.ts";
 import { type Argument, type Scratch, withScratch } from "./scratch.ts";
 import { storesFromSource } from "./stores.ts";
 import { type FetchedValue, fetchValues, isOmitted, storeResult } from "./values.ts";
@@ -22,7 +23,7 @@ export function gathers(run: CommandRun, rule: GatherRule): Uint8Array {
   const target = run.isWrite ? named[0]! : null;
   const overwrites = target !== null && (run.command.events as StoredEvent).kind === "stores";
   const keys = [
-    ...new Map(named.slice(overwrites ? 1 : 0).map((key) => [textOf(key), key])).values(),
+    ...new Map(named.slice(overwrites ? 1 : 0).map((key) => [latin1(key), key])).values(),
   ];
   if (overwrites && run.byShard(keys, (key) => key).length === 1) return storesFromSource(run);
   const sources = fetchSources(run, keys, rule);
@@ -80,7 +81,7 @@ function addQueried(run: CommandRun, scratch: Scratch, { copied, queried, base }
       ? scratch.call("smembers", [base.key])
       : scratch.call("zrange", [base.key, "0", "-1"]),
   );
-  const names = new Set(members.map(textOf));
+  const names = new Set(members.map(latin1));
   let size = copied.reduce((most, { count }) => Math.max(most, count), 0);
   for (const [at, value] of queried.entries()) {
     if (value.count !== queried[at - 1]?.count) size++;

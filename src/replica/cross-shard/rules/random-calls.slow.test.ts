@@ -1,13 +1,13 @@
 // Compares random calls, both valid and invalid, on several shards with the same calls on one.
 import { afterAll, expect, test } from "vitest";
 import { counts, seedFor } from "../../../../test/support/scale.ts";
+import { latin1 } from "../../../base/bytes.ts";
 import { changeLimits } from "../../../base/limits/limits.ts";
 import { matchesArity } from "../../../commands/arguments.ts";
 import { dataCommands } from "../../../commands/table.ts";
 import { sampleData } from "../../../commands/testing/sample-commands.ts";
 import { argsOf, argumentsOf } from "../../../resp/args-builder.ts";
 import { type MixOperation, WriteMix } from "../../changefeed/testing/write-mix.ts";
-import { textOf } from "./replies.ts";
 import { callOf, RuleTester } from "./testing/rule-tester.ts";
 
 /** The calls that `WriteMix` lacks, in its notation. */
@@ -45,7 +45,7 @@ class CallMix extends WriteMix {
   }
 
   #mutate({ command, args }: MixOperation): MixOperation {
-    const words = argumentsOf(args, 1).map(textOf);
+    const words = argumentsOf(args, 1).map(latin1);
     const added = this.below(4) === 0 ? [] : [this.#fill(this.#choose(ODD_WORDS))];
     words.splice(this.below(words.length + 1), this.below(4) === 0 ? 0 : 1, ...added);
     return { command, args: argsOf(["", ...words]) };

@@ -53,11 +53,6 @@ export function addRanges(ranges: RangeList, reply: Uint8Array): void {
   }
 }
 
-/** Decodes bytes as Latin-1, for comparisons and as the key of a map. */
-export function textOf({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString("latin1");
-}
-
 /** Encodes an integer. */
 export function integerReply(value: number): Uint8Array {
   return Buffer.from(`:${value}\r\n`);

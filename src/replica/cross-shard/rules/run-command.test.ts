@@ -1,8 +1,8 @@
 // Tests what the rules cost, and the cases that random calls rarely reach.
 import { afterEach, beforeAll, describe, expect, test, vi } from "vitest";
+import { latin1 } from "../../../base/bytes.ts";
 import { changeLimits, limits } from "../../../base/limits/limits.ts";
 import { slotOfKey } from "../../../base/slot.ts";
-import { textOf } from "./replies.ts";
 import { callOf, RuleTester } from "./testing/rule-tester.ts";
 
 const TAG_SLOTS = ["a", "b"].map((tag) => slotOfKey(Buffer.from(tag)));
@@ -150,7 +150,7 @@ test("RANDOMKEY returns the live keys of all shards", () => {
   expect(tester.compare(callOf("randomkey", 3))).toBe("_\r\n");
   tester.run("mset a 1 b 2\nset c 3 px 1");
   tester.reference.timeMs += 5;
-  const keys = new Set(Array.from({ length: 9 }, () => textOf(tester.probe(callOf("randomkey")))));
+  const keys = new Set(Array.from({ length: 9 }, () => latin1(tester.probe(callOf("randomkey")))));
   expect(keys).toEqual(new Set(["$1\r\na\r\n", "$1\r\nb\r\n"]));
 });
 

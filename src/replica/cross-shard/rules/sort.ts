@@ -1,5 +1,6 @@
 // The rule for `SORT` and `SORT_RO`. The source's shard sorts and applies `LIMIT`, unless the order
 // depends on other keys. Patterns fetch single strings and hash fields.
+import { latin1 } from "../../../base/bytes.ts";
 import { usesUndeclaredKeys } from "../../../commands/internal/operation-keys.ts";
 import { RangeList } from "../../../commands/sorting/range-list.ts";
 import {
@@ -10,7 +11,7 @@ import {
 import type { SortPattern } from "../../../commands/sorting/sort-pattern.ts";
 import { RecordType } from "../../../storage/keyspace.ts";
 import type { CommandRun } from "./command-run.ts";
-import { addRanges, errorReply, isError, textOf } from "./replies.ts";
+import { addRanges, errorReply, isError } from "./replies.ts";
 import { withScratch } from "./scratch.ts";
 import { CrossShardPattern } from "./sort-lookups.ts";
 import { storeResult } from "./values.ts";
@@ -59,6 +60,6 @@ function orderAtSource(run: CommandRun, options: SortOptions): string[] {
   const order = ["LIMIT", ...range, direction === 1 ? "ASC" : "DESC"];
   if (!staysUnsorted) return isAlphabetic ? [...order, "ALPHA"] : order;
   // The members of a set are always sorted before they are stored.
-  const storesSet = storeAt > 0 && textOf(run.call("type", [run.args.bytesAt(1)])) === "+set\r\n";
+  const storesSet = storeAt > 0 && latin1(run.call("type", [run.args.bytesAt(1)])) === "+set\r\n";
   return [...order, ...(storesSet ? ["ALPHA"] : UNSORTED)];
 }

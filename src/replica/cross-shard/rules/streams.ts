@@ -1,4 +1,5 @@
 // The rules for reads of several streams, and for a dead-letter stream in another shard.
+import { latin1 } from "../../../base/bytes.ts";
 import { sameArguments } from "../../../commands/arguments.ts";
 import { DEAD_LETTER_IS_SOURCE } from "../../../commands/reworded-errors.ts";
 import {
@@ -10,7 +11,7 @@ import {
 import { argumentsOf } from "../../../resp/args-builder.ts";
 import { arrayOf, numberAt } from "../../../resp/reply-parts.ts";
 import { checked, type CommandRun } from "./command-run.ts";
-import { contentOf, contentsOf, elementsOf, isError, joined, NOTHING, textOf } from "./replies.ts";
+import { contentOf, contentsOf, elementsOf, isError, joined, NOTHING } from "./replies.ts";
 import type { Argument } from "./scratch.ts";
 
 const PAIR_HEAD = Buffer.from("*2\r\n");
@@ -63,7 +64,7 @@ function readEach(run: CommandRun, call: StreamCall): Uint8Array {
       // One shard reads no further streams.
       run.missed = null;
     }
-    lastIndexes.set(textOf(key), index);
+    lastIndexes.set(latin1(key), index);
     const stream = elementsOf(protocol === 2 ? elementsOf(reply)[0] : reply);
     if (budget.isSpent || stream.length === 0) continue;
     served.push({ index, stream });
@@ -72,7 +73,7 @@ function readEach(run: CommandRun, call: StreamCall): Uint8Array {
   if (error !== undefined) return error;
   const elements = served.flatMap(({ index, stream: [name = NOTHING, entries = NOTHING] }) => {
     const key = args.bytesAt(index);
-    const mayHaveLost = options.deadIndex !== 0 && lastIndexes.get(textOf(key)) !== index;
+    const mayHaveLost = options.deadIndex !== 0 && lastIndexes.get(latin1(key)) !== index;
     const pair = [name, mayHaveLost ? withoutDeletedFields(run, key, entries) : entries];
     return protocol === 2 ? [PAIR_HEAD, ...pair] : pair;
   });

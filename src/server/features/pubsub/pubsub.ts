@@ -1,6 +1,6 @@
 // Tracks the Pub/Sub subscriptions of this node's clients and delivers messages to them. A
 // `ChannelRelay` exchanges subscriptions and messages with the other nodes.
-import { viewOf } from "../../../base/bytes.ts";
+import { latin1, viewOf } from "../../../base/bytes.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import {
   channelMatches,
@@ -8,7 +8,6 @@ import {
   ChannelScope,
 } from "../../../cluster/pubsub/channel-relay.ts";
 import { RespWriter } from "../../../resp/writer.ts";
-import { textOf } from "../../commands/family.ts";
 import type { ClientListFields, FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
@@ -47,7 +46,7 @@ export class PubSub implements FeaturePart, Publisher {
     this.#server = server;
     this.relay = server.environment.channels;
     this.relay.onMessage = (scope, channel, data) => {
-      this.#deliver(scope, textOf(channel), channel, data);
+      this.#deliver(scope, latin1(channel), channel, data);
       server.replies.scheduleFlush();
     };
   }
@@ -83,7 +82,7 @@ export class PubSub implements FeaturePart, Publisher {
   publish(scope: ChannelScope, channel: Uint8Array, data: Uint8Array): number {
     // Notifications of the publisher's earlier writes must precede the message.
     this.#server.parts.deliverNotifications();
-    const name = textOf(channel);
+    const name = latin1(channel);
     const count = this.#deliver(scope, name, channel, data);
     return count + this.relay.publish(scope, name, channel, data);
   }
@@ -93,14 +92,14 @@ export class PubSub implements FeaturePart, Publisher {
    * relayed only if no other node observes the event.
    */
   notify(channel: Uint8Array, data: Uint8Array, isLocalOnly: boolean): void {
-    const name = textOf(channel);
+    const name = latin1(channel);
     this.#deliver(ChannelScope.channel, name, channel, data);
     if (isLocalOnly) this.relay.publish(ChannelScope.channel, name, channel, data);
   }
 
   /** Returns the number of subscribers that a message would currently reach. */
   countSubscribers(scope: ChannelScope, channel: Uint8Array): number {
-    const name = textOf(channel);
+    const name = latin1(channel);
     let count = this.#names[scope].get(name)?.sessions.size ?? 0;
     if (scope === ChannelScope.channel) {
       for (const pattern of this.#names[ChannelScope.pattern].values()) {

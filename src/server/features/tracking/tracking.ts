@@ -1,10 +1,11 @@
 // Client-side caching: sends invalidation messages to clients whose cached values have changed.
+import { latin1 } from "../../../base/bytes.ts";
 import type { WriteOrigin } from "../../../commands/command.ts";
 import type { ChangeListener } from "../../../replica/notifications/key-change-observer.ts";
 import { visitKeys } from "../../../commands/table.ts";
 import { Args } from "../../../resp/args.ts";
 import { RespWriter } from "../../../resp/writer.ts";
-import { textOf, writeTexts } from "../../commands/family.ts";
+import { writeTexts } from "../../commands/family.ts";
 import type { ClientListFields, FeaturePart } from "../../core/feature.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -146,7 +147,7 @@ export class Tracking implements ChangeListener, FeaturePart {
   }
 
   changed(key: Uint8Array, writer: WriteOrigin): void {
-    const name = textOf(key);
+    const name = latin1(key);
     for (const client of this.#takeReaders(name)) {
       // The client has the new value or chose NOLOOP, but must be notified of the next change.
       if (client.skips(name, writer)) this.keys.add(name, client.session.id);
@@ -243,7 +244,7 @@ function reads({ description, operation }: CommandEntry): boolean {
 /** Returns all keys of a command. */
 function keysOf({ description }: CommandEntry, args: Args): string[] {
   const keys: string[] = [];
-  visitKeys(description.keys, args, (index) => keys.push(textOf(args.bytesAt(index))) > 0);
+  visitKeys(description.keys, args, (index) => keys.push(latin1(args.bytesAt(index))) > 0);
   return keys;
 }
 
@@ -261,5 +262,5 @@ function keysReadBy(transaction: OpenTransaction): string[] {
 function queuedScriptKeys(args: Args): string[] {
   const first = QUEUED_KEY_COUNT_AT + 1;
   const count = countedKeys(args, QUEUED_KEY_COUNT_AT, 1);
-  return Array.from({ length: count }, (_, index) => textOf(args.bytesAt(first + index)));
+  return Array.from({ length: count }, (_, index) => latin1(args.bytesAt(first + index)));
 }

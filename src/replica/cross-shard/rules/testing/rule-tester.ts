@@ -1,5 +1,6 @@
 // Runs each command both on one keyspace and by its rule on several, and compares the results.
 import assert from "node:assert/strict";
+import { latin1 } from "../../../../base/bytes.ts";
 import { applyObserved, matchesArity } from "../../../../commands/arguments.ts";
 import { appliedCommands } from "../../../../commands/internal/applied-commands.ts";
 import { usesUndeclaredKeys, visitSlots } from "../../../../commands/internal/operation-keys.ts";
@@ -16,7 +17,7 @@ import { KeyEvents } from "../../../notifications/key-events.ts";
 import { ShardTester } from "../../../testing/shard-tester.ts";
 import { missObserver } from "../../evaluator.ts";
 import type { ClientCall, ShardedData } from "../../sharded-data.ts";
-import { errorReply, isError, textOf } from "../replies.ts";
+import { errorReply, isError } from "../replies.ts";
 import { runCommand, runLoggingMisses } from "../run-command.ts";
 
 const writer = new RespWriter(4096);
@@ -38,7 +39,7 @@ class Observations {
   readonly #events = new KeyEvents(new SimWorld(1).host("node").start().scheduler, () => {});
   readonly #invalidated = new Set<string>();
   readonly observer = new KeyChangeObserver({
-    changed: (key) => void this.#invalidated.add(textOf(key)),
+    changed: (key) => void this.#invalidated.add(latin1(key)),
     changedAll: () => void this.#invalidated.add("*"),
   });
 
@@ -56,7 +57,7 @@ class Observations {
     const invalidated = [...this.#invalidated].toSorted();
     this.#invalidated.clear();
     return {
-      events: events.map((it) => `${it.database} ${textOf(it.key)} ${it.name}`),
+      events: events.map((it) => `${it.database} ${latin1(it.key)} ${it.name}`),
       invalidated,
     };
   }
@@ -123,7 +124,7 @@ export class RuleTester implements ShardedData {
         ? (this.#similar.get(shape) ?? this.#evaluate(this.#empty, [call]))
         : this.#evaluate(this.#shards[shard]!, [...earlier, call]);
     if (!command.name.startsWith("kvorum.")) this.#similar.set(shape, reply);
-    if (call.isLogged ?? isWrite(call)) this.writes.push({ shard, call, reply: textOf(reply) });
+    if (call.isLogged ?? isWrite(call)) this.writes.push({ shard, call, reply: latin1(reply) });
     this.transferredBytes += sizeOf(call) + reply.length;
     return reply;
   }
@@ -166,19 +167,19 @@ export class RuleTester implements ShardedData {
   /** Commits a command on both sides, compares all that observers see, and returns the reply. */
   compare(call: ClientCall): string {
     const { command, args } = call;
-    const title = [command.name, ...argumentsOf(args, 1).map(textOf)].join(" ").slice(0, 200);
+    const title = [command.name, ...argumentsOf(args, 1).map(latin1)].join(" ").slice(0, 200);
     const seen = this.#observations;
     const { index } = this.reference;
     const expected = {
       title,
-      reply: textOf(this.#apply(this.#single, call, seen)),
+      reply: latin1(this.#apply(this.#single, call, seen)),
       ...seen.take(this.logsMisses),
     };
     const expectedChanges = takeChanges(seen.out);
     const reply = this.probe(call);
     for (const write of this.writes)
-      assert.equal(textOf(this.#apply(this.#shards[write.shard]!, write.call, seen)), write.reply);
-    assert.deepEqual({ title, reply: textOf(reply), ...seen.take(this.logsMisses) }, expected);
+      assert.equal(latin1(this.#apply(this.#shards[write.shard]!, write.call, seen)), write.reply);
+    assert.deepEqual({ title, reply: latin1(reply), ...seen.take(this.logsMisses) }, expected);
     const changes = takeChanges(seen.out);
     // Recording a flush or swap only once is the job of the step that runs a part.
     const fed = command.crossShard === "changesDatabases" ? expectedChanges : changes;
@@ -210,10 +211,10 @@ export class RuleTester implements ShardedData {
     index: number,
   ): void {
     visitSlots(command, args, (slot, at, length) => {
-      const key = textOf(args.bytes.subarray(at, at + length));
+      const key = latin1(args.bytes.subarray(at, at + length));
       const describe = (side: DirectKeyspace): string[] =>
         ["dump", "pexpiretime", "object encoding"].map((name) =>
-          textOf(this.#apply(side, callOf(`${name} ${key}`, 2, database))),
+          latin1(this.#apply(side, callOf(`${name} ${key}`, 2, database))),
         );
       assert.deepEqual([title, describe(this.#shards[shard]!)], [title, describe(this.#single)]);
       const hasRemoval = ({ keyspace }: DirectKeyspace): boolean =>
