@@ -143,9 +143,9 @@ export class Sharding {
     if (this.#planned?.plan !== plan) {
       this.#planned = { plan, owners: plannedOwners(plan), version: slotVersionOf(plan) };
     }
+    migrationSources.prune();
     // Migrations wait for feature level 8, because earlier releases do not support their
     // operations.
-    migrationSources.prune();
     const activePlan =
       policy.mayMigrate && level.supports("leaderCoordination") ? this.#planned : null;
     if (activePlan !== this.#activePlan) replicas.tickAll();
