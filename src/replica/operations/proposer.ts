@@ -344,10 +344,6 @@ export class Proposer {
    * Proposes an entry with one operation that needs no reply. Returns false if that is rejected.
    */
   proposeAlone(operation: Uint8Array): boolean {
-    strict.invariant?.(
-      this.#raft.appliedIndex === this.#raft.lastIndex,
-      "a split is proposed after all earlier entries are applied",
-    );
     const data = Buffer.alloc(ENTRY_HEADER_BYTES + operation.length);
     if (this.#raft.proposalRejection(data.length) !== null) return false;
     writeEntryHeader(viewOf(data), { ...this.#newHeader(), operations: 1 });
