@@ -3,15 +3,10 @@
 import { DbError } from "../base/errors.ts";
 import { errorFrom } from "../resp/values.ts";
 import type { Database } from "../client/database.ts";
-import { RetryPolicy } from "../client/link.ts";
 import { LinkDatabase } from "../client/link-database.ts";
 import { WRONG_TYPE } from "../commands/errors.ts";
 import { type Keyspace, RecordType } from "../storage/keyspace.ts";
 import type { NodeLink } from "./node-link.ts";
-import type { VirtualTime } from "./virtual-time.ts";
-
-/** A key name that no application is expected to use. */
-const NO_KEY = "\0no key";
 
 /** A database that runs in this process. Create it with `open`. */
 export interface EmbeddedDatabase extends Database {
@@ -28,7 +23,7 @@ export interface EmbeddedDatabase extends Database {
   readonly port: number | null;
   /**
    * Advances the virtual clock by `ms` milliseconds. It first waits until all earlier calls have
-   * completed or are blocked.
+   * completed or are blocked. When it resolves, the keys that have expired have been removed.
    *
    * @example
    * await db.set("code", "1234", { ttlMs: 60_000 });
@@ -68,19 +63,19 @@ export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
   readonly port: number | null;
   readonly backup: EmbeddedDatabase["backup"];
   readonly #node: NodeLink;
-  readonly #time: VirtualTime | null;
+  readonly #advance: EmbeddedDatabase["advance"] | null;
 
   constructor(
     node: NodeLink,
     port: number | null,
-    time: VirtualTime | null,
+    advance: EmbeddedDatabase["advance"] | null,
     backup: EmbeddedDatabase["backup"],
   ) {
     super(node);
     this.backup = backup;
     this.#node = node;
     this.port = port;
-    this.#time = time;
+    this.#advance = advance;
   }
 
   getSync(key: string | Uint8Array): string | null {
@@ -105,17 +100,13 @@ export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
   }
 
   async advance(ms: number): Promise<void> {
-    if (this.#time === null) {
+    if (this.#advance === null) {
       throw new DbError(
         "BAD_CALL",
         'advance() requires a database that was opened with clock: "virtual"',
       );
     }
-    await this.#time.settle(() => this.#node.isQuiet);
-    await this.#time.advance(ms);
-    // Reads use the shard clock, which only log entries advance, so write an entry that has no
-    // effect.
-    await this.link.call(["DEL", NO_KEY], RetryPolicy.idempotent, false);
+    await this.#advance(ms);
   }
 
   #keyspace(key: string | Uint8Array): Keyspace {

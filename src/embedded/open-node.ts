@@ -36,6 +36,8 @@ import { VirtualTime } from "./virtual-time.ts";
 
 /** The path that selects a database without files. */
 const IN_MEMORY = ":memory:";
+/** A key name that no application is expected to use. */
+const NO_KEY = "\0no key";
 /**
  * An in-memory database keeps its files in RAM, so it uses small WAL segments and snapshots early.
  */
@@ -119,10 +121,32 @@ async function openOn(
     throw error;
   }
   const port = config.bind.length === 0 ? null : config.port;
-  const database = new NodeDatabase(nodeLink, port, time, (target, options) =>
+  const advance = time && ((ms: number) => advanceNode(cluster, nodeLink, time, ms));
+  const database = new NodeDatabase(nodeLink, port, advance, (target, options) =>
     backups.write(target, options),
   );
   return { database, cluster, server };
+}
+
+/** Implements `EmbeddedDatabase.advance`. */
+async function advanceNode(
+  { node }: ClusterNode,
+  link: NodeLink,
+  time: VirtualTime,
+  ms: number,
+): Promise<void> {
+  await time.settle(() => link.isQuiet);
+  await time.advance(ms);
+  // Reads use the shard clock, which only log entries advance, so write an entry that has no
+  // effect.
+  await link.call(["DEL", NO_KEY], RetryPolicy.idempotent, false);
+  // Watchers and subscribers learn of an expiration when a tick removes the key, but no tick comes
+  // while the clock stands still.
+  await time.settle(() => {
+    const shards = [...node.shards.values()];
+    for (const { expirer } of shards) expirer.run();
+    return shards.every(({ expirer }) => !expirer.isBusy);
+  });
 }
 
 /**

@@ -217,14 +217,22 @@ describe.each(SETUPS)("%s, %i shards", (kind, shards) => {
   });
 });
 
-test("reports an expiration on a virtual clock", async () => {
-  await using db = await open(":memory:", { clock: "virtual" });
-  await db.set("code", "1234", { ttlMs: 60_000 });
-  await using watch = db.watch("code", PUSH_ONLY);
-  expect(await next(watch)).toBe("1234");
-  await db.advance(60_000);
-  expect(await next(watch)).toBeNull();
-});
+// Most of these times fall between two ticks.
+test.each([30, 7_777, 60_000, 3_600_000])(
+  "reports an expiration at %i virtual ms",
+  async (ttlMs) => {
+    await using db = await open(":memory:", { clock: "virtual" });
+    await db.set("code", "1234", { ttlMs });
+    await Promise.all(
+      Array.from({ length: 10_000 }, (_, at) => db.set(`other:${at}`, 1, { ttlMs })),
+    );
+    await using watch = db.watch("code", PUSH_ONLY);
+    expect(await next(watch)).toBe("1234");
+    await db.advance(ttlMs);
+    expect(await counted(db, "stats", "expired_keys:")).toBe(10_001);
+    expect(await next(watch)).toBeNull();
+  },
+);
 
 test("uses the URL's user and database, and reports a missing permission", async () => {
   await using owner = await open(":memory:", { listen: { port: 0 } });

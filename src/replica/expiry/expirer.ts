@@ -82,6 +82,11 @@ export class Expirer implements ReplyTarget {
     return this.#keysMax > KEYS_INITIAL && serving && state.holdsExpiries;
   }
 
+  /** Whether a removal is in flight, or the last scan stopped before its end. */
+  get isBusy(): boolean {
+    return this.#inFlight > 0 || (this.#hasMore && this.#replica.state.holdsExpiries);
+  }
+
   /** Whether nothing expires soon, so that occasional ticks are enough. */
   get isIdle(): boolean {
     const { state, clock } = this.#replica;
