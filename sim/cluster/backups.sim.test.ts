@@ -122,8 +122,8 @@ describe("a recovery point", () => {
     await site.beginResharding(2);
     const times = new Set<number>();
     const { node } = site.fleet.machines[0]!.server!.cluster;
-    const giver = node.shards.get(3)!.replica.keyspace.ownership;
-    for (let count = 1; count <= 3 || giver.count === 5461; count++) {
+    const ownership = node.shards.get(3)!.replica.keyspace.ownership;
+    for (let count = 1; count <= 3 || ownership.count === 5461; count++) {
       expect(count).toBeLessThan(200);
       await site.send("MSET", ...keys.flatMap((key) => [key, `${count}`]));
       times.add(node.replicas.hlc.latestMs);

@@ -324,7 +324,7 @@ test("garbage collection triggers the repair of a corrupt value that it reads", 
   await trio.offloadAndSave();
   await trio.corrupt(2, "b7", "value");
   for (let key = 8; key < 200; key++) await cluster.run(1, "DEL", `b${key}`);
-  await cluster.until("it is mended", () => cluster.machine(2).hasLogged(REPAIRED));
+  await cluster.until("it is repaired", () => cluster.machine(2).hasLogged(REPAIRED));
   await expectEqual(trio);
   expect(trio.nodesThatLogged(RESYNCING)).toEqual([]);
 });

@@ -334,7 +334,7 @@ export class EntryRepair {
     if (isDetached(this.#store, corruptEntry)) corruption.onFound();
     // If the value's leaf is also corrupt, that now has its own repair, which must finish first.
     const outcome = unlessCorrupt(() => repairLocally(this.#store, corruptEntry)) ?? "needed";
-    if (outcome === "mended") this.#onRepaired(repair, identity.nodeId);
+    if (outcome === "repaired") this.#onRepaired(repair, identity.nodeId);
     if (outcome === "unused") this.#end(repair);
     if (outcome !== "needed") return;
     const isLate = this.#nowMs - sinceMs >= limits.repairWaitMsMax || this.#others.length === 0;

@@ -94,14 +94,14 @@ function isInMemory({ arena }: KeyspaceStore, { leaf, ref }: Referrer): boolean 
 /**
  * Tries to repair an entry without another replica. It must be called between commands.
  *
- * @returns "mended" if the data is in memory and will be written again, "unused" if nothing refers
+ * @returns "repaired" if the data is in memory and will be written again, "unused" if nothing refers
  *   to the entry, or "needed" if the data must come from another replica.
  * @throws DbError `VALUE_CORRUPT` if the leaf of a corrupt value is also corrupt.
  */
 export function repairLocally(
   store: KeyspaceStore,
   corruption: CorruptEntry,
-): "mended" | "unused" | "needed" {
+): "repaired" | "unused" | "needed" {
   const { arena, table, tableGrowth } = store;
   if (isDetached(store, corruption)) return "unused";
   store.freePending();
@@ -109,7 +109,7 @@ export function repairLocally(
     if (findPage(store, corruption) === null) return "unused";
     if (store.nodes.handles.leafOf(corruption.page) === 0) return "needed";
     store.nodes.handles.clearStored(corruption.page);
-    return "mended";
+    return "repaired";
   }
   const leaf = leafAt(store, corruption);
   const isOffloaded =
@@ -120,7 +120,7 @@ export function repairLocally(
   if (!isInMemory(store, referrer)) return "needed";
   if (referrer.ref !== 0) arena.logUsage.clearLocation(arena, referrer.ref);
   tableGrowth.dropImage(referrer.leaf);
-  return "mended";
+  return "repaired";
 }
 
 /**

@@ -99,7 +99,7 @@ async function migrate(to: number, version: number): Promise<number[]> {
     ownerOf,
   });
   for (let tick = 0; tick < 10; tick++) {
-    for (const giver of sources) giver.tick(owners, (error) => expect.fail(error.message));
+    for (const each of sources) each.tick(owners, (error) => expect.fail(error.message));
     taker.tick((error) => expect.fail(error.message));
     await new Promise(setImmediate);
   }
