@@ -94,7 +94,7 @@ function isInMemory({ arena }: KeyspaceStore, { leaf, ref }: Referrer): boolean 
 /**
  * Tries to repair an entry without another replica. It must be called between commands.
  *
- * @returns "repaired" if the data is in memory and will be written again, "unused" if nothing refers
+ * @returns "repaired" if the data is in memory and will be rewritten, "unused" if nothing refers
  *   to the entry, or "needed" if the data must come from another replica.
  * @throws DbError `VALUE_CORRUPT` if the leaf of a corrupt value is also corrupt.
  */
