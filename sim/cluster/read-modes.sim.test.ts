@@ -342,3 +342,40 @@ test("a stale read finds a key whose slot has not reached the local replica yet"
   await site.until(() => router.map.ownerOf(slot) === target.id);
   expect(await site.run(site.read(follower, "stale", { lines: `GET ${key}` }))).toBe("old");
 });
+
+test.each([
+  { fault: "lags", later: /^new$/ },
+  { fault: "is isolated", later: /^CLUSTERDOWN/ },
+])(
+  "READONLY reads are at most 10 s old on a read replica that $fault",
+  async ({ fault, later }) => {
+    const site = await ReadFixture.start(1);
+    const follower = site.followers[0]!;
+    const replica = await site.addReadReplica();
+    const read = async (machine: Machine, mode: string) =>
+      plain((await site.run(site.call(site.clientAt(machine), `${mode}; GET {a}`))).at(-1)!);
+    // A lagging replica measures its age from the last entry that it has applied.
+    await site.send(site.leader, "SET {a} old");
+    await site.advance(500);
+    stopApplying(follower);
+    if (fault === "lags") stopApplying(replica);
+    else site.isolate(replica);
+    await site.send(site.leader, "SET {a} new");
+    const writtenMs = site.world.nowMs;
+    expect(await read(follower, "READONLY")).toBe("new");
+    expect(await read(replica, "READONLY")).toBe("old");
+    expect(await read(replica, "READONLY; READWRITE")).toMatch(later);
+    await site.advance(writtenMs + 10_000 - site.world.nowMs);
+    expect(await read(replica, "READONLY")).toMatch(later);
+  },
+);
+
+test.each(["XPENDING", "XINFO CONSUMERS"])("%s is never stale", async (command) => {
+  const site = await ReadFixture.start(1);
+  const follower = site.followers[0]!;
+  await site.send(site.leader, "XGROUP CREATE {a}stream g 0");
+  stopApplying(follower);
+  await site.send(site.leader, "XREADGROUP GROUP g new STREAMS {a}stream >");
+  const lines = `${command} {a}stream g`;
+  expect(await site.run(site.read(follower, "stale", { lines }))).toBe("new");
+});

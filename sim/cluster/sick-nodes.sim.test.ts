@@ -9,6 +9,10 @@ import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
 import { ClusterFixture } from "./testing/cluster-fixture.ts";
 
+// The times in docs/concepts/high-availability.md, plus half a second for the transfer.
+const HUNG_MS_MAX = 2_500;
+const SLOW_MS_MAX = 10_500;
+
 const nodeOf = ({ server }: Machine) => server!.cluster.node;
 const ledBy = (machine: Machine) =>
   nodeOf(machine)
@@ -38,7 +42,18 @@ async function start(nodes: number, knobs = {}) {
     }
     return longestMs;
   };
-  return { site, fleet: site.fleet, leader, others, write };
+  /** Starts to measure the time until another node serves as the leader. */
+  const timeReplacement = () => {
+    const sinceMs = site.world.nowMs;
+    let tookMs = Infinity;
+    const poll = (): void => {
+      if (others.includes(site.fleet.leader!)) tookMs = site.world.nowMs - sinceMs;
+      else site.world.schedule(50, poll);
+    };
+    poll();
+    return () => tookMs;
+  };
+  return { site, fleet: site.fleet, leader, others, write, timeReplacement };
 }
 
 test.each([
@@ -48,9 +63,11 @@ test.each([
   ["slow links", Sickness.linkSlow],
   ["lossy links", Sickness.linkSlow],
 ])("a leader with %s is replaced, and recovers afterward", async (name, sickness) => {
-  const { site, fleet, leader, others, write } = await start(3);
+  const { site, fleet, leader, others, write, timeReplacement } = await start(3);
   const cure = AILMENTS[name]!(fleet, leader, 20_000);
+  const replacementMs = timeReplacement();
   expect(await write(15_000)).toBeLessThan(3_000);
+  expect(replacementMs()).toBeLessThan(name === "hung disk" ? HUNG_MS_MAX : SLOW_MS_MAX);
   expect(await write(4_000)).toBeLessThan(20);
   expect([leader, ...others].map(sicknessOf)).toEqual([sickness, 0, 0]);
   expect(ledBy(leader)).toEqual([]);
@@ -79,29 +96,33 @@ test.each([
   ["hang", hungDisk("snapshot")],
   ["are slow", slowDisk(2_000, "snapshot")],
 ])("a leader whose snapshots %s is replaced", async (_name, ailment) => {
-  const { site, fleet, leader, write } = await start(3);
+  const { site, fleet, leader, write, timeReplacement } = await start(3);
   ailment(fleet, leader, 60_000);
+  const replacementMs = timeReplacement();
   await site.sendTo(leader, "BGSAVE");
   expect(await write(15_000)).toBeLessThan(1_000);
+  expect(replacementMs()).toBeLessThan(SLOW_MS_MAX);
   expect(ledBy(leader)).toEqual([]);
 });
 
 test.each([
   ["hang", hungDisk("/values/")],
   ["are slow", slowDisk(400, "/values/")],
-])("a leader whose value log reads %s is replaced", async (_name, ailment) => {
-  const { site, fleet, leader, others } = await start(3, { onDisk: "all" });
+])("a leader whose value log reads %s is replaced", async (name, ailment) => {
+  const { site, fleet, leader, others, timeReplacement } = await start(3, { onDisk: "all" });
   const values = Array.from({ length: 40 }, (_, at) => `${at}`.padEnd(300, "-"));
   await site.sendTo(leader, "MSET", ...values.flatMap((value, at) => [`key${at}`, value]));
   await site.advance(3_000);
   await site.sendTo(leader, "SAVE");
   const sinceMs = site.world.nowMs;
   ailment(fleet, leader, 60_000);
+  const replacementMs = timeReplacement();
   for (const [at, value] of values.entries()) {
     expect(await site.sendTo(others[0]!, "GET", `key${at}`)).toBe(value);
     await site.advance(100);
   }
   expect(site.world.nowMs - sinceMs).toBeLessThan(15_000);
+  expect(replacementMs()).toBeLessThan(name === "hang" ? HUNG_MS_MAX : SLOW_MS_MAX);
   expect(ledBy(leader)).toEqual([]);
 });
 
