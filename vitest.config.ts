@@ -21,6 +21,7 @@ const BULK = [
   "test/cluster/engines.test.ts",
   "test/{corruption,upgrade}/data-directory.test.ts",
   "test/differential/pipelines.test.ts",
+  "test/docs/examples.test.ts",
   "test/import/{files,follow}.test.ts",
   "test/paths/{edits,paths}.test.ts",
   "test/sim/command.test.ts",

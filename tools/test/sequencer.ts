@@ -10,6 +10,7 @@ const LONG_FILES: readonly string[] = [
   "sim/injected-bugs.sim.test.ts",
   "sim/run/run.sim.test.ts",
   "sim/upgrade/rolling-upgrade.sim.test.ts",
+  "test/docs/examples.test.ts",
   "test/faults/redis-comparison.test.ts",
   "test/paths/edits.test.ts",
   "test/paths/paths.test.ts",
