@@ -17,7 +17,12 @@ export interface SessionFacts {
    * A live cookie has `maxAge` in milliseconds, and a stored cookie has `expires`. A cookie with
    * neither lasts until the browser is closed, and its session gets the default TTL.
    */
-  readonly cookie: { readonly maxAge?: unknown; readonly expires?: unknown };
+  readonly cookie: {
+    /** The remaining lifetime in milliseconds. */
+    readonly maxAge?: unknown;
+    /** The date on which the cookie expires. */
+    readonly expires?: unknown;
+  };
 }
 
 type StoreCallback = (error?: unknown, result?: unknown) => void;

@@ -32,9 +32,13 @@ export interface KeyvStoreOptions {
 
 /** An entry for `setMany`. Keyv 5 passes `ttl`, and Keyv 6 passes `expires`. */
 interface KeyvEntry {
+  /** The key, as Keyv passes it. */
   readonly key: string;
+  /** The serialized value. */
   readonly value: string;
+  /** The TTL in milliseconds. */
   readonly ttl?: number;
+  /** The expiration as Unix time in milliseconds. */
   readonly expires?: number;
 }
 
@@ -66,6 +70,7 @@ export class KvorumStore {
    */
   #isKeyv6 = false;
 
+  /** Creates an adapter that stores its entries in `db`. */
   constructor(db: Database, options: KeyvStoreOptions = {}) {
     this.#db = db;
     warnOfUnknownOptions("KvorumStore", options, ["namespace", "useKeyPrefix", "ownsDatabase"]);
@@ -77,7 +82,10 @@ export class KvorumStore {
    * The features of this adapter. Only Keyv 6 reads this property, so reading it switches the
    * adapter to Keyv 6 behavior.
    */
-  get capabilities(): { readonly expires: true } {
+  get capabilities(): {
+    /** The adapter accepts absolute expiration times. */
+    readonly expires: true;
+  } {
     this.#isKeyv6 = true;
     return { expires: true };
   }

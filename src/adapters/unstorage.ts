@@ -19,7 +19,9 @@ export interface ItemOptions {
 
 /** The driver interface that unstorage calls. Methods reject with a `DbError` on failure. */
 export interface KvorumDriver {
+  /** The name of the driver, `"kvorum"`. */
   readonly name: string;
+  /** The options that were passed to {@link kvorumDriver}. */
   readonly options: DriverOptions;
   /** Resolves with whether a key exists. */
   hasItem(key: string): Promise<boolean>;

@@ -12,15 +12,22 @@ export type ErrorFacts = Readonly<Record<string, string | number | boolean | nul
  * lost leader. Check `code` instead of `message`, whose wording can change between releases.
  *
  * @example
- * throw new DbError("BAD_CONFIG", "port must be 1 to 65535", { port: 70000 });
+ * try {
+ *   await db.incr("visits");
+ * } catch (error) {
+ *   if (!(error instanceof DbError) || error.code !== "UNCERTAIN") throw error;
+ *   console.warn("The visit may or may not have been counted.");
+ * }
  */
 export class DbError extends Error {
+  /** The name of the class, as it appears in stack traces. */
   override readonly name = "DbError";
-  /** The stable, uppercase error code. The codes are listed in `docs/reference/errors.md`. */
+  /** The stable, uppercase error code. The codes are listed in docs/reference/errors.md. */
   readonly code: string;
   /** Structured details, which depend on the code. */
   readonly facts: ErrorFacts;
 
+  /** Creates an error. `cause` is the underlying error, if there is one. */
   constructor(code: string, message: string, facts: ErrorFacts = {}, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
     this.code = code;

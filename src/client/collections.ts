@@ -35,12 +35,14 @@ class CollectionHandle {
   readonly #link: DatabaseLink;
   readonly #reader: CommandSender;
 
+  /** @internal */
   constructor(link: DatabaseLink, key: string, reader: CommandSender = link) {
     this.#link = link;
     this.#reader = reader;
     this.key = key;
   }
 
+  /** @internal */
   protected async read<T extends ReplyOrError>(
     name: string,
     args: readonly Word[] = [],
@@ -48,6 +50,7 @@ class CollectionHandle {
     return (await this.#reader.call([name, this.key, ...args], RetryPolicy.idempotent, false)) as T;
   }
 
+  /** @internal */
   protected async write<T extends ReplyOrError>(
     name: string,
     args: readonly Word[] = [],
@@ -55,6 +58,7 @@ class CollectionHandle {
     return (await this.#link.call([name, this.key, ...args], RetryPolicy.ifNotRun, false)) as T;
   }
 
+  /** @internal */
   protected get link(): DatabaseLink {
     return this.#link;
   }
@@ -184,6 +188,14 @@ export class Members extends CollectionHandle {
   }
 }
 
+/** A member of a sorted set with its score. */
+export interface ScoredMember {
+  /** The member, as text. */
+  item: string;
+  /** The score by which the member is sorted. */
+  score: number;
+}
+
 /** A handle for a Redis sorted set. Create it with `Database.sortedSet`. */
 export class SortedSet extends CollectionHandle {
   /** Adds members or updates their scores. Resolves with the number of new members (`ZADD`). */
@@ -219,7 +231,7 @@ export class SortedSet extends CollectionHandle {
    * Resolves with up to `count` members and their scores, highest score first, starting at rank
    * `from` (default 0).
    */
-  async top(count: number, from = 0): Promise<{ item: string; score: number }[]> {
+  async top(count: number, from = 0): Promise<ScoredMember[]> {
     if (count <= 0) return [];
     const flat = await this.read<string[]>("ZREVRANGE", [from, from + count - 1, "WITHSCORES"]);
     return scoredOf(flat);
@@ -231,7 +243,7 @@ export class SortedSet extends CollectionHandle {
    * @example
    * await db.sortedSet("prices").range({ min: 10, below: 20, count: 50 });
    */
-  async range(options: RangeOptions = {}): Promise<{ item: string; score: number }[]> {
+  async range(options: RangeOptions = {}): Promise<ScoredMember[]> {
     const [min, max] = boundsOf("range", options, ["reverse", "offset", "count"]);
     const { reverse = false, offset = 0, count = Infinity } = options;
     const bounds = reverse ? [max, min, "BYSCORE", "REV"] : [min, max, "BYSCORE"];
@@ -329,7 +341,7 @@ function pairsOf(flat: readonly string[]): [string, string][] {
   return pairs;
 }
 
-function scoredOf(flat: readonly string[]): { item: string; score: number }[] {
+function scoredOf(flat: readonly string[]): ScoredMember[] {
   return pairsOf(flat).map(([item, score]) => ({ item, score: numberOf(score) }));
 }
 

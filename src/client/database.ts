@@ -202,7 +202,7 @@ export interface Database extends AsyncDisposable {
    *
    * If a write fails, the other writes are rolled back and its error is thrown. Rollback requires
    * feature level 10, which a cluster reaches once all its nodes run release 0.3.0 or later (see
-   * docs/internals/feature-levels.md). Below that level, the other writes remain.
+   * docs/operations/upgrades.md). Below that level, the other writes remain.
    * @example
    * await db.transaction(async (tx) => {
    *   const stock = Number(await tx.get("stock"));

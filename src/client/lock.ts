@@ -116,6 +116,7 @@ export class Lock implements AsyncDisposable {
     wakeFirst(this.#link, this.key);
   }
 
+  /** Releases the lock at the end of an `await using` scope. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.release();
   }

@@ -45,7 +45,12 @@ export class Prefix {
   }
 
   /** Resolves with the number of matching keys and their total `MEMORY USAGE` in bytes. */
-  measure(options: PrefixOptions = {}): Promise<{ keys: number; bytes: number }> {
+  measure(options: PrefixOptions = {}): Promise<{
+    /** The number of keys. */
+    keys: number;
+    /** Their total size in bytes. */
+    bytes: number;
+  }> {
     return this.#run({ name: "measure" }, options);
   }
 

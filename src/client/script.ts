@@ -6,6 +6,7 @@ import { type Command, type DatabaseLink, RetryPolicy } from "./link.ts";
 import type { Reply, ReplyOrError, Word } from "../resp/values.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
 
+/** A key that is passed to a script, as text or bytes. */
 type ScriptKey = string | Uint8Array;
 
 /** Options of `Database.script`. */

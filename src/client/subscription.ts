@@ -12,7 +12,12 @@ const BUFFER_BYTES_MAX = 32 * 1024 * 1024;
 export type Channels =
   | string
   | readonly string[]
-  | { readonly channels?: readonly string[]; readonly patterns?: readonly string[] };
+  | {
+      /** The exact names of channels. */
+      readonly channels?: readonly string[];
+      /** Glob patterns such as `news.*`. */
+      readonly patterns?: readonly string[];
+    };
 
 /** Options of `Database.subscribe`. */
 export interface SubscribeOptions {
@@ -109,10 +114,12 @@ export class Subscription implements AsyncIterableIterator<Message, undefined>, 
     return { done: true, value: undefined };
   }
 
+  /** Unsubscribes at the end of an `await using` scope. */
   async [Symbol.asyncDispose](): Promise<void> {
     this.#stop(null);
   }
 
+  /** Lets a `for await` loop receive the messages. */
   [Symbol.asyncIterator](): this {
     return this;
   }

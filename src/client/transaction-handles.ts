@@ -36,22 +36,31 @@ export interface TransactionHash<T = HashFields> extends Pick<
   HashMap<T>,
   "key" | "get" | "has" | "all" | "size"
 > {
+  /** Sets fields at the commit (`HSET`). */
   set(fields: HashUpdate<T>): void;
+  /** Deletes fields at the commit (`HDEL`). */
   del(...fields: readonly (keyof T & string)[]): void;
+  /** Adds the integer `by` (default 1) to a field at the commit (`HINCRBY`). */
   incr(field: NumericField<T>, by?: number): void;
 }
 
 /** A list in a transaction. To learn what `pop` or `shift` removes, read it with `range`. */
 export interface TransactionList extends Pick<List, "key" | "range" | "size"> {
+  /** Appends elements at the commit (`RPUSH`). */
   push(...items: readonly CollectionItem[]): void;
+  /** Prepends elements one by one at the commit (`LPUSH`). */
   unshift(...items: readonly CollectionItem[]): void;
+  /** Removes the last element at the commit (`RPOP`). */
   pop(): void;
+  /** Removes the first element at the commit (`LPOP`). */
   shift(): void;
 }
 
 /** A set in a transaction. */
 export interface TransactionMembers extends Pick<Members, "key" | "has" | "all" | "size"> {
+  /** Adds members at the commit (`SADD`). */
   add(...items: readonly CollectionItem[]): void;
+  /** Removes members at the commit (`SREM`). */
   del(...items: readonly CollectionItem[]): void;
 }
 
@@ -60,19 +69,25 @@ export interface TransactionSortedSet extends Pick<
   SortedSet,
   "key" | "score" | "rank" | "top" | "range" | "count" | "size"
 > {
+  /** Adds members or updates their scores at the commit (`ZADD`). */
   add(scores: Readonly<Record<string, number>>): void;
+  /** Adds `by` (default 1) to a member's score at the commit (`ZINCRBY`). */
   incr(item: string, by?: number): void;
+  /** Removes members at the commit (`ZREM`). */
   del(...items: readonly string[]): void;
+  /** Removes the members in a range of scores at the commit (`ZREMRANGEBYSCORE`). */
   delRange(range: ScoreRange): void;
 }
 
 /** A stream in a transaction. */
 export interface TransactionStream extends Pick<Stream, "key" | "range" | "size"> {
+  /** Appends an entry at the commit (`XADD`). With `sizeMax`, about that many entries remain. */
   append(fields: Readonly<HashFields>, sizeMax?: number): void;
 }
 
 /** A queue in a transaction. Its jobs exist only if the transaction commits. */
 export interface TransactionQueue<T> {
+  /** The name that was passed to `Transaction.queue`. */
   readonly name: string;
   /** Buffers a job for the commit. @throws DbError `BAD_CALL` for invalid data or options. */
   add(data: T, options?: AddOptions): void;

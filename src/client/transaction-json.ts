@@ -44,7 +44,7 @@ export class TransactionJson<T = unknown> {
     this.path = this.#reads.path;
   }
 
-  /** Returns a handle for a member or element. A write below a number also watches the key. */
+  /** Returns a handle for a member or element. A write through an index also watches the key. */
   at<Name extends keyof NonNullable<T> & (string | number)>(
     name: Name,
   ): TransactionJson<NonNullable<T>[Name]>;

@@ -90,9 +90,9 @@ export class Transaction {
   readonly #session: LinkSession;
   readonly #scope: TransactionScope;
   readonly #bufferedJson: BufferedJson[] = [];
-  /** The writes that are buffered for the commit. */
+  /** The writes that are buffered for the commit. @hidden */
   readonly writes: Command[] = [];
-  /** The error of the last failed read. If it is set, the transaction does not commit. */
+  /** The error of the last failed read. If it is set, the transaction does not commit. @hidden */
   failure: Error | null = null;
 
   constructor(link: DatabaseLink, atomic: AtomicBatches, session: LinkSession, steps: CommitSteps) {

@@ -27,6 +27,7 @@ export interface WatchOptions {
 export interface Watch<T> extends AsyncIterableIterator<T, undefined>, AsyncDisposable {
   /** Ends the watch. Leaving a `for await` loop calls this automatically. */
   return(): Promise<IteratorResult<T, undefined>>;
+  /** Lets a `for await` loop receive the values. */
   [Symbol.asyncIterator](): Watch<T>;
 }
 

@@ -53,12 +53,13 @@ export interface EmbeddedDatabase extends Database {
 export interface BackupOptions {
   /** A file with the encryption key, as `kvorum backup --new-key` creates it. */
   readonly keyFile?: string;
-  /** Deletes the recovery points that are not needed to restore this last period. */
+  /** Deletes the recovery points that are not needed to restore the last `keepMs` milliseconds. */
   readonly keepMs?: number;
   /** The directory for temporary files. The default is the system's temporary directory. */
   readonly spool?: string;
 }
 
+/** @internal The package omits this declaration, which would import those of the whole server. */
 export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
   readonly port: number | null;
   readonly backup: EmbeddedDatabase["backup"];

@@ -1,6 +1,5 @@
 // The public `open` function for embedded databases. It loads the server code on first call, so
 // that applications that only use `connect` do not load it.
-import type { Engine } from "../cluster/node-environment.ts";
 import type { EmbeddedDatabase } from "./embedded-database.ts";
 
 /** The network settings of an embedded database that accepts clients and other nodes. */
@@ -39,7 +38,7 @@ export interface OpenOptions {
    * The storage engine. `"memory"` keeps all values in memory. `"disk"` keeps them on disk and
    * caches those in use. Default: the directory's current engine, or `"memory"` for a new one.
    */
-  readonly engine?: Engine;
+  readonly engine?: "memory" | "disk";
   /** The compression of values that the disk engine writes from now on. Default: `"no"`. */
   readonly compression?: "no" | "lz4" | "zstd";
   /**

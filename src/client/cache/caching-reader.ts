@@ -10,6 +10,7 @@ import { ClientCache } from "./client-cache.ts";
 import type { InvalidationHandler } from "./tracked-reads.ts";
 import { TrackingSockets } from "./tracking-sockets.ts";
 
+/** A key to read through the cache, as text or bytes. */
 type CachedKey = string | Uint8Array;
 
 /** The limits of the client-side cache. */

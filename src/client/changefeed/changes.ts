@@ -125,10 +125,12 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
     return this.#end();
   }
 
+  /** Stops reading the feed at the end of an `await using` scope. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.return();
   }
 
+  /** Lets a `for await` loop receive the changes. */
   [Symbol.asyncIterator](): this {
     return this;
   }

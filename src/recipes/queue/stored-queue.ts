@@ -36,7 +36,7 @@ export interface StoredQueueStats {
 
 /** The states by which jobs can be listed. */
 export const JOB_STATES = ["waiting", "delayed", "running", "retrying", "failed"] as const;
-/** The state of a job that has not been completed. */
+/** The state of an uncompleted job: `waiting`, `delayed`, `running`, `retrying` or `failed`. */
 export type JobState = (typeof JOB_STATES)[number];
 
 /** A job as it is stored. */
