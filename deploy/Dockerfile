@@ -14,9 +14,10 @@ ENV NODE_ENV=production \
     KVORUM_BIND=0.0.0.0,:: \
     KVORUM_DATA=/data
 WORKDIR /kvorum
-COPY --from=build /build/package.json /build/LICENSE ./
+COPY --from=build /build/package.json /build/LICENSE /build/CHANGELOG.md /build/SECURITY.md ./
 COPY --from=build /build/bin ./bin
 COPY --from=build /build/dist ./dist
+COPY --from=build /build/docs ./docs
 COPY --from=build /build/node_modules ./node_modules
 COPY --from=build /build/deploy/kubernetes/before-stop.mjs ./deploy/kubernetes/
 RUN mkdir /data && chown node:node /data

@@ -1,4 +1,4 @@
-// Compiles src/ into .build/compiled/ and bundles it into dist/, which holds exactly what the npm
+// Compiles src/ into .build/compiled/ and bundles it into dist/, which holds the code that the npm
 // package ships. `isBuilt()` works before any dependency is installed. With `--if-stale`, nothing
 // is built when dist/ is up to date. KVORUM_SOURCE_MAPS=1 adds source maps to the ES modules.
 import { spawnSync } from "node:child_process";

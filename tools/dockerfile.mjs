@@ -132,6 +132,8 @@ async function checkImage(image) {
     run(image, command, "backup", pathIn(image, "/backup"), "-p", port);
     run(image, ...image.HEALTHCHECK);
     run(image, "node", "--check", "deploy/kubernetes/before-stop.mjs");
+    const docs = run(image, command, "--help").split("\n").at(-1).trim();
+    assert.match(readFileSync(join(docs, "reference", "errors.md"), "utf8"), /UNCERTAIN/);
     server.kill(image.stopSignal);
     const timeout = sleep(STEP_TIMEOUT_MS, ["timeout"], { ref: false });
     const [code] = await Promise.race([exit, timeout]);

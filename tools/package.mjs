@@ -15,7 +15,7 @@ import { ensureBuilt, ensureInstalled } from "./setup.mjs";
 const UNPACKED_BYTES_MAX = 15_000_000;
 const STEP_TIMEOUT_MS = 300_000;
 const SHIPPED_FILE =
-  /^(package\.json|README\.md|LICENSE|bin\/kvorum.*|dist\/(.*\.(c?js|d\.ts|txt)|dashboard\/.*))$/;
+  /^(package\.json|([A-Z]+|docs\/.*)\.md|LICENSE|bin\/kvorum.*|dist\/(.*\.(c?js|d\.ts|txt)|dashboard\/.*))$/;
 /** This script runs long enough to be moved to a script thread. */
 const LONG_SCRIPT = "local n = 0; for i = 1, 2e7 do n = n + 1 end; return n";
 

@@ -1,5 +1,5 @@
 # The second test tier. .ci/run installs the peer programs, then runs `npm test` and
-# `npm run test:full`.
+# `npm run test:full`, and builds the documentation site.
 name: Full tests
 
 on:

@@ -1,10 +1,14 @@
 // The entry point of `kvorum`: runs the subcommand, prints any error and sets the exit code.
+import { fileURLToPath } from "node:url";
 import { DbError } from "../base/errors.ts";
 import { detailOf } from "../resp/values.ts";
 import { createProgram } from "./program.ts";
 
 const name = process.argv[2] ?? "";
 const program = await createProgram(name);
+// The path depends on the installation, so it is not in the tree that generates the CLI reference.
+const docs = fileURLToPath(new URL("../../docs", import.meta.url));
+program.addHelpText("afterAll", `\nThe documentation (docs/ in messages) is in:\n  ${docs}`);
 
 // On a closed pipe, as in `kvorum status | head`, exit silently. A server keeps running.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {

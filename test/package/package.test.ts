@@ -1,9 +1,16 @@
 // Tests the package as a program outside the repository uses it: installed from its archive, with
 // type declarations.
 import { execFileSync } from "node:child_process";
-import { readdirSync, symlinkSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
-import { afterAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { Lab, repository } from "../support/lab.ts";
 import { unpackInto } from "./packed.ts";
 
@@ -66,16 +73,41 @@ const lab = new Lab();
 
 afterAll(() => lab.close());
 
-test("an external program installs the package, type-checks and runs", () => {
-  const directory = lab.freshDirectory("program");
-  const modules = join(directory, "node_modules");
-  const run = (command: string, args: readonly string[]): string =>
-    execFileSync(command, args, { cwd: directory, encoding: "utf8" });
+const directory = lab.freshDirectory("program");
+const modules = join(directory, "node_modules");
+
+function run(command: string, args: readonly string[]): string {
+  return execFileSync(command, args, { cwd: directory, encoding: "utf8" });
+}
+
+beforeAll(() => {
   unpackInto(directory);
   for (const name of readdirSync(join(repository, "node_modules"))) {
     if (name.startsWith(".")) continue;
     symlinkSync(join(repository, "node_modules", name), join(modules, name));
   }
+});
+
+test("the help shows a directory with every page that the package and the alerts name", () => {
+  const installed = realpathSync(join(modules, "kvorum"));
+  for (const args of [["--help"], ["node", "add", "--help"]]) {
+    const help = run(process.execPath, [join(installed, "bin", "kvorum.js"), ...args]);
+    expect(help).toContain(`  ${join(installed, "docs")}\n`);
+  }
+  const named = [join(installed, "dist"), join(repository, "deploy")]
+    .flatMap((path) => readdirSync(path, { recursive: true, withFileTypes: true }))
+    .filter((entry) => entry.isFile() && !entry.parentPath.includes(".cache"))
+    .flatMap(({ parentPath, name }) => {
+      const text = readFileSync(join(parentPath, name), "utf8");
+      // Users see the comments of declarations, but not those of bundles.
+      const visible = name.endsWith(".js") ? text.replaceAll(/^ *(\/\/|\/?\*).*/gm, "") : text;
+      return visible.match(/(?<![\w/])docs\/[a-z\d/-]+\.md/g) ?? [];
+    });
+  expect(named).toContain("docs/operations/disaster-recovery.md");
+  expect(named.filter((page) => !existsSync(join(installed, page)))).toEqual([]);
+});
+
+test("an external program type-checks and runs with the package", () => {
   writeFileSync(join(directory, "package.json"), '{ "type": "module" }');
   writeFileSync(join(directory, "program.ts"), PROGRAM);
   const options = ["--module", "nodenext", "--target", "es2022", "--strict"];
