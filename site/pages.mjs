@@ -2,9 +2,10 @@
 // Pages keep their paths, and a linked file that is not Markdown gets a page that displays it.
 import { cpSync, existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join, posix } from "node:path";
+import { fileURLToPath } from "node:url";
 
-export const root = dirname(import.meta.dirname);
-export const pages = join(import.meta.dirname, ".build", "pages");
+export const root = dirname(dirname(fileURLToPath(import.meta.url)));
+export const pages = join(root, "site", ".build", "pages");
 
 /** Matches the path of a relative link. Code is matched only to skip it. */
 const LINK = /(`+).+?\1|(?<=\]\()(?!\w+:)([^)#\s]+)/gs;

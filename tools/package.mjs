@@ -15,7 +15,8 @@ import { ensureBuilt, ensureInstalled } from "./setup.mjs";
 const UNPACKED_BYTES_MAX = 15_000_000;
 const STEP_TIMEOUT_MS = 300_000;
 const SHIPPED_FILE =
-  /^(package\.json|([A-Z]+|docs\/.*)\.md|LICENSE|bin\/kvorum.*|dist\/(.*\.(c?js|d\.ts|txt)|dashboard\/.*))$/;
+  /^(package\.json|LICENSE|bin\/kvorum.*|dist\/(.*\.(c?js|d\.ts|txt)|dashboard\/.*))$/;
+const SHIPPED_PAGE = /^(README|CHANGELOG|SECURITY|docs\/(?!decisions).*)\.md$/;
 /** This script runs long enough to be moved to a script thread. */
 const LONG_SCRIPT = "local n = 0; for i = 1, 2e7 do n = n + 1 end; return n";
 
@@ -47,7 +48,9 @@ function pack() {
   mkdirSync(directory, { recursive: true });
   const output = run(root, "npm", "pack", "--json", "--pack-destination", directory);
   const [{ filename, files, size, unpackedSize }] = Object.values(JSON.parse(output));
-  const unexpected = files.map(({ path }) => path).filter((path) => !SHIPPED_FILE.test(path));
+  const unexpected = files
+    .map(({ path }) => path)
+    .filter((path) => !SHIPPED_FILE.test(path) && !SHIPPED_PAGE.test(path));
   assert.deepEqual(unexpected, [], `The archive has unexpected files: ${unexpected.join(", ")}`);
   const megabytes = (bytes) => `${(bytes / 1e6).toFixed(1)} MB`;
   const summary = `${files.length} files, ${megabytes(size)}, ${megabytes(unpackedSize)} unpacked`;

@@ -3,9 +3,9 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { slug } from "github-slugger";
 import { defineConfig } from "vitepress";
+import { pageOf, pages } from "../pages.mjs";
 
-const pages = join(import.meta.dirname, "..", ".build", "pages");
-const read = (path) => readFileSync(join(pages, path), "utf8");
+const read = (path) => readFileSync(join(pages, pageOf(path)), "utf8");
 
 /** Returns the cells of the table rows that contain links. */
 function rowsOf(markdown) {
@@ -21,7 +21,7 @@ function itemsOf(cell) {
     }));
 }
 
-const manual = read("docs/index.md")
+const manual = read("docs/README.md")
   .split(/^## /m)
   .slice(1)
   .map((section, index) => ({
@@ -30,7 +30,7 @@ const manual = read("docs/index.md")
     items: rowsOf(section).flatMap(([cell]) => itemsOf(cell)),
   }));
 
-const internals = rowsOf(read("docs/internals/index.md")).map(([text, cell]) => ({
+const internals = rowsOf(read("docs/internals/README.md")).map(([text, cell]) => ({
   text: text.trim(),
   collapsed: true,
   items: itemsOf(cell),
@@ -48,7 +48,7 @@ const library = read("docs/reference/library.md")
   }))
   .filter(({ items }) => items.length > 0);
 
-const LOOKUP_PAGE = /reference\/(errors|configuration|metrics|problems|\w+-commands)\.md$/;
+const LOOKUP_PAGE = /reference\/(errors|configuration|metrics|problems)\.md$/;
 const LONG_CELL_CHARACTERS = 100;
 
 /** Marks cells with much text, and gives an anchor to each row that defines a code or a name. */
@@ -87,7 +87,7 @@ const miniSearch = {
     tokenize: (text) =>
       (text.match(/[\p{L}\d]+(?:[._-][\p{L}\d]+)*/gu) ?? []).flatMap((word) => {
         const parts = word.split(/[._-]|(?<=[a-z])(?=[A-Z][a-z])/);
-        return parts.length > 1 ? [word, ...parts] : parts;
+        return parts.length > 1 ? parts.concat(word) : parts;
       }),
   },
   searchOptions: {

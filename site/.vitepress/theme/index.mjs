@@ -28,7 +28,9 @@ const MermaidDiagram = {
       const mermaid = await loadMermaid();
       const sequence = { wrap: true, width: 120, actorMargin: 30, diagramMarginX: 0 };
       mermaid.initialize({ startOnLoad: false, theme, sequence });
-      svg.value = (await mermaid.render(`diagram-${diagramCount++}`, source)).svg;
+      // A wrapped note would be only as wide as its actor.
+      const text = source.replaceAll(/^ *Note [^:]+:/gm, "$&nowrap:");
+      svg.value = (await mermaid.render(`diagram-${diagramCount++}`, text)).svg;
     };
     watchPostEffect(() => {
       void draw(decodeURIComponent(props.source), isDark.value ? "dark" : "neutral");
