@@ -49,7 +49,10 @@ function watchedTransaction(draw: Draw): Call[] {
   const keys = draw.several(1, 3, () =>
     draw.key(draw.pick([...kinds, ...kinds, ...kinds, "counter"])),
   );
-  const between = draw.several(0, 2, () => drawCall(draw));
+  // In Redis, PFCOUNT changes its key, because it stores the count there.
+  const between = draw
+    .several(0, 2, () => drawCall(draw))
+    .filter(({ words }) => draw.dialect === "kvorum" || words[0] !== "PFCOUNT");
   const unwatch = draw.random.chance(0.05) ? [control("UNWATCH")] : [];
   return [
     control("WATCH", ...keys),
