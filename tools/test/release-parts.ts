@@ -80,12 +80,7 @@ async function runUpgrade(steps: Steps): Promise<void> {
 }
 
 async function runRedisSuite(steps: Steps): Promise<void> {
-  const source = steps.environment["REDIS_SOURCE"] ?? "";
-  if (source === "") {
-    console.log("SKIPPED: set REDIS_SOURCE to a directory with the built sources of Redis 7.0");
-    steps.tally.skip();
-    return;
-  }
+  const source = steps.environment["REDIS_SOURCE"] ?? ".build/redis-source";
   const command = [process.execPath, "test/redis-suite/run.mjs", "--source", source];
   await steps.check("Redis suite", command);
   await steps.check("Redis suite, four shards", [...command, "--shards", "4"]);
@@ -139,7 +134,11 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
   },
   { name: "nemesis", summary: "every profile of real processes under faults", run: runNemesis },
   { name: "upgrade", summary: "clusters with mixed versions, simulated and real", run: runUpgrade },
-  { name: "redis-suite", summary: "Redis's own tests; needs REDIS_SOURCE", run: runRedisSuite },
+  {
+    name: "redis-suite",
+    summary: "Redis's own tests; needs .ci/install --release",
+    run: runRedisSuite,
+  },
   {
     name: "package",
     summary: "builds and uses the npm archive, and runs the Dockerfile's steps",

@@ -31,11 +31,6 @@ export class Tally {
     this.#passed++;
   }
 
-  /** Counts a check that could not run. */
-  skip(): void {
-    this.#skipped++;
-  }
-
   /** Counts a failure, and keeps the start of its message for the summary. */
   fail(name: string, message: string = ""): void {
     const lines = [name, ...message.split("\n").slice(0, FAILURE_LINES_MAX)];
