@@ -8,6 +8,7 @@ import { Lab } from "../support/lab.ts";
 import { type Argument, RespConnection, withConnection } from "../support/resp-connection.ts";
 import { timeLimit } from "../support/time-limit.ts";
 import { repeats } from "../support/scale.ts";
+import { defaultShards } from "../support/sharded-mode.ts";
 
 const THRESHOLD_MS = 500;
 const READ_MS_MAX = 100;
@@ -96,9 +97,9 @@ describe.each(LAYOUTS)("$name", ({ nodes }) => {
   test("SCRIPT KILL on any node stops an endless script and rolls it back", async () => {
     for (const port of ports) {
       const [reply] = await startEndless(ports[0]!);
-      // In a sharded cluster, the script restarts on the shard of its key, and again if that
-      // shard's leadership is transferred.
-      await expect.poll(() => send(port, "SET", "{trace}other", "value")).toBe(BUSY);
+      // With shards, the undeclared key makes the script a cross-shard transaction.
+      const rejection = defaultShards > 1 ? /^-TRYAGAIN / : BUSY;
+      await expect.poll(() => send(port, "SET", "{trace}other", "value")).toMatch(rejection);
       expect(await send(port, "FUNCTION", "KILL")).toBe(BUSY);
       expect(await send(port, "SCRIPT", "KILL")).toBe("+OK");
       expect(await reply).toBe(KILLED);
