@@ -68,6 +68,8 @@ function markTables({ tokens, env }) {
 /** Draws diagrams, and keeps Vue from reading `{{ }}` as an expression. */
 function extendMarkdown({ core, renderer: { rules } }) {
   core.ruler.push("mark-tables", markTables);
+  // Vue drops whitespace between two elements if it contains a line break.
+  rules.softbreak = () => " ";
   const { fence } = rules;
   rules.fence = (tokens, index, ...rest) => {
     const { info, content } = tokens[index];
