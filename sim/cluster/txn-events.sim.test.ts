@@ -102,6 +102,27 @@ test.each([
   }
 });
 
+test("the events of RENAME stay in order if a leader fails between its parts", async () => {
+  const own = await ChangeFeedFixture.withRetention(3, 3);
+  const leaderOf = (shard: number) =>
+    own.fleet.serving.find((machine) => nodeOf(machine).shards.get(shard)!.replica.isLeader)!;
+  await own.until(() => new Set([1, 2, 3].map(leaderOf).filter(Boolean)).size === 3);
+  const [other, failing, writer] = [leaderOf(1), leaderOf(2), leaderOf(3)];
+  await send("SET c 1; CONFIG SET notify-keyspace-events KAn", writer, own);
+  const heard = [await subscribe(other, own), await subscribe(writer, own)];
+  const { logs } = nodeOf(writer).transactions;
+  const run = logs.run.bind(logs);
+  vi.spyOn(logs, "run").mockImplementation((...step) => {
+    if (step[1].id === CommandId.runPart && own.fleet.serving.includes(failing)) failing.kill();
+    return run(...step);
+  });
+  await send("RENAME c a; INCR a", writer, own);
+  expect(leaderOf(2) === failing).toBe(false);
+  await own.advance(5_000);
+  for (const each of heard)
+    expect(each.map(([, event]) => event)).toEqual(["new", "rename_from", "rename_to", "incrby"]);
+});
+
 test("a node whose replica lags at a split keeps the order of a key's events", async () => {
   const [lagging, writer] = [gateway(), coordinator()];
   const { raft } = internalsOf(nodeOf(lagging).shards.get(3)!.replica);
@@ -142,13 +163,15 @@ test("a node without a replica gets all events of a key in order at a split", as
 });
 
 // Each shard has one replica by now, so coordinators have to guess replies.
-test("each key has the keymiss events of one shard, in order with its other events", async () => {
+test("an operation has the events of one shard in their order, including keymiss", async () => {
   await site.until(() => site.fleet.serving.filter((it) => nodeOf(it).shards.has(2)).length === 1);
   const single = await ChangeFeedFixture.withRetention(1, 1, "no");
   const eventsOf = async (lines: string, at: ChangeFeedFixture, machine: Machine) => {
     await send("FLUSHALL; SADD c 1; CONFIG SET notify-keyspace-events KAm", machine, at);
     const heard = await messagesOf(lines, machine, at);
-    return [lines, heard.toSorted(([left], [right]) => left!.localeCompare(right!)).join(" ")];
+    // Separate reads run concurrently.
+    if (lines.startsWith("GET")) heard.sort(([left], [right]) => left!.localeCompare(right!));
+    return [lines, heard.join(" ")];
   };
   for (const lines of [
     "MULTI; GET a; SET a 1; DEL a; MGET a b a; SET b 1; GETDEL a; EXEC",
@@ -156,6 +179,9 @@ test("each key has the keymiss events of one shard, in order with its other even
     "MULTI; GET a; GET b; EXEC",
     "GET a; GET b; GET a",
     "MULTI; SISMEMBER c 2; SISMEMBER b 2; SISMEMBER c 3; SET a 1; EXEC",
+    "MSET a 1 b 2 a 3 c 4",
+    "RENAME c a",
+    "MULTI; RPUSH a 1; LMOVE a b LEFT LEFT; DEL c b; EXEC",
     "LMPOP 2 a b LEFT",
     "ZUNIONSTORE a 3 a b c",
     "XREAD STREAMS a c b 0 0 0",

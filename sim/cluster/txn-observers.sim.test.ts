@@ -148,7 +148,8 @@ test("the owner of each key emits the notifications of a blind write", async () 
   ]);
   await site.advance(50);
   heard.length = 0;
-  delayParts(50);
+  // The reply waits only a second for the parts.
+  delayParts(1_050);
   await send("MSET a 1 b 1");
   expect(heard).toEqual([]);
   await send("INCR b");

@@ -59,11 +59,13 @@ export class NotificationWorkload implements Workload {
       { length: client.random.between(1, KEYS_MAX) },
       (_, at): KeyHistory => ({ key: `${prefix}${at}`, outcomes: [], received: [] }),
     );
+    const heard: string[] = [];
     const subscriber = client.createSubscriber((push) => {
       const [, , channel, event] = itemsOf(push).map(textOf);
       const history = keys.find(({ key }) => CHANNEL_PREFIX + key === channel);
       if (history === undefined) this.#report("invented event", `${channel} ${event}`);
       else history.received.push(event!);
+      heard.push(`<${history?.key} ${event}>`);
     });
     if (!(await subscriber.ensureConnected())) return 0;
     const [startMs, snapshots] = [client.nowMs(), client.countOf("install.stateSwapped")];
@@ -76,7 +78,7 @@ export class NotificationWorkload implements Workload {
       snapshots === client.countOf("install.stateSwapped");
     const subscribe = ["PSUBSCRIBE", `${CHANNEL_PREFIX}${prefix}*`];
     if (allSucceeded(await subscriber.send(["HELLO", "3"], subscribe))) {
-      await this.#write(client, keys);
+      const transactions = await this.#write(client, keys);
       const endMs = client.nowMs() + DELIVERY_MS;
       while (isGuaranteed() && client.nowMs() < endMs && keys.some(isMissingEvents))
         await client.sleep(POLL_MS);
@@ -85,6 +87,12 @@ export class NotificationWorkload implements Workload {
       // A node that lags can reorder the events of a key whose slot migrates (see consistency.md).
       const isOrdered = isGuaranteed() || moves === client.countOf("slots.locked");
       for (const key of keys) this.#checkKey(key, isComplete, isOrdered, subscriber.server!.host);
+      const all = heard.join("");
+      for (const event of isComplete ? transactions : []) {
+        const expected = keys.map(({ key }) => `<${key} ${event}>`);
+        if (expected.every((each) => heard.includes(each)) && !all.includes(expected.join("")))
+          this.#report("events of a transaction out of order", all);
+      }
     }
     subscriber.disconnect();
     return 4 + keys.length * WRITES.length;
@@ -99,18 +107,21 @@ export class NotificationWorkload implements Workload {
     return [{ checkedCount: this.#checked, findings: this.#findings, undecided: [] }];
   }
 
-  /** Sends each kind of write for all keys, singly or in a transaction. */
-  async #write(client: WorkloadClient, keys: readonly KeyHistory[]): Promise<void> {
+  /** Sends each kind of write for all keys. Returns the events of those sent in a transaction. */
+  async #write(client: WorkloadClient, keys: readonly KeyHistory[]): Promise<string[]> {
+    const transactions: string[] = [];
     const commands: Command[] = [];
-    const replyIndexes = WRITES.map(([, name, ...args]) => {
+    const replyIndexes = WRITES.map(([event, name, ...args]) => {
       const writes = keys.map(({ key }) => [name, key, ...args]);
       if (client.random.chance(0.7)) return writes.map((write) => commands.push(write) - 1);
+      transactions.push(event);
       const exec = commands.push(["MULTI"], ...writes, ["EXEC"]) - 1;
       return keys.map(() => exec);
     });
     const { replies } = await client.send(...commands);
     for (const [at, { outcomes }] of keys.entries())
       outcomes.push(...replyIndexes.map((indexes) => outcomeOf(replies?.[indexes[at]!])));
+    return transactions;
   }
 
   #checkKey(history: KeyHistory, isComplete: boolean, isOrdered: boolean, host: string): void {

@@ -230,6 +230,7 @@ export class KvorumNode {
       clock,
       (args) => operationLimit.rejectionOfArgs(args),
       () => keyRelay.hasMissEvents,
+      () => keyRelay.hasEvents,
     );
 
     // The local replicas. No constructor above may read `shards`, which is empty until here.

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
-import { defaultNodes } from "../support/sharded-mode.ts";
+import { defaultNodes, defaultShards } from "../support/sharded-mode.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { isInstalled, newerPeer, RedisServer } from "../support/redis-server.ts";
@@ -393,6 +393,7 @@ const FIELD_LINES = [
   "HSETEX h ||FNX|FXX |KEEPTTL|EXAT_4000000001 FIELDS_1_a_1|FIELDS_3_b_1_c_2_b_3",
   "SET string 1",
 ];
+const SHARD_COUNTS = [...new Set([defaultShards, 4])];
 const COMMANDS = counts.differentialEventCommands;
 
 /**
@@ -451,14 +452,16 @@ async function differences(
   return found;
 }
 
-describe.skipIf(!isInstalled("redis-server"))("keyspace notifications match Redis", () => {
+const withRedis = describe.skipIf(!isInstalled("redis-server")).each(SHARD_COUNTS);
+
+withRedis("keyspace notifications match Redis (shards: %i)", (shards) => {
   let lab: Lab;
   let ours: ObservedServer;
   let theirs: ObservedServer;
 
   beforeAll(async () => {
     lab = new Lab();
-    ours = await ObservedServer.open(await KvorumServer.start(lab));
+    ours = await ObservedServer.open(await KvorumServer.start(lab, { shards }));
     theirs = await ObservedServer.open(await RedisServer.start(lab));
   });
 
@@ -508,8 +511,9 @@ describe.skipIf(!isInstalled("redis-server"))("keyspace notifications match Redi
 });
 
 const newer = newerPeer("redis-server");
+const withNewer = describe.skipIf(newer === null).each(SHARD_COUNTS);
 
-describe.skipIf(newer === null)("subkey and overwrite notifications match Redis 8.8", () => {
+withNewer("subkey and overwrite notifications match Redis 8.8 (shards: %i)", (shards) => {
   const classes = "AKEnocSTIV";
   let lab: Lab;
   let ours: ObservedServer;
@@ -517,7 +521,7 @@ describe.skipIf(newer === null)("subkey and overwrite notifications match Redis 
 
   beforeAll(async () => {
     lab = new Lab();
-    ours = await ObservedServer.open(await KvorumServer.start(lab), classes);
+    ours = await ObservedServer.open(await KvorumServer.start(lab, { shards }), classes);
     theirs = await ObservedServer.open(await RedisServer.start(lab, [], newer!), classes);
   });
 

@@ -16,6 +16,9 @@ export type ChannelLimit =
   | "migratedEventsWaitMsMax"
   | "splitEventsWaitMsMax"
   | "splitEventsBytesMax"
+  | "txnEventsWaitMsMax"
+  | "txnEventsBytesMax"
+  | "txnEventRanksMax"
   | "expiredFieldsBytesMax";
 
 /** The value and documentation of each Pub/Sub limit. */
@@ -114,6 +117,24 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     unit: "bytes",
     description: "Notifications of a new shard that wait for those from before its split.",
     whenExceeded: "They are sent, and may overtake those notifications.",
+  },
+  txnEventsWaitMsMax: {
+    value: 2_000,
+    unit: "ms",
+    description: "Time for which the notifications of a cross-shard operation wait for each other.",
+    whenExceeded: "They are sent separately.",
+  },
+  txnEventsBytesMax: {
+    value: 64 * MIB,
+    unit: "bytes",
+    description: "Notifications that wait for those of cross-shard operations.",
+    whenExceeded: "They are sent without waiting.",
+  },
+  txnEventRanksMax: {
+    value: 65_536,
+    unit: "number",
+    description: "Writes of keys in a cross-shard transaction whose notifications are merged.",
+    whenExceeded: "Only the notifications of each shard keep their order.",
   },
   expiredFieldsBytesMax: {
     value: 64 * KIB,

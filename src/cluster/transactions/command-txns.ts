@@ -66,6 +66,7 @@ export class CommandTxns {
       empty: this.empty,
       onFatal: environment.onFatal,
       localReplica: (shard) => this.#localReplica(shard),
+      hasEvents: () => this.#port.hasEvents?.() === true,
       hasMissEvents: () => this.#port.hasMissEvents?.() === true,
       slotOwners: () => slotOwnersOf(slotMap),
       isLeading: () =>

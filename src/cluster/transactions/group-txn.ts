@@ -21,6 +21,8 @@ import type { ShardFailure, TxnLocks } from "./txn-locks.ts";
 
 /** After this many attempts, a transaction with undeclared keys locks all slots. */
 const PARTIAL_ATTEMPTS_MAX = 3;
+/** The longest that a reply waits for the keyspace notifications of its transaction. */
+const EVENTS_WAIT_MS_MAX = 1_000;
 /** The stored reply that proves a commit to its coordinator. */
 const RECEIPT = Buffer.from("+OK\r\n");
 
@@ -173,9 +175,21 @@ export class GroupTxn {
     }
     this.#end(locks, { timeMs, outcomes });
     this.#onCommitted(results);
-    for (const { member, own, reply: bytes } of decided)
-      member.answer({ outcome: "done", reply: bytes, usec: own[0]!.usec });
+    const answer = (): void => {
+      for (const { member, own, reply: bytes } of decided)
+        member.answer({ outcome: "done", reply: bytes, usec: own[0]!.usec });
+    };
+    if (outcomes.length === 0 || this.#host.hasEvents?.() !== true) answer();
+    else this.#untilFinalized().then(answer).catch(this.#host.onFatal);
     return TxnStatus.done;
+  }
+
+  /** The parts emit the notifications, which the client's next command must not overtake. */
+  #untilFinalized(): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      const timer = this.#host.scheduler.after(EVENTS_WAIT_MS_MAX, () => resolve(null));
+      this.released.finally(() => timer.cancel()).then(resolve, reject);
+    });
   }
 
   #onCommitted(results: readonly OperationResult[]): void {

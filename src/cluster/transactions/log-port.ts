@@ -26,6 +26,8 @@ export interface LogPort {
     database: number,
     isGone?: () => boolean,
   ): Promise<Uint8Array | null>;
+  /** Whether keyspace notifications are enabled. */
+  hasEvents?(): boolean;
   /** Whether reads produce `keymiss` events, so that a shard must not run a client's read twice. */
   hasMissEvents?(): boolean;
   /** Resolves to true if this node leads a shard and a quorum confirms that (ReadIndex). */

@@ -89,6 +89,7 @@ function sessionKindOf({ id, flags }: DataCommand): StepSessionKind {
 }
 
 export class ShardLogs implements LogPort {
+  readonly hasEvents: () => boolean;
   readonly hasMissEvents: () => boolean;
   readonly #directory: ShardDirectory;
   readonly #identities: WriterIdentities;
@@ -113,7 +114,9 @@ export class ShardLogs implements LogPort {
     clock: Clock,
     rejectionOf: (args: Args) => string | null,
     hasMissEvents: () => boolean = () => false,
+    hasEvents: () => boolean = () => false,
   ) {
+    this.hasEvents = hasEvents;
     this.hasMissEvents = hasMissEvents;
     this.#rejectionOf = rejectionOf;
     this.#directory = directory;

@@ -12,6 +12,7 @@ import {
   rejectWrongType,
 } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
+import { eventRanks } from "./event-ranks.ts";
 import { internalCommand } from "../define.ts";
 import { acquireLock } from "../locks/lock-commands.ts";
 import { openSetAt } from "../sets/open-set.ts";
@@ -100,7 +101,9 @@ function takeDeadLetters(context: CommandContext, args: Args, reply: ReplyWriter
 function addDeadLetters(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (rejectBadDeadLetterKey(context, args, 1, NO_SOURCES, reply)) return;
   let index = 2;
-  for (; index < args.count && hasFreeDeadLetterId(context, args, 1); index++)
+  for (; index < args.count && hasFreeDeadLetterId(context, args, 1); index++) {
     addDeadLetter(context, args.bytesAt(1), unpackNames(args.bytesAt(index)));
+    eventRanks.advance();
+  }
   reply.integer(hasFreeDeadLetterId(context, args, 1) ? -1 : index - 2);
 }

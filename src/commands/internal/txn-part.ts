@@ -11,6 +11,7 @@ import { RespWriter } from "../../resp/writer.ts";
 import type { Keyspace } from "../../storage/keyspace.ts";
 import { applyObserved, matchesArity } from "../arguments.ts";
 import type { CommandContext, DataCommand, PinnedValues } from "../command.ts";
+import { eventRanks } from "./event-ranks.ts";
 import { internalCommand } from "../define.ts";
 import { CommandTable, dataCommands } from "../table.ts";
 import { expectCommands } from "../work.ts";
@@ -45,6 +46,12 @@ const HEAD_BYTES = 45;
 const SEED_BYTES = 4;
 /** If any write has a writer, the seeds are followed by the writers of all. */
 const WRITER_BYTES = 8;
+/**
+ * This bit of the semantics byte means that the header ends with u32 words: the number of parts,
+ * for each write the number of its ranks and those ranks, and the number of all these words.
+ */
+const HAS_RANKS = 0x80;
+const WORD_BYTES = 4;
 const NOTHING = new Uint8Array(0);
 
 /** The replies of {@link runPartCommand}. */
@@ -73,6 +80,8 @@ export interface SeededOperation {
   readonly seed: number;
   /** The session that gets no invalidation for this write. 0 or absent if there is none. */
   readonly writer?: number;
+  /** The ranks of its keyspace events, if notifications are enabled. */
+  readonly ranks?: readonly number[] | undefined;
 }
 
 /** What a part records besides its writes. */
@@ -101,25 +110,63 @@ export const runPartCommand: DataCommand = internalCommand("server", {
   apply: applyPart,
 });
 
-/** Encodes a part as the changes of one shard in a transaction record. */
-export function packPart(header: PartHeader, writes: readonly SeededOperation[]): Uint8Array {
+/**
+ * Encodes a part as the changes of one shard in a transaction record.
+ *
+ * @param rankedParts The number of parts whose events are merged by rank, or 0.
+ */
+export function packPart(
+  header: PartHeader,
+  writes: readonly SeededOperation[],
+  rankedParts = 0,
+): Uint8Array {
   const writersAt = HEAD_BYTES + writes.length * SEED_BYTES;
   const attributed = writes.some(({ writer = 0 }) => writer !== 0) ? writes : [];
-  const head = Buffer.allocUnsafe(writersAt + attributed.length * WRITER_BYTES);
+  const ranksAt = writersAt + attributed.length * WRITER_BYTES;
+  const words = rankedParts === 0 ? [] : rankWords(rankedParts, writes);
+  const head = Buffer.allocUnsafe(ranksAt + words.length * WORD_BYTES);
   head.writeDoubleLE(header.lockNumber, 0);
   head.writeDoubleLE(header.lockIndex, 8);
   head.writeDoubleLE(header.timeMs, 16);
   head.writeDoubleLE(header.workMax, 24);
   head.writeUInt32LE(header.checksum, 32);
-  head.writeUInt8(header.semantics, 36);
+  head.writeUInt8(header.semantics | (rankedParts === 0 ? 0 : HAS_RANKS), 36);
   head.writeDoubleLE(header.reservedVersion ?? 0, 37);
   for (const [nth, { seed }] of writes.entries())
     head.writeUInt32LE(seed, HEAD_BYTES + nth * SEED_BYTES);
   for (const [nth, { writer = 0 }] of attributed.entries())
     head.writeDoubleLE(writer, writersAt + nth * WRITER_BYTES);
+  for (const [nth, word] of words.entries()) head.writeUInt32LE(word, ranksAt + nth * WORD_BYTES);
   const part = packNames([head, ...writes.map(({ operation }) => operation)], LOCK_NUMBER_BYTES);
   part.writeDoubleLE(PART_MARK);
   return part;
+}
+
+function rankWords(partCount: number, writes: readonly SeededOperation[]): number[] {
+  const words = writes.flatMap(({ ranks }) => [ranks!.length, ...ranks!]);
+  return [partCount, ...words, words.length + 2];
+}
+
+/** Returns the length of a part's header without its ranks. */
+function ranksOffset(args: Args): number {
+  const [view, at, length] = [args.view, args.offset(2), args.length(2)];
+  if (length < HEAD_BYTES || (view.getUint8(at + 36) & HAS_RANKS) === 0) return length;
+  return length - WORD_BYTES * view.getUint32(at + length - WORD_BYTES, true);
+}
+
+/** Returns the number of parts whose events are merged with this one's, including itself, or 0. */
+export function rankedPartsOf(args: Args): number {
+  const at = ranksOffset(args);
+  return at === args.length(2) ? 0 : args.view.getUint32(args.offset(2) + at, true);
+}
+
+/** Returns the ranks of each write. */
+function readRanks(args: Args): number[][] {
+  let at = args.offset(2) + ranksOffset(args);
+  const next = (): number => args.view.getUint32((at += WORD_BYTES), true);
+  return Array.from({ length: args.count - FIRST_PART_WRITE }, () =>
+    Array.from({ length: next() }, next),
+  );
 }
 
 /** Whether a shard's changes in a transaction record are a part, as opposed to values. */
@@ -135,7 +182,7 @@ export function partArguments(txn: TxnHeader, timeMs: number, part: Uint8Array):
 
 /** Decodes the header of the part in the arguments of {@link runPartCommand}. */
 export function readPartHeader(args: Args): Required<PartHeader> {
-  const writeBytes = (args.length(2) - HEAD_BYTES) / (args.count - FIRST_PART_WRITE);
+  const writeBytes = (ranksOffset(args) - HEAD_BYTES) / (args.count - FIRST_PART_WRITE);
   if (writeBytes !== SEED_BYTES && writeBytes !== SEED_BYTES + WRITER_BYTES)
     throw corrupt("invalid part");
   const [view, at] = [args.view, args.offset(2)];
@@ -145,7 +192,7 @@ export function readPartHeader(args: Args): Required<PartHeader> {
     timeMs: view.getFloat64(at + 16, true),
     workMax: view.getFloat64(at + 24, true),
     checksum: view.getUint32(at + 32, true),
-    semantics: view.getUint8(at + 36),
+    semantics: view.getUint8(at + 36) & ~HAS_RANKS,
     reservedVersion: view.getFloat64(at + 37, true),
   };
 }
@@ -181,6 +228,7 @@ export function runWrites(context: CommandContext, args: Args): boolean {
   const { database, stepFilter } = context;
   const own = new Args(8);
   expectCommands(context, args.count - FIRST_PART_WRITE);
+  const ranks = rankedPartsOf(args) === 0 ? null : readRanks(args);
   let checksum = 0;
   stateOf(context).runPinned(pinned, () => {
     for (let index = FIRST_PART_WRITE; index < args.count; index++) {
@@ -188,6 +236,7 @@ export function runWrites(context: CommandContext, args: Args): boolean {
       const command = decodeWrite(args, at, own);
       const seedAt = args.offset(2) + HEAD_BYTES + (index - FIRST_PART_WRITE) * SEED_BYTES;
       context.partWriter = writerOf(args, index - FIRST_PART_WRITE);
+      if (ranks !== null) eventRanks.begin(ranks[index - FIRST_PART_WRITE]!);
       const seed = injectedBugs.partIgnoresSeeds
         ? context.index
         : args.view.getUint32(seedAt, true);
@@ -205,7 +254,7 @@ export function runWrites(context: CommandContext, args: Args): boolean {
 
 function writerOf(args: Args, nth: number): number {
   const at = HEAD_BYTES + (args.count - FIRST_PART_WRITE) * SEED_BYTES + nth * WRITER_BYTES;
-  return at < args.length(2) ? args.view.getFloat64(args.offset(2) + at, true) : 0;
+  return at < ranksOffset(args) ? args.view.getFloat64(args.offset(2) + at, true) : 0;
 }
 
 /** Visits the writes of a part in a transaction record. */

@@ -6,6 +6,7 @@ import { argsOf, argumentsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import { applyObserved, findKey, rejectWrongType } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
+import { eventRanks } from "../internal/event-ranks.ts";
 import { errorFor } from "../legacy-replies.ts";
 import { DEAD_LETTER_IS_SOURCE, NO_ID_FREE } from "../reworded-errors.ts";
 import { entrySupports } from "../../base/features.ts";
@@ -124,6 +125,7 @@ export function moveToDeadLetters(
     }
     if (collected === null) addDeadLetter(context, args.bytesAt(deadIndex), letter);
     else collected.letters.push(argsOf(letter));
+    eventRanks.advance();
   }
   const commandArgs = ["XACKDEL", args.bytesAt(keyIndex), group, "ACKED", "IDS", "1", text];
   applyObserved(XACKDEL, context, argsOf(commandArgs), noReply);

@@ -93,6 +93,19 @@ test.each([
   expect(readPartHeader(args)).toEqual(HEADER);
 });
 
+test("a part with the ranks of its events", () => {
+  const writes = [
+    { ...FIRST, ranks: [0, 2] },
+    { ...SECOND, ranks: [4] },
+  ];
+  const args = partArguments({ ...TXN, below: 0 }, 5, packPart(HEADER, writes, 3));
+  expect(args.bytesAt(2)[36]).toBe(0x80 + HEADER.semantics);
+  expect(hex(args.bytesAt(2).subarray(53))).toBe(
+    golden("03000000 02000000 00000000 02000000 01000000 04000000 07000000"),
+  );
+  expect(readPartHeader(args)).toEqual(HEADER);
+});
+
 test.each([
   [{ lockNumber: 2, index: 3 }, `${F2} ${F3}`],
   [null, `${F0} ${F0}`],

@@ -147,7 +147,7 @@ export class ShardRun {
   }
 
   /** Encodes the writes as the shard's part. */
-  part(): Uint8Array {
+  part(rankedParts: number): Uint8Array {
     const { lock, pinned } = this.terms;
     invariant(lock !== null, "only a locked shard has a part");
     strict.invariant?.(pinned.timeMs >= lock.timeMs, "a part's time is not before its lock");
@@ -166,6 +166,7 @@ export class ShardRun {
         reservedVersion: this.reservedVersion,
       },
       writes,
+      rankedParts,
     );
   }
 }

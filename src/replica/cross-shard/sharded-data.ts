@@ -21,6 +21,16 @@ export interface ClientCall {
   readonly protocol: number;
   /** Makes a read a step of its shard's part, like a write. */
   readonly isLogged?: boolean;
+  /** The ranks of a write's keyspace events. By default, they follow all earlier ones. */
+  readonly ranks?: readonly number[] | undefined;
+}
+
+/** Reserves consecutive ranks, unless notifications are disabled. */
+export function takeRanks(data: ShardedData, count: number): number[] | undefined {
+  const first = data.nextRank;
+  if (first === undefined) return undefined;
+  data.nextRank = first + count;
+  return Array.from({ length: count }, (_, nth) => first + nth);
 }
 
 /** Encodes a call as an operation whose flags have its RESP version. */
@@ -48,6 +58,8 @@ export interface ShardedData {
   readonly hashSeed: readonly [number, number];
   /** The work so far. A rule adds what it does outside of calls. */
   work: number;
+  /** The first unused rank of keyspace events. Undefined if notifications are disabled. */
+  nextRank?: number | undefined;
   /** The missing keys that the last call has read. */
   readonly lastMissed?: readonly Uint8Array[];
   /** Tells the other nodes that a rule is about to block this one, so that they wait for it. */

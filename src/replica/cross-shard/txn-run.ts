@@ -21,7 +21,7 @@ import type { RememberedReplies } from "./remembered-replies.ts";
 import { integerReply } from "./rules/replies.ts";
 import { aheadBitsOf } from "./scan-ahead.ts";
 import { ShardRun } from "./shard-run.ts";
-import { type ClientCall, encodeCall, type ShardedData } from "./sharded-data.ts";
+import { type ClientCall, encodeCall, type ShardedData, takeRanks } from "./sharded-data.ts";
 
 /** The reply to all calls of a run that cannot continue. It never reaches a client. */
 export const RUN_STOPPED: Uint8Array = Buffer.from("-ERR the transaction will run again\r\n");
@@ -50,6 +50,8 @@ export interface LockedSlots {
 export interface LocalData {
   readonly empty: EmptyShard;
   localReplica(shard: number): EvaluatingReplica | null;
+  /** Whether keyspace notifications are enabled. */
+  hasEvents?(): boolean;
   /** Whether `keymiss` notifications are enabled. */
   hasMissEvents?(): boolean;
 }
@@ -92,6 +94,7 @@ export class TxnRun implements ShardedData {
   writer = 0;
   /** The reads whose hits and misses are reported after the commit. Null if they are not. */
   reportedReads: ShardCall[] | null = null;
+  nextRank: number | undefined;
   readonly logsMisses: boolean;
   lastMissed: readonly Uint8Array[] = [];
   readonly #local: LocalData;
@@ -112,6 +115,7 @@ export class TxnRun implements ShardedData {
   ) {
     this.#local = local;
     this.logsMisses = local.hasMissEvents?.() === true;
+    this.nextRank = local.hasEvents?.() === true ? 0 : undefined;
     this.#locks = locks;
     this.#replies = replies;
     this.pinned = pinned;
@@ -219,9 +223,11 @@ export class TxnRun implements ShardedData {
     invariant(this.unlocked.size === 0, "a committed run has used only locked slots");
     strict.invariant?.(this.guessedShards.length === 0, "a committed run has no guessed replies");
     strict.invariant?.(!this.isIncomplete, "a committed run has skipped no calls");
-    return [...new Set(this.#written)].map((shard) => ({
+    const shards = [...new Set(this.#written)];
+    const isRanked = shards.length > 1 && (this.nextRank ?? Infinity) <= limits.txnEventRanksMax;
+    return shards.map((shard) => ({
       shard: shard.terms.shard,
-      changes: shard.part(),
+      changes: shard.part(isRanked ? shards.length : 0),
     }));
   }
 
@@ -328,12 +334,14 @@ export class TxnRun implements ShardedData {
     const seed = RANDOM_READS.has(name)
       ? this.random32()
       : mixSeed(mixSeed(this.#seed, slots?.[0] ?? -1), depth);
+    // An EXEC without commands checks a watched key.
+    const isWrite = client.isLogged ?? (flags.includes("write") && id !== CommandId.exec);
     return {
       operation,
       seed,
       writer: this.writer,
-      // An EXEC without commands checks a watched key.
-      isWrite: client.isLogged ?? (flags.includes("write") && id !== CommandId.exec),
+      isWrite,
+      ranks: isWrite ? (client.ranks ?? takeRanks(this, 1)) : undefined,
       slots,
       after,
       depth,

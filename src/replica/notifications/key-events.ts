@@ -1,6 +1,9 @@
 // Produces Redis-compatible keyspace notifications while commands are applied. The server delivers
 // them to subscribers. They never affect the data.
 import type { CommandContext, CommandObserver, DataCommand } from "../../commands/command.ts";
+import { eventRanks } from "../../commands/internal/event-ranks.ts";
+import { readTxnHeader, type TxnId } from "../../commands/internal/txn-format.ts";
+import { lockOfPart, rankedPartsOf, runPartCommand } from "../../commands/internal/txn-part.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
@@ -10,6 +13,7 @@ import { eventRules } from "./event-rules.ts";
 import { markersOf, MigrationOrder } from "./migration-order.ts";
 import { NO_FIELDS, ObservedFields } from "./observed-fields.ts";
 import type { ObservedKey } from "./observed-key.ts";
+import { PART_END, rankMarker, TxnOrder } from "./txn-order.ts";
 
 const REPLACEMENT_CLASSES: number = bitOf("o") | bitOf("c");
 
@@ -41,6 +45,9 @@ export class KeyEvents implements CommandObserver {
   store: EventStore | null = null;
   readonly #onFirst: () => void;
   readonly order: MigrationOrder;
+  readonly txnOrder: TxnOrder;
+  /** The running part, if it has ranks, with the rank of its last marker. */
+  #part: { readonly txn: TxnId; readonly partCount: number; rank: number | null } | null = null;
   /** The shard whose command is running. */
   #shard = 0;
   #events: KeyEvent[] = [];
@@ -52,7 +59,8 @@ export class KeyEvents implements CommandObserver {
    *   synchronously.
    */
   constructor(scheduler: Scheduler, onFirst: () => void) {
-    this.order = new MigrationOrder(scheduler, (event) => this.#buffer(event));
+    this.txnOrder = new TxnOrder(scheduler, (event) => this.#buffer(event));
+    this.order = new MigrationOrder(scheduler, (event, shard) => this.txnOrder.add(event, shard));
     this.#onFirst = onFirst;
   }
 
@@ -67,6 +75,12 @@ export class KeyEvents implements CommandObserver {
     const rule = eventRules.get(command.id);
     // The scratch keyspace has no state, and belongs to the shard of the enclosing commit.
     if (context.state) this.#shard = context.keyspace.ownership.shard;
+    const isDuePart = command === runPartCommand && lockOfPart(context.keyspace, args) !== null;
+    const partCount = isDuePart ? rankedPartsOf(args) : 0;
+    if (partCount > 0) {
+      this.runPart(readTxnHeader(args, 8), partCount, () => command.apply(context, args, reply));
+      return;
+    }
     if (rule === undefined || context.database >= DATABASE_COUNT) {
       command.apply(context, args, reply);
       for (const marker of markersOf(command, context, args)) this.#addApplied(marker);
@@ -83,10 +97,28 @@ export class KeyEvents implements CommandObserver {
     this.#fields = null;
   }
 
+  /** Marks the events of `apply` as one part of a transaction. */
+  runPart(txn: TxnId, partCount: number, apply: () => void): void {
+    this.#part = { txn, partCount, rank: null };
+    try {
+      apply();
+    } finally {
+      this.#markRank(PART_END);
+      this.#part = null;
+    }
+  }
+
+  #markRank(rank: number): void {
+    const part = this.#part!;
+    if (rank !== part.rank) this.#addApplied(rankMarker(part.txn, part.partCount, rank));
+    part.rank = rank;
+  }
+
   onMiss(context: CommandContext, view: DataView, offset: number, length: number): void {
     if (context.database >= DATABASE_COUNT) return;
     const key = new Uint8Array(view.buffer, view.byteOffset + offset, length);
     this.#add("m", "keymiss", context.database, key, NO_FIELDS, context.index === 0);
+    eventRanks.advance();
   }
 
   /** Installing a snapshot produces no events, because the commands that led to it are unknown. */
@@ -174,6 +206,7 @@ export class KeyEvents implements CommandObserver {
   ): void {
     if ((this.classes & bitOf(eventClass)) === 0) return;
     const event = { name, database, key: Uint8Array.from(key), fields, isLocal };
+    if (this.#part !== null) this.#markRank(eventRanks.current);
     if (isLocal) this.#buffer(event);
     else this.#addApplied(event);
   }

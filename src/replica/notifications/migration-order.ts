@@ -25,6 +25,11 @@ const SPLIT_OFF = "shard-split-off";
 const OVERHEAD_BYTES = 256;
 const NO_MARKERS: readonly KeyEvent[] = [];
 
+/** Estimates the memory of a waiting event. */
+export function waitingBytesOf({ key, fields }: KeyEvent): number {
+  return [key, ...fields].reduce((sum, { length }) => sum + length + OVERHEAD_BYTES, 0);
+}
+
 /** Returns the marker that follows all events of a source from before the split of `target`. */
 export function splitMarker(target: number): KeyEvent {
   const key = Buffer.alloc(4);
@@ -65,13 +70,13 @@ export class MigrationOrder {
   /** The shards whose marker has passed. */
   readonly #splitOff = new Set<number>();
   readonly #scheduler: Scheduler;
-  readonly #deliver: (event: KeyEvent) => void;
+  readonly #deliver: (event: KeyEvent, shard: number) => void;
   /** For each source shard, the number of the last lock that its events have reached. */
   readonly #reached = new Map<number, number>();
   /** The waiting events of each target shard. */
   readonly #waiting = new Map<number, KeyEvent[]>();
 
-  constructor(scheduler: Scheduler, deliver: (event: KeyEvent) => void) {
+  constructor(scheduler: Scheduler, deliver: (event: KeyEvent, shard: number) => void) {
     this.#scheduler = scheduler;
     this.#deliver = deliver;
   }
@@ -95,12 +100,9 @@ export class MigrationOrder {
     if (event.name === LEAVING || event.name === SPLIT_OFF) this.#release();
   }
 
-  #limitWait({ key, fields }: KeyEvent, target: number): void {
+  #limitWait(event: KeyEvent, target: number): void {
     const before = this.#splitBytes.get(target) ?? 0;
-    const bytes = [key, ...fields].reduce(
-      (sum, { length }) => sum + length + OVERHEAD_BYTES,
-      before,
-    );
+    const bytes = before + waitingBytesOf(event);
     this.#splitBytes.set(target, bytes);
     const giveUp = (): void => {
       this.#reachSplit(target);
@@ -126,7 +128,7 @@ export class MigrationOrder {
     else if (this.#isHeld(event, shard)) this.#waiting.set(shard, [event]);
     else if (event.name === SPLIT_OFF) this.#reachSplit(viewOf(event.key).getUint32(0, true));
     else if (event.name === LEAVING) this.#reach(event);
-    else if (event.name !== ARRIVING) this.#deliver(event);
+    else if (event.name !== ARRIVING) this.#deliver(event, shard);
   }
 
   #mustWait(event: KeyEvent): boolean {

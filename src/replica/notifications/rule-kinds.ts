@@ -2,6 +2,7 @@
 // from the state of keys before and after a command. event-rules.ts binds the rules to commands.
 import { integerArgument } from "../../commands/arguments.ts";
 import type { CommandContext } from "../../commands/command.ts";
+import { eventRanks } from "../../commands/internal/event-ranks.ts";
 import { delayedCount } from "../../commands/rdb/delayed-payload.ts";
 import { storedEventOf } from "../../commands/internal/value-transfer.ts";
 import { lastMultiSet } from "../../commands/json/last-multi-set.ts";
@@ -153,7 +154,10 @@ export const setsDocuments: EventRule = {
     if (!hasWritten) return;
     const indexes = [...lastMultiSet.triples, ...lastMultiSet.wholeKeys];
     const written = new Set(indexes.map((index) => keys[(index - 1) / 3]!));
-    for (const key of new Set(keys)) if (written.has(key)) events.emitWrite(key, "d", "json.mset");
+    for (const key of keys) {
+      if (written.delete(key)) events.emitWrite(key, "d", "json.mset");
+      eventRanks.advance();
+    }
   },
 };
 
@@ -178,7 +182,10 @@ export const removes: EventRule = {
   name: "del",
   keys: from(1),
   emit(events, keys) {
-    for (const key of keys) if (!key.isLive) events.emitRemoval(key);
+    for (const key of keys) {
+      if (!key.isLive) events.emitRemoval(key);
+      eventRanks.advance();
+    }
   },
 };
 
@@ -201,6 +208,7 @@ export function sets(
         events.emit(key, "$", nameOf(name, args));
         if (getsExpiry && key.hasExpiry) events.emit(key, "g", "expire");
       } else if (!key.isLive) events.emitRemoval(key);
+      eventRanks.advance();
     }
   };
   return { name, keys, emit };
@@ -232,6 +240,7 @@ export function receivesValue(name: string, keys: KeySelector): EventRule {
     }
     const { was } = key!;
     replaced(events, key!);
+    eventRanks.advance();
     events.emit(key!, "g", name);
     events.emitOverwrite(key!, was);
   };
@@ -361,6 +370,7 @@ export function consumers(groupAt: number): Measure {
 /** Returns the rule for a command that implicitly creates a consumer on its first read or claim. */
 export function mayCreateConsumer(keys: KeySelector): EventRule {
   const emit: EmitEvents = (events, all) => {
+    eventRanks.advance();
     for (const key of all) {
       if (key.growth > 0) events.emit(key, "t", "xgroup-createconsumer");
     }

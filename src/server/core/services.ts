@@ -38,6 +38,8 @@ export interface Publisher {
    * others.
    */
   notify(channel: Uint8Array, data: Uint8Array, isLocalOnly: boolean): void;
+  /** The number of this server's clients that have a subscription. */
+  readonly subscriberCount: number;
   countSubscribers(scope: ChannelScope, channel: Uint8Array): number;
 }
 

@@ -39,6 +39,7 @@ export class CommandRun implements ClientCall {
   /** Receives the missing keys that the command would read on one shard. Null if not wanted. */
   missed: Uint8Array[] | null;
   readonly #start: number;
+  #nextRanks: readonly number[] | undefined;
 
   constructor(
     data: ShardedData,
@@ -77,10 +78,18 @@ export class CommandRun implements ClientCall {
     return [...groups.values()];
   }
 
+  /** Gives the next call these ranks for its events. */
+  ranked(ranks: readonly number[] | undefined): this {
+    this.#nextRanks = ranks;
+    return this;
+  }
+
   /** Builds a call with the client's protocol. */
   callOf(name: string, args: readonly Argument[], database: number = this.database): ClientCall {
     const command = appliedCommands.byName(name)!;
-    return { command, args: argsOf(["", ...args]), database, protocol: this.protocol };
+    const ranks = this.#nextRanks;
+    this.#nextRanks = undefined;
+    return { command, args: argsOf(["", ...args]), database, protocol: this.protocol, ranks };
   }
 
   /** Runs a command in the shard of its keys. The reply may be an error. */

@@ -3,16 +3,19 @@ import { validMoveOf } from "../../../commands/lists/move-many.ts";
 import { TOO_MUCH_WORK } from "../../../commands/reworded-errors.ts";
 import { arrayOf, numberAt } from "../../../resp/reply-parts.ts";
 import { NO_EXPIRY } from "../../../storage/keyspace.ts";
+import { takeRanks } from "../sharded-data.ts";
 import { checked, type CommandRun } from "./command-run.ts";
 import { contentOf, elementsOf, NOTHING } from "./replies.ts";
 
 /** The rule for `LMOVE` and its variants. */
 export function movesElement(run: CommandRun, popsLeft: boolean, pushesLeft: boolean): Uint8Array {
   run.validate();
+  // As in Redis, the push is reported before the pop.
+  const pushRanks = takeRanks(run.data, 1);
   const reply = run.call(popsLeft ? "lpop" : "rpop", [run.args.bytesAt(1)]);
   const element = contentOf(reply);
   if (element === null) run.rollBack();
-  else run.call(pushesLeft ? "lpush" : "rpush", [run.args.bytesAt(2), element]);
+  else run.ranked(pushRanks).call(pushesLeft ? "lpush" : "rpush", [run.args.bytesAt(2), element]);
   return reply;
 }
 
@@ -26,12 +29,13 @@ export function movesElements(run: CommandRun): Uint8Array {
   if (moved < countMin) return empty;
   checked(targetLength);
   if (moved > run.data.pinned.workMax) run.fail(TOO_MUCH_WORK);
+  const pushRanks = takeRanks(run.data, 1);
   const popped = elementsOf(run.call(from === "left" ? "lpop" : "rpop", [source, `${moved}`]));
   // Only a guessed reply is empty, and a push needs an element.
   if (popped.length === 0) return empty;
   if (isBulk && from === to) popped.reverse();
   const elements = popped.map((element) => contentOf(element) ?? NOTHING);
-  run.call(to === "left" ? "lpush" : "rpush", [target, ...elements]);
+  run.ranked(pushRanks).call(to === "left" ? "lpush" : "rpush", [target, ...elements]);
   return arrayOf(to === "left" ? popped.toReversed() : popped);
 }
 

@@ -1,5 +1,7 @@
 // The rules that run the client's own command on subsets of its keys.
+import { latin1 } from "../../../base/bytes.ts";
 import { argumentsOf } from "../../../resp/args-builder.ts";
+import { takeRanks } from "../sharded-data.ts";
 import { checked, type CommandRun } from "./command-run.ts";
 import { elementsOf, integerReply, isError, joined, sumOf } from "./replies.ts";
 
@@ -13,6 +15,7 @@ class KeyList {
   readonly end: number;
   readonly #run: CommandRun;
   readonly #step: number;
+  readonly #ranks: readonly number[] | undefined;
 
   constructor(run: CommandRun) {
     const { countAt, countStep = 1, step } = run.command.keys;
@@ -20,22 +23,36 @@ class KeyList {
     this.#step = countAt === undefined ? step : countStep;
     this.indexes = run.keyIndexes();
     this.end = this.indexes.at(-1)! + this.#step;
+    this.#ranks = run.isWrite ? takeRanks(run.data, this.indexes.length) : undefined;
   }
 
   byShard(): number[][] {
     return this.#run.byShard(this.indexes, (index) => this.#run.args.bytesAt(index));
   }
 
+  /** Puts the missed keys, which the calls have found by shard, in the order of the arguments. */
+  sortMisses(): void {
+    const { args, missed } = this.#run;
+    if (missed === null || missed.length === 0) return;
+    const names = new Set(missed.splice(0).map(latin1));
+    for (const index of this.indexes)
+      if (names.has(latin1(args.bytesAt(index)))) missed.push(args.bytesAt(index));
+  }
+
   /** Runs the command with only the keys at these indexes. */
   callWith(indexes: readonly number[]): Uint8Array {
     const { args, command } = this.#run;
     const { countAt, first } = command.keys;
-    return this.#run.tryCall(command.name, [
-      ...argumentsOf(args, 1, countAt ?? first),
-      ...(countAt === undefined ? [] : [`${indexes.length}`]),
-      ...indexes.flatMap((index) => argumentsOf(args, index, index + this.#step)),
-      ...argumentsOf(args, this.end),
-    ]);
+    const all = this.#ranks;
+    const ranks = all && indexes.map((index) => all[(index - this.indexes[0]!) / this.#step]!);
+    return this.#run
+      .ranked(ranks)
+      .tryCall(command.name, [
+        ...argumentsOf(args, 1, countAt ?? first),
+        ...(countAt === undefined ? [] : [`${indexes.length}`]),
+        ...indexes.flatMap((index) => argumentsOf(args, index, index + this.#step)),
+        ...argumentsOf(args, this.end),
+      ]);
   }
 }
 
@@ -47,13 +64,16 @@ export function listsValues(run: CommandRun): Uint8Array {
     const found = elementsOf(checked(keys.callWith(group)));
     for (const [at, index] of group.entries()) values[index - keys.indexes[0]!] = found[at] ?? NIL;
   }
+  keys.sortMisses();
   return joined(run.protocol, values, (reply) => reply.array(values.length));
 }
 
 /** The rule for a command that returns a number of keys. */
 export function sumsCounts(run: CommandRun): Uint8Array {
   const keys = new KeyList(run);
-  return integerReply(sumOf(keys.byShard().map((group) => checked(keys.callWith(group)))));
+  const counts = keys.byShard().map((group) => checked(keys.callWith(group)));
+  keys.sortMisses();
+  return integerReply(sumOf(counts));
 }
 
 /** The rule for a command that sets all of its keys, or none if it fails or returns 0. */

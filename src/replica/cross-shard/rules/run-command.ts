@@ -2,7 +2,7 @@
 // docs/internals/cross-shard-commands.md.
 import { usesUndeclaredKeys, visitSlots } from "../../../commands/internal/operation-keys.ts";
 import type { NamedCrossShardRule } from "../../../commands/rules.ts";
-import type { ClientCall, ShardedData } from "../sharded-data.ts";
+import { type ClientCall, type ShardedData, takeRanks } from "../sharded-data.ts";
 import { changesDatabases, countsKeys, listsKeys, picksKey, scansKeys } from "./all-keys.ts";
 import { CommandFailure, CommandRun } from "./command-run.ts";
 import { gathers } from "./gather.ts";
@@ -57,8 +57,11 @@ export function runLoggingMisses(data: ShardedData, call: ClientCall): Uint8Arra
   // The keys are only certain to be missing before the command's writes.
   const hasWritten = data.savepoint() > savepoint;
   run.rollBack();
-  for (const keys of run.byShard(missed, (key) => key))
-    data.call({ ...run.callOf("exists", keys), isLogged: true });
+  const all = takeRanks(data, missed.length);
+  for (const group of run.byShard([...missed.keys()], (at) => missed[at]!)) {
+    const [keys, ranks] = [group.map((at) => missed[at]!), all && group.map((at) => all[at]!)];
+    data.call({ ...run.callOf("exists", keys), isLogged: true, ranks });
+  }
   if (!hasWritten) return reply;
   data.work = work;
   return runCommand(data, call);

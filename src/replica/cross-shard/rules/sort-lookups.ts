@@ -20,6 +20,9 @@ class ShardLookups {
   readonly values: RangeList = new RangeList(false);
   /** The index of the next value to use. */
   next = 0;
+  /** The missing keys if they are wanted, and how many of them have been reported. */
+  readonly #missed: Uint8Array[] = [];
+  #reported = 0;
   readonly #run: CommandRun;
   readonly #args: Args;
   #end: number;
@@ -48,6 +51,14 @@ class ShardLookups {
     args.lengths[args.count++] = length;
   }
 
+  /** Reports the next key without a value as missed, unless it exists. */
+  reportMiss(name: Uint8Array): void {
+    const key = this.#missed[this.#reported];
+    if (key === undefined || Buffer.compare(key, name) !== 0) return;
+    this.#run.missed!.push(key);
+    this.#reported++;
+  }
+
   get hasKeys(): boolean {
     return this.#args.count > 2;
   }
@@ -56,7 +67,7 @@ class ShardLookups {
   fetch(): number {
     const [{ data, database }, args, before] = [this.#run, this.#args, this.values.count];
     const reply = checked(data.call({ command: lookUpCommand, args, database, protocol: 2 }));
-    this.#run.keepLastMisses();
+    if (this.#run.missed !== null) for (const key of data.lastMissed ?? []) this.#missed.push(key);
     addRanges(this.values, reply);
     // Only a guessed reply can have no values, or too many.
     const count = Math.min(this.values.count - before || Infinity, args.count - 2);
@@ -76,6 +87,7 @@ export class CrossShardPattern extends SortPattern {
   /** The shard of each lookup, in order. */
   readonly #order: ShardLookups[] = [];
   #next = 0;
+  #isPrefetching = false;
 
   /** @param fetched The size of the replies for all patterns of the command. */
   constructor(context: CommandContext, run: CommandRun, index: number, fetched: { bytes: number }) {
@@ -87,7 +99,9 @@ export class CrossShardPattern extends SortPattern {
   override prefetch(elements: RangeList, indexes?: Uint32Array): void {
     if (!this.hasStar) return;
     const count = indexes?.length ?? elements.count;
+    this.#isPrefetching = true;
     for (let at = 0; at < count; at++) super.findFor(elements, indexes?.[at] ?? at);
+    this.#isPrefetching = false;
     for (const lookups of this.#byShard.values()) this.#flush(lookups);
   }
 
@@ -96,13 +110,18 @@ export class CrossShardPattern extends SortPattern {
     const lookups = this.#order[this.#next++]!;
     const { values } = lookups;
     const at = lookups.next++;
-    if (at >= values.count || values.isMissing(at)) return false;
+    if (at >= values.count || values.isMissing(at))
+      return this.#run.missed !== null && super.findFor(elements, index);
     this.set(values.bytesAt(at), values.viewAt(at), values.offsetAt(at), values.lengthAt(at));
     return true;
   }
 
-  /** Only adds the key to the batch of its shard. */
+  /** Adds the key to the batch of its shard. After the prefetch, it reports misses in order. */
   protected override lookUp(name: Uint8Array, view: DataView, length: number): boolean {
+    if (!this.#isPrefetching) {
+      this.#order[this.#next - 1]!.reportMiss(name.subarray(0, length));
+      return false;
+    }
     const shard = this.#run.data.shardOf(slotOf(view, 0, length));
     let lookups = this.#byShard.get(shard);
     if (lookups === undefined) {

@@ -5,6 +5,7 @@ import { integerArgument } from "../../../commands/arguments.ts";
 import { NO_SUCH_KEY } from "../../../commands/errors.ts";
 import { pointerOf } from "../../../commands/internal/slot-tokens.ts";
 import { argumentsOf } from "../../../resp/args-builder.ts";
+import { takeRanks } from "../sharded-data.ts";
 import type { CommandRun } from "./command-run.ts";
 import { integerReply } from "./replies.ts";
 import { withScratch } from "./scratch.ts";
@@ -18,7 +19,11 @@ const TEMPORARY_NAME = Buffer.from("result");
 export function renames(run: CommandRun): Uint8Array {
   const [source, target] = [run.args.bytesAt(1), run.args.bytesAt(2)];
   const record = fetchAs(run, source, target, run.database) ?? run.fail(NO_SUCH_KEY);
+  // `rename_from` comes between the target's `new` and `rename_to`.
+  const ranks = takeRanks(run.data, 3);
+  run.ranked(ranks && [ranks[1]!]);
   storeValue(run, source, null, { kind: "leaves", class: "g", name: "rename_from" });
+  run.ranked(ranks && [ranks[0]!, ranks[2]!]);
   storeValue(run, target, record, { kind: "arrives", class: "g", name: "rename_to" });
   return OK;
 }

@@ -10,6 +10,7 @@ import {
 } from "../../../commands/streams/read-options.ts";
 import { argumentsOf } from "../../../resp/args-builder.ts";
 import { arrayOf, numberAt } from "../../../resp/reply-parts.ts";
+import { takeRanks } from "../sharded-data.ts";
 import { checked, type CommandRun } from "./command-run.ts";
 import { contentOf, contentsOf, elementsOf, isError, joined, NOTHING } from "./replies.ts";
 import type { Argument } from "./scratch.ts";
@@ -134,13 +135,26 @@ function withDeadLetters(
   countMax: number = Number.MAX_SAFE_INTEGER,
 ): Uint8Array {
   const letters: Uint8Array[] = [];
+  // Each letter is added and then deleted, and new consumers are reported last. The ranks of a
+  // source therefore grow after its call.
+  const [sourceRanks, targetRanks] = [[] as number[][], [] as number[]];
+  const nextRank = (): number[] => takeRanks(run.data, 1) ?? [];
   const reply = runAtSources((key, args, isDryRun = false) => {
     const head = [key, `${isDryRun ? 0 : countMax - letters.length}`, run.command.name];
+    const ranks = nextRank();
+    sourceRanks.push(ranks);
+    run.ranked(ranks);
     const [own, taken] = elementsOf(run.call("kvorum.take-dead-letters", [...head, ...args]));
-    for (const letter of contentsOf(taken)) letters.push(letter);
+    for (const letter of contentsOf(taken)) {
+      letters.push(letter);
+      targetRanks.push(...nextRank());
+      ranks.push(...nextRank());
+    }
     return own!;
   });
-  const add = (): Uint8Array => run.tryCall("kvorum.add-dead-letters", [target, ...letters]);
+  for (const ranks of sourceRanks) ranks.push(...nextRank());
+  const add = (): Uint8Array =>
+    run.ranked(targetRanks).tryCall("kvorum.add-dead-letters", [target, ...letters]);
   // The target is validated even if there are no dead letters.
   const added = letters.length === 0 ? run.dryRun(add) : add();
   checked(reply);

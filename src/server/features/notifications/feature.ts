@@ -22,6 +22,8 @@ class Notifications implements FeaturePart {
     this.#events = new KeyEvents(server.scheduler, () =>
       server.scheduler.soon(() => server.parts.deliverNotifications()),
     );
+    this.#events.txnOrder.hasSubscribers = () =>
+      (server.services.publisher?.subscriberCount ?? 0) > 0;
   }
 
   /** The enabled classes, as the letters of `notify-keyspace-events`. */
@@ -34,6 +36,7 @@ class Notifications implements FeaturePart {
     this.#events.classes = classes;
     this.#server.keyObservers.setEvents(this.#isEnabled ? this.#events : null);
     if (this.#isEnabled) this.#server.parts.setEnabled(this, true);
+    else this.#events.txnOrder.releaseAll();
   }
 
   get #isEnabled(): boolean {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { latin1 } from "../../../../base/bytes.ts";
 import { applyObserved, matchesArity } from "../../../../commands/arguments.ts";
 import { appliedCommands } from "../../../../commands/internal/applied-commands.ts";
+import { eventRanks } from "../../../../commands/internal/event-ranks.ts";
 import { usesUndeclaredKeys, visitSlots } from "../../../../commands/internal/operation-keys.ts";
 import { LATEST_SEMANTICS } from "../../../../base/features.ts";
 import { SimWorld } from "../../../../platform/simulated/sim-world.ts";
@@ -16,7 +17,7 @@ import { KeyChangeObserver } from "../../../notifications/key-change-observer.ts
 import { KeyEvents } from "../../../notifications/key-events.ts";
 import { ShardTester } from "../../../testing/shard-tester.ts";
 import { missObserver } from "../../evaluator.ts";
-import type { ClientCall, ShardedData } from "../../sharded-data.ts";
+import { type ClientCall, type ShardedData, takeRanks } from "../../sharded-data.ts";
 import { errorReply, isError } from "../replies.ts";
 import { runCommand, runLoggingMisses } from "../run-command.ts";
 
@@ -36,7 +37,7 @@ export function callOf(line: string, protocol = 2, database = 0): ClientCall {
 class Observations {
   readonly out = new ChangeWriter();
   readonly recorder = new ChangeRecorder(this.out);
-  readonly #events = new KeyEvents(new SimWorld(1).host("node").start().scheduler, () => {});
+  readonly events = new KeyEvents(new SimWorld(1).host("node").start().scheduler, () => {});
   readonly #invalidated = new Set<string>();
   readonly observer = new KeyChangeObserver({
     changed: (key) => void this.#invalidated.add(latin1(key)),
@@ -44,16 +45,12 @@ class Observations {
   });
 
   constructor() {
-    this.#events.classes = parseClasses("AmnocKE")!;
-    this.observer.next = this.#events;
+    this.events.classes = parseClasses("AmnocKE")!;
+    this.observer.next = this.events;
   }
 
-  /** Only the events of one key have a defined order. */
   take(hasMisses: boolean): { events: string[]; invalidated: string[] } {
-    const events = this.#events
-      .take()
-      .filter(({ name }) => hasMisses || name !== "keymiss")
-      .toSorted((left, right) => Buffer.compare(left.key, right.key));
+    const events = this.events.take().filter(({ name }) => hasMisses || name !== "keymiss");
     const invalidated = [...this.#invalidated].toSorted();
     this.#invalidated.clear();
     return {
@@ -77,6 +74,7 @@ export class RuleTester implements ShardedData {
   lastMissed: Uint8Array[] = [];
   /** What the rules have reported about their own work. */
   work = 0;
+  nextRank = 0;
   hasAnnounced = false;
   /** The commands that have succeeded by their rules. */
   readonly divided: Set<string> = new Set();
@@ -124,7 +122,10 @@ export class RuleTester implements ShardedData {
         ? (this.#similar.get(shape) ?? this.#evaluate(this.#empty, [call]))
         : this.#evaluate(this.#shards[shard]!, [...earlier, call]);
     if (!command.name.startsWith("kvorum.")) this.#similar.set(shape, reply);
-    if (call.isLogged ?? isWrite(call)) this.writes.push({ shard, call, reply: latin1(reply) });
+    if (call.isLogged ?? isWrite(call)) {
+      const ranks = call.ranks ?? takeRanks(this, 1);
+      this.writes.push({ shard, call: { ...call, ranks }, reply: latin1(reply) });
+    }
     this.transferredBytes += sizeOf(call) + reply.length;
     return reply;
   }
@@ -177,8 +178,15 @@ export class RuleTester implements ShardedData {
     };
     const expectedChanges = takeChanges(seen.out);
     const reply = this.probe(call);
-    for (const write of this.writes)
-      assert.equal(latin1(this.#apply(this.#shards[write.shard]!, write.call, seen)), write.reply);
+    for (const write of this.writes) {
+      eventRanks.begin(write.call.ranks!);
+      seen.events.runPart({ owner: -1, number: index }, this.writes.length, () =>
+        assert.equal(
+          latin1(this.#apply(this.#shards[write.shard]!, write.call, seen)),
+          write.reply,
+        ),
+      );
+    }
     assert.deepEqual({ title, reply: latin1(reply), ...seen.take(this.logsMisses) }, expected);
     const changes = takeChanges(seen.out);
     // Recording a flush or swap only once is the job of the step that runs a part.
