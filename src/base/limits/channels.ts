@@ -17,6 +17,7 @@ export type ChannelLimit =
   | "splitEventsWaitMsMax"
   | "splitEventsBytesMax"
   | "txnEventsWaitMsMax"
+  | "txnReplyDelayMsMax"
   | "txnEventsBytesMax"
   | "txnEventRanksMax"
   | "expiredFieldsBytesMax";
@@ -123,6 +124,12 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     unit: "ms",
     description: "Time for which the notifications of a cross-shard operation wait for each other.",
     whenExceeded: "They are sent separately.",
+  },
+  txnReplyDelayMsMax: {
+    value: 1_000,
+    unit: "ms",
+    description: "Time for which the reply to a cross-shard write waits for its notifications.",
+    whenExceeded: "The reply is sent before them.",
   },
   txnEventsBytesMax: {
     value: 64 * MIB,

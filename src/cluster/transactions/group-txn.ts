@@ -21,8 +21,6 @@ import type { ShardFailure, TxnLocks } from "./txn-locks.ts";
 
 /** After this many attempts, a transaction with undeclared keys locks all slots. */
 const PARTIAL_ATTEMPTS_MAX = 3;
-/** The longest that a reply waits for the keyspace notifications of its transaction. */
-const EVENTS_WAIT_MS_MAX = 1_000;
 /** The stored reply that proves a commit to its coordinator. */
 const RECEIPT = Buffer.from("+OK\r\n");
 
@@ -187,7 +185,7 @@ export class GroupTxn {
   /** The parts emit the notifications, which the client's next command must not overtake. */
   #untilFinalized(): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      const timer = this.#host.scheduler.after(EVENTS_WAIT_MS_MAX, () => resolve(null));
+      const timer = this.#host.scheduler.after(limits.txnReplyDelayMsMax, () => resolve(null));
       this.released.finally(() => timer.cancel()).then(resolve, reject);
     });
   }

@@ -21,7 +21,7 @@ interface Group {
 }
 
 export class TxnGroups {
-  /** The transactions that have not answered their requests yet. */
+  /** The transactions whose outcome is not decided yet. */
   readonly running: Set<GroupTxn> = new Set();
   readonly #host: TxnHost;
   readonly #coordinator: TxnCoordinator;

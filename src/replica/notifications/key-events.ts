@@ -207,7 +207,7 @@ export class KeyEvents implements CommandObserver {
     if ((this.classes & bitOf(eventClass)) === 0) return;
     const event = { name, database, key: Uint8Array.from(key), fields, isLocal };
     if (this.#part !== null) this.#markRank(eventRanks.current);
-    if (isLocal) this.#buffer(event);
+    if (isLocal) this.txnOrder.addLocal(event);
     else this.#addApplied(event);
   }
 

@@ -32,6 +32,17 @@ test("a transaction delays only its shards and its slots, which may have migrate
   expect(take()).toBe("a1 b2 a3 a c");
 });
 
+test("a miss follows the held events of its key, and no others", () => {
+  const { order, add, part, take } = orderOf();
+  part(1, 1, "a1");
+  add(1, "c");
+  for (const name of ["c?", "b?"])
+    order.addLocal({ name, database: 0, key: Buffer.from(name[0]!), fields: [], isLocal: true });
+  expect(take()).toBe("b?");
+  part(2, 1, "b2");
+  expect(take()).toBe("a1 b2 c c?");
+});
+
 test("parts in opposite orders neither stall nor separate the events of a command", () => {
   const { add, part, take } = orderOf();
   part(1, 1, "a1");

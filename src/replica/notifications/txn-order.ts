@@ -31,6 +31,7 @@ export function rankMarker({ owner, number }: TxnId, partCount: number, rank: nu
 class Batch {
   txn: { readonly id: string; readonly timer: Timer } | null = null;
   readonly events: { event: KeyEvent; shard: number; slot: number; rank: number }[] = [];
+  readonly laterReads: KeyEvent[] = [];
   bytes = 0;
   missingParts = 0;
   /** The number of batches for which it waits, and those that wait for it. */
@@ -80,6 +81,15 @@ export class TxnOrder {
     if (event.name === MARKER) this.#onMarker(event, shard);
     else if (this.#held.size === 0) this.#deliver(event);
     else this.#onEvent(event, shard);
+    if (this.#bytes > limits.txnEventsBytesMax) this.releaseAll();
+  }
+
+  /** Takes the event of a read, which is in no shard's log, and so follows only its slot. */
+  addLocal(event: KeyEvent): void {
+    const earlier = this.#held.size === 0 ? undefined : this.#lastOfSlot.get(slotOfKey(event.key));
+    if (earlier === undefined) return this.#deliver(event);
+    earlier.laterReads.push(event);
+    this.#hold(earlier, event);
     if (this.#bytes > limits.txnEventsBytesMax) this.releaseAll();
   }
 
@@ -168,6 +178,7 @@ export class TxnOrder {
       this.#lastOfShard.get(shard)!.delete(batch);
       this.#deliver(event);
     }
+    for (const event of batch.laterReads) this.#deliver(event);
     if (batch.txn === null) return;
     batch.txn.timer.cancel();
     this.#txns.delete(batch.txn.id);
