@@ -37,8 +37,10 @@ function countOption(args: Args): number {
 /** Returns the length up to which a command may pad a string with zeros, or 0. */
 export function paddedLengthOf(command: DataCommand, args: Args): number {
   let length = 0;
-  if (hasTrait(command, "padsToByte") && args.length(3) > 0) length = integerArgument(args, 2);
-  else if (hasTrait(command, "padsToBit")) length = integerArgument(args, 2) / 8;
+  if (hasTrait(command, "padsToByte") && args.length(3) > 0) {
+    length = integerArgument(args, 2);
+    if (length + args.length(3) > limits.stringBytesMax) return 0;
+  } else if (hasTrait(command, "padsToBit")) length = integerArgument(args, 2) / 8;
   else if (hasTrait(command, "padsToFields")) {
     for (let index = 2; index + 2 < args.count; index++) {
       if (!args.is(index, "SET") && !args.is(index, "INCRBY")) continue;
