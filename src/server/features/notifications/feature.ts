@@ -15,6 +15,8 @@ import { publishKeyEvent } from "./messages.ts";
 class Notifications implements FeaturePart {
   readonly #server: RespServer;
   readonly #events: KeyEvents;
+  /** The last enabled classes, which still apply to pending events after they are disabled. */
+  #publishedClasses = 0;
 
   constructor(server: RespServer) {
     this.#server = server;
@@ -35,8 +37,9 @@ class Notifications implements FeaturePart {
   setClasses(classes: number): void {
     this.#events.classes = classes;
     this.#server.keyObservers.setEvents(this.#isEnabled ? this.#events : null);
-    if (this.#isEnabled) this.#server.parts.setEnabled(this, true);
-    else this.#events.txnOrder.releaseAll();
+    if (!this.#isEnabled) return this.#events.txnOrder.releaseAll();
+    this.#publishedClasses = classes;
+    this.#server.parts.setEnabled(this, true);
   }
 
   get #isEnabled(): boolean {
@@ -50,7 +53,7 @@ class Notifications implements FeaturePart {
     if (events.length === 0) return;
     const { publisher } = this.#server.services;
     for (const event of events) {
-      publishKeyEvent(event, this.#events.classes, (channel, data) =>
+      publishKeyEvent(event, this.#publishedClasses, (channel, data) =>
         publisher?.notify(channel, data, event.isLocal),
       );
     }

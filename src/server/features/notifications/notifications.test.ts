@@ -1,5 +1,7 @@
 // Tests keyspace notifications from the perspective of one server's clients.
 import { expect, test } from "vitest";
+import type { KeyEvents } from "../../../replica/notifications/key-events.ts";
+import { rankMarker } from "../../../replica/notifications/txn-order.ts";
 import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
@@ -41,6 +43,17 @@ test("installs no command observer while notifications are disabled", async () =
   expect(tester.backend.observer).not.toBe(null);
   await tester.replyOf(tester.connect(), "CONFIG SET notify-keyspace-events ''");
   expect(tester.backend.observer).toBe(null);
+});
+
+test("publishes the events that are held when notifications are disabled", async () => {
+  const tester = await start("Eg");
+  const listener = tester.connect();
+  listener.ask("SUBSCRIBE __keyevent@0__:del");
+  const { txnOrder } = tester.backend.observer as KeyEvents;
+  txnOrder.add(rankMarker({ owner: -1, number: 1 }, 2, 0), 1);
+  txnOrder.add({ name: "del", database: 0, key: Buffer.from("a"), fields: [], isLocal: false }, 1);
+  await tester.replyOf(tester.connect(), "CONFIG SET notify-keyspace-events ''");
+  expect(listener.replies()).toBe("*3 $7 message $18 __keyevent@0__:del $1 a");
 });
 
 test("publishes keymiss for a read of a missing key", async () => {
