@@ -141,7 +141,7 @@ async function advanceNode(
   // effect.
   await link.call(["DEL", NO_KEY], RetryPolicy.idempotent, false);
   // Watchers and subscribers learn of an expiration when a tick removes the key, but no tick comes
-  // while the clock stands still.
+  // while the clock is not advancing.
   await time.settle(() => {
     const shards = [...node.shards.values()];
     for (const { expirer } of shards) expirer.run();

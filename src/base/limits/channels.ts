@@ -124,24 +124,28 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     unit: "ms",
     description: "Time for which the notifications of a cross-shard operation wait for each other.",
     whenExceeded: "They are sent separately.",
+    simulatedRange: [20, 2_000],
   },
   txnReplyDelayMsMax: {
     value: 1_000,
     unit: "ms",
     description: "Time for which the reply to a cross-shard write waits for its notifications.",
     whenExceeded: "The reply is sent before them.",
+    simulatedRange: [10, 1_000],
   },
   txnEventsBytesMax: {
     value: 64 * MIB,
     unit: "bytes",
     description: "Notifications that wait for those of cross-shard operations.",
     whenExceeded: "They are sent without waiting.",
+    simulatedRange: [256, 16 * KIB],
   },
   txnEventRanksMax: {
     value: 65_536,
     unit: "number",
     description: "Writes of keys in a cross-shard transaction whose notifications are merged.",
     whenExceeded: "Only the notifications of each shard keep their order.",
+    simulatedRange: [1, 8],
   },
   expiredFieldsBytesMax: {
     value: 64 * KIB,
