@@ -15,4 +15,6 @@ try {
   process.exit(2);
 }
 const { main } = await import("./test/main.ts");
-process.exit(await main(process.argv.slice(2)));
+const status = await main(process.argv.slice(2));
+// Exiting at once would cut off a long summary that is written to a pipe.
+process.stdout.write("", () => process.exit(status));
