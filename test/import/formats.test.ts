@@ -157,7 +157,8 @@ describe("the final summary covers more than the keys", () => {
   });
 
   test("keys that Kvorum evicts during the import", async () => {
-    const cache = await KvorumServer.start(lab, { fsync: "no" });
+    // At its memory limit, the disk engine offloads values instead of evicting keys.
+    const cache = await KvorumServer.start(lab, { fsync: "no", engine: "memory" });
     await cache.with((client) =>
       client.call("CONFIG", "SET", "maxmemory", "16mb", "maxmemory-policy", "allkeys-lru"),
     );
