@@ -84,7 +84,12 @@ export class RealClient extends WorkloadClient {
 
   override sendUntilOk(...commands: Commands): Promise<SendResult> {
     const what = commands.at(-1)!.slice(0, 3).join(" ").slice(0, 60);
-    return withDeadline(super.sendUntilOk(...commands), this.#stallMs, `${what} was not served`);
+    return this.unlessStalled(what, super.sendUntilOk(...commands));
+  }
+
+  /** Rejects if the retries of a request take longer than `stallMs`. */
+  unlessStalled<T>(what: string, retries: Promise<T>): Promise<T> {
+    return withDeadline(retries, this.#stallMs, `${what} was not served`);
   }
 
   override async sendWithCallback(

@@ -72,7 +72,7 @@ export class Ledger implements Task {
     const changes = [this.#add(from, -amount), this.#add(to, amount)];
     const exec = this.#once("EXEC");
     const commands = [["DECRBY", from, `${amount}`], ["INCRBY", to, `${amount}`], exec];
-    await record(operations, changes, async () => {
+    const retry = async (): Promise<void> => {
       for (; ; await client.sleep(PAUSE_MS)) {
         // If MULTI is rejected, the commands after it must not be sent.
         await client.sendUntilOk(["MULTI"]);
@@ -83,7 +83,9 @@ export class Ledger implements Task {
         }
         client.disconnect();
       }
-    });
+    };
+    // Without a deadline, a stall would be noticed only once the token expires, as a duplicate.
+    await record(operations, changes, () => client.unlessStalled(exec.join(" "), retry()));
   }
 
   /** Adds to the expected value of a key, and returns the key with its new value. */
