@@ -83,12 +83,13 @@ export class ContinuousBackup implements Task {
   }
 
   async #checkRestore({ name, timeMs }: RestoreTarget): Promise<void> {
-    const { lab, clients, report } = this.#context;
+    const { lab, clients, report, settings } = this.#context;
     const what = `restore to ${textOf(timeMs)}, ${name}`;
     const data = lab.freshDirectory("restored");
     const restore = this.#kvorum("restore", this.#directory, "--to", data, "--at", textOf(timeMs));
     if (!(await this.#succeeds(`${what} failed`, restore))) return;
-    const flags = ["--engine", "disk", "--maxmemory", "256mb"];
+    // A restore keeps the storage engine of the backup.
+    const flags = settings.engine === "disk" ? ["--engine", "disk", "--maxmemory", "256mb"] : [];
     const server = await KvorumServer.start(lab, { data, flags, nodes: 1, shards: 1 });
     const client = clients.create({ ports: () => [server.port], replyTimeoutMs: COMMAND_MS_MAX });
     try {
