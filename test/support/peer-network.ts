@@ -3,6 +3,7 @@
 // its proxy, which listens on the same port number, so this needs 127.0.0.2 and up (Linux).
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
+import { DelayQueue } from "./delay-queue.ts";
 
 const NODE_HOST = "127.0.0.1";
 /** The last byte of the address of the first node's proxy. */
@@ -169,26 +170,6 @@ export class PeerNetwork {
     link.delayed.get(from)!.hold(this.#delaysMs.get(pair) ?? 0, () => {
       if (to.writable && !to.write(passed)) from.pause();
     });
-  }
-}
-
-/** Delays the bytes of one direction while keeping their order. */
-class DelayQueue {
-  #chunks = 0;
-  #ms = 0;
-
-  hold(ms: number, write: () => void): void {
-    // A chunk must not overtake an earlier one.
-    this.#ms = this.#chunks === 0 ? ms : Math.max(ms, this.#ms);
-    if (this.#ms === 0) {
-      write();
-      return;
-    }
-    this.#chunks++;
-    setTimeout(() => {
-      this.#chunks--;
-      write();
-    }, this.#ms);
   }
 }
 
