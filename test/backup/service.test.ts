@@ -94,12 +94,14 @@ it.skipIf(!isInstalled("promtool"))("the alert and the status report a stale bac
 it.skipIf(chromiumPath === undefined)(
   "the dashboard lists backups and warns about a stale one",
   async () => {
-    const [server, browser] = await Promise.all([start(), openBrowser()]);
+    // In tests, the disk engine has no cache, which causes a warning of its own.
+    const options = { fsync: "no", http: true, engine: "memory" } as const;
+    const [server, browser] = await Promise.all([KvorumServer.start(lab, options), openBrowser()]);
     try {
       const { page, problems } = await openTab(browser, urlOf(server));
       const panel = page.getByRole("region", { name: "Backups" });
       await panel.getByText("none yet").waitFor();
-      expect(await page.locator(".health.warning").count()).toBe(0);
+      expect(await page.locator(".health.warning").allInnerTexts()).toEqual([]);
       await reportBackup(server, 11, " FOLLOWS");
       await panel.getByRole("row", { name: /^11 min.* Stopped vault:\/prod/ }).waitFor();
       await page.getByText(/The latest backup is stale: .*11 min ago/).waitFor();
