@@ -71,6 +71,12 @@ export class KeyEvents implements CommandObserver {
     return events;
   }
 
+  /** Buffers all events that wait for those of another shard. */
+  releaseHeld(): void {
+    this.order.releaseAll();
+    this.txnOrder.releaseAll();
+  }
+
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
     const rule = eventRules.get(command.id);
     // The scratch keyspace has no state, and belongs to the shard of the enclosing commit.

@@ -38,6 +38,17 @@ test("events wait only for a limited time for a marker that the node has skipped
   expect(delivered).toEqual(["first", "second"]);
 });
 
+test("disabling notifications releases the held events in order, and leaves none", async () => {
+  const { world, delivered, add, order } = orderOf();
+  order.awaitSplit(2, 1);
+  add(3, "slots-arriving 2 5", "second", "slots-arriving 4 1", "third");
+  add(2, "first");
+  order.releaseAll();
+  expect(delivered.splice(0)).toEqual(["first", "second", "third"]);
+  await world.advance(limits.migratedEventsWaitMsMax + limits.splitEventsWaitMsMax);
+  expect(delivered).toEqual([]);
+});
+
 test("events follow their slot through several splits", () => {
   const { delivered, add, order } = orderOf();
   order.awaitSplit(2, 1);

@@ -100,6 +100,20 @@ export class MigrationOrder {
     if (event.name === LEAVING || event.name === SPLIT_OFF) this.#release();
   }
 
+  /** Stops waiting for any marker. A source's held events still precede those of its target. */
+  releaseAll(): void {
+    while (this.#waiting.size > 0) {
+      const heads = [...this.#waiting].map(([shard, [first]]) => {
+        const source = this.awaitedSplits.get(shard) ?? readMarker(first!)[0];
+        return { shard, first: first!, source };
+      });
+      const { shard, first } = heads.find(({ source }) => !this.#waiting.has(source)) ?? heads[0]!;
+      if (this.awaitedSplits.has(shard)) this.#reachSplit(shard);
+      else this.#reach(first);
+      this.#release();
+    }
+  }
+
   #limitWait(event: KeyEvent, target: number): void {
     const before = this.#splitBytes.get(target) ?? 0;
     const bytes = before + waitingBytesOf(event);

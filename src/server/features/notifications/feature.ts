@@ -37,7 +37,7 @@ class Notifications implements FeaturePart {
   setClasses(classes: number): void {
     this.#events.classes = classes;
     this.#server.keyObservers.setEvents(this.#isEnabled ? this.#events : null);
-    if (!this.#isEnabled) return this.#events.txnOrder.releaseAll();
+    if (!this.#isEnabled) return this.#events.releaseHeld();
     this.#publishedClasses = classes;
     this.#server.parts.setEnabled(this, true);
   }
