@@ -128,7 +128,8 @@ async function main(): Promise<number> {
 }
 
 main().then(
-  (failures) => process.exit(failures === 0 ? 0 : 1),
+  // Exiting at once would cut off a long trace that is written to a pipe.
+  (failures) => process.stdout.write("", () => process.exit(failures === 0 ? 0 : 1)),
   (error: unknown) => {
     process.stderr.write(`sim: ${error instanceof Error ? error.message : String(error)}\n`);
     process.exit(2);

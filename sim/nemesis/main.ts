@@ -23,7 +23,7 @@ async function main(): Promise<number> {
 process.once("SIGINT", () => process.exit(130));
 process.once("SIGTERM", () => process.exit(143));
 main().then(
-  (status) => process.exit(status),
+  (status) => process.stdout.write("", () => process.exit(status)),
   (error: unknown) => {
     process.stderr.write(`nemesis: ${error instanceof Error ? error.message : String(error)}\n`);
     process.exit(2);
