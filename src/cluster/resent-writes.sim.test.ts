@@ -1,7 +1,7 @@
 // Tests the order of a pipeline that is resent because the leader's responses were lost.
 import { expect, test } from "vitest";
 import { viewOf } from "../base/bytes.ts";
-import { slotOf } from "../base/slot.ts";
+import { SLOT_COUNT, slotOf } from "../base/slot.ts";
 import { loadScripts } from "../lua/loaded-engine.ts";
 import { semanticsAt } from "../base/features.ts";
 import { internalsOf } from "../replica/testing/internals.ts";
@@ -179,5 +179,29 @@ test.each([13, 14])(
     cluster.world.fabric.resetConnections(`n${leader}`, `n${follower}`);
     expect(await cluster.world.settle(pending)).toEqual([":1\r\n"]);
     expect(await cluster.run(follower, "GET", counter)).toBe("$1\r\n1\r\n");
+  },
+);
+
+test.each(["FLUSHALL", "SWAPDB 0 1"])(
+  "a resent %s runs once if its shard has lost all slots",
+  async (line) => {
+    const cluster = await ShardedCluster.of(1);
+    const moveAllTo = async (shard: number) => {
+      await cluster.changePlan((plan) => withSlotsAt(plan, shard, [[0, SLOT_COUNT - 1]])!);
+      await cluster.until("all slots have migrated", () =>
+        MACHINES.every((number) => cluster.nodeOf(number).router.map.only?.id === shard),
+      );
+    };
+    await moveAllTo(2);
+    const leader = cluster.leaderOf(2);
+    const follower = (leader % 3) + 1;
+    const shard = cluster.nodeOf(leader).shards.get(2)!;
+    const client = cluster.client(follower);
+    const { pending } = await loseResponses(cluster, shard, client, [line.split(" ")], 0);
+    await cluster.run(leader, "SET", "key", "later");
+    await moveAllTo(3);
+    cluster.world.fabric.resetConnections(`n${leader}`, `n${follower}`);
+    expect(await cluster.world.settle(pending)).toEqual(["+OK\r\n"]);
+    expect(await cluster.run(follower, "GET", "key")).toBe("$5\r\nlater\r\n");
   },
 );

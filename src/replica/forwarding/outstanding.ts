@@ -2,6 +2,8 @@
 // which a shard stores replies in its session table.
 import { strict } from "../../base/invariant.ts";
 import { viewOf } from "../../base/bytes.ts";
+import { NO_SLOT } from "../../base/slot.ts";
+import { firstSlotOfEncoded } from "../../commands/internal/operation-keys.ts";
 import { markOrderedRetry, operationCommandId } from "../../commands/internal/operation.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import { Batch, LOCAL, LOGGED } from "../operations/batch.ts";
@@ -147,14 +149,17 @@ export class OutstandingOperation implements ForwardedOperation {
 
   /**
    * Called before another attempt. A leader may have rejected an unanswered attempt and then run a
-   * later write of the client, in which case the shard must refuse this one. A script is always
-   * marked, because only this shard may have its reply.
+   * later write of the client, in which case the shard must refuse this one. A script or a write
+   * without keys is always marked, because only this shard may have its reply.
    */
   keepOrderOnRetry(): void {
     if (!this.wasSent || this.attempts === 0) return;
     if (!this.isWrite || !isClientSession(this.session)) return;
     const isLast = this.queue.lastSentWrite <= this.sequence;
-    if (isLast && !isScripted(operationCommandId(viewOf(this.bytes), 0))) return;
+    const view = viewOf(this.bytes);
+    const replyMigrates =
+      !isScripted(operationCommandId(view, 0)) && firstSlotOfEncoded(this.bytes, view) !== NO_SLOT;
+    if (isLast && replyMigrates) return;
     // The transport may still hold the bytes of the earlier attempt.
     this.bytes = Buffer.from(this.bytes);
     markOrderedRetry(this.bytes, 0);
