@@ -1,9 +1,12 @@
-// Tests that idempotency tokens outlive a shard split, and that the test detects their loss.
-import { expect, test } from "vitest";
+// Tests that idempotency tokens outlive splits and migrations, also if their write has no key.
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { LEVEL_OF } from "../../src/base/features.ts";
 import { SLOT_COUNT } from "../../src/base/slot.ts";
 import { injectBug } from "../../src/base/testing/inject-bug.ts";
-import { withSplit } from "../../src/cluster/rebalance/shard-plan.ts";
-import { ClusterFixture, type PlainValue } from "./testing/cluster-fixture.ts";
+import { withNewShards, withSlotsAt, withSplit } from "../../src/cluster/rebalance/shard-plan.ts";
+import { loadScripts } from "../../src/lua/loaded-engine.ts";
+import { ClusterView } from "../../src/server/cluster-view.ts";
+import { ClusterFixture, plain, type PlainValue } from "./testing/cluster-fixture.ts";
 
 /** Sends a write with an idempotency token before and after a split. Returns the second reply. */
 async function retryAfterSplit(): Promise<PlainValue> {
@@ -24,4 +27,77 @@ test("an idempotency token applies a write once across a split", async () => {
 test("splitOmitsTokens: a write with a token is applied again after a split", async () => {
   injectBug("splitOmitsTokens");
   expect(await retryAfterSplit()).toBe("2");
+});
+
+describe.each(["split", "migration"])("after all slots change shards twice in a %s", (kind) => {
+  async function start() {
+    await loadScripts();
+    const site = await ClusterFixture.of(1);
+    const machine = site.fleet.machines[0]!;
+    const { node } = machine.server!.cluster;
+    node.policy.mayMigrate = true;
+    const client = site.clientAt(machine);
+    const send = async (...commands: string[][]) =>
+      plain((await site.run(client.callAll(commands))).at(-1)!);
+    let owner = 1;
+    const reshard = async () => {
+      const [all, source, target] = [[[0, SLOT_COUNT - 1]] as const, owner, ++owner];
+      const change = node.sharding.change((plan) =>
+        kind === "split"
+          ? withSplit(plan, source, [all])
+          : withSlotsAt(withNewShards(plan, 1, [1]), target, all)!,
+      );
+      await site.run(change);
+      const slotsOf = (id: number) => node.shards.get(id)?.replica.keyspace.ownership.count;
+      await site.until(() => slotsOf(target) === SLOT_COUNT);
+      await site.advance(2_000);
+    };
+    return { send, reshard };
+  }
+
+  test.each([
+    ["FLUSHALL", ["FLUSHALL"]],
+    ["SWAPDB", ["SWAPDB", "0", "1"]],
+    ["a script without declared keys", ["EVAL", "return redis.call('INCR', 'n')", "0"]],
+  ])("a retry of %s does not run again", async (_, write) => {
+    const { send, reshard } = await start();
+    for (const token of ["first", "second"]) {
+      const reply = await send(["KV.ONCE", token, ...write]);
+      await send(["SET", "n", "10"]);
+      await reshard();
+      expect(await send(["KV.ONCE", token, ...write])).toBe(reply);
+      expect(await send(["GET", "n"])).toBe("10");
+    }
+  });
+
+  test("a late write does not run if a status query has used up its token", async () => {
+    const { send, reshard } = await start();
+    for (const token of ["first", "second"]) {
+      expect(await send(["MULTI"], ["KV.ONCE", token, "EXEC"])).toEqual([]);
+      await reshard();
+    }
+    for (const token of ["first", "second"])
+      expect(await send(["MULTI"], ["INCR", "n"], ["KV.ONCE", token, "EXEC"])).toEqual([]);
+  });
+});
+
+test("a script without declared keys runs once if an upgrade ends before its retry", async () => {
+  await loadScripts();
+  const shown = vi.spyOn(ClusterView.prototype, "commonLevel");
+  onTestFinished(() => shown.mockRestore());
+  shown.mockReturnValue(LEVEL_OF.keylessTokens - 1);
+  const site = await ClusterFixture.of(1);
+  const machine = site.fleet.machines[0]!;
+  const { cluster, resp } = machine.server!;
+  cluster.node.policy.mayMigrate = true;
+  await site.run(cluster.node.sharding.change((plan) => withSplit(plan, 1, [[[0, 8_191]]])));
+  await site.until(() => cluster.node.shards.get(2)?.replica.serving === true);
+  // "a" is in shard 1, and "b" is in shard 2.
+  const increment = (key: string) =>
+    site.sendTo(machine, "KV.ONCE", key, "EVAL", "return redis.call('INCR', ARGV[1])", "0", key);
+  expect([await increment("a"), await increment("b")]).toEqual(["1", "1"]);
+  expect(resp.level.supports("keylessTokens")).toBe(false);
+  shown.mockRestore();
+  await site.until(() => resp.level.supports("keylessTokens"));
+  for (const key of ["a", "b", "c", "c"]) expect(await increment(key)).toBe("1");
 });

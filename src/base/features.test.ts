@@ -25,7 +25,7 @@ test("each feature keeps its level", () => {
     13 uniformChecks loggedJsonReads accessLeases pipelineBudgets crossSlotHistory valueParts
       feedHolds producerPauses lostKeys
     14 commandTxns txnMarkers migrationMarkers orderedRetries scanWithType replacedDestinations
-      colocation deltaSnapshots leaderQueries clockOnDemand quiescence`;
+      colocation deltaSnapshots leaderQueries clockOnDemand quiescence keylessTokens`;
   const words = LEVELS.slice(1).flatMap(({ level, features }) => [`${level}`].concat(features));
   expect(words).toEqual(pinned.trim().split(/\s+/));
   expect(Object.keys(LEVEL_OF)).toEqual(LEVELS.flatMap(({ features }) => features));

@@ -85,6 +85,7 @@ export const LEVELS = [
       "leaderQueries",
       "clockOnDemand",
       "quiescence",
+      "keylessTokens",
     ],
   },
 ] as const;

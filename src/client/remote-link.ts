@@ -459,7 +459,7 @@ export class RemoteLink implements DatabaseLink {
       if (isReply && error.code !== "CLOSED") return error;
       return errorFrom(
         "UNCERTAIN no reply was received despite retries, so the write may or may not have " +
-          "been applied. Retry with the same idempotency token",
+          "been applied. Retry with the same idempotency token before it expires",
         error,
       );
     }

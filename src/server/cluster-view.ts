@@ -133,6 +133,12 @@ export class ClusterView {
     return this.#cluster.node.tokens.rejectionOf(Buffer.from(name), ownerOf, isOptional);
   }
 
+  /** Returns the first slot of the lowest-numbered shard that has any. */
+  firstSlotOfLowestShard(): number {
+    const { table, owners } = this.#cluster.node.router.map;
+    return table.indexOf(owners[0]!);
+  }
+
   /** Returns the statistics of the disk engine, or null with the memory engine. */
   values(): ValuesView | null {
     const { cache } = this.#cluster.node;

@@ -3,7 +3,10 @@
 import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
 import { Fifo } from "../base/fifo.ts";
+import { NO_SLOT, slotOfKey } from "../base/slot.ts";
+import { firstKeyOf } from "../commands/internal/operation-keys.ts";
 import type { Connection, ConnectionHandler } from "../platform/network.ts";
+import { argsOf } from "../resp/args-builder.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
 import type { RespServer } from "./core/resp-server.ts";
@@ -222,11 +225,19 @@ export class LocalClient {
   }
 
   /**
-   * Binds the idempotency tokens of later writes to `request` instead of to their commands, so that
-   * a retry matches even if it sends different commands.
+   * Binds the idempotency tokens of later writes to `commands` instead of to their own, so that a
+   * retry matches even if it sends different commands.
    */
-  bindTokensTo(request: Uint8Array): void {
-    this.#session.state.requestFingerprint = request;
+  bindTokensTo(database: number, commands: readonly (readonly (string | Buffer)[])[]): void {
+    const { server, state } = this.#session;
+    let slot = NO_SLOT;
+    for (let at = 0; at < commands.length && slot === NO_SLOT; at++) {
+      const args = argsOf(commands[at]!.map((part) => Buffer.from(part)));
+      const keys = server.findCommand(args)?.description.keys;
+      const key = keys === undefined ? 0 : firstKeyOf(keys, args);
+      if (key > 0) slot = slotOfKey(args.bytesAt(key));
+    }
+    state.tokenRequest = { fingerprint: encodeCommand([`${database}`, ...commands.flat()]), slot };
   }
 
   /** Sends a command and resolves with its reply, which may be an error reply. */

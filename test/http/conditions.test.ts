@@ -108,3 +108,24 @@ test.each([
   }
   expect(statuses).toEqual([200, 412]);
 });
+
+test("a retry gets the stored reply if its condition's key is in another shard", async () => {
+  const { port } = await KvorumServer.start(lab, { fsync: "no", http: true, shards: 4 });
+  for (const lock of ["a", "b", "c", "d"]) {
+    const commands = [
+      ["INCR", "n"],
+      ["SET", lock, "me"],
+    ];
+    const post = async () => {
+      const response = await fetch(`http://127.0.0.1:${port + HTTP_PORT_DISTANCE}/v1/transaction`, {
+        method: "POST",
+        headers: { "content-type": "application/json", "idempotency-key": lock },
+        body: JSON.stringify({ if: [{ key: lock, version: null }], commands }),
+      });
+      return [response.status, await response.text()];
+    };
+    const first = await post();
+    expect(first[0]).toBe(200);
+    expect(await post()).toEqual(first);
+  }
+});

@@ -35,6 +35,7 @@ export type ReplicationLimit =
   | "splitLockWaitMsMax"
   | "splitSourceStallMsMax"
   | "splitStepBytes"
+  | "migratedTokenQueriesMax"
   | "migrationEntryBytesMax";
 
 /** The value and documentation of each replication and migration limit. */
@@ -320,6 +321,13 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     whenExceeded: "Other work runs before the next step. A single slot is always copied whole.",
     simulatedRange: [1_024, 65_536],
     isInternal: true,
+  },
+  migratedTokenQueriesMax: {
+    value: 4_096,
+    unit: "number",
+    description: "Idempotency tokens used up by empty transactions that a slot migration copies.",
+    whenExceeded: "A shard that has had no slots accepts a delayed write with one of the oldest.",
+    simulatedRange: [32, 256],
   },
   migrationEntryBytesMax: {
     // The operation also has headers, and six bytes for each slot.

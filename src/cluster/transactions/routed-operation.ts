@@ -2,7 +2,7 @@
 import { slotOfKey } from "../../base/slot.ts";
 import type { TxnRequest } from "../../commands/internal/leader-requests.ts";
 import type { NamedKeys } from "../../commands/internal/operation-keys.ts";
-import { pointerOf } from "../../commands/internal/slot-tokens.ts";
+import { EVERY_SLOT, pointerOf } from "../../commands/internal/slot-tokens.ts";
 import { systemNamesFor } from "../../commands/locks/fences.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import type { SlotOwners } from "./cross-shard-operation.ts";
@@ -50,10 +50,11 @@ export function groupByShard({ named, map }: RoutedOperation, allSlots: boolean)
   if (allSlots) for (const shard of map.shards) groupOf(shard);
   for (const { slot, name } of named.tokens) {
     const tokenShards = allSlots ? [...map.shards] : [Math.min(...map.shards)];
-    for (const shard of slot === null ? tokenShards : [map.shardOf(slot)]) {
-      groupOf(shard).names.system.push(name);
+    for (const shard of slot === null || slot === EVERY_SLOT ? tokenShards : [map.shardOf(slot)]) {
+      const { system } = groupOf(shard).names;
+      system.push(name);
+      if (slot !== null) system.push(pointerOf(slot, name));
     }
-    if (slot !== null) groupOf(map.shardOf(slot)).names.system.push(pointerOf(slot, name));
   }
   // A script without declared keys still needs a shard, and may flush databases.
   if (groups.size === 0) groupOf(Math.min(...map.shards));

@@ -3,6 +3,7 @@
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { viewOf } from "../../base/bytes.ts";
+import { slotOf } from "../../base/slot.ts";
 import { type Keyspace, type Ref, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -12,7 +13,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { errorFor } from "../legacy-replies.ts";
 import { TOKEN_USED } from "../reworded-errors.ts";
-import { pointerOf, putPointer } from "./slot-tokens.ts";
+import { EVERY_SLOT, pointerOf, putPointer, TAG_BYTES } from "./slot-tokens.ts";
 import { runInner } from "./transaction.ts";
 
 /** Stored instead of a reply that is longer than `tokenReplyBytesMax`. */
@@ -40,6 +41,11 @@ const ROLLED_BACK_BIT = 0x80;
  * which the token migrates, if the write has keys.
  */
 export const STAMP_SLOT_BYTES = 2;
+/**
+ * From feature level 14, a key of that slot follows here if the write's first key is not in it. The
+ * write is routed and locked as if it used this key. A write without keys can have two.
+ */
+export const ROUTING_KEY_AT: number = STAMP_BYTES + STAMP_SLOT_BYTES;
 
 const capture = new RespWriter(4096);
 
@@ -224,8 +230,16 @@ function storeReply(
   if (slot !== null) putPointer(keyspace, pointerOf(slot, args.bytesAt(1)), expireAtMs);
 }
 
-/** Returns the slot with which a token migrates, or null if it has none. */
+/** Returns the slot with which a token migrates, `EVERY_SLOT`, or null if it has none. */
 export function slotOfStamp(stamp: Uint8Array): number | null {
   const hasSlot = stamp.length >= STAMP_BYTES + STAMP_SLOT_BYTES;
   return hasSlot ? viewOf(stamp).getUint16(STAMP_BYTES, true) : null;
+}
+
+/** Returns the slots whose shards store a token, or null if any shard may have it. */
+export function slotsToCheck(stamp: Uint8Array): number[] | null {
+  const slot = slotOfStamp(stamp);
+  if (slot === null || slot === EVERY_SLOT) return null;
+  const secondAt = ROUTING_KEY_AT + TAG_BYTES;
+  return stamp.length > secondAt ? [slot, slotOf(viewOf(stamp), secondAt, TAG_BYTES)] : [slot];
 }

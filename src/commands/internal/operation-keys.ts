@@ -11,9 +11,10 @@ import { countedKeys, keywordKeysAt, visitKeys } from "../table.ts";
 import { appliedCommands } from "./applied-commands.ts";
 import { isSlotStep } from "./proposal-checks.ts";
 import { replicatedSlots, lastNumberName } from "./standby-changes.ts";
-import { isStatusQuery, slotOfStamp } from "./once.ts";
+import { isStatusQuery, ROUTING_KEY_AT, slotOfStamp } from "./once.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { isScripted, SCRIPT_KEYS, SEEDS_BYTES, unscripted } from "./script.ts";
+import { TAG_BYTES } from "./slot-tokens.ts";
 import { visitWatched } from "./transaction.ts";
 import { FIRST_PART_WRITE } from "./txn-part.ts";
 import { addKey } from "./txn-format.ts";
@@ -74,6 +75,8 @@ function walk(
   const first = FIRST_INNER.get(id);
   if (onKey !== null && first === undefined) return visitOwnKeys(command, args, onKey);
   if (onKey !== null && id === CommandId.exec && !visitWatchedKeys(args, onKey)) return false;
+  if (onKey !== null && id === CommandId.stampedOnce && !visitRoutingKeys(args, onKey))
+    return false;
   for (let index = first ?? args.count; index < args.count; index++) {
     if (!walkEncoded(args.bytes, args.view, args.offset(index), onOperation, onKey)) return false;
   }
@@ -111,6 +114,14 @@ function visitOwnKeys(command: DataCommand, args: Args, visit: OperationKeyVisit
 
 function visitWatchedKeys(args: Args, visit: OperationKeyVisitor): boolean {
   return visitWatched(args, (at, length) => visit(slotOf(args.view, at, length), at, length));
+}
+
+function visitRoutingKeys(args: Args, visit: OperationKeyVisitor): boolean {
+  const end = args.offset(2) + args.length(2);
+  for (let at = args.offset(2) + ROUTING_KEY_AT; at + TAG_BYTES <= end; at += TAG_BYTES) {
+    if (!visit(slotOf(args.view, at, TAG_BYTES), at, TAG_BYTES)) return false;
+  }
+  return true;
 }
 
 function keysOf({ id, keys }: DataCommand): KeySpecification {
@@ -177,7 +188,7 @@ function hasNoKey(command: DataCommand, args: Args): boolean {
 }
 
 /** Returns the argument index of the first key, or 0 if there is none. */
-function firstKeyOf(keys: KeySpecification, args: Args): number {
+export function firstKeyOf(keys: KeySpecification, args: Args): number {
   const { first, countAt, countStep = 1, keyword } = keys;
   if (first > 0) return first < args.count ? first : 0;
   if (countAt !== undefined) return countedKeys(args, countAt, countStep) > 0 ? countAt + 1 : 0;
@@ -260,7 +271,7 @@ function hasPattern(args: Args): boolean {
 /** An idempotency token that an operation uses. */
 export interface NamedToken {
   readonly name: Uint8Array;
-  /** The slot with which the token migrates, or null if it has none. */
+  /** The slot with which the token migrates, `EVERY_SLOT`, or null if it has none. */
   readonly slot: number | null;
 }
 

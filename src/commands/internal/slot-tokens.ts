@@ -16,6 +16,11 @@ export const TAG_BYTES = 4;
  * time.
  */
 const HEADER_BYTES = 16;
+/**
+ * The slot of a token that a status query has used up. The write that it must prevent can have any
+ * key, so it migrates with every slot. Its tag is two zero bytes, which hash to slot 0.
+ */
+export const EVERY_SLOT: number = SLOT_COUNT;
 const NOTHING = new Uint8Array(0);
 const NO_VIEW = viewOf(NOTHING);
 
@@ -38,10 +43,14 @@ function makeTags(): Uint16Array {
 export function pointerOf(slot: number, name: Uint8Array): Uint8Array {
   tags ??= makeTags();
   const pointer = new Uint8Array(TAG_BYTES + name.length);
-  const tag = tags[slot]!;
+  const tag = slot === EVERY_SLOT ? 0 : tags[slot]!;
   pointer.set([LEFT_BRACE, tag >>> 8, tag & 0xff, RIGHT_BRACE]);
   pointer.set(name, TAG_BYTES);
   return pointer;
+}
+
+function isForEverySlot(pointer: Uint8Array): boolean {
+  return pointer[1] === 0 && pointer[2] === 0;
 }
 
 /** Stores a pointer, which records that a token belongs to a slot. */
@@ -55,9 +64,10 @@ function eachToken(
   slot: number,
   visit: (token: Ref, pointer: Uint8Array) => void,
 ): void {
-  keyspace.slotMigrator.visit(SYSTEM_DATABASE, slot, (ref) => {
+  keyspace.slotMigrator.visit(SYSTEM_DATABASE, slot === EVERY_SLOT ? 0 : slot, (ref) => {
     const at = keyspace.keyOffsetOf(ref);
     const pointer = keyspace.bytesOf(ref).subarray(at, at + keyspace.keyLengthOf(ref));
+    if (isForEverySlot(pointer) !== (slot === EVERY_SLOT)) return true;
     const isPointer = pointer[0] === LEFT_BRACE && pointer[TAG_BYTES - 1] === RIGHT_BRACE;
     const nameLength = pointer.length - TAG_BYTES;
     const token = isPointer
@@ -80,22 +90,33 @@ export function tokenBytesOf(keyspace: Keyspace, slot: number): number {
   return bytes;
 }
 
-/** Encodes all tokens of some slots for {@link importTokens}, in O(tokens in the slots) time. */
-export function exportTokens(keyspace: Keyspace, slots: readonly number[]): Uint8Array {
+/**
+ * Encodes all tokens of some slots for {@link importTokens}, in O(tokens in them and slot 0) time.
+ *
+ * @param queriesMax How many of the newest tokens of {@link EVERY_SLOT} are included.
+ */
+export function exportTokens(
+  keyspace: Keyspace,
+  slots: readonly number[],
+  queriesMax: number = Infinity,
+): Uint8Array {
   const parts: Uint8Array[] = [];
-  for (const slot of slots) {
-    eachToken(keyspace, slot, (token, pointer) => {
-      const valueAt = keyspace.valueOffsetOf(token);
-      const value = keyspace
-        .bytesOf(token)
-        .subarray(valueAt, valueAt + keyspace.valueLengthOf(token));
-      const header = new DataView(new ArrayBuffer(HEADER_BYTES));
-      header.setUint32(0, pointer.length, true);
-      header.setUint32(4, value.length, true);
-      header.setFloat64(8, keyspace.expireAtOf(token), true);
-      parts.push(new Uint8Array(header.buffer), pointer, value);
-    });
-  }
+  const add = (token: Ref, pointer: Uint8Array): void => {
+    const valueAt = keyspace.valueOffsetOf(token);
+    const value = keyspace
+      .bytesOf(token)
+      .subarray(valueAt, valueAt + keyspace.valueLengthOf(token));
+    const header = new DataView(new ArrayBuffer(HEADER_BYTES));
+    header.setUint32(0, pointer.length, true);
+    header.setUint32(4, value.length, true);
+    header.setFloat64(8, keyspace.expireAtOf(token), true);
+    parts.push(new Uint8Array(header.buffer), pointer, value);
+  };
+  for (const slot of slots) eachToken(keyspace, slot, add);
+  const queries: [Ref, Uint8Array][] = [];
+  if (slots.length > 0) eachToken(keyspace, EVERY_SLOT, (...query) => void queries.push(query));
+  queries.sort(([left], [right]) => keyspace.expireAtOf(right) - keyspace.expireAtOf(left));
+  for (const query of queries.slice(0, queriesMax)) add(...query);
   return Buffer.concat(parts);
 }
 
@@ -109,9 +130,13 @@ export function importTokens(keyspace: Keyspace, bytes: Uint8Array): void {
     const valueAt = at + HEADER_BYTES + pointerLength;
     const pointer = bytes.subarray(at + HEADER_BYTES, valueAt);
     const name = pointer.subarray(TAG_BYTES);
+    at = valueAt + valueLength;
+    // The target may have seen the same query, and a later write may have reused its token.
+    const isKnown =
+      isForEverySlot(pointer) && keyspace.peek(SYSTEM_DATABASE, viewOf(name), 0, name.length) !== 0;
+    if (isKnown) continue;
     put(keyspace, name, bytes, view, valueAt, valueLength, expireAtMs);
     putPointer(keyspace, pointer, expireAtMs);
-    at = valueAt + valueLength;
   }
 }
 

@@ -2,7 +2,6 @@
 // preconditions and idempotency tokens.
 import type { FastifyRequest } from "fastify";
 import * as z from "zod";
-import { encodeCommand } from "../../resp/command-encoder.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { LocalClient } from "../../server/local-client.ts";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
@@ -213,8 +212,7 @@ export async function runConditionally(
   return inDedicatedSession(call, database, async (client) => {
     // A retry may send an empty transaction (see below). Bind the token to the request's commands
     // instead of the transaction's, so that the retry still matches the first attempt.
-    if (token !== undefined)
-      client.bindTokensTo(encodeCommand([`${database}`, ...commands.flat()]));
+    if (token !== undefined) client.bindTokensTo(database, commands);
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       const reads = keys.map((key) => ["KV.RECORD", key]);
       const watch = keys.length === 0 ? [] : [["WATCH", ...keys]];

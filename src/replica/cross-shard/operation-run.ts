@@ -8,7 +8,7 @@ import {
   findTokenCommand,
   REPLY_NOT_STORED,
   rolledBackStamp,
-  slotOfStamp,
+  slotsToCheck,
   storeTokenCommand,
 } from "../../commands/internal/once.ts";
 import { isScripted, ScriptFlag, unscripted } from "../../commands/internal/script.ts";
@@ -136,12 +136,12 @@ export class OperationRun implements OperationEffects {
     return reply;
   }
 
-  /** A token belongs to the slot of its first key. Without a key, it can be in any shard. */
+  /** A token belongs to the slot in its stamp. Without a single slot, it can be in any shard. */
   #callToken(command: DataCommand, parts: readonly Uint8Array[]): Uint8Array[] {
     const run = this.#run;
-    const slot = slotOfStamp(parts[1]!);
+    const slots = slotsToCheck(parts[1]!);
     const call = { command, args: argsOfParts(parts), database: 0, protocol: this.#reply.protocol };
-    if (slot !== null) return [run.callSlots([slot], call)];
+    if (slots !== null) return slots.map((slot) => run.callSlots([slot], call));
     return run.allShards().map((shard) => run.callShard(shard, call));
   }
 

@@ -71,9 +71,9 @@ export class SessionState {
   /**
    * Identifies the request that an idempotency token is used for. If it is null, the commands
    * identify it. An HTTP request needs this, because its retry sends different commands if its
-   * condition no longer holds.
+   * condition no longer holds. `slot` is that of the request's first key.
    */
-  requestFingerprint: Uint8Array | null = null;
+  tokenRequest: { readonly fingerprint: Uint8Array; readonly slot: number } | null = null;
   /** Whether the connection has requested the topology, so that `--redirect auto` redirects it. */
   hasRequestedTopology = false;
   /** Whether the connection has sent `CLUSTER INFO`, as some cluster clients do on connecting. */

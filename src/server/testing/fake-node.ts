@@ -282,6 +282,10 @@ export class FakeNode implements NodeView, ClusterReports {
     };
   }
 
+  firstSlotOfLowestShard(): number {
+    return 0;
+  }
+
   tokenRejection(): string | null {
     return this.tokenError;
   }

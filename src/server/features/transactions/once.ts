@@ -21,6 +21,7 @@ import {
   operationCommandId,
 } from "../../../commands/internal/operation.ts";
 import { isScripted } from "../../../commands/internal/script.ts";
+import { EVERY_SLOT, pointerOf } from "../../../commands/internal/slot-tokens.ts";
 import type { Args } from "../../../resp/args.ts";
 import { argsFrom, argsOf } from "../../../resp/args-builder.ts";
 import { UPGRADE_REQUIRED } from "../../../base/features.ts";
@@ -35,6 +36,9 @@ import type { OpenTransaction } from "../../core/transaction-state.ts";
 import { execCommandOf } from "./atomic.ts";
 
 const OPTIONAL_PREFIX = Buffer.from(OPTIONAL_TOKEN_PREFIX);
+/** The slot of a token whose write declares no key. */
+const KEYLESS_SLOT = 0;
+const NOTHING = Buffer.alloc(0);
 const NOT_A_WRITE =
   "ERR KV.ONCE supports only a command that writes data, or EXEC at the end of a transaction";
 
@@ -141,25 +145,40 @@ function wrapOnce(
   fingerprint: Uint8Array,
 ): OnceOperation {
   const { server, state, protocol } = session;
-  const { requestFingerprint } = state;
   const name = nameOf(session, token);
   if (!server.level.supports("checkedTokens")) {
     return { command: onceCommand, args: argsOf(["", name, operation]) };
   }
-  const write = requestFingerprint ?? fingerprint;
+  const write = state.tokenRequest?.fingerprint ?? fingerprint;
   const stamp = Buffer.alloc(STAMP_BYTES);
   // A new user with the name of a deleted one must not own that user's tokens.
   stamp.set(ownerOf(session));
   // An empty transaction only queries the outcome of the token.
   if (write.length > 0) stamp.set(digestPrefix(write, DIGEST_BYTES), OWNER_BYTES);
   stamp[OWNER_BYTES + DIGEST_BYTES] = protocol;
-  const slot = operation.length === 0 ? NO_SLOT : firstSlotOfEncoded(operation, viewOf(operation));
-  const recordsSlot = slot !== NO_SLOT && server.level.supports("slotMigration");
-  const slotBytes = new Uint8Array(recordsSlot ? STAMP_SLOT_BYTES : 0);
-  if (recordsSlot) viewOf(slotBytes).setUint16(0, slot, true);
+  const slotBytes = slotBytesOf(session, operation, write.length === 0);
   const isScript = operation.length > 0 && isScripted(operationCommandId(viewOf(operation), 0));
   const command = scriptedIf(isScript, stampedOnceCommand);
   return { command, args: argsOf(["", name, Buffer.concat([stamp, slotBytes]), operation]) };
+}
+
+/** Returns the end of a stamp: the slot with which the token migrates, and any routing keys. */
+function slotBytesOf({ server, state }: Session, operation: Uint8Array, isQuery: boolean): Buffer {
+  const first = operation.length === 0 ? NO_SLOT : firstSlotOfEncoded(operation, viewOf(operation));
+  if (!server.level.supports("keylessTokens"))
+    return first !== NO_SLOT && server.level.supports("slotMigration") ? packSlot(first) : NOTHING;
+  if (isQuery) return packSlot(EVERY_SLOT);
+  const slot = state.tokenRequest?.slot ?? first;
+  if (slot !== NO_SLOT) return packSlot(slot, slot === first ? [] : [slot]);
+  // An attempt at a lower level has stored its token in the lowest shard. COMPAT(beside 0.4.0)
+  return packSlot(KEYLESS_SLOT, [...new Set([KEYLESS_SLOT, server.node.firstSlotOfLowestShard()])]);
+}
+
+function packSlot(slot: number, routingSlots: readonly number[] = []): Buffer {
+  const bytes = Buffer.alloc(STAMP_SLOT_BYTES);
+  bytes.writeUInt16LE(slot);
+  if (routingSlots.length === 0) return bytes;
+  return Buffer.concat([bytes, ...routingSlots.map((each) => pointerOf(each, NOTHING))]);
 }
 
 /**
