@@ -89,7 +89,7 @@ export function setsAll(run: CommandRun): Uint8Array {
   if (errors.length < 2 || run.command.group !== "json") return refusal;
   const failed = groups.filter((_, at) => isError(replies[at]!)).flat();
   failed.sort((left, right) => left - right);
-  return firstJsonError(run, failed) ?? refusal;
+  return firstJsonError(run, failed, errors) ?? refusal;
 }
 
 /**
@@ -97,14 +97,26 @@ export function setsAll(run: CommandRun): Uint8Array {
  * It validates all values before it writes any, so an error of the validation takes precedence.
  * Such an error stays the same if an invalid value follows.
  */
-function firstJsonError(run: CommandRun, indexes: readonly number[]): Uint8Array | undefined {
+function firstJsonError(
+  run: CommandRun,
+  indexes: readonly number[],
+  ofShards: readonly Uint8Array[],
+): Uint8Array | undefined {
+  const seen = new Set<string>();
   const results = indexes.map((index) => {
     const triple = argumentsOf(run.args, index, index + 3);
     const alone = run.dryRun(() => run.tryCall("json.mset", triple));
-    const followed = run.dryRun(() => run.tryCall("json.mset", [...triple, triple[0]!, ".", ""]));
+    const key = triple[0]!;
+    // The path of a repeated key need not exist until it is written.
+    const before = seen.has(latin1(key)) ? [key, ".", "0"] : [];
+    seen.add(latin1(key));
+    const followed = run.dryRun(() =>
+      run.tryCall("json.mset", [...before, ...triple, key, ".", ""]),
+    );
     return { alone, isInvalid: Buffer.compare(alone, followed) === 0 };
   });
-  const errors = results.filter(({ alone }) => isError(alone));
+  const reported = new Set(ofShards.map(latin1));
+  const errors = results.filter(({ alone }) => reported.has(latin1(alone)));
   return (errors.find(({ isInvalid }) => isInvalid) ?? errors[0])?.alone;
 }
 

@@ -108,6 +108,13 @@ test("entries stay pending when the dead-letter stream runs out of IDs", () => {
   tester.compareData();
 });
 
+test("JSON.MSET checks the path of a repeated key after the other keys", () => {
+  const tester = newTester();
+  tester.run("json.set {a}j . {}");
+  const line = "json.mset {a}j .n 1 {a}j [?(@==9)] 2 {b}none .x.y 3";
+  expect(tester.run(line)).toMatch(/^-ERR new objects must be created at the root/u);
+});
+
 test("JSON.MSET reports a wrong type before an earlier document that becomes too deep", () => {
   const tester = newTester();
   const deep = "[".repeat(limits.jsonDepthMax) + "]".repeat(limits.jsonDepthMax);
