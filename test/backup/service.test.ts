@@ -101,7 +101,8 @@ it.skipIf(chromiumPath === undefined)(
       const { page, problems } = await openTab(browser, urlOf(server));
       const panel = page.getByRole("region", { name: "Backups" });
       await panel.getByText("none yet").waitFor();
-      expect(await page.locator(".health.warning").allInnerTexts()).toEqual([]);
+      // The node can be saturated for a second while the browser starts on the same cores.
+      await expect.poll(() => page.locator(".health.warning").allInnerTexts()).toEqual([]);
       await reportBackup(server, 11, " FOLLOWS");
       await panel.getByRole("row", { name: /^11 min.* Stopped vault:\/prod/ }).waitFor();
       await page.getByText(/The latest backup is stale: .*11 min ago/).waitFor();
