@@ -1,5 +1,6 @@
 // Subscribes to the keyspace notifications of a few new keys on one node, and writes the keys
 // through another. Each key gets each kind of event at most once, which identifies the events.
+import { limitDefinitions, limits } from "../../src/base/limits/limits.ts";
 import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
 import type { CheckResult, Finding, Outcome } from "../checkers/history.ts";
 import type { InvariantName } from "../invariants/names.ts";
@@ -88,7 +89,9 @@ export class NotificationWorkload implements Workload {
       const isOrdered = isGuaranteed() || moves === client.countOf("slots.locked");
       for (const key of keys) this.#checkKey(key, isComplete, isOrdered, subscriber.server!.host);
       const all = heard.join("");
-      for (const event of isComplete ? transactions : []) {
+      // A lowered limit holds only a few events, and the node sends further ones without waiting.
+      const canHold = limits.txnEventsBytesMax === limitDefinitions.txnEventsBytesMax.value;
+      for (const event of isComplete && canHold ? transactions : []) {
         const expected = keys.map(({ key }) => `<${key} ${event}>`);
         if (expected.every((each) => heard.includes(each)) && !all.includes(expected.join("")))
           this.#report("events of a transaction out of order", all);
