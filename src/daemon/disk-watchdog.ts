@@ -1,13 +1,17 @@
 // Ends a cluster member whose disk has hung for too long. See docs/internals/sick-nodes.md.
 import { Worker } from "node:worker_threads";
+import { codeOf } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { watchBlockingCalls } from "../platform/system/blocking-calls.ts";
+import { isOutOfDescriptors } from "../platform/system/descriptors.ts";
 import { killProcess } from "../platform/system/kill-process.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 
 const CHECK_MS = 1_000;
+/** The delay before a thread that lacked file descriptors starts again. */
+const RESTART_MS = 10_000;
 
 /** What the thread receives. It takes over while the event loop itself hangs. */
 export interface WatchdogData extends Pick<
@@ -37,9 +41,17 @@ export function startDiskWatchdog(
   };
   let thread: Worker | null | undefined;
   let sent = "[]";
+  const onError = (error: unknown): void => {
+    report("error", "disk watchdog failed", { error: String(error) });
+    if (!isOutOfDescriptors(error) && codeOf(error) !== "ERR_WORKER_INIT_FAILED") return;
+    setTimeout(() => {
+      thread = undefined;
+      sent = "[]";
+    }, RESTART_MS).unref();
+  };
   setInterval(() => {
     if (thread === undefined)
-      thread = startThread({ ...data, counter: watchBlockingCalls() }, report);
+      thread = startThread({ ...data, counter: watchBlockingCalls() }, onError);
     const mayExit = diskStallExitMs > 0 && sickness.isDispensable;
     const others = membership.memberList.members.filter(
       ({ id }) => mayExit && id !== membership.self.id,
@@ -54,9 +66,7 @@ export function startDiskWatchdog(
   }, CHECK_MS).unref();
 }
 
-function startThread(workerData: WatchdogData, report: NodeLogReporter): Worker | null {
-  const onError = (error: unknown): void =>
-    report("error", "disk watchdog failed", { error: String(error) });
+function startThread(workerData: WatchdogData, onError: (error: unknown) => void): Worker | null {
   // The path works both from this file and from the bundle.
   const module = new URL("../daemon/disk-watchdog-thread.js", import.meta.url);
   try {

@@ -10,7 +10,7 @@ import {
 } from "../bootstrap/node-assembly.ts";
 import { HttpPort } from "../http/http-port.ts";
 import type { HttpOptions, HttpServer } from "../http/http-server.ts";
-import { reserveDescriptors } from "../platform/system/descriptors.ts";
+import { hasSmallReserve, reserveDescriptors } from "../platform/system/descriptors.ts";
 import { provedName } from "../platform/system/node-network.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
 import { importScriptEngine } from "../lua/loaded-engine.ts";
@@ -63,6 +63,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const report = reportTo(logger);
   for (const setting of exampleSecrets(given)) report("warn", EXAMPLE_SECRET, { setting });
   if (given.worker <= 1) reportRedisConfig(given.redis, report);
+  const httpDelayMs = await preloadIfNeeded(given);
   const networks = openNetworks(given, report, onFatal);
   const host = { ...hostPlatformOf(report), nodeOptions: nodeOptionsOf(given) };
   const progress = new StartProgress(given.data);
@@ -105,7 +106,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
     return held;
   });
   // Loading HTTP takes a third of the startup time, so the node does not wait for it to be ready.
-  await Promise.race([firstRequest, stop.requested, pause(HTTP_DELAY_MS_MAX)]);
+  await Promise.race([firstRequest, stop.requested, pause(httpDelayMs)]);
   const parts = { server, cluster, network: networks.peers };
   const web = http === null ? null : await openWeb(http, parts, { ...config, sources }, report);
   await Promise.race([isReady, stop.requested]);
@@ -114,6 +115,17 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const save = await stop.requested;
   isStopping = true;
   await shutDownNode({ cluster, server, web, sentinel, logger }, save, config.shutdownDelayMs);
+}
+
+/**
+ * A failed import cannot be repeated, so a process with few file descriptors imports its code
+ * before it accepts connections. Returns how long the start of HTTP may be delayed.
+ */
+async function preloadIfNeeded({ servesHttp }: ServerConfig): Promise<number> {
+  if (!hasSmallReserve()) return HTTP_DELAY_MS_MAX;
+  if (servesHttp) await import("../http/http-server.ts");
+  await importScriptEngine();
+  return 0;
 }
 
 function nodeOptionsOf({ segmentBytes, worker }: ServerConfig): Partial<NodeOptions> {

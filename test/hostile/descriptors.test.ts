@@ -1,7 +1,10 @@
 // Opens more connections than the process has file descriptors. Some are rejected, and the node
 // keeps running.
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { typescriptArgs } from "../../bench/typescript.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
@@ -77,6 +80,20 @@ describe("more connections than file descriptors", () => {
         timeout: 10_000,
       })
       .toContain("1");
+  });
+
+  test.runIf(process.platform === "linux")("HTTP starts without a free descriptor", async () => {
+    const fresh = await KvorumServer.start(lab, { http: true, wrapper: limitedTo(DESCRIPTORS) });
+    const http = connect(fresh.httpPort, "127.0.0.1");
+    await once(http, "connect");
+    const client = await fresh.connect();
+    expect(await client.send("SET", "key", "1")).toBe("+OK");
+    // A flood leaves no descriptor only for moments, so lower the limit instead.
+    execFileSync("prlimit", [`--pid=${fresh.program.pid}`, "--nofile=3"]);
+    http.write("GET /v1/keys/key HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
+    expect(await text(http)).toMatch(/^HTTP\/1.1 200 /);
+    expect(await client.send("PING")).toBe("+PONG");
+    client.close();
   });
 
   test("an embedded database also keeps accepting writes", async () => {

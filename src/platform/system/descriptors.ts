@@ -40,6 +40,11 @@ function reservedCount(limit: number, share: number): number {
   return Math.floor(Math.min(RESERVED_MAX, limit / 4) * share);
 }
 
+/** Whether connections can leave too few descriptors for an import, which opens many files. */
+export function hasSmallReserve(): boolean {
+  return reservedCount(descriptorsMax(), 1) < RESERVED_MAX;
+}
+
 /**
  * Returns how many clients can be connected at once, in addition to the descriptors that are
  * already open.
