@@ -452,7 +452,10 @@ export class KeyPublisher {
 
   #startPositionOf({ shard, index, count }: ShardWatch): EventPosition {
     const place = { index, count };
-    return index === 0 ? (this.#eventsOf(shard)?.eventsAfter(place, 0).position ?? place) : place;
+    if (index !== 0) return place;
+    // The request can arrive before this node has applied the setting that enables events.
+    const next = { index: (this.#deps.shards.get(shard)?.replica.appliedIndex ?? 0) + 1, count: 0 };
+    return this.#eventsOf(shard)?.eventsAfter(place, 0).position ?? next;
   }
 
   #removeSubscriber(watched: WatchedShard, node: number): void {
