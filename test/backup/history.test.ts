@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, it } from "vitest";
 import { ensureShards } from "../support/sharded-mode.ts";
-import { KvorumServer } from "../support/kvorum-server.ts";
+import { KvorumServer, SINGLE_NODE } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { save } from "../support/save.ts";
 import { allTypes, backUp, run, runCommands, runOk } from "./helpers.ts";
@@ -24,7 +24,8 @@ async function linesOf(directory: string, key: string, ...flags: (string | numbe
 }
 
 it("lists commands, transactions, scripts, expirations, evictions and flushes", async () => {
-  const server = await KvorumServer.start(lab, { fsync: "no", shards: 1, engine: "memory" });
+  // Only a leader counts expirations, and five hosts would split at `maxmemory` before the backup.
+  const server = await KvorumServer.start(lab, { ...SINGLE_NODE, fsync: "no", engine: "memory" });
   const client = await server.connect();
   const directory = lab.freshDirectory("backup");
   await runCommands(
