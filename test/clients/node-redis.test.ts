@@ -137,8 +137,14 @@ test("another client's write invalidates the node-redis client-side cache", asyn
   const writer = createClient({ RESP: 3, socket });
   await Promise.all([reader.connect(), writer.connect()]);
   await writer.set("copied", "1");
-  for (let at = 0; at < 5; at++) expect(await reader.get("copied")).toBe("1");
-  expect(reader.clientSideCache!.stats().hitCount).toBe(4);
+  const hitsOfFiveReads = async (): Promise<number> => {
+    const before = reader.clientSideCache!.stats().hitCount;
+    for (let at = 0; at < 5; at++) expect(await reader.get("copied")).toBe("1");
+    return reader.clientSideCache!.stats().hitCount - before;
+  };
+  // A node without a replica of some shard invalidates all keys when its first client tracks any.
+  if (defaultNodes > 1) await expect.poll(hitsOfFiveReads).toBe(5);
+  else expect(await hitsOfFiveReads()).toBe(4);
   await writer.set("copied", "2");
   await expect.poll(() => reader.get("copied")).toBe("2");
   await writer.flushAll();
