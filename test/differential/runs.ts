@@ -39,11 +39,20 @@ export async function compareRandomRuns(
   redis: RedisServer,
 ): Promise<number> {
   const total = { sent: 0, runs: 0, endedEarly: 0 };
+  let hasFailed = false;
+  /** Shrinking can outlast the test, whose timeout would then hide the difference. */
+  const showFirst = (error: unknown): never => {
+    if (!hasFailed) console.error("The first difference, before shrinking:", error);
+    hasFailed = true;
+    throw error;
+  };
   const run = fc.asyncProperty(
     fc.array(step, { maxLength: STEPS_MAX, size: "max" }),
     fc.constantFrom<2 | 3>(2, 3),
     async (steps, protocol) => {
-      const result = await runSteps(steps, protocol, openKvorum, () => redis.connect());
+      const result = await runSteps(steps, protocol, openKvorum, () => redis.connect()).catch(
+        showFirst,
+      );
       total.sent += result.sent;
       total.runs++;
       if (result.endedEarly) total.endedEarly++;
