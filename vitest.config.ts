@@ -29,7 +29,9 @@ const BULK = [
 ];
 
 /** `freePort` has this many port ranges. */
-const PROCESS_FILES_AT_ONCE = 3;
+const PORT_RANGES = 3;
+/** If every server is a cluster, parallel files starve each other and cause elections. */
+const PROCESS_FILES_AT_ONCE = Number(process.env["KVORUM_TEST_NODES"] ?? 1) > 1 ? 1 : PORT_RANGES;
 /** This limit only ends tests that hang. Assertions on time use `timeLimit`. */
 const HANG_MS = 600_000;
 
