@@ -201,7 +201,7 @@ test("SCRIPT KILL does not reply OK if the script can still run on another leade
 });
 
 test("SHUTDOWN stops a single node despite an endless script", async () => {
-  const server = await KvorumServer.start(lab);
+  const server = await KvorumServer.start(lab, { nodes: 1 });
   const reply = send(server.port, "EVAL", ENDLESS, 0).catch(() => "gone");
   await untilRunning(server.port);
   const shutdown = send(server.port, "SHUTDOWN", "NOSAVE").catch(() => "gone");
