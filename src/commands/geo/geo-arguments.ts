@@ -57,6 +57,8 @@ export function replyPosition(position: GeoPosition, reply: ReplyWriter): void {
 
 /** Formats the exact value of a double, rounded to 17 decimals and without trailing zeros. */
 function degreesText(degrees: number): string {
+  // `toFixed` is exact and much faster, but rounds a tie up. A tie is a multiple of 2^-18.
+  if (!Number.isInteger(degrees * 2 ** 18)) return degrees.toFixed(17).replace(/\.?0+$/, "");
   let mantissa = degrees;
   let exponent = 0;
   for (; !Number.isInteger(mantissa); exponent--) mantissa *= 2;

@@ -5,11 +5,8 @@ import type { TrackedClient } from "./tracked-client.ts";
 /** The writer of a key that several sessions have written, or whose writer is unknown. */
 const UNKNOWN_WRITER = 0;
 
-interface TrackedPrefix {
-  readonly clients: Set<TrackedClient>;
-  /** The changed keys, each with the identity of the session that wrote it. */
-  readonly changed: Map<string, number>;
-}
+/** The clients that track a prefix. */
+type TrackedPrefix = Set<TrackedClient>;
 
 /** The tracked prefixes of a server's clients. Prefixes and keys are latin1 strings. */
 export class Broadcasts {
@@ -18,8 +15,8 @@ export class Broadcasts {
    * The number of prefixes of each length. A key needs one lookup per length, not one per prefix.
    */
   readonly #lengths = new Map<number, number>();
-  /** The prefixes that have changed keys. */
-  readonly #changed = new Set<TrackedPrefix>();
+  /** The changed keys of each prefix, with the identity of the session that wrote them. */
+  readonly #changed = new Map<TrackedPrefix, Map<string, number>>();
 
   get size(): number {
     return this.#prefixes.size;
@@ -28,19 +25,19 @@ export class Broadcasts {
   add(prefix: string, client: TrackedClient): void {
     let known = this.#prefixes.get(prefix);
     if (known === undefined) {
-      known = { clients: new Set(), changed: new Map() };
+      known = new Set();
       this.#prefixes.set(prefix, known);
       this.#lengths.set(prefix.length, (this.#lengths.get(prefix.length) ?? 0) + 1);
     }
-    known.clients.add(client);
+    known.add(client);
     client.prefixes.add(prefix);
   }
 
   remove(client: TrackedClient): void {
     for (const prefix of client.prefixes) {
       const known = this.#prefixes.get(prefix)!;
-      known.clients.delete(client);
-      if (known.clients.size === 0) this.#deletePrefix(prefix, known);
+      known.delete(client);
+      if (known.size === 0) this.#deletePrefix(prefix, known);
     }
     client.prefixes.clear();
   }
@@ -59,17 +56,17 @@ export class Broadcasts {
       if (length > name.length) continue;
       const known = this.#prefixes.get(name.slice(0, length));
       if (known === undefined) continue;
-      const before = known.changed.get(name) ?? writer;
-      known.changed.set(name, before === writer ? writer : UNKNOWN_WRITER);
-      this.#changed.add(known);
+      const changed = this.#changed.get(known) ?? new Map<string, number>();
+      const before = changed.get(name) ?? writer;
+      changed.set(name, before === writer ? writer : UNKNOWN_WRITER);
+      this.#changed.set(known, changed);
     }
   }
 
   /** Passes the keys changed since the last call to `notify`, in one list per client and prefix. */
   drain(notify: (client: TrackedClient, keys: readonly string[]) => void): void {
-    for (const { clients, changed } of this.#changed) {
+    for (const [clients, changed] of this.#changed) {
       const all = [...changed];
-      changed.clear();
       for (const client of clients) {
         const { sessionId } = client.session;
         const relevant = all.filter(

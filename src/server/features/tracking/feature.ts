@@ -46,9 +46,7 @@ function requestOf(session: Session, args: Args): TrackingRequest | string {
   let redirect = 0;
   for (let at = 3; at < args.count; at++) {
     const hasMore = at + 1 < args.count;
-    const option = ["BCAST", "OPTIN", "OPTOUT", "NOLOOP"].find((name) => args.is(at, name));
-    if (option !== undefined) words.add(option);
-    else if (args.is(at, "PREFIX") && hasMore) {
+    if (args.is(at, "PREFIX") && hasMore) {
       if (prefixes.length >= remaining) {
         return `ERR a connection can track at most ${limits.prefixesPerClientMax} prefixes`;
       }
@@ -62,7 +60,11 @@ function requestOf(session: Session, args: Args): TrackingRequest | string {
       if (!server.sessions.has(redirect)) {
         return "ERR The client ID you want redirect to does not exist";
       }
-    } else return SYNTAX_ERROR;
+    } else {
+      const option = ["BCAST", "OPTIN", "OPTOUT", "NOLOOP"].find((name) => args.is(at, name));
+      if (option === undefined) return SYNTAX_ERROR;
+      words.add(option);
+    }
   }
   const options = {
     isBroadcast: words.has("BCAST"),
