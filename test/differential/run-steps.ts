@@ -6,12 +6,15 @@ import type { RespConnection } from "../support/resp-connection.ts";
 import { byNumbers, ReplyComparer } from "./compare.ts";
 import type { StepArgument } from "./arbitraries.ts";
 import type { ClientStep } from "./steps.ts";
+import { defaultNodes } from "../support/sharded-mode.ts";
 import { waitAndWake } from "./wait.ts";
 
 const DATABASES = 16;
 const SHORT_EXPIRY_MS = 1;
 /** Both servers round and cache the time. */
 const TIMER_SLACK_MS = 5;
+/** After a change of leader, a key can expire this late (docs/concepts/consistency.md). */
+const LATE_EXPIRY_MS = defaultNodes > 1 ? 1_500 : 0;
 const PTTL_TOLERANCE_MS = 5000;
 /** An expired key must be deleted, and no longer counted, within this time. */
 const EXPIRED_GONE_MS = 5000;
@@ -257,6 +260,9 @@ async function expire(pair: ConnectionPair, key: string): Promise<number> {
   const expiry = Buffer.from(String(SHORT_EXPIRY_MS));
   await pair.run([[Buffer.from("SET"), name, Buffer.from("short"), Buffer.from("PX"), expiry]]);
   await pause(SHORT_EXPIRY_MS + TIMER_SLACK_MS);
+  const endMs = Date.now() + LATE_EXPIRY_MS;
+  while (Date.now() < endMs && (await pair.ours.send("EXISTS", name)) === ":1")
+    await pause(TIMER_SLACK_MS);
   await pair.run([
     [Buffer.from("GET"), name],
     [Buffer.from("PTTL"), name],
