@@ -143,8 +143,7 @@ test("another client's write invalidates the node-redis client-side cache", asyn
     return reader.clientSideCache!.stats().hitCount - before;
   };
   // A node without a replica of some shard invalidates all keys when its first client tracks any.
-  if (defaultNodes > 1) await expect.poll(hitsOfFiveReads).toBe(5);
-  else expect(await hitsOfFiveReads()).toBe(4);
+  await expect.poll(hitsOfFiveReads).toBe(defaultNodes > 1 ? 5 : 4);
   await writer.set("copied", "2");
   await expect.poll(() => reader.get("copied")).toBe("2");
   await writer.flushAll();
