@@ -91,7 +91,8 @@ export class NotificationWorkload implements Workload {
       const all = heard.join("");
       // A lowered limit holds only a few events, and the node sends further ones without waiting.
       const canHold = limits.txnEventsBytesMax === limitDefinitions.txnEventsBytesMax.value;
-      for (const event of isComplete && canHold ? transactions : []) {
+      const isRanked = keys.length <= limits.txnEventRanksMax;
+      for (const event of isComplete && canHold && isRanked ? transactions : []) {
         const expected = keys.map(({ key }) => `<${key} ${event}>`);
         if (expected.every((each) => heard.includes(each)) && !all.includes(expected.join("")))
           this.#report("events of a transaction out of order", all);
