@@ -133,7 +133,7 @@ export class ClusterView {
     return this.#cluster.node.tokens.rejectionOf(Buffer.from(name), ownerOf, isOptional);
   }
 
-  /** Returns the first slot of the lowest-numbered shard that has any. */
+  /** Returns the first slot of the lowest-numbered shard that owns slots. */
   firstSlotOfLowestShard(): number {
     const { table, owners } = this.#cluster.node.router.map;
     return table.indexOf(owners[0]!);

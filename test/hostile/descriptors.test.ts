@@ -82,6 +82,7 @@ describe("more connections than file descriptors", () => {
       .toContain("1");
   });
 
+  // Only Linux has `prlimit`.
   test.runIf(process.platform === "linux")("HTTP starts without a free descriptor", async () => {
     const fresh = await KvorumServer.start(lab, { http: true, wrapper: limitedTo(DESCRIPTORS) });
     const http = connect(fresh.httpPort, "127.0.0.1");
