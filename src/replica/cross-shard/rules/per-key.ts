@@ -3,6 +3,7 @@ import { latin1 } from "../../../base/bytes.ts";
 import { argumentsOf } from "../../../resp/args-builder.ts";
 import { takeRanks } from "../sharded-data.ts";
 import { checked, type CommandRun } from "./command-run.ts";
+import { firstJsonError } from "./json-errors.ts";
 import { elementsOf, integerReply, isError, joined, sumOf } from "./replies.ts";
 
 const NOT_SET = integerReply(0);
@@ -87,37 +88,9 @@ export function setsAll(run: CommandRun): Uint8Array {
   if (refusal === undefined) return replies[0]!;
   run.rollBack();
   if (errors.length < 2 || run.command.group !== "json") return refusal;
-  const failed = groups.filter((_, at) => isError(replies[at]!)).flat();
-  failed.sort((left, right) => left - right);
-  return firstJsonError(run, failed, errors) ?? refusal;
-}
-
-/**
- * Chooses among the errors of `JSON.MSET`, the only such command whose shards can fail differently.
- * It validates all values before it writes any, so an error of the validation takes precedence.
- * Such an error stays the same if an invalid value follows.
- */
-function firstJsonError(
-  run: CommandRun,
-  indexes: readonly number[],
-  ofShards: readonly Uint8Array[],
-): Uint8Array | undefined {
-  const seen = new Set<string>();
-  const results = indexes.map((index) => {
-    const triple = argumentsOf(run.args, index, index + 3);
-    const alone = run.dryRun(() => run.tryCall("json.mset", triple));
-    const key = triple[0]!;
-    // The path of a repeated key need not exist until it is written.
-    const before = seen.has(latin1(key)) ? [key, ".", "0"] : [];
-    seen.add(latin1(key));
-    const followed = run.dryRun(() =>
-      run.tryCall("json.mset", [...before, ...triple, key, ".", ""]),
-    );
-    return { alone, isInvalid: Buffer.compare(alone, followed) === 0 };
-  });
-  const reported = new Set(ofShards.map(latin1));
-  const errors = results.filter(({ alone }) => reported.has(latin1(alone)));
-  return (errors.find(({ isInvalid }) => isInvalid) ?? errors[0])?.alone;
+  const results = groups.map((indexes, at) => ({ indexes, reply: replies[at]! }));
+  const failures = results.filter(({ reply }) => isError(reply));
+  return firstJsonError(run, failures);
 }
 
 /** The rule for a command that pops from the first of its keys that exists. */

@@ -124,6 +124,32 @@ test("JSON.MSET reports a wrong type before an earlier document that becomes too
   expect(tester.run(`json.mset {a}j .a ${deep} s . 1`)).toMatch(/^-WRONGTYPE/u);
 });
 
+test("JSON.MSET reports the error of one shard for each pair of faults", () => {
+  changeLimits({ jsonBytesMax: 1_000, jsonDepthMax: 4 });
+  const tester = newTester();
+  tester.run("json.set {a}j . {}\njson.set {b}j . {}\nset {a}s v\nset {b}s v");
+  const faults = [
+    ["#j .n 1", "#s . 1"],
+    ["#j .n 1", "#j . {"],
+    ["#j .n 1", "#j $[ 1"],
+    ["#j [5] 1", "#j .n 1"],
+    ["#j .n 1", "#none .n 1"],
+    ["#j .n 1", "#j [?(@==9)] 2"],
+    ["#new . []", "#new [5] 1"],
+    ["#j .a [[[[]]]]", "#j .n 1"],
+    [`#j .a "${"x".repeat(1_000)}"`, "#j .n 1"],
+  ];
+  for (const left of faults) {
+    for (const right of faults) {
+      const [first, last] = left.map((triple) => triple.replace("#", "{a}"));
+      const other = right.join(" ").replaceAll("#", "{b}");
+      expect(tester.run(`json.mset ${first} ${last} ${other}`)).toMatch(/^-/u);
+      expect(tester.run(`json.mset ${first} ${other} ${last}`)).toMatch(/^-/u);
+    }
+  }
+  tester.compareData();
+});
+
 test("the work limit applies", () => {
   const tester = newTester();
   tester.run("rpush l 1 2 3\nsadd s 1 2 3");
