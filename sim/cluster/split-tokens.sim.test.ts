@@ -1,6 +1,7 @@
 // Tests that idempotency tokens outlive splits and migrations, also if their write has no key.
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { LEVEL_OF } from "../../src/base/features.ts";
+import { limits } from "../../src/base/limits/limits.ts";
 import { SLOT_COUNT } from "../../src/base/slot.ts";
 import { injectBug } from "../../src/base/testing/inject-bug.ts";
 import { withNewShards, withSlotsAt, withSplit } from "../../src/cluster/rebalance/shard-plan.ts";
@@ -79,6 +80,38 @@ describe.each(["split", "migration"])("after all slots change shards twice in a 
     for (const token of ["first", "second"])
       expect(await send(["MULTI"], ["INCR", "n"], ["KV.ONCE", token, "EXEC"])).toEqual([]);
   });
+});
+
+test("a cross-shard transfer runs once through resharding, until its token expires", async () => {
+  const site = await ClusterFixture.of(1);
+  const machine = site.fleet.machines[0]!;
+  const { node } = machine.server!.cluster;
+  node.policy.mayMigrate = true;
+  const client = site.clientAt(machine);
+  const commands = [["MULTI"], ["DECR", "a"], ["INCR", "b"], ["KV.ONCE", "token", "EXEC"]];
+  const transfer = async () => plain((await site.run(client.callAll(commands))).at(-1)!);
+  // "a" is in the upper half of the slots, and "b" is in the lower half.
+  const [lower, upper] = [[[0, 8_191]], [[8_192, SLOT_COUNT - 1]]] as const;
+  const steps: [number, Parameters<typeof node.sharding.change>[0]][] = [
+    [2, (plan) => withSplit(plan, 1, [lower])],
+    [3, (plan) => withSplit(plan, 1, [upper])],
+    [4, (plan) => withSlotsAt(withNewShards(plan, 1, [1]), 4, lower)!],
+    [2, (plan) => withSlotsAt(plan, 2, upper)!],
+  ];
+  let expiryMs: number | undefined;
+  for (const [target, change] of steps) {
+    await site.run(node.sharding.change(change));
+    do {
+      await site.advance(200);
+      expiryMs ??= site.world.nowMs + limits.tokenMsMax;
+      expect(await transfer()).toEqual(["-1", "1"]);
+    } while (node.shards.get(target)?.replica.keyspace.ownership.count !== SLOT_COUNT / 2);
+    await site.advance(2_000);
+  }
+  await site.advance(expiryMs! - 2_000 - site.world.nowMs);
+  expect(await transfer()).toEqual(["-1", "1"]);
+  await site.advance(4_000);
+  expect(await transfer()).toEqual(["-2", "2"]);
 });
 
 test("a script without declared keys runs once if an upgrade ends before its retry", async () => {
