@@ -16,6 +16,9 @@ export type AccessKind = "users" | "scripts";
 /** Counters that increase after each change. */
 export type AccessVersions = Readonly<Record<AccessKind, number>>;
 
+/** Whether it suffices that the lease holders know of a change, or they must have applied it. */
+export type AnnouncementScope = "known" | "applied";
+
 /** Returns the name of a version counter in the system data. */
 export function versionNameOf(kind: AccessKind): string {
   return `${kind}-version`;
@@ -59,6 +62,7 @@ interface Announcement {
   readonly version: number;
   /** A peer knows of the change once it has answered this request or a later one. */
   readonly request: number;
+  readonly scope: AnnouncementScope;
   readonly untilMs: number;
   readonly resolve: (isComplete: boolean) => void;
 }
@@ -119,12 +123,13 @@ export class AccessLease {
    * Waits until no node uses a version before the one that this node has applied. Resolves with
    * false if that cannot be established, because too many nodes do not respond.
    */
-  announce(kind: AccessKind): Promise<boolean> {
+  announce(kind: AccessKind, scope: AnnouncementScope): Promise<boolean> {
     this.refresh();
     const version = this.#own?.[kind] ?? Infinity;
     const untilMs = this.#inputs.clock.monotonicMs() + limits.accessLeaseMs + limits.commitMsMax;
     return new Promise((resolve) => {
-      this.#announcements.add({ kind, version, request: this.#request + 1, untilMs, resolve });
+      const request = this.#request + 1;
+      this.#announcements.add({ kind, version, request, scope, untilMs, resolve });
       failpoints.reached?.("access.announcing");
       this.#sendRequests(true);
       this.#update();
@@ -259,7 +264,7 @@ export class AccessLease {
   #isKnownToHolders(announcement: Announcement): boolean {
     const has = (peer: PeerAccess): number => Number(hasApplied(peer, announcement));
     if (this.#quorumValue(this.#inputs.systemConf(), has) < 1) return false;
-    if (this.#isKnownToAll(announcement)) return true;
+    if (announcement.scope === "known" && this.#isKnownToAll(announcement)) return true;
     const nowMs = this.#inputs.clock.monotonicMs();
     const grantors = [...this.#peers.values()].filter(has);
     const lists = [this.#outdated, ...grantors.map(({ outdated }) => outdated)];

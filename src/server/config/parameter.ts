@@ -22,6 +22,8 @@ export interface Parameter {
   readonly choices?: readonly string[];
   /** True for a cluster-wide parameter, whose value applies to all nodes and survives restarts. */
   readonly isShared?: boolean;
+  /** True if a change of this cluster-wide parameter waits for the other nodes to apply it. */
+  readonly awaitsAllNodes?: boolean;
   /**
    * True if, with `--workers`, setting the parameter on one worker process also sets it on the
    * other workers of the host.

@@ -36,6 +36,16 @@ export class SharedSettings implements FeaturePart {
     await this.#server.systemData.update(SETTINGS_NAME, (present) =>
       encodeSettings([...decodeSettings(present), ...wanted]),
     );
+    if (assignments.some(({ parameter }) => parameter.awaitsAllNodes)) await this.#awaitAllNodes();
+  }
+
+  /**
+   * Waits for the other nodes, unless they lag by more than `accessLeaseMs`. The version of the
+   * scripts marks the position in the log, because a node that lags in it serves other commands.
+   */
+  async #awaitAllNodes(): Promise<void> {
+    const isConfirmed = await this.#server.access?.tryAnnounce("scripts", "applied");
+    if (isConfirmed === false) this.#server.report("info", "cluster setting not confirmed", {});
   }
 
   /** Applies the stored settings that have changed. */

@@ -4,7 +4,12 @@ import { DbError } from "../../base/errors.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { type AccessKind, type AccessLease, versionNameOf } from "../../cluster/access-lease.ts";
+import {
+  type AccessKind,
+  type AccessLease,
+  type AnnouncementScope,
+  versionNameOf,
+} from "../../cluster/access-lease.ts";
 import type { KvorumNode } from "../../cluster/node.ts";
 import type { Scheduler, Timer } from "../../platform/clock.ts";
 import { waitFailure, type WaitReason, waitTimeoutMs } from "../../replica/outcome.ts";
@@ -136,7 +141,7 @@ export class AccessGate {
   }
 
   /** Like {@link announce}, but resolves with whether it has succeeded. */
-  async tryAnnounce(kind: AccessKind): Promise<boolean> {
+  async tryAnnounce(kind: AccessKind, scope: AnnouncementScope = "known"): Promise<boolean> {
     const { level, systemData } = this.#dependencies;
     const node = this.#node;
     if (node.system.replica.isAlone || !level.supports("accessLeases")) return true;
@@ -150,7 +155,7 @@ export class AccessGate {
       if (!(error instanceof DbError)) throw error;
       return false;
     }
-    return node.accessLease.announce(kind);
+    return node.accessLease.announce(kind, scope);
   }
 
   #step(): void {

@@ -79,4 +79,8 @@ const parameter = shared(
   }),
 );
 
-export const notificationsFeature: Feature = { parts: [Notifications], parameters: [parameter] };
+export const notificationsFeature: Feature = {
+  parts: [Notifications],
+  // Each node emits events itself, so one that lags would omit those of the next writes.
+  parameters: [{ ...parameter, awaitsAllNodes: true }],
+};
