@@ -150,6 +150,13 @@ test("JSON.MSET reports the error of one shard for each pair of faults", () => {
   tester.compareData();
 });
 
+test("choosing the error of a large JSON.MSET sends its valid values only once more", () => {
+  const tester = newTester();
+  const valid = many(100, (n) => `{a}${n} . "${"x".repeat(999)}" {b}${n} . 1`);
+  expect(tester.run(`json.mset ${valid} {b}none .n 1 {a}j . {`)).toMatch(/at the root/u);
+  expect(tester.transferredBytes).toBeLessThan(2.1 * valid.length);
+});
+
 test("the work limit applies", () => {
   const tester = newTester();
   tester.run("rpush l 1 2 3\nsadd s 1 2 3");
