@@ -49,17 +49,17 @@ test("CONFIG SET waits for a shard's leader that lags in applying it", async () 
   await site.sendTo(origin!, "CONFIG", "SET", "notify-keyspace-events", "E$");
   for (const key of KEYS) await site.sendTo(origin!, "SET", key, "1");
   await site.advance(1_000);
-  expect(heard.toSorted()).toEqual(KEYS);
+  expect((heard as string[]).toSorted()).toEqual(KEYS);
 });
 
-test("CONFIG SET succeeds without a node that is cut off, and then stops waiting for it", async () => {
+test("CONFIG SET waits only once for a node that is cut off", async () => {
   const site = await ChangeFeedFixture.withRetention(3, 1, "no");
   const leader = site.fleet.leader!;
   const [near, far] = site.fleet.machines.filter((machine) => machine !== leader);
   site.world.fabric.partition([leader.name, near!.name], [far!.name]);
-  for (const msMax of [limits.accessLeaseMs + 200, 200]) {
+  for (const [value, msMax] of Object.entries({ E$: limits.accessLeaseMs + 200, K$: 200 })) {
     const startMs = site.world.nowMs;
-    expect(await site.sendTo(leader, "CONFIG", "SET", "notify-keyspace-events", "E$")).toBe("OK");
+    expect(await site.sendTo(leader, "CONFIG", "SET", "notify-keyspace-events", value)).toBe("OK");
     expect(site.world.nowMs - startMs).toBeLessThan(msMax);
   }
 });

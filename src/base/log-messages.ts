@@ -126,6 +126,7 @@ export const LOG_MESSAGES = [
   "script log message",
   "cluster setting applied",
   "cluster setting not applied",
+  "cluster setting not confirmed",
   "requirepass has no effect: the default user has an ACL password",
   'a secret still has the example value "change me"',
   "Redis directives ignored",

@@ -33,19 +33,24 @@ export class SharedSettings implements FeaturePart {
     const wanted = assignments.map(
       ({ parameter, text }) => [storedNameOf(parameter), text] as const,
     );
+    const awaited = assignments.find(
+      ({ parameter, text }) =>
+        parameter.awaitsAllNodes === true && this.#values.get(storedNameOf(parameter)) !== text,
+    );
     await this.#server.systemData.update(SETTINGS_NAME, (present) =>
       encodeSettings([...decodeSettings(present), ...wanted]),
     );
-    if (assignments.some(({ parameter }) => parameter.awaitsAllNodes)) await this.#awaitAllNodes();
+    if (awaited !== undefined) await this.#awaitAllNodes(awaited.parameter.name);
   }
 
   /**
    * Waits for the other nodes, unless they lag by more than `accessLeaseMs`. The version of the
    * scripts marks the position in the log, because a node that lags in it serves other commands.
    */
-  async #awaitAllNodes(): Promise<void> {
+  async #awaitAllNodes(name: string): Promise<void> {
     const isConfirmed = await this.#server.access?.tryAnnounce("scripts", "applied");
-    if (isConfirmed === false) this.#server.report("info", "cluster setting not confirmed", {});
+    if (isConfirmed === false)
+      this.#server.report("warn", "cluster setting not confirmed", { name });
   }
 
   /** Applies the stored settings that have changed. */
