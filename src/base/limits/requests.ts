@@ -28,6 +28,7 @@ export type RequestLimit =
   | "longReadsMax"
   | "longReadKeys"
   | "longReadStepKeys"
+  | "pageReadAheadBytes"
   | "inputBatchWorkMax"
   | "inputBatchReplyBytesMax"
   | "blockedInputBytesMax"
@@ -234,6 +235,14 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     unit: "number",
     description: "Keys or elements in one step of a long read, which takes 1 to 4 ms.",
     whenExceeded: "The read continues in the next event loop iteration.",
+    isInternal: true,
+  },
+  pageReadAheadBytes: {
+    // With a small cache, each step reads these pages again, so they must be in proportion to it.
+    value: (of) => of("longReadStepKeys") * 80,
+    unit: "bytes",
+    description: "Pages of a collection that a scan loads before each of its steps.",
+    whenExceeded: "The step blocks while it reads further pages.",
     isInternal: true,
   },
   inputBatchWorkMax: {

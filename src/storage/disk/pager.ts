@@ -22,8 +22,6 @@ import { pageIn } from "./page-entry.ts";
 import { PageSpill } from "./page-spill.ts";
 import { RemovedPages } from "./removed-pages.ts";
 
-/** The size of the pages that a scan loads in advance. It exceeds what one of its steps reads. */
-const READ_AHEAD_BYTES = 320 * 1024;
 /** The bytes after a copy of a page, because a search may read a word beyond a short key. */
 const PADDING_BYTES = 8;
 /** The number of a command's names whose pages are read together. */
@@ -226,7 +224,7 @@ export class Pager implements PageSource, PageAccess {
 
   readAhead(tree: Tree, step: 1 | -1): Promise<void> | null {
     const { at, from, to } = tree.entries;
-    if ((step === 1 ? to - at : at - from) >= READ_AHEAD_BYTES) return null;
+    if ((step === 1 ? to - at : at - from) >= limits.pageReadAheadBytes) return null;
     const index = step === 1 ? tree.leafIndex + this.#nodes.count(tree.leaf) : tree.leafIndex - 1;
     return index < 0 ? null : this.readFrom(tree, index, step);
   }
@@ -239,7 +237,7 @@ export class Pager implements PageSource, PageAccess {
     const position = this.#positionOf(tree);
     const arrivals: Promise<void>[] = [];
     let isAtLeaf = cursor.open(tree.root, tree.height, index);
-    for (let left = READ_AHEAD_BYTES; isAtLeaf && left > 0; isAtLeaf = cursor.step(step)) {
+    for (let left = limits.pageReadAheadBytes; isAtLeaf && left > 0; isAtLeaf = cursor.step(step)) {
       left -= nodes.usedBytes(cursor.leaf);
       const arrival = nodes.isHandle(cursor.leaf) ? this.fetch(cursor.leaf, position) : null;
       if (arrival !== null) arrivals.push(arrival);
