@@ -28,6 +28,9 @@ export class AllKeysWorkload implements Workload {
   }
 
   async readAll(client: WorkloadClient): Promise<void> {
+    // The bound is for a cluster without faults, but a fault that has just ended can leave slots
+    // locked until their status query. This read waits for those locks.
+    await client.sendUntilOk(["DBSIZE"]);
     const writing = { isWanted: true };
     const write = async (writer: WorkloadClient): Promise<void> => {
       while (writing.isWanted)
