@@ -128,7 +128,8 @@ export async function runCrossShard(
     const outcome = await runScripts(route, operations);
     if (outcome.undeclared === null) return operations.slice(outcome.answered);
     ({ undeclared } = outcome);
-  } else if (target instanceof ScriptRequest && target.isPipeline) {
+  }
+  if (target instanceof ScriptRequest && target.isPipeline) {
     target.split();
     return [];
   }

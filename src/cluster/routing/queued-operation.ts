@@ -31,6 +31,11 @@ export interface QueuedOperation {
    * `SessionQueue.recordReroute`.
    */
   readonly hasRerouteTimedOut: boolean;
+  /**
+   * Set once a script has been sent alone, or first in a pipeline. A shard may have stored a report
+   * of its undeclared keys in that form, which every later attempt gets as its reply.
+   */
+  sentAs?: "script" | "pipeline";
 }
 
 /**

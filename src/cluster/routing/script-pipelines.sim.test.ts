@@ -71,6 +71,7 @@ test.each([1, 2])("pipelined scripts run once and in order, seed %i", async (see
     for (const token of tokens) seen.set(token, (seen.get(token) ?? 0) + 1);
   }
   expect([...seen].filter(([, times]) => times > 1)).toEqual([]);
+  expect([...replies].filter(([, reply]) => !/^[:-]/.test(reply))).toEqual([]);
   const done = [...replies].filter(([, reply]) => reply.startsWith(":"));
   expect(done.filter(([token]) => !seen.has(token))).toEqual([]);
   const refused = [...replies].filter(([, reply]) => /^-(?!UNCERTAIN)/.test(reply));

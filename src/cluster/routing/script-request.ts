@@ -40,16 +40,23 @@ export function runScripts(
   shard: ShardEndpoint,
   scripts: readonly QueuedOperation[],
 ): Promise<ScriptsOutcome> {
-  const { isWrite, sequence } = scripts[0]!;
+  const first = scripts[0]!;
+  const { isWrite, sequence } = first;
+  first.sentAs = formsPipeline(scripts) ? "pipeline" : "script";
   return new Promise((resolve) => {
     const request = new ScriptRequest(scripts, resolve);
     shard.submitEncoded(isWrite, encodeScripts(scripts), request, sequence);
   });
 }
 
+/** A script that has led a pipeline stays one, because its stored reply has that form. */
+function formsPipeline(scripts: readonly QueuedOperation[]): boolean {
+  return scripts.length > 1 || scripts[0]!.sentAs === "pipeline";
+}
+
 /** Encodes scripts as one operation. */
 export function encodeScripts(scripts: readonly QueuedOperation[]): Uint8Array {
-  if (scripts.length === 1) return scripts[0]!.bytes;
+  if (!formsPipeline(scripts)) return scripts[0]!.bytes;
   const buffer = new OperationBuffer(1024);
   const args = argsOfParts(scripts.map(({ bytes }) => bytes));
   encodeOperation(buffer, scriptPipelineCommand.id, 0, 0, args);
@@ -73,9 +80,9 @@ export class ScriptRequest implements ReplyTarget {
     this.#onEnd = onEnd;
   }
 
-  /** Whether this request contains several scripts. */
+  /** Whether this request is a pipeline, whose reply lists those of its scripts. */
   get isPipeline(): boolean {
-    return this.#scripts.length > 1;
+    return formsPipeline(this.#scripts);
   }
 
   get protocol(): number {

@@ -232,7 +232,7 @@ export function nextDestination(
   if (hasRerouteTimedOut) return STALE_ROUTE;
   if (hasOrigin(bytes, 0) && isTooOldToResend(sinceMs, nowMs))
     return { kind: "nowhere", wait: queue.wait };
-  const only = arrivedUnsharded ? routing.only() : null;
+  const only = arrivedUnsharded && first.sentAs === undefined ? routing.only() : null;
   const route = only ?? routing.route(first);
   if (route === "unknown") return SHARD_UNKNOWN;
   if (route !== "several" && route.waitReason !== null)
