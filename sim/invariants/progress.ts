@@ -2,7 +2,7 @@
 // fault here, because nodes must reconnect immediately and resend what was lost.
 import type { Fleet } from "../cluster/fleet.ts";
 import type { FaultScheduler } from "../faults/fault-scheduler.ts";
-import type { SimPlan } from "../run/plan.ts";
+import { type SimPlan, SMALL_CACHE_BYTES } from "../run/plan.ts";
 import type { Completion } from "../workloads/client.ts";
 
 /** No command may take this long without a fault. It is below all of the server's timeouts. */
@@ -24,6 +24,9 @@ const LOCKING_ALL = /(^|')(DBSIZE|FLUSHALL|FLUSHDB|KEYS|SWAPDB)('|$)/;
  * the wait for each reply, because each command may wait for the previous one in another shard.
  */
 const PIPELINE_MAX = 20;
+/** With this access time and file size, each few entries cost several slow disk accesses. */
+const SLOW_DISK_MS = 10;
+const SMALL_SEGMENT_BYTES = 16 * 1024;
 /** A cluster may remain slow for this long after a fault. */
 const RECOVERY_MS = 10_000;
 /** The reply timeout of clients without a fault. A shorter one would hide a stalled command. */
@@ -55,13 +58,18 @@ export class ProgressCheck {
 
   /**
    * Whether the limit applies. It does not if replication is slow by configuration: with one entry
-   * for each round trip, a follower outside the quorum falls behind without bound.
+   * for each round trip, a follower outside the quorum falls behind without bound. It also does
+   * if the leader reads each entry back from the smallest log files on the slowest disk.
    */
   get #isBounded(): boolean {
-    const { bytesPerMs, hasCatchUpPhase, knobs, workloads } = this.#plan;
+    const { bytesPerMs, diskMs, hasCatchUpPhase, knobs, workloads } = this.#plan;
     const sendsSingleEntries =
       knobs.entryBytesPerMessageMax === 1 || workloads.includes("long write");
-    const isStopAndWait = sendsSingleEntries && knobs.inflightMessagesMax === 1;
+    const readsLogSlowly =
+      knobs.cachedLogBytes === SMALL_CACHE_BYTES &&
+      diskMs.max >= SLOW_DISK_MS &&
+      knobs.segmentBytes <= SMALL_SEGMENT_BYTES;
+    const isStopAndWait = sendsSingleEntries && (knobs.inflightMessagesMax === 1 || readsLogSlowly);
     return bytesPerMs === null && !hasCatchUpPhase && !isStopAndWait;
   }
 
