@@ -2,6 +2,7 @@
 // sessions. It also runs scripts, which may turn out to use undeclared keys in other shards.
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
+import { CommandId } from "../../commands/ids.ts";
 import { hasOrigin, operationFlags } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import { isScripted } from "../../commands/internal/script.ts";
@@ -129,7 +130,7 @@ export async function runCrossShard(
     if (outcome.undeclared === null) return operations.slice(outcome.answered);
     ({ undeclared } = outcome);
   }
-  if (target instanceof ScriptRequest && target.isPipeline) {
+  if (target instanceof ScriptRequest && command.id === CommandId.scriptPipeline) {
     target.split();
     return [];
   }

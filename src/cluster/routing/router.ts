@@ -209,7 +209,7 @@ export class Router {
     }
     const { only } = this.map;
     const isSystem = database === SYSTEM_DATABASE;
-    if (only !== null && !isSystem && !this.#queues.hasQueued && only.replica.waitReason === null) {
+    if (only !== null && !isSystem && this.#queues.mayBypass && only.replica.waitReason === null) {
       only.replica.submit(command, isWrite, database, args, target, sequence);
       return;
     }
@@ -392,7 +392,7 @@ export class Router {
 
   get openMax(): number {
     const { only } = this.map;
-    if (only !== null && !this.#queues.hasQueued) {
+    if (only !== null && this.#queues.mayBypass) {
       return Math.min(only.replica.openMax, only.memory.openMax);
     }
     // This is read for every command, so the minimum over all shards is cached for one iteration.

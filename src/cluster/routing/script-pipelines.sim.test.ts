@@ -1,6 +1,6 @@
 // Tests pipelined scripts while slots migrate and nodes crash. Each script runs once and in order,
 // whichever keys it turns out to use.
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, test, vi } from "vitest";
 import { loadScripts } from "../../lua/loaded-engine.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
@@ -116,4 +116,31 @@ test("does not mistake a script's error for an internal reply between nodes", as
     }
     expect(await cluster.run(1, "get", `count${place}`)).toBe("$1\r\n3\r\n");
   }
+});
+
+test("a write does not overtake a cross-shard one that starts over after a merge", async () => {
+  const cluster = new SimCluster(7);
+  await cluster.form(1, 1);
+  const { node } = cluster.machine(1).node!;
+  node.policy.mayMigrate = true;
+  const reshard = async (count: number): Promise<void> => {
+    void node.sharding.change((plan) => reshardedPlan(plan, count, [1]));
+    await cluster.world.advance(3_000);
+    expect(node.router.isSharded).toBe(count > 1);
+  };
+  await reshard(2);
+  let startOver = (): void => {};
+  vi.spyOn(node.transactions.gateway, "run").mockReturnValueOnce(
+    new Promise((resolve) => {
+      startOver = () => resolve({ outcome: "again" });
+    }),
+  );
+  const client = cluster.client(1);
+  const first = client.run("mset", "a", "first", "b", "first");
+  await reshard(1);
+  const second = client.run("set", "a", "second");
+  await cluster.world.advance(100);
+  startOver();
+  expect(await cluster.world.settle(Promise.all([first, second]))).toEqual(["+OK\r\n", "+OK\r\n"]);
+  expect(await cluster.run(1, "get", "a")).toBe("$6\r\nsecond\r\n");
 });

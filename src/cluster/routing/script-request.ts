@@ -81,7 +81,7 @@ export class ScriptRequest implements ReplyTarget {
   }
 
   /** Whether this request is a pipeline, whose reply lists those of its scripts. */
-  get isPipeline(): boolean {
+  get #isPipeline(): boolean {
     return formsPipeline(this.#scripts);
   }
 
@@ -120,7 +120,7 @@ export class ScriptRequest implements ReplyTarget {
 
   rawReply(first: number, bytes: Uint8Array, isRead?: boolean): void {
     // Without the stored reply, it is unknown how many of the scripts have run.
-    if (this.isPipeline && Buffer.compare(bytes, REPLY_NOT_STORED) === 0) {
+    if (this.#isPipeline && Buffer.compare(bytes, REPLY_NOT_STORED) === 0) {
       this.failReply(first, REPLY_DISCARDED);
       return;
     }
@@ -147,7 +147,7 @@ export class ScriptRequest implements ReplyTarget {
   }
 
   #repliesIn(bytes: Uint8Array): readonly Uint8Array[] {
-    if (!this.isPipeline) return [bytes];
+    if (!this.#isPipeline) return [bytes];
     if (bytes[0] === STAR) return stringsAt(bytes).map(({ content }) => content);
     // A single error in place of the array applies to all scripts.
     return this.#scripts.map(() => bytes);

@@ -61,6 +61,8 @@ export class SessionQueues {
   /** The total size of the queued operations. */
   pendingBytes = 0;
   #pendingCount = 0;
+  /** The running scripts, pipelines and cross-shard operations, which may be queued again. */
+  #runningCount = 0;
   readonly #queues = new Map<number, SessionQueue>();
   readonly #waiting = new Set<SessionQueue>();
   /** The number of queues that remained after idle ones were last deleted. */
@@ -79,6 +81,11 @@ export class SessionQueues {
   /** Whether any session has queued operations. */
   get hasQueued(): boolean {
     return this.#waiting.size > 0;
+  }
+
+  /** Whether operations for the only shard can skip the queues without overtaking others. */
+  get mayBypass(): boolean {
+    return this.#waiting.size === 0 && this.#runningCount === 0;
   }
 
   /**
@@ -240,8 +247,12 @@ export class SessionQueues {
     }
     sessionQueue.runsSingly = false;
     this.#waiting.delete(sessionQueue);
-    if (this.hasQueued || this.#host.only() === null) return;
-    // Operations now bypass the queues, whose record of what is in flight would become stale.
+    this.#deleteIfBypassed();
+  }
+
+  /** Once operations bypass the queues, their record of what is in flight would become stale. */
+  #deleteIfBypassed(): void {
+    if (!this.mayBypass || this.#host.only() === null) return;
     for (const [session, { target, returnedUpTo }] of this.#queues) {
       if (target.acknowledged > returnedUpTo) this.#queues.delete(session);
     }
@@ -285,9 +296,16 @@ export class SessionQueues {
   }
 
   async #runPipeline(pipeline: CrossShardPipeline): Promise<void> {
+    this.#runningCount++;
     const unexecuted = await this.#host.runPipeline(pipeline);
     if (unexecuted.length > 0) failpoints.reached?.("sessionQueue.pipeline.split");
     for (const operation of unexecuted) this.#requeue(operation).runsSingly = true;
+    this.#endRun();
+  }
+
+  #endRun(): void {
+    this.#runningCount--;
+    this.#deleteIfBypassed();
     this.#host.onAnswered();
   }
 
@@ -353,11 +371,12 @@ export class SessionQueues {
     const { command, target, sequence } = operations[0]!;
     const sessionQueue = this.#queueOf(target, sequence);
     sessionQueue.isReadingAll = readsAllKeys(command.id);
+    this.#runningCount++;
     const again = await this.#host.runCrossShard(operations, route);
     if (sessionQueue.isReadingAll && again.length === 0) sessionQueue.progressMs = this.#now();
     sessionQueue.isReadingAll = false;
     for (const operation of again) this.#requeue(operation);
-    this.#host.onAnswered();
+    this.#endRun();
   }
 
   #failFirst(sessionQueue: SessionQueue, wait: WaitReason): void {
