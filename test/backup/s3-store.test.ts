@@ -120,10 +120,12 @@ describe.for(KINDS)("%s", (kind) => {
     await upload(store, DATA.subarray(0, MIB));
     proxy.inject(/PUT .*snap/, "cutRequest");
     await expect(upload(store, DATA.subarray(0, MIB + 1))).rejects.toThrow("even after retries");
-    const isIntact =
+    const isIntact = async () =>
       (await store.open(SNAPSHOT)) !== null &&
       (await download(store)).equals(DATA.subarray(0, MIB));
-    expect([isIntact, store.extendBytesMax > 0]).toEqual([kind === "weed", kind === "weed"]);
+    // rclone may delete the object only after the client has seen the failure.
+    await expect.poll(isIntact, SOON).toBe(kind === "weed");
+    expect(store.extendBytesMax > 0).toBe(kind === "weed");
     await lock.release();
   });
 
