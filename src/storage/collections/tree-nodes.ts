@@ -376,6 +376,11 @@ export class TreeNodes {
     this.#updateFrozenGeneration();
   }
 
+  /** Lists the nodes that are retained for pinned states. */
+  listHeld(): number[] {
+    return this.#holders.flatMap(({ nodes }) => nodes.refs);
+  }
+
   /** Ends `hold`, and frees the nodes that only this holder needed. */
   drop(holder: NodeHolder): void {
     const at = this.#holders.indexOf(holder);

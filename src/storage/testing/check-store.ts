@@ -82,6 +82,11 @@ export function checkStore(store: KeyspaceStore): void {
       invariant(nodes.handles.isBusy(handle), "a released page is freed when its I/O ends");
       totals.nodeBytes += nodes.pageBytes(handle) + (leaf === 0 ? 0 : nodes.pageBytes(leaf));
     }
+    // A long read of one value retains nodes without a pin of the whole store.
+    for (const ref of nodes.listHeld()) {
+      const leaf = nodes.isHandle(ref) ? nodes.handles.leafOf(ref) : 0;
+      totals.nodeBytes += nodes.pageBytes(ref) + (leaf === 0 ? 0 : nodes.pageBytes(leaf));
+    }
     invariant(
       totals.nodeBytes === store.nodes.pages.liveBytes,
       "the size of the tree pages matches its counter",
