@@ -59,7 +59,7 @@ export class ProgressCheck {
   /**
    * Whether the limit applies. It does not if replication is slow by configuration: with one entry
    * for each round trip, a follower outside the quorum falls behind without bound. It also does
-   * if the leader reads each entry back from the smallest log files on the slowest disk.
+   * if the leader reads entries back from the smallest log files on the slowest disk.
    */
   get #isBounded(): boolean {
     const { bytesPerMs, diskMs, hasCatchUpPhase, knobs, workloads } = this.#plan;
@@ -69,8 +69,8 @@ export class ProgressCheck {
       knobs.cachedLogBytes === SMALL_CACHE_BYTES &&
       diskMs.max >= SLOW_DISK_MS &&
       knobs.segmentBytes <= SMALL_SEGMENT_BYTES;
-    const isStopAndWait = sendsSingleEntries && (knobs.inflightMessagesMax === 1 || readsLogSlowly);
-    return bytesPerMs === null && !hasCatchUpPhase && !isStopAndWait;
+    const isStopAndWait = sendsSingleEntries && knobs.inflightMessagesMax === 1;
+    return bytesPerMs === null && !hasCatchUpPhase && !isStopAndWait && !readsLogSlowly;
   }
 
   /** Whether a fault may still have affected the cluster within the last `ms` milliseconds. */
