@@ -58,8 +58,8 @@ export class ProgressCheck {
 
   /**
    * Whether the limit applies. It does not if replication is slow by configuration: with one entry
-   * for each round trip, a follower outside the quorum falls behind without bound. It also does
-   * if the leader reads entries back from the smallest log files on the slowest disk.
+   * for each round trip, a follower outside the quorum falls behind without bound. A follower
+   * also lags if the leader reads entries back from the smallest log files on the slowest disk.
    */
   get #isBounded(): boolean {
     const { bytesPerMs, diskMs, hasCatchUpPhase, knobs, workloads } = this.#plan;

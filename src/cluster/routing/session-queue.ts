@@ -232,6 +232,7 @@ export function nextDestination(
   if (hasRerouteTimedOut) return STALE_ROUTE;
   if (hasOrigin(bytes, 0) && isTooOldToResend(sinceMs, nowMs))
     return { kind: "nowhere", wait: queue.wait };
+  // A resent script must not go straight to the shard, whose stored reply may be internal.
   const only = arrivedUnsharded && first.sentAs === undefined ? routing.only() : null;
   const route = only ?? routing.route(first);
   if (route === "unknown") return SHARD_UNKNOWN;

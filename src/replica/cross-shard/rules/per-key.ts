@@ -87,6 +87,7 @@ export function setsAll(run: CommandRun): Uint8Array {
   const refusal = errors[0] ?? replies.find((reply) => Buffer.compare(reply, NOT_SET) === 0);
   if (refusal === undefined) return replies[0]!;
   run.rollBack();
+  // JSON.MSET is the only such command whose shards can fail differently.
   if (errors.length < 2 || run.command.group !== "json") return refusal;
   const results = groups.map((indexes, at) => ({ indexes, reply: replies[at]! }));
   const failures = results.filter(({ reply }) => isError(reply));
