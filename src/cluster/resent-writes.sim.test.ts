@@ -182,26 +182,55 @@ test.each([13, 14])(
   },
 );
 
+async function moveAllTo(cluster: ShardedCluster, shard: number) {
+  await cluster.changePlan((plan) => withSlotsAt(plan, shard, [[0, SLOT_COUNT - 1]])!);
+  await cluster.until("all slots have migrated", () =>
+    MACHINES.every((number) => cluster.nodeOf(number).router.map.only?.id === shard),
+  );
+}
+
 test.each(["FLUSHALL", "SWAPDB 0 1"])(
   "a resent %s runs once if its shard has lost all slots",
   async (line) => {
     const cluster = await ShardedCluster.of(1);
-    const moveAllTo = async (shard: number) => {
-      await cluster.changePlan((plan) => withSlotsAt(plan, shard, [[0, SLOT_COUNT - 1]])!);
-      await cluster.until("all slots have migrated", () =>
-        MACHINES.every((number) => cluster.nodeOf(number).router.map.only?.id === shard),
-      );
-    };
-    await moveAllTo(2);
+    await moveAllTo(cluster, 2);
     const leader = cluster.leaderOf(2);
     const follower = (leader % 3) + 1;
     const shard = cluster.nodeOf(leader).shards.get(2)!;
     const client = cluster.client(follower);
     const { pending } = await loseResponses(cluster, shard, client, [line.split(" ")], 0);
     await cluster.run(leader, "SET", "key", "later");
-    await moveAllTo(3);
+    await moveAllTo(cluster, 3);
     cluster.world.fabric.resetConnections(`n${leader}`, `n${follower}`);
     expect(await cluster.world.settle(pending)).toEqual(["+OK\r\n"]);
     expect(await cluster.run(follower, "GET", "key")).toBe("$5\r\nlater\r\n");
   },
 );
+
+test.each([
+  ["several shards", null],
+  ["another only shard", 2],
+  ["the same only shard", 3],
+])("a write to the only shard does not overtake a delayed one for %s", async (_, first) => {
+  const cluster = await ShardedCluster.of(1);
+  const key = cluster.keyIn(2);
+  if (first !== null) await moveAllTo(cluster, first);
+  const leader = cluster.leaderOf(first ?? 2);
+  const { receiver } = cluster.nodeOf(leader).shards.get(first ?? 2)!;
+  const client = cluster.client((leader % 3) + 1);
+  const onOperation = receiver.onOperation.bind(receiver);
+  const delayed: Parameters<typeof onOperation>[] = [];
+  receiver.onOperation = (replica, from, operation, rejection) => {
+    if (operation.session !== client.sessionId) onOperation(replica, from, operation, rejection);
+    else delayed.push([replica, from, structuredClone(operation), rejection]);
+  };
+  const earlier = client.run("SET", key, "earlier");
+  if (first === 3) await moveAllTo(cluster, 2);
+  await moveAllTo(cluster, 3);
+  const later = client.run("SET", key, "later");
+  await cluster.world.advance(100);
+  receiver.onOperation = onOperation;
+  for (const call of delayed) onOperation(...call);
+  expect(await cluster.world.settle(Promise.all([earlier, later]))).toEqual(["+OK\r\n", "+OK\r\n"]);
+  expect(await cluster.run(leader, "GET", key)).toBe("$5\r\nlater\r\n");
+});

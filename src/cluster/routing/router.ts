@@ -209,8 +209,8 @@ export class Router {
     }
     const { only } = this.map;
     const isSystem = database === SYSTEM_DATABASE;
-    if (only !== null && !isSystem && this.#queues.mayBypass && only.replica.waitReason === null) {
-      only.replica.submit(command, isWrite, database, args, target, sequence);
+    if (!isSystem && this.#queues.tryBypass(only)) {
+      only!.replica.submit(command, isWrite, database, args, target, sequence);
       return;
     }
     const route = isSystem ? this.#system : (only ?? this.#routes.of(command, args, this.#system));
@@ -392,7 +392,7 @@ export class Router {
 
   get openMax(): number {
     const { only } = this.map;
-    if (only !== null && this.#queues.mayBypass) {
+    if (only !== null && !this.#queues.hasQueued) {
       return Math.min(only.replica.openMax, only.memory.openMax);
     }
     // This is read for every command, so the minimum over all shards is cached for one iteration.

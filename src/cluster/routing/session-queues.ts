@@ -61,8 +61,12 @@ export class SessionQueues {
   /** The total size of the queued operations. */
   pendingBytes = 0;
   #pendingCount = 0;
-  /** The running scripts, pipelines and cross-shard operations, which may be queued again. */
-  #runningCount = 0;
+  /**
+   * The shard that has owned all slots for every operation so far, and its epoch. It is undefined
+   * before the first operation, and stays null once there has been another route.
+   */
+  #soleShard: ShardEndpoint | null | undefined = undefined;
+  #soleEpoch = 0;
   readonly #queues = new Map<number, SessionQueue>();
   readonly #waiting = new Set<SessionQueue>();
   /** The number of queues that remained after idle ones were last deleted. */
@@ -83,9 +87,23 @@ export class SessionQueues {
     return this.#waiting.size > 0;
   }
 
-  /** Whether operations for the only shard can skip the queues without overtaking others. */
-  get mayBypass(): boolean {
-    return this.#waiting.size === 0 && this.#runningCount === 0;
+  /**
+   * Returns whether an operation can skip the queues. That ends for good when slots move, because
+   * even after a merge, an earlier operation can still be returned and would then be overtaken.
+   *
+   * @param only The local shard that owns all slots, if there is one.
+   */
+  tryBypass(only: ShardEndpoint | null): boolean {
+    if (this.#soleShard === undefined)
+      [this.#soleShard, this.#soleEpoch] = [only, only?.epoch ?? 0];
+    if (only === null || only !== this.#soleShard || only.epoch !== this.#soleEpoch) {
+      this.#soleShard = null;
+      return false;
+    }
+    if (this.#waiting.size > 0 || only.waitReason !== null) return false;
+    // The queues' record of what is in flight would become stale.
+    if (this.#queues.size > 0) this.#queues.clear();
+    return true;
   }
 
   /**
@@ -247,15 +265,6 @@ export class SessionQueues {
     }
     sessionQueue.runsSingly = false;
     this.#waiting.delete(sessionQueue);
-    this.#deleteIfBypassed();
-  }
-
-  /** Once operations bypass the queues, their record of what is in flight would become stale. */
-  #deleteIfBypassed(): void {
-    if (!this.mayBypass || this.#host.only() === null) return;
-    for (const [session, { target, returnedUpTo }] of this.#queues) {
-      if (target.acknowledged > returnedUpTo) this.#queues.delete(session);
-    }
   }
 
   #dispatchFirst(
@@ -296,16 +305,9 @@ export class SessionQueues {
   }
 
   async #runPipeline(pipeline: CrossShardPipeline): Promise<void> {
-    this.#runningCount++;
     const unexecuted = await this.#host.runPipeline(pipeline);
     if (unexecuted.length > 0) failpoints.reached?.("sessionQueue.pipeline.split");
     for (const operation of unexecuted) this.#requeue(operation).runsSingly = true;
-    this.#endRun();
-  }
-
-  #endRun(): void {
-    this.#runningCount--;
-    this.#deleteIfBypassed();
     this.#host.onAnswered();
   }
 
@@ -335,6 +337,7 @@ export class SessionQueues {
 
   /** Requeues an operation that was not executed, ahead of its session's later operations. */
   #requeue(operation: QueuedOperation): SessionQueue {
+    this.#soleShard = null;
     const sessionQueue = this.#add(operation);
     if (sessionQueue.waiting.length === 1) {
       // While one shard owned all slots, operations were sent without being recorded in a queue.
@@ -371,12 +374,11 @@ export class SessionQueues {
     const { command, target, sequence } = operations[0]!;
     const sessionQueue = this.#queueOf(target, sequence);
     sessionQueue.isReadingAll = readsAllKeys(command.id);
-    this.#runningCount++;
     const again = await this.#host.runCrossShard(operations, route);
     if (sessionQueue.isReadingAll && again.length === 0) sessionQueue.progressMs = this.#now();
     sessionQueue.isReadingAll = false;
     for (const operation of again) this.#requeue(operation);
-    this.#endRun();
+    this.#host.onAnswered();
   }
 
   #failFirst(sessionQueue: SessionQueue, wait: WaitReason): void {
