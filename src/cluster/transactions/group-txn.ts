@@ -112,7 +112,9 @@ export class GroupTxn {
   #fail(locks: TxnLocks, { shard, failure }: ShardFailure): void {
     const isAlone = this.#members.length === 1;
     this.#members = this.#members.filter((member) => {
-      const usesShard = [...member.slots].some((slot) => locks.shardOf(slot) === shard);
+      const usesShard =
+        member.request.flags.allSlots ||
+        [...member.slots].some((slot) => locks.shardOf(slot) === shard);
       member.runsAlone = !isAlone && !usesShard;
       if (!member.runsAlone) member.answer(failure);
       return member.runsAlone;

@@ -4,7 +4,6 @@
 import { invariant } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { isStatusQuery } from "../../commands/internal/once.ts";
 import { CommandId } from "../../commands/ids.ts";
 import {
   txnRequestArguments,
@@ -219,12 +218,12 @@ export class TxnGateway {
 
 /**
  * Whether the effects of an operation do not depend on the data. Its coordinator can then run it in
- * the commit, which saves a lock. A flush, a swap and the status query of a token also qualify.
+ * the commit, which saves a lock. A flush and a swap also qualify.
  */
 function readsNoData({ command, args }: CrossShardOperation, named: NamedKeys): boolean {
   const { id } = command;
-  if (id === CommandId.follow) return false;
-  if (id === CommandId.stampedOnce) return isStatusQuery(args.bytesAt(2));
+  // After a failover, many clients query their tokens at once. In groups, they share their locks.
+  if (id === CommandId.follow || id === CommandId.stampedOnce) return false;
   if (id === CommandId.exec) return named.isBlind && args.length(1) === 0;
   return !isScripted(id) && (named.isBlind || named.allSlots);
 }
