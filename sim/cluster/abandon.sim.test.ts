@@ -1,6 +1,7 @@
 // Nodes are lost permanently under load, and an operator abandons the shards without a quorum.
 import { afterEach, describe, expect, test } from "vitest";
 import { type Failpoint, failpoints } from "../../src/base/failpoints.ts";
+import { changeLimits } from "../../src/base/limits/limits.ts";
 import { SLOT_COUNT, slotOfKey } from "../../src/base/slot.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { counterViolations, ownershipViolations } from "../checkers/abandoned-shard.ts";
@@ -15,6 +16,7 @@ const idOf = (machine: Machine) => nodeOf(machine).identity.nodeId;
 
 afterEach(() => {
   failpoints.reached = null;
+  changeLimits({});
 });
 
 async function start(nodes: number, copies: number, engine: "memory" | "disk" = "memory") {
@@ -200,6 +202,31 @@ test.each([...repeats("memory"), "disk"] as const)(
     expect(site.lines).toContain("held locks are not recovered");
   },
 );
+
+test("the tokens that status queries have used up are recovered from a replica", async () => {
+  changeLimits({ queryTokenPageBytes: 300 });
+  const site = await start(5, 3);
+  const { id, voterIds } = site.shardingReport.shards[1]!;
+  const [survivor, key] = [machineOf(site, voterIds[0]!), keyIn(site, id)];
+  const commitAll = async (...writes: string[][]) => {
+    const commands = KEYS.flatMap((token) =>
+      [["MULTI"]].concat(writes, [["KV.ONCE", token, "EXEC"]]),
+    );
+    return plain((await site.run(site.clientAt(survivor).callAll(commands))).at(-1)!);
+  };
+  expect(await commitAll()).toEqual([]);
+  await site.world.advance(1_000);
+  const down = voterIds.slice(1);
+  for (const node of down) machineOf(site, node).kill();
+  await site.world.advance(10_000);
+  for (const shard of site.shardingReport.shards) {
+    if (shard.id === 1 || !down.every((node) => shard.voterIds.includes(node))) continue;
+    await site.command(`KV.SHARD ABANDON ${shard.id}${shard.id === id ? " KEEP" : ""}`, survivor);
+  }
+  await recovered(site);
+  expect(await commitAll(["INCR", key])).toEqual([]);
+  expect(await site.sendTo(survivor, "GET", key)).toBe(null);
+});
 
 test("the only replica of an abandoned shard serves nothing when its node returns", async () => {
   const site = await start(3, 1);

@@ -1,5 +1,6 @@
 // Tests that idempotency tokens outlive splits and migrations, also if their write has no key.
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { failpoints } from "../../src/base/failpoints.ts";
 import { LEVEL_OF } from "../../src/base/features.ts";
 import { limits } from "../../src/base/limits/limits.ts";
 import { SLOT_COUNT } from "../../src/base/slot.ts";
@@ -8,6 +9,7 @@ import { withNewShards, withSlotsAt, withSplit } from "../../src/cluster/rebalan
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { ClusterView } from "../../src/server/cluster-view.ts";
 import { ClusterFixture, plain, type PlainValue } from "./testing/cluster-fixture.ts";
+import { MonitoredFixture } from "./testing/monitored-fixture.ts";
 
 /** Sends a write with an idempotency token before and after a split. Returns the second reply. */
 async function retryAfterSplit(): Promise<PlainValue> {
@@ -80,6 +82,69 @@ describe.each(["split", "migration"])("after all slots change shards twice in a 
     for (const token of ["first", "second"])
       expect(await send(["MULTI"], ["INCR", "n"], ["KV.ONCE", token, "EXEC"])).toEqual([]);
   });
+
+  test("no late write runs after more status queries than one log entry holds", async () => {
+    const { send, reshard } = await start();
+    const commits = Array.from({ length: 15_000 }, (_, at) => ["KV.ONCE", `token ${at}`, "EXEC"]);
+    expect(await send(...commits.flatMap((commit) => [["MULTI"], commit]))).toEqual([]);
+    await reshard();
+    await reshard();
+    const writes = commits.flatMap((commit) => [["MULTI"], ["INCR", "n"], commit]);
+    expect(await send(...writes)).toEqual([]);
+    expect(await send(["GET", "n"])).toBeNull();
+  });
+});
+
+test("a shard copies the tokens of queries once, and again if it has had no slots", async () => {
+  const site = await ClusterFixture.of(1);
+  const machine = site.fleet.machines[0]!;
+  const { node } = machine.server!.cluster;
+  node.policy.mayMigrate = true;
+  const client = site.clientAt(machine);
+  const commit = async (token: string, ...writes: string[][]) => {
+    const commands = [["MULTI"], ...writes, ["KV.ONCE", token, "EXEC"]];
+    return plain((await site.run(client.callAll(commands))).at(-1)!);
+  };
+  let pages = 0;
+  failpoints.reached = (name) => void (pages += Number(name === "slots.tokens.copied"));
+  onTestFinished(() => void (failpoints.reached = null));
+  await site.run(node.sharding.change((plan) => withNewShards(plan, 1, [1])));
+  for (const [round, target] of [2, 1, 2].entries()) {
+    expect(await commit(`token ${round}`)).toEqual([]);
+    await site.run(
+      node.sharding.change((plan) => withSlotsAt(plan, target, [[0, SLOT_COUNT - 1]])!),
+    );
+    await site.until(
+      () => node.shards.get(target)?.replica.keyspace.ownership.count === SLOT_COUNT,
+    );
+    await site.advance(2_000);
+    expect(await commit(`token ${round}`, ["INCR", "n"])).toEqual([]);
+    expect(pages).toBe(round + 1);
+  }
+});
+
+test.each([1, 3])("concurrent status queries share their locks (%i replicas)", async (replicas) => {
+  const site = await MonitoredFixture.of(3);
+  await site.reshard(4, replicas);
+  await site.world.advance(5_000);
+  const clients = Array.from({ length: 300 }, (_, at) =>
+    site.clientAt(site.fleet.machines[at % 3]!),
+  );
+  const commit = async (at: number, ...writes: string[][]) => {
+    const commands = [["MULTI"], ...writes, ["KV.ONCE", `token ${at}`, "EXEC"]];
+    return plain((await clients[at]!.callAll(commands)).at(-1)!);
+  };
+  const write = (at: number) => commit(at, ["INCRBY", `key ${at}`, `${at}`]);
+  const outcomes = await site.run(
+    Promise.all(clients.map(async (_, at) => (at % 2 === 0 ? write(at) : []))),
+  );
+  expect(outcomes.slice(1, 3)).toEqual([[], ["2"]]);
+  let commits = 0;
+  failpoints.reached = (name) => void (commits += Number(name === "txn.committed"));
+  onTestFinished(() => void (failpoints.reached = null));
+  expect.soft(await site.run(Promise.all(clients.map((_, at) => commit(at))))).toEqual(outcomes);
+  expect(commits).toBeLessThan(10);
+  expect(await site.run(Promise.all(clients.map((_, at) => write(at))))).toEqual(outcomes);
 });
 
 test("a cross-shard transfer runs once through resharding, until its token expires", async () => {

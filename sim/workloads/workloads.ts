@@ -40,6 +40,7 @@ import { ShortConnectionWorkload } from "./short-connections.ts";
 import { StandbyWorkload } from "./standby.ts";
 import { StoredScriptWorkload } from "./stored-scripts.ts";
 import { StringWorkload } from "./strings.ts";
+import { TokenQueryWorkload } from "./token-queries.ts";
 import { TokenWorkload } from "./tokens.ts";
 import { TransactionWorkload } from "./transactions.ts";
 import { ValueWorkload } from "./values.ts";
@@ -244,6 +245,13 @@ export const WORKLOADS: readonly WorkloadRow[] = [
   { name: "many channels", ...EXCEEDING, create: () => new ManyChannelsWorkload() },
   { name: "many tokens", ...EXCEEDING, create: () => new ManyTokensWorkload() },
   { name: "short connection", ...EXCEEDING, create: () => new ShortConnectionWorkload() },
+  {
+    name: "token queries",
+    long: 0.2,
+    short: 0.06,
+    limits: ["queryTokenPageBytes"],
+    create: () => new TokenQueryWorkload(),
+  },
 ];
 
 /** The names of all workloads. */

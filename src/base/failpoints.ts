@@ -206,6 +206,7 @@ export const FAILPOINTS = [
   "txn.status.queried",
   "slots.locked",
   "slots.tooLarge",
+  "slots.tokens.copied",
   "slots.imported",
   "slots.released",
   "split.proposed",

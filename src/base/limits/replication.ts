@@ -35,7 +35,7 @@ export type ReplicationLimit =
   | "splitLockWaitMsMax"
   | "splitSourceStallMsMax"
   | "splitStepBytes"
-  | "migratedTokenQueriesMax"
+  | "queryTokenPageBytes"
   | "migrationEntryBytesMax";
 
 /** The value and documentation of each replication and migration limit. */
@@ -322,12 +322,14 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     simulatedRange: [1_024, 65_536],
     isInternal: true,
   },
-  migratedTokenQueriesMax: {
-    value: 4_096,
-    unit: "number",
-    description: "Idempotency tokens used up by empty transactions that a slot migration copies.",
-    whenExceeded: "A shard that has had no slots accepts a delayed write with one of the oldest.",
-    simulatedRange: [32, 256],
+  queryTokenPageBytes: {
+    value: (of) => Math.min(512 * KIB, of("slotBytesMax")),
+    unit: "bytes",
+    description:
+      "Idempotency tokens of status queries that a slot migration copies in one Raft log entry.",
+    whenExceeded: "The remaining tokens follow in further entries.",
+    simulatedRange: [128, 2 * KIB],
+    isInternal: true,
   },
   migrationEntryBytesMax: {
     // The operation also has headers, and six bytes for each slot.

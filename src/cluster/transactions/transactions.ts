@@ -5,7 +5,11 @@ import { MigrationPauses } from "./migration-pauses.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { readSlotRequest, readTxnRequest } from "../../commands/internal/leader-requests.ts";
+import {
+  readSlotRequest,
+  readTokenPageRequest,
+  readTxnRequest,
+} from "../../commands/internal/leader-requests.ts";
 import { committedTxns } from "../../commands/internal/txn-records.ts";
 import {
   cleanUpArguments,
@@ -166,6 +170,11 @@ export class Transactions {
     } else if (id === CommandId.evaluate) {
       sendReply(target, sequence, await this.commands.evaluate(replica, args));
     } else if (id === CommandId.exportSlots) {
+      const page = readTokenPageRequest(args);
+      if (page !== null) {
+        sendReply(target, sequence, this.#deps.migrationSources.of(replica).exportTokenPage(page));
+        return;
+      }
       const wanted = readSlotRequest(args);
       const allowed = this.migrationPauses.filterRequest(wanted);
       // Do not queue a pause request behind exports, or the pause would expire before it is

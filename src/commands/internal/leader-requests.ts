@@ -55,13 +55,13 @@ export const queryStatusCommand: DataCommand = internalCommand("server", {
 });
 
 /**
- * Requests a group of slots from the source shard of a migration. Replies with all their data. See
- * `MigrationSource`.
+ * Requests a group of slots from the source shard of a migration. Replies with all their data.
+ * Without the argument for slots, it requests a page of idempotency tokens. See `MigrationSource`.
  */
 export const exportSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
   name: "kvorum.export-slots",
-  arity: 3,
+  arity: -2,
   summary:
     "Internal: requests the migration of slots that the placement plan assigns to another shard.",
 });
@@ -201,4 +201,22 @@ export function exportArguments({ txn, version, slots }: SlotRequest): Args {
 export function readSlotRequest(args: Args): SlotRequest {
   const { owner, number, below } = readTxnHeader(args, 0);
   return { txn: { owner, number }, version: below, slots: unpackSlots(args.bytesAt(2)) };
+}
+
+/** A target shard's request for tokens of status queries, while its migration has locked slots. */
+export interface TokenPageRequest {
+  readonly txn: TxnId;
+  readonly cursor: number;
+}
+
+/** Encodes the arguments of {@link exportSlotsCommand} for a page of tokens. */
+export function tokenPageArguments({ txn, cursor }: TokenPageRequest): Args {
+  return argsOfParts([allocateTxnHeader({ ...txn, below: cursor }, 0)]);
+}
+
+/** Decodes what {@link tokenPageArguments} wrote. Returns null for a request for slots. */
+export function readTokenPageRequest(args: Args): TokenPageRequest | null {
+  if (args.count > 2) return null;
+  const { owner, number, below } = readTxnHeader(args, 0);
+  return { txn: { owner, number }, cursor: below };
 }

@@ -91,6 +91,7 @@ const IMPORT_BYTES = FLAGS_AT + 1;
 const ADOPT_BYTES = LEGACY_IMPORT_BYTES + 1;
 /** The lock, the version and the time. */
 const EXPORT_HEAD_BYTES = 24;
+const NOTHING = new Uint8Array(0);
 
 const common = {
   flags: ["write"],
@@ -147,6 +148,7 @@ export const lockSlotsCommand: DataCommand = internalCommand("server", {
  *
  * Below feature level 8, it replies with a number, and is rejected if the target has aborted the
  * migration. The slots of an abandoned shard are adopted without a source, and the reply is 1 or 0.
+ * From level 14, a step with an empty header only stores idempotency tokens, and replies with 1.
  */
 export const importSlotsCommand: DataCommand = internalCommand("server", {
   ...common,
@@ -157,7 +159,10 @@ export const importSlotsCommand: DataCommand = internalCommand("server", {
   apply(context, args, reply) {
     if (args.length(1) === IMPORT_BYTES) replyBytes(reply, importSlots(context, args));
     else if (args.length(1) === ADOPT_BYTES) reply.integer(Number(adopt(context, args)));
-    else reply.integer(Number(importLegacy(context, args)));
+    else if (args.length(1) === 0) {
+      importTokens(context.keyspace, args.bytesAt(4));
+      reply.integer(MIGRATION_DONE);
+    } else reply.integer(Number(importLegacy(context, args)));
   },
 });
 
@@ -257,6 +262,7 @@ export function sourceLockOf(args: Args): Omit<TargetDrivenMigration, "txn"> | n
 
 /** Returns the offsets of the time and of the rejection flag in an import step. */
 export function importOffsets(args: Args): StepOffsets {
+  if (args.length(1) === 0) return { times: [], decision: null };
   const at = args.offset(1);
   const txn = args.length(1) === IMPORT_BYTES ? txnIdAt(args.view, at + LEGACY_IMPORT_BYTES) : null;
   return { times: [at + 8], decision: txn && { txn, flagsAt: at + FLAGS_AT } };
@@ -385,13 +391,21 @@ export function unpackSlots(bytes: Uint8Array): number[] {
   return Array.from({ length: bytes.length / 2 }, (_, at) => view.getUint16(at * 2, true));
 }
 
-/**
- * Encodes the reply of the source's leader: the number of its lock, and the data for the target.
- */
-export function packExport(lock: number, delivery: SlotDelivery): Uint8Array {
+/** The reply of the source's leader to a request for slots. */
+export interface SlotExport {
+  /** The number of the source's lock. */
+  readonly lock: number;
+  readonly delivery: SlotDelivery;
+  /** Whether the source has tokens of status queries, which the target must request separately. */
+  readonly hasQueryTokens: boolean;
+}
+
+/** Encodes the reply of the source's leader. */
+export function packExport({ lock, delivery, hasQueryTokens }: SlotExport): Uint8Array {
   const { version, timeMs, arrivals, keys, tokens, replies } = delivery;
   const slots = packSlots(arrivals.map(({ slot }) => slot));
-  const bytes = packNames([slots, keys, tokens, replies], EXPORT_HEAD_BYTES);
+  const marker = hasQueryTokens ? [NOTHING] : [];
+  const bytes = packNames([slots, keys, tokens, replies, ...marker], EXPORT_HEAD_BYTES);
   const view = viewOf(bytes);
   for (const [position, number] of [lock, version, timeMs].entries()) {
     view.setFloat64(position * 8, number, true);
@@ -404,17 +418,14 @@ export function packExport(lock: number, delivery: SlotDelivery): Uint8Array {
  *
  * @param ownerVersion The version that the slots get.
  */
-export function unpackExport(
-  bytes: Uint8Array,
-  ownerVersion: number,
-): { readonly lock: number; readonly delivery: SlotDelivery } {
+export function unpackExport(bytes: Uint8Array, ownerVersion: number): SlotExport {
   const view = viewOf(bytes);
-  const [slots, keys, tokens, replies] = unpackNames(bytes.subarray(EXPORT_HEAD_BYTES));
-  invariant(replies !== undefined, "the source's reply has four parts");
+  const [slots, keys, tokens, replies, marker] = unpackNames(bytes.subarray(EXPORT_HEAD_BYTES));
+  invariant(replies !== undefined, "the source's reply has at least four parts");
   const arrivals = unpackSlots(slots!).map((slot) => ({ slot, ownerVersion }));
   const [version, timeMs] = [view.getFloat64(8, true), view.getFloat64(16, true)];
   const delivery = { version, timeMs, arrivals, keys: keys!, tokens: tokens!, replies };
-  return { lock: view.getFloat64(0, true), delivery };
+  return { lock: view.getFloat64(0, true), delivery, hasQueryTokens: marker !== undefined };
 }
 
 /** Encodes the arguments of {@link importSlotsCommand}. */
@@ -437,6 +448,11 @@ export function importArguments(
  */
 export function adoptArguments(delivery: SlotDelivery): Args {
   return deliveryArguments(new DataView(new ArrayBuffer(ADOPT_BYTES)), delivery);
+}
+
+/** Encodes the arguments of {@link importSlotsCommand} for tokens without slots. */
+export function tokenImportArguments(tokens: Uint8Array): Args {
+  return argsOfParts([NOTHING, NOTHING, NOTHING, tokens, NOTHING]);
 }
 
 function deliveryArguments(head: DataView, delivery: SlotDelivery): Args {

@@ -2,6 +2,7 @@
 // under its name alone, so a second, empty key in that slot (the pointer) lets a migration find it.
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { type Keyspace, type Ref, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 
@@ -16,9 +17,10 @@ export const TAG_BYTES = 4;
  * time.
  */
 const HEADER_BYTES = 16;
+const CURSOR_BYTES = 4;
 /**
  * The slot of a token that a status query has used up. The write that it must prevent can have any
- * key, so it migrates with every slot. Its tag is two zero bytes, which hash to slot 0.
+ * key, so all shards with slots need it. Its tag is two zero bytes, which hash to slot 0.
  */
 export const EVERY_SLOT: number = SLOT_COUNT;
 const NOTHING = new Uint8Array(0);
@@ -58,13 +60,14 @@ export function putPointer(keyspace: Keyspace, pointer: Uint8Array, expireAtMs: 
   put(keyspace, pointer, NOTHING, NO_VIEW, 0, 0, expireAtMs);
 }
 
-/** Visits the tokens of a slot, each with its pointer. */
+/** Visits the tokens of a slot by the hashes of their pointers, until the visitor returns false. */
 function eachToken(
   keyspace: Keyspace,
   slot: number,
-  visit: (token: Ref, pointer: Uint8Array) => void,
+  visit: (token: Ref, pointer: Uint8Array, hash: number) => boolean,
+  fromHash = 0,
 ): void {
-  keyspace.slotMigrator.visit(SYSTEM_DATABASE, slot === EVERY_SLOT ? 0 : slot, (ref) => {
+  const visitPointer = (ref: Ref, hash: number): boolean => {
     const at = keyspace.keyOffsetOf(ref);
     const pointer = keyspace.bytesOf(ref).subarray(at, at + keyspace.keyLengthOf(ref));
     if (isForEverySlot(pointer) !== (slot === EVERY_SLOT)) return true;
@@ -73,9 +76,24 @@ function eachToken(
     const token = isPointer
       ? keyspace.peek(SYSTEM_DATABASE, viewOf(pointer), TAG_BYTES, nameLength)
       : 0;
-    if (token !== 0) visit(token, pointer);
-    return true;
-  });
+    return token === 0 || visit(token, pointer, hash);
+  };
+  const pointerSlot = slot === EVERY_SLOT ? 0 : slot;
+  keyspace.slotMigrator.visit(SYSTEM_DATABASE, pointerSlot, visitPointer, fromHash);
+}
+
+function encodedBytesOf(keyspace: Keyspace, token: Ref, pointer: Uint8Array): number {
+  return HEADER_BYTES + pointer.length + keyspace.valueLengthOf(token);
+}
+
+function encodeToken(keyspace: Keyspace, token: Ref, pointer: Uint8Array): Uint8Array[] {
+  const valueAt = keyspace.valueOffsetOf(token);
+  const value = keyspace.bytesOf(token).subarray(valueAt, valueAt + keyspace.valueLengthOf(token));
+  const header = Buffer.allocUnsafe(HEADER_BYTES);
+  header.writeUInt32LE(pointer.length, 0);
+  header.writeUInt32LE(value.length, 4);
+  header.writeDoubleLE(keyspace.expireAtOf(token), 8);
+  return [header, pointer, value];
 }
 
 /**
@@ -85,39 +103,56 @@ function eachToken(
 export function tokenBytesOf(keyspace: Keyspace, slot: number): number {
   let bytes = 0;
   eachToken(keyspace, slot, (token, pointer) => {
-    bytes += HEADER_BYTES + pointer.length + keyspace.valueLengthOf(token);
+    bytes += encodedBytesOf(keyspace, token, pointer);
+    return true;
   });
   return bytes;
 }
 
-/**
- * Encodes all tokens of some slots for {@link importTokens}, in O(tokens in them and slot 0) time.
- *
- * @param queriesMax How many of the newest tokens of {@link EVERY_SLOT} are included.
- */
-export function exportTokens(
-  keyspace: Keyspace,
-  slots: readonly number[],
-  queriesMax: number = Infinity,
-): Uint8Array {
+/** Encodes all tokens of some slots for {@link importTokens}, in O(tokens in them) time. */
+export function exportTokens(keyspace: Keyspace, slots: readonly number[]): Uint8Array {
   const parts: Uint8Array[] = [];
-  const add = (token: Ref, pointer: Uint8Array): void => {
-    const valueAt = keyspace.valueOffsetOf(token);
-    const value = keyspace
-      .bytesOf(token)
-      .subarray(valueAt, valueAt + keyspace.valueLengthOf(token));
-    const header = new DataView(new ArrayBuffer(HEADER_BYTES));
-    header.setUint32(0, pointer.length, true);
-    header.setUint32(4, value.length, true);
-    header.setFloat64(8, keyspace.expireAtOf(token), true);
-    parts.push(new Uint8Array(header.buffer), pointer, value);
+  const add = (token: Ref, pointer: Uint8Array): boolean => {
+    parts.push(...encodeToken(keyspace, token, pointer));
+    return true;
   };
   for (const slot of slots) eachToken(keyspace, slot, add);
-  const queries: [Ref, Uint8Array][] = [];
-  if (slots.length > 0) eachToken(keyspace, EVERY_SLOT, (...query) => void queries.push(query));
-  queries.sort(([left], [right]) => keyspace.expireAtOf(right) - keyspace.expireAtOf(left));
-  for (const query of queries.slice(0, queriesMax)) add(...query);
   return Buffer.concat(parts);
+}
+
+/** Whether a shard has tokens of {@link EVERY_SLOT}. */
+export function hasQueryTokens(keyspace: Keyspace): boolean {
+  let isFound = false;
+  eachToken(keyspace, EVERY_SLOT, () => {
+    isFound = true;
+    return false;
+  });
+  return isFound;
+}
+
+/** Encodes the next tokens of {@link EVERY_SLOT}. The first cursor is 0. */
+export function queryTokenPageOf(keyspace: Keyspace, cursor: number): Uint8Array {
+  const nextCursor = Buffer.alloc(CURSOR_BYTES);
+  const parts: Uint8Array[] = [nextCursor];
+  let [bytes, lastHash] = [0, cursor];
+  const add = (token: Ref, pointer: Uint8Array, hash: number): boolean => {
+    // A cursor is a hash, so a page cannot end between tokens with the same hash.
+    if (bytes >= limits.queryTokenPageBytes && hash !== lastHash) {
+      nextCursor.writeUInt32LE(hash);
+      return false;
+    }
+    parts.push(...encodeToken(keyspace, token, pointer));
+    bytes += encodedBytesOf(keyspace, token, pointer);
+    lastHash = hash;
+    return true;
+  };
+  eachToken(keyspace, EVERY_SLOT, add, cursor);
+  return Buffer.concat(parts);
+}
+
+/** Decodes what {@link queryTokenPageOf} wrote. After the last page, the next cursor is 0. */
+export function readTokenPage(page: Uint8Array): { tokens: Uint8Array; nextCursor: number } {
+  return { tokens: page.subarray(CURSOR_BYTES), nextCursor: viewOf(page).getUint32(0, true) };
 }
 
 /** Stores the tokens that arrived with migrated slots. */
@@ -132,9 +167,10 @@ export function importTokens(keyspace: Keyspace, bytes: Uint8Array): void {
     const name = pointer.subarray(TAG_BYTES);
     at = valueAt + valueLength;
     // The target may have seen the same query, and a later write may have reused its token.
-    const isKnown =
-      isForEverySlot(pointer) && keyspace.peek(SYSTEM_DATABASE, viewOf(name), 0, name.length) !== 0;
-    if (isKnown) continue;
+    const known = isForEverySlot(pointer)
+      ? keyspace.peek(SYSTEM_DATABASE, viewOf(name), 0, name.length)
+      : 0;
+    if (known !== 0 && keyspace.expireAtOf(known) >= expireAtMs) continue;
     put(keyspace, name, bytes, view, valueAt, valueLength, expireAtMs);
     putPointer(keyspace, pointer, expireAtMs);
   }

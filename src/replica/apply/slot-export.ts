@@ -2,15 +2,14 @@
 // stored replies of retried writes, and its current write version and time.
 import { invariant } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
-import { limits } from "../../base/limits/limits.ts";
 import { exportTokens, tokenBytesOf } from "../../commands/internal/slot-tokens.ts";
 import type { SlotDelivery } from "../../commands/internal/migration-steps.ts";
 import type { SlotLock } from "../../storage/ownership.ts";
 import type { ShardState } from "./applier.ts";
 
 /**
- * Returns an upper bound for the size of a slot in {@link slotExportOf}, without the tokens that
- * move with every slot. O(keys and tokens in it).
+ * Returns an upper bound for the size of a slot in {@link slotExportOf}.
+ * O(keys and tokens in it).
  */
 export function slotExportBytesOf({ keyspace, sessions }: ShardState, slot: number): number {
   return (
@@ -37,11 +36,7 @@ export function slotExportOf(
     timeMs: Math.max(nowMs, state.timeMs),
     arrivals: slots.map((slot) => ({ slot, ownerVersion: ownership.versionOf(slot) + 1 })),
     keys: slotMigrator.read(slots),
-    tokens: exportTokens(
-      keyspace,
-      injectedBugs.tokensNotMigrated ? [] : slots,
-      limits.migratedTokenQueriesMax,
-    ),
+    tokens: exportTokens(keyspace, injectedBugs.tokensNotMigrated ? [] : slots),
     replies: sessions.encode(new Set(slots))[0]!,
   };
 }

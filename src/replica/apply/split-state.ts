@@ -7,7 +7,7 @@ import { limits } from "../../base/limits/limits.ts";
 import type { ShardSplit } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { decodeOperation, hasCommandId } from "../../commands/internal/operation.ts";
-import { exportTokens, importTokens } from "../../commands/internal/slot-tokens.ts";
+import { EVERY_SLOT, exportTokens, importTokens } from "../../commands/internal/slot-tokens.ts";
 import { readSplit } from "../../commands/internal/split-shard.ts";
 import { Args } from "../../resp/args.ts";
 import { POSITION_MAX } from "../../storage/records/record.ts";
@@ -60,7 +60,8 @@ function initializeTarget(source: Applier, target: Applier, slots: readonly numb
   if (adoption !== null) adoption.onLongWork = target.context.onLongWork;
   // Tokens are found by name and expire on the source, so they cannot be adopted later.
   source.expectBytes(source.keyspace.stats().tokenBytes + source.sessions.bytes);
-  importTokens(keyspace, exportTokens(source.keyspace, injectedBugs.splitOmitsTokens ? [] : slots));
+  if (!injectedBugs.splitOmitsTokens)
+    importTokens(keyspace, exportTokens(source.keyspace, [...slots, EVERY_SLOT]));
   keyspace.writePosition = POSITION_MAX;
   const tables = source.sessions.encode(null, limits.snapshotSectionBytesMax);
   for (const table of injectedBugs.splitOmitsStoredReplies ? [] : tables) {

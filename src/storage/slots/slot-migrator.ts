@@ -3,7 +3,7 @@
 // `commands/internal/migration-steps.ts`.
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { DATABASE_COUNT, type KeyVisitor, type Ref } from "../keyspace.ts";
+import { DATABASE_COUNT, type Ref } from "../keyspace.ts";
 import {
   isTxnLock,
   Ownership,
@@ -166,14 +166,22 @@ export class SlotMigrator {
       this.#store.ownership.setOwner(slot, shard, ownerVersion);
   }
 
-  /** Visits the live keys of one slot in one database, until the visitor returns false. */
-  visit(database: number, slot: number, visit: KeyVisitor): void {
+  /**
+   * Visits the live keys of one slot in one database, until the visitor returns false. They are in
+   * ascending order of their hashes, which are the same on all replicas.
+   */
+  visit(
+    database: number,
+    slot: number,
+    visit: (ref: Ref, hash: number) => boolean,
+    fromHash = 0,
+  ): void {
     const { cursor, databases } = this.#store;
     const db = databases[database]!;
     // The system database takes no part in a split, so its slots need not be adopted.
     const root = database < DATABASE_COUNT ? this.#store.rootOf(db, slot) : db.roots[slot]!;
-    for (let ref = cursor.seek(root, 0); ref !== 0; ref = cursor.next()) {
-      if (!this.#store.isExpired(ref) && !visit(ref)) return;
+    for (let ref = cursor.seek(root, fromHash); ref !== 0; ref = cursor.next()) {
+      if (!this.#store.isExpired(ref) && !visit(ref, cursor.hash)) return;
     }
   }
 

@@ -5,7 +5,8 @@ import { limits } from "../../../base/limits/limits.ts";
 import { failpoints } from "../../../base/failpoints.ts";
 import { invariant } from "../../../base/invariant.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import type { SlotRequest } from "../../../commands/internal/leader-requests.ts";
+import type { SlotRequest, TokenPageRequest } from "../../../commands/internal/leader-requests.ts";
+import { hasQueryTokens, queryTokenPageOf } from "../../../commands/internal/slot-tokens.ts";
 import { preparedTxn } from "../../../commands/internal/txn-records.ts";
 import { coordinatorOf } from "../../../commands/internal/txn-format.ts";
 import {
@@ -162,15 +163,29 @@ export class MigrationSource {
       lock?.to === prepared.coordinatorShard,
       "slots stay locked as long as their migration has a record",
     );
-    const delivery = unlessCorrupt(() => state.exportSlots(lock, clock.nowMs()));
+    const exported = unlessCorrupt(() => ({
+      lock: lock.move,
+      delivery: state.exportSlots(lock, clock.nowMs()),
+      hasQueryTokens: hasQueryTokens(state.keyspace),
+    }));
     // The corruption is now known, so the next group will not contain its slot.
-    if (delivery === null) return null;
-    const bytes = packExport(lock.move, delivery);
+    if (exported === null) return null;
+    const bytes = packExport(exported);
     if (bytes.length <= limits.migrationEntryBytesMax) return bytes;
     // The slots have grown since they were measured, and no longer fit in one Raft log entry.
     failpoints.reached?.("slots.tooLarge");
     for (const slot of lock.slots) this.#oversized.set(slot, this.#ticks + REMEASURE_TICKS);
     return null;
+  }
+
+  /**
+   * Returns a page of the tokens that status queries have used up, or null if the migration has no
+   * lock here. Status queries wait for that lock, so none adds a token between two pages.
+   */
+  exportTokenPage({ txn, cursor }: TokenPageRequest): Uint8Array | null {
+    const { state, serving } = this.#replica;
+    if (!serving || this.#host.isClosed() || preparedTxn(state.keyspace, txn) === null) return null;
+    return unlessCorrupt(() => queryTokenPageOf(state.keyspace, cursor));
   }
 
   /** Chooses the next group of slots, and loads its data so that the lock is short. */

@@ -5,17 +5,23 @@ import { failpoints } from "../../../base/failpoints.ts";
 import { invariant } from "../../../base/invariant.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { hasEnded } from "../../../commands/internal/txn-records.ts";
-import { exportArguments, exportSlotsCommand } from "../../../commands/internal/leader-requests.ts";
+import {
+  exportArguments,
+  exportSlotsCommand,
+  tokenPageArguments,
+} from "../../../commands/internal/leader-requests.ts";
 import {
   importArguments,
   importSlotsCommand,
   unpackExport,
 } from "../../../commands/internal/migration-steps.ts";
-import type { SlotOwnership } from "../../../storage/ownership.ts";
+import type { TxnId } from "../../../commands/internal/txn-format.ts";
+import { isTxnLock, type SlotArrival, type SlotOwnership } from "../../../storage/ownership.ts";
 import type { ShardState } from "../../../replica/apply/applier.ts";
 import type { TxnCoordinator } from "../../transactions/txn-coordinator.ts";
 import { bytesOf, type LogPort } from "../../transactions/log-port.ts";
 import { UNCHANGED } from "../../transactions/txn-finalizer.ts";
+import { copyQueryTokens } from "./query-tokens.ts";
 
 /** The maximum backoff, in ticks, before a source that sent no slots gets another request. */
 const BACKOFF_TICKS_MAX = 10;
@@ -47,6 +53,11 @@ export class MigrationTarget {
   readonly #host: MigrationTargetHost;
   /** For each source shard, the earliest tick for the next request. `Infinity` during an import. */
   readonly #nextRequestTicks = new Map<number, number>();
+  /**
+   * For each source whose tokens of status queries have been copied, a slot that this shard had at
+   * that time. While that slot stays, every new query stores its token in this shard too.
+   */
+  readonly #slotsAtTokenCopy = new Map<number, SlotArrival>();
   #ticks = 0;
   #backoffTicks = 0;
   /** The plan and the state of ownership for which no slot was missing, kept to skip the scan. */
@@ -150,13 +161,17 @@ export class MigrationTarget {
     }
     failpoints.reached?.("slots.locked");
     this.#replica.state.expectBytes(bytes.length);
-    const { lock, delivery } = unpackExport(bytes, version);
+    const { lock, delivery, hasQueryTokens } = unpackExport(bytes, version);
     invariant(delivery.arrivals.length > 0, "a nonempty export contains at least one slot");
     const requested = new Set(slots);
     invariant(
       delivery.arrivals.every(({ slot }) => requested.has(slot)),
       "a shard receives only slots that it has requested",
     );
+    if (hasQueryTokens && !(await this.#ensureQueryTokens(source, txn))) {
+      await coordinator.end(txn, [source], UNCHANGED);
+      return false;
+    }
     const args = importArguments(delivery, { txn, source, lock });
     const imported = await this.#logs.run(this.#shard, importSlotsCommand, args);
     const changes = bytesOf(imported);
@@ -164,9 +179,36 @@ export class MigrationTarget {
       await coordinator.end(txn, [source], imported.outcome === "unknown" ? null : UNCHANGED);
       return false;
     }
+    this.#slotsAtTokenCopy.set(source, delivery.arrivals[0]!);
     failpoints.reached?.("slots.imported");
     await coordinator.end(txn, [source], { timeMs: 0, outcomes: [{ shard: source, changes }] });
     failpoints.reached?.("slots.released");
     return true;
+  }
+
+  /** Returns whether this shard now has the source's tokens of status queries. */
+  async #ensureQueryTokens(source: number, txn: TxnId): Promise<boolean> {
+    const known = this.#slotsAtTokenCopy.get(source);
+    if (known !== undefined && this.#stillOwns(known)) return true;
+    const isCopied = await copyQueryTokens(this.#logs, this.#shard, async (cursor) =>
+      bytesOf(
+        await this.#logs.run(source, exportSlotsCommand, tokenPageArguments({ txn, cursor })),
+      ),
+    );
+    // A query that waits for the source's lock can abort this attempt. The next one must be short.
+    const { ownership } = this.#replica.state.keyspace;
+    const [slot] = ownership.slots;
+    if (isCopied && slot !== undefined)
+      this.#slotsAtTokenCopy.set(source, { slot, ownerVersion: ownership.versionOf(slot) });
+    return isCopied;
+  }
+
+  /** Whether a slot has never left. If a migration has locked it, it may have a new owner. */
+  #stillOwns({ slot, ownerVersion }: SlotArrival): boolean {
+    const { ownership } = this.#replica.state.keyspace;
+    if (!ownership.has(slot) || ownership.versionOf(slot) !== ownerVersion) return false;
+    return [...ownership.locks].every(
+      ({ move, slots }) => isTxnLock(move) || !slots.includes(slot),
+    );
   }
 }

@@ -10,7 +10,7 @@ import {
   abandonShardsCommand,
   readKnownOwners,
 } from "../../../commands/internal/end-shard.ts";
-import { exportTokens } from "../../../commands/internal/slot-tokens.ts";
+import { exportTokens, queryTokenPageOf } from "../../../commands/internal/slot-tokens.ts";
 import {
   adoptArguments,
   type SlotDelivery,
@@ -20,6 +20,7 @@ import { versionAbove } from "../../../storage/ownership.ts";
 import { bytesOf, numberOf } from "../../transactions/log-port.ts";
 import { slotsIn, withOrphans, withRecovered } from "./recovery-plan.ts";
 import type { Orphans, ShardPlan, ShardRecovery } from "../shard-plan.ts";
+import { copyQueryTokens } from "./query-tokens.ts";
 import { SurvivingReplica } from "./surviving-replica.ts";
 import type { Identity } from "../../data-dir/identity.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
@@ -136,7 +137,7 @@ export class ShardRecoveries {
 
   /** Sends the data of this node's replica. Slots that the replica lacks are then adopted empty. */
   async #adoptFromReplica(recovery: ShardRecovery, orphans: Orphans): Promise<void> {
-    const { environment, shards, shardSet } = this.#deps;
+    const { environment, logs, shards, shardSet } = this.#deps;
     const { shard, successor, targets = [] } = recovery;
     // Wait until the replica has been taken out of service.
     if ([shard, ...targets].some((id) => shards.has(id)) || shardSet.isChanging) return;
@@ -145,6 +146,12 @@ export class ShardRecoveries {
       const survivor = this.#survivorOf(recovery);
       if (survivor === null) return;
       dropped = survivor.droppedLocks;
+      if (this.#unadoptedSlots(recovery, orphans).length === 0) return;
+      for (const keyspace of survivor.keyspaces) {
+        const pageAt = (cursor: number): Uint8Array | null =>
+          shardSet.retiredReplica(shard) === null ? null : queryTokenPageOf(keyspace, cursor);
+        if (!(await copyQueryTokens(logs, successor, pageAt))) return;
+      }
       const send = (delivery: SlotDelivery): Promise<boolean> =>
         this.#adopt(successor, orphans, delivery);
       for (;;) {

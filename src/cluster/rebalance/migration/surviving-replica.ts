@@ -101,6 +101,11 @@ export class SurvivingReplica {
     return target;
   }
 
+  /** The data of the shard, and of the shards that were split from it. */
+  get keyspaces(): ShardKeyspace[] {
+    return this.#appliers.map(({ keyspace }) => keyspace);
+  }
+
   has(slot: number): boolean {
     return this.#ownerOf(slot) !== undefined;
   }
