@@ -228,9 +228,11 @@ export class Router {
   }
 
   batchOf(target: ReplyTarget, sequence: number): Batch | null {
-    const open = this.map.only?.replica.openBatch;
-    if (open === undefined || open.isFull) return null;
-    return open.replyTargets.isLast(target, sequence) ? open : null;
+    const { only } = this.map;
+    // The session's queue would not know of the appended writes.
+    if (!this.#queues.tryBypass(only)) return null;
+    const open = only!.replica.openBatch;
+    return !open.isFull && open.replyTargets.isLast(target, sequence) ? open : null;
   }
 
   observeNewest(observer: BatchObserver, target: ReplyTarget, sequence: number): number {

@@ -144,3 +144,24 @@ test("a write does not overtake a cross-shard one that starts over after a merge
   expect(await cluster.world.settle(Promise.all([first, second]))).toEqual(["+OK\r\n", "+OK\r\n"]);
   expect(await cluster.run(1, "get", "a")).toBe("$6\r\nsecond\r\n");
 });
+
+test("writes are appended directly to a batch only until slots have moved", async () => {
+  const cluster = new SimCluster(7);
+  await cluster.form(1, 1);
+  const { node } = cluster.machine(1).node!;
+  node.policy.mayMigrate = true;
+  const submit = node.router.submit.bind(node.router);
+  const areAppendable: boolean[] = [];
+  node.router.submit = (command, isWrite, database, args, target, sequence) => {
+    submit(command, isWrite, database, args, target, sequence);
+    if (database === 0) areAppendable.push(node.router.batchOf(target, sequence) !== null);
+  };
+  await cluster.run(1, "set", "a", "1");
+  for (const count of [2, 1]) {
+    void node.sharding.change((plan) => reshardedPlan(plan, count, [1]));
+    await cluster.world.advance(3_000);
+  }
+  expect(node.router.isSharded).toBe(false);
+  await cluster.run(1, "set", "a", "2");
+  expect(areAppendable).toEqual([true, false]);
+});

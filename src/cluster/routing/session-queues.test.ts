@@ -113,6 +113,21 @@ test.each(["a migration", "a cross-shard read"])(
   },
 );
 
+test("no operation bypasses the queues after a queued one has taken another route", () => {
+  const only = { id: 1, epoch: 1, waitReason: null } as ShardEndpoint;
+  const host = {
+    route: () => "several",
+    runCrossShard: () => Promise.resolve([]),
+    only: () => null,
+    onAnswered: () => queues.dispatchQueued(),
+  };
+  const queues: SessionQueues = new SessionQueues(host as unknown as SessionQueuesHost, () => 0);
+  expect(queues.tryBypass(only)).toBe(true);
+  const target = { sessionId: 1, acknowledged: 1 } as ReplyTarget;
+  queues.enqueue(appliedCommands.byName("flushall")!, true, 0, argsOf(["FLUSHALL"]), target, 1);
+  expect([queues.hasQueued, queues.tryBypass(only)]).toEqual([false, false]);
+});
+
 test("batches consecutive scripts for the same shard", () => {
   const sent: string[] = [];
   const [left, right] = ["left", "right"].map(

@@ -320,6 +320,7 @@ export class SessionQueues {
     shard: ShardEndpoint | null,
     { target, sequence }: QueuedOperation,
   ): void {
+    if (shard !== this.#soleShard) this.#soleShard = null;
     const nowMs = this.#now();
     sessionQueue.stalledMs = sessionQueue.stalledMsAt(nowMs);
     sessionQueue.progressMs = nowMs;
