@@ -282,7 +282,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   resentReadSeesLaterWrite: { seed: 36, short: true, workload: "equivalence", rule: SINGLE_NODE },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
-    seed: 3,
+    seed: 1,
     commands: 400,
     workload: "standby",
     fault: "snapshot",

@@ -136,7 +136,7 @@ test.each([1, 3])("concurrent status queries share their locks (%i replicas)", a
   };
   const write = (at: number) => commit(at, ["INCRBY", `key ${at}`, `${at}`]);
   const outcomes = await site.run(
-    Promise.all(clients.map(async (_, at) => (at % 2 === 0 ? write(at) : []))),
+    Promise.all(clients.map(async (_, at) => (at % 10 === 1 ? [] : write(at)))),
   );
   expect(outcomes.slice(1, 3)).toEqual([[], ["2"]]);
   let commits = 0;

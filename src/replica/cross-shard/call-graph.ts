@@ -1,9 +1,11 @@
 // The calls that one run of a transaction makes in one shard, and the earlier writes on which each
 // depends. To evaluate a call, a replica has to repeat only those writes.
-import { SLOT_COUNT } from "../../base/slot.ts";
+import { SLOT_COUNT, slotOfKey } from "../../base/slot.ts";
+import { CommandId } from "../../commands/ids.ts";
 import type { SeededOperation } from "../../commands/internal/txn-part.ts";
 import type { Evaluation } from "./evaluator.ts";
 import type { RememberedCall } from "./remembered-replies.ts";
+import type { ClientCall } from "./sharded-data.ts";
 
 /** A scan depends on all writes if more than this many written slots are ahead of its cursor. */
 const SLOTS_AHEAD_MAX = 32;
@@ -11,7 +13,7 @@ const SLOTS_AHEAD_MAX = 32;
 /** A command whose keys are in one shard. */
 export interface ShardCall extends SeededOperation {
   readonly isWrite: boolean;
-  /** Null if the command uses all keys of the shard. */
+  /** Null if the command uses all keys of the shard. See also {@link withTokenSlot}. */
   readonly slots: readonly number[] | null;
   /** The calls on which it depends directly, and the length of the longest chain of them. */
   readonly after: readonly ShardCall[];
@@ -24,6 +26,18 @@ export interface ShardCall extends SeededOperation {
   readonly remembered: RememberedCall | null;
   /** The result that the run has used, which may be a guess. */
   result: Evaluation | null;
+}
+
+/**
+ * If a call uses an idempotency token, adds a number above all slots that stands for that token.
+ * Queries of different tokens are then independent, so one request can check all their guesses.
+ */
+export function withTokenSlot(
+  slots: ShardCall["slots"],
+  { command, args }: ClientCall,
+): ShardCall["slots"] {
+  if (command.id !== CommandId.findToken && command.id !== CommandId.storeToken) return slots;
+  return [...(slots ?? []), SLOT_COUNT + slotOfKey(args.bytesAt(1))];
 }
 
 export class CallGraph {

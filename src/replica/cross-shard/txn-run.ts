@@ -13,7 +13,7 @@ import {
   unpackNames,
 } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
-import type { ShardCall } from "./call-graph.ts";
+import { type ShardCall, withTokenSlot } from "./call-graph.ts";
 import type { EmptyShard } from "./empty-shard.ts";
 import type { EvaluationReply } from "./evaluation-format.ts";
 import { type EvaluatingReplica, type Evaluation, EvaluationStatus } from "./evaluator.ts";
@@ -283,7 +283,7 @@ export class TxnRun implements ShardedData {
 
   #call(id: number, slots: readonly number[] | null, client: ClientCall): Uint8Array {
     const shard = this.#shardRun(id);
-    const call = this.#newCall(shard, slots, client);
+    const call = this.#newCall(shard, withTokenSlot(slots, client), client);
     const result = shard.isLocal ? shard.evaluate(call) : this.#recall(shard, call, client);
     if (result === null) {
       this.#replies.distrusted.add(id);
