@@ -63,7 +63,10 @@ export class SlotMigrator {
       count();
       const expires =
         arena.hasTimeField(ref) && (arena.expireAt(ref) !== 0 || arena.hasExpiringElements(ref));
-      if (expires) expiry.link(ref, dueAt(store, ref), store.nowMs);
+      if (!expires) return;
+      // A repair of corrupt data can index a record during the migration.
+      expiry.unlink(ref);
+      expiry.link(ref, dueAt(store, ref), store.nowMs);
     });
   }
 
