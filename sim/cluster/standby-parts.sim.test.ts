@@ -1,7 +1,7 @@
 // Tests how a simulated standby cluster receives collections that are too large for the feed.
 import { afterEach, assert, beforeEach, expect, test } from "vitest";
 import { FAILPOINTS, failpoints } from "../../src/base/failpoints.ts";
-import { changeLimits } from "../../src/base/limits/limits.ts";
+import { changeLimits, limits } from "../../src/base/limits/limits.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
@@ -292,13 +292,16 @@ test.each(CRASH_POINTS)("the clusters agree after writes and crashes at %s", asy
   await run(primary, ALL_TYPES);
   await follow(standby, primary);
   const machine = (point === "standby.part.read" ? primary : standby).fleet.machines[0]!;
+  let hasLostPower = false;
   for (let round = 0; round < 4; round++) {
     let hitsLeft = random.between(1, point === "standby.value.staged" ? 2 : 8);
     const key = ["list", "set", "zset", "hash"][round]!;
     await run(primary, [`RENAME ${key} moved`, `COPY moved ${key}`]);
     failpoints.reached = (name) => {
       if (name !== point || --hitsLeft !== 0) return;
-      if (random.chance(0.5)) machine.powerCut();
+      const losesPower = random.chance(0.5);
+      hasLostPower ||= losesPower;
+      if (losesPower) machine.powerCut();
       else machine.kill();
     };
     const client = primary.client();
@@ -323,6 +326,9 @@ test.each(CRASH_POINTS)("the clusters agree after writes and crashes at %s", asy
     await catchUp(standby, primary);
     expect(await contentsOf(standby)).toEqual(await contentsOf(primary));
   }
+  // A standby that loses power does not close its connection, so its transfer has to time out.
+  if (hasLostPower && point !== "standby.part.read")
+    await primary.advance(limits.valueTransferIdleMsMax);
   expect(hasPins(primary)).toBe(false);
 });
 
