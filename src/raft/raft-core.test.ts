@@ -481,7 +481,7 @@ describe("compaction", () => {
     core.step(message({ type: MessageType.appendResponse, ...refused }));
     core.step(message({ type: MessageType.appendResponse, term: 2, from: 3, index: 1 }));
     const [request] = core.ready().entriesRequests;
-    expect(request).toEqual({ to: 3, from: 2, bytesMax: 8 });
+    expect(request).toEqual({ to: 3, from: 2, bytesMax: 4_096 });
     // The same entries are not requested twice.
     core.step(message({ type: MessageType.heartbeatResponse, term: 2, from: 3 }));
     expect(core.ready().entriesRequests).toEqual([]);
@@ -493,7 +493,7 @@ describe("compaction", () => {
       { to: 3, index: 2, logTerm: 2, entries: [{}] },
     ]);
     // The next entries are requested before these are acknowledged.
-    expect(ready.entriesRequests).toEqual([{ to: 3, from: 4, bytesMax: 8 }]);
+    expect(ready.entriesRequests).toEqual([{ to: 3, from: 4, bytesMax: 4_096 }]);
     core.supplyEntries(ready.entriesRequests[0]!, { termBefore: 2, entries: [entry(4, 2)] });
     // The last entry is still in memory.
     expect(pump(core).map(({ index }) => index)).toEqual([3, 4]);

@@ -127,6 +127,8 @@ function termBeforeNext(raft: RaftState, { next, sentIndex, sentTerm }: Progress
  * waits for the disk and for several event loop iterations.
  */
 const MESSAGES_PER_FETCH = 8;
+/** A message has at least one entry, so a smaller limit would not fill that many messages. */
+const FETCHED_MESSAGE_BYTES_MIN = 512;
 
 /** Requests compacted entries from the WAL files, unless the member is unresponsive. */
 function requestEntries(raft: RaftState, progress: Progress): void {
@@ -140,7 +142,8 @@ function requestEntries(raft: RaftState, progress: Progress): void {
   progress.fetchingFrom = from;
   // In the probe state, only one message is sent, so reading more would be wasted.
   const messages = progress.state === "replicate" ? MESSAGES_PER_FETCH : 1;
-  const bytesMax = raft.config.entryBytesPerMessageMax * messages;
+  const bytesMax =
+    Math.max(raft.config.entryBytesPerMessageMax, FETCHED_MESSAGE_BYTES_MIN) * messages;
   raft.entriesRequests.push({
     to,
     from,
