@@ -170,7 +170,9 @@ export class Ownership {
   /** Returns whether a slot is locked by a migration, as opposed to a transaction. */
   isMigrating(slot: number): boolean {
     if (!this.isLocked(slot)) return false;
-    return [...this.locks].some(({ move, slots }) => !isTxnLock(move) && slots.includes(slot));
+    for (const { move, slots } of this.locks)
+      if (!isTxnLock(move) && slots.includes(slot)) return true;
+    return false;
   }
 
   /**

@@ -1,8 +1,8 @@
 // Tentative writes: a series of changes that `commit` makes final, or that `rollback` reverts with
 // an undo log. Scripts and atomic transactions run on them.
-import { RecordType, type Ref, SYSTEM_DATABASE } from "./keyspace.ts";
+import { RecordType, type Ref } from "./keyspace.ts";
 import { invariant, strict } from "../base/invariant.ts";
-import { linkExpiry, unlinkExpiry } from "./expiry/expiry-links.ts";
+import { linkExpiry, unlinkExpiry, unlinkIfMigrating } from "./expiry/expiry-links.ts";
 import type { KeyspaceStore } from "./store.ts";
 import type { StoredDatabase } from "./tables/database.ts";
 
@@ -167,7 +167,7 @@ function undoRemoval(store: KeyspaceStore, at: number): void {
   const db = undo.databases[at]!;
   store.locateKeyOf(db, ref);
   store.adopt(db, ref);
-  unlinkIfMigrating(store, db, ref);
+  unlinkIfMigrating(store, db, store.slot, ref);
   store.removals[store.slot] = undo.removalIndexes[at]!;
 }
 
@@ -187,13 +187,7 @@ function undoPut(store: KeyspaceStore, at: number): void {
   } else {
     store.table.replace(oldRef);
     linkExpiry(store, db, oldRef);
-    unlinkIfMigrating(store, db, oldRef);
+    unlinkIfMigrating(store, db, store.slot, oldRef);
   }
   store.arena.retire(newRef);
-}
-
-/** A probe can write to a migrating slot, whose keys stay out of the expiration index. */
-function unlinkIfMigrating(store: KeyspaceStore, db: StoredDatabase, ref: Ref): void {
-  if (db.id === SYSTEM_DATABASE || !store.arena.hasTimeField(ref)) return;
-  if (store.ownership.isMigrating(store.slot)) store.expiry.unlink(ref);
 }

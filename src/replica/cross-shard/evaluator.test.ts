@@ -37,7 +37,7 @@ test.each([
   checkStore(keyspace.store);
 });
 
-test("a record that was indexed during a migration, as by a repair, is not indexed twice", () => {
+test("a record that was indexed during a migration is not indexed twice", () => {
   const { keyspace, held } = startMigration();
   const { store, slotMigrator } = keyspace;
   slotMigrator.visit(0, slot("a"), (ref) => {

@@ -15,7 +15,7 @@ import {
   rootOf,
   writeRoot,
 } from "../collections/tree-roots.ts";
-import { relinkFields, unlinkExpiry } from "../expiry/expiry-links.ts";
+import { relinkFields, unlinkExpiry, unlinkIfMigrating } from "../expiry/expiry-links.ts";
 import { RecordType, type Ref } from "../keyspace.ts";
 import type { KeyspaceStore } from "../store.ts";
 import type { DiscardedKeys } from "./discard-corrupt.ts";
@@ -66,6 +66,7 @@ export function discardPage(store: KeyspaceStore, corruption: CorruptEntry): Dis
     view.setBigUint64(lengthAt, view.getBigUint64(lengthAt) - BigInt(elements));
   }
   if (hasSecondary) rebuildSecondary(store, ref);
+  unlinkIfMigrating(store, corruption.db, corruption.slot, ref);
   return { count: 0, keys, values: [null], elements };
 }
 

@@ -5,7 +5,7 @@ import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
-import { NO_EXPIRY, type Ref } from "../keyspace.ts";
+import { type Ref } from "../keyspace.ts";
 import { CHUNK_HEADER_BYTES, CHUNK_VERSION, writeChunkHeader } from "../snapshots/format.ts";
 import { RecordLoader } from "../snapshots/record-loader.ts";
 import { RecordWriter, STARTED } from "../snapshots/record-writer.ts";
@@ -27,7 +27,7 @@ import {
 import { locationOf } from "./value-log-usage.ts";
 import { byLocation, isValueCorruption, keyOf } from "./value-log.ts";
 import { isCachedIn, replaceAbsent } from "./partial-leaf.ts";
-import { linkExpiry } from "../expiry/expiry-links.ts";
+import { linkExpiry, unlinkExpiry, unlinkIfMigrating } from "../expiry/expiry-links.ts";
 
 /**
  * A repair request for the records in a hash range that are unchanged since a version. It does not
@@ -312,6 +312,7 @@ export function applyRepair(
     referrer.ref === 0
       ? installLeaf(store, corruption.db, referrer.leaf, refs)
       : installValue(store, corruption.db, referrer, refs);
+  for (const ref of installed) unlinkIfMigrating(store, corruption.db, corruption.slot, ref);
   const others = refs.filter((each) => !installed.includes(each));
   discard(store, others);
   if (installed.length === 0) return false;
@@ -347,17 +348,14 @@ function installValue(
   { leaf, ref: cold }: Referrer,
   refs: readonly Ref[],
 ): readonly Ref[] {
-  const { arena, expiry, pins, table, tableGrowth } = store;
+  const { arena, pins, table, tableGrowth } = store;
   const made = refs.find((ref) => keyOf(arena, ref).equals(keyOf(arena, cold)));
   if (made === undefined) return [];
   store.locateKeyOf(db, cold);
   table.replace(made);
-  if (arena.expireAt(cold) !== NO_EXPIRY) expiry.replace(cold, made);
-  else if (arena.expireAt(made) !== NO_EXPIRY) {
-    // A key whose value a replay could not compute has lost its expiration time too.
-    expiry.link(made, arena.expireAt(made), store.nowMs);
-    db.keysWithExpiry++;
-  }
+  // A key whose value a replay could not compute has lost its expiration and release times too.
+  unlinkExpiry(store, db, cold);
+  linkExpiry(store, db, made);
   pins.moved(cold, made);
   arena.retire(cold);
   // The leaf's image, which is its copy in the value log, refers to the corrupt entry.

@@ -67,6 +67,20 @@ export function linkExpiry(store: KeyspaceStore, db: StoredDatabase, ref: Ref): 
   if (expires || hasExpiringElements) store.expiry.link(ref, dueAt(store, ref), store.nowMs);
 }
 
+/**
+ * The keys of a migrating slot stay out of the index until it is unlocked. Call this after linking
+ * a record that may be in one, as a repair or the rollback of a probe does.
+ */
+export function unlinkIfMigrating(
+  store: KeyspaceStore,
+  db: StoredDatabase,
+  slot: number,
+  ref: Ref,
+): void {
+  if (db.id === SYSTEM_DATABASE || !store.arena.hasTimeField(ref)) return;
+  if (store.ownership.isMigrating(slot)) store.expiry.unlink(ref);
+}
+
 /** Unregisters a record that is leaving its table. */
 export function unlinkExpiry(store: KeyspaceStore, db: StoredDatabase, ref: Ref): void {
   const { arena } = store;

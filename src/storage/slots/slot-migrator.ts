@@ -64,7 +64,7 @@ export class SlotMigrator {
       const expires =
         arena.hasTimeField(ref) && (arena.expireAt(ref) !== 0 || arena.hasExpiringElements(ref));
       if (!expires) return;
-      // A repair of corrupt data can index a record during the migration.
+      // Linking a record twice would corrupt the index.
       expiry.unlink(ref);
       expiry.link(ref, dueAt(store, ref), store.nowMs);
     });
