@@ -193,9 +193,12 @@ export class KeyspaceStore {
     if (this.signals.watchCount > 0) this.signals.signalAll();
   }
 
-  /** Increases whenever a record may have changed, so that an open collection must be reopened. */
+  /**
+   * Increases whenever a record may have changed, so that an open collection must be reopened. Even
+   * without a write, a record can be offloaded or moved, and another can get its address.
+   */
   get changeCount(): number {
-    return this.writeCount + this.nodes.layoutChanges;
+    return this.writeCount + this.nodes.layoutChanges + this.table.changes;
   }
 
   hashOf(view: DataView, offset: number, length: number): number {

@@ -330,6 +330,7 @@ export class LeafResidency {
     }
     invariant(dropped === refs.length, "the dropped records are in their leaf");
     tableGrowth.makeCold(db, leaf, info, cached);
+    this.#store.table.changes++;
     if (cached.length === 0) failpoints.reached?.("keys.offloaded");
     else failpoints.reached?.("keys.trimmed");
     return bytes - arena.liveUnits * UNIT_BYTES - arena.largeBytes;

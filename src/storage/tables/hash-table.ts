@@ -30,7 +30,7 @@ export class HashTable {
   /** The leaf of the located position (0 if the slot has no table), and its word offset. */
   leaf = 0;
   position = 0;
-  /** Increases whenever a record is inserted, removed or replaced. */
+  /** Increases whenever a record is inserted, removed, replaced or dropped from memory. */
   changes = 0;
   /**
    * Synchronously loads the absent records of a cold or partial leaf, and returns the whole leaf.
