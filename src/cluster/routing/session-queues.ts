@@ -88,8 +88,8 @@ export class SessionQueues {
   }
 
   /**
-   * Returns whether an operation can skip the queues. That ends for good when slots move, because
-   * even after a merge, an earlier operation can still be returned and would then be overtaken.
+   * Returns whether an operation can skip the queues. Once slots have moved, none can until the
+   * node restarts, because a shard may still return an earlier operation, even after a merge.
    *
    * @param only The local shard that owns all slots, if there is one.
    */

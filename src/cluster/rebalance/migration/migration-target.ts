@@ -16,7 +16,7 @@ import {
   unpackExport,
 } from "../../../commands/internal/migration-steps.ts";
 import type { TxnId } from "../../../commands/internal/txn-format.ts";
-import { isTxnLock, type SlotArrival, type SlotOwnership } from "../../../storage/ownership.ts";
+import type { SlotArrival, SlotOwnership } from "../../../storage/ownership.ts";
 import type { ShardState } from "../../../replica/apply/applier.ts";
 import type { TxnCoordinator } from "../../transactions/txn-coordinator.ts";
 import { bytesOf, type LogPort } from "../../transactions/log-port.ts";
@@ -207,8 +207,6 @@ export class MigrationTarget {
   #stillOwns({ slot, ownerVersion }: SlotArrival): boolean {
     const { ownership } = this.#replica.state.keyspace;
     if (!ownership.has(slot) || ownership.versionOf(slot) !== ownerVersion) return false;
-    return [...ownership.locks].every(
-      ({ move, slots }) => isTxnLock(move) || !slots.includes(slot),
-    );
+    return !ownership.isMigrating(slot);
   }
 }
