@@ -18,7 +18,7 @@ const LOG_WAIT_MS = 100;
 const RECOVERY_CHECK_MS = 10;
 const ERROR_LEVEL = 50;
 
-const { counter, stallMs, replyMs, clientPorts, diskStallExitMs, logFormat, worker } =
+const { counter, stallMs, replyMs, checksMin, clientPorts, diskStallExitMs, logFormat, worker } =
   workerData as WatchdogData;
 const isLogOnDisk = isRegularFile(2);
 /** The other members. The list is empty unless they could serve all shards without this node. */
@@ -26,6 +26,8 @@ let peers: readonly PeerAddress[] = [];
 let seen = 0;
 /** It counts checks instead of time, so that a paused process has no stall. */
 let stalledMs = 0;
+/** The number of consecutive checks of this stall at which most members have responded. */
+let replacedChecks = 0;
 let closer: ChildProcess | undefined;
 
 /** A log file may be on the hung disk. As in the main thread, a failed write stops nothing. */
@@ -54,7 +56,9 @@ function isRunning(peer: PeerAddress): Promise<boolean> {
 /** If the other nodes hang too, as on shared storage, all of them wait for their disks instead. */
 async function exitIfReplaced(count: number): Promise<void> {
   const running = await Promise.all(peers.map(isRunning));
-  if (running.filter(Boolean).length <= (running.length + 1) / 2) return;
+  const isReplaced = running.filter(Boolean).length > (running.length + 1) / 2;
+  replacedChecks = isReplaced ? replacedChecks + 1 : 0;
+  if (replacedChecks < checksMin) return;
   if (Atomics.compareExchange(counter, 0, count, ENDING) !== count) return;
   log("disk stalled for too long: the node is exiting");
   closer?.kill();
@@ -89,9 +93,12 @@ setInterval(() => {
   const count = Atomics.load(counter, 0);
   stalledMs = count === seen && count % 2 === 1 ? stalledMs + CHECK_MS : 0;
   seen = count;
-  if (stalledMs < stallMs) return;
+  if (stalledMs < stallMs) {
+    replacedChecks = 0;
+    return;
+  }
   if (stalledMs < stallMs + CHECK_MS) log("disk stalled");
-  if (stalledMs >= diskStallExitMs) void exitIfReplaced(count);
+  if (stalledMs + (checksMin - 1) * CHECK_MS >= diskStallExitMs) void exitIfReplaced(count);
   try {
     if (stalledMs >= replyMs && closer === undefined) closeConnections(count);
   } catch (error) {

@@ -10,6 +10,11 @@ import { killProcess } from "../platform/system/kill-process.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 
 const CHECK_MS = 1_000;
+/**
+ * The other nodes must work at this many consecutive checks before a node exits, because shared
+ * storage does not return for all nodes at the same instant.
+ */
+const CHECKS_MIN = 3;
 /** The delay before a thread that lacked file descriptors starts again. */
 const RESTART_MS = 10_000;
 
@@ -20,6 +25,7 @@ export interface WatchdogData extends Pick<
 > {
   readonly counter: Int32Array;
   readonly stallMs: number;
+  readonly checksMin: number;
   /** After this long, the connections to these ports are closed. */
   readonly replyMs: number;
   readonly clientPorts: readonly number[];
@@ -36,11 +42,13 @@ export function startDiskWatchdog(
     logFormat,
     worker,
     stallMs: limits.diskStallMs,
+    checksMin: CHECKS_MIN,
     replyMs: limits.stalledReplyMs,
     clientPorts: [port, httpPort, clusterPort, sentinel?.port ?? 0],
   };
   let thread: Worker | null | undefined;
   let sent = "[]";
+  let dispensableChecks = 0;
   const onError = (error: unknown): void => {
     report("error", "disk watchdog failed", { error: String(error) });
     if (!isOutOfDescriptors(error) && codeOf(error) !== "ERR_WORKER_INIT_FAILED") return;
@@ -59,7 +67,8 @@ export function startDiskWatchdog(
     const peers = JSON.stringify(others.map(({ host, peerPort }) => ({ host, port: peerPort })));
     if (peers !== sent) thread?.postMessage((sent = peers), []);
     const stalledMs = Math.round(sickness.diskStalledMs);
-    if (!mayExit || stalledMs < diskStallExitMs) return;
+    dispensableChecks = mayExit ? dispensableChecks + 1 : 0;
+    if (dispensableChecks < CHECKS_MIN || stalledMs < diskStallExitMs) return;
     report("error", "disk stalled for too long: the node is exiting", { stalledMs });
     killProcess();
     process.abort();

@@ -54,10 +54,15 @@ test("the cluster resumes by itself after all disks have hung", async () => {
   for (const node of cluster.nodes) setDiskDelay(node, Infinity);
   (await cluster.connect(leader)).write("SET first 1\r\n");
   await pause(7_000);
-  for (const node of cluster.nodes) setDiskDelay(node, 0);
-  // A node in a blocking call exits if both peers respond, because they hang in the thread pool.
+  // The disks do not return at the same instant, and the last node must still wait for its own.
+  for (const node of cluster.nodes) {
+    setDiskDelay(node, 0);
+    await pause(700);
+  }
   const running = cluster.others().filter((index) => cluster.isUp(index));
-  expect(running.length).toBeGreaterThanOrEqual(2);
+  // A node in a blocking call exits if both peers respond, because they hang in the thread pool.
+  const responding = cluster.nodes.filter(({ program }) => program.output.includes("stall ended"));
+  expect(running.length).toBeGreaterThanOrEqual(responding.length === 2 ? 2 : 3);
   await expect.poll(() => cluster.send(running[0]!, "SET", "second", "1")).toBe("+OK");
 });
 
