@@ -242,7 +242,7 @@ class NodeStartup implements PeerHandler {
     const { disk, clock, report } = this.#environment;
     const environment = {
       ...this.#environment,
-      disk: new WatchedDisk(disk, clock, requested.directory),
+      disk: new WatchedDisk(disk, clock, this.#environment.scheduler, requested.directory),
     };
     const addresses = new MemberListCache(disk, requested.directory, (error) => {
       report("warn", "local member list is unusable", { error: String(error) });

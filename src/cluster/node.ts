@@ -64,6 +64,7 @@ import { ShardingPolicy } from "./rebalance/planner/sharding-policy.ts";
 import { LocalSplits } from "./rebalance/split/local-splits.ts";
 import { SplitProposals } from "./rebalance/split/split-proposals.ts";
 import { Capacity } from "./resources/capacity.ts";
+import { LogSpace } from "./resources/log-space.ts";
 import { DiskSpace } from "./resources/disk-space.ts";
 import { TokenMemoryLimit } from "./resources/token-memory-limit.ts";
 import { ForwardSender } from "./routing/forward-sender.ts";
@@ -119,6 +120,7 @@ export class KvorumNode {
   readonly corruption: NodeCorruption;
   readonly cache: ValueCache | null;
   readonly diskSpace: DiskSpace;
+  readonly logSpace: LogSpace;
   readonly capacity: Capacity;
   readonly tokens: TokenMemoryLimit;
   readonly localStatus: LocalStatus;
@@ -188,6 +190,8 @@ export class KvorumNode {
       { environment, options, wal, replicas, shards, cache },
       recovered.reserve,
     ));
+    const logSpace = (this.logSpace = new LogSpace({ clock, nodeId, wal, replicas, diskSpace }));
+    environment.disk.mayGrow = (bytes) => logSpace.takeForOtherFile(bytes);
     const capacity = (this.capacity = new Capacity(environment, shards, cache, diskSpace));
     const tokens = (this.tokens = new TokenMemoryLimit(shards));
     const localStatus = (this.localStatus = new LocalStatus({
@@ -255,7 +259,7 @@ export class KvorumNode {
       const shard = new Shard(
         {
           environment, identity, options, counterBase, level, wal, signals, transport, replicas,
-          shards, retainedChanges, loader, cache, diskSpace, heartbeats, sickness,
+          shards, retainedChanges, loader, cache, diskSpace, logSpace, heartbeats, sickness,
           transferQueue: this.transferQueue,
           transferPacer, corruption, splits, forwards, remoteShards, inheritedFiles,
           isExpirySuspended: () => this.#server?.isExpirySuspended() ?? false,
@@ -319,6 +323,7 @@ export class KvorumNode {
     // Operations, and the work that carries out the plan.
     const transactions = (this.transactions = new Transactions({
       environment, identity, level, replicas, shards, slotMap, keyRelay, logs, migrationSources,
+      logSpace,
     }));
     const rejections = new WriteRejections({
       identity, wal, shards, members, removal, diskSpace, heartbeats,
@@ -365,7 +370,7 @@ export class KvorumNode {
     this.peers = new Peers({
       environment, identity, counterBase, hlc, transport, replicas, shards, members, tokens,
       heartbeats, sickness, corruption, splits, remoteShards, keyRelay, loadStats, leaderQueries,
-      router, statusSender, changeSources, accessLease, quiescence,
+      router, statusSender, changeSources, accessLease, quiescence, logSpace,
       onConnectionChanged: () => this.#membership.onChange(),
     });
   }
@@ -425,6 +430,7 @@ export class KvorumNode {
     this.transferPacer.tick();
     this.walRetention.tick();
     this.diskSpace.tick();
+    this.logSpace.tick();
     this.inheritedFiles.tick();
     this.capacity.tick();
     this.shardSet.reconcile();

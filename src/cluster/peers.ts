@@ -41,6 +41,7 @@ import type { RemoteShards } from "./routing/remote-shards.ts";
 import type { Router } from "./routing/router.ts";
 import type { ShardStatusSender } from "./routing/shard-status.ts";
 import type { SicknessWatch } from "./sickness/sickness-watch.ts";
+import type { LogSpace } from "./resources/log-space.ts";
 
 const NO_BYTES = new Uint8Array(0);
 const TXN_ENDING_COMMANDS: ReadonlySet<number> = new Set([
@@ -58,6 +59,7 @@ const TOO_MANY_REPLIES =
 
 interface PeersDeps {
   readonly environment: NodeEnvironment;
+  readonly logSpace: LogSpace;
   readonly identity: Identity;
   readonly counterBase: number;
   readonly hlc: HybridClock;
@@ -135,6 +137,7 @@ export class Peers {
       if (id === identity.nodeId) continue;
       transport.send(id, {
         kind: "nodeHeartbeat",
+        logSpaceBytes: this.#deps.logSpace.reportedBytes,
         nodeId: identity.nodeId,
         incarnation: replicas.incarnation,
         ...fields,
@@ -231,6 +234,7 @@ export class Peers {
   #onHeartbeat(from: number, message: Extract<MemberMessage, { kind: "nodeHeartbeat" }>): void {
     const { heartbeats, sickness, remoteShards, statusSender } = this.#deps;
     heartbeats.onHeartbeat(from, message);
+    this.#deps.logSpace.onHeartbeat(from, message.logSpaceBytes);
     sickness.onHeartbeat(from, message.vitals);
     this.health.onHeartbeat(from, message.incarnation, message.health);
     remoteShards.onStatusConfirmed(from, message.validUpdates);

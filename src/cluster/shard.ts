@@ -52,9 +52,11 @@ import type { DiskSpace } from "./resources/disk-space.ts";
 import type { ForwardSender } from "./routing/forward-sender.ts";
 import type { RemoteShards } from "./routing/remote-shards.ts";
 import type { SicknessWatch } from "./sickness/sickness-watch.ts";
+import type { LogSpace } from "./resources/log-space.ts";
 
 interface ShardDeps {
   readonly environment: NodeEnvironment;
+  readonly logSpace: LogSpace;
   readonly identity: Identity;
   readonly options: NodeOptions;
   readonly counterBase: number;
@@ -338,6 +340,7 @@ export class Shard implements ShardEndpoint {
       mayApply: (entry) => splits.mayApply(this, entry) && corruption.mayApply(this, entry),
       onApplyFailed: (error) => this.valueMaintenance?.onApplyFailed(error) ?? false,
       writeBytesMax: () => this.memory.writeBytesMax,
+      space: this.#deps.logSpace,
     });
   }
 

@@ -87,7 +87,7 @@ export abstract class ReplicaFacade {
     this.persister = this.appends = new Persister(shard, raft, relaxedSync, initial.hardState);
     this.lease = this.leaseExpiry = new LeaderLease(electionTimeoutMs);
     this.clock = new ShardClock(host.clock, () => this.applier, loadedAt);
-    this.proposer = new Proposer(raft, this.clock, host, hooks.writeBytesMax, () => {
+    this.proposer = new Proposer(raft, this.clock, host, hooks, () => {
       this.slotGate.onRejected();
       this.onAnswered();
     });
@@ -265,6 +265,11 @@ export abstract class ReplicaFacade {
 
   get writeBytesMax(): number {
     return this.hooks.writeBytesMax();
+  }
+
+  /** The size of a leader's entries that are not committed yet. */
+  get uncommittedBytes(): number {
+    return this.raft.uncommittedBytes;
   }
 
   get openBatch(): Batch {

@@ -12,6 +12,7 @@ import type {
 } from "../raft/types.ts";
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
+import type { EntrySpace } from "./operations/entry-space.ts";
 import type { HybridClock } from "./hybrid-clock.ts";
 import type { Replica } from "./replica.ts";
 import type { ReplyTarget } from "./reply-target.ts";
@@ -51,6 +52,7 @@ export interface ReplicaHooks {
   onApplyFailed(error: unknown): boolean;
   /** Returns the memory that a write may need, or `Infinity` if no replica uses the disk engine. */
   readonly writeBytesMax: () => number;
+  readonly space: EntrySpace;
 }
 
 /**

@@ -284,7 +284,11 @@ export class Replica extends ReplicaFacade {
     }
     this.lease.acknowledged(this.raft.quorumRound());
     const needsClockEntry = this.clock.needsClockEntry && (this.#serving || this.#awaitsEntry);
-    if (needsClockEntry && this.proposer.proposeClockEntry()) this.#host.scheduleIteration(this);
+    if (
+      needsClockEntry &&
+      this.proposer.proposeClockEntry(this.#awaitsEntry || this.clock.isExpiryNear())
+    )
+      this.#host.scheduleIteration(this);
   }
 
   /** Called when the WAL is durable up to `frame`. `isShared` if other replicas are active. */

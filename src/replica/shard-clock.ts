@@ -225,6 +225,12 @@ export class ShardClock {
     this.#isFrozen = false;
   }
 
+  /** Reports that the last stamped entry will not be proposed, and so raises no upper bound. */
+  discardStamp(): void {
+    this.#isFrozen = false;
+    this.#upperBoundMs = 0;
+  }
+
   /** Reports that the last stamped entry has been proposed at `index`. */
   proposed(index: number): void {
     this.#isFrozen = false;

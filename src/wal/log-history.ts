@@ -81,6 +81,10 @@ export class LogHistory {
     return this.#retained.releaseOldest();
   }
 
+  get retainedBytes(): number {
+    return this.#retained.bytes;
+  }
+
   /**
    * Reads entries of a shard, including those covered by a snapshot if their files still exist.
    *

@@ -36,7 +36,7 @@ export class RetainedSegments {
     this.all = found;
     this.#isWanted = isWanted;
     // Until limits are set, retain no more than was found at startup.
-    this.limits = { bytesMax: this.#bytes, reservedBytes: 0 };
+    this.limits = { bytesMax: this.bytes, reservedBytes: 0 };
   }
 
   /** Retains a segment that the WAL has freed, if the limits allow it. */
@@ -53,7 +53,7 @@ export class RetainedSegments {
 
   /** Releases the segments that are not needed or exceed the limits, oldest first. */
   trim(): void {
-    let bytes = this.#bytes;
+    let bytes = this.bytes;
     const { bytesMax, reservedBytes } = this.limits;
     const availableBytes = this.#pool.freeBytes + bytes;
     const limitBytes = Math.min(
@@ -80,7 +80,7 @@ export class RetainedSegments {
     for (let left = this.all.indexOf(segment) + 1; left > 0; left--) this.#release();
   }
 
-  get #bytes(): number {
+  get bytes(): number {
     return this.all.reduce((sum, { header }) => sum + header.capacityBytes, 0);
   }
 

@@ -77,8 +77,8 @@ export class SegmentPool {
   /** True if the last attempt to create a file failed because the disk is full. */
   isDiskFull = false;
   /**
-   * The free disk space when a file was last prepared. It is infinite before the first one, and 0
-   * after a write has failed for lack of space.
+   * The free disk space at the last check, minus what the WAL has used since. It is infinite before
+   * the first check, and 0 after a write has failed for lack of space.
    */
   freeBytes: number = Number.POSITIVE_INFINITY;
   readonly fileQueue: FileOperationQueue = new FileOperationQueue();
@@ -94,7 +94,10 @@ export class SegmentPool {
   readonly #returned: string[] = [];
   readonly #zeros: Buffer;
   #nextId = 1;
-  #wanted = false;
+  /** The bytes that are waiting for a spare, or 0. */
+  #wantedBytes = 0;
+  /** The length of the file that is being prepared. */
+  #preparedBytes = 0;
   #preparing: Promise<void> | null = null;
   #closed = false;
   #retry: Timer | null = null;
@@ -125,6 +128,18 @@ export class SegmentPool {
     return this.#ready[0]?.filledBytes === this.#segmentBytes;
   }
 
+  /** The size of the files that are spares or will become spares. */
+  get spareBytes(): number {
+    let bytes = this.#returned.length * this.#segmentBytes;
+    for (const { filledBytes } of this.#ready) bytes += filledBytes;
+    return this.#preparing === null ? bytes : bytes + this.#preparedBytes;
+  }
+
+  /** Records that a file of the WAL has grown. */
+  onAllocated(bytes: number): void {
+    this.freeBytes = Math.max(0, this.freeBytes - bytes);
+  }
+
   /** Records an existing file name, so that later files get higher numbers. */
   registerName(name: string): void {
     this.#nextId = Math.max(this.#nextId, idOf(name) + 1);
@@ -137,9 +152,15 @@ export class SegmentPool {
     return spare;
   }
 
-  /** Requests a spare as soon as possible, even if not fully preallocated. See `onSpareChanged`. */
-  requestSpare(): void {
-    this.#wanted = true;
+  /**
+   * Requests a spare as soon as possible, even if not fully preallocated. See `onSpareChanged`.
+   *
+   * @param bytes The size of the waiting writes, which is all that the disk must have space for.
+   */
+  requestSpare(bytes: number): void {
+    this.#wantedBytes = bytes;
+    this.#retry?.cancel();
+    this.#retry = null;
     this.#wake?.();
     this.replenish();
   }
@@ -202,19 +223,24 @@ export class SegmentPool {
   #addReady(spare: SpareFile): void {
     failpoints.reached?.("pool.file.ready");
     this.#ready.push(spare);
-    this.#wanted = false;
+    this.#wantedBytes = 0;
     if (this.#ready.length >= SPARE_FILES) this.isDiskFull = false;
     this.#events.onSpareChanged();
   }
 
   async #createOne(): Promise<void> {
+    this.#preparedBytes = 0;
     const path = this.#newPath();
     let file: DiskFile | null = null;
     try {
       // Checking first is cheaper than repeatedly filling up the rest of the disk.
-      if ((await this.#checkFreeSpace()) < this.#segmentBytes) {
-        if (this.#events.onDiskFull()) this.#preparing = null;
-        else this.#markDiskFull();
+      const isShort = (await this.#checkFreeSpace()) < this.#segmentBytes;
+      if (isShort && this.#events.onDiskFull()) {
+        this.#preparing = null;
+        return;
+      }
+      if (isShort && (this.#wantedBytes === 0 || this.#wantedBytes > this.freeBytes)) {
+        this.#markDiskFull();
         return;
       }
       file = await this.fileQueue.run(() =>
@@ -223,9 +249,9 @@ export class SegmentPool {
       failpoints.reached?.("pool.file.created");
       await this.fileQueue.run(() => this.#disk.syncDirectory(this.#directory));
       failpoints.reached?.("pool.directory.synced");
-      const filledBytes = await this.#preallocate(file);
+      const filledBytes = await this.#preallocate(file, 0, isShort ? this.#wantedBytes : 0);
       this.#preparing = null;
-      this.isDiskFull = false;
+      this.isDiskFull = isShort;
       if (this.#closed) await file.close();
       else this.#addReady({ path, file, filledBytes });
     } catch (error) {
@@ -242,6 +268,7 @@ export class SegmentPool {
    */
   async #reuseOne(): Promise<void> {
     let path = this.#returned.shift()!;
+    this.#preparedBytes = this.#segmentBytes;
     let file: DiskFile | null = null;
     try {
       const opened = await this.fileQueue.run(() =>
@@ -305,16 +332,22 @@ export class SegmentPool {
     }
   }
 
-  /** Writes zeros until the file has its full size or is needed urgently. Returns its length. */
-  async #preallocate(file: DiskFile, from = 0): Promise<number> {
+  /**
+   * Writes zeros until the file has its full size, or `bytesMin` if it is needed urgently. Returns
+   * its length.
+   */
+  async #preallocate(file: DiskFile, from: number, bytesMin = 0): Promise<number> {
     let at = from;
-    while (at < this.#segmentBytes && !this.#closed) {
-      if (this.#wanted && this.#ready.length === 0) break;
-      const length = Math.min(this.#zeros.length, this.#segmentBytes - at);
+    while (!this.#closed) {
+      const end = this.#wantedBytes > 0 && this.#ready.length === 0 ? bytesMin : this.#segmentBytes;
+      if (at >= end) break;
+      const length = Math.min(this.#zeros.length, end - at);
       const begin = at;
       const beganMs = this.#clock.monotonicMs();
       await this.fileQueue.run(() => this.#writeZeros(file, begin, length));
       at += length;
+      this.#preparedBytes = at;
+      this.onAllocated(length);
       failpoints.reached?.("pool.zeros.written");
       // Pause as long as the write took, to leave half of the disk time to other writes.
       await this.#pause(this.#clock.monotonicMs() - beganMs);
@@ -324,7 +357,7 @@ export class SegmentPool {
   }
 
   #pause(ms: number): Promise<void> {
-    if (this.#wanted || this.#closed) return Promise.resolve();
+    if (this.#wantedBytes > 0 || this.#closed) return Promise.resolve();
     return new Promise((resolve) => {
       this.#wake = resolve;
       this.#scheduler.after(ms, resolve);

@@ -203,6 +203,22 @@ describe("the WAL on a full disk", () => {
     await appendUntil(machine, open, () => open.wal.lastIndex(1) >= last + 5);
   });
 
+  test("writes the appended entries if they fit, although a whole segment does not", async () => {
+    const machine = new WalHarness(1);
+    const open = await machine.open();
+    await machine.world.advance(1_000);
+    const { storage } = machine.host;
+    storage.limitBytes = storage.usedBytes + machine.options.segmentBytes! - 2_000;
+    const last = await appendUntil(machine, open, () => open.events.full.length > 0);
+    open.wal.appendEntry(1, 1, last + 1, 0, patternBytes(20_000, 1));
+    open.wal.flush();
+    await machine.world.advance(1_500);
+    expect(open.wal.pendingBytes).toBe(0);
+    machine.host.powerCut();
+    storage.limitBytes = Infinity;
+    expect((await machine.open()).replayed.shard(1).last).toBe(last + 1);
+  });
+
   test("queues further appends, and closes without waiting for them", async () => {
     const machine = new WalHarness(1);
     const open = await machine.open();

@@ -19,7 +19,7 @@ import {
   writeFrame,
   writeSegmentHeader,
 } from "./wal-format.ts";
-import { SECTOR_BYTES, type WalOptions } from "./wal-types.ts";
+import { frameBytesMax, SECTOR_BYTES, type WalOptions } from "./wal-types.ts";
 
 const RETRY_MS = 1_000;
 /**
@@ -27,6 +27,8 @@ const RETRY_MS = 1_000;
  * than this.
  */
 const WRITABLE_BYTES_MIN = 1024 * 1024;
+/** The part of that space that large entries must leave for small ones, such as a `FLUSHALL`. */
+const RESERVE_FRACTION = 3 / 4;
 /**
  * Open and close frames, the first and last that a process writes, do not trigger `onWritten`. A
  * seal does, because an append may have queued behind it and be waiting for the disk.
@@ -75,6 +77,8 @@ export class WalFrameWriter {
   #sealTimer: Timer | null = null;
   #sequenceAtSealTimer = 0;
   #noSpace = false;
+  /** An entry was rejected for lack of space, and no preallocated spare has been ready since. */
+  #hasRejected = false;
   /** True while the frame that is being issued should be written with a blocking call. */
   #isBlockingWrite = false;
   #full = false;
@@ -130,6 +134,24 @@ export class WalFrameWriter {
     return remainingBytes - Math.max(0, unallocatedBytes - this.#pool.freeBytes);
   }
 
+  /** See `Wal.capacityWith`. Retained segments count, because they are released if necessary. */
+  capacityWith(freeBytes: number, retainedBytes: number): number {
+    const { segmentBytes } = this.#options;
+    const { remainingBytes, unallocatedBytes } = this.#segments.active;
+    const ownBytes = remainingBytes - unallocatedBytes + freeBytes;
+    const bytes = ownBytes + this.#pool.spareBytes + retainedBytes;
+    // A frame does not span segments, so the end of each segment can stay unused.
+    const frameBytes = frameBytesMax(segmentBytes);
+    const usableBytes = Math.floor((bytes - frameBytes) * (1 - frameBytes / segmentBytes));
+    const reserveBytes = Math.min(segmentBytes / 2, WRITABLE_BYTES_MIN) * RESERVE_FRACTION;
+    return Math.max(usableBytes, Math.min(remainingBytes, ownBytes)) - reserveBytes;
+  }
+
+  onEntryRejected(): void {
+    this.#hasRejected = this.#pool.readyCount === 0;
+    this.#checkFull();
+  }
+
   get stopped(): boolean {
     return this.#stopped;
   }
@@ -163,7 +185,7 @@ export class WalFrameWriter {
   /** Resolves when no frame is in flight or queued, or the writer is stopped or out of space. */
   drain(): Promise<void> {
     this.flush();
-    if (this.#inflight === null || this.#stopped || this.#isBlocked) return Promise.resolve();
+    if (this.#inflight === null || this.#stopped || this.isBlocked) return Promise.resolve();
     return new Promise((resolve) => {
       this.#whenDrained = resolve;
     });
@@ -182,12 +204,14 @@ export class WalFrameWriter {
   onSpareChanged(): void {
     const { isDiskFull, readyCount } = this.#pool;
     const isIdle = this.#inflight === null;
+    if (this.#pool.isNextPreallocated) this.#hasRejected = false;
     if ((!isDiskFull && readyCount > 0) || (isIdle && this.#hasPreallocatedSpace))
       this.#noSpace = false;
+    if (this.#waitsForSegment && readyCount > 0 && !this.#stopped) {
+      this.#waitsForSegment = false;
+      this.#issue();
+    }
     this.#checkFull();
-    if (!this.#waitsForSegment || this.#pool.readyCount === 0 || this.#stopped) return;
-    this.#waitsForSegment = false;
-    this.#issue();
   }
 
   /** Resolves when everything written is synced, which is immediately in the `always` mode. */
@@ -224,7 +248,7 @@ export class WalFrameWriter {
     this.#resolveWaiters();
   }
 
-  get #isBlocked(): boolean {
+  get isBlocked(): boolean {
     return this.#noSpace || (this.#waitsForSegment && this.#pool.isDiskFull);
   }
 
@@ -300,7 +324,7 @@ export class WalFrameWriter {
     const spare = this.#pool.takeSpare();
     if (spare === null) {
       this.#waitsForSegment = true;
-      this.#pool.requestSpare();
+      this.#pool.requestSpare(SECTOR_BYTES + frameDiskBytes(this.#queue.pendingBytes));
       this.#checkFull();
       return null;
     }
@@ -343,7 +367,9 @@ export class WalFrameWriter {
       else this.#writeRest(segment, bytes);
       return;
     }
+    const { unallocatedBytes } = segment;
     segment.position += frameDiskBytes(this.#inflight!.payloadBytes);
+    if (unallocatedBytes > 0) this.#pool.onAllocated(unallocatedBytes - segment.unallocatedBytes);
     if (this.#noSpace && this.#hasPreallocatedSpace) this.#noSpace = false;
     const syncer = this.#syncer;
     if (syncer === null) {
@@ -419,18 +445,20 @@ export class WalFrameWriter {
    * none can be created, and the active segment is more than half used or can take less than
    * `WRITABLE_BYTES_MIN`. The rest is for hard states, snapshot metadata and entries that
    * compaction rewrites. It is also full from a write that failed for lack of space until
-   * preallocated space is available.
+   * preallocated space is available. After a rejected entry, the minimum is higher, because large
+   * writes alone would never reach it.
    */
   #checkFull(): void {
     const { active } = this.#segments;
     const isLast = this.#pool.readyCount === 0;
     const halfBytes = active.header.capacityBytes / 2;
-    const isDiskShort = this.#writableBytes < Math.min(halfBytes, WRITABLE_BYTES_MIN);
+    const leastBytes = Math.min(halfBytes, WRITABLE_BYTES_MIN * (this.#hasRejected ? 4 : 1));
+    const isDiskShort = this.#writableBytes < leastBytes;
     const short = isLast && (active.remainingBytes < halfBytes || isDiskShort);
     const full = this.#noSpace || (this.#pool.isDiskFull && short);
     if (full === this.#full || this.#stopped) return;
     this.#full = full;
-    if (full && this.#isBlocked) this.#whenDrained?.();
+    if (full && this.isBlocked) this.#whenDrained?.();
     this.#events.onFull(full);
   }
 

@@ -147,6 +147,28 @@ export class Wal {
     return this.#pool.freeBytes;
   }
 
+  set freeBytes(bytes: number) {
+    this.#pool.freeBytes = bytes;
+  }
+
+  /**
+   * Returns the bytes of entries, including the pending ones, that can be written with this much
+   * free disk space. It leaves a reserve for small records, so it can be negative.
+   */
+  capacityWith(freeBytes: number): number {
+    return this.#writer.capacityWith(freeBytes, this.history.retainedBytes);
+  }
+
+  /** Whether a write is waiting for disk space. */
+  get isBlocked(): boolean {
+    return this.#writer.writing && this.#writer.isBlocked;
+  }
+
+  /** Reports that an entry was not appended for lack of space. */
+  onEntryRejected(): void {
+    this.#writer.onEntryRejected();
+  }
+
   /** Whether a full WAL can still take a `FLUSHALL` or `FLUSHDB`, which lets it shrink. */
   get hasReserveSpace(): boolean {
     return this.#writer.hasReserveSpace;

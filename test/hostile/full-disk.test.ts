@@ -106,6 +106,24 @@ describe.skipIf(!canMount())("a full disk", () => {
     await server.kill();
   });
 
+  test("answers large and concurrent writes that do not fit", async () => {
+    if (!run("mount", "-t", "tmpfs", "-o", "size=80m", "tmpfs", disk))
+      throw new Error("cannot mount");
+    const server = await KvorumServer.start(lab, { data: join(disk, "data"), shards: 4, nodes: 1 });
+    const send = (...words: (string | Buffer)[]): Promise<string> =>
+      server.with((connection) => connection.send(...words));
+    expect(await send("SET", "large", Buffer.alloc(64 * MIB, "v"))).toMatch(/^-MISCONF /);
+    // This script runs for so long that it moves to a thread.
+    const script = "for i = 1, 2e7 do end return redis.call('SET', KEYS[1], ('v'):rep(60e6))";
+    expect(await send("EVAL", script, "1", "large")).toMatch(/^-MISCONF /);
+    const writes = Array.from({ length: 100 }, (_, key) => send("SET", `key:${key}`, VALUE));
+    const errors = (await Promise.all(writes)).filter((reply) => reply !== "+OK");
+    expect(errors.filter((error) => !error.startsWith("-MISCONF "))).toEqual([]);
+    expect(errors.length).toBeLessThan(100);
+    expect(await send("DBSIZE")).toBe(`:${100 - errors.length}`);
+    await server.kill();
+  });
+
   // During the idle time, the WAL preallocates none, one or both of its first files.
   test.each([0, 300, 1_500])(
     "that fills up after %i ms accepts writes again when a little space is freed",

@@ -85,8 +85,9 @@ export class DiskSpace {
   #isUsedUp = false;
   #wasLow = false;
   #wantsReserve = false;
-  /** The free space that snapshots are waiting for; 0 if there are none. */
+  /** The free space that snapshots or the WAL are waiting for, or 0. */
   #wantedBytes = 0;
+  #blockedSinceMs = Infinity;
   #checking: Promise<void> | null = null;
   #checkedMs = Number.NEGATIVE_INFINITY;
   #backoffUntilMs = Number.NEGATIVE_INFINITY;
@@ -205,7 +206,7 @@ export class DiskSpace {
   }
 
   async #check(nowMs: number): Promise<void> {
-    const { environment, options } = this.#deps;
+    const { environment, options, wal } = this.#deps;
     const reserve = this.#reserve;
     try {
       if (reserve !== null) {
@@ -218,6 +219,12 @@ export class DiskSpace {
       this.#trend.add(nowMs, this.freeBytes);
       this.neededBytes = this.#needs();
       if (reserve !== null && !this.#isClosed) this.#updateState();
+      if (reserve !== null) this.#unblockLog(reserve, nowMs);
+      // The WAL may be on another file system.
+      wal.freeBytes =
+        this.#balanceBytes < Number.MAX_SAFE_INTEGER
+          ? await environment.disk.freeBytes(`${options.directory}/log`)
+          : this.#balanceBytes;
     } catch (error) {
       if (nowMs >= this.#backoffUntilMs) {
         this.#backoffUntilMs = nowMs + BACKOFF_MS;
@@ -232,6 +239,20 @@ export class DiskSpace {
     this.#checking = null;
   }
 
+  /**
+   * Asks for a part of the reserve if that lets the WAL finish the writes that this node has
+   * accepted. It waits first, because a snapshot that has failed frees its space.
+   */
+  #unblockLog(reserve: ReserveFile, nowMs: number): void {
+    const { wal, shards } = this.#deps;
+    this.#blockedSinceMs = wal.isBlocked ? Math.min(this.#blockedSinceMs, nowMs) : Infinity;
+    if (nowMs - this.#blockedSinceMs < FULL_CHECK_INTERVAL_MS) return;
+    // A follower keeps receiving entries, which must not take the space for garbage collection.
+    const keptBytes = shards.led().length > 0 ? this.#startBytes : this.#releasableBytes;
+    const bytes = wal.pendingBytes + this.#startBytes / SNAPSHOT_MARGIN_DIVISOR;
+    if (bytes <= this.freeBytes + reserve.bytes - keptBytes) this.#wantedBytes = bytes;
+  }
+
   get #hasValueLog(): boolean {
     return this.#deps.options.engine === "disk";
   }
@@ -240,19 +261,21 @@ export class DiskSpace {
     return startBytesOf(this.#deps.options);
   }
 
+  /** The memory engine needs only enough for the snapshot that follows a flush. */
+  get #releasableBytes(): number {
+    const { segmentBytes } = this.#deps.wal.options;
+    return this.#hasValueLog ? RELEASABLE_SEGMENTS * segmentBytes : STARTS * this.#startBytes;
+  }
+
   /** Returns the size that the reserve file should have. */
   #reserveBytes({ bytes }: ReserveFile): number {
-    const { environment, wal } = this.#deps;
+    const { environment } = this.#deps;
     if (environment.clock.monotonicMs() < this.#backoffUntilMs) return bytes;
     const keptBytes = STARTS * this.#startBytes;
     if (this.#wantsReserve && bytes > keptBytes) return keptBytes;
     const missingBytes = this.#wantedBytes - this.freeBytes;
     if (missingBytes > 0) return Math.max(0, bytes - missingBytes);
-    // The memory engine needs only enough for the snapshot that follows a flush.
-    const releasableBytes = this.#hasValueLog
-      ? RELEASABLE_SEGMENTS * wal.options.segmentBytes
-      : keptBytes;
-    const wholeBytes = keptBytes + releasableBytes;
+    const wholeBytes = keptBytes + this.#releasableBytes;
     const isKnown = this.neededBytes > 0;
     const fits =
       isKnown && this.freeBytes - (wholeBytes - bytes) > this.neededBytes * RESUME_FACTOR;

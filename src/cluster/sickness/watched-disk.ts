@@ -1,15 +1,19 @@
-// Wraps the disk of a node, so that every read, write and sync is measured.
+// Wraps the disk of a node, so that every read, write and sync is measured, and so that other
+// files cannot take the space that the write-ahead log (WAL) needs.
 import { limits } from "../../base/limits/limits.ts";
-import type { Clock } from "../../platform/clock.ts";
+import type { Clock, Scheduler } from "../../platform/clock.ts";
 import type { Disk, DiskDone, DiskFile, DiskLock, OpenOptions } from "../../platform/disk.ts";
 import { DiskMeter } from "./disk-meter.ts";
 
 /** The distance between two probing reads, so that they usually miss the page cache. */
 const PROBE_STRIDE_BYTES = 1_000_003;
+/** A file may always grow to this size, so that the node can store its metadata. */
+const METADATA_BYTES = 4096;
 
 /** Deletions are not measured, because their size is unknown. */
 export class WatchedDisk implements Disk {
   readonly clock: Clock;
+  readonly scheduler: Scheduler;
   readonly wal: DiskMeter;
   readonly reads: DiskMeter;
   /** The writes to snapshots, the value log and all other files. */
@@ -18,10 +22,13 @@ export class WatchedDisk implements Disk {
   blockedMs = 0;
   /** The open file that was read last. */
   lastRead: { probe(): Promise<unknown> } | null = null;
+  /** Decides whether a file outside of the WAL may grow. If not, the write fails with `ENOSPC`. */
+  mayGrow: (bytes: number) => boolean = () => true;
   readonly #disk: Disk;
   readonly #walPrefix: string;
 
-  constructor(disk: Disk, clock: Clock, directory: string) {
+  constructor(disk: Disk, clock: Clock, scheduler: Scheduler, directory: string) {
+    this.scheduler = scheduler;
     this.#disk = disk;
     this.clock = clock;
     this.#walPrefix = `${directory}/log/`;
@@ -97,6 +104,7 @@ class WatchedFile implements DiskFile {
   readonly #writes: DiskMeter;
   readonly #isDurable: boolean;
   #unsyncedBytes = 0;
+  #writeEnd = 0;
   #readEnd = 1;
   #probedAt = 0;
   #probe: Promise<unknown> | null = null;
@@ -161,6 +169,19 @@ class WatchedFile implements DiskFile {
     position: number,
     done: DiskDone,
   ): void {
+    const growthBytes = Math.min(length, position + length - this.#writeEnd);
+    if (
+      this.#writes === this.#disk.files &&
+      growthBytes > 0 &&
+      position + length > METADATA_BYTES
+    ) {
+      if (!this.#disk.mayGrow(growthBytes)) {
+        const error = new Error("ENOSPC: the write-ahead log needs the remaining disk space");
+        this.#disk.scheduler.soon(() => done(Object.assign(error, { code: "ENOSPC" }), 0));
+        return;
+      }
+      this.#writeEnd = position + length;
+    }
     if (!this.#isDurable) this.#unsyncedBytes += length;
     this.#file.write(source, offset, length, position, this.#measured(length, done));
   }
@@ -172,6 +193,7 @@ class WatchedFile implements DiskFile {
   }
 
   truncate(lengthBytes: number): Promise<void> {
+    this.#writeEnd = Math.min(this.#writeEnd, lengthBytes);
     return this.#file.truncate(lengthBytes);
   }
 

@@ -14,7 +14,7 @@ import type { GlobalLockTurns } from "./global-lock-turns.ts";
 import { type GroupMember, storedReplyOf } from "./group-member.ts";
 import { bytesOf } from "./log-port.ts";
 import { MUST_RUN_ALONE, TxnAttempt, type TxnPlan, type ValidRun } from "./txn-attempt.ts";
-import { resultOfFailedCommit, type TxnCoordinator } from "./txn-coordinator.ts";
+import { NO_SPACE, resultOfFailedCommit, type TxnCoordinator } from "./txn-coordinator.ts";
 import { type TxnResult, UNCHANGED } from "./txn-finalizer.ts";
 import type { TxnHost } from "./txn-host.ts";
 import type { ShardFailure, TxnLocks } from "./txn-locks.ts";
@@ -161,7 +161,12 @@ export class GroupTxn {
     const [{ timeMs }, outcomes] = [run.pinned, run.parts()];
     this.state = "committing";
     const args = decisionArguments(locks.txn, timeMs, outcomes, requests);
-    const outcome = await this.#coordinator.decide(commitPartsCommand, args);
+    const outcome = await this.#coordinator.decide(locks.txn, commitPartsCommand, args);
+    if (outcome === NO_SPACE && decided.length > 1) {
+      this.#end(locks, UNCHANGED);
+      for (const { member } of decided) member.runsAlone = true;
+      return TxnStatus.done;
+    }
     const reply = bytesOf(outcome);
     if (reply !== null && reply[0] !== TxnStatus.done) {
       this.#end(locks, { timeMs, outcomes: unpackOutcomes(reply.subarray(1)) });

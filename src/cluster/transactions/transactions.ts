@@ -42,11 +42,13 @@ import type { LocalShards } from "../local-shards.ts";
 import type { KeyRelay } from "../pubsub/key-relay.ts";
 import type { MigrationSources } from "../rebalance/migration/migration-sources.ts";
 import type { SlotMap } from "../routing/slot-map.ts";
+import type { LogSpace } from "../resources/log-space.ts";
 
 const RECOVERY_SCAN_MS = 250;
 
 interface TransactionsDeps {
   readonly environment: NodeEnvironment;
+  readonly logSpace: LogSpace;
   readonly identity: Identity;
   readonly level: FeatureLevel;
   readonly replicas: ReplicaSet;
@@ -131,6 +133,7 @@ export class Transactions {
       replica,
       this.logs,
       this.#finalizer,
+      (bytes) => this.#deps.logSpace.reserveParts(replica.conf.voters, bytes),
     );
     this.#coordinators.set(replica, coordinator);
     return coordinator;

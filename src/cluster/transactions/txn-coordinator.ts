@@ -36,6 +36,8 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import { type Outcome, type Failure, waitFailure, notExecuted } from "../../replica/outcome.ts";
+import { operationBytes } from "../../commands/internal/operation.ts";
+import { NO_SPACE_ERROR, UNCHECKED_ENTRY_BYTES } from "../../replica/operations/entry-space.ts";
 import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import { type TxnResult, type TxnFinalizer, UNCHANGED } from "./txn-finalizer.ts";
 import { scriptedIf } from "../../commands/internal/applied-commands.ts";
@@ -49,6 +51,12 @@ const NOTHING = new Uint8Array(0);
  */
 const NO_WAIT_KEYS_MAX = 64;
 const NO_NAMES = { keys: [], system: [] };
+
+/** The outcome of a commit that does not fit on the disks together with its parts. */
+export const NO_SPACE: Failure = notExecuted(NO_SPACE_ERROR);
+
+/** See `LogSpace.reserveParts`. */
+type ReserveParts = (bytes: number) => (() => void) | null;
 
 /** The local replica of the coordinator shard. */
 export interface CoordinatorReplica {
@@ -65,6 +73,9 @@ export class TxnCoordinator {
   readonly replica: CoordinatorReplica;
   readonly #port: LogPort;
   readonly #finalizer: TxnFinalizer;
+  readonly #reserveParts: ReserveParts;
+  /** The functions that release the reserved space, by the number of the transaction. */
+  readonly #releases = new Map<number, () => void>();
   #lastNumber = 0;
   /** The numbers of the transactions that may still commit. */
   readonly #running = new Set<number>();
@@ -79,7 +90,9 @@ export class TxnCoordinator {
     replica: CoordinatorReplica,
     port: LogPort,
     finalizer: TxnFinalizer,
+    reserveParts: ReserveParts = () => () => {},
   ) {
+    this.#reserveParts = reserveParts;
     this.shard = shard;
     this.term = term;
     this.replica = replica;
@@ -100,6 +113,12 @@ export class TxnCoordinator {
    *   counts as running for the rest of this term, and only a later leader can report its outcome.
    */
   end(id: TxnId, participants: readonly number[], end: TxnResult | null): Promise<unknown> {
+    const release = this.#releases.get(id.number);
+    const ended = this.#finalize(id, participants, end);
+    return this.#releases.delete(id.number) ? ended.finally(release) : ended;
+  }
+
+  #finalize(id: TxnId, participants: readonly number[], end: TxnResult | null): Promise<unknown> {
     invariant(this.#running.has(id.number), "a transaction ends only once");
     strict.invariant?.(
       termOf(id) === this.term,
@@ -201,7 +220,13 @@ export class TxnCoordinator {
   }
 
   /** Logs the commit step of a transaction, or the rejection of a request. */
-  async decide(command: DataCommand, args: Args, isRejection = false): Promise<Outcome> {
+  async decide(id: TxnId, command: DataCommand, args: Args, isRejection = false): Promise<Outcome> {
+    const bytes = operationBytes(args);
+    if (bytes > UNCHECKED_ENTRY_BYTES) {
+      const release = this.#reserveParts(bytes);
+      if (release === null) return NO_SPACE;
+      this.#releases.set(id.number, release);
+    }
     if (!isRejection) failpoints.reached?.("txn.prepared");
     const outcome = await this.#port.run(this.shard, command, args);
     if (outcome.outcome === "done") failpoints.reached?.("txn.committed");
@@ -217,6 +242,7 @@ export class TxnCoordinator {
     const commit = { requestId, txnId: id, flags, protocol, own: shards.at(-1)!.names, parts };
     const command = scriptedIf(isScript, commitTxnCommand);
     const outcome = await this.decide(
+      id,
       command,
       commitArguments(commit, operation),
       flags.isRejected,

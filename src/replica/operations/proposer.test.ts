@@ -15,6 +15,11 @@ import { ShardTester, TesterTarget } from "../testing/shard-tester.ts";
 import { OperationQueue } from "./operation-queue.ts";
 import { Proposer } from "./proposer.ts";
 
+const UNLIMITED = {
+  writeBytesMax: () => Infinity,
+  space: { bytesFor: () => Infinity, onProposed() {}, onRejected() {} },
+};
+
 test("a long script starts over if a waiting write is requeued ahead of it", async () => {
   await loadScripts();
   const { clock, random } = new SimWorld(1).host("node").start();
@@ -54,7 +59,7 @@ test("a long script starts over if a waiting write is requeued ahead of it", asy
     raft,
     new ShardClock(clock, () => applier),
     host,
-    () => Infinity,
+    UNLIMITED,
     () => {},
   );
   const operations = new OperationQueue(clock);

@@ -9,6 +9,7 @@ import type { Raft } from "../../raft/raft-core.ts";
 import { scriptEngine } from "../../lua/loaded-engine.ts";
 import type { Applier } from "../apply/applier.ts";
 import { Batch } from "./batch.ts";
+import { type EntrySpace, NO_SPACE_ERROR, takeExcess } from "./entry-space.ts";
 import { WriteThrottle } from "./write-throttle.ts";
 import {
   emptyHeader,
@@ -17,7 +18,7 @@ import {
   writeEntryHeader,
 } from "../apply/entry-header.ts";
 import type { OperationQueue } from "./operation-queue.ts";
-import type { ReplicaHost } from "../replica-host.ts";
+import type { ReplicaHooks, ReplicaHost } from "../replica-host.ts";
 import { LongScript } from "../scripts/long-script.ts";
 import { ScriptRunner, type SealedEntry } from "../scripts/script-runner.ts";
 import type { ScriptSettings } from "../scripts/effects-recorder.ts";
@@ -71,7 +72,8 @@ export class Proposer {
   readonly #raft: Raft;
   readonly #clock: ShardClock;
   readonly #host: ProposerHost;
-  /** Called when a write that exceeds the budget has been answered. */
+  readonly #space: EntrySpace;
+  /** Called when a write that exceeds the budget or the disk space has been answered. */
   readonly #onRejected: () => void;
   readonly scripts: ScriptRunner;
   readonly budget: WriteBudget;
@@ -100,12 +102,13 @@ export class Proposer {
     raft: Raft,
     clock: ShardClock,
     host: ProposerHost,
-    writeBytesMax: () => number,
+    { writeBytesMax, space }: Pick<ReplicaHooks, "writeBytesMax" | "space">,
     onRejected: () => void,
   ) {
     this.#raft = raft;
     this.#clock = clock;
     this.#host = host;
+    this.#space = space;
     this.scripts = new ScriptRunner(host, writeBytesMax);
     this.budget = new WriteBudget(raft, host.clock, host.random, writeBytesMax);
     this.#onRejected = onRejected;
@@ -166,7 +169,7 @@ export class Proposer {
     this.canContinue = false;
     // The slot gate can requeue writes ahead of a running script, which would invalidate its reads.
     if (this.longScript !== null && this.longScript.batch !== open) this.abortLongScript();
-    if (open.isLong) return this.#proposeLong(open, applier);
+    if (open.isLong) return this.#proposeLong(operations, applier);
     if (!this.#canPropose(operations)) return 0;
     if (this.budget.bytesMax() === Infinity) return this.#proposeAdmitted(operations, applier);
     const cost = this.#admit(operations, applier);
@@ -191,19 +194,49 @@ export class Proposer {
     if (verdict === null) return null;
     const count = Math.max(1, verdict.count);
     if (count < operations.open.count) operations.splitOpen(count);
-    if (verdict.count === 0) {
-      const rejected = operations.takeOpen();
-      rejected.reject(verdict.error!);
-      operations.recycle(rejected);
-      this.#onRejected();
-    } else if (operations.open.loggedCount > 0) return verdict;
+    if (verdict.count === 0) this.#reject(operations, operations.takeOpen(), verdict.error!);
+    else if (operations.open.loggedCount > 0) return verdict;
     this.canContinue = true;
     return null;
   }
 
+  #reject(operations: OperationQueue, batch: Batch, error: string): void {
+    batch.reject(error);
+    operations.recycle(batch);
+    this.#onRejected();
+  }
+
+  /**
+   * Shrinks the open batch if its entry of this size does not fit on the disks. Returns true if it
+   * did, in which case the entry must be built again.
+   */
+  #shrinkToSpace(operations: OperationQueue, bytes: number): boolean {
+    const { scripts, count } = operations.open;
+    const spaceBytes = this.#space.bytesFor(this.#raft.conf.voters);
+    if (bytes <= spaceBytes) return false;
+    // The size of a script does not show the size of its effects.
+    if (scripts > 0 && count > 1) operations.splitOpen(count >> 1);
+    else {
+      const excess = scripts > 0 ? operations.takeOpen() : takeExcess(operations, spaceBytes);
+      if (excess === null) return false;
+      this.#reject(operations, excess, NO_SPACE_ERROR);
+      this.#space.onRejected();
+    }
+    this.canContinue = true;
+    return true;
+  }
+
+  /** Like `#shrinkToSpace`, for an entry that the shard clock has already stamped. */
+  #discardSealed(operations: OperationQueue, { data }: SealedEntry): boolean {
+    if (!this.#shrinkToSpace(operations, data.length)) return false;
+    this.#clock.discardStamp();
+    return true;
+  }
+
   #proposeAdmitted(operations: OperationQueue, applier: Applier): number {
     const { open } = operations;
-    if (open.scripts === 0) return this.propose(open);
+    if (open.scripts === 0)
+      return this.#shrinkToSpace(operations, open.logged.length) ? 0 : this.propose(open);
     const header = this.#newHeader();
     const { lastIndex } = this.#raft;
     const unapplied = this.#unappliedEntries(applier);
@@ -222,11 +255,12 @@ export class Proposer {
       operations.isolateLongScript(sealed.longAt);
       // Start it immediately if it is first. A `SCRIPT KILL` may already be waiting for the event
       // loop.
-      if (operations.open.isLong) return this.#proposeLong(operations.open, applier);
+      if (operations.open.isLong) return this.#proposeLong(operations, applier);
       this.canContinue = true;
       return 0;
     }
     if (sealed.count < open.count) operations.splitOpen(sealed.count);
+    if (this.#discardSealed(operations, sealed)) return 0;
     operations.open.messages = sealed.messages;
     return this.#proposeSealed(sealed);
   }
@@ -263,7 +297,8 @@ export class Proposer {
    * Starts or continues a long script. It starts only when all earlier entries are applied, so that
    * the state does not change while it runs. Returns the entry's index, or 0 until it ends.
    */
-  #proposeLong(batch: Batch, applier: Applier): number {
+  #proposeLong(operations: OperationQueue, applier: Applier): number {
+    const batch = operations.open;
     const { appliedIndex, lastIndex } = this.#raft;
     if (this.longScript === null) {
       if (appliedIndex !== lastIndex || this.#raft.proposalRejection(batch.bytes) !== null)
@@ -286,6 +321,7 @@ export class Proposer {
     if (sealed === null || this.#raft.proposalRejection(sealed.data.length) !== null) return 0;
     this.longScript = null;
     longScript.end();
+    if (this.#discardSealed(operations, sealed)) return 0;
     batch.messages = sealed.messages;
     longScript.entryIndex = this.#proposeSealed(sealed);
     return longScript.entryIndex;
@@ -368,16 +404,18 @@ export class Proposer {
     const index = this.#raft.propose(data);
     invariant(index !== 0, "the Raft core accepts a proposal for which it reported no rejection");
     this.#clock.proposed(index);
+    this.#space.onProposed(data.length);
     return index;
   }
 
   /**
    * Proposes an entry without operations to advance the shard clock, because reads cannot use a
    * time beyond the upper bound in the applied entries. Returns false if nothing can be proposed
-   * now.
+   * now. Only an entry that serving or an expiration requires may use the reserve of a full WAL.
    */
-  proposeClockEntry(): boolean {
+  proposeClockEntry(isRequired: boolean): boolean {
     if (this.longScript !== null) return false;
+    if (!isRequired && this.#space.bytesFor(this.#raft.conf.voters) <= 0) return false;
     if (this.#raft.proposalRejection(ENTRY_HEADER_BYTES) !== null) return false;
     this.propose(this.#emptyBatch);
     this.#emptyBatch.clear();

@@ -1336,6 +1336,7 @@ export interface NodeHeartbeat {
   readonly vitals: NodeVitals | undefined;
   readonly health: NodeHealth | undefined;
   readonly defersSyncs: boolean;
+  readonly logSpaceBytes: number;
   readonly elections: readonly ElectionReport[];
 }
 
@@ -1364,6 +1365,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     vitals: undefined,
     health: undefined,
     defersSyncs: false,
+    logSpaceBytes: 0,
     elections: [],
   };
   let field: number;
@@ -1390,6 +1392,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 23) obj.vitals = readNodeVitals(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 24) obj.health = readNodeHealth(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 25) obj.defersSyncs = pbf.readBoolean();
+    else if (field === 26) obj.logSpaceBytes = pbf.readVarint();
     else if (field === 30) obj.elections.push(readElectionReport(pbf, pbf.readVarint() + pbf.pos));
   }
   return obj;
@@ -1419,6 +1422,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.vitals) pbf.writeMessage(23, writeNodeVitals, obj.vitals);
   if (obj.health) pbf.writeMessage(24, writeNodeHealth, obj.health);
   if (obj.defersSyncs) pbf.writeBooleanField(25, obj.defersSyncs);
+  if (obj.logSpaceBytes) pbf.writeVarintField(26, obj.logSpaceBytes);
   if (obj.elections) for (const item of obj.elections) pbf.writeMessage(30, writeElectionReport, item);
 }
 

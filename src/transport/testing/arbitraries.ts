@@ -243,6 +243,7 @@ export const messagesByKind: {
     vitals: fc.option(vitals, { nil: undefined }),
     sentinelPort: fc.nat(65_535),
     defersSyncs: fc.boolean(),
+    logSpaceBytes: fc.nat(),
   }),
   joinRequest: fc.record({
     kind: fc.constant("joinRequest"),

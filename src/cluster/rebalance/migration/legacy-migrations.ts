@@ -57,7 +57,10 @@ export async function finishLegacyMigration(
     ? null
     : await logs.run(lock.to, importSlotsCommand, importArguments(delivery));
   // The previous leader's import step may still arrive, unless the target has logged an abort.
-  const needsAbort = imported === null || numberOf(imported) === MIGRATION_LATER;
+  const needsAbort =
+    imported === null ||
+    (imported.outcome === "notDone" && imported !== SHARD_REMOVED) ||
+    numberOf(imported) === MIGRATION_LATER;
   const outcome = needsAbort
     ? await logs.run(lock.to, abortMigrationCommand, abortMigrationArguments(shard, arrivals))
     : imported;

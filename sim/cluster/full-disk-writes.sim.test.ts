@@ -1,0 +1,160 @@
+// A write that does not fit on the disk gets an error, and blocks neither reads nor other writes.
+import { describe, expect, test } from "vitest";
+import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
+import { loadScripts } from "../../src/lua/loaded-engine.ts";
+import { repeats } from "../../test/support/scale.ts";
+import { ClusterFixture, plain } from "./testing/cluster-fixture.ts";
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+const REPLY_MS_MAX = 5_000;
+const NO_SPACE = /MISCONF the (write-ahead log )?disk/;
+const RESENT = "UNCERTAIN the current leader rejected the write";
+const SCRIPT = "return redis.call('SET', KEYS[1], string.rep('x', ARGV[1]))";
+
+const WRITES = {
+  SET: (key: string, bytes: number) => ["SET", key, "x".repeat(bytes)],
+  EVAL: (key: string, bytes: number) => ["EVAL", SCRIPT, "1", key, `${bytes}`],
+  MSET: (key: string, bytes: number) => [
+    "MSET",
+    ...["", "a", "b", "c"].flatMap((end) => [key + end, "x".repeat(bytes / 4)]),
+  ],
+};
+
+class SmallDisks extends ClusterFixture {
+  static async start(nodes: number, shards: number, onDisk: "all" | "none"): Promise<SmallDisks> {
+    await loadScripts();
+    const site = new SmallDisks({ onDisk, snapshotLogBytes: 512 * KIB });
+    for (let left = nodes; left > 0; left--) site.fleet.add().host.storage.limitBytes = 64 * MIB;
+    await site.fleet.form(nodes, false);
+    await site.world.advance(1_000);
+    const { sharding, system } = site.fleet.leader!.server!.cluster.node;
+    await site.run(
+      sharding.change((plan) => reshardedPlan(plan, shards, system.replica.conf.voters)),
+    );
+    await site.world.advance(shards > 1 ? 10_000 : 1_000);
+    return site;
+  }
+
+  async leaveFree(bytes: number, machines = this.fleet.machines): Promise<void> {
+    for (const { host } of machines) host.storage.limitBytes = host.storage.usedBytes + bytes;
+    await this.world.advance(2_500);
+  }
+
+  /** Sends the commands at once, each on its own connection. */
+  sendAll(commands: string[][]): Promise<string[]> {
+    const { serving } = this.fleet;
+    const replies = commands.map(async (words, at) => {
+      const client = this.clientAt(serving[at % serving.length]!);
+      const reply = plain(await client.call(...words));
+      client.close();
+      return String(reply);
+    });
+    return this.world.settle(Promise.all(replies), REPLY_MS_MAX);
+  }
+
+  async send(...words: string[]): Promise<string> {
+    return (await this.sendAll([words]))[0]!;
+  }
+}
+
+describe.each([
+  { nodes: 1, shards: 3, onDisk: "none" },
+  ...repeats(
+    { nodes: 1, shards: 1, onDisk: "none" },
+    { nodes: 3, shards: 1, onDisk: "none" },
+    { nodes: 3, shards: 3, onDisk: "none" },
+    { nodes: 1, shards: 3, onDisk: "all" },
+    { nodes: 3, shards: 3, onDisk: "all" },
+  ),
+] as const)("$nodes nodes, $shards shards, $onDisk on disk", ({ nodes, shards, onDisk }) => {
+  describe.each(Object.entries(WRITES))("%s", (_name, write) => {
+    test("is rejected if it is larger than the free space", async () => {
+      const site = await SmallDisks.start(nodes, shards, onDisk);
+      await site.leaveFree(3 * MIB);
+      expect(await site.sendAll([write("small", 8 * KIB), write("large", 6 * MIB)])).toEqual([
+        "OK",
+        expect.stringMatching(NO_SPACE),
+      ]);
+      expect(await site.send("EXISTS", "small", "large")).toBe("1");
+      await site.leaveFree(64 * MIB);
+      expect(await site.send(...write("large", 6 * MIB))).toBe("OK");
+    });
+
+    test.each([1, 40])("of %i clients is answered while it fills the disk", async (clients) => {
+      const site = await SmallDisks.start(nodes, shards, onDisk);
+      await site.leaveFree(3 * MIB);
+      const written: string[] = [];
+      for (let round = 0, failedRounds = 0; failedRounds < 3; round++) {
+        const keys = Array.from({ length: clients }, (_, at) => `${round}:${at}`);
+        const replies = await site.sendAll(keys.map((key) => write(key, 48 * KIB)));
+        written.push(...keys.filter((_key, at) => replies[at] === "OK"));
+        const errors = replies.filter((reply) => reply !== "OK");
+        if (errors.length === 0) continue;
+        // A full leader transfers leadership, and its successor may reject the resent writes.
+        const certain = errors.filter((error) => nodes === 1 || !error.startsWith(RESENT));
+        expect(certain.filter((error) => !NO_SPACE.test(error))).toEqual([]);
+        const rejected = keys.filter((_key, at) => NO_SPACE.test(replies[at]!));
+        expect(await site.send("EXISTS", "none", ...rejected)).toBe("0");
+        if (!replies.includes("OK")) failedRounds++;
+        await site.world.advance(1_500);
+      }
+      expect(await site.send("EXISTS", ...written)).toBe(`${written.length}`);
+      await site.leaveFree(64 * MIB);
+      expect(await site.send(...write("again", 48 * KIB))).toBe("OK");
+    });
+  });
+});
+
+test("a cross-shard write is rejected if its commit fits, but its parts do not", async () => {
+  const site = await SmallDisks.start(1, 3, "none");
+  await site.leaveFree(12 * MIB);
+  const pairs = Array.from({ length: 32 }, (_, at) => [`key${at}`, "x".repeat(280 * KIB)]);
+  expect(await site.send("MSET", ...pairs.flat())).toMatch(NO_SPACE);
+  expect(await site.send("DBSIZE")).toBe("0");
+});
+
+test.each([
+  { words: WRITES.EVAL("key", 1) },
+  { words: ["XINFO", "CONSUMERS", "stream", "group"] },
+  { words: ["MGET", "a", "b", "c", "d"] },
+  { words: ["GET", "a"] },
+])("repeating $words.0 on a full disk leaves space for FLUSHALL", async ({ words }) => {
+  const site = await SmallDisks.start(1, 3, "none");
+  await site.send("XGROUP", "CREATE", "stream", "group", "$", "MKSTREAM");
+  await site.send("SET", "a", "1", "EX", "9999");
+  await site.leaveFree(0);
+  let key = 0;
+  while ((await site.send(...WRITES.SET(`${key}`, 4 * KIB))) === "OK") key++;
+  const { wal } = site.fleet.leader!.server!.cluster.node;
+  for (let left = 300; left > 0; left--) {
+    await site.send(...words);
+    await site.world.advance(1_000);
+    expect(wal.hasReserveSpace).toBe(true);
+  }
+  expect(await site.send("GET", "a")).toBe("1");
+  expect(await site.send("FLUSHALL")).toBe("OK");
+});
+
+test("a write that fits on a quorum without the leader is accepted", async () => {
+  const site = await SmallDisks.start(3, 1, "none");
+  const leader = site.fleet.leader!;
+  await site.leaveFree(MIB, [leader]);
+  expect(await site.sendTo(leader, ...WRITES.SET("large", 4 * MIB))).toBe("OK");
+});
+
+test("a write that fits only on the leader is rejected", async () => {
+  const site = await SmallDisks.start(3, 1, "none");
+  const followers = site.fleet.machines.filter((machine) => machine !== site.fleet.leader);
+  await site.leaveFree(MIB, followers);
+  expect(await site.send(...WRITES.SET("large", 4 * MIB))).toMatch(NO_SPACE);
+  expect(await site.send("SET", "small", "1")).toBe("OK");
+});
+
+test("the reserve completes a write whose space another program has just taken", async () => {
+  const site = await SmallDisks.start(1, 1, "none");
+  const { storage } = site.fleet.leader!.host;
+  storage.limitBytes = storage.usedBytes;
+  expect(await site.send(...WRITES.SET("large", MIB))).toBe("OK");
+  expect(await site.send("STRLEN", "large")).toBe(`${MIB}`);
+});

@@ -1,0 +1,133 @@
+// Decides how much a leader may propose. An entry cannot be withdrawn, so one that does not fit
+// into the write-ahead logs (WAL) would block them. See docs/internals/wal-format.md.
+import type { Clock } from "../../platform/clock.ts";
+import { type EntrySpace, UNCHECKED_ENTRY_BYTES } from "../../replica/operations/entry-space.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { Wal } from "../../wal/wal.ts";
+import type { DiskSpace } from "./disk-space.ts";
+
+/** More space than this is not reported, because the entries in flight are always smaller. */
+const AMPLE_BYTES = 4 * 1024 ** 3;
+/** A peer's report counts for this long. */
+const FRESH_MS = 5_000;
+
+interface PeerSpace {
+  readonly bytes: number;
+  /** How much more space the peer had than this node. */
+  readonly surplusBytes: number;
+  readonly atMs: number;
+}
+
+interface LogSpaceDeps {
+  readonly clock: Clock;
+  readonly nodeId: number;
+  readonly wal: Wal;
+  readonly replicas: ReplicaSet;
+  readonly diskSpace: DiskSpace;
+}
+
+export class LogSpace implements EntrySpace {
+  readonly #deps: LogSpaceDeps;
+  readonly #peers = new Map<number, PeerSpace>();
+  /** The WAL's `appendedBytes` once the proposed entries have been appended. */
+  #proposedUpTo = 0;
+  #reservedBytes = 0;
+
+  constructor(deps: LogSpaceDeps) {
+    this.#deps = deps;
+  }
+
+  /** The value of `logSpaceBytes` in this node's heartbeats. */
+  get reportedBytes(): number {
+    const bytes = this.#ownBytes;
+    return bytes >= AMPLE_BYTES ? 0 : Math.max(1, bytes);
+  }
+
+  onHeartbeat(from: number, reportedBytes: number): void {
+    const bytes = reportedBytes || Infinity;
+    const atMs = this.#deps.clock.monotonicMs();
+    this.#peers.set(from, { bytes, surplusBytes: bytes - this.#ownBytes, atMs });
+  }
+
+  bytesFor(voters: readonly number[]): number {
+    const { clock, nodeId, diskSpace } = this.#deps;
+    const ownBytes = this.#ownBytes;
+    if (voters.length === 1) return ownBytes;
+    const sinceMs = clock.monotonicMs() - FRESH_MS;
+    const sizes: number[] = [];
+    for (const id of voters) {
+      const peer = this.#peers.get(id);
+      if (id === nodeId) sizes.push(ownBytes);
+      else if (peer !== undefined && peer.atMs > sinceMs) {
+        // Replicas fill their disks together, but save their snapshots at different times.
+        const surplusBytes = Math.max(0, peer.surplusBytes - diskSpace.neededBytes);
+        sizes.push(Math.min(peer.bytes, ownBytes + surplusBytes, AMPLE_BYTES));
+      }
+    }
+    const bytes = sizes.toSorted((left, right) => right - left)[voters.length >> 1] ?? ownBytes;
+    return bytes < AMPLE_BYTES ? this.#shareOf(bytes, voters.length) : bytes;
+  }
+
+  /** Leaves space for the leaders of other shards, which may propose as much at the same time. */
+  #shareOf(bytes: number, leadersMax: number): number {
+    const leaders = new Set([this.#deps.nodeId]);
+    let inFlightBytes = this.#reservedBytes;
+    for (const { leader, uncommittedBytes } of this.#deps.replicas.all) {
+      if (leader !== 0 && leaders.size < leadersMax) leaders.add(leader);
+      inFlightBytes += uncommittedBytes;
+    }
+    return (bytes + inFlightBytes) / leaders.size - inFlightBytes;
+  }
+
+  /** Accounts for the growth of another file. Returns false if accepted writes need the space. */
+  takeForOtherFile(bytes: number): boolean {
+    const { wal } = this.#deps;
+    const leftBytes = Math.max(0, wal.freeBytes - bytes);
+    const owedBytes = wal.pendingBytes + this.#promisedBytes;
+    const isNeeded = owedBytes > UNCHECKED_ENTRY_BYTES && owedBytes > wal.capacityWith(leftBytes);
+    if (isNeeded && !wal.isBlocked) return false;
+    wal.freeBytes = leftBytes;
+    return true;
+  }
+
+  onProposed(bytes: number): void {
+    const { appendedBytes } = this.#deps.replicas.log;
+    this.#proposedUpTo = Math.max(this.#proposedUpTo, appendedBytes) + bytes;
+  }
+
+  onRejected(): void {
+    this.#deps.wal.onEntryRejected();
+  }
+
+  /**
+   * Reserves space for the parts of a cross-shard transaction, which are logged again after its
+   * commit and can no longer be rejected then.
+   *
+   * @returns The function that releases the space, or null if the transaction does not fit.
+   */
+  reserveParts(voters: readonly number[], bytes: number): (() => void) | null {
+    if (2 * bytes > this.bytesFor(voters)) {
+      this.onRejected();
+      return null;
+    }
+    this.#reservedBytes += bytes;
+    return () => void (this.#reservedBytes -= bytes);
+  }
+
+  /** Called on every tick. It forgets proposals that a new leader replaced before their append. */
+  tick(): void {
+    this.#proposedUpTo = 0;
+  }
+
+  /** The bytes that will be appended to the WAL, but have not been yet. */
+  get #promisedBytes(): number {
+    const { appendedBytes } = this.#deps.replicas.log;
+    return Math.max(0, this.#proposedUpTo - appendedBytes) + this.#reservedBytes;
+  }
+
+  get #ownBytes(): number {
+    const { wal } = this.#deps;
+    const owedBytes = wal.pendingBytes + this.#promisedBytes;
+    return Math.min(AMPLE_BYTES, wal.capacityWith(wal.freeBytes) - owedBytes);
+  }
+}
