@@ -330,7 +330,7 @@ export class KvorumNode {
     });
     const router = (this.router = new Router({
       environment, level, wal, shards, removal, heartbeats, remoteShards, slotMap, keyRelay,
-      operationLimit, rejections, logs, transactions, loadStats, gathers,
+      operationLimit, rejections, logs, transactions, loadStats, gathers, logSpace,
     }));
     this.sessionEnds = new SessionEnds({
       environment, level, replicas, shards, remoteShards, logs,

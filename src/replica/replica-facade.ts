@@ -296,6 +296,8 @@ export abstract class ReplicaFacade {
     if (!isOneBatch || open.scripts > 0 || open.isLong) return false;
     if (options.relaxedSync && !persister.isIdle) return false;
     if (open.count === 0) return slotGate.isOpen;
+    if (this.throttle.isOn || this.splitGate.isActive) return false;
+    if (!this.proposer.budget.admitsAll(open, this.applier)) return false;
     return slotGate.isOpenFor(open) && raft.proposalRejection(open.bytes + addedBytes) === null;
   }
 

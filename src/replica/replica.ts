@@ -343,6 +343,10 @@ export class Replica extends ReplicaFacade {
     this.#host.scheduleIteration(this);
   }
 
+  override canWriteOpenBatch(addedBytes: number): boolean {
+    return this.#hasBackpressure !== true && super.canWriteOpenBatch(addedBytes);
+  }
+
   #limitApplying(): void {
     if (this.#hasBackpressure === null) return;
     const bytes = this.#hasBackpressure ? 0 : APPLY_STEP_BYTES;

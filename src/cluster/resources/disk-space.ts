@@ -46,6 +46,8 @@ const FILES_NEEDED = 3;
  */
 const LOW_FACTOR = 2;
 const RESUME_FACTOR = 1.125;
+/** If the free space of two directories differs by more, they are on different file systems. */
+const SEPARATE_LOG_BYTES = 256 * 1024 * 1024;
 
 interface DiskSpaceDeps {
   readonly environment: NodeEnvironment;
@@ -59,6 +61,8 @@ interface DiskSpaceDeps {
 export class DiskSpace {
   /** Whether the WAL cannot be written, because its disk is full. */
   isLogFull = false;
+  /** Whether the WAL is on another file system than the other files. */
+  isLogSeparate = false;
   /**
    * The free space that the node needs for its own work: snapshots, garbage collection and logging
    * deletions.
@@ -220,11 +224,12 @@ export class DiskSpace {
       this.neededBytes = this.#needs();
       if (reserve !== null && !this.#isClosed) this.#updateState();
       if (reserve !== null) this.#unblockLog(reserve, nowMs);
-      // The WAL may be on another file system.
-      wal.freeBytes =
-        this.#balanceBytes < Number.MAX_SAFE_INTEGER
-          ? await environment.disk.freeBytes(`${options.directory}/log`)
-          : this.#balanceBytes;
+      const dataBytes = this.#balanceBytes;
+      const isLimited = dataBytes < Number.MAX_SAFE_INTEGER;
+      wal.freeBytes = isLimited
+        ? await environment.disk.freeBytes(`${options.directory}/log`)
+        : dataBytes;
+      this.isLogSeparate = Math.abs(wal.freeBytes - dataBytes) > SEPARATE_LOG_BYTES;
     } catch (error) {
       if (nowMs >= this.#backoffUntilMs) {
         this.#backoffUntilMs = nowMs + BACKOFF_MS;

@@ -39,19 +39,19 @@ export class LogSpace implements EntrySpace {
 
   /** The value of `logSpaceBytes` in this node's heartbeats. */
   get reportedBytes(): number {
-    const bytes = this.#ownBytes;
+    const bytes = this.ownBytes;
     return bytes >= AMPLE_BYTES ? 0 : Math.max(1, bytes);
   }
 
   onHeartbeat(from: number, reportedBytes: number): void {
     const bytes = reportedBytes || Infinity;
     const atMs = this.#deps.clock.monotonicMs();
-    this.#peers.set(from, { bytes, surplusBytes: bytes - this.#ownBytes, atMs });
+    this.#peers.set(from, { bytes, surplusBytes: bytes - this.ownBytes, atMs });
   }
 
   bytesFor(voters: readonly number[]): number {
     const { clock, nodeId, diskSpace } = this.#deps;
-    const ownBytes = this.#ownBytes;
+    const ownBytes = this.ownBytes;
     if (voters.length === 1) return ownBytes;
     const sinceMs = clock.monotonicMs() - FRESH_MS;
     const sizes: number[] = [];
@@ -81,7 +81,8 @@ export class LogSpace implements EntrySpace {
 
   /** Accounts for the growth of another file. Returns false if accepted writes need the space. */
   takeForOtherFile(bytes: number): boolean {
-    const { wal } = this.#deps;
+    const { wal, diskSpace } = this.#deps;
+    if (diskSpace.isLogSeparate) return true;
     const leftBytes = Math.max(0, wal.freeBytes - bytes);
     const owedBytes = wal.pendingBytes + this.#promisedBytes;
     const isNeeded = owedBytes > UNCHECKED_ENTRY_BYTES && owedBytes > wal.capacityWith(leftBytes);
@@ -125,7 +126,8 @@ export class LogSpace implements EntrySpace {
     return Math.max(0, this.#proposedUpTo - appendedBytes) + this.#reservedBytes;
   }
 
-  get #ownBytes(): number {
+  /** The space for further entries on this node. */
+  get ownBytes(): number {
     const { wal } = this.#deps;
     const owedBytes = wal.pendingBytes + this.#promisedBytes;
     return Math.min(AMPLE_BYTES, wal.capacityWith(wal.freeBytes) - owedBytes);

@@ -31,6 +31,7 @@ import { SessionQueues } from "./session-queues.ts";
 import { RouteResolver, type SlotMap } from "./slot-map.ts";
 import { notExecuted } from "../../replica/outcome.ts";
 import type { FeatureLevel } from "../feature-level.ts";
+import type { LogSpace } from "../resources/log-space.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { Heartbeats } from "../heartbeats.ts";
 import type { LocalShards } from "../local-shards.ts";
@@ -48,6 +49,7 @@ interface RouterDeps {
   readonly environment: NodeEnvironment;
   readonly level: FeatureLevel;
   readonly wal: Wal;
+  readonly logSpace: LogSpace;
   readonly shards: LocalShards;
   readonly removal: RemovalState;
   readonly heartbeats: Heartbeats;
@@ -103,6 +105,7 @@ export class Router {
     });
     this.#frame = new SharedLogFrame({
       replicas: shards,
+      logSpaceBytes: () => deps.logSpace.ownBytes,
       logPendingBytes: () => deps.wal.pendingBytes,
       reroute: (batch) => this.#queues.reroute(batch),
     });

@@ -14,9 +14,13 @@ const KEYS = 24;
 const WRITERS = 3;
 const CUTS = 12;
 
-async function shardedNode(seed: number, sync: WalSync): Promise<SimCluster> {
+async function shardedNode(
+  seed: number,
+  sync: WalSync,
+  engine: "memory" | "disk" = "memory",
+): Promise<SimCluster> {
   const cluster = new SimCluster(seed);
-  await cluster.form(1, 1, { sync });
+  await cluster.form(1, 1, { sync, engine, cacheBytes: 8_000_000 });
   const { node } = cluster.machine(1).node!;
   node.policy.mayMigrate = true;
   const changed = node.sharding.change((plan) => reshardedPlan(plan, SHARDS, [1]));
@@ -144,6 +148,28 @@ test.each([
     expect(apart).toBeGreaterThan(0);
   },
 );
+
+test.each([
+  { cause: "disk space", engine: "memory", words: ["SET", "big", "x".repeat(900_000)] },
+  { cause: "memory", engine: "disk", words: ["SETRANGE", "big", "400000000", "x"] },
+] as const)("preserves command order if a batch is cut for $cause", async ({ engine, words }) => {
+  const cluster = await shardedNode(7, "always", engine);
+  const { storage } = cluster.world.host("n1");
+  if (engine === "memory") storage.limitBytes = storage.usedBytes + 200_000;
+  cluster.machine(1).node!.node.diskSpace.isWatched = true;
+  await cluster.world.advance(2_000);
+  const writer = new Writer("w", cluster.client(1));
+  const other = cluster.client(1);
+  const rejected = other.run(...words);
+  writer.send(KEYS);
+  await cluster.world.runUntil(() => {
+    writer.check(reader(cluster));
+    return false;
+  }, 1_000);
+  expect(await rejected).toMatch(/^-(MISCONF|TOO_LARGE) /);
+  expect(new Set(writer.wrong)).toEqual(new Set());
+  expect(reader(cluster)("w:0")).toBe(KEYS);
+});
 
 test("writes an input batch that spans all shards in a few WAL frames", async () => {
   const cluster = await shardedNode(5, "always");

@@ -16,6 +16,8 @@ export interface SharedLogFrameHost {
   readonly replicas: ReadonlyMap<number, { readonly replica: Replica }>;
   /** Returns the number of bytes that are already waiting for the next WAL frame. */
   logPendingBytes(): number;
+  /** Returns the disk space for further entries. */
+  logSpaceBytes(): number;
   /** Requeues operations, so that they are sent to one shard at a time. */
   reroute(batch: Batch): void;
 }
@@ -83,7 +85,8 @@ export class SharedLogFrame {
       if (open.sharesFrame && !(replica.serving && replica.canWriteOpenBatch(ADDED_BYTES)))
         return false;
     }
-    return bytes <= FRAME_BYTES;
+    // A batch with a rejected write is proposed one iteration later.
+    return bytes <= FRAME_BYTES && FRAME_BYTES + ADDED_BYTES <= this.#host.logSpaceBytes();
   }
 
   #requeueShared(): void {

@@ -62,22 +62,36 @@ export class WriteBudget {
    * Returns null if earlier entries must be applied first.
    */
   judge(batch: Batch, applier: Applier, newHeader: () => EntryHeader): BatchVerdict | null {
-    const { appliedIndex, lastIndex, term } = this.#raft;
     const bytesMax = this.bytesMax();
-    this.#unapplied = this.#unapplied.filter(
-      ({ index }) => term === this.#term && index > appliedIndex,
-    );
-    const freeBytes = this.#unapplied.reduce((left, { bytes }) => left - bytes, bytesMax);
+    const freeBytes = this.#freeBytes(bytesMax);
     const estimated = this.#estimate(batch, applier, bytesMax);
-    const isDrained = appliedIndex === lastIndex;
     if (estimated.count === batch.count) {
       const bytes = Math.max(estimated.bytes, batch.scripts > 0 ? bytesMax / 2 : 0);
-      return isDrained || bytes <= freeBytes ? estimated : null;
+      return bytes <= freeBytes ? estimated : null;
     }
-    if (!isDrained) return null;
+    if (this.#raft.appliedIndex !== this.#raft.lastIndex) return null;
     const countMin = batch.scripts > 0 ? 1 : UNMEASURED_COUNT_MIN;
     if (estimated.error !== null || estimated.count >= countMin) return estimated;
     return this.#measure(batch, applier, newHeader(), bytesMax);
+  }
+
+  /** Whether {@link judge} will certainly admit all of a batch that has no scripts. */
+  admitsAll(batch: Batch, applier: Applier): boolean {
+    const bytesMax = this.bytesMax();
+    if (bytesMax === Infinity) return true;
+    const freeBytes = this.#freeBytes(bytesMax);
+    const { count, bytes } = this.#estimate(batch, applier, bytesMax);
+    return count === batch.count && bytes <= freeBytes;
+  }
+
+  /** Forgets the applied entries. Returns what the others leave, or Infinity if there are none. */
+  #freeBytes(bytesMax: number): number {
+    const { appliedIndex, lastIndex, term } = this.#raft;
+    this.#unapplied = this.#unapplied.filter(
+      ({ index }) => term === this.#term && index > appliedIndex,
+    );
+    if (appliedIndex === lastIndex) return Infinity;
+    return this.#unapplied.reduce((left, { bytes }) => left - bytes, bytesMax);
   }
 
   onProposed(index: number, { bytes, hasStored }: EntryCost): void {
