@@ -123,15 +123,20 @@ test.each([
   const site = await SmallDisks.start(1, 3, "none");
   await site.send("XGROUP", "CREATE", "stream", "group", "$", "MKSTREAM");
   await site.send("SET", "a", "1", "EX", "9999");
-  await site.leaveFree(0);
-  let key = 0;
-  while ((await site.send(...WRITES.SET(`${key}`, 4 * KIB))) === "OK") key++;
+  // The snapshots of this much data do not fit, so the WAL stays full.
+  for (let key = 0; key < 40; key++) await site.send(...WRITES.SET(`old${key}`, 100 * KIB));
+  await site.world.advance(5_000);
+  for (let round = 0, key = 0; round < 8; round++) {
+    await site.leaveFree(0);
+    while ((await site.send(...WRITES.SET(`${key}`, 4 * KIB))) === "OK") key++;
+  }
   const { wal } = site.fleet.leader!.server!.cluster.node;
   for (let left = 300; left > 0; left--) {
     await site.send(...words);
     await site.world.advance(1_000);
     expect(wal.hasReserveSpace).toBe(true);
   }
+  expect(await site.send("SET", "a", "2")).toMatch(NO_SPACE);
   expect(await site.send("GET", "a")).toBe("1");
   expect(await site.send("FLUSHALL")).toBe("OK");
 });

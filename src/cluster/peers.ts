@@ -6,7 +6,11 @@ import { viewOf } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { bufferPool } from "../base/buffer-pool.ts";
 import { injectedBugs } from "../base/injected-bugs.ts";
-import { OPERATION_HEADER_BYTES, operationCommandId } from "../commands/internal/operation.ts";
+import {
+  decodeOperation,
+  OPERATION_HEADER_BYTES,
+  operationCommandId,
+} from "../commands/internal/operation.ts";
 import type { ForwardResponse } from "../replica/forwarding/leader-transport.ts";
 import { isClientSession } from "../replica/forwarding/writer-identities.ts";
 import { type Message, MessageType } from "../raft/types.ts";
@@ -41,6 +45,8 @@ import type { RemoteShards } from "./routing/remote-shards.ts";
 import type { Router } from "./routing/router.ts";
 import type { ShardStatusSender } from "./routing/shard-status.ts";
 import type { SicknessWatch } from "./sickness/sickness-watch.ts";
+import { commitsNoData } from "../replica/operations/entry-space.ts";
+import { Args } from "../resp/args.ts";
 import type { LogSpace } from "./resources/log-space.ts";
 
 const NO_BYTES = new Uint8Array(0);
@@ -371,5 +377,10 @@ function responseOf(reply: ForwardReply): ForwardResponse {
 function finishesTxn(operation: Uint8Array): boolean {
   if (operation.length < OPERATION_HEADER_BYTES || injectedBugs.fullDiskRejectsFinalize)
     return false;
-  return TXN_ENDING_COMMANDS.has(operationCommandId(viewOf(operation), 0));
+  const view = viewOf(operation);
+  const id = operationCommandId(view, 0);
+  if (id !== CommandId.commitTxn) return TXN_ENDING_COMMANDS.has(id);
+  const args = new Args();
+  decodeOperation(operation, view, 0, args);
+  return commitsNoData(args);
 }

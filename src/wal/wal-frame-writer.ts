@@ -123,7 +123,7 @@ export class WalFrameWriter {
    * or `FLUSHDB`.
    */
   get hasReserveSpace(): boolean {
-    if (this.#noSpace) return false;
+    if (this.#noSpace && this.writing) return false;
     const { capacityBytes } = this.#segments.active.header;
     return this.#writableBytes >= Math.min(capacityBytes / 4, WRITABLE_BYTES_MIN / 16);
   }

@@ -20,7 +20,7 @@ export async function confirmLeaders(
 ): Promise<Failure | null> {
   const confirm = async (shard: number): Promise<Failure | null> => {
     if (!needsEntry && (await port.confirmOwnLeadership?.(shard)) === true) return null;
-    // A cleanup never waits for a lock, and is accepted even if the disk is full.
+    // A cleanup never waits for a lock, and is accepted until the log has only its reserve.
     const outcome = await port.run(shard, cleanUpTxnsCommand, cleanUpArguments([]));
     return outcome.outcome === "done" ? null : outcome;
   };

@@ -37,7 +37,11 @@ import type { Args } from "../../resp/args.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import { type Outcome, type Failure, waitFailure, notExecuted } from "../../replica/outcome.ts";
 import { operationBytes } from "../../commands/internal/operation.ts";
-import { NO_SPACE_ERROR, UNCHECKED_ENTRY_BYTES } from "../../replica/operations/entry-space.ts";
+import {
+  commitsNoData,
+  NO_SPACE_ERROR,
+  UNCHECKED_ENTRY_BYTES,
+} from "../../replica/operations/entry-space.ts";
 import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import { type TxnResult, type TxnFinalizer, UNCHANGED } from "./txn-finalizer.ts";
 import { scriptedIf } from "../../commands/internal/applied-commands.ts";
@@ -222,7 +226,7 @@ export class TxnCoordinator {
   /** Logs the commit step of a transaction, or the rejection of a request. */
   async decide(id: TxnId, command: DataCommand, args: Args, isRejection = false): Promise<Outcome> {
     const bytes = operationBytes(args);
-    if (bytes > UNCHECKED_ENTRY_BYTES) {
+    if (bytes > UNCHECKED_ENTRY_BYTES && !(command === commitTxnCommand && commitsNoData(args))) {
       const release = this.#reserveParts(bytes);
       if (release === null) return NO_SPACE;
       this.#releases.set(id.number, release);

@@ -1,7 +1,13 @@
 // Rejects the writes of a batch for which the write-ahead logs (WAL) have no disk space.
 import { CommandId } from "../../commands/ids.ts";
-import { operationCommandId, operationLength } from "../../commands/internal/operation.ts";
+import {
+  decodeOperation,
+  type OperationBuffer,
+  operationCommandId,
+  operationLength,
+} from "../../commands/internal/operation.ts";
 import { isSlotStep } from "../../commands/internal/proposal-checks.ts";
+import { Args } from "../../resp/args.ts";
 import { mayWrite } from "../read-failure.ts";
 import type { Batch } from "./batch.ts";
 import type { OperationQueue } from "./operation-queue.ts";
@@ -33,9 +39,26 @@ const NEVER_REJECTED: ReadonlySet<number> = new Set([
   CommandId.follow,
 ]);
 
-function mayReject(id: number): boolean {
-  if (id === CommandId.importSlots || id === CommandId.commitParts) return true;
-  return !NEVER_REJECTED.has(id) && !isSlotStep(id);
+/** Whether a `commitTxn` step runs a flush, or only fetches the stored reply of its request. */
+export function commitsNoData(args: Args): boolean {
+  const last = args.count - 1;
+  if (args.length(last) === 0) return true;
+  const id = operationCommandId(args.view, args.offset(last));
+  return id === CommandId.flushall || id === CommandId.flushdb;
+}
+
+function kindOf({ bytes, view }: OperationBuffer, at: number): "required" | "write" | "read" {
+  const id = operationCommandId(view, at);
+  if (id === CommandId.importSlots || id === CommandId.commitParts) return "write";
+  if (id === CommandId.commitTxn || id === CommandId.cleanUpTxns) {
+    const args = new Args();
+    decodeOperation(bytes, view, at, args);
+    if (id === CommandId.commitTxn) return commitsNoData(args) ? "required" : "write";
+    // An empty cleanup confirms the leader for a quorum read.
+    return args.length(1) === 0 ? "read" : "required";
+  }
+  if (NEVER_REJECTED.has(id) || isSlotStep(id)) return "required";
+  return mayWrite(bytes, at) ? "write" : "read";
 }
 
 /** Removes the writes beyond `bytesMax` from the open batch. Returns null if there are none. */
@@ -45,10 +68,10 @@ export function takeExcess(operations: OperationQueue, bytesMax: number): Batch 
   const [excess, kept] = operations.partition(open, (_target, _sequence, buffer, at) => {
     if (buffer !== open.logged) return false;
     const length = operationLength(buffer.view, at);
-    if (mayReject(operationCommandId(buffer.view, at))) {
+    const kind = kindOf(buffer, at);
+    if (kind !== "required") {
       // A full node admits no more writes, but logged reads could continue until they block it.
-      const mayUseReserve =
-        optionalBytes + length <= UNCHECKED_ENTRY_BYTES && mayWrite(buffer.bytes, at);
+      const mayUseReserve = optionalBytes + length <= UNCHECKED_ENTRY_BYTES && kind === "write";
       if (bytes + length > bytesMax && !mayUseReserve) return true;
       optionalBytes += length;
     }

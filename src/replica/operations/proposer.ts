@@ -415,7 +415,8 @@ export class Proposer {
    */
   proposeClockEntry(isRequired: boolean): boolean {
     if (this.longScript !== null) return false;
-    if (!isRequired && this.#space.bytesFor(this.#raft.conf.voters) <= 0) return false;
+    if (!isRequired && this.#space.bytesFor(this.#raft.conf.voters) < ENTRY_HEADER_BYTES)
+      return false;
     if (this.#raft.proposalRejection(ENTRY_HEADER_BYTES) !== null) return false;
     this.propose(this.#emptyBatch);
     this.#emptyBatch.clear();
