@@ -1,5 +1,6 @@
 // A write that does not fit on the disk gets an error, and blocks neither reads nor other writes.
-import { describe, expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { ShardMaintenance } from "../../src/cluster/maintenance/shard-maintenance.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { repeats } from "../../test/support/scale.ts";
@@ -139,6 +140,22 @@ test.each([
   expect(await site.send("SET", "a", "2")).toMatch(NO_SPACE);
   expect(await site.send("GET", "a")).toBe("1");
   expect(await site.send("FLUSHALL")).toBe("OK");
+});
+
+test.each([1, 3])("overwrites leave space for the snapshots of %i shards", async (shards) => {
+  const site = await SmallDisks.start(1, shards, "none");
+  const writes = Array.from({ length: 400 }, (_, key) => WRITES.SET(`${key}`, 7 * KIB));
+  await site.sendAll(writes);
+  await site.world.advance(5_000);
+  await site.leaveFree(14 * MIB);
+  // The writes outrun the snapshots.
+  const spy = vi.spyOn(ShardMaintenance.prototype, "saveInBackground").mockReturnValue();
+  onTestFinished(() => spy.mockRestore());
+  for (let at = 0; (await site.send(...writes[at % writes.length]!)) === "OK"; at++)
+    await site.world.advance(2);
+  spy.mockRestore();
+  await site.world.advance(5_000);
+  expect(new Set(await site.sendAll(writes))).toEqual(new Set(["OK"]));
 });
 
 test("a write that fits on a quorum without the leader is accepted", async () => {

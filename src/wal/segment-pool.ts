@@ -81,6 +81,8 @@ export class SegmentPool {
    * the first check, and 0 after a write has failed for lack of space.
    */
   freeBytes: number = Number.POSITIVE_INFINITY;
+  /** The free space that spares must leave for snapshots, unless writes are waiting. */
+  keptBytes = 0;
   readonly fileQueue: FileOperationQueue = new FileOperationQueue();
   readonly #disk: Disk;
   readonly #scheduler: Scheduler;
@@ -158,7 +160,7 @@ export class SegmentPool {
    * @param bytes The size of the waiting writes, which is all that the disk must have space for.
    */
   requestSpare(bytes: number): void {
-    this.#wantedBytes = bytes;
+    this.#wantedBytes = Math.min(bytes, this.#segmentBytes);
     this.#retry?.cancel();
     this.#retry = null;
     this.#wake?.();
@@ -234,7 +236,7 @@ export class SegmentPool {
     let file: DiskFile | null = null;
     try {
       // Checking first is cheaper than repeatedly filling up the rest of the disk.
-      const isShort = (await this.#checkFreeSpace()) < this.#segmentBytes;
+      const isShort = (await this.#checkFreeSpace()) < this.#segmentBytes + this.keptBytes;
       if (isShort && this.#events.onDiskFull()) {
         this.#preparing = null;
         return;

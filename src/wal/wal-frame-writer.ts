@@ -125,13 +125,14 @@ export class WalFrameWriter {
   get hasReserveSpace(): boolean {
     if (this.#noSpace && this.writing) return false;
     const { capacityBytes } = this.#segments.active.header;
-    return this.#writableBytes >= Math.min(capacityBytes / 4, WRITABLE_BYTES_MIN / 16);
+    return this.#writableBytes(0) >= Math.min(capacityBytes / 4, WRITABLE_BYTES_MIN / 16);
   }
 
   /** The number of bytes that the active segment can still accept, given the free disk space. */
-  get #writableBytes(): number {
+  #writableBytes(keptBytes: number): number {
     const { remainingBytes, unallocatedBytes } = this.#segments.active;
-    return remainingBytes - Math.max(0, unallocatedBytes - this.#pool.freeBytes);
+    const freeBytes = Math.max(0, this.#pool.freeBytes - keptBytes);
+    return remainingBytes - Math.max(0, unallocatedBytes - freeBytes);
   }
 
   /** See `Wal.capacityWith`. Retained segments count, because they are released if necessary. */
@@ -453,7 +454,7 @@ export class WalFrameWriter {
     const isLast = this.#pool.readyCount === 0;
     const halfBytes = active.header.capacityBytes / 2;
     const leastBytes = Math.min(halfBytes, WRITABLE_BYTES_MIN * (this.#hasRejected ? 4 : 1));
-    const isDiskShort = this.#writableBytes < leastBytes;
+    const isDiskShort = this.#writableBytes(this.#pool.keptBytes) < leastBytes;
     const short = isLast && (active.remainingBytes < halfBytes || isDiskShort);
     const full = this.#noSpace || (this.#pool.isDiskFull && short);
     if (full === this.#full || this.#stopped) return;

@@ -151,6 +151,15 @@ export class Wal {
     this.#pool.freeBytes = bytes;
   }
 
+  /** The free space that the WAL leaves for the snapshots that will shorten it. */
+  get keptBytes(): number {
+    return this.#pool.keptBytes;
+  }
+
+  set keptBytes(bytes: number) {
+    this.#pool.keptBytes = bytes;
+  }
+
   /**
    * Returns the bytes of entries, including the pending ones, that can be written with this much
    * free disk space. It leaves a reserve for small records, so it can be negative.

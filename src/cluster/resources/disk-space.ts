@@ -123,10 +123,28 @@ export class DiskSpace {
    * to continue.
    */
   get hasSpaceForSnapshots(): boolean {
-    if (!this.isLogFull) return true;
+    return !this.isLogFull || this.#unsavedBytes <= this.#deps.wal.freeBytes;
+  }
+
+  get #unsavedBytes(): number {
     let bytes = 0;
     for (const { maintenance } of this.#deps.shards.values()) bytes += maintenance.unsavedBytes;
-    return bytes <= this.#deps.wal.freeBytes;
+    return bytes;
+  }
+
+  /**
+   * Returns the space that the WAL must leave free, if snapshots fit and would free much more.
+   * Otherwise, overwrites that outrun the snapshots could fill the disk permanently. The disk
+   * engine keeps `neededBytes` free instead.
+   */
+  #keptForSnapshots(): number {
+    const { wal, shards } = this.#deps;
+    const { usedBytes, freeBytes } = wal;
+    if (this.#hasValueLog || this.isLogSeparate || freeBytes > 2 * usedBytes) return 0;
+    const bytes = this.#unsavedBytes;
+    const isWorthwhile = bytes > 0 && usedBytes > 2 * bytes + wal.options.segmentBytes;
+    const fits = bytes <= freeBytes || shards.isSavingSnapshot;
+    return isWorthwhile && fits ? bytes + wal.options.segmentBytes : 0;
   }
 
   /** The free space below which space is low. */
@@ -180,8 +198,7 @@ export class DiskSpace {
     const reserve = this.#reserve;
     if (reserve === null) return true;
     const marginBytes = this.#startBytes / SNAPSHOT_MARGIN_DIVISOR;
-    let bytes = marginBytes;
-    for (const { maintenance } of this.#deps.shards.values()) bytes += maintenance.unsavedBytes;
+    const bytes = marginBytes + this.#unsavedBytes;
     if (bytes <= this.freeBytes) return true;
     // A file system frees whole blocks only, so releasing exactly what is missing is not enough.
     if (bytes <= this.freeBytes + reserve.bytes) this.#wantedBytes = bytes + marginBytes;
@@ -190,7 +207,8 @@ export class DiskSpace {
 
   /** Called on every tick of the node. */
   tick(): void {
-    const { environment, replicas } = this.#deps;
+    const { environment, replicas, wal } = this.#deps;
+    wal.keptBytes = this.#keptForSnapshots();
     const reserve = this.#reserve;
     if ((reserve === null && !this.isWatched) || this.#checking !== null || this.#isClosed) return;
     const nowMs = environment.clock.monotonicMs();

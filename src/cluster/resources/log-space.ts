@@ -130,6 +130,7 @@ export class LogSpace implements EntrySpace {
   get ownBytes(): number {
     const { wal } = this.#deps;
     const owedBytes = wal.pendingBytes + this.#promisedBytes;
-    return Math.min(AMPLE_BYTES, wal.capacityWith(wal.freeBytes) - owedBytes);
+    const freeBytes = Math.max(0, wal.freeBytes - wal.keptBytes);
+    return Math.min(AMPLE_BYTES, wal.capacityWith(freeBytes) - owedBytes);
   }
 }
