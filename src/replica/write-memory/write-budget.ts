@@ -48,6 +48,8 @@ export class WriteBudget {
   /** The costs of the entries that were proposed in `#term`, until they are applied. */
   #unapplied: (EntryCost & { readonly index: number })[] = [];
   #term = 0;
+  /** The estimate of `admitsAll`, which precedes `judge` for a batch that shares a frame. */
+  #shared: BatchVerdict | null = null;
   #speculative: SpeculativeState | null = null;
 
   constructor(raft: Raft, clock: Clock, random: Random, bytesMax: () => number) {
@@ -64,7 +66,9 @@ export class WriteBudget {
   judge(batch: Batch, applier: Applier, newHeader: () => EntryHeader): BatchVerdict | null {
     const bytesMax = this.bytesMax();
     const freeBytes = this.#freeBytes(bytesMax);
-    const estimated = this.#estimate(batch, applier, bytesMax);
+    const known = batch.sharesFrame && this.#shared?.count === batch.count ? this.#shared : null;
+    const estimated = known ?? this.#estimate(batch, applier, bytesMax);
+    this.#shared = null;
     if (estimated.count === batch.count) {
       const bytes = Math.max(estimated.bytes, batch.scripts > 0 ? bytesMax / 2 : 0);
       return bytes <= freeBytes ? estimated : null;
@@ -80,8 +84,8 @@ export class WriteBudget {
     const bytesMax = this.bytesMax();
     if (bytesMax === Infinity) return true;
     const freeBytes = this.#freeBytes(bytesMax);
-    const { count, bytes } = this.#estimate(batch, applier, bytesMax);
-    return count === batch.count && bytes <= freeBytes;
+    this.#shared = this.#estimate(batch, applier, bytesMax);
+    return this.#shared.count === batch.count && this.#shared.bytes <= freeBytes;
   }
 
   /** Forgets the applied entries. Returns what the others leave, or Infinity if there are none. */
