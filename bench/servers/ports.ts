@@ -4,10 +4,11 @@ import { createServer } from "node:net";
 
 // Peer ports are 10,000 higher, and must stay below Linux's ephemeral port range. Concurrent test
 // files each use a separate range, because the ports of a stopped node are free but will be needed
-// again. HTTP ports are 2,000 higher, so these three ranges start at 20,600.
+// again. HTTP ports are 2,000 higher, so the three ranges together must be narrower than that.
+const RANGE_SIZE = 660;
 const worker = Number(process.env["VITEST_POOL_ID"] ?? 0);
-const PORT_MIN = worker === 0 ? 20_000 : 20_600 + ((worker - 1) % 3) * 700;
-const PORT_MAX = worker === 0 ? 22_700 : PORT_MIN + 700;
+const PORT_MIN = worker === 0 ? 20_000 : 20_700 + ((worker - 1) % 3) * RANGE_SIZE;
+const PORT_MAX = worker === 0 ? 22_700 : PORT_MIN + RANGE_SIZE;
 let nextPort = PORT_MIN + ((process.pid * 64) % (PORT_MAX - PORT_MIN));
 
 /**
@@ -19,9 +20,8 @@ let nextPort = PORT_MIN + ((process.pid * 64) % (PORT_MAX - PORT_MIN));
 export async function freePort(offsets: readonly number[] = [0]): Promise<number> {
   const span = Math.max(...offsets.filter((offset) => offset < 100)) + 1;
   for (let tries = 0; tries < PORT_MAX - PORT_MIN; tries += span) {
-    const port = nextPort;
-    nextPort += span;
-    if (nextPort > PORT_MAX) nextPort = PORT_MIN;
+    const port = nextPort + span > PORT_MAX ? PORT_MIN : nextPort;
+    nextPort = port + span;
     const free = await Promise.all(offsets.map((offset) => isFree(port + offset)));
     if (free.every(Boolean)) return port;
   }
