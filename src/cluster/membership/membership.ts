@@ -125,12 +125,14 @@ export class Membership implements MembershipHooks {
    * shard's log.
    */
   async whenReady(): Promise<void> {
-    const { shards, router, waiters } = this.#deps;
+    const { shards, router, waiters, members } = this.#deps;
     const serves = ({ replica }: Shard): boolean =>
       replica.serving || (!replica.isLeader && replica.leader !== 0);
     while (![...shards.values()].every(serves) || router.systemIndex < 0) {
       await waiters.nextTick();
     }
+    // The member list may have been applied since the last tick.
+    members.refresh();
   }
 
   /** Stops sending join requests. */

@@ -47,3 +47,14 @@ test("a node whose startup makes no progress loses its vote", async () => {
   expect(cluster.voters(leader)).toHaveLength(3);
   expect(cluster.voters(leader)).not.toContain(id);
 });
+
+test("a node that has joined lists all members when it is ready", async () => {
+  const cluster = new SimCluster(3);
+  await cluster.form(1, 1);
+  cluster.boot(2, { join: [1] });
+  const joined = () => cluster.machine(2).node;
+  await cluster.until("it has caught up", () => (joined()?.node.router.systemIndex ?? -1) >= 0);
+  const { membership } = joined()!;
+  const list = await cluster.world.settle(membership.whenReady().then(() => membership.memberList));
+  expect(list.members.map(({ id }) => id)).toEqual([1, 2]);
+});
