@@ -19,6 +19,7 @@ import {
   type LoginReplyWriter,
 } from "../../core/users.ts";
 import { entryIdGeneratorOf } from "../../core/session-list.ts";
+import { runChangeSteps } from "../../core/change-steps.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { USERS_NOT_LOADED } from "../../core/system-data.ts";
 import { isLoopback, MUST_HAVE_PASSWORD } from "../../loopback.ts";
@@ -303,6 +304,16 @@ export class AccessControl implements FeaturePart, Users {
       return null;
     });
     return existed;
+  }
+
+  /** Removes users in order, and returns how many of them existed. */
+  async removeUsers(names: readonly string[]): Promise<number> {
+    let removed = 0;
+    const remove = async (name: string): Promise<void> => {
+      if (await this.removeUser(name)) removed++;
+    };
+    await runChangeSteps(names.map((name) => () => [remove(name)]));
+    return removed;
   }
 
   /**

@@ -91,9 +91,7 @@ function deleteUsers(session: Session, args: Args, reply: ReplyWriter): void {
     return;
   }
   runAdminOperation(session, names.join(" "), async () => {
-    let removed = 0;
-    for (const name of names)
-      if (await session.server.get(AccessControl).removeUser(name)) removed++;
+    const removed = await session.server.get(AccessControl).removeUsers(names);
     await session.server.access?.announce("users");
     return (late) => late.integer(removed);
   });

@@ -5,6 +5,7 @@ import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { libraryName } from "../../../lua/function-registry.ts";
 import type { ScriptFunction, ScriptLibrary } from "../../../lua/script-engine.ts";
+import { type ChangeStep, runChangeSteps } from "../../core/change-steps.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { FunctionLibraryService } from "../../core/services.ts";
@@ -106,9 +107,12 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
     const sources = given.map(({ source }) => source);
     await this.#serialize(async () => {
       this.requireCapacity(sources, policy === "FLUSH");
-      if (policy === "FLUSH") await this.#removeAll();
+      const steps = given.map((library): ChangeStep => () => [
+        this.#put(library, policy === "REPLACE"),
+      ]);
+      if (policy === "FLUSH") steps.unshift(() => this.#removeAll());
       else this.#checkConflicts(given, policy === "REPLACE");
-      for (const library of given) await this.#put(library, policy === "REPLACE");
+      await runChangeSteps(steps);
     });
   }
 
@@ -158,12 +162,12 @@ export class LibraryStore implements FeaturePart, FunctionLibraryService {
   }
 
   async flush(): Promise<void> {
-    await this.#serialize(() => this.#removeAll());
+    await this.#serialize(() => runChangeSteps([() => this.#removeAll()]));
   }
 
-  async #removeAll(): Promise<void> {
+  #removeAll(): Promise<void>[] {
     const { systemData } = this.#server;
-    await Promise.all(this.all.map(({ name }) => systemData.set(PREFIX + name, null)));
+    return this.all.map(({ name }) => systemData.set(PREFIX + name, null));
   }
 
   onSystemData(changed: ReadonlySet<string>): void {

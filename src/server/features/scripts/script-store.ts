@@ -5,6 +5,7 @@ import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { BySource } from "../../../lua/by-source.ts";
 import { sha1Hex } from "../../../lua/sha1.ts";
+import { runChangeSteps } from "../../core/change-steps.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { ScriptTemplates } from "./script-templates.ts";
@@ -126,8 +127,10 @@ export class ScriptStore implements FeaturePart {
   /** Removes all scripts from all nodes. */
   async flush(): Promise<void> {
     const { systemData } = this.#server;
-    await Promise.all([...this.#loaded.keys()].map((sha) => systemData.set(PREFIX + sha, null)));
-    await systemData.update(FLUSHES, (present) => String(Number(present ?? 0) + 1));
+    await runChangeSteps([
+      () => [...this.#loaded.keys()].map((sha) => systemData.set(PREFIX + sha, null)),
+      () => [systemData.update(FLUSHES, (present) => String(Number(present ?? 0) + 1))],
+    ]);
     await this.#server.access?.announce("scripts");
   }
 
