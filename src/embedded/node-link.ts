@@ -22,7 +22,7 @@ import {
 import { wrongArity } from "../commands/errors.ts";
 import type { CommandContext, KeyRequirements } from "../commands/command.ts";
 import { isValueCorruption } from "../storage/disk/value-log.ts";
-import type { Clock, Scheduler } from "../platform/clock.ts";
+import type { Clock, Scheduler, Timer } from "../platform/clock.ts";
 import { keepAlive } from "../platform/system/process-hold.ts";
 import type { ReplyTarget } from "../replica/reply-target.ts";
 import { Args } from "../resp/args.ts";
@@ -44,6 +44,7 @@ import {
 } from "../client/cache/tracked-reads.ts";
 
 const DATABASE = 0;
+const STALL_CHECK_MS = 1_000;
 
 /**
  * The `DatabaseLink` to an embedded node. The cluster sees all direct calls as coming from one
@@ -75,6 +76,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   #closing: Promise<void> | null = null;
   readonly #pauses = new Set<() => void>();
   #isClosed = false;
+  #stallTimer: Timer | null = null;
 
   constructor(
     server: RespServer,
@@ -100,6 +102,18 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
       if (!entry.isPlain || entry.data!.waits !== undefined || entry.name.includes("|")) continue;
       this.#direct.set(entry.name.toUpperCase(), entry);
     }
+  }
+
+  /**
+   * Limits how long calls wait for a stalled disk or shard. The server does that only for sessions,
+   * and only if it listens.
+   */
+  watchStalls(): void {
+    this.#stallTimer = this.scheduler.after(STALL_CHECK_MS, () => {
+      this.watchStalls();
+      this.#server.cron.stalledSessions.check(this.#server);
+      this.#calls.checkStall(this.#server.node.isStalled(), this.clock.monotonicMs());
+    });
   }
 
   get acknowledged(): number {
@@ -321,7 +335,8 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
 
   async #close(): Promise<void> {
     this.#closedError ??= new DbError("CLOSED", "the database is closed");
-    await keepAlive(this.#calls.whenEmpty());
+    await keepAlive(this.#calls.whenAnswered());
+    this.#stallTimer?.cancel();
     // Closing the node answers the sessions' pending commands before they end. A failed node is
     // closed too, which releases its directory.
     await keepAlive(this.#closeNode());
@@ -335,6 +350,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
 
   /** Handles a fatal error of the node. The outcome of all pending commands is uncertain. */
   fail(cause: Error): void {
+    this.#stallTimer?.cancel();
     this.#closedError = new DbError(
       "NODE_FAILED",
       "the database stopped after a fatal error. See this error's cause",
@@ -389,8 +405,8 @@ async function callLocal(
   } catch (error) {
     if (!(error instanceof DbError) || error.code !== "DISCONNECTED") throw error;
     throw errorFrom(
-      "UNCERTAIN the database was closed before it replied, so the command may or may not " +
-        "have run",
+      "UNCERTAIN the database was closed or stalled before it replied, so the command may or " +
+        "may not have run",
       error,
     );
   }

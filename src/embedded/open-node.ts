@@ -108,6 +108,8 @@ async function openOn(
   };
   const nodeLink = new NodeLink(server, nodeRandom, sessionId, close);
   link = nodeLink;
+  // A jump of the virtual clock could look like a stall.
+  if (time === null) nodeLink.watchStalls();
   cluster.start();
   try {
     await whenServing(cluster, waitMs);

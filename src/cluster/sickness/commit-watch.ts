@@ -12,8 +12,11 @@ export class CommitWatch {
   stalled: readonly number[] = [];
   #waits = new Map<number, { readonly index: number; readonly ms: number }>();
 
-  /** @param elapsedMs The time for which the node has been running since the previous check. */
-  check(replicas: readonly Replica[], elapsedMs: number): void {
+  /**
+   * @param elapsedMs The time for which the node has been running since the previous check.
+   * @param isLogBlocked Whether the WAL waits for space, so that more time would not help.
+   */
+  check(replicas: readonly Replica[], elapsedMs: number, isLogBlocked: boolean): void {
     const before = this.#waits;
     const stalled = [];
     this.#waits = new Map();
@@ -24,7 +27,8 @@ export class CommitWatch {
       const wait = before.get(options.shard);
       const ms = wait?.index === index ? wait.ms + elapsedMs : 0;
       this.#waits.set(options.shard, { index, ms });
-      const bytes = replica.log.entryAt(index)?.data.length ?? 0;
+      const isBlocked = isLogBlocked && replica.hasOneVoter;
+      const bytes = isBlocked ? 0 : (replica.log.entryAt(index)?.data.length ?? 0);
       if (ms >= limits.commitStallMs + bytes / BYTES_PER_MS_MIN) stalled.push(options.shard);
     }
     this.stalled = stalled;

@@ -191,7 +191,7 @@ export class SicknessWatch {
       { isBusy, isSavingSnapshot: shards.isSavingSnapshot },
       peers,
     );
-    this.#commits.check(replicas.all, runningMs);
+    this.#commits.check(replicas.all, runningMs, this.#deps.wal.isBlocked);
     if (peers.length > 0 && !this.#wasStalled) this.#probe([...peers, this.vitalsFor(0)]);
   }
 

@@ -44,7 +44,7 @@ export class ServerCron {
   readonly stalls: LatencyHistogram = new LatencyHistogram();
   readonly evidence: Evidence;
   readonly traffic: ClientTraffic = new ClientTraffic();
-  readonly #stalled = new StalledSessions();
+  readonly stalledSessions: StalledSessions = new StalledSessions();
   #timer: Timer | null = null;
 
   constructor(clock: Clock) {
@@ -73,7 +73,7 @@ export class ServerCron {
       const stalls = node.takeStalls();
       this.stalls.record(stalls.loopMs * 1000);
       this.#closeIdle(server);
-      this.#stalled.check(server);
+      this.stalledSessions.check(server);
       systemData.refresh();
       // The level is otherwise checked only when entries are applied, but the last member may have
       // been upgraded while the cluster is idle.
