@@ -1,7 +1,9 @@
 // A write that does not fit on the disk gets an error, and blocks neither reads nor other writes.
 import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { RetryPolicy } from "../../src/client/link.ts";
 import { ShardMaintenance } from "../../src/cluster/maintenance/shard-maintenance.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
+import { NodeLink } from "../../src/embedded/node-link.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { repeats } from "../../test/support/scale.ts";
 import { ClusterFixture, plain } from "./testing/cluster-fixture.ts";
@@ -120,6 +122,8 @@ test.each([
   { words: ["XINFO", "CONSUMERS", "stream", "group"] },
   { words: ["MGET", "a", "b", "c", "d"] },
   { words: ["GET", "a"] },
+  { words: ["SCRIPT", "LOAD", `return ROUND --${"x".repeat(4 * KIB)}`] },
+  { words: ["ACL", "SETUSER", "appROUND", `~${"x".repeat(4 * KIB)}`] },
 ])("repeating $words.0 on a full disk leaves space for FLUSHALL", async ({ words }) => {
   const site = await SmallDisks.start(1, 3, "none");
   await site.send("XGROUP", "CREATE", "stream", "group", "$", "MKSTREAM");
@@ -133,7 +137,7 @@ test.each([
   }
   const { wal } = site.fleet.leader!.server!.cluster.node;
   for (let left = 300; left > 0; left--) {
-    await site.send(...words);
+    await site.send(...words.map((word) => word.replace("ROUND", `${left}`)));
     await site.world.advance(1_000);
     expect(wal.hasReserveSpace).toBe(true);
   }
@@ -173,10 +177,79 @@ test("a write that fits only on the leader is rejected", async () => {
   expect(await site.send("SET", "small", "1")).toBe("OK");
 });
 
+test.each([
+  { shards: 1, clients: 1, kib: 2_000 },
+  ...repeats(
+    { shards: 1, clients: 1, kib: 7 },
+    { shards: 1, clients: 40, kib: 50 },
+    { shards: 3, clients: 1, kib: 1_000 },
+    { shards: 3, clients: 40, kib: 50 },
+  ),
+])(
+  "only the followers' disks fill between two heartbeats: %j",
+  async ({ shards, clients, kib }) => {
+    const site = await SmallDisks.start(3, shards, "none");
+    const followers = site.fleet.machines.filter((machine) => machine !== site.fleet.leader);
+    await site.leaveFree(8192 * MIB);
+    await site.leaveFree(6 * MIB, followers);
+    const written: string[] = [];
+    for (let round = 0, failedRounds = 0; failedRounds < 3; round++) {
+      const keys = Array.from({ length: clients }, (_, at) => `${round}:${at}`);
+      const replies = await site.sendAll(keys.map((key) => WRITES.SET(key, kib * KIB)));
+      written.push(...keys.filter((_key, at) => replies[at] === "OK"));
+      expect(replies.filter((reply) => reply !== "OK" && !NO_SPACE.test(reply))).toEqual([]);
+      if (!replies.includes("OK")) failedRounds++;
+    }
+    expect(await site.send("DBSIZE")).toBe(`${written.length}`);
+    // A full node rejects writes to its shards until it has transferred their leadership.
+    await site.world.advance(1_500);
+    expect(await site.send("FLUSHALL")).toBe("OK");
+  },
+);
+
+test("overwrites may exceed the followers' free space between two heartbeats", async () => {
+  const site = await SmallDisks.start(3, 1, "none");
+  await site.leaveFree(8 * MIB);
+  const startMs = site.world.nowMs;
+  for (let left = 100; left > 0; left--)
+    expect(await site.send(...WRITES.SET("key", 256 * KIB))).toBe("OK");
+  expect(site.world.nowMs - startMs).toBeLessThan(2_000);
+});
+
 test("the reserve completes a write whose space another program has just taken", async () => {
   const site = await SmallDisks.start(1, 1, "none");
   const { storage } = site.fleet.leader!.host;
   storage.limitBytes = storage.usedBytes;
   expect(await site.send(...WRITES.SET("large", MIB))).toBe("OK");
   expect(await site.send("STRLEN", "large")).toBe(`${MIB}`);
+});
+
+test("an embedded write fails in time if another program has taken its space", async () => {
+  const site = await SmallDisks.start(1, 1, "none");
+  const { host, server } = site.fleet.leader!;
+  const { resp, cluster } = server!;
+  const sessionId = cluster.node.replicas.identities.allocate("embeddedProgram");
+  const link = new NodeLink(resp, resp.random, sessionId, async () => {});
+  resp.cron.stop();
+  link.watchStalls();
+  host.storage.limitBytes = host.storage.usedBytes;
+  const reply = link
+    .call(WRITES.SET("large", 8 * MIB), RetryPolicy.idempotent, false)
+    .catch(String);
+  expect(await site.world.settle(reply, 16_000)).toMatch(/UNCERTAIN .* stalled/);
+  await site.world.settle(link.close(), 1);
+  await site.leaveFree(64 * MIB);
+  expect(await site.send("EXISTS", "large")).toBe("1");
+  expect(link.isQuiet).toBe(true);
+});
+
+test("a command of which only the first changes fit has an uncertain outcome", async () => {
+  const site = await SmallDisks.start(1, 1, "none");
+  await site.send("ACL", "SETUSER", "first");
+  await site.send("ACL", "SETUSER", "second", `~${"x".repeat(16 * KIB)}`);
+  const spy = vi.spyOn(site.fleet.leader!.server!.cluster.node.logSpace, "bytesFor");
+  spy.mockReturnValue(0);
+  expect(await site.send("ACL", "DELUSER", "second", "first")).toMatch(/^MISCONF/);
+  expect(await site.send("ACL", "DELUSER", "first", "second")).toMatch(/^UNCERTAIN a part/);
+  expect(await site.send("ACL", "USERS")).toBe("default,second");
 });

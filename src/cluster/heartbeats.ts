@@ -217,6 +217,7 @@ export class Heartbeats {
       sentinelPort: data.sentinelPort,
     };
     this.#latest.set(from, latest);
+    this.hasFullLogs ||= isLogFull;
     if (memoryPressurePermille > 0) this.#underPressure.set(from, latest);
     else this.#underPressure.delete(from);
   }

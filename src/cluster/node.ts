@@ -445,6 +445,7 @@ export class KvorumNode {
     this.balancer.tick();
     this.sickness.tick();
     this.heartbeats.tick();
+    if (this.logSpace.isReportDue) this.heartbeats.sendNow();
     this.peers.tick();
     this.router.tick();
     this.#trust.watch(this.system.replica, (id) => this.transport.isUp(id));

@@ -139,11 +139,12 @@ export class Peers {
     // A node that is waiting for its first snapshot knows the members only from its join reply.
     const hasState = shards.system.replica.appliedIndex > 0;
     const health = this.health.takeOutgoing(fields.isBusy);
+    const logSpaceBytes = this.#deps.logSpace.takeReport();
     for (const id of hasState ? members.ids() : transport.peerIds()) {
       if (id === identity.nodeId) continue;
       transport.send(id, {
         kind: "nodeHeartbeat",
-        logSpaceBytes: this.#deps.logSpace.reportedBytes,
+        logSpaceBytes,
         nodeId: identity.nodeId,
         incarnation: replicas.incarnation,
         ...fields,
@@ -238,9 +239,11 @@ export class Peers {
   }
 
   #onHeartbeat(from: number, message: Extract<MemberMessage, { kind: "nodeHeartbeat" }>): void {
-    const { heartbeats, sickness, remoteShards, statusSender } = this.#deps;
+    const { heartbeats, sickness, remoteShards, statusSender, shards, logSpace } = this.#deps;
     heartbeats.onHeartbeat(from, message);
-    this.#deps.logSpace.onHeartbeat(from, message.logSpaceBytes);
+    const led = message.logSpaceBytes === 0 ? [] : shards.led();
+    const lagBytes = led.reduce((sum, { lags }) => sum + lags.bytesOf(from), 0);
+    logSpace.onHeartbeat(from, message.logSpaceBytes, lagBytes);
     sickness.onHeartbeat(from, message.vitals);
     this.health.onHeartbeat(from, message.incarnation, message.health);
     remoteShards.onStatusConfirmed(from, message.validUpdates);

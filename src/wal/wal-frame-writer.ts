@@ -125,7 +125,10 @@ export class WalFrameWriter {
   get hasReserveSpace(): boolean {
     if (this.#noSpace && this.writing) return false;
     const { capacityBytes } = this.#segments.active.header;
-    return this.#writableBytes(0) >= Math.min(capacityBytes / 4, WRITABLE_BYTES_MIN / 16);
+    // The free space may be enough for a short segment.
+    const totalBytes = this.capacityWith(this.#pool.freeBytes, 0) + this.reserveBytes;
+    const bytes = Math.max(this.#writableBytes(0), totalBytes - this.#queue.pendingBytes);
+    return bytes >= Math.min(capacityBytes / 4, WRITABLE_BYTES_MIN / 16);
   }
 
   /** The number of bytes that the active segment can still accept, given the free disk space. */
@@ -144,8 +147,11 @@ export class WalFrameWriter {
     // A frame does not span segments, so the end of each segment can stay unused.
     const frameBytes = frameBytesMax(segmentBytes);
     const usableBytes = Math.floor((bytes - frameBytes) * (1 - frameBytes / segmentBytes));
-    const reserveBytes = Math.min(segmentBytes / 2, WRITABLE_BYTES_MIN) * RESERVE_FRACTION;
-    return Math.max(usableBytes, Math.min(remainingBytes, ownBytes)) - reserveBytes;
+    return Math.max(usableBytes, Math.min(remainingBytes, ownBytes)) - this.reserveBytes;
+  }
+
+  get reserveBytes(): number {
+    return Math.min(this.#options.segmentBytes / 2, WRITABLE_BYTES_MIN) * RESERVE_FRACTION;
   }
 
   onEntryRejected(): void {

@@ -168,6 +168,11 @@ export class Wal {
     return this.#writer.capacityWith(freeBytes, this.history.retainedBytes);
   }
 
+  /** The reserve that `capacityWith` leaves. */
+  get reserveBytes(): number {
+    return this.#writer.reserveBytes;
+  }
+
   /** Whether a write is waiting for disk space. */
   get isBlocked(): boolean {
     return this.#writer.writing && this.#writer.isBlocked;

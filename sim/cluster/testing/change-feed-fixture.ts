@@ -24,8 +24,12 @@ export class ChangeFeedFixture extends ClusterFixture {
     nodes: number,
     shards = 1,
     knobs: Partial<ServerKnobs> = {},
+    diskBytes?: number,
   ): Promise<ChangeFeedFixture> {
-    return new ChangeFeedFixture(knobs, this.world, "m").#form(nodes, shards, "no");
+    const site = new ChangeFeedFixture(knobs, this.world, "m");
+    if (diskBytes !== undefined)
+      for (let left = nodes; left > 0; left--) site.fleet.add().host.storage.limitBytes = diskBytes;
+    return site.#form(nodes, shards, "no");
   }
 
   async #form(nodes: number, shards: number, retention: string): Promise<ChangeFeedFixture> {

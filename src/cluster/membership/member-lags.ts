@@ -122,6 +122,13 @@ export class MemberLags {
     });
   }
 
+  /** Returns the size of the entries that a member is missing, or 0 if it is unknown. */
+  bytesOf(id: number): number {
+    const match = this.#replica.progressOf(id)?.match ?? 0;
+    this.tick();
+    return match < Math.max(1, this.#samples[0]!.index) ? 0 : this.#lagAt(match).bytes;
+  }
+
   /**
    * Like {@link list}, for {@link combineLags}, which omits a node that any list lacks. A node
    * without a replica has no lag. Neither has a node to which a replica is still moving, because no

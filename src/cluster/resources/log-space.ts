@@ -10,9 +10,14 @@ import type { DiskSpace } from "./disk-space.ts";
 const AMPLE_BYTES = 4 * 1024 ** 3;
 /** A peer's report counts for this long. */
 const FRESH_MS = 5_000;
+/** A node reports its space early after it has written this share of what it last reported. */
+const REPORT_SHARE = 1 / 8;
+/** The share of a full WAL's reserve for writes that bypass admission, such as `ACL SETUSER`. */
+const OVERDRAFT_SHARE = 1 / 6;
 
 interface PeerSpace {
-  readonly bytes: number;
+  /** The position in this node's WAL, as in `appendedBytes`, at which the peer would be full. */
+  readonly fullAt: number;
   /** How much more space the peer had than this node. */
   readonly surplusBytes: number;
   readonly atMs: number;
@@ -32,28 +37,47 @@ export class LogSpace implements EntrySpace {
   /** The WAL's `appendedBytes` once the proposed entries have been appended. */
   #proposedUpTo = 0;
   #reservedBytes = 0;
+  #reportAt = Infinity;
 
   constructor(deps: LogSpaceDeps) {
     this.#deps = deps;
   }
 
-  /** The value of `logSpaceBytes` in this node's heartbeats. */
-  get reportedBytes(): number {
+  /** Returns the value of `logSpaceBytes` for a heartbeat that is being sent. */
+  takeReport(): number {
     const bytes = this.ownBytes;
-    return bytes >= AMPLE_BYTES ? 0 : Math.max(1, bytes);
+    const isAmple = bytes >= AMPLE_BYTES;
+    const stepBytes = isAmple ? Infinity : Math.max(UNCHECKED_ENTRY_BYTES, bytes * REPORT_SHARE);
+    this.#reportAt = this.#durableBytes + stepBytes;
+    return isAmple ? 0 : Math.max(1, bytes);
   }
 
-  onHeartbeat(from: number, reportedBytes: number): void {
+  /** Leaders count down from the last report, and do not see the segments that are recycled. */
+  get isReportDue(): boolean {
+    return this.#durableBytes >= this.#reportAt;
+  }
+
+  get #durableBytes(): number {
+    return this.#deps.replicas.log.appendedBytes - this.#deps.wal.pendingBytes;
+  }
+
+  /** @param lagBytes The size of the entries that the peer has not acknowledged yet. */
+  onHeartbeat(from: number, reportedBytes: number, lagBytes: number): void {
+    const { clock, replicas } = this.#deps;
     const bytes = reportedBytes || Infinity;
-    const atMs = this.#deps.clock.monotonicMs();
-    this.#peers.set(from, { bytes, surplusBytes: bytes - this.ownBytes, atMs });
+    this.#peers.set(from, {
+      fullAt: replicas.log.appendedBytes + bytes - lagBytes,
+      surplusBytes: bytes - this.ownBytes,
+      atMs: clock.monotonicMs(),
+    });
   }
 
   bytesFor(voters: readonly number[]): number {
-    const { clock, nodeId, diskSpace } = this.#deps;
+    const { clock, nodeId, diskSpace, replicas } = this.#deps;
     const ownBytes = this.ownBytes;
     if (voters.length === 1) return ownBytes;
     const sinceMs = clock.monotonicMs() - FRESH_MS;
+    const position = replicas.log.appendedBytes + this.#promisedBytes;
     const sizes: number[] = [];
     for (const id of voters) {
       const peer = this.#peers.get(id);
@@ -61,7 +85,7 @@ export class LogSpace implements EntrySpace {
       else if (peer !== undefined && peer.atMs > sinceMs) {
         // Replicas fill their disks together, but save their snapshots at different times.
         const surplusBytes = Math.max(0, peer.surplusBytes - diskSpace.neededBytes);
-        sizes.push(Math.min(peer.bytes, ownBytes + surplusBytes, AMPLE_BYTES));
+        sizes.push(Math.min(peer.fullAt - position, ownBytes + surplusBytes, AMPLE_BYTES));
       }
     }
     const bytes = sizes.toSorted((left, right) => right - left)[voters.length >> 1] ?? ownBytes;
@@ -118,6 +142,10 @@ export class LogSpace implements EntrySpace {
   /** Called on every tick. It forgets proposals that a new leader replaced before their append. */
   tick(): void {
     this.#proposedUpTo = 0;
+  }
+
+  get overdraftBytesMax(): number {
+    return this.#deps.wal.reserveBytes * OVERDRAFT_SHARE;
   }
 
   /** The bytes that will be appended to the WAL, but have not been yet. */

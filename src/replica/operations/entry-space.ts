@@ -22,6 +22,8 @@ export const NO_SPACE_ERROR =
 export interface EntrySpace {
   /** Returns the bytes that a quorum of these voters can still store. */
   bytesFor(voters: readonly number[]): number;
+  /** How much of the reserve a shard's small writes may use until an entry fits again. */
+  readonly overdraftBytesMax: number;
   onProposed(bytes: number): void;
   onRejected(): void;
 }
@@ -36,7 +38,6 @@ const NEVER_REJECTED: ReadonlySet<number> = new Set([
   CommandId.endSessions,
   CommandId.endShard,
   CommandId.abandonShards,
-  CommandId.follow,
 ]);
 
 /** Whether a `commitTxn` step runs a flush, or only fetches the stored reply of its request. */
@@ -62,8 +63,13 @@ function kindOf({ bytes, view }: OperationBuffer, at: number): "required" | "wri
 }
 
 /** Removes the writes beyond `bytesMax` from the open batch. Returns null if there are none. */
-export function takeExcess(operations: OperationQueue, bytesMax: number): Batch | null {
+export function takeExcess(
+  operations: OperationQueue,
+  bytesMax: number,
+  overdraftBytes: number,
+): Batch | null {
   const { open } = operations;
+  const uncheckedBytes = Math.min(UNCHECKED_ENTRY_BYTES, overdraftBytes);
   let [bytes, optionalBytes] = [0, 0];
   const [excess, kept] = operations.partition(open, (_target, _sequence, buffer, at) => {
     if (buffer !== open.logged) return false;
@@ -71,7 +77,7 @@ export function takeExcess(operations: OperationQueue, bytesMax: number): Batch 
     const kind = kindOf(buffer, at);
     if (kind !== "required") {
       // A full node admits no more writes, but logged reads could continue until they block it.
-      const mayUseReserve = optionalBytes + length <= UNCHECKED_ENTRY_BYTES && kind === "write";
+      const mayUseReserve = optionalBytes + length <= uncheckedBytes && kind === "write";
       if (bytes + length > bytesMax && !mayUseReserve) return true;
       optionalBytes += length;
     }

@@ -97,6 +97,8 @@ export class Proposer {
    */
   #awaitsDisk = false;
   #diskWaits = 0;
+  /** The size of the consecutive entries that were proposed although they did not fit. */
+  #overdraftBytes = 0;
 
   constructor(
     raft: Raft,
@@ -213,12 +215,20 @@ export class Proposer {
   #shrinkToSpace(operations: OperationQueue, bytes: number): boolean {
     const { scripts, count } = operations.open;
     const spaceBytes = this.#space.bytesFor(this.#raft.conf.voters);
-    if (bytes <= spaceBytes) return false;
+    if (bytes <= spaceBytes) {
+      this.#overdraftBytes = 0;
+      return false;
+    }
     // The size of a script does not show the size of its effects.
     if (scripts > 0 && count > 1) operations.splitOpen(count >> 1);
     else {
-      const excess = scripts > 0 ? operations.takeOpen() : takeExcess(operations, spaceBytes);
-      if (excess === null) return false;
+      const leftBytes = this.#space.overdraftBytesMax - this.#overdraftBytes;
+      const excess =
+        scripts > 0 ? operations.takeOpen() : takeExcess(operations, spaceBytes, leftBytes);
+      if (excess === null) {
+        this.#overdraftBytes += bytes;
+        return false;
+      }
       this.#reject(operations, excess, NO_SPACE_ERROR);
       this.#space.onRejected();
     }

@@ -36,6 +36,8 @@ type ApplierNode = Pick<KvorumNode, "replicas" | "router" | "transactions">;
 
 export class StandbyApplier extends RawReplyTarget {
   readonly isUnordered = true;
+  /** The number of the last change of the last batch that this node has applied completely. */
+  appliedChanges = -1;
   readonly #node: ApplierNode;
   readonly #open = new Map<number, (outcome: Outcome) => void>();
   #nextSequence = 0;

@@ -109,13 +109,18 @@ export class StandbyReader {
     const state = store.state!;
     const stage = code === CANNOT_FOLLOW ? "stopped" : state.stage;
     if (problem === state.problem && stage === state.stage) return;
+    // Each retry would log an applied batch again, for which there may be no space.
+    const cleared = state.changes === this.#applier.appliedChanges ? { batch: NO_BATCH } : {};
     try {
-      await store.put({
-        ...state,
-        stage,
-        problem,
-        ...(stage === "stopped" && { isStopChecked: !state.isLoading }),
-      });
+      await store.put(
+        {
+          ...state,
+          stage,
+          problem,
+          ...(stage === "stopped" && { isStopChecked: !state.isLoading }),
+        },
+        cleared,
+      );
     } catch (error) {
       if (!(error instanceof DbError)) throw error;
       if (error.code !== SUPERSEDED) this.#server.reportFailure("KV.FOLLOW", error);
@@ -126,6 +131,7 @@ export class StandbyReader {
     const state = store.state!;
     if (state.stage === "stopped" || state.stage === "promoted") return;
     const { source, batch } = store;
+    if (batch.length > 0) this.#requireLogSpace(store);
     await this.#apply(store, batch);
     await this.#deleteStaged(store);
     const isRestored = state.followerId !== this.#server.node.identity.clusterId;
@@ -183,6 +189,7 @@ export class StandbyReader {
       if (!(await builder.addEvents([], true))) return;
       if (builder.hasKeysAhead) continue;
       this.#resyncs.onCaughtUp();
+      this.#requireLogSpace(store);
       const confirmed = { confirmedMs, confirmedTurn: token, ahead: [], problem: null };
       await store.put({ ...store.state!, ...confirmed }, { batch: NO_BATCH });
     }
@@ -214,10 +221,32 @@ export class StandbyReader {
   }
 
   /** A standby stalls instead of evicting, because evicted keys would be missing permanently. */
-  #writeRejection(): DbError | null {
-    const rejection = this.#server.backend.writeRejection(true);
+  #writeRejection(growsMemory = true): DbError | null {
+    const rejection = this.#server.backend.writeRejection(growsMemory);
     if (rejection === null) return null;
     return new DbError("REFUSED", `the standby cluster is rejecting writes: ${rejection}`);
+  }
+
+  /** The reader bypasses admission, but must leave the reserve of a full log for a promotion. */
+  #requireLogSpace(store: StandbyStateStore): void {
+    const rejection = this.#writeRejection(false);
+    if (rejection !== null && store.state!.stage !== "promoting") throw rejection;
+  }
+
+  /** Runs a write. If it is rejected during a transfer, it is repeated to keep the progress. */
+  async #write(store: StandbyStateStore, write: () => Promise<void>): Promise<void> {
+    for (;;) {
+      try {
+        this.#requireLogSpace(store);
+        return await write();
+      } catch (error) {
+        if (!(error instanceof DbError) || error.code !== "REFUSED") throw error;
+        if (this.#isEnded || (store.state!.staged ?? []).length === 0) throw error;
+        await this.#recordProblem(store, error);
+        await sleep(this.#server.scheduler, limits.standbyRetryMs);
+        if (this.#isEnded) throw error;
+      }
+    }
   }
 
   /** Writes a value to a temporary key, in batches that do not advance the position. */
@@ -278,9 +307,10 @@ export class StandbyReader {
     if (this.#isEnded) throw new DbError(SUPERSEDED, "another node has taken over replication");
     const [before, bytes] = [store.state!, batch.buffer.share()];
     const changes = before.changes + batch.count;
-    await store.put({ ...before, ...update, changes }, { batch: bytes });
+    const after = { ...before, ...update, changes };
+    await this.#write(store, () => store.put(after, { batch: bytes }));
     failpoints.reached?.("standby.batch.stored");
-    await this.#apply(store, bytes);
+    await this.#write(store, () => this.#apply(store, bytes));
     await this.#builder?.renewPins(server.clock.monotonicMs());
   }
 
@@ -297,6 +327,7 @@ export class StandbyReader {
       beforeSkipping: state.isForced ? beforeSkipping : null,
       rejectReads,
     });
+    this.#applier.appliedChanges = state.changes;
     // The next batch of a collection follows immediately, and replaces this one.
     if ((state.staged ?? []).length > 0) return;
     if (batch.length > 2 * limits.standbyBatchBytes)
