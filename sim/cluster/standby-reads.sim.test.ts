@@ -1,5 +1,5 @@
 // Tests that a simulated standby cluster shows only states that its primary cluster had.
-import { afterEach, expect, test } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { overrideFeatures } from "../../src/cluster/testing/features.ts";
 import { StandbyStateStore } from "../../src/server/features/standby/standby-state.ts";
@@ -92,3 +92,25 @@ test("a forced promotion that skips a change has no recovery point", async () =>
   expect(new StandbyStateStore(resp.systemData).state).toMatchObject({ isWhole: false });
   expect(await read()).toBe("1,1");
 });
+
+test.each([Infinity, 0])(
+  "a stalled standby with %d bytes of log space hides expired keys",
+  async (bytes) => {
+    const { standby, write } = await clustersOf(1, 3);
+    await write("PEXPIRE a 6000", "PEXPIRE b 6000", "SET c 1 PX 6000");
+    await standby.poll("it arrives", async () => (await standby.send("GET", "c")) === "1");
+    const dueMs = Number(await standby.send("PEXPIRETIME", "c"));
+    await standby.advance(3_000);
+    await write("CONFIG SET changefeed-retention no");
+    await standby.advance(2_000);
+    const { logSpace, replicas } = standby.fleet.leader!.server!.cluster.node;
+    vi.spyOn(logSpace, "bytesFor").mockReturnValue(bytes);
+    const { appendedBytes } = replicas.log;
+    await standby.advance(5_000);
+    // Stale reads depend on clock entries, but those must not use the reserve of a full log.
+    const isAdvanced = replicas.all.map(({ clock }) => clock.staleMs() > dueMs);
+    for (const key of ["a", "b", "c"]) expect(await standby.send("GET", key)).toBeNull();
+    expect(isAdvanced).toEqual([bytes > 0, bytes > 0, bytes > 0]);
+    expect(replicas.log.appendedBytes > appendedBytes).toBe(bytes > 0);
+  },
+);

@@ -19,4 +19,5 @@ export interface ServerHooks {
   flushReplies(): void;
   /** Whether expiration and eviction are suspended, as they are in a standby cluster. */
   isExpirySuspended(): boolean;
+  isStandby(): boolean;
 }

@@ -262,6 +262,7 @@ export class KvorumNode {
           shards, retainedChanges, loader, cache, diskSpace, logSpace, heartbeats, sickness,
           transferQueue: this.transferQueue,
           transferPacer, corruption, splits, forwards, remoteShards, inheritedFiles,
+          isStandby: () => this.#server?.isStandby() ?? false,
           isExpirySuspended: () => this.#server?.isExpirySuspended() ?? false,
           isReleaseTimerOff: () => this.isReleaseTimerOff(),
         },

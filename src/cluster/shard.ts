@@ -81,6 +81,7 @@ interface ShardDeps {
   readonly inheritedFiles: InheritedFilesGc;
   /** Whether expiration and eviction are suspended, as they are in a standby cluster. */
   readonly isExpirySuspended: () => boolean;
+  readonly isStandby: () => boolean;
   readonly isReleaseTimerOff: () => boolean;
 }
 
@@ -171,6 +172,7 @@ export class Shard implements ShardEndpoint {
       isSuspended: () => isExpirySuspended() || deps.isReleaseTimerOff(),
     });
     this.longReads = new LongReads(this.replica, environment, appliedCommands);
+    replica.clock.isStandby = deps.isStandby;
     const limitDeps = { environment, replicas, shards, cache, heartbeats, isExpirySuspended };
     const memory = (this.memory = new MemoryLimit({ ...limitDeps, replica }));
     this.lags = new MemberLags(replica, clock, () => memory.dataBytes, loadedAt.monotonicMs);

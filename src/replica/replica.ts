@@ -286,7 +286,7 @@ export class Replica extends ReplicaFacade {
     const needsClockEntry = this.clock.needsClockEntry && (this.#serving || this.#awaitsEntry);
     if (
       needsClockEntry &&
-      this.proposer.proposeClockEntry(this.#awaitsEntry || this.clock.isExpiryNear())
+      this.proposer.proposeClockEntry(this.#awaitsEntry || this.clock.isEntryUrgent)
     )
       this.#host.scheduleIteration(this);
   }

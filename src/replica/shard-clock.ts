@@ -67,6 +67,8 @@ export class ShardClock {
   #leaderSinceMs = 0;
   /** Reads are close to the upper bound, so an entry should be proposed to raise it. */
   needsClockEntry = false;
+  /** On a standby, an expired key can reappear anyway, so reads may pass the upper bound. */
+  isStandby: () => boolean = () => false;
   /** The last result of `peekMs` was close to the upper bound, and no entry is raising that. */
   #isNearBound = false;
   /** The latest time at which nothing is known to have expired, in the state at this index. */
@@ -143,6 +145,11 @@ export class ShardClock {
     return this.#beforeExpiry(untilMs) < untilMs;
   }
 
+  /** Whether reads would miss an expiration without the requested entry. */
+  get isEntryUrgent(): boolean {
+    return this.isExpiryNear() && !this.isStandby();
+  }
+
   /** Whether reads would soon lag behind the shard clock. If so, it requests an entry. */
   lags(): boolean {
     const { holdsExpiries, upperBoundMs, timeMs } = this.#state();
@@ -171,7 +178,8 @@ export class ShardClock {
     if (nowMs <= upperBoundMs - HEADROOM_MS * HEADROOM_MARGIN) return nowMs;
     const isNear = nowMs > upperBoundMs - this.#headroomMs(nowMs) * HEADROOM_MARGIN;
     this.#isNearBound = isNear && this.#upperBoundMs <= applied.upperBoundMs;
-    return nowMs <= upperBoundMs ? nowMs : Math.max(upperBoundMs, this.#beforeExpiry(nowMs));
+    if (nowMs <= upperBoundMs || this.isStandby()) return nowMs;
+    return Math.max(upperBoundMs, this.#beforeExpiry(nowMs));
   }
 
   /**

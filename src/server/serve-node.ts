@@ -54,6 +54,7 @@ export function serveNode(
     flushReplies: () => server.replies.flush(),
     // Keys on a standby cluster must not expire by its own clock. Until the system data (users and
     // cluster-wide settings) is loaded, it is unknown whether this cluster is a standby.
+    isStandby: () => server.standby !== null,
     isExpirySuspended: () => server.standby !== null || !server.systemData.isLoaded,
   });
   return server;

@@ -137,7 +137,9 @@ export class Expirer implements ReplyTarget {
 
   /** Without recent entries, the time of reads depends on knowing the earliest expiration. */
   #followClock(): void {
-    const { state, clock } = this.#replica;
+    const { state, clock, serving } = this.#replica;
+    // No removals advance a standby's clock, so request the entries that its stale reads need.
+    if (serving && clock.isStandby() && clock.isExpiryNear()) clock.readMs();
     const nowMs = clock.nowMs();
     if (nowMs <= state.upperBoundMs || !this.#options.maySleep() || this.isIdle) return;
     if (refineEarliestExpiry(state.keyspace.store, nowMs)) this.#scheduleScan();
