@@ -9,7 +9,7 @@ COPY . .
 RUN npm run build && npm prune --omit=dev --no-audit --no-fund
 
 FROM node:24-bookworm-slim
-LABEL org.opencontainers.image.version="0.5.0-dev"
+LABEL org.opencontainers.image.version="0.6.0-dev"
 ENV NODE_ENV=production \
     KVORUM_BIND=0.0.0.0,:: \
     KVORUM_DATA=/data
