@@ -7,6 +7,17 @@
 groups:
   - name: kvorum
     rules:
+      # All other critical rules need a running node. This one also fires if there are no targets.
+      - alert: KvorumClusterDown
+        expr: absent(up{job="kvorum"} == 1)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "No Kvorum node is up"
+          description: >-
+            Prometheus cannot scrape any node, or has found none. Start the nodes. If they are
+            running, repair the scrape job, because no other critical alert can fire.
+          runbook: docs/operations/troubleshooting.md#kvorumclusterdown
       - alert: KvorumNodeDown
         expr: up{job="kvorum"} == 0
         for: 1m
@@ -224,9 +235,9 @@ groups:
             The node was unresponsive for about 270 ms or longer more than 3 times in 5 minutes.
             Look for slow commands with SLOWLOG GET, and for CPU contention or swapping on the host.
           runbook: docs/operations/troubleshooting.md#kvorumeventloopstalls
-      # The last two rules cover the problems that have no rule above.
+      # The last two rules cover the problems that have no rule of their severity above.
       - alert: KvorumCriticalProblem
-        expr: max by (job, code) (kvorum_problems{view!="follower",severity="critical",code!~"no-leader|shard-unavailable|standby-stopped|disk-full|log-full|data-corrupt|host-memory-low|certificate-expired"})
+        expr: max by (job, code) (kvorum_problems{view!="follower",severity="critical",code!~"no-leader|shard-unavailable|disk-full|log-full|data-corrupt|host-memory-low"})
         for: 15s
         labels: { severity: critical }
         annotations:

@@ -14,7 +14,7 @@ import { CHART, DeployPrograms, NAMESPACE } from "./deploy-programs.ts";
 import { type KubeObject, type Labels, objectOf, type StatefulSetSpec } from "./objects.ts";
 
 interface RuleFile {
-  readonly groups: readonly { readonly rules: readonly { readonly expr: string }[] }[];
+  readonly groups: readonly { readonly rules: readonly Record<"alert" | "expr", string>[] }[];
 }
 
 const EVERYTHING = {
@@ -249,15 +249,26 @@ data:
     const input_series = [
       { series: `kvorum_raft_leader{${scope},shard="1"}`, values: "0x5" },
       { series: `kvorum_raft_leader{${other},shard="1"}`, values: "1x5" },
-      { series: `up{${other},job="kvorum"}`, values: "0x5" },
+      { series: `up{${other},job="kvorum"}`, values: "1x5" },
+      { series: `up{${other},job="kvorum",instance="b"}`, values: "0x5" },
     ];
     const firing = {
       expr: 'group by (alertname, namespace, service) (ALERTS{alertstate="firing"})',
       eval_time: "3m",
-      exp_samples: [{ labels: `{alertname="KvorumNoLeader",${scope}}`, value: 1 }],
+      exp_samples: ["KvorumClusterDown", "KvorumNoLeader"].map((name) => {
+        return { labels: `{alertname="${name}",${scope}}`, value: 1 };
+      }),
     };
     const tests = [{ interval: "1m", input_series, promql_expr_test: [firing] }];
     const file = programs.file({ rule_files: [programs.file(spec)], tests });
     expect(await promtool("test", "rules", file)).toContain("SUCCESS");
+  });
+
+  test("a release without nodes has every alert except the one for a total outage", async () => {
+    const objects = await programs.render("orders", { ...EVERYTHING, nodes: 0 });
+    const { spec } = objectOf<RuleFile>(objects, "PrometheusRule", "orders-kvorum");
+    const names = (file: RuleFile): string[] => file.groups[0]!.rules.map(({ alert }) => alert);
+    const all = names(parseYaml(readFileSync(RULES, "utf8")) as RuleFile);
+    expect(["KvorumClusterDown", ...names(spec)]).toEqual(all);
   });
 });
