@@ -1,6 +1,5 @@
 // Scripts increment counters and then return errors that look like the server's own errors. The
 // server must not mistake such an error for its own.
-import { errorCodeOf, NOT_APPLIED_CODES } from "../../src/resp/error-replies.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import type { Finding, CheckResult, Outcome } from "../checkers/history.ts";
@@ -110,11 +109,7 @@ export class ScriptErrorWorkload implements Workload {
   #record(call: ScriptCall, reply: ReplyValue | undefined): void {
     if (reply === undefined) return;
     const replyText = reply.kind === "error" ? reply.text : `a reply of the kind ${reply.kind}`;
-    // A code which means that nothing was applied must be replaced by ERR.
-    const expected = NOT_APPLIED_CODES.has(errorCodeOf(call.text))
-      ? `ERR ${call.text} (the script's earlier writes were applied)`
-      : call.text;
-    if (replyText === expected) call.outcome = "ok";
+    if (replyText === call.text) call.outcome = "ok";
     else if (reply.kind === "error" && !replyText.includes(MARKER)) call.outcome = outcomeOf(reply);
     else
       this.#findings.push({

@@ -5,7 +5,12 @@ import { limits } from "../base/limits/limits.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import type { Message } from "./message.ts";
-import type { ChannelNames, ReplyOrError, Word } from "../resp/values.ts";
+import {
+  type ChannelNames,
+  rejectionCodeOf,
+  type ReplyOrError,
+  type Word,
+} from "../resp/values.ts";
 import type { InvalidationHandler, TrackedReads } from "./cache/tracked-reads.ts";
 
 /** A command: its name and its arguments. */
@@ -36,7 +41,7 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([
 
 /** Whether a command failed without running, for a temporary reason. */
 export function isTransientError(error: unknown): boolean {
-  return error instanceof DbError && TRANSIENT_CODES.has(error.code);
+  return TRANSIENT_CODES.has(rejectionCodeOf(error));
 }
 
 /** Whether the connection or the leader was lost before the reply arrived. */

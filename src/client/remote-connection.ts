@@ -2,6 +2,7 @@
 // without closing the connection, as after a power loss or when its process is frozen.
 import { limits } from "../base/limits/limits.ts";
 import { DbError } from "../base/errors.ts";
+import { release } from "../base/release.ts";
 import { startConnecting, warn } from "../platform/system/library-socket.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import type { Timer } from "../platform/clock.ts";
@@ -260,6 +261,8 @@ async function handshake(
   let error = await errorOf("CLIENT", "SETINFO", "LIB-NAME", LIBRARY_NAME);
   if (error?.code === "NOPERM")
     error = await errorOf("HELLO", "2", "SETNAME", LIBRARY_CONNECTION_NAME);
+  // The version tells the node that this library understands the mark on a script's error.
+  else if (error === null) error = await errorOf("CLIENT", "SETINFO", "LIB-VER", release);
   if (error !== null && NOT_ADMITTED_CODES.has(error.code)) return error;
   return database === 0 ? null : errorOf("SELECT", String(database));
 }

@@ -25,7 +25,12 @@ import { SubscriberConnections } from "./subscriber-connections.ts";
 import type { Message } from "./message.ts";
 import { isMoved, RedirectedBatch } from "./redirected-batch.ts";
 import { redirectionIn, SlotRouter } from "./slot-router.ts";
-import { type ChannelNames, errorFrom, type ReplyOrError } from "../resp/values.ts";
+import {
+  type ChannelNames,
+  errorFrom,
+  rejectionCodeOf,
+  type ReplyOrError,
+} from "../resp/values.ts";
 import { ConnectionError, type HostPort, RemoteConnection } from "./remote-connection.ts";
 import {
   isKnownError,
@@ -353,7 +358,7 @@ export class RemoteLink implements DatabaseLink {
 
   /** Switches nodes if a reply is a redirection, or reports that the node is shutting down. */
   #switchNodeIfNeeded(reply: unknown): void {
-    if (!(reply instanceof DbError)) return;
+    if (!(reply instanceof DbError) || rejectionCodeOf(reply) === "") return;
     const redirection = redirectionIn(reply);
     if (redirection !== null) {
       this.#movedTo = redirection.address;
@@ -455,7 +460,7 @@ export class RemoteLink implements DatabaseLink {
         // Corruption is also reported before the token is checked. Its code is ERR in every
         // release, so only the text identifies it.
         !error.message.includes(CORRUPT_VALUE_TEXT) &&
-        !PRE_TOKEN_CHECK_CODES.has(error.code);
+        !PRE_TOKEN_CHECK_CODES.has(rejectionCodeOf(error));
       if (isReply && error.code !== "CLOSED") return error;
       return errorFrom(
         "UNCERTAIN no reply was received despite retries, so the write may or may not have " +
@@ -492,7 +497,7 @@ function mayRetry(error: unknown, retry: RetryPolicy): boolean {
 }
 
 function isFullDisk(reply: unknown): boolean {
-  return reply instanceof DbError && reply.code === "MISCONF";
+  return rejectionCodeOf(reply) === "MISCONF";
 }
 
 /** Returns a short reason for a connection failure, such as `ECONNREFUSED`. */

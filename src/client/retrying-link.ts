@@ -6,7 +6,12 @@ import { limits } from "../base/limits/limits.ts";
 import { OPTIONAL_TOKEN_PREFIX } from "../base/optional-token.ts";
 import type { Clock, Scheduler } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import { type ChannelNames, errorFrom, type ReplyOrError } from "../resp/values.ts";
+import {
+  type ChannelNames,
+  errorFrom,
+  rejectionCodeOf,
+  type ReplyOrError,
+} from "../resp/values.ts";
 import { AtomicBatches } from "./atomic-batches.ts";
 import type { InvalidationHandler, TrackedReads } from "./cache/tracked-reads.ts";
 import { kindOf } from "./command-keys.ts";
@@ -129,7 +134,7 @@ export class RetryingLink implements DatabaseLink {
         throw errorFrom(text, error);
       }
       // The link reports OOM only if no earlier attempt can have run.
-      if (codeOf(error) !== "OOM" || (await this.#isOwnError(command))) throw error;
+      if (rejectionCodeOf(error) !== "OOM" || (await this.#isOwnError(command))) throw error;
     }
     const reply = await this.#link.call(command, RetryPolicy.ifNotRun, asBytes);
     this.writeRetries.pauseTokens();

@@ -3,7 +3,7 @@
 import { DbError } from "../base/errors.ts";
 import { sha1Hex } from "../lua/sha1.ts";
 import { type Command, type DatabaseLink, RetryPolicy } from "./link.ts";
-import type { Reply, ReplyOrError, Word } from "../resp/values.ts";
+import { rejectionCodeOf, type Reply, type ReplyOrError, type Word } from "../resp/values.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
 
 /** A key that is passed to a script, as text or bytes. */
@@ -85,7 +85,7 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
     try {
       reply = await link.call([`EVALSHA${suffix}`, digest, ...scriptArgs], retry, false);
     } catch (error) {
-      if (!(error instanceof DbError) || error.code !== "NOSCRIPT") throw error;
+      if (rejectionCodeOf(error) !== "NOSCRIPT") throw error;
       return send([`EVAL${suffix}`, source, ...scriptArgs], retry);
     }
     return decode(reply as Reply);

@@ -5,7 +5,7 @@ import { slotOfKey } from "../base/slot.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Command } from "./link.ts";
 import type { firstKeyOf } from "./command-keys.ts";
-import { isBytes, type ReplyOrError, type Word } from "../resp/values.ts";
+import { isBytes, rejectionCodeOf, type ReplyOrError, type Word } from "../resp/values.ts";
 import type { HostPort, RemoteConnection } from "./remote-connection.ts";
 import { infoFieldsIn } from "../resp/info-fields.ts";
 
@@ -25,7 +25,7 @@ export interface Redirection {
 
 /** Parses a MOVED error. Returns null for any other value. */
 export function redirectionIn(reply: unknown): Redirection | null {
-  if (!(reply instanceof DbError) || reply.code !== "MOVED") return null;
+  if (!(reply instanceof DbError) || rejectionCodeOf(reply) !== "MOVED") return null;
   const [, slot, host, port] = MOVED.exec(reply.message) ?? [];
   if (host === undefined) return null;
   return { slot: Number(slot), address: { host, port: Number(port) } };

@@ -4,6 +4,7 @@ import { STATUS_CODES } from "node:http";
 import { DbError } from "../base/errors.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
 import { oldestPositionIn, splitError } from "../resp/error-replies.ts";
+import { unmarkScriptError } from "../resp/script-error-mark.ts";
 import { detailOf } from "../resp/values.ts";
 import { causeOf } from "../server/local-client.ts";
 
@@ -59,16 +60,19 @@ export class Problem extends Error {
     code: string,
     detail: string,
     fields: Readonly<Record<string, string | number>> = {},
+    status: number = STATUSES.get(code) ?? 400,
   ) {
     super(detail);
     this.code = code;
-    this.status = STATUSES.get(code) ?? 400;
+    this.status = status;
     this.facts = fields;
   }
 
   /** Creates a problem from an error reply such as `WRONGTYPE Operation against ...`. */
   static ofReply(text: string, fields?: Problem["facts"]): Problem {
-    const { code, message } = splitError(text);
+    const own = unmarkScriptError(text);
+    const { code, message } = splitError(own ?? text);
+    if (own !== null) return new Problem(code, message, fields, 400);
     return new Problem(
       code,
       message,
@@ -77,16 +81,17 @@ export class Problem extends Error {
   }
 
   /**
-   * Creates a problem from the error of a script that has run. A 5xx error becomes ERR (400), so
+   * Creates a problem from the error of a script that has run. It gets 400 instead of 5xx, so
    * that no proxy retries the script and repeats its writes.
    *
-   * @param isCodeReliable Whether the leader replaces the code of a rejection if the script has
+   * @param isCodeReliable Whether the leader marks the code of a rejection if the script has
    *   written. A rejection then keeps its status.
    */
   static ofScript(text: string, isCodeReliable: boolean): Problem {
     const problem = Problem.ofReply(text);
-    const isRejection = isCodeReliable && SCRIPT_REJECTIONS.has(problem.code);
-    return problem.status < 500 || isRejection ? problem : new Problem("ERR", text);
+    const { code, message, status } = problem;
+    const isRejection = isCodeReliable && SCRIPT_REJECTIONS.has(code);
+    return status < 500 || isRejection ? problem : new Problem(code, message, {}, 400);
   }
 
   /** Converts a thrown value. Returns null if it is unexpected, which indicates a bug in Kvorum. */

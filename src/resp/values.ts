@@ -3,6 +3,7 @@
 import { DbError } from "../base/errors.ts";
 import type { ReplyValue } from "./reply-reader.ts";
 import { splitError } from "./error-replies.ts";
+import { unmarkScriptError } from "./script-error-mark.ts";
 
 /** A command name or argument. Strings are sent as UTF-8. */
 export type Word = string | number | Uint8Array;
@@ -45,9 +46,23 @@ export function isBytes(word: unknown): word is Uint8Array {
 
 const BYTES = "[object Uint8Array]";
 
+/** The errors of scripts that have written, although the code is that of a rejection. */
+const errorsAfterWrites = new WeakSet<DbError>();
+
 /** The error for a reply. As in other Redis clients, its message is the whole text of the reply. */
 export function errorFrom(text: string, cause?: unknown): DbError {
-  return new DbError(splitError(text).code, text, {}, cause);
+  const own = unmarkScriptError(text);
+  const error = new DbError(splitError(own ?? text).code, own ?? text, {}, cause);
+  if (own !== null) errorsAfterWrites.add(error);
+  return error;
+}
+
+/**
+ * Returns the code by which to decide whether a command was rejected. It is empty for a value that
+ * is not a `DbError`, and for the error of a script that has written.
+ */
+export function rejectionCodeOf(error: unknown): string {
+  return error instanceof DbError && !errorsAfterWrites.has(error) ? error.code : "";
 }
 
 /** The message of an error without its leading code, for output that shows the code separately. */

@@ -122,12 +122,6 @@ export const FIXTURES: BlockTable<Fixture> = {
         await expect(session.send("FCALL", "sell", 1, "apples", 2)).rejects.toThrow("-SOLDOUT");
       },
     },
-    "ERR TRYAGAIN": {
-      output: (session) =>
-        session.run(
-          `redis-cli --raw EVAL "redis.call('INCR', 'n') return {err='TRYAGAIN later'}" 0`,
-        ),
-    },
     "flags=atomic": {
       async after(session, _, { text }) {
         await expect(session.send("EVAL", text, 2, "a", "b", 1)).rejects.toThrow("-SOLDOUT");

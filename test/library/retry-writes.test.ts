@@ -155,6 +155,13 @@ describe.each(layouts)("%s with %d shards", (release, shards) => {
       expect(await db.get("n")).toBe("1");
     });
 
+    test.runIf(command === undefined)("a script's BUSY survives a lost reply", async () => {
+      const source = "redis.call('INCR', KEYS[1]) return redis.error_reply('BUSY own')";
+      fault = { text: "INCR", loses: "reply" };
+      await expect(db.command("EVAL", source, 1, "n")).rejects.toMatchObject({ code: "BUSY" });
+      expect(await db.get("n")).toBe("1");
+    });
+
     test("connect requires the permission for tokens, and no other", async () => {
       const asAnn = (): Promise<Database> =>
         connect(url.replace("//", "//ann:pw@"), { retryWrites: true });

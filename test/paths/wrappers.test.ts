@@ -81,8 +81,11 @@ async function http(path: string, command: Command, hasToken = false): Promise<s
     },
     body: JSON.stringify(path === "command" ? { command: args } : { commands: [args] }),
   });
-  const code = /"code":"(\w+)"/.exec(await response.text())?.[1] ?? "ok";
-  if (path !== "batch") expect(response.status === 503).toBe(["OOM", "CLUSTERDOWN"].includes(code));
+  const text = await response.text();
+  const code = /"code":"(\w+)"/.exec(text)?.[1] ?? "ok";
+  // The message of a script's own error is "x".
+  const isRejection = ["OOM", "CLUSTERDOWN"].includes(code) && !/"detail":"x\b/.test(text);
+  if (path !== "batch") expect(response.status === 503).toBe(isRejection);
   // HTTP has its own code for an oversized argument.
   return code === "TOO_LARGE" ? "ERR" : code;
 }
@@ -150,8 +153,8 @@ function afterPop(rest: string, ...args: Command): Pick<Row, "command" | "except
   return { command: ["EVAL", source, "1", "a", ...args], except: /script|transaction/ };
 }
 
-function failsAfterPop(rest: string): Row {
-  return { name: `${rest} after a write`, ...afterPop(rest), outcome: "ERR", lengths: "2 0" };
+function failsAfterPop(rest: string, outcome: string): Row {
+  return { name: `${rest} after a write`, ...afterPop(rest), outcome, lengths: "2 0" };
 }
 
 const READ_GROUP = "XREADGROUP GROUP g c CLAIM 9 TRIES 3 DEADLETTER";
@@ -210,9 +213,9 @@ const ROWS: readonly Row[] = [
     outcome: "ok",
     lengths: "2 1",
   },
-  failsAfterPop("return {err='TRYAGAIN x'}"),
-  failsAfterPop("return {err='NOSCRIPT x'}"),
-  failsAfterPop("error({err='OOM x'})"),
+  failsAfterPop("return {err='TRYAGAIN x'}", "TRYAGAIN"),
+  failsAfterPop("return {err='NOSCRIPT x'}", "NOSCRIPT"),
+  failsAfterPop("error({err='OOM x'})", "OOM"),
 ];
 
 describe.each(ROWS)("$name", ({ command, outcome, maxmemory = "0", lengths = "3 0", except }) => {

@@ -1,5 +1,6 @@
 // Formats RESP2 replies and Pub/Sub messages for the Upstash REST protocol.
 import type { ReplyValue } from "../../resp/reply-reader.ts";
+import { unmarkScriptError } from "../../resp/script-error-mark.ts";
 import type { ChannelNames } from "../../resp/values.ts";
 
 /** How strings are written. With `utf8`, invalid bytes become U+FFFD. */
@@ -7,7 +8,8 @@ export type ResultEncoding = "utf8" | "base64";
 
 /** Returns the JSON text of a command's outcome: `{"result": ...}` or `{"error": ...}`. */
 export function outcomeJson(reply: ReplyValue, encoding: ResultEncoding): string {
-  if (reply.kind === "error") return JSON.stringify({ error: reply.text });
+  if (reply.kind === "error")
+    return JSON.stringify({ error: unmarkScriptError(reply.text) ?? reply.text });
   // Clients expect the status OK without encoding, but only if it is the whole result.
   const isOk = reply.kind === "simple" && reply.text === "OK";
   return `{"result":${isOk ? '"OK"' : valueJson(reply, encoding)}}`;

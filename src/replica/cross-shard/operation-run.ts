@@ -242,6 +242,6 @@ export class OperationRun implements OperationEffects {
     const [flags = ""] = call.args.text(2).split(":");
     if (this.#isAtomic || flags.includes(ScriptFlag.isAtomic))
       this.#failure = { error, culprit: scriptCulprit(script.lastCommand), position: this.#steps };
-    else reply.raw(Buffer.from(`-${script.errorForClient(error)}\r\n`, "latin1"));
+    else reply.raw(script.errorReply(error, this.#steps > 0));
   }
 }

@@ -62,6 +62,8 @@ export class SessionState {
   noLoop = false;
   /** `CLIENT ATOMIC ON`: transactions and scripts are rolled back if they fail. */
   isAtomic = false;
+  /** Whether a reply may be the error of a script or function. */
+  hasSentScripts = false;
   readConsistency: ReadConsistency = DEFAULT_READ_CONSISTENCY;
   /** The transaction between MULTI and EXEC, or null. */
   transaction: OpenTransaction | null = null;

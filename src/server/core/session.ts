@@ -31,6 +31,7 @@ import {
   type ReadConsistency,
   DEFAULT_READ_CONSISTENCY,
 } from "../../replica/reads/read-consistency.ts";
+import { mayBeScriptError, restoreScriptError } from "./script-errors.ts";
 import { SessionState } from "./session-state.ts";
 import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import { auditSubmitted, auditCommand } from "./audit.ts";
@@ -425,6 +426,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
     // Queued reads all run in one iteration, so pausing the input cannot bound their replies.
     if (isRead) this.output.rejectIfTooLong(this.order.replyStart, this.order.replyStart);
     this.meter?.checkReply(this.order.replyStart);
+    if (this.state.hasSentScripts)
+      restoreScriptError(this.state, this.server.writer, this.order.replyStart);
     const isInOrder = this.order.end(sequence, this.server.writer);
     if (isInOrder && this.holds.paused && !this.holds.hasYielded)
       this.server.replies.resumeSoon(this);
@@ -449,7 +452,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
     );
     if (rejection !== null) return this.failReply(sequence, notExecuted(rejection));
     this.openReply(sequence);
-    if (this.order.isDirectNext(sequence)) this.server.replies.sendWithoutCopy(this, pieces);
+    if (this.order.isDirectNext(sequence) && !mayBeScriptError(this.state, pieces))
+      this.server.replies.sendWithoutCopy(this, pieces);
     else for (const piece of pieces) this.server.writer.raw(piece);
     this.closeReply(sequence);
   }

@@ -71,6 +71,7 @@ export function scriptOperation(
   if (Number.isNaN(keys)) return name === "" ? NOT_AN_INTEGER : BAD_KEY_COUNT;
   if (keys > args.count - 3) return TOO_MANY_KEYS;
   if (keys < 0) return NEGATIVE_KEYS;
+  state.hasSentScripts = true;
   const user = state.user.isUnlimited ? "" : state.user.name;
   const kind = `${flags}${state.isAtomic && !declaresAtomic ? ScriptFlag.isAtomic : ""}:${name}`;
   const headBytes = user.length + kind.length;
