@@ -182,6 +182,8 @@ export type RedisReplicaSpec =
 export type MemoryTrait =
   // It keeps the elements over which it iterates until it ends.
   | "collects"
+  // It turns the collected elements into objects, which need more memory than their bytes.
+  | "decodes"
   // It reports each element that it collects, with `Keyspace.reportCopy`.
   | "reportsCopies"
   // It can give a key a value that is much larger than its arguments.

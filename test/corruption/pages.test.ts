@@ -45,12 +45,12 @@ beforeAll(async () => {
     await run(`SET ${tag}string ${MARK.padEnd(300, "x")}; RPUSH ${tag}names string`);
   }
   await run(`SET leaf ${MARK}`);
-  await run(`ZADD {a}large ${pairs(3_000, String)}`);
   const usedBytes = async (): Promise<number> => {
     const { text } = await server.with((client) => client.call("INFO", "memory"));
     return Number(/used_memory_dataset:(\d+)/.exec(text)![1]);
   };
   await vi.waitUntil(async () => (await usedBytes()) < 1_000_000, PATIENCE);
+  await run(`ZADD {a}large ${pairs(7_000, String)}`);
   await vi.waitUntil(async () => (await run("SAVE")) === "+OK", PATIENCE);
   // These are replayed after their data has become corrupt.
   await run("MULTI; STRLEN {a}string; SET {b}replayed 1; EXEC");

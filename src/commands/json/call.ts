@@ -160,7 +160,7 @@ export const JSON_WRITE = {
   replay: "unchanged",
   redisReplica: "needsJson",
   blind: false,
-  memory: ["collects"],
+  memory: ["collects", "decodes"],
 } as const;
 
 /** Creates commands from their declarations, with the defaults that all JSON commands share. */
@@ -171,7 +171,7 @@ export function defineJsonCommands(rows: readonly (JsonRow & RequiredRules)[]): 
       complexity: "O(log N) per step of a simple path, plus O(M) for M values searched or returned",
       requires: "json",
       costsByValue: true,
-      memory: ["collects"],
+      memory: ["collects", "decodes"],
       ...row,
       apply(context, args, reply) {
         if (args.count > countMax) reply.error(wrongArity(row.name));

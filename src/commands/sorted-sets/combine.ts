@@ -90,6 +90,7 @@ class SourceCursor {
   /** Appends the current member to `list` with the given score. */
   copyTo(list: ScoredMemberList, score: number): void {
     const { bytes, view, memberOffset, memberLength } = this.#members!;
+    this.#members!.reportCopy();
     list.add(score, bytes, view, memberOffset, memberLength);
   }
 

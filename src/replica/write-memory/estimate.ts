@@ -9,7 +9,7 @@ import { innerCommandId } from "../../commands/internal/transaction.ts";
 import type { Args } from "../../resp/args.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 import type { ValueSize } from "../../storage/value-size.ts";
-import { COLLECTED_FACTOR, MemoryCost } from "./memory-cost.ts";
+import { DECODED_FACTOR, MemoryCost } from "./memory-cost.ts";
 import { hasTrait, paddedLengthOf, returnedElementsOf } from "./memory-traits.ts";
 
 /** The estimate for consecutive operations. Its cost is infinite if the sizes are unknown. */
@@ -50,7 +50,7 @@ export class MemoryEstimate {
     const { cost } = this;
     if (growsWithKeys(command, args)) {
       const isUnknown = this.#areSizesStale || cost.hasStored || usesUndeclaredKeys(command, args);
-      cost.add(isUnknown ? Infinity : this.#unappliedBytes * COLLECTED_FACTOR);
+      cost.add(isUnknown ? Infinity : this.#unappliedBytes * DECODED_FACTOR);
       this.#unappliedBytes = 0;
     }
     const sizes = cost.beginCommand(this.#store, database, command, args, false);

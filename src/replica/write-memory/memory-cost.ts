@@ -13,10 +13,12 @@ import { hasTrait, paddedLengthOf } from "./memory-traits.ts";
  * The memory for each byte and element that a command collects. It was measured, and includes
  * growing buffers, the stored result, and the garbage of dry runs.
  */
-export const COLLECTED_FACTOR = 10;
+const COLLECTED_FACTOR = 4;
+/** The same for a command that turns the elements into objects. No command needs more. */
+export const DECODED_FACTOR = 10;
 const COLLECTED_ELEMENT_BYTES = 160;
 /** The part of that memory that a stored result still takes after its command. */
-const STORED_FRACTION = 1 / 3;
+const STORED_FRACTION = 1 / 2;
 /** A reply is built in a growing buffer, and is copied for retries. */
 const REPLY_FACTOR = 4;
 const REPLY_ELEMENT_BYTES = 12;
@@ -34,6 +36,7 @@ export class MemoryCost {
   /** What the current command has collected, and the most that any command has released again. */
   #collectedBytes = 0;
   #releasedBytes = 0;
+  #collectedFactor = COLLECTED_FACTOR;
   #largestValueBytes = 0;
   #largestReplyBytes = 0;
   /** The keys that have been counted, each with the length to which it has been padded. */
@@ -66,6 +69,7 @@ export class MemoryCost {
     loadsKeys: boolean,
   ): ValueSize[] {
     const sizes: ValueSize[] = [];
+    this.#collectedFactor = hasTrait(command, "decodes") ? DECODED_FACTOR : COLLECTED_FACTOR;
     if (isBlind(command, args)) return sizes;
     const padded = paddedLengthOf(command, args);
     visitKeys(command.keys, args, (index) => {
@@ -97,7 +101,7 @@ export class MemoryCost {
   }
 
   addCollected(bytes: number, count: number): void {
-    this.#collectedBytes += bytes * COLLECTED_FACTOR + count * COLLECTED_ELEMENT_BYTES;
+    this.#collectedBytes += bytes * this.#collectedFactor + count * COLLECTED_ELEMENT_BYTES;
   }
 
   addReply(bytes: number, count: number): void {
