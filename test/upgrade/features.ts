@@ -29,7 +29,8 @@ export interface FeatureRecord {
   readonly tokens: Readonly<Record<DataPart, number>>;
 }
 
-async function call(connection: RespConnection, ...command: Argument[]): Promise<Reply> {
+/** Sends a command. @throws Error if the reply is an error. */
+export async function call(connection: RespConnection, ...command: Argument[]): Promise<Reply> {
   const reply = await connection.call(...command);
   if (reply.kind === "error") throw new Error(`${command.join(" ")}: ${reply.text}`);
   return reply;

@@ -14,6 +14,13 @@ import type { RespConnection } from "../support/resp-connection.ts";
 import { describeAll, fill } from "./all-data.ts";
 import { archivePath } from "./archives.ts";
 import {
+  DELTA_SHARDS,
+  DELTAS_LEVEL,
+  describeMarkers,
+  fillProducer,
+  fillWithDeltas,
+} from "./delta-data.ts";
+import {
   describeChanges,
   describeFeatures,
   type FeatureRecord,
@@ -84,6 +91,25 @@ async function makeSplitArchives(): Promise<void> {
   await archive(`${commit}-split`, server, connection);
 }
 
+async function makeDeltaArchives(): Promise<void> {
+  const run = (...args: string[]): void => void execFileSync(command, args, { stdio: "inherit" });
+  // A test server with this option has no cache, so its keys are offloaded at once.
+  const options = { command, engine: "disk" } as const;
+  const [backup, data] = [lab.freshDirectory("first"), lab.freshDirectory("restored")];
+  const first = await KvorumServer.start(lab, options);
+  await first.with(fillProducer);
+  run("backup", backup, "-p", `${first.port}`);
+  await first.kill();
+  run("restore", backup, "--to", data, "--expiries", "moved");
+  const nodeOptions = ["--import", new URL("small-limits.mjs", import.meta.url).href];
+  const server = await KvorumServer.start(lab, { ...options, data, nodeOptions });
+  run("shard", "split", "1", "--parts", `${DELTA_SHARDS}`, "--yes", "-p", `${server.port}`);
+  const connection = await server.connect();
+  await fillWithDeltas(connection);
+  record(`features-${commit}-delta`, await describeMarkers(connection));
+  await archive(`${commit}-delta`, server, connection);
+}
+
 /** Packs a backup of the server, records its replies, and packs its directory after a crash. */
 async function archive(
   name: string,
@@ -105,6 +131,7 @@ try {
   await makeArchives("memory");
   if (!FIRST_RELEASES.includes(commit)) await makeArchives("disk");
   if (level >= SPLITS_LEVEL) await makeSplitArchives();
+  if (level >= DELTAS_LEVEL) await makeDeltaArchives();
 } finally {
   await lab.close();
 }
