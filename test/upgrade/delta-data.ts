@@ -1,6 +1,6 @@
 // The data of features that exist from release 0.5.0 on: delta snapshots, cross-shard transactions
-// that log commands, their markers in the change feed, slot sets, tokens without a key, and pauses
-// of a stream's deduplication window.
+// that log commands, their markers in the change feed, tokens without a key, and pauses of a
+// stream's deduplication window.
 import { setTimeout as pause } from "node:timers/promises";
 import type { RespConnection } from "../support/resp-connection.ts";
 import { call } from "./features.ts";
@@ -44,7 +44,7 @@ export async function fillWithDeltas(connection: RespConnection): Promise<void> 
     await run(connection, "SAVE");
   };
   for (let at = 0; at < KEYS; at++) await call(connection, "SET", `key ${at}`, at);
-  // A large value makes its slot move to the shard of the other key, and joins them in a slot set.
+  // A large value makes its slot move to the shard of the other key.
   await call(connection, "SET", "{c}large", "x".repeat(30_000));
   await run(connection, "RENAME {c}large {d}large");
   await run(connection, "CONFIG SET log-keep 64mb");
