@@ -128,6 +128,7 @@ export class KvorumStore {
   }
 
   async #set(name: string, value: string, ttlMs: number | undefined): Promise<boolean> {
+    if (Number.isNaN(ttlMs)) throw new DbError("BAD_CALL", "the TTL must be a number, not NaN");
     const options = ttlMs ? { ttlMs } : {};
     if (this.#isPrefixed(name)) return this.#db.set(name, value, options);
     const expiry = ttlMs && ttlMs !== Infinity ? ["PX", Math.ceil(ttlMs)] : [];

@@ -1,4 +1,5 @@
 // A driver for unstorage, which Nitro and Nuxt use. It is exported as `kvorum/unstorage`.
+import { DbError } from "../base/errors.ts";
 import type { Database } from "../client/database.ts";
 import { keyBatches } from "./key-batches.ts";
 import { warnOfUnknownOptions } from "../client/known-options.ts";
@@ -62,6 +63,7 @@ export function kvorumDriver(db: Database, options: DriverOptions = {}): KvorumD
     { ttl }: ItemOptions = {},
   ): Promise<void> => {
     const ttlMs = ttl === undefined ? options.ttlMs : ttl * 1000;
+    if (Number.isNaN(ttlMs)) throw new DbError("BAD_CALL", "the TTL must be a number, not NaN");
     await db.set(`${prefix}${key}`, value, ttlMs ? { ttlMs } : {});
   };
   return {

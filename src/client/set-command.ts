@@ -4,7 +4,6 @@ import type { SetOptions } from "./database.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
 import type { Command } from "./link.ts";
 import type { Word } from "../resp/values.ts";
-import { warnOnce } from "../platform/system/process-warning.ts";
 
 /** The options of `Database.set`: an object, or the words that follow the value in `SET`. */
 export type SetArguments =
@@ -68,19 +67,11 @@ function splitOptions(given: SetArguments): { own: SetOptions; redis: Map<string
   for (const [name, value] of Object.entries(options) as [string, unknown][]) {
     const word = name.toUpperCase();
     if (name === "keepTtl" || !(FLAGS.has(word) || TIMES.has(word))) continue;
-    // Earlier releases accepted an invalid time, so it gets a warning instead of the server's
-    // error.
-    if (TIMES.has(word) && !(Number(value) > 0)) warnOfInvalidTime(word, value);
-    else if (value) redis.set(word, value);
+    // An invalid time, such as 0 or NaN, is passed on for the server to reject.
+    if (TIMES.has(word) ? value !== false : value) redis.set(word, value);
     own = Object.assign({}, own, { [name]: undefined });
   }
   return { own, redis };
-}
-
-function warnOfInvalidTime(word: string, value: unknown): void {
-  if (value === undefined || value === null) return;
-  const message = (): string => `${word} of set must be a positive number. The call ignores it.`;
-  warnOnce("KVORUM_UNKNOWN_OPTION", `set ${word}`, message);
 }
 
 /** From version 5 on, node-redis has `{ condition: "NX", expiration: { type: "EX", value } }`. */

@@ -71,9 +71,34 @@ test.each<[string, string, string, (options: object) => unknown]>([
   expect(await warningsOf(() => run({ [name]: 1 }))).toEqual([]);
 });
 
-test.each([[{ EX: 0 }], [{ EXAT: -1 }], ["PX"]])("set warns of the time in %j", async (option) => {
-  expect(await warningsOf(() => db.set("untimed", "v", option))).toHaveLength(1);
-  expect(await db.ttl("untimed")).toBe(Infinity);
+test.each([
+  [[{ EX: 0 }]],
+  [[{ ex: -5 }]],
+  [[{ PX: -0.5 }]],
+  [[{ PX: NaN }]],
+  [[{ EX: "soon" }]],
+  [[{ EXAT: -1 }]],
+  [[{ PXAT: 0 }]],
+  [[{ expiration: { type: "EX", value: 0 } }]],
+  [["EX", 0]],
+  [["PX"]],
+  [[{ ttlMs: 0 }]],
+  [[{ ttlMs: NaN }]],
+])("set rejects the time in %j", async (options) => {
+  await expect(db.set("untimed", "v", ...options)).rejects.toMatchObject({ code: "ERR" });
+  const inTransaction = db.transaction(async (tx) => tx.set("untimed", "v", ...options));
+  await expect(inTransaction).rejects.toMatchObject({ code: "ERR" });
+  expect(await db.exists("untimed")).toBe(0);
+});
+
+test.each<[string, () => Promise<unknown>]>([
+  ["Keyv", () => new KvorumStore(db).set("timeless", "v", NaN)],
+  ["an item of unstorage", () => kvorumDriver(db).setItem("timeless", "v", { ttl: NaN })],
+  ["the driver of unstorage", () => kvorumDriver(db, { ttlMs: NaN }).setItem("timeless", "v")],
+  ["json.set", () => db.json("timeless").set(1, { ttlMs: NaN })],
+])("%s rejects a TTL of NaN", async (_name, write) => {
+  await expect(write()).rejects.toMatchObject({ code: "BAD_CALL" });
+  expect(await db.command("KEYS", "*timeless*")).toEqual([]);
 });
 
 test("a call works as a callback of map, which passes an index as the options", async () => {
@@ -92,6 +117,7 @@ test.each([
   [[{ KEEPTTL: true }], 5],
   [[{ EX: 60, ttlMs: 9 }], 9],
   [[{ EX: undefined, NX: false }], Infinity],
+  [[{ EX: null, PX: false }], Infinity],
 ])("set with %j leaves a TTL of %d ms", async (options, ttlMs) => {
   await using timed = await open(":memory:", { clock: "virtual" });
   await timed.set("k", "old", { ttlMs: 5 });
