@@ -230,9 +230,13 @@ export class BackupDirectory {
     const removed = this.#numbers.filter((each) => each < number);
     if (removed.length === 0) return 0;
     const named = await this.#sharedFrom(number);
-    this.#numbers = this.#numbers.slice(removed.length);
-    for (const each of removed) {
-      await this.store.remove(recoveryPointFileName(each));
+    const numbers = this.#numbers;
+    this.#numbers = numbers.slice(removed.length);
+    for (const [at, each] of removed.entries()) {
+      await this.store.remove(recoveryPointFileName(each)).catch((error: unknown) => {
+        this.#numbers = numbers.slice(at);
+        throw error;
+      });
       this.#recoveryPoints.delete(each);
     }
     await this.store.syncDirectory(POINTS_DIRECTORY);

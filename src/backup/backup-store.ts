@@ -1,5 +1,6 @@
 // The interface to the place that stores a backup's files. Its implementations are a directory
 // (`directory-store.ts`) and an S3 bucket (`src/s3/bucket-store.ts`).
+import { codeOf } from "../base/errors.ts";
 import type { DiskFile, DiskLock } from "../platform/disk.ts";
 import type { BackupCipher } from "./stored-file.ts";
 
@@ -65,6 +66,17 @@ export interface BackupStore {
   requireSpace(bytes: number): Promise<void>;
   /** Makes this process the only writer. @throws DbError `BACKUP_BUSY`. */
   lock(): Promise<DiskLock>;
+}
+
+/** The codes with which a bucket or a file system refuses an operation. */
+const REFUSAL_CODES: ReadonlySet<unknown> = new Set(["S3_DENIED", "S3_REFUSED", "EACCES", "EPERM"]);
+
+/**
+ * Whether a store has refused an operation, as it does without permission. A backup continues
+ * after a refused deletion, because the files that remain only take up space.
+ */
+export function isRefusal(error: unknown): error is Error {
+  return REFUSAL_CODES.has(codeOf(error));
 }
 
 /** Whether the location of a backup is an S3 URL rather than the path of a directory. */

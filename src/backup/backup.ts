@@ -22,7 +22,7 @@ import {
   SourceNodes,
 } from "./source-nodes.ts";
 import { ShardFetcher, type PreviousShardBackup } from "./shard-fetcher.ts";
-import type { BackupStore } from "./backup-store.ts";
+import { type BackupStore, isRefusal } from "./backup-store.ts";
 import { recoveryPointOrError, type RestoreChain, rootOf, timeText } from "./restore-chain.ts";
 
 const RETRY_MS = 250;
@@ -52,6 +52,8 @@ export interface BackupHost {
   readonly onRetry?: (error: DbError) => void;
   /** Called when an earlier file is missing or corrupt, so that a new base snapshot is fetched. */
   readonly onCorruption?: (error: DbError) => void;
+  /** Called with a problem that does not stop the backup. */
+  readonly warn?: (text: string) => void;
 }
 
 /** The recovery point that is being taken, or that may still be extended. */
@@ -218,9 +220,7 @@ export class Backup {
     if (recoveryPoint.shards.some(({ base }) => base !== null)) {
       // Failed attempts may have left other base snapshots.
       const named = new Set(filesOf(recoveryPoint).map(({ name }) => name));
-      await this.directory.removeLeftovers(
-        (name, number) => number >= draft.number && !named.has(name),
-      );
+      await this.#removeLeftovers((name, number) => number >= draft.number && !named.has(name));
     }
     this.#nodes.clearFailures();
     if (!this.#host.isContinuous) await this.#endDraft();
@@ -236,7 +236,7 @@ export class Backup {
     await directory.refresh();
     const last = Math.max(directory.numbers.at(-1) ?? 0, this.#takenNumber);
     // Remove the files that a killed backup may have left.
-    if (isFirst) await directory.removeLeftovers((_name, number) => number > last);
+    if (isFirst) await this.#removeLeftovers((_name, number) => number > last);
     const empty = { number: last + 1, chains: new Map(), fetchers: new Map(), first: null };
     const previous = last === 0 ? null : await recoveryPointOrError(directory, last);
     if (previous instanceof DbError) this.#host.onCorruption?.(previous);
@@ -295,7 +295,7 @@ export class Backup {
       if (shards.some((end) => end.shard === shard)) continue;
       fetchers.delete(shard);
       await fetcher.close();
-      await this.directory.removeLeftovers(
+      await this.#removeLeftovers(
         (name, of) => of === number && name.startsWith(`shard-${shard}/`),
       );
     }
@@ -455,6 +455,15 @@ export class Backup {
     return recoveryPoint;
   }
 
+  async #removeLeftovers(isUnused: (name: string, number: number) => boolean): Promise<void> {
+    try {
+      await this.directory.removeLeftovers(isUnused);
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      this.#host.warn?.(`the files of an interrupted backup were not deleted: ${error.message}`);
+    }
+  }
+
   /** Closes the draft, and deletes its files unless it was committed. */
   async #endDraft(): Promise<void> {
     const draft = this.#draft;
@@ -462,7 +471,7 @@ export class Backup {
     this.#draft = null;
     for (const fetcher of draft.fetchers.values()) await fetcher.close();
     if (await this.directory.has(draft.number)) return;
-    await this.directory.removeLeftovers((_name, number) => number >= draft.number);
+    await this.#removeLeftovers((_name, number) => number >= draft.number);
   }
 }
 

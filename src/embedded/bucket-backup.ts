@@ -35,6 +35,7 @@ export async function backUpToBucket(
     isContinuous: false,
     retryTimeoutMs: RETRY_MS_MAX,
     ...(keepMs !== undefined && { baseMsMax: keepMs / 2 }),
+    warn,
     onCorruption: ({ message }) => warn(`${message}: fetching a new base snapshot`),
   };
   const backup = await Backup.open(host, store);

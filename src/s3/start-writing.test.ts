@@ -137,8 +137,14 @@ describe("the probes", () => {
     expect(scene.warnings).toEqual([expect.stringContaining(warning)]);
   });
 
-  test.each([/^DELETE.*moments/, /^PUT.*if-match/])("need %s only to follow", async (pattern) => {
-    const scene = new Scene({ quirk: rejects(pattern) });
+  test("only warn if a continuous backup may not delete old recovery points", async () => {
+    const scene = new Scene({ quirk: rejects(/^DELETE.*moments/) });
+    await scene.start("a", { ...FOLLOW, hasRetention: true });
+    expect(scene.warnings).toEqual([expect.stringContaining("retention will fail")]);
+  });
+
+  test("need to renew the lease only to follow", async () => {
+    const scene = new Scene({ quirk: rejects(/^PUT.*if-match/) });
     await expect(scene.start("a", { ...FOLLOW, hasRetention: true })).rejects.toMatchObject(DENIED);
     expect(scene.s3.objects.size).toBe(0);
     await scene.start("b", { hasRetention: true });

@@ -29,7 +29,7 @@ export async function startWriting(
     if (hasRetention) {
       // No recovery point has this number, so this tests only the permission.
       const removal = bucket.remove(recoveryPointFileName(0), guard);
-      await (isContinuous ? removal : warnOnFailure(bucket, "retention will fail", removal));
+      await warnOnFailure(bucket, "retention will fail", removal);
     }
     await (lease === null ? probeWriteOnce(bucket, guard) : probeWithLease(bucket, guard));
     return lease;

@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, expect, test } from "vitest";
 import { nodeClock } from "../../src/platform/system/node-clock.ts";
 import { immutable, MemoryS3, rejection } from "../../src/s3/testing/memory-s3.ts";
@@ -99,6 +100,38 @@ test.concurrent("--follow survives a denial on Ceph with mandatory encryption", 
   await expect.poll(() => follower.output, { timeout: 90_000 }).toMatch(/retrying: .*HTTP 403/);
   isDenied = false;
   await follower.waitFor(/continuous backup resumed/);
+  follower.signal("SIGTERM");
+  expect(await endOf(follower)).toMatch(/^0 /);
+  expect(await s3.restored()).toEqual(await contentsOf(connection));
+}, 120_000);
+
+test.concurrent("--follow --keep warns and continues without permission to delete", async () => {
+  using s3 = await new Provider(nodeClock).listen({});
+  const server = await KvorumServer.start(lab);
+  const connection = await server.connect();
+  const backUp = (...flags: string[]): Program => s3.launch("backup", "-p", server.port, ...flags);
+  // A short retention period makes each backup fetch a base snapshot, and so replace the last one.
+  await runCommands(connection, "SET first write");
+  expect(await endOf(backUp())).toMatch(/^0 /);
+  // This attempt fails before its commit, and leaves files that it may not delete.
+  await runCommands(connection, "SET second write");
+  const isDelete = ({ method, url }): boolean =>
+    method === "DELETE" && !url.pathname.includes("writer");
+  s3.quirk = (request) =>
+    isDelete(request) || (request.method === "PUT" && request.url.pathname.includes("moments/"))
+      ? rejection(403)
+      : null;
+  expect(await endOf(backUp())).toMatch(/^1 /);
+  s3.quirk = (request) => (isDelete(request) ? rejection(403) : null);
+  await sleep(1_000);
+  expect(await endOf(backUp("--keep", "1s"))).toMatch(/^0 .*interrupted backup were not deleted/s);
+  await sleep(1_000);
+  await runCommands(connection, "SET third write");
+  s3.quirk = ({ method }) => (method === "DELETE" ? rejection(403) : null);
+  const follower = backUp("--follow", "--keep", "1s");
+  await follower.waitFor(/old recovery points were not deleted: .*HTTP 403/);
+  await follower.waitFor(/continuous backup is running/);
+  await runCommands(connection, "SET last write");
   follower.signal("SIGTERM");
   expect(await endOf(follower)).toMatch(/^0 /);
   expect(await s3.restored()).toEqual(await contentsOf(connection));

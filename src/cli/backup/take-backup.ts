@@ -4,6 +4,7 @@
 import { hostname } from "node:os";
 import { setTimeout as pause } from "node:timers/promises";
 import { Backup, type BackupHost } from "../../backup/backup.ts";
+import { isRefusal } from "../../backup/backup-store.ts";
 import {
   bytesOf,
   distinct,
@@ -112,6 +113,10 @@ export function backupHostOf(flags: TakeBackupFlags, progress: ProgressLine): Ba
     onProgress: (bytes, all) =>
       progress.show(`${bytesText(bytes)} of ${bytesText(all)}`, bytes / all),
     onRetry: ({ message }) => progress.show(`retrying: ${message}`, null),
+    warn: (text) => {
+      progress.end();
+      warn(text);
+    },
     onCorruption: ({ message }) => {
       progress.end();
       warn(`${message}: fetching a new base snapshot. --list shows which times are lost`);
@@ -174,6 +179,7 @@ async function removeOld({ directory }: Backup, { keep }: Partial<TakeBackupFlag
   try {
     await removeExpired(directory, keep, Date.now());
   } catch (error) {
+    if (isRefusal(error)) return warn(`old recovery points were not deleted: ${error.message}`);
     if (!(error instanceof DbError) || error.code !== "BACKUP_DAMAGED") throw error;
     warn(
       "old recovery points are not deleted, because one that must be retained is corrupt: " +
