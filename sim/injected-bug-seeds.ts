@@ -89,6 +89,19 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     workload: "hot keys",
     rule: "the slot gate has no deadlock",
   },
+  setupRejectedWhileLoading: {
+    seed: 8,
+    short: true,
+    workload: "connection setup",
+    fault: "restart loop",
+    tuning: {
+      ...BUSY,
+      clients: 8,
+      faultNames: ["kill", "restart loop"],
+      diskMs: { min: 2, max: 10 },
+    },
+    rule: "connections keep the state that their clients set",
+  },
   voteNotPersisted: { ...byFault("forgotten vote", 13), rule: "election safety" },
   oldTermCommittedByCount: {
     ...byFault("old tail", 1, { clients: 7, replyTimeoutMs: 300, faultEveryMs: [375, 1_500] }),

@@ -11,6 +11,7 @@ import { nodeName } from "../../src/cluster/names.ts";
 import type { NodeIdentity, ProcessView } from "../../src/server/node-view.ts";
 import { drain } from "../../src/server/drain.ts";
 import type { RespServer } from "../../src/server/core/resp-server.ts";
+import { StartupPort } from "../../src/server/startup-port.ts";
 import { serveNode } from "../../src/server/serve-node.ts";
 import { defaultServerOptions, type ServerReport } from "../../src/server/core/server-options.ts";
 import type { PeerHandler } from "../../src/transport/peer-handler.ts";
@@ -110,6 +111,17 @@ export async function openServer(
   const environment = environmentOf(host, process, knobs, messages, events);
   const isOnDisk =
     knobs.onDisk === "all" || (knobs.onDisk === "half" && /[13579]$/.test(host.name));
+  const progress = { startedAtMs: 0, totalBytes: 1, loadedBytes: 0 };
+  // The server of an earlier release listens by itself, when it has started.
+  const startupPort =
+    code.ClusterNode === ClusterNode
+      ? new StartupPort(
+          process.network,
+          () => progress,
+          () => 0,
+        )
+      : null;
+  await startupPort?.listen(host.name, CLIENT_PORT);
   const cluster = await code.ClusterNode.open(environment, {
     node: {
       directory: DATA_DIRECTORY,
@@ -143,7 +155,8 @@ export async function openServer(
   });
   const resp = respServerOf(host, process, cluster, environment, knobs, code);
   cluster.start();
-  await resp.listen(host.name, CLIENT_PORT);
+  if (startupPort === null) await resp.listen(host.name, CLIENT_PORT);
+  else startupPort.handOver(resp);
   return { cluster, resp, code };
 }
 

@@ -62,6 +62,14 @@ describe("the comparison with the reference", () => {
     expect(await run(lines, "+OK|:1|+OK|+QUEUED|*-1", "+OK|:1|+OK|*-1")).toEqual([sent, false]);
   });
 
+  test("requires an abort after a rejected WATCH", async () => {
+    const lines = "WATCH k; EXISTS k; MULTI; INCR k; EXEC";
+    const sent = "EXISTS k; MULTI; GET; INCR k; EXEC";
+    const [start, reference] = ["-CLUSTERDOWN no|:1|+OK|+QUEUED", ":1|+OK|-ERR|+QUEUED|-EXECABORT"];
+    expect(await run(lines, `${start}|-EXECABORT`, reference)).toEqual([sent, false]);
+    expect(await run(lines, `${start}|*1|:1`, reference)).toEqual([sent, true]);
+  });
+
   test("treats UNCERTAIN and missing replies as unknown outcomes", () => {
     const unit = ["INCR a", "INCR b", "INCR c", "INCR d"].map(call);
     const [exchanges] = exchangesOf([unit], parse(":1|-OOM full|-UNCERTAIN lost"));

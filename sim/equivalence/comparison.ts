@@ -72,12 +72,13 @@ function stepsOf(unit: readonly Exchange[]): Step[] {
   const last = unit.at(-1)!;
   const isAborted =
     nameOf(last) === "EXEC" && typeof last.reply !== "string" && last.reply.kind === "nil";
-  let isQueuing = false;
+  let [isQueuing, lacksWatch] = [false, false];
   return unit.flatMap((exchange): Step[] => {
     const name = nameOf(exchange);
     // The read mode and the suppression of replies must not change what a command does.
     if (name === "KV.CONSISTENCY" || exchange.call.words[1] === "REPLY") return [];
     if (isRejection(exchange.reply)) {
+      lacksWatch ||= name === "WATCH";
       if (!isQueuing) return name === "EXEC" ? [{ words: ["UNWATCH"] }] : [];
       // A command that is rejected while it is queued makes EXEC fail, as an invalid one does.
       return [{ words: exchange === last ? ["DISCARD"] : ["GET"] }];
@@ -86,6 +87,9 @@ function stepsOf(unit: readonly Exchange[]): Step[] {
     if (isAborted && isQueuing && exchange !== last) return [];
     isQueuing ||= name === "MULTI";
     const words = withoutToken(exchange.call.words);
+    if (name === "UNWATCH" && !isQueuing) lacksWatch = false;
+    // A rejected WATCH makes EXEC fail too.
+    if (name === "MULTI" && lacksWatch) return [{ words, exchange }, { words: ["GET"] }];
     return isAborted && exchange === last && mayAbort(unit) ? [{ words }] : [{ words, exchange }];
   });
 }
@@ -93,7 +97,7 @@ function stepsOf(unit: readonly Exchange[]): Step[] {
 /** Whether EXEC may return nil without a change, because a watched key may have been missing. */
 function mayAbort([watch, exists]: readonly Exchange[]): boolean {
   if (nameOf(watch!) !== "WATCH" || typeof exists!.reply === "string") return false;
-  return isRejection(watch!.reply) || textOf(exists!.reply) !== `${watch!.call.words.length - 1}`;
+  return textOf(exists!.reply) !== `${watch!.call.words.length - 1}`;
 }
 
 /** Runs the units on the reference, and returns the first difference between the replies. */

@@ -66,6 +66,7 @@ export const INVARIANTS = [
   "acknowledged users and scripts hold on every node",
   "keyspace notifications match the writes",
   "connections follow the protocol",
+  "connections keep the state that their clients set",
   "one sick node causes no outage",
   "idle shards become quiescent and fail over",
 ] as const;

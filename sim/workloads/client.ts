@@ -125,10 +125,10 @@ export class WorkloadClient {
   }
 
   /** Returns another client in the same process, or null if it fails to connect. */
-  async connectAnother(server?: ServerAddress): Promise<WorkloadClient | null> {
+  async connectAnother(server?: ServerAddress, retryMs?: number): Promise<WorkloadClient | null> {
     const other = new WorkloadClient(this.#environment);
     other.expectedErrors = this.expectedErrors;
-    return (await other.ensureConnected(server)) ? other : null;
+    return (await other.ensureConnected(server, retryMs)) ? other : null;
   }
 
   /** Returns another client for each server that accepts a connection. */
@@ -180,7 +180,7 @@ export class WorkloadClient {
   }
 
   /** Connects if necessary. Returns false, after a short delay, if the connection attempt fails. */
-  async ensureConnected(wanted?: ServerAddress): Promise<boolean> {
+  async ensureConnected(wanted?: ServerAddress, retryMs: number = RETRY_MS): Promise<boolean> {
     if (this.#connection?.open === true) return true;
     const { process, random } = this.#environment;
     const servers = this.#environment.servers();
@@ -190,7 +190,7 @@ export class WorkloadClient {
     this.#connection = connection;
     this.#number = this.#environment.nextClientNumber();
     if (await connection.connect(server.host, server.port, CONNECT_TIMEOUT_MS)) return true;
-    await this.sleep(random.between(1, RETRY_MS));
+    await this.sleep(random.between(1, retryMs));
     return false;
   }
 

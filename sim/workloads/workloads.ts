@@ -16,6 +16,7 @@ import { BankWorkload } from "./bank.ts";
 import { CacheWorkload } from "./cache.ts";
 import { ChangeFeedWorkload } from "./change-feed.ts";
 import { ClientCachingWorkload } from "./client-caching.ts";
+import { ConnectionSetupWorkload } from "./connection-setup.ts";
 import { CounterWorkload } from "./counters.ts";
 import { HotKeyWorkload } from "./hot-keys.ts";
 import { JobWorkload } from "./jobs.ts";
@@ -231,6 +232,14 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     short: 0.1,
     allowsShardOrder: true,
     create: ({ evicts }) => new ProtocolWorkload(evicts),
+  },
+  {
+    name: "connection setup",
+    long: 0.3,
+    short: 0.15,
+    allowsShardOrder: true,
+    faults: ["kill", "stop"],
+    create: () => new ConnectionSetupWorkload(),
   },
   { name: "backup", long: 0.2, short: 0, create: () => new BackupWorkload() },
   { name: "all keys", ...EXCEEDING, create: () => new AllKeysWorkload() },

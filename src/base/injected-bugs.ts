@@ -37,6 +37,8 @@ export const injectedBugs = {
   readBeforeNoop: false,
   /** A follower adopts the leader's commit index before their logs are compared. */
   commitBeyondMatched: false,
+  /** A starting node rejects commands such as SELECT, and later serves their connections. */
+  setupRejectedWhileLoading: false,
   /** A forwarded write that is resent is applied again. */
   forwardedTwice: false,
   /** The Raft log is compacted when a snapshot starts, instead of when it is durable. */

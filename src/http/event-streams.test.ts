@@ -50,7 +50,7 @@ test.each(paths.filter((path) => path !== "/v1/events"))(
   "%s: a node that has not loaded its users answers EventSource with an event",
   async (path) => {
     http.tester.backend.systemIndex = -1;
-    expect(await streamAt(path)).toMatchObject({ ...STREAM, problem: { code: "CLUSTERDOWN" } });
+    expect(await streamAt(path)).toMatchObject({ ...STREAM, problem: { code: "LOADING" } });
     expect((await http.request(path)).status).toBe(503);
   },
 );

@@ -44,7 +44,7 @@ interface WaitPolicy {
   /** The name of the limit that is the timeout. Null if only an event ends the wait. */
   readonly limit: LimitName | null;
   /** The error code to use if the operation has certainly not run. */
-  readonly code: "CLUSTERDOWN" | "TRYAGAIN";
+  readonly code: "CLUSTERDOWN" | "LOADING" | "TRYAGAIN";
   readonly why: string;
 }
 
@@ -52,6 +52,7 @@ interface WaitPolicy {
 export type WaitReason =
   | "leader"
   | "alone"
+  | "replay"
   | "majority"
   | "answer"
   | "turn"
@@ -66,6 +67,7 @@ const NO_LEADER = "there is no leader: a quorum is unreachable, or an election i
 const WAIT_POLICIES: Readonly<Record<WaitReason, WaitPolicy>> = {
   leader: { limit: "leaderlessMsMax", code: "CLUSTERDOWN", why: NO_LEADER },
   alone: { limit: "noQuorumMsMax", code: "CLUSTERDOWN", why: NO_LEADER },
+  replay: { limit: "leaderlessMsMax", code: "LOADING", why: "the leader is replaying its log" },
   majority: {
     limit: "commitMsMax",
     code: "CLUSTERDOWN",
@@ -132,7 +134,7 @@ export function waitFailure(wait: WaitReason, mayHaveRun: boolean): Failure {
   const isTimeout = limit !== null;
   if (mayHaveRun) return { ...uncertainFailure(why), isTimeout };
   const error = `${code} ${why}; the command was not executed`;
-  return { outcome: "notDone", lacksLeader: code === "CLUSTERDOWN", isTimeout, error };
+  return { outcome: "notDone", lacksLeader: code !== "TRYAGAIN", isTimeout, error };
 }
 
 /** Returns the failure of an operation that is rejected before it runs, or of a failed read. */

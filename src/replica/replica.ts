@@ -49,6 +49,8 @@ export class Replica extends ReplicaFacade {
   protected readonly slotGate: SlotGate;
   protected readonly splitGate: SplitGate;
   readonly #reads: QueuedReads;
+  /** The last index of the log when this replica was loaded. */
+  readonly #startupIndex = this.lastIndex;
   /** This node is the leader and has applied the no-op of its term, so it may serve. */
   #serving = false;
   /**
@@ -100,6 +102,7 @@ export class Replica extends ReplicaFacade {
   /** What a new operation would wait for. Null if a local or remote leader can accept it. */
   get waitReason(): WaitReason | null {
     if (this.#serving || (!this.isLeader && this.raft.leader !== 0)) return null;
+    if (this.isLeader && this.appliedIndex < this.#startupIndex) return "replay";
     return this.raft.isIsolated ? "alone" : "leader";
   }
 
@@ -318,7 +321,7 @@ export class Replica extends ReplicaFacade {
     if (isResuming) return failed;
     const { waitReason } = this;
     if (waitReason !== null)
-      failed = operations.failOpen(nowMs - waitTimeoutMs(waitReason)) || failed;
+      failed = operations.failOpen(nowMs - waitTimeoutMs(waitReason), waitReason) || failed;
     if (this.isLeader) return failed;
     const isLost = (batch: Batch): boolean => nowMs - batch.sinceMs > waitTimeoutMs("majority");
     return operations.failProposed(isLost) || failed;

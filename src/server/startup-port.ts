@@ -1,11 +1,15 @@
 // Serves the client ports while a node starts. The ports open immediately and reply to most
-// commands with `LOADING`, until the server takes over the listeners and their connections.
+// commands with `LOADING`, until the server takes over the listeners and their connections. Setup
+// commands wait for the server.
 import { viewOf } from "../base/bytes.ts";
+import { injectedBugs } from "../base/injected-bugs.ts";
 import type { Connection, ConnectionHandler, Listener, Network } from "../platform/network.ts";
 import { Args } from "../resp/args.ts";
+import { LIBRARY_NAME } from "../resp/library-name.ts";
 import { CommandParser, INCOMPLETE, unauthenticatedLimits } from "../resp/parser.ts";
 import { type LoadingProgress, loadingFields } from "./info/loading.ts";
 import type { RespServer } from "./core/resp-server.ts";
+import { SETUP_COMMANDS } from "./core/setup-commands.ts";
 
 /** The amount of buffered input above which a connection is paused. */
 const WAITING_BYTES_MAX = 64 * 1024;
@@ -58,12 +62,23 @@ export class StartupPort {
     this.connections.clear();
   }
 
-  /**
-   * True if the command in `args` must wait for the server. Clients send `HELLO` and `AUTH` only
-   * once, and rely on the reply for the life of the connection.
-   */
+  /** True if the command in `args` must wait for the server. */
   get mustWait(): boolean {
-    return this.args.is(0, "HELLO") || this.args.is(0, "AUTH");
+    const { args } = this;
+    if (injectedBugs.setupRejectedWhileLoading) return args.is(0, "HELLO") || args.is(0, "AUTH");
+    const isContainer = args.is(0, "CLIENT") && args.count > 1;
+    const name = isContainer ? `client|${args.text(1)}` : args.text(0);
+    return SETUP_COMMANDS.has(name.toLowerCase()) && !this.endsConnection;
+  }
+
+  /**
+   * True if the connection ends after the reply to the command in `args`. The Kvorum library is
+   * turned away when it identifies itself, so that it tries another node without delay.
+   */
+  get endsConnection(): boolean {
+    const { args } = this;
+    const isSetInfo = args.count === 4 && args.is(0, "CLIENT") && args.is(1, "SETINFO");
+    return args.is(0, "QUIT") || (isSetInfo && args.text(3) === LIBRARY_NAME);
   }
 
   /** Returns the encoded reply to the command in `args`. */
@@ -85,8 +100,6 @@ class EarlyConnection implements ConnectionHandler {
   #rest: Uint8Array = new Uint8Array(0);
   /** True if all further input is buffered for the server. */
   #isDeferred = false;
-  /** True if the client has closed its sending side. */
-  #hasEnded = false;
   #next: ConnectionHandler | null = null;
 
   constructor(port: StartupPort, connection: Connection, isClusterPort: boolean) {
@@ -103,7 +116,6 @@ class EarlyConnection implements ConnectionHandler {
     this.#next = next;
     if (rest.length > 0) next.onData(rest, viewOf(rest), rest.length);
     if (rest.length > WAITING_BYTES_MAX) this.#connection.resume();
-    if (this.#hasEnded) next.onEnd?.();
   }
 
   onData(bytes: Uint8Array, view: DataView, length: number): void {
@@ -120,10 +132,10 @@ class EarlyConnection implements ConnectionHandler {
     this.#next?.onDrain();
   }
 
+  /** Waiting commands are dropped, because clients that time out would otherwise accumulate. */
   onEnd(): void {
     if (this.#next !== null) this.#next.onEnd?.();
-    else if (this.#isDeferred) this.#hasEnded = true;
-    else this.#connection.end();
+    else this.#end();
   }
 
   onClose(error: Error | null): void {
@@ -141,21 +153,23 @@ class EarlyConnection implements ConnectionHandler {
       args.setMemory(bytes, viewOf(bytes));
       const next = parser.parse(bytes, at, bytes.length, args);
       if (next === INCOMPLETE) break;
-      if (next > 0 && args.count > 0 && this.#port.mustWait) {
+      // A command that exceeds this parser's limits may be a SUBSCRIBE with many channels.
+      if (next < 0 || (args.count > 0 && this.#port.mustWait)) {
         this.#isDeferred = true;
         break;
       }
-      // A command that exceeds the parser's limits closes the connection instead of being buffered.
-      ends = next < 0 || args.is(0, "QUIT");
-      if (next < 0) replies.push(`-${LOADING}\r\n`);
-      else if (args.count > 0) replies.push(this.#port.reply());
+      ends = args.count > 0 && this.#port.endsConnection;
+      if (args.count > 0) replies.push(this.#port.reply());
       at = next;
     }
     if (replies.length > 0) this.#connection.write(Buffer.from(replies.join("")));
-    if (!ends) {
-      this.#rest = bytes.subarray(at);
-      return;
-    }
+    if (ends) this.#end();
+    else this.#rest = bytes.subarray(at);
+  }
+
+  #end(): void {
+    // Ignore any further input.
+    this.#isDeferred = true;
     this.#port.connections.delete(this);
     this.#connection.end();
   }

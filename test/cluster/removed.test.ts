@@ -36,11 +36,12 @@ test("a removed node reports its removal everywhere, also after a restart", asyn
     ["EVAL", "return 1", "0"],
     ["WATCH", "key"],
     ["PUBLISH", "news", "lost"],
-    ["SUBSCRIBE", "news"],
     ["ACL", "SETUSER", "somebody"],
     ["PING"],
+    ["SUBSCRIBE", "news"],
   ];
   for (const words of refused) expect((await plain.call(...words)).text).toBe(error);
+  await plain.closed();
   const reads = await stale.pipeline(Array.from({ length: 3 }, () => ["GET", "key"]));
   expect(reads.map(({ text }) => text)).toEqual([error, error, error]);
   expect((await queued.call("EXEC")).text).toContain(error);

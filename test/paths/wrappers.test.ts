@@ -1,5 +1,6 @@
 // Sends the same commands through every wrapper, such as MULTI, a script, an idempotency token,
 // HTTP and the library. Each must apply the same checks and give the same outcome.
+import { setTimeout as sleep } from "node:timers/promises";
 import {
   afterAll,
   afterEach,
@@ -84,7 +85,8 @@ async function http(path: string, command: Command, hasToken = false): Promise<s
   const text = await response.text();
   const code = /"code":"(\w+)"/.exec(text)?.[1] ?? "ok";
   // The message of a script's own error is "x".
-  const isRejection = ["OOM", "CLUSTERDOWN"].includes(code) && !/"detail":"x\b/.test(text);
+  const isRejection =
+    ["OOM", "CLUSTERDOWN", "LOADING"].includes(code) && !/"detail":"x\b/.test(text);
   if (path !== "batch") expect(response.status === 503).toBe(isRejection);
   // HTTP has its own code for an oversized argument.
   return code === "TOO_LARGE" ? "ERR" : code;
@@ -234,7 +236,9 @@ describe.each(ROWS)("$name", ({ command, outcome, maxmemory = "0", lengths = "3 
   });
 });
 
-describe("a node that has not loaded its users", () => {
+describe("a node that has restarted without a quorum", () => {
+  let code: string;
+
   beforeAll(async () => {
     // Without the other two nodes, it stays in that state.
     server = await KvorumServer.start(lab, { fsync: "no", http: true, nodes: 3, shards: 1 });
@@ -243,9 +247,13 @@ describe("a node that has not loaded its users", () => {
     server.launch();
     const ask = (): Promise<string> => server.with((client) => client.send("MULTI"));
     await vi.waitFor(async () => assert.equal(await ask(), "+OK"), 60_000);
+    // It can load its users by itself if it knows that their last change is committed.
+    await sleep(1_000);
+    const pong = await server.with((client) => client.send("PING"));
+    code = pong === "+PONG" ? "CLUSTERDOWN" : "LOADING";
   });
 
   test.each(Object.entries(WRAPPERS))("%s", async (_name, run) => {
-    expect(await run(words("RPUSH b x"))).toBe("CLUSTERDOWN");
+    expect(await run(words("RPUSH b x"))).toBe(code);
   });
 });

@@ -55,6 +55,8 @@ const TABLE = {
 
   // Real processes.
   alignedStarts: { full: 15, release: 500 },
+  /** The keys that a node loads while clients reconnect to it. */
+  restartKeys: { full: 100_000, release: 1_000_000 },
   serverKills: { full: 5, release: 50 },
   /** Leader kills under `retryWrites`, each during 1,000 increments. */
   retriedWriteKills: { full: 2, release: 10 },

@@ -6,6 +6,7 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 export type WaitLimit =
   | "leaderlessMsMax"
   | "noQuorumMsMax"
+  | "setupWaitMsMax"
   | "accessLeaseMs"
   | "accessRefreshMsMax"
   | "leaderQueryMsMax"
@@ -47,6 +48,16 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     description: "Time that a command waits for a leader if no quorum is reachable.",
     whenExceeded: "The command fails with `CLUSTERDOWN` and is not executed.",
     simulatedRange: [300, 1_000],
+  },
+  setupWaitMsMax: {
+    // The CLI waits 10 seconds for a reply.
+    value: 8_000,
+    unit: "ms",
+    description:
+      "Time that a command such as `AUTH` or `SUBSCRIBE` waits for a starting node to load its " +
+      "users.",
+    whenExceeded: "The connection is closed. `AUTH` and `HELLO` first fail with `LOADING`.",
+    simulatedRange: [100, 1_000],
   },
   accessLeaseMs: {
     value: 4_000,

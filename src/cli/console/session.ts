@@ -1,5 +1,6 @@
 // The state that `kvorum cli` keeps between commands: the connection, and the login, database and
 // protocol that are restored after a reconnect.
+import { errorCodeOf } from "../../resp/error-replies.ts";
 import { DbError } from "../../base/errors.ts";
 import { type ReplyValue, textOf } from "../../resp/reply-reader.ts";
 import { type ClientAddress, RespClient } from "../../client/resp-client.ts";
@@ -42,7 +43,7 @@ export class CliSession {
     this.#inTransaction = false;
     const client = await RespClient.connect(this.options, 0);
     this.#client = client;
-    if (this.#login !== null) await client.call(...this.#login);
+    if (this.#login !== null) await this.#logInAgain(client, this.#login);
     if (this.#protocol === 3) await this.#require(client, "HELLO", "3");
     if (this.#database !== 0) await this.#require(client, "SELECT", String(this.#database));
     return client;
@@ -62,6 +63,15 @@ export class CliSession {
 
   close(): void {
     this.#client?.close();
+  }
+
+  /** Fails the command, which would run as another user. Invalid credentials are then forgotten. */
+  async #logInAgain(client: RespClient, login: readonly (string | Uint8Array)[]): Promise<void> {
+    const reply = await client.send(login);
+    if (reply.kind !== "error") return;
+    if (errorCodeOf(reply.text) !== "LOADING") this.#login = null;
+    client.close();
+    throw new DbError("LOGIN_FAILED", reply.text);
   }
 
   async #require(client: RespClient, ...args: readonly string[]): Promise<void> {

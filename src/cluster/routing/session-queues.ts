@@ -439,5 +439,5 @@ function isBatchableScript({ command, bytes }: QueuedOperation): boolean {
 }
 
 function isWaitForLeader(wait: WaitReason): boolean {
-  return wait === "leader" || wait === "alone";
+  return wait === "leader" || wait === "alone" || wait === "replay";
 }

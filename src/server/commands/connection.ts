@@ -10,8 +10,9 @@ import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import { isMaster } from "../core/redirection.ts";
-import { NOT_LOADED_YET } from "../core/system-data.ts";
+import { USERS_NOT_LOADED } from "../core/system-data.ts";
 import type { Session } from "../core/session.ts";
+import { endAfterFailedSetup } from "../core/setup-commands.ts";
 import { clientNameError } from "./client.ts";
 import { echoed, family, writeMap } from "./family.ts";
 import { areUsersLoaded } from "../core/users.ts";
@@ -28,7 +29,7 @@ const NOT_AN_INT32 = "ERR value is out of range, value must between -2147483648 
 
 function ping(session: Session, args: Args, reply: ReplyWriter): void {
   // Clients use PING as a readiness check, so it fails until the log has been replayed.
-  if (!areUsersLoaded(session.server)) reply.error(`LOADING ${NOT_LOADED_YET}`);
+  if (!areUsersLoaded(session.server)) reply.error(USERS_NOT_LOADED);
   else if (session.state.isResp2Subscriber) pong(args, reply);
   else if (args.count === 1) reply.simple("PONG");
   else if (args.count === 2) echo(session, args, reply);
@@ -110,7 +111,12 @@ function hello(session: Session, args: Args, reply: ReplyWriter): void {
   };
   if (userAt > 0) session.server.users.logIn(session, args, userAt, reply, welcome);
   else if (session.state.authenticated) welcome(reply);
-  else reply.error(HELLO_NEEDS_LOGIN);
+  else if (!session.connection.provedName || areUsersLoaded(session.server))
+    reply.error(HELLO_NEEDS_LOGIN);
+  else {
+    reply.error(USERS_NOT_LOADED);
+    endAfterFailedSetup(session);
+  }
 }
 
 function writeHello(session: Session, reply: ReplyWriter): void {

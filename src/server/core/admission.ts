@@ -7,6 +7,7 @@ import type { Args } from "../../resp/args.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "./command-entry.ts";
 import { redirectionOf } from "./redirection.ts";
 import type { Session } from "./session.ts";
+import { endAfterFailedSetup, noteFailedTransaction, noteFailedWatch } from "./setup-commands.ts";
 import type { Backend } from "./backend.ts";
 import { Dispatch, type FinalDispatch, type PermissionCheckTime } from "./feature.ts";
 
@@ -40,6 +41,7 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
     return reject(session, entry, args, wrongArity(entry.name));
   }
   if (server.removalError !== null && state.authenticated && needsCluster(entry)) {
+    noteNodeRejection(session, entry, args);
     return reject(session, entry, args, server.removalError);
   }
   if (server.access?.isClosed === true) {
@@ -48,14 +50,22 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
     if (verdict !== true) return failWaiting(session, entry, args, verdict);
   }
   if (!state.isUnlimited) {
+    if (entry.isSetup && server.users.delaysSetup(session, entry, args)) return Dispatch.retry;
     const rejection = permissionErrorOf(session, entry, args, "comes");
-    if (rejection !== null) return reject(session, entry, args, rejection, state.authenticated);
+    if (rejection !== null) {
+      const isByNode = state.authenticated && state.user.unavailableError !== null;
+      if (isByNode) noteNodeRejection(session, entry, args);
+      return reject(session, entry, args, rejection, state.authenticated);
+    }
     if (state.observer !== null) state.observer(entry, args);
   }
   const { standby, parts } = server;
   if (standby !== null) {
     const rejection = standby.rejectionOf(session, entry);
-    if (rejection !== null) return reject(session, entry, args, rejection);
+    if (rejection !== null) {
+      noteNodeRejection(session, entry, args);
+      return reject(session, entry, args, rejection);
+    }
   }
   if (parts.hasCommandHooks && !partsAdmit(session, entry, args)) return Dispatch.retry;
   if (needsHigherLevel(session, entry)) {
@@ -103,8 +113,12 @@ export function permissionErrorOf(
 ): string | null {
   const { server, state } = session;
   if (state.isUnlimited) return null;
-  if (!state.authenticated)
-    return entry.allowsUnauthenticated ? null : "NOAUTH Authentication required.";
+  if (!state.authenticated) {
+    if (entry.allowsUnauthenticated) return null;
+    // A certificate may authenticate the session when the users are loaded.
+    const unavailable = session.connection.provedName ? state.user.unavailableError : null;
+    return unavailable ?? "NOAUTH Authentication required.";
+  }
   if (state.isResp2Subscriber && !SUBSCRIBER_COMMANDS.has(entry.name)) {
     const allowed = "(P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET";
     return `ERR Can't execute '${entry.name}': only ${allowed} are allowed in this context`;
@@ -129,6 +143,17 @@ function rejectUnknown(session: Session, args: Args): FinalDispatch {
   return Dispatch.done;
 }
 
+/**
+ * Call it before rejecting a command because of the node's state. It keeps the client from
+ * continuing without the state that it has tried to set.
+ */
+export function noteNodeRejection(session: Session, entry: CommandEntry, args: Args): void {
+  const { transaction } = session.state;
+  if (transaction !== null) transaction.failedByNode = true;
+  else if (entry.name === "watch") noteFailedWatch(session, args);
+  else if (entry.isSetup) endAfterFailedSetup(session);
+}
+
 /** Fails a command as if it had waited for a leader, so EXEC gets the error without `EXECABORT`. */
 function failWaiting(
   session: Session,
@@ -136,6 +161,7 @@ function failWaiting(
   args: Args,
   error: string,
 ): FinalDispatch {
+  noteNodeRejection(session, entry, args);
   if (entry.name === "exec" || isOnceExec(entry, args)) endTransaction(session);
   return reject(session, entry, args, error, false);
 }
@@ -162,7 +188,9 @@ export function isOnceExec({ isOnce }: CommandEntry, args: Args): boolean {
   return isOnce && args.count > ONCE_ARGUMENTS && args.is(ONCE_ARGUMENTS, "EXEC");
 }
 
-function endTransaction({ state }: Session): void {
+function endTransaction(session: Session): void {
+  const { state } = session;
+  if (state.transaction?.failedByNode === true) noteFailedTransaction(session, state.transaction);
   state.transaction = null;
   state.watched = null;
 }

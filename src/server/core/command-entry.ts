@@ -9,6 +9,7 @@ import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { LatencyHistogram, LatencySampler } from "../../telemetry/latency-histogram.ts";
 import { isAudited } from "./audit.ts";
 import type { Session } from "./session.ts";
+import { SETUP_COMMANDS } from "./setup-commands.ts";
 
 /**
  * A command that acts on the connection or the server instead of the data. It runs immediately, on
@@ -96,6 +97,8 @@ export class CommandEntry {
   readonly notInTransaction: boolean;
   readonly isBarrier: boolean;
   readonly isContainer: boolean;
+  /** Whether the command sets the state of its connection. See setup-commands.ts. */
+  readonly isSetup: boolean;
   readonly channels: ChannelArguments | null;
   readonly hidesArguments: boolean;
   /**
@@ -205,6 +208,7 @@ export class CommandEntry {
       !command.name.includes("|");
     this.isBarrier = this.session?.barrier === true;
     this.isContainer = this.session?.isContainer === true;
+    this.isSetup = SETUP_COMMANDS.has(command.name);
     this.hidesArguments = this.session?.hidesArguments === true;
     this.firstKey = command.keys.first;
     this.isAudited = this.session !== null && isAudited(command);

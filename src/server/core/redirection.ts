@@ -49,7 +49,8 @@ export function redirectionOf(session: Session, entry: CommandEntry, args: Args)
  */
 function hasBegunHere({ state }: Session): boolean {
   const { transaction, watched } = state;
-  return watched !== null || transaction?.entries.some(({ firstKey }) => firstKey > 0) === true;
+  if (watched !== null && watched.count > 0) return true;
+  return transaction?.entries.some(({ firstKey }) => firstKey > 0) === true;
 }
 
 /**

@@ -12,14 +12,12 @@ import { type Backend, RawReplyTarget } from "./backend.ts";
 import { errorOf, type Failure } from "../../replica/outcome.ts";
 
 /**
- * Explains why the system data is not loaded. Without a quorum, a node cannot determine how much of
- * its log is committed.
+ * The error reply until the system data is loaded. Without a quorum, a node cannot determine how
+ * much of its log is committed.
  */
-export const NOT_LOADED_YET: string =
-  "this node has not loaded its users yet, because it is replaying its log or waiting for a " +
-  "quorum. Retry shortly";
-/** `NOT_LOADED_YET` as an error reply. */
-export const USERS_NOT_LOADED: string = `CLUSTERDOWN ${NOT_LOADED_YET}`;
+export const USERS_NOT_LOADED: string =
+  "LOADING this node has not loaded its users yet, because it is replaying its log or waiting " +
+  "for a quorum. Retry shortly";
 
 /** The maximum number of compare-and-set attempts for one change. */
 const ATTEMPTS_MAX = 16;

@@ -27,6 +27,8 @@ const NAME_BYTES = 48;
 export interface OpenTransaction {
   /** Whether a queued command or a key to watch was rejected. EXEC then aborts. */
   failed: boolean;
+  /** Whether the node's state caused such a rejection, as a full disk does. */
+  failedByNode: boolean;
   /** The concatenated encoded operations, and the offset of each. */
   readonly operations: OperationBuffer;
   readonly starts: number[];
@@ -62,10 +64,16 @@ export function decodeQueued(queued: OperationBuffer, at: number, name: string, 
 export class WatchedKeys {
   /** The keys in the encoding that EXEC submits. */
   readonly list: OperationBuffer = new OperationBuffer(INITIAL_LIST_BYTES);
-  /** Whether a key exceeded the size limit. Its changes would go undetected, so EXEC must fail. */
-  isIncomplete = false;
   readonly #names = new Set<string>();
+  /** The keys that the node has failed to watch. */
+  readonly #missed = new Set<string>();
   #nameBytes = 0;
+  #isOversized = false;
+
+  /** Whether a key could not be watched. Its changes would go undetected, so EXEC must fail. */
+  get isIncomplete(): boolean {
+    return this.#isOversized || this.#missed.size > 0;
+  }
 
   get count(): number {
     return this.#names.size;
@@ -82,13 +90,24 @@ export class WatchedKeys {
     if (this.#names.has(name)) return true;
     const length = args.length(key);
     if (this.list.length + WATCH_HEADER_BYTES + length > limits.watchedBytesMax) {
-      this.isIncomplete = true;
+      this.#isOversized = true;
       return false;
     }
     this.#names.add(name);
-    this.#nameBytes += NAME_BYTES + name.length;
+    if (!this.#missed.delete(name)) this.#nameBytes += NAME_BYTES + name.length;
     addToWatchList(this.list, version, args.bytes, args.view, args.offset(key), length);
     return true;
+  }
+
+  /** Records the keys of a failed WATCH. */
+  addMissed(database: number, args: Args): void {
+    for (let key = 1; key < args.count && !this.#isOversized; key++) {
+      const name = nameOf(database, args, key);
+      if (this.#names.has(name) || this.#missed.has(name)) continue;
+      this.#missed.add(name);
+      this.#nameBytes += NAME_BYTES + name.length;
+      this.#isOversized = this.bytes > limits.watchedBytesMax;
+    }
   }
 }
 

@@ -98,6 +98,8 @@ export interface Users {
   find(name: string): SessionUser | undefined;
   /** Assigns the initial user to a new session. */
   assignInitialUser(session: Session): void;
+  /** Pauses the session and returns true if its setup command must wait for the users to load. */
+  delaysSetup(session: Session, entry: CommandEntry, args: Args): boolean;
   /**
    * Authenticates a session with a username and password from `args`, and replies.
    *
@@ -152,6 +154,7 @@ export const NO_USERS: Users = {
   configure: () => Promise.reject(new Error("this server does not support users")),
   find: (name) => (name === DEFAULT_USER ? UNRESTRICTED_USER : undefined),
   assignInitialUser: ({ state }) => state.setUser(UNRESTRICTED_USER, true),
+  delaysSetup: () => false,
   logIn: (_session, _args, _userAt, reply) =>
     reply.error("ERR this server does not support authentication"),
   permissionErrorFor: () => null,

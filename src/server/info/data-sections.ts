@@ -10,6 +10,7 @@ import {
   combinedProgress,
   connectedFollowers,
 } from "../report/shard-sums.ts";
+import { areUsersLoaded } from "../core/users.ts";
 import { loadingFields } from "./loading.ts";
 import { summedSection, flag, type InfoField, type InfoSection, ratio, zeros } from "./section.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
@@ -45,7 +46,7 @@ const THREAD_FIELDS = ["io_threaded_reads_processed", "io_threaded_writes_proces
  * index.
  */
 function startFields(server: RespServer): InfoField[] {
-  if (server.systemData.isLoaded)
+  if (areUsersLoaded(server))
     return [
       ["loading", 0],
       ["async_loading", 0],

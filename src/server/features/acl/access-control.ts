@@ -12,7 +12,6 @@ import type { Args } from "../../../resp/args.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
 import {
-  areUsersLoaded,
   type ConfiguredUser,
   DEFAULT_USER,
   type Users,
@@ -30,6 +29,7 @@ import { randomHex, redactedRule, AclUser, userOf } from "./user.ts";
 import { type AclDenial, aclDenialOf } from "./acl-denial.ts";
 import type { NodeDetail } from "../../report/cluster-report.ts";
 import { NODE_STOPPING } from "../../../resp/error-replies.ts";
+import { failUncheckedLogin, SetupGate } from "./setup-gate.ts";
 import { storeUsers } from "./configured-users.ts";
 
 /** The prefix of user records in the system data. */
@@ -45,7 +45,7 @@ const ALL_PERMISSIONS = ["~*", "&*", "+@all"];
 const STARTUP_PERMISSIONS = [
   // If MULTI were rejected, a client might still send the rest, which could then run outside a
   // transaction. The queued commands are rejected instead.
-  ...["+multi", "+exec", "+discard"],
+  ...["+multi", "+exec", "+discard", "+unwatch"],
   ...["+ping", "+echo", "+select", "+readonly", "+readwrite", "+command", "+info"],
   ...["+client|id", "+client|getname", "+client|setname", "+client|setinfo"],
   ...["+cluster|info", "+cluster|myid", "+cluster|nodes", "+cluster|shards", "+cluster|slots"],
@@ -71,6 +71,9 @@ export class AccessControl implements FeaturePart, Users {
   #onLoaded: (() => void) | null = null;
   readonly #server: RespServer;
   readonly #users = new Map<string, AclUser>();
+  readonly #setupGate = new SetupGate((name) => this.canAuthenticate(name));
+  /** The sessions that a shutdown rejects. A change of their user must not admit them again. */
+  readonly #stopped = new WeakSet<Session>();
   /** Whether the users have been loaded from the system data. */
   #isLoaded = false;
   #isPasswordIgnored = false;
@@ -123,6 +126,13 @@ export class AccessControl implements FeaturePart, Users {
     else state.setUser(this.defaultUser, this.isOpen);
   }
 
+  readonly delaysSetup: Users["delaysSetup"] = (session, entry, args) =>
+    !this.#isLoaded && this.#setupGate.delays(session, entry, args);
+
+  onClosed(session: Session): void {
+    this.#setupGate.release(session);
+  }
+
   onReset(session: Session): void {
     this.assignInitialUser(session);
   }
@@ -141,7 +151,7 @@ export class AccessControl implements FeaturePart, Users {
     const { clock, scheduler } = this.#server;
     const name = userAt === 0 ? DEFAULT_USER : argumentText(args, userAt);
     if (!this.canAuthenticate(name)) {
-      reply.error(USERS_NOT_LOADED);
+      failUncheckedLogin(session, reply);
       return;
     }
     const password = args.bytesAt(userAt + 1);
@@ -160,10 +170,12 @@ export class AccessControl implements FeaturePart, Users {
     } else {
       invariant(verdict !== null, "the reply to a wrong password is delayed");
       const respond = deferReply(session);
+      // The stored rules of the default user may accept this password.
+      const isKnown = this.#isLoaded;
       scheduler.after(verdict.delayMs, () => {
         verdict.release();
         respond((late) =>
-          late.error(areUsersLoaded(this.#server) ? WRONG_PASSWORD : USERS_NOT_LOADED),
+          isKnown ? late.error(WRONG_PASSWORD) : failUncheckedLogin(session, late),
         );
       });
     }
@@ -221,7 +233,9 @@ export class AccessControl implements FeaturePart, Users {
   }
 
   /** Rejects the session's further commands with an error that the node is shutting down. */
-  rejectForShutdown({ state }: Session): void {
+  rejectForShutdown(session: Session): void {
+    const { state } = session;
+    this.#stopped.add(session);
     const user = this.#withRules(state.user.name, []);
     user.unavailableError = NODE_STOPPING;
     state.setUser(user, state.authenticated);
@@ -340,16 +354,20 @@ export class AccessControl implements FeaturePart, Users {
     for (const session of [...this.#server.sessions.values()]) {
       const { state } = session;
       if (state.user === this.owner || (wereLoaded && !names.has(state.user.name))) continue;
-      if (!wereLoaded) {
-        this.#reassignUser(session);
-        continue;
-      }
-      const user = this.#users.get(state.user.name);
-      const isGone = user === undefined || user.incarnation !== userOf(session).incarnation;
-      if (isGone || (state.authenticated && !user.isOn)) this.#disconnect(session);
-      else state.setUser(user, state.authenticated || this.isOpen);
-      for (const part of this.#server.parts.all) part.onPermissionsChanged?.(session);
+      if (wereLoaded) this.#updateUser(session);
+      else this.#reassignUser(session);
+      if (this.#stopped.has(session)) this.rejectForShutdown(session);
+      else if (this.#isLoaded) this.#setupGate.release(session);
     }
+  }
+
+  #updateUser(session: Session): void {
+    const { state } = session;
+    const user = this.#users.get(state.user.name);
+    const isGone = user === undefined || user.incarnation !== userOf(session).incarnation;
+    if (isGone || (state.authenticated && !user.isOn)) this.#disconnect(session);
+    else state.setUser(user, state.authenticated || this.isOpen);
+    for (const part of this.#server.parts.all) part.onPermissionsChanged?.(session);
   }
 
   /**

@@ -8,9 +8,10 @@ test("neither the open default user nor an old password works while users are st
   replayLog();
   await expect.poll(() => tester.backend.open.length).toBeGreaterThan(0);
   const client = tester.connect();
-  expect(client.ask("GET a")).toMatch(/^-CLUSTERDOWN/);
-  expect(client.ask("AUTH app old")).toMatch(/^-CLUSTERDOWN/);
+  expect(client.ask("GET a")).toMatch(/^-LOADING/);
   expect(client.ask("PING")).toMatch(/^-LOADING/);
+  expect(client.ask("INFO persistence")).toContain("loading:1");
+  expect(client.ask("AUTH app old")).toBe("");
 });
 
 test("the default user of a rewritten redis.conf does not undo a restriction", async () => {

@@ -96,7 +96,7 @@ async function repliesTo({
     client.ask("PING");
     if (user !== null) [...node.server.sessions.values()].at(-1)!.state.setUser(user(), true);
     const reply = client.call(...lineOf(command));
-    return /^-([A-Z]+)/.exec(reply)?.[1] ?? "answers";
+    return /^-([A-Z]+)/.exec(reply)?.[1] ?? (reply === "" ? "waits" : "answers");
   });
   // Whatever the replies were, no command had an effect.
   expect([node.backend.open, node.node.calls, node.reports]).toEqual([[], [], []]);

@@ -34,7 +34,7 @@ test("a transaction that starts too early is aborted as a whole", async () => {
   const { tester, replayLog } = await restartWithUsers([]);
   const client = tester.connect();
   expect(client.ask("MULTI")).toBe("+OK");
-  expect(client.ask("put a")).toMatch(/^-CLUSTERDOWN/);
+  expect(client.ask("put a")).toMatch(/^-LOADING/);
   replayLog();
   expect(client.ask("put b")).toBe("+QUEUED");
   expect(client.ask("EXEC")).toMatch(/^-EXECABORT/);
@@ -61,7 +61,6 @@ test("a node without a password keeps its existing clients", async () => {
   const client = tester.connect();
   client.ask("HELLO 3");
   client.ask("CLIENT SETNAME early");
-  expect(client.ask("AUTH default pw")).toContain("CLUSTERDOWN");
   replayLog();
   expect(client.ask("CLIENT GETNAME")).toBe("$5 early");
   expect(client.ask("see k")).toBe("$1 k");
@@ -76,7 +75,7 @@ test("authentication with the node's password stays valid if no ACL overrides it
   const { tester, replayLog } = await restartWithUsers([BOSS], PASSWORD, PASSWORD);
   const client = tester.connect();
   expect(logIn(client, `AUTH ${PASSWORD}`)).toBe("+OK");
-  expect(client.ask("see k")).toContain("CLUSTERDOWN");
+  expect(client.ask("see k")).toContain("LOADING");
   replayLog();
   expect(client.ask("see k")).toBe("$1 k");
 });
@@ -101,7 +100,7 @@ test("a client certificate authenticates its user once the log is replayed", asy
   const client = tester.connect();
   const connection: { provedName?: string } & Connection = client.connection;
   connection.provedName = "ann";
-  expect(client.ask("see k")).toContain("NOAUTH");
+  expect(client.ask("see k")).toContain("LOADING");
   replayLog();
   expect(client.ask("ACL WHOAMI")).toBe("$3 ann");
 });

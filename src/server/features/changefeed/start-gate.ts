@@ -4,6 +4,7 @@
 import { limits } from "../../../base/limits/limits.ts";
 import type { Timer } from "../../../platform/clock.ts";
 import { FIRST_LEVEL, levelSupports } from "../../../base/features.ts";
+import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -23,10 +24,12 @@ export class StartGate implements FeaturePart {
     this.#server.parts.setEnabled(this, true);
   }
 
-  admit(session: Session, entry: CommandEntry): boolean {
+  admit(session: Session, entry: CommandEntry, args: Args): boolean {
     const { level, scheduler, systemData } = this.#server;
     const mayWrite = entry.isWrite || entry.operation !== null || entry.name === "exec";
-    if (!mayWrite && (entry.requires === null || level.supports(entry.requires))) return true;
+    const isAtomic = entry.name === "client|atomic" || (entry.name === "multi" && args.count > 1);
+    const requires = isAtomic ? "atomicTxns" : entry.requires;
+    if (!mayWrite && (requires === null || level.supports(requires))) return true;
     if (!systemData.isLoaded || !this.#expectsLevel) return true;
     this.#held.add(session);
     session.holds.hold();

@@ -22,6 +22,8 @@ test("ATOMIC is rejected below its feature level, and opens no transaction", asy
   }
   expect(level.current).toBe(LEVEL_OF.atomicTxns - 1);
   const script = String.raw`EVAL "#!lua flags=atomic\nreturn 1" 0`;
+  // Other clients are disconnected after these errors.
+  client.ask("CLIENT SETINFO LIB-NAME kvorum");
   for (const line of ["MULTI ATOMIC", "CLIENT ATOMIC ON", script]) {
     expect(await tester.replyOf(client, line)).toBe(`-${UPGRADE_REQUIRED}`);
   }

@@ -10,6 +10,8 @@ import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { subcommands } from "../../commands/family.ts";
 import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
+import { endAfterFailedSetup } from "../../core/setup-commands.ts";
+import { USERS_NOT_LOADED } from "../../core/system-data.ts";
 import type { OpenTransaction } from "../../core/transaction-state.ts";
 
 /**
@@ -33,11 +35,16 @@ export function rollbackErrorOf(entry: CommandEntry): string | null {
 }
 
 /**
- * Returns the error if some nodes may not support atomic transactions yet (see
- * docs/internals/feature-levels.md), and otherwise null.
+ * Returns whether all nodes support atomic transactions (see docs/internals/feature-levels.md), and
+ * otherwise fails the command.
  */
-export function atomicLevelErrorOf({ server }: Session): string | null {
-  return server.level.supports("atomicTxns") ? null : UPGRADE_REQUIRED;
+export function admitsAtomic(session: Session, reply: ReplyWriter): boolean {
+  const { level, systemData } = session.server;
+  if (level.supports("atomicTxns")) return true;
+  // After UPGRADE_REQUIRED, the library commits without rollback.
+  reply.error(systemData.isLoaded ? UPGRADE_REQUIRED : USERS_NOT_LOADED);
+  endAfterFailedSetup(session);
+  return false;
 }
 
 /**
@@ -50,11 +57,11 @@ export function execCommandOf({ isAtomic, hasScripts, entries }: OpenTransaction
 
 function clientAtomic(session: Session, args: Args, reply: ReplyWriter): void {
   const isOn = args.is(2, "ON");
-  const rejection = isOn ? atomicLevelErrorOf(session) : args.is(2, "OFF") ? null : SYNTAX_ERROR;
-  if (rejection !== null) {
-    reply.error(rejection);
+  if (!isOn && !args.is(2, "OFF")) {
+    reply.error(SYNTAX_ERROR);
     return;
   }
+  if (isOn && !admitsAtomic(session, reply)) return;
   session.state.isAtomic = isOn;
   reply.ok();
 }

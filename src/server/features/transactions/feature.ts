@@ -14,6 +14,7 @@ import { execCommand } from "../../../commands/internal/transaction.ts";
 import { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { abortTransaction, isOnceExec, permissionErrorOf } from "../../core/admission.ts";
+import { noteFailedTransaction, noteFailedWatch } from "../../core/setup-commands.ts";
 import { argsFrom } from "../../../resp/args-builder.ts";
 import { auditSubmitted } from "../../core/audit.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
@@ -25,7 +26,7 @@ import {
   atomicCommands,
   canRollBack,
   execCommandOf,
-  atomicLevelErrorOf,
+  admitsAtomic,
   rollbackErrorOf,
 } from "./atomic.ts";
 import { onceCommands, tokenErrorOf, wrapExec, submitOnce } from "./once.ts";
@@ -75,6 +76,7 @@ function queueInTransaction(session: Session, entry: CommandEntry, args: Args): 
   if (entry.isWrite) {
     const rejection = session.server.batch.writeAdmission.errorForCommand(entry, args);
     if (rejection !== null) {
+      transaction.failedByNode = true;
       session.reject(rejection);
       return true;
     }
@@ -148,6 +150,7 @@ function runQueued(
       (token === null ? null : tokenErrorOf(session, token, transaction.operations.length === 0));
     if (rejection !== null) {
       entry.rejectedCalls++;
+      transaction.failedByNode = true;
       abortTransaction(session, rejection);
       return;
     }
@@ -179,6 +182,7 @@ function execute(session: Session, transaction: OpenTransaction, token: Uint8Arr
   const watched = session.state.watched;
   session.state.watched = null;
   if (transaction.failed) {
+    if (transaction.failedByNode) noteFailedTransaction(session, transaction);
     session.replyError("EXECABORT Transaction discarded because of previous errors.");
     return;
   }
@@ -272,15 +276,14 @@ function multi(session: Session, args: Args, reply: ReplyWriter): void {
     reply.error(wrongArity("multi"));
     return;
   }
-  const rejection =
-    (session.state.transaction === null ? null : "ERR MULTI calls can not be nested") ??
-    (isAtomic ? atomicLevelErrorOf(session) : null);
-  if (rejection !== null) {
-    reply.error(rejection);
+  if (session.state.transaction !== null) {
+    reply.error("ERR MULTI calls can not be nested");
     return;
   }
+  if (isAtomic && !admitsAtomic(session, reply)) return;
   session.state.transaction = {
     failed: session.state.watched?.isIncomplete === true,
+    failedByNode: session.state.watched?.isIncomplete === true,
     operations: new OperationBuffer(),
     starts: [],
     user: session.state.user,
@@ -340,12 +343,17 @@ class WatchRequest extends SessionRequest {
     backend.submit(watchVersionsCommand, false, this.#database, args, this, sequence);
   }
 
+  protected onFailure(): void {
+    noteFailedWatch(this.session, this.#args);
+  }
+
   rawReply(_sequence: number, bytes: Uint8Array): void {
     const start = bytes.indexOf(0x0a) + 1;
     const args = this.#args;
     const expected = (args.count - 1) * WATCH_VERSION_BYTES;
     if (bytes[0] !== 0x24 || bytes.length < start + expected) {
       const error = Buffer.from(bytes).toString("latin1", 1).trimEnd();
+      this.onFailure();
       this.finish((reply) => reply.error(error));
       return;
     }

@@ -23,7 +23,11 @@ export abstract class SessionRequest extends RawReplyTarget {
     return this.session.acknowledged;
   }
 
+  /** Called before the error reply if the node has failed the operation. */
+  protected abstract onFailure(): void;
+
   failReply(_sequence: number, failure: Failure): void {
+    this.onFailure();
     this.session.server.cron.evidence.onFailure(failure);
     this.finish((reply) => reply.error(failure.error));
   }

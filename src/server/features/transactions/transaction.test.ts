@@ -122,5 +122,5 @@ test("a corrupt value fails a local transaction that contains SELECT", async () 
   const client = tester.connect();
   for (const line of ["MULTI", "SELECT 1", "GET k"]) client.ask(line);
   expect(client.ask("EXEC")).toBe(`-${CORRUPT_VALUE_ERROR}`);
-  expect(client.ask("CLIENT INFO")).toContain(" db=0 ");
+  expect(client.closed).toBe(true);
 });

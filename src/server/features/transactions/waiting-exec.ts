@@ -1,13 +1,14 @@
 // An EXEC whose session commands depend on its outcome, so the session's input waits for it. If it
 // does not commit, the session and the server stay as they were, and no message is published.
 import type { CommandContext, DataCommand } from "../../../commands/command.ts";
-import { type Failure, notExecuted } from "../../../replica/outcome.ts";
+import { notExecuted } from "../../../replica/outcome.ts";
 import type { Args } from "../../../resp/args.ts";
 import { replaceElements } from "../../../resp/replace-elements.ts";
 import { RespWriter } from "../../../resp/writer.ts";
 import { CORRUPT_VALUE_ERROR, unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import type { SessionState } from "../../core/session-state.ts";
 import type { Session } from "../../core/session.ts";
+import { noteFailedTransaction } from "../../core/setup-commands.ts";
 import type { OpenTransaction } from "../../core/transaction-state.ts";
 import { type PreparedOperations, withReplies } from "./queued-commands.ts";
 import { SessionRequest } from "./session-request.ts";
@@ -16,6 +17,7 @@ export class WaitingExec extends SessionRequest {
   /** The operations to submit, with this object as their reply target. */
   readonly prepared: PreparedOperations;
   readonly #before: Pick<SessionState, "database" | "readConsistency">;
+  readonly #transaction: OpenTransaction;
   readonly #afterCommit: (() => void)[] = [];
 
   /** @param protocol The RESP version for the replies of session commands. */
@@ -23,6 +25,7 @@ export class WaitingExec extends SessionRequest {
     super(session, session.protocol);
     const { state } = session;
     this.#before = { database: state.database, readConsistency: state.readConsistency };
+    this.#transaction = transaction;
     state.afterCommit = this.#afterCommit;
     this.prepared = withReplies(session, transaction, protocol);
     state.afterCommit = null;
@@ -39,9 +42,9 @@ export class WaitingExec extends SessionRequest {
     else this.failReply(session.order.last, { ...notExecuted(error), isCorrupt });
   }
 
-  override failReply(sequence: number, failure: Failure): void {
+  protected onFailure(): void {
     Object.assign(this.session.state, this.#before);
-    super.failReply(sequence, failure);
+    noteFailedTransaction(this.session, this.#transaction);
   }
 
   isAbandoned(sequence: number, waitedMs: number): boolean {
