@@ -30,7 +30,7 @@ const SETUPS: readonly Setup[] = [
   {
     command: ["WATCH", "setup"],
     probe: [...INFO, ["MULTI"], ["EXEC"]],
-    expected: / watch=1 |EXECABORT/,
+    expected: / watch=1 /,
   },
 ];
 
@@ -47,8 +47,8 @@ export class ConnectionSetupWorkload implements Workload {
     const [setup, isReady] = await Promise.all([own.send(command), whenReady(own)]);
     const { replies } = isReady ? await own.send(...probe) : { replies: null };
     own.disconnect();
-    // A node that was removed in the meantime rejects the probe.
-    if (replies === null || replies[0]!.kind === "error") return 2;
+    // An error shows no state. After a failed WATCH, it is the right reply to EXEC.
+    if (replies === null || replies.some(({ kind }) => kind === "error")) return 2;
     this.#checked++;
     const shown = replies.map(printReply).join(" ");
     if (!expected.test(shown)) {
