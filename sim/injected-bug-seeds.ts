@@ -29,6 +29,7 @@ export function runSpecOf(
 
 const NO_UNEXPECTED_EXIT = "no unexpected server exit";
 const EQUAL_STATES = "replicas with equal logs have equal states";
+const TRUE_TIME = "expiration follows true time";
 const ONE_LEASE = "one lease at a time";
 const LEADER_COMPLETENESS = "leader completeness";
 const SHARDS_AVAILABLE = "admin operations keep all shards available";
@@ -326,6 +327,22 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
   sickNodeKeepsLeading: byScenario("sick node", 1, "one sick node causes no outage"),
   clockSkewUnbounded: byScenario("wrong clock", 11, "clock skew affects only the node's shards"),
+  clockStepIgnored: {
+    seed: 1,
+    short: true,
+    workload: "lifetime",
+    fault: "suspend",
+    rule: TRUE_TIME,
+  },
+  stalledLogDelaysExpiry: {
+    seed: 1,
+    commands: 30,
+    workload: "lifetime",
+    fault: "hung disk",
+    tuning: { nodes: 1, diskMs: { min: 2, max: 10 }, faultEveryMs: [500, 2_000] },
+    rule: TRUE_TIME,
+  },
+  suspendIgnored: { ...byFault("suspend", 1), rule: ONE_LEASE },
   restoreDropsPendingTxn: {
     seed: 3,
     commands: 60,

@@ -476,6 +476,21 @@ test("a base snapshot that was fetched is not fetched again when its node fails"
   expect(await site.queryRestored(null, "DBSIZE")).toBe("100");
 });
 
+test("retention continues while the cluster's timestamps are ahead", async () => {
+  changeLimits({ backupBaseMsMax: 1 });
+  const site = await Site.of(1);
+  const { host } = site.fleet.leader!;
+  host.stepWall(HOUR_MS);
+  await site.send("SET", "a", "1");
+  host.stepWall(0);
+  for (let count = 0; count < 4; count++) {
+    await site.backUp();
+    await site.advance(2_000);
+  }
+  const { directory } = await site.open();
+  expect(await site.run(removeExpired(directory, 3_000, site.nowMs))).toBe(2);
+});
+
 test("a check concurrent with `--keep` does not report removed files as corrupt", async () => {
   changeLimits({ backupBaseMsMax: 1 });
   const site = await Site.of(1);

@@ -223,10 +223,12 @@ function respServerOf(
   const report: ServerReport = (level, message, fields) =>
     environment.report(level, message, fields);
   const { clock, network } = process;
+  // Releases up to 0.5.0 do not take the clock from the node.
+  const legacy = { clock };
   return code.serveNode(
     cluster,
     {
-      clock,
+      ...legacy,
       network,
       scheduler: environment.scheduler,
       random: environment.random,

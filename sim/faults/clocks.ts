@@ -1,5 +1,5 @@
-// Simulated clock faults: skew, drift and jumps. Leader leases tolerate clock rates that differ by
-// 10%.
+// Simulated clock faults: skew, drift, jumps, wrong clocks and suspends. Leader leases tolerate
+// clock rates that differ by 10%.
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { Machine } from "../cluster/machine.ts";
 import type { ActiveFault, FaultKind, FaultContext } from "./fault-context.ts";
@@ -8,6 +8,10 @@ import type { ActiveFault, FaultKind, FaultContext } from "./fault-context.ts";
 export const SKEW_MS_MAX = 2_000;
 /** The maximum deviation of a clock's rate from 1. */
 const DRIFT_MAX = 0.05;
+/** A minute, two hours and a year. */
+const STEPS_MS = [60_000, 7_200_000, 31_536_000_000];
+/** With fewer clocks, nothing shows which one is wrong. */
+const CLOCKS_MIN = 3;
 
 function skew(context: FaultContext, random: SimRandom): ActiveFault {
   const { host } = context.pickMachine(random);
@@ -39,6 +43,43 @@ function strobe(context: FaultContext, random: SimRandom): ActiveFault {
 }
 
 /**
+ * Makes one clock wrong by a minute to a year until it is corrected. The host often boots with that
+ * clock, and leadership often changes afterward. The checkers allow for none of this error.
+ */
+function wrongClock(context: FaultContext, random: SimRandom): ActiveFault | null {
+  const { fleet } = context;
+  if (fleet.voters < CLOCKS_MIN || fleet.machines.some(({ host }) => host.time.wallStepMs !== 0))
+    return null;
+  const machine = context.pickMachine(random);
+  const ms = STEPS_MS[random.between(0, STEPS_MS.length - 1)]! * (random.chance(0.5) ? 1 : -1);
+  const boots = !machine.down && random.chance(0.5);
+  const changesLeader = random.chance(0.5);
+  const reboot = (target: Machine): void => {
+    context.kill(target);
+    context.restart(target);
+  };
+  machine.host.stepWall(ms);
+  if (boots) reboot(machine);
+  const undo = (): void => {
+    machine.host.stepWall(0);
+    if (changesLeader && fleet.leader !== null) reboot(fleet.leader);
+  };
+  return { what: `clock of ${machine.name} wrong by ${ms} ms${boots ? " at boot" : ""}`, undo };
+}
+
+/** Suspends one host, or all of them, as on a laptop. Their monotonic clocks stand still. */
+function suspend(context: FaultContext, random: SimRandom): ActiveFault | null {
+  const machines = random.chance(0.3) ? context.fleet.machines : [context.pickMachine(random)];
+  const hosts = machines.map(({ host }) => host).filter(({ time }) => !time.asleep);
+  if (hosts.length === 0) return null;
+  for (const host of hosts) host.suspend();
+  const undo = (): void => {
+    for (const host of hosts) host.resume();
+  };
+  return { what: `${hosts.map(({ name }) => name).join(" ")} suspended`, undo };
+}
+
+/**
  * Corrects the wall clocks, as a time server does. Ending a fault is not enough: a clock that
  * drifted keeps its offset, and so does a clock that was set while it was jumping.
  */
@@ -55,4 +96,6 @@ export const CLOCK_FAULTS: readonly FaultKind[] = [
   { name: "skew", kind: "clock", weight: 3, forMs: [200, 8_000], begin: skew },
   { name: "drift", kind: "clock", weight: 3, forMs: [500, 8_000], begin: drift },
   { name: "strobe", kind: "clock", weight: 2, forMs: [0, 0], begin: strobe },
+  { name: "wrong clock", kind: "clock", weight: 4, forMs: [200, 4_000], begin: wrongClock },
+  { name: "suspend", kind: "clock", weight: 3, forMs: [100, 5_000], begin: suspend },
 ];

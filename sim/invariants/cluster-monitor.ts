@@ -7,6 +7,7 @@ import type { Machine } from "../cluster/machine.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { InvariantName } from "./names.ts";
 import { type OnViolation, ShardMonitor } from "./shard-monitor.ts";
+import { TrueTimeMonitor } from "./true-time.ts";
 
 const SAME_REPLIES: InvariantName = "transaction parts have their evaluated replies";
 const ONE_OWNER: InvariantName = "each slot has one owner";
@@ -16,13 +17,21 @@ export class ClusterMonitor {
   readonly #onViolation: OnViolation;
   readonly #systemShard: ShardMonitor;
   readonly #others = new Map<number, ShardMonitor>();
+  readonly #trueTime: TrueTimeMonitor;
   #ownerCheckCount = 0;
 
   /** @param onChange Called when the leader or the voters of the system shard change. */
   constructor(fleet: Fleet, onViolation: OnViolation, onChange: ClusterChangeListener) {
     this.#fleet = fleet;
+    this.#trueTime = new TrueTimeMonitor(fleet);
     this.#onViolation = onViolation;
-    this.#systemShard = new ShardMonitor(SYSTEM_SHARD, fleet, onViolation, onChange);
+    this.#systemShard = new ShardMonitor(
+      SYSTEM_SHARD,
+      fleet,
+      onViolation,
+      onChange,
+      this.#trueTime,
+    );
   }
 
   /** How often each rule was checked. A rule that was never checked proves nothing. */
@@ -39,6 +48,7 @@ export class ClusterMonitor {
 
   /** Runs the checks that follow every event. */
   check(): void {
+    this.#trueTime.measureClocks();
     this.#systemShard.check();
     const host = this.#fleet.world.running?.host;
     for (const machine of this.#fleet.machines) {
@@ -82,7 +92,10 @@ export class ClusterMonitor {
     if (server === null) return;
     for (const id of server.cluster.node.shards.keys()) {
       if (id === SYSTEM_SHARD || this.#others.has(id)) continue;
-      this.#others.set(id, new ShardMonitor(id, this.#fleet, this.#onViolation, () => {}));
+      this.#others.set(
+        id,
+        new ShardMonitor(id, this.#fleet, this.#onViolation, () => {}, this.#trueTime),
+      );
     }
   }
 
@@ -94,6 +107,7 @@ export class ClusterMonitor {
     this.#ownerCheckCount++;
     const owners = new Map<number, number>();
     for (const { server, host } of this.#fleet.serving) {
+      if (host.time.asleep) continue;
       const nowMs = host.process!.clock.monotonicMs();
       for (const { id, replica } of server!.cluster.node.shards.values()) {
         if (!replica.serving || !internalsOf(replica).lease.isValid(nowMs)) continue;

@@ -15,6 +15,7 @@ export const INVARIANTS = [
   "only committed entries are applied",
   "the applied index never decreases",
   "the shard clock never decreases",
+  "expiration follows true time",
   "one lease at a time",
   "each slot has one owner",
   "transaction parts have their evaluated replies",

@@ -13,6 +13,7 @@ import type { Machine } from "../cluster/machine.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { EvictionMonitor } from "./eviction.ts";
 import { type InvariantName, INVARIANTS } from "./names.ts";
+import type { TrueTimeMonitor } from "./true-time.ts";
 
 /**
  * The most bytes that may wait for the leader or the log on one server, given that a run has few
@@ -72,6 +73,7 @@ export class ShardMonitor {
   /** The applied index at which the replicas were last compared. */
   #compared = 0;
   readonly #persisted = new Map<number, PersistedState>();
+  readonly #trueTime: TrueTimeMonitor;
   readonly #evictions = new EvictionMonitor();
   /** How often each rule was checked. A rule that was never checked proves nothing. */
   readonly checkCounts: Map<InvariantName, number> = new Map(INVARIANTS.map((name) => [name, 0]));
@@ -81,7 +83,9 @@ export class ShardMonitor {
     fleet: Fleet,
     onViolation: OnViolation,
     onChange: ClusterChangeListener,
+    trueTime: TrueTimeMonitor,
   ) {
+    this.#trueTime = trueTime;
     this.#shard = shard;
     this.#fleet = fleet;
     this.#onViolation = onViolation;
@@ -321,12 +325,16 @@ export class ShardMonitor {
       this.#onViolation("the applied index never decreases", text);
     }
     this.#count("the shard clock never decreases");
-    if (applier.timeMs < seen.timeMs || applier.upperBoundMs < seen.upperBoundMs) {
+    const isBack = applier.timeMs < seen.timeMs || applier.upperBoundMs < seen.upperBoundMs;
+    if (isBack && !this.#trueTime.wasFarAhead(seen.timeMs)) {
       this.#onViolation(
         "the shard clock never decreases",
         `${machine.name} at ${applier.appliedIndex}`,
       );
     }
+    this.#count("expiration follows true time");
+    const error = this.#trueTime.check(machine, this.#shardOf(server).replica);
+    if (error !== null) this.#onViolation("expiration follows true time", error);
     this.#checkMemory(machine, server);
     this.#checkEviction(machine, server, seen);
     seen.applied = applier.appliedIndex;
@@ -418,7 +426,8 @@ export class ShardMonitor {
 
   #holdsLease(machine: Machine): boolean {
     const { server, host } = machine;
-    if (server === null || !this.#hasReplica(machine)) return false;
+    // A suspended host serves nothing, and is checked again when it resumes.
+    if (server === null || !this.#hasReplica(machine) || host.time.asleep) return false;
     const { serving, lease } = internalsOf(this.#shardOf(server.cluster).replica);
     return serving && lease.isValid(host.process!.clock.monotonicMs());
   }

@@ -85,7 +85,11 @@ export function workloadsOf(plan: SimPlan, fleet: Fleet): Workload[] {
 }
 
 function hasClockFaults({ faultClasses, faultNames }: SimPlan): boolean {
-  const names = FAULTS.filter(({ kind }) => kind === "clock").map(({ name }) => name);
+  // These two must have no effect on the time that clients observe.
+  const isSkew = (name: string): boolean => name !== "wrong clock" && name !== "suspend";
+  const names = FAULTS.filter(({ kind, name }) => kind === "clock" && isSkew(name)).map(
+    ({ name }) => name,
+  );
   return faultClasses.includes("clock") && names.some((name) => faultNames?.includes(name) ?? true);
 }
 

@@ -111,45 +111,62 @@ export async function fullReplyTables(context: ScenarioContext): Promise<void> {
   await writers.check();
 }
 
-/** One clock is off by an hour. This may affect only the keys of the shards that its node leads. */
+/**
+ * One clock is off by an hour, which must not expire any key. If its node trusts that clock, as
+ * those of earlier releases do, this may affect only the keys of the shards that the node leads.
+ */
 export async function wrongClock(context: ScenarioContext): Promise<void> {
   const { fleet, random, run } = context;
-  // A node reads the wall clock at startup. If it is wrong, the node normally leads only the shards
-  // that no other node can lead.
-  const isAlone = random.chance(0.5);
-  if (isAlone && !(await context.useSingleReplica())) return;
+  const isTrusted = random.chance(0.5);
+  if ((isTrusted || random.chance(0.3)) && !(await context.useSingleReplica())) return;
   const keys = await context.expiringKeys(TTL_SECONDS);
-  if (keys === null) return;
+  if (keys === null || fleet.machines.length < 3) return;
   const writers = new CounterWriters(context, SLOW);
   await writers.untilAcknowledged();
   const wrong = context.pick(fleet.machines);
   const led = new Set<number>();
   const recordLedShards = (): void => {
     for (const { id, replica } of wrong.server?.cluster.node.shards.values() ?? []) {
-      if (replica.isLeader) led.add(id);
+      if (replica.isLeader && isTrusted) led.add(id);
     }
   };
   const other = context.pick(fleet.machines.filter((machine) => machine !== wrong));
   const endLoss = dropReplies(run.faults, wrong, other);
   await context.advance(random.between(0, 500));
   const offMs = random.chance(0.8) ? HOUR_MS : -HOUR_MS;
-  const starting = isAlone ? [wrong] : context.pick([[], [wrong], fleet.machines, fleet.machines]);
+  const starting = isTrusted ? [] : context.pick([[], [wrong], fleet.machines, fleet.machines]);
   const names = starting.map(({ name }) => name).join(" ") || "none";
   run.log(`clock of ${wrong.name} off by ${offMs} ms; machines that restart: ${names}`);
   for (const machine of starting) run.faults.kill(machine);
-  wrong.host.wallSkewMs += offMs;
+  const correct = isTrusted ? trustWrongClock(wrong, offMs) : stepClock(wrong, offMs);
   for (const machine of starting) run.faults.restart(machine);
   await context.advance(random.between(0, 300), recordLedShards);
   endLoss();
   await context.advance(random.between(3_000, 6_000), recordLedShards);
-  wrong.host.wallSkewMs -= offMs;
-  run.log(`clock of ${wrong.name} is right again; it has led shards ${[...led].join(" ")}`);
-  // The process keeps the wrong time until it restarts.
-  run.faults.kill(wrong);
-  run.faults.restart(wrong);
+  correct();
+  run.log(`clock of ${wrong.name} is right again; it has decided in shards ${[...led].join(" ")}`);
   await writers.check();
   const spared = [...keys].filter(([shard]) => !led.has(shard));
   await context.expectReply(checkKeysExist(context, spared, wrong));
+}
+
+/** Makes a clock wrong. Returns a function that corrects it. */
+function stepClock({ host }: Machine, ms: number): () => void {
+  host.stepWall(ms);
+  return () => host.stepWall(0);
+}
+
+/** Like `stepClock`, but the node does not compare its clock with those of its peers. */
+function trustWrongClock({ host, server }: Machine, ms: number): () => void {
+  const clock = server?.cluster.node.environment.clock;
+  if (clock === undefined) return () => {};
+  const { witnesses } = clock;
+  clock.witnesses = { ...witnesses, offsetsMs: () => [], isAlone: () => true };
+  host.wallSkewMs += ms;
+  return () => {
+    host.wallSkewMs -= ms;
+    clock.witnesses = witnesses;
+  };
 }
 
 /** Checks that the keys exist. Reads one at a time, because a pipeline may become a transaction. */
@@ -162,7 +179,7 @@ async function checkKeysExist(
   for (const [shard, key] of keys) {
     const { replies } = await client.sendUntilOk(["GET", key]);
     if (replies![0]!.kind !== "nil") continue;
-    const text = `${key} has expired in shard ${shard}, which ${wrong.name} never led`;
+    const text = `${key} has expired in shard ${shard}, whose time ${wrong.name} must not decide`;
     context.run.reportFinding("clock skew affects only the node's shards", text);
   }
 }

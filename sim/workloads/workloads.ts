@@ -20,6 +20,7 @@ import { ConnectionSetupWorkload } from "./connection-setup.ts";
 import { CounterWorkload } from "./counters.ts";
 import { HotKeyWorkload } from "./hot-keys.ts";
 import { JobWorkload } from "./jobs.ts";
+import { LifetimeWorkload } from "./lifetimes.ts";
 import { ListAppendWorkload } from "./lists.ts";
 import { LockWorkload } from "./locks.ts";
 import { LongReplyWorkload } from "./long-replies.ts";
@@ -172,6 +173,14 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     evicts: true,
     aloneWith: { maxMemoryBytes: FULL_MEMORY_BYTES, maxMemoryPolicy: "noeviction" },
     create: (setup) => new FullMemoryWorkload(...comparisonOf(setup)),
+  },
+  {
+    name: "lifetime",
+    long: 0.3,
+    short: 0.15,
+    evicts: false,
+    faults: ["wrong clock", "suspend", "full disk"],
+    create: ({ skewMs }) => new LifetimeWorkload(skewMs),
   },
   { name: "job", long: 0.3, short: 0.05, create: ({ skewMs }) => new JobWorkload(skewMs) },
   {

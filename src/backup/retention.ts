@@ -25,8 +25,10 @@ export async function removeExpired(
   let oldest: RecoveryPoint | null = null;
   for await (const [, recoveryPoint] of directory.recoveryPoints()) {
     if (recoveryPoint instanceof DbError) continue;
-    if (Math.min(nowMs - recoveryPoint.takenAtMs, newest.timeMs - recoveryPoint.timeMs) < spanMs)
-      break;
+    // The cluster's timestamps guard against a clock of this host that is ahead. If they are ahead
+    // themselves, they stand still until the clocks have caught up, and measure no age.
+    const clusterMs = newest.timeMs - nowMs > spanMs ? Infinity : newest.timeMs;
+    if (Math.min(nowMs - recoveryPoint.takenAtMs, clusterMs - recoveryPoint.timeMs) < spanMs) break;
     oldest = recoveryPoint;
   }
   if (oldest === null) return 0;

@@ -172,6 +172,7 @@ export const FAILPOINTS = [
   "reads.confirmed",
   "reads.retried",
   "clock.skewed",
+  "clock.rewound",
   "heartbeat.busy",
   "sickness.detected",
   "sickness.transferring",

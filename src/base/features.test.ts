@@ -25,7 +25,8 @@ test("each feature keeps its level", () => {
     13 uniformChecks loggedJsonReads accessLeases pipelineBudgets crossSlotHistory valueParts
       feedHolds producerPauses lostKeys
     14 commandTxns txnMarkers migrationMarkers orderedRetries scanWithType replacedDestinations
-      colocation deltaSnapshots leaderQueries clockOnDemand quiescence keylessTokens`;
+      colocation deltaSnapshots leaderQueries clockOnDemand quiescence keylessTokens
+    15 clockRewinds`;
   const words = LEVELS.slice(1).flatMap(({ level, features }) => [`${level}`].concat(features));
   expect(words).toEqual(pinned.trim().split(/\s+/));
   expect(Object.keys(LEVEL_OF)).toEqual(LEVELS.flatMap(({ features }) => features));
@@ -33,7 +34,7 @@ test("each feature keeps its level", () => {
 });
 
 test("each level keeps the semantics version of its entries", () => {
-  expect(LEVELS.map(({ level }) => semanticsAt(level)).join("")).toBe("11133345567789");
+  expect(LEVELS.map(({ level }) => semanticsAt(level)).join("")).toBe("111333455677899");
   expect([1, 2].map((version) => entrySupports(version, "limitedWork"))).toEqual([false, true]);
 });
 

@@ -88,6 +88,7 @@ export const LEVELS = [
       "keylessTokens",
     ],
   },
+  { level: 15, release: "0.6.0", features: ["clockRewinds"] },
 ] as const;
 
 type Level = (typeof LEVELS)[number];

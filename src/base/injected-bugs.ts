@@ -33,6 +33,14 @@ export const injectedBugs = {
   snapshotOmitsStoredReplies: false,
   /** A new leader starts at its own clock instead of its predecessor's clock upper bound. */
   clockUpperBoundIgnored: false,
+  /** A node ignores steps of its system clock, including corrections. */
+  clockStepIgnored: false,
+  /** A shard clock that a wrong clock has put far ahead stays ahead. */
+  clockNeverRewound: false,
+  /** Leases and retries do not count the time for which the host was suspended. */
+  suspendIgnored: false,
+  /** Reads find expired keys for as long as the log is blocked. */
+  stalledLogDelaysExpiry: false,
   /** A new leader serves reads before it has applied what its predecessors committed. */
   readBeforeNoop: false,
   /** A follower adopts the leader's commit index before their logs are compared. */

@@ -31,6 +31,8 @@ export const LOG_MESSAGES = [
   "local member list is unusable",
   "feature level in effect",
   "leadership changed",
+  "system clock stepped",
+  "shard clock set back",
   "clock offset too large: transferring leadership",
   "disk full: transferring leadership",
   "disk stalled",

@@ -179,7 +179,6 @@ export function openServer(
   const server = serveNode(
     cluster,
     {
-      clock: platform.clock,
       scheduler: platform.scheduler,
       network,
       random: nodeRandom,

@@ -1,6 +1,7 @@
 // Connects the S3 client to this host's clock, timers and network.
 import { hostname } from "node:os";
 import { authoritiesOf, proxyOf } from "../platform/system/http-environment.ts";
+import type { Clock } from "../platform/clock.ts";
 import { nodeClock } from "../platform/system/node-clock.ts";
 import { NodeHttpClient } from "../platform/system/node-http-client.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
@@ -14,17 +15,18 @@ export function openBucket(
   url: string,
   environment: Environment,
   warn: (text: string) => void,
+  clock: Clock = nodeClock,
 ): Bucket {
   const http = new NodeHttpClient(
     (target) => proxyOf(target, environment, warn),
     authoritiesOf(environment, warn),
   );
   return new Bucket(url, environment, {
-    clock: nodeClock,
+    clock,
     scheduler: nodeScheduler,
     random: nodeRandom,
     pause,
-    client: new SigningClient(environment, { http, clock: nodeClock, warn }),
+    client: new SigningClient(environment, { http, clock, warn }),
     processName: `process ${process.pid} on ${hostname()}`,
     warn,
   });

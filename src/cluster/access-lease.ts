@@ -110,7 +110,15 @@ export class AccessLease {
   isCurrent(withScripts: boolean): boolean {
     if (this.#own === null || this.isBehind(withScripts)) return false;
     if (this.#endMs === Infinity) return true;
-    return this.#inputs.clock.monotonicMs() < this.#endMs;
+    return this.#leftMs(this.#endMs) > 0;
+  }
+
+  /** Returns what is left of a grant to this node. A suspend of the host uses it up. */
+  #leftMs(endMs: number): number {
+    const { clock } = this.#inputs;
+    // The extra millisecond covers the rounding of the subtraction.
+    const requestedMs = endMs - limits.accessLeaseMs * LEASE_FRACTION - 1;
+    return endMs - clock.monotonicMs() - (clock.suspendedMsSince?.(requestedMs) ?? 0);
   }
 
   /** Whether a peer has reported a change that this node has not applied. */
@@ -148,9 +156,9 @@ export class AccessLease {
   renew(): void {
     const nowMs = this.#inputs.clock.monotonicMs();
     const intervalMs = limits.accessLeaseMs / RENEWALS_PER_LEASE;
-    const isUrgent = this.#endMs - nowMs < intervalMs || this.#announcements.size > 0;
+    const isUrgent = this.#leftMs(this.#endMs) < intervalMs || this.#announcements.size > 0;
     if (nowMs - this.#requestedMs < intervalMs / (isUrgent ? URGENCY : 1)) return;
-    this.#sendRequests(isUrgent || this.#directEndMs < nowMs);
+    this.#sendRequests(isUrgent || this.#leftMs(this.#directEndMs) < 0);
     this.#update();
   }
 
@@ -215,7 +223,7 @@ export class AccessLease {
     if (request === 0) return;
     const nowMs = this.#inputs.clock.monotonicMs();
     const outdated = [...this.#outdated].filter(([, endMs]) => endMs > nowMs);
-    const leftMs = this.isCurrent(true) ? Math.max(0, this.#directEndMs - nowMs) : 0;
+    const leftMs = this.isCurrent(true) ? Math.max(0, this.#leftMs(this.#directEndMs)) : 0;
     this.#inputs.send(to, {
       ...this.#message(request),
       isReply: true,

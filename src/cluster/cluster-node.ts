@@ -39,6 +39,7 @@ import { openDirectory, recoverNode } from "./node-recovery.ts";
 import { LeaderBalancer } from "./rebalance/placement/leader-balancer.ts";
 import { ShardMembers } from "./rebalance/placement/shard-members.ts";
 import { WatchedDisk } from "./sickness/watched-disk.ts";
+import { ClusterClock } from "../replica/cluster-clock.ts";
 
 /** The minimum interval between identical log messages about waiting to become a member. */
 const WAITING_LOG_INTERVAL_MS = 30_000;
@@ -242,6 +243,7 @@ class NodeStartup implements PeerHandler {
     const { disk, clock, report } = this.#environment;
     const environment = {
       ...this.#environment,
+      clock: new ClusterClock(clock),
       disk: new WatchedDisk(disk, clock, this.#environment.scheduler, requested.directory),
     };
     const addresses = new MemberListCache(disk, requested.directory, (error) => {

@@ -1,6 +1,7 @@
 // Tests when a leader steps down because of its clock, and how the memory limits of peers are
 // derived from their heartbeats.
 import { describe, expect, test } from "vitest";
+import { ClusterClock } from "../replica/cluster-clock.ts";
 import type { NodeUsage } from "../transport/generated/messages.ts";
 import { Heartbeats, type HeartbeatData, type HeartbeatEvents } from "./heartbeats.ts";
 import type { MemberLag } from "./membership/member-lags.ts";
@@ -62,6 +63,8 @@ class Owner implements HeartbeatEvents {
   hasReplica(): boolean {
     return true;
   }
+  readonly isOnlyVoter = (): boolean => false;
+  readonly loggedTimeMs = (): number => 0;
   isLeader(): boolean {
     return true;
   }
@@ -80,7 +83,12 @@ class Owner implements HeartbeatEvents {
 
 function setUp(offsets: readonly number[]): { owner: Owner; heartbeats: Heartbeats } {
   const owner = new Owner();
-  const heartbeats = new Heartbeats(owner.clock, { has: () => false }, owner, owner);
+  const heartbeats = new Heartbeats(
+    new ClusterClock(owner.clock),
+    { has: () => false },
+    owner,
+    owner,
+  );
   offsets.forEach((offset, index) => {
     const data = { ...FULL, wallMs: owner.nowMs + offset, memoryPressurePermille: 0 };
     heartbeats.onHeartbeat(index + 2, data);
@@ -208,8 +216,10 @@ describe.each(["before", "after"])(
       for (const peer of [2, 3]) heartbeats.onHeartbeat(peer, data);
       const offsetMs = heartbeats.clockOffsetMs();
       const ageMs = heartbeats.stalenessMs(2);
-      // The leader checks its clock one second later.
-      for (let tick = 0; tick <= 20; tick++, owner.nowMs += 50) heartbeats.tick();
+      // The leader checks its clock one second later, when the next heartbeats have arrived.
+      for (let tick = 0; tick < 20; tick++, owner.nowMs += 50) heartbeats.tick();
+      for (const peer of [2, 3]) heartbeats.onHeartbeat(peer, { ...data, wallMs: owner.nowMs });
+      heartbeats.tick();
       return { offsetMs, ageMs, aside: owner.aside };
     }
 
@@ -219,7 +229,7 @@ describe.each(["before", "after"])(
 
     test("still reveal a clock offset that the stall cannot explain", () => {
       expect(stall(-6_000)).toMatchObject({ offsetMs: -6_000, aside: [-6_000] });
-      expect(stall(6_000)).toMatchObject({ offsetMs: 2_000, aside: [2_000] });
+      expect(stall(6_000)).toMatchObject({ offsetMs: 6_000, aside: [6_000] });
     });
   },
 );

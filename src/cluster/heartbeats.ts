@@ -4,23 +4,16 @@
 import type { LogMessage } from "../base/log-messages.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { limits } from "../base/limits/limits.ts";
-import type { Clock } from "../platform/clock.ts";
+import { ageMs } from "../platform/clock.ts";
+import { CLOCK_OFFSET_MS_MAX, type ClusterClock } from "../replica/cluster-clock.ts";
 import type { NodeCapacity, NodeUsage } from "../transport/generated/messages.ts";
 import { type MemberLag, LagWatch } from "./membership/member-lags.ts";
-import { StallWatch } from "./stall-watch.ts";
+import { FRESH_MS, PeerClocks } from "./peer-clocks.ts";
 import type { LocalStatus } from "./local-status.ts";
 import type { StartingNodes } from "./membership/starting-nodes.ts";
 
 /** The interval between two heartbeats. */
 export const HEARTBEAT_MS = 1_000;
-/**
- * A leader transfers leadership if its clock is further than this from the median of all clocks.
- */
-export const CLOCK_OFFSET_MS_MAX = 1_000;
-/** A heartbeat that is older than this no longer counts for clocks, limits and statistics. */
-const FRESH_MS = 5_000;
-/** A peer's clock counts as behind only if this many heartbeats in a row show it. */
-const CLOCK_SAMPLES = 5;
 /** A peer can be a leadership transfer target only if its last heartbeat is at most this old. */
 const TRANSFER_TARGET_SILENCE_MS_MAX = 2 * HEARTBEAT_MS;
 /**
@@ -31,7 +24,7 @@ const STEP_DOWN_INTERVAL_MS = 10_000;
 
 /** The fields of the `NodeHeartbeat` message that this file uses. */
 export interface HeartbeatData {
-  /** The sender's wall clock at the time of sending, in Unix milliseconds. */
+  /** The sender's system clock at the time of sending, in Unix milliseconds. */
   readonly wallMs: number;
   /** The fraction of the sender's memory limit that is in use, in thousandths. */
   readonly memoryPressurePermille: number;
@@ -94,8 +87,6 @@ interface PeerHeartbeat extends Omit<
   "wallMs" | "isBusy" | "isOnDisk" | "defersSyncs"
 > {
   readonly atMs: number;
-  /** The estimate of the peer's clock minus this node's clock. */
-  readonly offsetMs: number;
   /**
    * The heartbeat's age on arrival, by the two wall clocks. A peer's clock that is behind cannot be
    * distinguished from a delay.
@@ -114,7 +105,7 @@ interface PeerHeartbeat extends Omit<
 
 /** Sends this node's heartbeats, and keeps the latest one of each peer. */
 export class Heartbeats {
-  readonly #clock: Clock;
+  readonly #clock: ClusterClock;
   readonly #starting: Pick<StartingNodes, "has">;
   readonly #localStatus: Pick<LocalStatus, keyof LocalStatus>;
   readonly #events: HeartbeatEvents;
@@ -146,25 +137,33 @@ export class Heartbeats {
   #isBusy = false;
   /** The peers whose last heartbeat announced long-running work, with the time of its arrival. */
   readonly #busySinceMs = new Map<number, number>();
-  /** Each peer's wall clock minus the local monotonic clock, for its last few heartbeats. */
-  readonly #clockSamples = new Map<number, readonly number[]>();
   /** The cache size of each peer with the disk engine. */
   readonly #peersOnDisk = new Map<number, number>();
   /** What each peer has reported on its current connection. */
   readonly #defersSyncs = new Map<number, boolean>();
   readonly #lagWatch = new LagWatch();
-  readonly #stalls = new StallWatch();
+  readonly #peerClocks: PeerClocks;
 
   constructor(
-    clock: Clock,
+    clock: ClusterClock,
     starting: Pick<StartingNodes, "has">,
     localStatus: Pick<LocalStatus, keyof LocalStatus>,
     events: HeartbeatEvents,
   ) {
     this.#clock = clock;
+    this.#peerClocks = new PeerClocks(clock.system);
     this.#starting = starting;
     this.#localStatus = localStatus;
     this.#events = events;
+    clock.witnesses = {
+      offsetsMs: () => this.#peerClocks.offsetsMs(),
+      isAlone: () => localStatus.isOnlyVoter(),
+      loggedMs: () => localStatus.loggedTimeMs(),
+      onStep: (stepMs) => {
+        this.sendSoon();
+        events.warn("system clock stepped", { stepMs, correctionMs: clock.correctionMs });
+      },
+    };
   }
 
   /** Whether a peer has reported the disk engine in its last heartbeat. */
@@ -198,11 +197,14 @@ export class Heartbeats {
     const wasBusy = this.#busySinceMs.delete(from);
     if (wasBusy && this.#latest.has(from) && this.silentMs(from) < HEARTBEAT_MS) return;
     const shardBytes = memoryPressurePermille > 0 ? this.#localStatus.shardBytes() : null;
-    const apparentMs = wallMs - this.#clock.wallMs();
+    // A step of the local clock must be detected before the heartbeat counts as evidence.
+    this.#clock.wallMs();
+    // A peer whose clock has stepped needs the time of this node to judge the step.
+    if (this.#peerClocks.record(from, wallMs)) this.sendSoon();
+    this.#clock.onHeartbeat();
     const latest = {
       atMs: this.#clock.monotonicMs(),
-      offsetMs: this.#discountDelay(from, this.#estimateOffsetMs(from, apparentMs)),
-      delayMs: Math.max(0, -apparentMs),
+      delayMs: Math.max(0, this.#clock.wallMs() - wallMs),
       memoryPressurePermille,
       maxMemoryBytes,
       isLogFull,
@@ -220,29 +222,6 @@ export class Heartbeats {
     this.hasFullLogs ||= isLogFull;
     if (memoryPressurePermille > 0) this.#underPressure.set(from, latest);
     else this.#underPressure.delete(from);
-  }
-
-  /**
-   * A heartbeat that was queued while this node stalled makes the peer's clock appear to be behind,
-   * by up to the length of the stall. Within that range, the previous estimate is the best one.
-   */
-  #estimateOffsetMs(from: number, apparentMs: number): number {
-    const waitedMsMax = this.#stalls.waitedMsMax(this.#clock.monotonicMs());
-    const previousMs = this.#latest.get(from)?.offsetMs ?? 0;
-    return Math.min(Math.max(previousMs, apparentMs), apparentMs + waitedMsMax);
-  }
-
-  /**
-   * On an overloaded machine, a heartbeat is also delayed in its sender and in queues, which makes
-   * the peer's clock appear to be behind. As in NTP, the least delayed of the recent samples is the
-   * best. They are relative to the monotonic clock, so a jump of the local clock shows immediately.
-   */
-  #discountDelay(from: number, offsetMs: number): number {
-    const originMs = this.#clock.wallMs() - this.#clock.monotonicMs();
-    const earlier = this.#clockSamples.get(from) ?? [];
-    const samples = [...earlier, offsetMs + originMs].slice(-CLOCK_SAMPLES);
-    this.#clockSamples.set(from, samples);
-    return Math.max(offsetMs, Math.min(0, Math.max(...samples) - originMs));
   }
 
   #limitBytesOf({ memoryPressurePermille, maxMemoryBytes }: HeartbeatData): number {
@@ -313,7 +292,7 @@ export class Heartbeats {
     const latest = this.#latest.get(leader);
     const lag = latest?.lags.find(({ nodeId }) => nodeId === this.#localStatus.nodeId);
     if (latest === undefined || lag === undefined) return Infinity;
-    return lag.ms + latest.delayMs + this.#clock.monotonicMs() - latest.atMs;
+    return lag.ms + latest.delayMs + ageMs(this.#clock, latest.atMs);
   }
 
   /** Returns the time since the last heartbeat from a node, or -1 if none was ever received. */
@@ -347,22 +326,20 @@ export class Heartbeats {
     if (latest === undefined || latest.isShuttingDown || latest.isLogFull) return false;
     if (latest.isDiskFull && !this.#localStatus.isDiskFull()) return false;
     if (this.silentMs(id) > TRANSFER_TARGET_SILENCE_MS_MAX) return false;
-    return Math.abs(latest.offsetMs - this.clockOffsetMs()) <= CLOCK_OFFSET_MS_MAX / 2;
+    const offsetMs = this.#peerClocks.offsetMsOf(id) - (this.#peerClocks.medianMs() ?? 0);
+    return Math.abs(offsetMs) <= CLOCK_OFFSET_MS_MAX / 2;
   }
 
   /**
-   * Returns how far this node's clock is behind the median of all clocks, including its own.
-   * Returns 0 if fewer than three clocks are known.
+   * Returns how far this node is behind the median of all system clocks. It checks both the system
+   * clock and the clock by which keys expire. Returns 0 if fewer than three clocks are known.
    */
   clockOffsetMs(): number {
-    const offsets = [0, ...this.#fresh().map(({ offsetMs }) => offsetMs)];
-    offsets.sort((left, right) => left - right);
-    const middle = offsets.length >> 1;
-    // With only two clocks, it is impossible to determine which one is wrong.
-    if (offsets.length < 3) return 0;
-    return offsets.length % 2 === 1
-      ? offsets[middle]!
-      : (offsets[middle - 1]! + offsets[middle]!) / 2;
+    this.#clock.wallMs();
+    const systemMs = this.#peerClocks.medianMs();
+    if (systemMs === null) return 0;
+    const usedMs = systemMs - this.#clock.correctionMs;
+    return Math.abs(usedMs) > Math.abs(systemMs) ? usedMs : systemMs;
   }
 
   /** Whether a peer with a replica of `shard` uses more than `permille` of its memory limit. */
@@ -441,8 +418,12 @@ export class Heartbeats {
    */
   tick(): void {
     const nowMs = this.#clock.monotonicMs();
-    this.#stalls.tick(nowMs);
-    if (nowMs - this.#sentMs < HEARTBEAT_MS && !this.#isBusy) return;
+    this.#peerClocks.stalls.tick(nowMs);
+    // Reading the clock detects a step, which makes a heartbeat due.
+    this.#clock.wallMs();
+    const isDue = nowMs - this.#sentMs >= HEARTBEAT_MS || this.#isBusy;
+    if (isDue || this.#clock.isSettling) this.#clock.review();
+    if (!isDue) return;
     this.#isBusy = false;
     this.#sentMs = nowMs;
     this.hasFullLogs = [...this.#latest.keys()].some((id) => this.isLogFull(id));
@@ -461,10 +442,15 @@ export class Heartbeats {
       return;
     }
     const offsetMs = this.clockOffsetMs();
-    if (Math.abs(offsetMs) <= CLOCK_OFFSET_MS_MAX) return;
+    if (Math.abs(offsetMs) <= CLOCK_OFFSET_MS_MAX || this.#clock.isSettling) return;
     failpoints.reached?.("clock.skewed");
     this.#steppedDownMs = nowMs;
     this.#events.stepDownForClock(offsetMs);
+  }
+
+  /** Makes the next tick send a heartbeat. */
+  sendSoon(): void {
+    this.#sentMs = Number.NEGATIVE_INFINITY;
   }
 
   /** Sends a heartbeat that is not due yet. */
@@ -474,7 +460,7 @@ export class Heartbeats {
 
   #send(lags: readonly MemberLag[]): void {
     this.#events.send({
-      wallMs: this.#clock.wallMs(),
+      wallMs: this.#clock.system.wallMs(),
       memoryPressurePermille: this.#localStatus.memoryPressurePermille(),
       maxMemoryBytes: this.#localStatus.maxMemoryBytes(),
       isLogFull: this.#localStatus.isLogFull(),
@@ -496,10 +482,6 @@ export class Heartbeats {
   #recentOf(id: number): PeerHeartbeat | undefined {
     const latest = this.#latest.get(id);
     return latest !== undefined && this.#isFresh(latest.atMs) ? latest : undefined;
-  }
-
-  #fresh(): PeerHeartbeat[] {
-    return [...this.#latest.values()].filter(({ atMs }) => this.#isFresh(atMs));
   }
 
   #isFresh(atMs: number): boolean {

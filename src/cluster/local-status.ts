@@ -67,6 +67,17 @@ export class LocalStatus {
     return this.#deps.capacity.estimate;
   }
 
+  /** Whether the node leads the system shard as its only voter. */
+  isOnlyVoter(): boolean {
+    const { isLeader, isSoleVoter } = this.#deps.shards.system.replica;
+    return isLeader && isSoleVoter;
+  }
+
+  /** Returns the latest time of an entry that a local replica has applied. */
+  loggedTimeMs(): number {
+    return Math.max(...[...this.#deps.shards.values()].map(({ replica }) => replica.state.timeMs));
+  }
+
   /** Whether the node leads at least one shard. */
   isLeader(): boolean {
     return this.#deps.shards.led().length > 0;

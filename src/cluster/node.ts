@@ -3,6 +3,7 @@
 // Each gets its collaborators, and reports to later components through the callbacks given here.
 import { invariant } from "../base/invariant.ts";
 import type { KeySignals } from "../storage/key-signals.ts";
+import type { ClusterClock } from "../replica/cluster-clock.ts";
 import type { Replica } from "../replica/replica.ts";
 import { ReplicaSet } from "../replica/replica-set.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
@@ -85,7 +86,7 @@ export class KvorumNode {
   readonly peers: Peers;
   readonly heartbeats: Heartbeats;
   readonly sickness: SicknessWatch;
-  readonly environment: NodeEnvironment;
+  readonly environment: NodeEnvironment & { readonly clock: ClusterClock };
   readonly replicas: ReplicaSet;
   readonly shardSet: ShardSet;
   readonly shards: LocalShards;
@@ -151,7 +152,7 @@ export class KvorumNode {
   /** Constructs the components in dependency order, which the compiler checks. */
   // oxfmt-ignore
   constructor(
-    environment: NodeEnvironment & { readonly disk: WatchedDisk },
+    environment: NodeEnvironment & { readonly clock: ClusterClock; readonly disk: WatchedDisk },
     directory: NodeDirectory,
     recovered: RecoveredNode,
     transport: PeerTransport,

@@ -316,6 +316,8 @@ export class Peers {
   onPeerUp(id: number): void {
     const { shards, remoteShards, statusSender, onConnectionChanged } = this.#deps;
     failpoints.reached?.("peer.up");
+    // A node that has just started leads only once it has compared its clock with another one.
+    this.#deps.heartbeats.sendSoon();
     for (const shard of shards.values()) shard.onPeerUp(id);
     remoteShards.resendTo(id);
     statusSender.resendTo(id);

@@ -141,7 +141,7 @@ export class Shard implements ShardEndpoint {
     this.#deps = deps;
     const { environment, options, replicas, shards, cache, diskSpace, heartbeats } = deps;
     const { forwards, isExpirySuspended } = deps;
-    const { origin, initial, store, file, values, loadedAt } = loaded;
+    const { origin, initial, store, file, values, loadedAtMs } = loaded;
     const { id } = origin;
     this.values = values;
     this.id = id;
@@ -173,9 +173,10 @@ export class Shard implements ShardEndpoint {
     });
     this.longReads = new LongReads(this.replica, environment, appliedCommands);
     replica.clock.isStandby = deps.isStandby;
+    replica.clock.mayRewind = () => deps.level.supports("clockRewinds");
     const limitDeps = { environment, replicas, shards, cache, heartbeats, isExpirySuspended };
     const memory = (this.memory = new MemoryLimit({ ...limitDeps, replica }));
-    this.lags = new MemberLags(replica, clock, () => memory.dataBytes, loadedAt.monotonicMs);
+    this.lags = new MemberLags(replica, clock, () => memory.dataBytes, loadedAtMs);
     const [host, valuesBytesMin] = [this.#snapshotHost(), options.snapshotLogBytes / 2];
     this.snapshots = new SnapshotManager(replica, store, host, clock, file, values, valuesBytesMin);
     this.transfers = this.#newTransfers(store);
@@ -320,7 +321,7 @@ export class Shard implements ShardEndpoint {
 
   // ---- construction
 
-  #newReplica({ applier, raft, initial, loadedAt, isFirstReplica }: LoadedShard): Replica {
+  #newReplica({ applier, raft, initial, loadedAtMs, isFirstReplica }: LoadedShard): Replica {
     const { identity, options, replicas, corruption, splits } = this.#deps;
     const { electionTicks, sync } = options;
     this.#connect(applier);
@@ -332,7 +333,7 @@ export class Shard implements ShardEndpoint {
       // operating system has the bytes, so a process crash cannot lose them.
       relaxedSync: sync === "no",
       cachedLogBytes: options.cachedLogBytes,
-      loadedAt,
+      loadedAtMs,
       isFirstReplica,
     };
     return new Replica(replicaOptions, { raft, applier, initial }, replicas, this.forwarder, {
@@ -341,6 +342,8 @@ export class Shard implements ShardEndpoint {
       beforeAppend: (entries) => this.valueMaintenance?.beforeAppend(entries),
       mayApply: (entry) => splits.mayApply(this, entry) && corruption.mayApply(this, entry),
       onApplyFailed: (error) => this.valueMaintenance?.onApplyFailed(error) ?? false,
+      onClockRewound: (byMs) =>
+        this.#deps.environment.report("warn", "shard clock set back", { shard: this.id, byMs }),
       writeBytesMax: () => this.memory.writeBytesMax,
       space: this.#deps.logSpace,
     });

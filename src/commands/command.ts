@@ -109,6 +109,8 @@ export interface PinnedValues {
 export interface NonKeyspaceState {
   /** Advances the shard clock to `timeMs`, unless it is already later. */
   advanceClock(timeMs: number): void;
+  /** Sets the shard clock back to `timeMs`, unless it is already earlier. */
+  rewindClock(timeMs: number): void;
   /** Calls `run` with these values in place of those of the entry. */
   runPinned(pinned: PinnedValues, run: () => void): void;
   /**

@@ -142,4 +142,6 @@ export const CommandId = {
   addDeadLetters: 272,
   lockAbove: 273,
   lookUp: 274,
+  /** Sets the shard clock back. See `rewind-clock.ts`. */
+  rewindClock: 280,
 } as const;

@@ -6,7 +6,7 @@ import type { ConnectToNode } from "../backup/source-nodes.ts";
 import { DbError } from "../base/errors.ts";
 import { readCipher } from "../bootstrap/backup-encryption.ts";
 import { openBucket } from "../bootstrap/open-bucket.ts";
-import { nodeClock } from "../platform/system/node-clock.ts";
+import { embeddedClock } from "../platform/system/node-clock.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { BucketStore } from "../s3/bucket-store.ts";
@@ -25,10 +25,10 @@ export async function backUpToBucket(
   warn: (text: string) => void,
 ): Promise<void> {
   const cipher = keyFile === undefined ? null : readCipher(keyFile);
-  const bucket = openBucket(url, process.env, warn);
+  const bucket = openBucket(url, process.env, warn, embeddedClock);
   const store = new BucketStore(bucket, { cipher, spool, hasRetention: keepMs !== undefined });
   const host: BackupHost = {
-    clock: nodeClock,
+    clock: embeddedClock,
     scheduler: nodeScheduler,
     random: nodeRandom,
     connect: connectorOf(server),
@@ -43,7 +43,8 @@ export async function backUpToBucket(
     const recoveryPoint = await backup.take();
     try {
       await backup.report(recoveryPoint, store.location);
-      if (keepMs !== undefined) await removeExpired(backup.directory, keepMs, Date.now());
+      if (keepMs !== undefined)
+        await removeExpired(backup.directory, keepMs, embeddedClock.wallMs());
     } catch (error) {
       if (!(error instanceof DbError)) throw error;
       warn(`the backup was saved, but reporting it or deleting old ones failed: ${error.message}`);

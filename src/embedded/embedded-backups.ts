@@ -4,7 +4,7 @@ import { isBucketUrl } from "../backup/backup-store.ts";
 import { copyNode } from "../backup/copy-node.ts";
 import { DbError } from "../base/errors.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
-import { nodeClock } from "../platform/system/node-clock.ts";
+import { embeddedClock } from "../platform/system/node-clock.ts";
 import { NodeDisk } from "../platform/system/node-disk.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
@@ -46,7 +46,7 @@ export class EmbeddedBackups {
 
   #copy(path: string): Promise<void> {
     const disk = new NodeDisk();
-    const platform = { disk, clock: nodeClock, scheduler: nodeScheduler, random: nodeRandom };
+    const platform = { disk, clock: embeddedClock, scheduler: nodeScheduler, random: nodeRandom };
     return copyNode(this.#cluster, platform, path);
   }
 

@@ -7,6 +7,7 @@ import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { unsplitTargetsOf } from "../cluster/rebalance/shard-plan.ts";
 import type { Shard } from "../cluster/shard.ts";
 import { MemoryDisk } from "../platform/system/memory-disk.ts";
+import { embeddedClock } from "../platform/system/node-clock.ts";
 import { NodeNetwork } from "../platform/system/node-network.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
 import { keepAlive } from "../platform/system/process-hold.ts";
@@ -71,7 +72,7 @@ export async function openNode(path: string, options: OpenOptions): Promise<Open
   if (isInMemory && options.engine === "disk") {
     throw new DbError("BAD_OPTION", 'engine: "disk" needs a directory, not ":memory:"');
   }
-  const realPlatform = hostPlatformOf(options.report ?? (() => {}));
+  const realPlatform = { ...hostPlatformOf(options.report ?? (() => {})), clock: embeddedClock };
   const { clock, scheduler } = time ?? realPlatform;
   const platform: HostPlatform = isInMemory
     ? { ...realPlatform, clock, scheduler, disk: new MemoryDisk(), nodeOptions: MEMORY_FILES }

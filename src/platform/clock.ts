@@ -12,6 +12,16 @@ export interface Clock {
    * Milliseconds since the Unix epoch. The value may jump, so do not use it to measure durations.
    */
   wallMs(): number;
+  /**
+   * Returns how long the host may have been suspended since a monotonic time. The monotonic clock
+   * does not count that time. Only a clock that detects suspends has this method.
+   */
+  suspendedMsSince?(monotonicMs: number): number;
+}
+
+/** Returns the time since a monotonic time, including any suspends that the clock has detected. */
+export function ageMs(clock: Clock, sinceMs: number): number {
+  return clock.monotonicMs() - sinceMs + (clock.suspendedMsSince?.(sinceMs) ?? 0);
 }
 
 /** A handle to a scheduled callback. */

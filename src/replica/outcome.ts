@@ -4,6 +4,7 @@
 import { DbError } from "../base/errors.ts";
 import { type LimitName, limits } from "../base/limits/limits.ts";
 import { injectedBugs } from "../base/injected-bugs.ts";
+import { ageMs, type Clock } from "../platform/clock.ts";
 
 /** The outcome of an operation that gets an error instead of a reply from its command. */
 export interface Failure {
@@ -120,8 +121,8 @@ export function waitTimeoutMs(wait: WaitReason): number {
  * Whether a write that may have run is too old to resend. The shard may have discarded its stored
  * reply, so it could run twice.
  */
-export function isTooOldToResend(sinceMs: number, nowMs: number): boolean {
-  return nowMs - sinceMs > limits.resendMsMax && !injectedBugs.resentAfterReplyExpiry;
+export function isTooOldToResend(sinceMs: number, clock: Clock): boolean {
+  return ageMs(clock, sinceMs) > limits.resendMsMax && !injectedBugs.resentAfterReplyExpiry;
 }
 
 /**

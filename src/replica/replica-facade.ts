@@ -2,6 +2,7 @@
 // operations, and narrow roles. `Replica` adds the event loop iteration that drives the parts.
 import { injectedBugs } from "../base/injected-bugs.ts";
 import type { DataCommand } from "../commands/command.ts";
+import { visitSlots } from "../commands/internal/operation-keys.ts";
 import { isSoleVoter, membersOf } from "../raft/conf-change.ts";
 import type { Raft } from "../raft/raft-core.ts";
 import {
@@ -23,6 +24,7 @@ import { OperationQueue } from "./operations/operation-queue.ts";
 import { Proposer } from "./operations/proposer.ts";
 import type { SlotGate } from "./operations/slot-gate.ts";
 import type { SplitGate } from "./operations/split-gate.ts";
+import { hasDueKey } from "./reads/due-keys.ts";
 import { LeaderLease, LeaseGuard } from "./reads/lease.ts";
 import type { ReplicaHooks, ReplicaHost, ReplicaOptions } from "./replica-host.ts";
 import { ShardClock } from "./shard-clock.ts";
@@ -78,15 +80,15 @@ export abstract class ReplicaFacade {
     hooks: ReplicaHooks,
   ) {
     const { raft, applier, initial } = loaded;
-    const { shard, relaxedSync, electionTimeoutMs, loadedAt } = options;
+    const { shard, relaxedSync, electionTimeoutMs, loadedAtMs } = options;
     this.options = options;
     this.hooks = hooks;
     this.raft = this.log = this.elections = this.links = this.catchUp = raft;
     this.applier = applier;
     this.operations = this.timing = new OperationQueue(host.clock);
     this.persister = this.appends = new Persister(shard, raft, relaxedSync, initial.hardState);
-    this.lease = this.leaseExpiry = new LeaderLease(electionTimeoutMs);
-    this.clock = new ShardClock(host.clock, () => this.applier, loadedAt);
+    this.lease = this.leaseExpiry = new LeaderLease(electionTimeoutMs, host.clock);
+    this.clock = new ShardClock(host.clock, () => this.applier);
     this.proposer = new Proposer(raft, this.clock, host, hooks, () => {
       this.slotGate.onRejected();
       this.onAnswered();
@@ -94,7 +96,7 @@ export abstract class ReplicaFacade {
     this.scripts = this.proposer.scripts;
     this.throttle = this.proposer.throttle;
     const hasRun = host.restarted && options.isFirstReplica !== true;
-    this.leaseGuard = new LeaseGuard(host.clock, electionTimeoutMs, hasRun, loadedAt.monotonicMs);
+    this.leaseGuard = new LeaseGuard(host.clock, electionTimeoutMs, hasRun, loadedAtMs);
   }
 
   abstract onAnswered(): void;
@@ -282,6 +284,26 @@ export abstract class ReplicaFacade {
 
   blocksLongRead(command: DataCommand, args: Args): boolean {
     return this.slotGate.blocksLongRead(command, args);
+  }
+
+  /**
+   * Whether keys are overdue that could still reappear, because a pending write extends their TTL
+   * or the clock of the next leader is behind. Such keys can be read neither as present nor absent.
+   */
+  get isExpiryUncertain(): boolean {
+    if (this.clock.overdueMs === 0 || !this.applier.holdsExpiries) return false;
+    if (this.clock.isStandby()) return false;
+    return !this.hasOneVoter || this.operations.proposed.first !== null || this.longScript !== null;
+  }
+
+  /** Whether a read names such a key. Call it after the time of the read has been chosen. */
+  readsDueKey(command: DataCommand, database: number, args: Args): boolean {
+    if (this.clock.overdueMs === 0 || !this.isExpiryUncertain) return false;
+    // The embedded library omits the arguments if it does not expect them to matter.
+    if (args.count === 0) return true;
+    return hasDueKey(this.applier, this.clock.overdueMs, database, args.view, (visit) =>
+      visitSlots(command, args, visit),
+    );
   }
 
   /** Whether no other batch and no lock can delay the open batch. */

@@ -1,6 +1,5 @@
 // The interfaces through which a replica uses its node: clock, randomness, write-ahead log (WAL),
 // network, and callbacks for changes of its state.
-import type { Clock, ClockReading } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
 import type { Threads } from "../platform/threads.ts";
 import type {
@@ -13,6 +12,7 @@ import type {
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
 import type { EntrySpace } from "./operations/entry-space.ts";
+import type { ClusterClock } from "./cluster-clock.ts";
 import type { HybridClock } from "./hybrid-clock.ts";
 import type { Replica } from "./replica.ts";
 import type { ReplyTarget } from "./reply-target.ts";
@@ -33,11 +33,8 @@ export interface ReplicaOptions {
   readonly relaxedSync: boolean;
   /** The bytes of applied entries to keep in memory. Older ones are read from the WAL files. */
   readonly cachedLogBytes: number;
-  /**
-   * When the state was loaded. The shard clock starts from this reading, and so does the period in
-   * which a restarted voter ignores vote requests.
-   */
-  readonly loadedAt: ClockReading;
+  /** The monotonic time of the load, after which a restarted voter briefly refuses to vote. */
+  readonly loadedAtMs: number;
 }
 
 /** How the other components of a shard take part in its replica's work. */
@@ -50,6 +47,8 @@ export interface ReplicaHooks {
   mayApply: (entry: Entry) => boolean;
   /** Called if applying throws. Returns true if a peer's snapshot will replace this state. */
   onApplyFailed(error: unknown): boolean;
+  /** Called when this leader sets the shard clock back. */
+  readonly onClockRewound: (byMs: number) => void;
   /** Returns the memory that a write may need, or `Infinity` if no replica uses the disk engine. */
   readonly writeBytesMax: () => number;
   readonly space: EntrySpace;
@@ -99,7 +98,7 @@ export interface ReplicaLog {
 
 /** The services that a node provides to its replicas. */
 export interface ReplicaHost {
-  readonly clock: Clock;
+  readonly clock: ClusterClock;
   readonly random: Random;
   /** The threads for long-running scripts. If null, such scripts are aborted. */
   readonly threads: Threads | null;

@@ -20,6 +20,7 @@ import type { Batch } from "./operations/batch.ts";
 import type { Forwarder } from "./forwarding/forwarder.ts";
 import { followerOpenMax, SESSION_OPERATIONS_MAX } from "./operations/admission.ts";
 import { trimLog } from "./log/trim-log.ts";
+import { DUE_KEY_ERROR } from "./reads/due-keys.ts";
 import { QueuedReads } from "./reads/queued-reads.ts";
 import { type LoadedReplica, ReplicaFacade } from "./replica-facade.ts";
 import type { ReplicaHooks, ReplicaHost, ReplicaOptions } from "./replica-host.ts";
@@ -27,7 +28,7 @@ import type { ReplyTarget } from "./reply-target.ts";
 import { RoleCounts } from "./role-counts.ts";
 import { SlotGate } from "./operations/slot-gate.ts";
 import { SplitGate } from "./operations/split-gate.ts";
-import { waitTimeoutMs, type WaitReason } from "./outcome.ts";
+import { notExecuted, waitTimeoutMs, type WaitReason } from "./outcome.ts";
 
 /** After this time, an iteration takes no more Raft work, so that heartbeats can be sent. */
 const ITERATION_MS_MAX = 20;
@@ -77,13 +78,14 @@ export class Replica extends ReplicaFacade {
     hooks: ReplicaHooks,
   ) {
     super(options, loaded, host, hooks);
-    const { raft, operations, proposer } = this;
+    const { raft, operations, proposer, clock } = this;
     this.#host = host;
     this.#forwarder = forwarder;
     const slotGate = (this.slotGate = new SlotGate(this, operations));
     const state = (): ShardState => this.applier;
-    this.splitGate = new SplitGate({ raft, state, proposer, slotGate, operations }, host.clock);
-    this.#reads = new QueuedReads(this, { raft, slotGate, operations }, host.incarnation * 2 ** 20);
+    const parts = { raft, state, proposer, slotGate, operations, clock };
+    this.splitGate = new SplitGate(parts, host.clock);
+    this.#reads = new QueuedReads(this, parts, host.incarnation * 2 ** 20);
   }
 
   protected scheduleIteration(): void {
@@ -135,8 +137,9 @@ export class Replica extends ReplicaFacade {
     const { applier, clock, lease, raft } = this;
     if (!raft.hasOneVoter && !lease.isValid(this.#host.clock.monotonicMs())) return null;
     // The reads of one input batch share this time. Reading the clock for each would cost 2%.
-    this.#leaseTime.unixMs = applier.holdsExpiries ? clock.peekMs() : applier.timeMs;
-    return this.#leaseTime;
+    const { holdsExpiries, timeMs } = applier;
+    this.#leaseTime.unixMs = holdsExpiries ? Math.max(clock.peekMs(), clock.overdueMs) : timeMs;
+    return holdsExpiries && clock.holdsReads ? null : this.#leaseTime;
   }
 
   confirmLeader(onEnd: (isConfirmed: boolean) => void): void {
@@ -174,6 +177,11 @@ export class Replica extends ReplicaFacade {
     sequence: number,
   ): void {
     const operations = this.operations;
+    // Otherwise, this read would wait behind the writes for as long as the log is blocked.
+    if (!isWrite && this.readsDueKey(command, database, args) && !this.clock.holdsReads) {
+      target.failReply(sequence, notExecuted(DUE_KEY_ERROR));
+      return this.onAnswered();
+    }
     operations.add(command, isWrite, this.#serving, database, args, target, sequence);
     if (this.#serving && operations.full && !this.proposer.isThrottled(operations))
       this.#closeBatch();
@@ -308,7 +316,9 @@ export class Replica extends ReplicaFacade {
     if (this.#failTimedOut(nowMs, isResuming)) this.#host.onApplied(this);
     this.raft.tick(electionFactor);
     this.proposer.scripts.spare.stopIfIdle(nowMs);
-    if (this.#awaitsEntry || this.clock.needsClockEntry) this.#host.scheduleIteration(this);
+    if (this.#serving && this.applier.holdsExpiries) this.clock.checkLead();
+    if (this.#awaitsEntry || this.#isBlocked || this.clock.needsClockEntry)
+      this.#host.scheduleIteration(this);
   }
 
   /** Fails operations that have timed out. Returns true if replies were written. */
@@ -398,6 +408,10 @@ export class Replica extends ReplicaFacade {
     const isRunning = this.operations.open === this.proposer.longScript?.batch;
     // The gate may recycle the batch of a script that is no longer first.
     if (!isRunning) this.proposer.abortLongScript();
+    if (!isRunning && this.proposer.waitsForClock(this.operations.open)) {
+      this.#isBlocked = true;
+      return;
+    }
     if (!isRunning && (this.splitGate.isDraining || !this.slotGate.admitOpen())) {
       // If the batch waits for earlier reads, it is not blocked, because they run in this
       // iteration.
@@ -535,6 +549,7 @@ export class Replica extends ReplicaFacade {
    * advance it.
    */
   #onOwnNoop(): void {
+    this.#host.clock.review();
     this.clock.becomeLeader();
     this.#awaitsEntry = this.isLeader && this.clock.lags();
     if (!this.#awaitsEntry) this.#startServing();
@@ -553,6 +568,7 @@ export class Replica extends ReplicaFacade {
   #onRoleChanged(): void {
     this.roles.onRoleChanged(this.raft);
     this.lease.reset();
+    this.clock.onRoleChanged();
     this.proposer.abortLongScript();
     this.splitGate.cancel();
     this.slotGate.onRoleChanged();

@@ -25,7 +25,8 @@ describe("ShardClock", () => {
   /** Returns the clock of a new leader whose local clock is off by `errorMs`. */
   function leader(errorMs = 0): ShardClock {
     const nowMs = (): number => trueMs + errorMs;
-    const clock = new ShardClock({ monotonicMs: nowMs, wallMs: nowMs }, () => applied);
+    const local = { monotonicMs: nowMs, wallMs: nowMs, isSettling: false, isAgreed: true };
+    const clock = new ShardClock(local, () => applied);
     clock.becomeLeader();
     return clock;
   }
@@ -65,7 +66,8 @@ describe("ShardClock", () => {
     // A less precise bound for the same state does not turn the time back.
     applied.earliestExpiryMs = 0;
     trueMs += 40_000;
-    expect([clock.readMs(), clock.staleMs()]).toEqual([START_MS + 59_999, START_MS + 59_999]);
+    expect([clock.readMs(), clock.overdueMs]).toEqual([START_MS + 59_999, trueMs]);
+    expect(clock.staleMs()).toBe(trueMs - 1_000);
     expect(clock.needsClockEntry).toBe(true);
   });
 

@@ -1,11 +1,11 @@
 // The leader's shard clock, which determines when keys expire. It is never behind the applied
-// entries, and reads never see a key expire beyond the upper bound that those have replicated.
+// entries, and a key that a read has seen as expired stays expired. See docs/internals/clocks.md.
 import { strict } from "../base/invariant.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { injectedBugs } from "../base/injected-bugs.ts";
-import { type Clock, type ClockReading, readClock } from "../platform/clock.ts";
 import type { EntryHeader } from "./apply/entry-header.ts";
 import { limits } from "../base/limits/limits.ts";
+import type { ClusterClock } from "./cluster-clock.ts";
 
 /**
  * How far an entry's upper bound is ahead of the leader's local clock. After that time, reads need
@@ -20,6 +20,11 @@ export const HEADROOM_MS_MIN = 200;
 const HEADROOM_MARGIN = 0.4;
 /** The fraction by which the shard clock runs slower while it is ahead of the local clock. */
 const SLEW = 0.1;
+/** How long reads wait for an entry after the local clock has jumped past an expiration. */
+const ENTRY_WAIT_MS = 250;
+
+/** The node's own time, which is called the local clock here. */
+type LocalClock = Pick<ClusterClock, "wallMs" | "monotonicMs" | "isSettling" | "isAgreed">;
 
 /** The part of the state machine that the clock depends on. */
 interface AppliedClockState {
@@ -33,8 +38,7 @@ interface AppliedClockState {
 }
 
 /**
- * The wall time at construction plus the monotonic time since, but never less than the time of an
- * applied entry.
+ * The local clock, but never less than the time of an applied entry or an earlier reading.
  *
  * While entries are in flight, reads do not go beyond the time of the oldest one. They see the
  * state before that entry, and a key that expires later must still exist when the entry is applied.
@@ -42,16 +46,20 @@ interface AppliedClockState {
  * A key that a read has seen as expired stays expired after a failover. The leader reads at
  * min(clock, upper bound), and the next leader starts at the upper bound. Its shard clock then runs
  * 10% slower until its local clock has caught up. The further ahead it is, the less headroom its
- * entries get, because otherwise each change of leader would add a second.
+ * entries get, because otherwise each change of leader would add a second. It slows down in the
+ * same way after a small backward step of the local clock. After a large one, an entry sets it back.
  *
  * Reads may pass the upper bound until just before the earliest expiration, because they find the
  * same keys at all of these times. An idle shard therefore needs no entries.
  */
 export class ShardClock {
-  readonly #clock: Clock;
+  readonly #clock: LocalClock;
   readonly #state: () => AppliedClockState;
-  readonly #offsetMs: number;
-  #floorMs = 0;
+  #isLeader = false;
+  /** The leader's last reading. */
+  #seenMs = 0;
+  /** While the clock is slowed down, its reading and the monotonic time when that began. */
+  #slew: { readonly fromMs: number; readonly sinceMs: number } | null = null;
   #upperBoundMs = 0;
   /**
    * The index of the last proposal, and the time of the first one since all entries were applied.
@@ -60,11 +68,17 @@ export class ShardClock {
   #inFlightMs = 0;
   /** An entry has been stamped but not proposed yet, and reads may run in between. */
   #isFrozen = false;
+  /** The index of the last entry that sets the clock back. */
+  #rewindIndex = 0;
+  /** Whether the cluster's feature level allows such entries. */
+  mayRewind: () => boolean = () => false;
   /**
-   * The lead of the shard clock over the local clock, and the local time, when leadership began.
+   * The local time if the last `peekMs` lagged it by more than `expiryLagMsMax`, and keys may have
+   * expired in between. Otherwise 0.
    */
-  #aheadMs = 0;
-  #leaderSinceMs = 0;
+  overdueMs = 0;
+  /** The monotonic time until which reads wait for the entry that would end that lag. */
+  #awaitedUntilMs = 0;
   /** Reads are close to the upper bound, so an entry should be proposed to raise it. */
   needsClockEntry = false;
   /** On a standby, an expired key can reappear anyway, so reads may pass the upper bound. */
@@ -75,14 +89,9 @@ export class ShardClock {
   readonly #unexpired = { index: -1, ms: 0 };
 
   /** @param state Returns the applied state. It is a function because a snapshot can replace it. */
-  constructor(
-    clock: Clock,
-    state: () => AppliedClockState,
-    start: ClockReading = readClock(clock),
-  ) {
+  constructor(clock: LocalClock, state: () => AppliedClockState) {
     this.#clock = clock;
     this.#state = state;
-    this.#offsetMs = start.wallMs - start.monotonicMs;
   }
 
   /**
@@ -93,22 +102,79 @@ export class ShardClock {
     failpoints.reached?.("serve.clockSet");
     const applied = this.#state();
     const mayBeSeen = applied.holdsExpiries && !injectedBugs.clockUpperBoundIgnored;
-    const upperBoundMs = mayBeSeen ? applied.upperBoundMs : 0;
-    this.#floorMs = Math.max(applied.timeMs, upperBoundMs, this.#floorMs);
+    this.onRoleChanged();
+    this.#isLeader = true;
+    this.#seenMs = Math.max(applied.timeMs, mayBeSeen ? applied.upperBoundMs : 0);
     this.#upperBoundMs = 0;
     this.#lastIndex = 0;
     this.#isNearBound = false;
     this.needsClockEntry = false;
     this.#isFrozen = false;
-    this.#leaderSinceMs = this.#localMs();
-    this.#aheadMs = this.#floorMs - this.#leaderSinceMs;
+    this.nowMs();
+  }
+
+  /** Forgets the readings of a leader. Only the applied entries bind its successor. */
+  onRoleChanged(): void {
+    this.#isLeader = false;
+    this.#seenMs = this.#rewindIndex = this.overdueMs = 0;
+    this.#slew = null;
   }
 
   /** Returns the time of the shard clock, in whole Unix ms. */
   nowMs(): number {
-    const localMs = this.#localMs();
-    const slewMs = Math.ceil((localMs - this.#leaderSinceMs) * SLEW);
-    return Math.max(localMs, localMs + this.#aheadMs - slewMs, this.#floorMs, this.#state().timeMs);
+    return Math.max(this.#read(this.#localMs()), this.#state().timeMs);
+  }
+
+  /** Returns the local time, or a later one if the leader has already read a later one. */
+  #read(localMs: number): number {
+    const clock = this.#clock;
+    let nowMs = localMs;
+    if (localMs < this.#seenMs || this.#slew !== null) {
+      const { fromMs, sinceMs } = (this.#slew ??= {
+        fromMs: this.#seenMs,
+        sinceMs: clock.monotonicMs(),
+      });
+      nowMs = Math.max(localMs, fromMs + Math.floor((clock.monotonicMs() - sinceMs) * (1 - SLEW)));
+      if (nowMs === localMs) this.#slew = null;
+    }
+    if (this.#isLeader && !clock.isSettling) this.#seenMs = nowMs;
+    return nowMs;
+  }
+
+  /** Whether no entry may be proposed, because its time could be wrong. */
+  get holdsEntries(): boolean {
+    return this.isFarAhead || this.#clock.isSettling || this.#isRewinding;
+  }
+
+  /** Whether reads must wait briefly for the right time. Call `peekMs` first. */
+  get holdsReads(): boolean {
+    if (this.#clock.isSettling) return true;
+    return this.overdueMs !== 0 && this.#clock.monotonicMs() < this.#awaitedUntilMs;
+  }
+
+  /** Whether a wrong clock has put the shard clock so far ahead that it must be set back. */
+  get isFarAhead(): boolean {
+    const aheadMs = Math.max(this.#seenMs, this.#state().timeMs) - this.#localMs();
+    if (aheadMs <= limits.otherShardAheadMsMax || injectedBugs.clockNeverRewound) return false;
+    return (
+      this.#clock.isAgreed && !this.#clock.isSettling && !this.#isRewinding && this.mayRewind()
+    );
+  }
+
+  /** Requests the entry that sets the clock back, if one is needed. */
+  checkLead(): void {
+    if (this.isFarAhead) this.needsClockEntry = true;
+  }
+
+  get #isRewinding(): boolean {
+    return this.#rewindIndex > this.#state().appliedIndex;
+  }
+
+  /** Reports that the last proposed entry sets the clock back to the local time. */
+  onRewindProposed(): void {
+    this.#rewindIndex = this.#lastIndex;
+    this.#seenMs = this.#upperBoundMs = 0;
+    this.#slew = null;
   }
 
   /**
@@ -126,7 +192,7 @@ export class ShardClock {
   }
 
   #localMs(): number {
-    return Math.floor(this.#clock.monotonicMs() + this.#offsetMs);
+    return Math.floor(this.#clock.wallMs());
   }
 
   /** Returns `timeMs`, or an earlier time if a key of the applied state may expire by then. */
@@ -159,7 +225,7 @@ export class ShardClock {
     return lags;
   }
 
-  /** Returns the time at which a read on the leader runs, and requests an entry if one is due. */
+  /** Returns the latest time that the log allows for reads, and requests an entry if one is due. */
   readMs(): number {
     const timeMs = this.peekMs();
     this.onRead();
@@ -169,15 +235,29 @@ export class ShardClock {
   /** Like {@link readMs}, but requests no entry. Call `onRead` if a read uses the result. */
   peekMs(): number {
     const applied = this.#state();
+    const wasOverdue = this.overdueMs !== 0;
     this.#isNearBound = false;
+    this.overdueMs = 0;
     if (!applied.holdsExpiries) return this.nowMs();
+    const localMs = this.#localMs();
     const isIdle = this.#lastIndex <= applied.appliedIndex && !this.#isFrozen;
-    const nowMs = isIdle ? this.nowMs() : Math.max(this.#inFlightMs, applied.timeMs);
-    const upperBoundMs = Math.max(applied.upperBoundMs, applied.timeMs);
+    const nowMs = Math.max(isIdle ? this.#read(localMs) : this.#inFlightMs, applied.timeMs);
+    const timeMs = this.#withinBound(nowMs, Math.max(applied.upperBoundMs, applied.timeMs));
+    if (localMs - timeMs <= limits.expiryLagMsMax || injectedBugs.stalledLogDelaysExpiry)
+      return timeMs;
+    if (this.#beforeExpiry(localMs) === localMs) return timeMs;
+    // Later entries must not get an earlier time than these reads.
+    this.#read(localMs);
+    this.overdueMs = localMs;
+    if (!wasOverdue) this.#awaitedUntilMs = isIdle ? this.#clock.monotonicMs() + ENTRY_WAIT_MS : 0;
+    return timeMs;
+  }
+
+  #withinBound(nowMs: number, upperBoundMs: number): number {
     // No entry has more headroom than this, so most reads avoid a second call to the clock.
     if (nowMs <= upperBoundMs - HEADROOM_MS * HEADROOM_MARGIN) return nowMs;
     const isNear = nowMs > upperBoundMs - this.#headroomMs(nowMs) * HEADROOM_MARGIN;
-    this.#isNearBound = isNear && this.#upperBoundMs <= applied.upperBoundMs;
+    this.#isNearBound = isNear && this.#upperBoundMs <= this.#state().upperBoundMs;
     if (nowMs <= upperBoundMs || this.isStandby()) return nowMs;
     return Math.max(upperBoundMs, this.#beforeExpiry(nowMs));
   }
@@ -193,13 +273,15 @@ export class ShardClock {
 
   /**
    * Returns the time for stale reads on any replica. They find the keys that existed at the last
-   * applied entry, but TTLs keep counting down after its upper bound has passed.
+   * applied entry, but TTLs keep counting down after its upper bound has passed. If no entries
+   * arrive, keys expire by the local clock, as on a Redis replica.
    */
   staleMs(): number {
     const { holdsExpiries, timeMs, upperBoundMs } = this.#state();
     if (!holdsExpiries) return timeMs;
     const nowMs = this.nowMs();
-    return nowMs <= upperBoundMs ? timeMs : Math.max(timeMs, this.#beforeExpiry(nowMs));
+    if (nowMs <= upperBoundMs) return timeMs;
+    return Math.max(timeMs, this.#beforeExpiry(nowMs), nowMs - limits.expiryLagMsMax);
   }
 
   /**
@@ -208,8 +290,6 @@ export class ShardClock {
   stamp(header: EntryHeader): void {
     const nowMs = this.nowMs();
     if (this.#lastIndex <= this.#state().appliedIndex) this.#inFlightMs = nowMs;
-    strict.invariant?.(nowMs >= this.#floorMs, "the time of entries never decreases");
-    this.#floorMs = nowMs;
     header.timeMs = nowMs;
     header.upperBoundMs = nowMs + this.#headroomMs(nowMs);
     this.#upperBoundMs = header.upperBoundMs;

@@ -11,7 +11,7 @@ import { forwardTimeListenerOf } from "./core/slow-commands.ts";
 /** The platform services that the server of a node needs. */
 export type ServerPlatform = Pick<
   ServerEnvironment,
-  "clock" | "scheduler" | "network" | "random" | "report" | "connect"
+  "scheduler" | "network" | "random" | "report" | "connect"
 >;
 
 /** Creates the server for a node that is open but not started. The server is not listening yet. */
@@ -22,7 +22,8 @@ export function serveNode(
   options: RespServerOptions,
 ): RespServer {
   const { node, membership } = cluster;
-  const { clock, scheduler, network, random, report, connect } = platform;
+  const { scheduler, network, random, report, connect } = platform;
+  const { clock } = node.environment;
   const { accessLease } = node.peers;
   const server = RespServer.create(
     {

@@ -174,7 +174,12 @@ test("works while the application uses fake timers", async () => {
     const data = lab.freshDirectory("held");
     const db = await open(data);
     await db.set("a", 1, { ttlMs: 60_000 });
+    vi.advanceTimersByTime(3_600_000);
+    await db.set("b", 1, { ttlMs: 60_000 });
     expect(await db.get("a")).toBe("1");
+    vi.useRealTimers();
+    const dueMs = Number(await db.command("PEXPIRETIME", "b"));
+    expect(Math.abs(dueMs - Date.now() - 60_000)).toBeLessThan(30_000);
     await db.close();
   } finally {
     vi.useRealTimers();

@@ -25,6 +25,7 @@ export type WaitLimit =
   | "txnCleanupRecordsMax"
   | "txnRetainedBytesMax"
   | "otherShardAheadMsMax"
+  | "expiryLagMsMax"
   | "resendMsMax"
   | "sessionIdleMsMax"
   | "sessionSweepMs"
@@ -201,8 +202,17 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     description:
       "How far another shard can advance a shard's clock past its leader's, so that keys do not " +
       "expire early.",
-    whenExceeded: "The shard clock does not advance any further.",
+    whenExceeded:
+      "The shard clock does not advance any further. If it is further ahead for another reason, " +
+      "it is set back.",
     isInternal: true,
+  },
+  expiryLagMsMax: {
+    value: 1_000,
+    unit: "ms",
+    description: "How long a key can be read after its expiration time while the log is blocked.",
+    whenExceeded: "A read finds the key expired, or fails with `TRYAGAIN`.",
+    simulatedRange: [300, 1_000],
   },
   resendMsMax: {
     value: (of) => Math.floor(of("sessionIdleMsMax") / 3),

@@ -35,6 +35,7 @@ export const SHARD_BUGS = [
 
 /** Bugs whose schedule rarely occurs by chance. Each has a test that scripts the schedule. */
 export type ScriptedBug =
+  | "clockNeverRewound"
   | "repairFromNewerData"
   | "repairFromLaggingReplica"
   | "rejectedTxnPreparedLater"

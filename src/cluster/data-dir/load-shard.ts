@@ -2,7 +2,6 @@
 // entries after the snapshot. A `Shard` is constructed from the result without further I/O.
 import { limits } from "../../base/limits/limits.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
-import { type ClockReading, readClock } from "../../platform/clock.ts";
 import { EMPTY_CONF } from "../../raft/conf-change.ts";
 import { resolveRaftConfig } from "../../raft/raft-config.ts";
 import { Raft } from "../../raft/raft-core.ts";
@@ -39,7 +38,7 @@ export interface LoadedShard {
   readonly file: SnapshotFile | null;
   readonly values: ValueFiles | null;
   readonly skips: StoredSkips;
-  readonly loadedAt: ClockReading;
+  readonly loadedAtMs: number;
   /** Whether this node has had no replica of the shard before. */
   readonly isFirstReplica: boolean;
 }
@@ -109,9 +108,20 @@ export class ShardLoader {
     };
     const raft = this.#newRaft(origin, initial);
     if (isUnsaved) raft.loseState();
-    const loadedAt = readClock(environment.clock);
+    const loadedAtMs = environment.clock.monotonicMs();
     const isFirstReplica = origin.splitFrom !== undefined && found === undefined && !wasDropped;
-    return { origin, applier, raft, initial, store, file, values, skips, loadedAt, isFirstReplica };
+    return {
+      origin,
+      applier,
+      raft,
+      initial,
+      store,
+      file,
+      values,
+      skips,
+      loadedAtMs,
+      isFirstReplica,
+    };
   }
 
   #newRaft({ wasDropped, droppedIndex = Infinity }: ShardOrigin, initial: InitialState): Raft {

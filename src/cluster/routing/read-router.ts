@@ -59,6 +59,7 @@ export class ReadRouter {
     // Each shard has its own lease and its own clock.
     const shardTime = only === null ? replica.leaseReadTime() : time;
     if (shardTime === null || replica.blocksRead(command, args)) return null;
+    if (replica.readsDueKey(command, database, args)) return null;
     return replica.readContext(shardTime, database);
   }
 

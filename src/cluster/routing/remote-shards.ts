@@ -88,7 +88,7 @@ export class RemoteShards {
         hasSameResultInLog: ({ group }) =>
           level.supports(group === "json" ? "loggedJsonReads" : "loggedReads"),
       },
-      () => environment.clock.monotonicMs(),
+      environment.clock,
       this.requestIds,
       (batch) => {
         this.byId.get(id)?.onStaleRoute(batch.epoch);

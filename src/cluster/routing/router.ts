@@ -116,7 +116,7 @@ export class Router {
       this.#frame,
     );
     this.pipelines = dispatcher.pipelines;
-    this.#queues = new SessionQueues(dispatcher, () => environment.clock.monotonicMs());
+    this.#queues = new SessionQueues(dispatcher, environment.clock);
   }
 
   /** Whether commands need routing, because no single local shard owns all slots. */

@@ -1,6 +1,7 @@
 // The queue that preserves one session's command order across shards. A session normally has
 // operations in flight in one shard and at one epoch (a counter that increases when slots leave the
 // shard). Its other operations wait here. See docs/internals/routing.md.
+import type { Clock } from "../../platform/clock.ts";
 import { isTooOldToResend, waitTimeoutMs, type WaitReason } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
@@ -225,12 +226,13 @@ export function nextDestination(
   queue: Readonly<SessionQueue>,
   routing: Routing,
   nowMs: number,
+  clock: Clock,
 ): NextDestination {
   const first = queue.waiting[0]!;
   const { bytes, command, target, sequence, sinceMs, arrivedUnsharded, hasRerouteTimedOut } = first;
   if (queue.wouldOvertake(sequence, target)) return WAIT_FOR_PREDECESSORS;
   if (hasRerouteTimedOut) return STALE_ROUTE;
-  if (hasOrigin(bytes, 0) && isTooOldToResend(sinceMs, nowMs))
+  if (hasOrigin(bytes, 0) && isTooOldToResend(sinceMs, clock))
     return { kind: "nowhere", wait: queue.wait };
   // A resent script must not go straight to the shard, whose stored reply may be internal.
   const only = arrivedUnsharded && first.sentAs === undefined ? routing.only() : null;

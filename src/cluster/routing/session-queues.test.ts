@@ -13,6 +13,8 @@ import type { SharedLogFrame } from "./shared-log-frame.ts";
 import { type SessionQueuesHost, SessionQueues } from "./session-queues.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
 
+const clockOf = (now: () => number) => ({ monotonicMs: now, wallMs: now });
+
 const COMMANDS = 100;
 const TICK_MS = 50;
 
@@ -50,7 +52,10 @@ async function runAlternating(
     },
     frame: { tryJoin: () => false } as unknown as SharedLogFrame,
   };
-  const lanes = new SessionQueues(host, () => nowMs);
+  const lanes = new SessionQueues(
+    host,
+    clockOf(() => nowMs),
+  );
   const set = appliedCommands.byName("set")!;
   for (let sequence = 1; sequence <= COMMANDS; sequence++) {
     const args = argsOf(["SET", sequence % 2 === 0 ? "left" : "right", "value"]);
@@ -95,7 +100,10 @@ test.each(["a migration", "a cross-shard read"])(
       frame: { tryJoin: () => false },
       mapVersion: 1,
     };
-    const queues: SessionQueues = new SessionQueues(host as unknown as SessionQueuesHost, () => 0);
+    const queues: SessionQueues = new SessionQueues(
+      host as unknown as SessionQueuesHost,
+      clockOf(() => 0),
+    );
     queues.isRelaxed = true;
     const session = { sessionId: 1, acknowledged: 1 };
     const target = session as ReplyTarget;
@@ -121,7 +129,10 @@ test("no operation bypasses the queues after a queued one has taken another rout
     only: () => null,
     onAnswered: () => queues.dispatchQueued(),
   };
-  const queues: SessionQueues = new SessionQueues(host as unknown as SessionQueuesHost, () => 0);
+  const queues: SessionQueues = new SessionQueues(
+    host as unknown as SessionQueuesHost,
+    clockOf(() => 0),
+  );
   expect(queues.tryBypass(only)).toBe(true);
   const target = { sessionId: 1, acknowledged: 1 } as ReplyTarget;
   queues.enqueue(appliedCommands.byName("flushall")!, true, 0, argsOf(["FLUSHALL"]), target, 1);
@@ -148,7 +159,7 @@ test("batches consecutive scripts for the same shard", () => {
       },
       frame: { tryJoin: () => false } as unknown as SharedLogFrame,
     },
-    () => 0,
+    clockOf(() => 0),
   );
   let answered = 0;
   const target = {
@@ -185,7 +196,10 @@ test.each([[[1, 2, 3]], [[]]])(
       onAnswered: () => lanes.dispatchQueued(),
       frame: { tryJoin: () => false } as unknown as SharedLogFrame,
     };
-    const lanes: SessionQueues = new SessionQueues(host, () => 0);
+    const lanes: SessionQueues = new SessionQueues(
+      host,
+      clockOf(() => 0),
+    );
     const target = { sessionId: 1, acknowledged: 1, openOperations: 3 } as unknown as ReplyTarget;
     for (const sequence of seen) expect(lanes.trySendNow(old, true, target, sequence)).toBe(true);
     const set = appliedCommands.byName("set")!;
@@ -212,7 +226,10 @@ test("an operation at a newer epoch waits for those sent at the older epoch", ()
     onAnswered: () => {},
     frame: { tryJoin: () => false } as unknown as SharedLogFrame,
   };
-  const lanes = new SessionQueues(host as unknown as SessionQueuesHost, () => 0);
+  const lanes = new SessionQueues(
+    host as unknown as SessionQueuesHost,
+    clockOf(() => 0),
+  );
   const target = { sessionId: 1, acknowledged: 0 };
   const enter = (sequence: number): boolean =>
     lanes.trySendNow(entrance, true, target as unknown as ReplyTarget, sequence);
@@ -244,7 +261,10 @@ function leaderless() {
     only: () => shard,
     onAnswered: () => (state.told = errors.length),
   } as unknown as SessionQueuesHost;
-  const lanes = new SessionQueues(host, () => state.nowMs);
+  const lanes = new SessionQueues(
+    host,
+    clockOf(() => state.nowMs),
+  );
   const write = (sequence: number): void => {
     const args = argsOf(["SET", "k", "v"]);
     lanes.enqueue(appliedCommands.byName("set")!, true, 0, args, target as never, sequence);
@@ -309,7 +329,10 @@ test("sends a command to its own shard after an earlier one timed out without a 
     route: shardOf,
     onAnswered() {},
   } as unknown as SessionQueuesHost;
-  const lanes = new SessionQueues(host, () => nowMs);
+  const lanes = new SessionQueues(
+    host,
+    clockOf(() => nowMs),
+  );
   for (const [at, key] of ["left", "right"].entries()) {
     const args = argsOf(["SET", key, "v"]);
     lanes.enqueue(appliedCommands.byName("set")!, true, 0, args, target as never, at + 1);

@@ -1,6 +1,7 @@
 // Queues the operations that cannot be sent yet, because a shard has no leader or the session has
 // earlier commands in flight in another shard. A session's commands thus take effect in order,
 // unless `isRelaxed` is set. See docs/internals/routing.md.
+import type { Clock } from "../../platform/clock.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -72,14 +73,14 @@ export class SessionQueues {
   /** The number of queues that remained after idle ones were last deleted. */
   #sizeKept = 0;
   readonly #host: SessionQueuesHost;
-  readonly #now: () => number;
+  readonly #clock: Clock;
   /** Reused to decode each operation that a shard returns. */
   readonly #returnedArgs = new Args();
 
   /** @param now Returns the monotonic time in milliseconds. */
-  constructor(host: SessionQueuesHost, now: () => number) {
+  constructor(host: SessionQueuesHost, clock: Clock) {
     this.#host = host;
-    this.#now = now;
+    this.#clock = clock;
   }
 
   /** Whether any session has queued operations. */
@@ -176,7 +177,7 @@ export class SessionQueues {
       pipelineKind: pipelineKindOf(command, isWrite, args, bytes),
       target,
       sequence,
-      sinceMs: this.#now(),
+      sinceMs: this.#clock.monotonicMs(),
       arrivedUnsharded: this.#host.only() !== null,
       hasRerouteTimedOut: false,
     });
@@ -218,7 +219,7 @@ export class SessionQueues {
         target,
         sequence,
         epoch,
-        this.#now(),
+        this.#clock.monotonicMs(),
         typeof route === "string" ? 0 : (route.replica?.appliedIndex ?? 0),
       );
       // The session's later operations in that shard were routed before the same migration, so they
@@ -237,7 +238,7 @@ export class SessionQueues {
 
   /** Fails operations that have timed out, and deletes idle queues. Called on every node tick. */
   tick(): void {
-    const nowMs = this.#now();
+    const nowMs = this.#clock.monotonicMs();
     for (const sessionQueue of this.#waiting) {
       while (sessionQueue.hasTimedOut(nowMs)) {
         this.#failFirst(sessionQueue, sessionQueue.wait);
@@ -253,9 +254,9 @@ export class SessionQueues {
   }
 
   #dispatchQueue(sessionQueue: SessionQueue): void {
-    const nowMs = this.#now();
+    const nowMs = this.#clock.monotonicMs();
     while (sessionQueue.waiting.length > 0) {
-      const destination = nextDestination(sessionQueue, this.#host, nowMs);
+      const destination = nextDestination(sessionQueue, this.#host, nowMs, this.#clock);
       if (destination.kind === "waits") {
         sessionQueue.wait = destination.wait;
         if (isWaitForLeader(destination.wait)) sessionQueue.leaderlessMs = nowMs;
@@ -321,7 +322,7 @@ export class SessionQueues {
     { target, sequence }: QueuedOperation,
   ): void {
     if (shard !== this.#soleShard) this.#soleShard = null;
-    const nowMs = this.#now();
+    const nowMs = this.#clock.monotonicMs();
     sessionQueue.stalledMs = sessionQueue.stalledMsAt(nowMs);
     sessionQueue.progressMs = nowMs;
     sessionQueue.noteMapVersion(shard === null ? null : this.#host.mapVersion, target);
@@ -376,7 +377,8 @@ export class SessionQueues {
     const sessionQueue = this.#queueOf(target, sequence);
     sessionQueue.isReadingAll = readsAllKeys(command.id);
     const again = await this.#host.runCrossShard(operations, route);
-    if (sessionQueue.isReadingAll && again.length === 0) sessionQueue.progressMs = this.#now();
+    if (sessionQueue.isReadingAll && again.length === 0)
+      sessionQueue.progressMs = this.#clock.monotonicMs();
     sessionQueue.isReadingAll = false;
     for (const operation of again) this.#requeue(operation);
     this.#host.onAnswered();
@@ -402,7 +404,7 @@ export class SessionQueues {
     const { target, sequence, bytes } = operation;
     const sessionQueue = this.#queueOf(target, sequence);
     if (sessionQueue.waiting.length === 0) {
-      sessionQueue.progressMs = this.#now();
+      sessionQueue.progressMs = this.#clock.monotonicMs();
       sessionQueue.stalledMs = 0;
       sessionQueue.wait = "turn";
     }

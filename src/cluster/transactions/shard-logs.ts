@@ -294,9 +294,8 @@ class StepSession implements ReplyTarget {
     }
     const retries = this.#retries;
     this.#retries = [];
-    const nowMs = this.#clock.monotonicMs();
     for (const step of retries) {
-      const isLate = isTooOldToResend(step.sinceMs, nowMs);
+      const isLate = isTooOldToResend(step.sinceMs, this.#clock);
       const isUnknown = this.#directory.endpointOf(this.#shard) === undefined && !isGone;
       if (isLate || (isUnknown && this.#hasTimedOut(step)))
         step.onEnd(waitFailure("shard", step.mayHaveRun));

@@ -8,6 +8,7 @@ import type { DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { splitShardCommand } from "./split-shard.ts";
 import { endShard, isAbandoned, recordAbandoned } from "./txn-records.ts";
+import { rewindClockCommand } from "./rewind-clock.ts";
 
 /**
  * The argument is the number of the shard to remove. That shard ends if it is empty, and then
@@ -64,8 +65,9 @@ export function readKnownOwners(reply: Uint8Array): MigratedSlots {
   return JSON.parse(Buffer.from(reply).toString()) as MigratedSlots;
 }
 
-/** The steps that create and remove shards. */
+/** The operations on a shard as a whole. */
 export const shardCommands: readonly DataCommand[] = [
+  rewindClockCommand,
   splitShardCommand,
   endShardCommand,
   abandonShardsCommand,

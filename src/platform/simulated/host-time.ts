@@ -9,6 +9,8 @@ import type { SimWorld } from "./sim-world.ts";
 export class HostTime {
   /** The offset of the wall clock from true time. */
   wallSkewMs = 0;
+  /** A further, large offset, with which the wall clock counts as wrong. */
+  wallStepMs = 0;
   /**
    * Counts rate changes, suspensions and resumptions. A timer that was set before a change checks
    * its deadline again.

@@ -113,6 +113,12 @@ export class SimHost {
     this.resume();
   }
 
+  /** Makes the wall clock wrong by `ms`, in addition to its skew, or corrects it if that is 0. */
+  stepWall(ms: number): void {
+    this.world.fault("wallJump", `${this.name} by ${ms - this.time.wallStepMs} ms`);
+    this.time.wallStepMs = ms;
+  }
+
   /**
    * Suspends the host like a virtual machine: nothing runs, no packets arrive, and its monotonic
    * clock stops.

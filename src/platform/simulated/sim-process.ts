@@ -47,7 +47,7 @@ export class SimProcess {
         }
         return own();
       },
-      wallMs: () => Math.floor(startWallMs + own() + sleptMs() + host.wallSkewMs),
+      wallMs: () => Math.floor(startWallMs + own() + sleptMs() + host.wallSkewMs + time.wallStepMs),
     };
     this.scheduler = {
       after: (delayMs, run) => new SimTimer(this, delayMs, run),

@@ -1,5 +1,6 @@
 // Manages the file descriptor limit. Accepted connections may not use the descriptors reserved for
 // the node, and file operations wait if none is free.
+import { performance } from "node:perf_hooks";
 import { closeSync, fstatSync, openSync, readFileSync } from "node:fs";
 import type { Server, Socket } from "node:net";
 import { codeOf } from "../../base/errors.ts";

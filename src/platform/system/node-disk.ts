@@ -1,5 +1,6 @@
 // Implements `Disk` on Node's file system API. Files and directories are created readable only by
 // their owner.
+import { performance } from "node:perf_hooks";
 import * as fs from "node:fs";
 import * as path from "node:path";
 import { codeOf } from "../../base/errors.ts";

@@ -1,5 +1,6 @@
 // Implements `Scheduler` on Node's event loop. Its timers do not keep the process alive. The timer
 // functions are imported, because the global ones may be a browser's or a test's fakes.
+import { performance } from "node:perf_hooks";
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import { Fifo } from "../../base/fifo.ts";
 import type { Scheduler, Timer } from "../clock.ts";

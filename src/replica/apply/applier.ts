@@ -111,7 +111,7 @@ export class Applier {
     return earliestExpiryMs(this.keyspace.store);
   }
 
-  /** The highest time in an applied entry, in Unix ms. It is the only clock that writes see. */
+  /** The time of the applied entries, in Unix ms. It is the only clock that writes see. */
   get timeMs(): number {
     return this.#runner.timeMs;
   }
@@ -228,6 +228,8 @@ export class Applier {
     // Free the last removed record now. If it keeps memory full, no later write would come to free
     // it.
     keyspace.store.freePending();
+    // The entry has set the shard clock back.
+    if (this.timeMs < header.timeMs) this.upperBoundMs = this.timeMs;
     this.sessions.sweep(this.timeMs);
     this.appliedIndex = index;
     this.appliedTerm = term;

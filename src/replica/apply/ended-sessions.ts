@@ -43,6 +43,11 @@ export class EndedSessions {
     this.#ranges = this.#ranges.filter(({ nowMs }) => nowMs >= timeMs);
   }
 
+  /** Moves all later times back to `timeMs`. */
+  rewind(timeMs: number): void {
+    this.#ranges = this.#ranges.map((it) => ({ ...it, nowMs: Math.min(it.nowMs, timeMs) }));
+  }
+
   /** Returns the index of the first range that does not end before `session`. */
   #indexOf(session: number): number {
     let [low, high] = [0, this.#ranges.length];

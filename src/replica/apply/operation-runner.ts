@@ -44,7 +44,7 @@ export class OperationRunner implements NonKeyspaceState {
    */
   readonly reading: ApplyContext;
   sessions: SessionTable;
-  /** The highest time of the shard clock so far, in Unix ms. */
+  /** The time of the shard clock, in Unix ms. */
   timeMs: number = WIDE_ZERO;
   hlcMs = 0;
   /** The arguments of the operation that ran last. */
@@ -102,6 +102,13 @@ export class OperationRunner implements NonKeyspaceState {
     const { context, reading } = this;
     if (timeMs > this.timeMs) this.timeMs = timeMs;
     context.nowMs = reading.nowMs = context.keyspace.nowMs = this.timeMs;
+  }
+
+  rewindClock(timeMs: number): void {
+    if (timeMs >= this.timeMs) return;
+    this.timeMs = timeMs;
+    this.advanceClock(timeMs);
+    this.sessions.rewind(timeMs);
   }
 
   runPinned(pinned: PinnedValues, run: () => void): void {

@@ -278,6 +278,15 @@ export class SessionTable {
     this.#ended.dropBefore(oldestMs);
   }
 
+  /** Moves all later times back to `nowMs`, so that the sessions can still expire. */
+  rewind(nowMs: number): void {
+    this.#sweptAtMs = Math.min(this.#sweptAtMs, nowMs);
+    this.#noExpiryUntilMs = 0;
+    for (const record of this.#sessions.values())
+      record.lastUseMs = Math.min(record.lastUseMs, nowMs);
+    this.#ended.rewind(nowMs);
+  }
+
   /** Whether the table has idle sessions or ranges for {@link SessionTable.sweep} to expire. */
   hasExpired(nowMs: number): boolean {
     if (nowMs - this.#sweptAtMs < limits.sessionSweepMs || nowMs <= this.#noExpiryUntilMs)

@@ -299,8 +299,8 @@ describe("commands without a rule", () => {
       effects script script-pipeline scripted-exec
       scripted-once scripted-commit-txn atomic-exec lock-slots import-slots release-slots
       abort-migration unlock-slots prepare-txn finalize-txn abort-txn clean-up-txns commit-txn
-      lock-txn commit-parts run-part take-dead-letters add-dead-letters
-      end-sessions split-shard end-shard abandon-shards entry-position follow transact
+      lock-txn commit-parts run-part take-dead-letters add-dead-letters end-sessions
+      rewind-clock split-shard end-shard abandon-shards entry-position follow transact
       query-txn-status export-slots evaluate`;
     expect(lacking(appliedCommands.all)).toEqual(known.split(/\s+/u));
   });

@@ -108,7 +108,7 @@ describe("Forwarder", () => {
         rejectsAsText: () => isLegacy,
         hasSameResultInLog: () => !isLegacy,
       },
-      () => nowMs,
+      { monotonicMs: () => nowMs, wallMs: () => nowMs },
       numbers,
       (batch) => returned.push(batch),
     );

@@ -3,6 +3,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
+import type { Clock } from "../../platform/clock.ts";
 import { encodeWithOrigin, hasOrigin, OperationBuffer } from "../../commands/internal/operation.ts";
 import { convertLegacyUndeclared } from "../../commands/internal/legacy-undeclared.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
@@ -67,7 +68,7 @@ const REPLY_BYTES_INITIAL = 256 * 1024;
  */
 export class Forwarder {
   readonly #leaders: LeaderTransport;
-  readonly #now: () => number;
+  readonly #clock: Clock;
   /** In arrival order. The key is the request ID minus the first ID. */
   readonly #outstanding = new Map<number, OutstandingOperation>();
   readonly #sessions = new Map<number, OutstandingQueue>();
@@ -95,18 +96,17 @@ export class Forwarder {
   readonly #scratch = new OperationBuffer();
 
   /**
-   * @param now Returns monotonic milliseconds.
    * @param reroute Receives operations that must be routed again, because their slots may have
    *   moved.
    */
   constructor(
     leaders: LeaderTransport,
-    now: () => number,
+    clock: Clock,
     requestIds: RequestIds,
     reroute: (batch: Batch) => void,
   ) {
     this.#leaders = leaders;
-    this.#now = now;
+    this.#clock = clock;
     this.#requestIds = requestIds;
     this.#reroute = reroute;
   }
@@ -150,7 +150,7 @@ export class Forwarder {
   forward(batch: Batch, leader: number, term: number, hasReplica = false): void {
     // Earlier operations must reach a new leader first.
     if (leader !== this.#leader || term !== this.#term) this.resendAll(leader, term);
-    const nowMs = this.#now();
+    const nowMs = this.#clock.monotonicMs();
     const scratch = this.#scratch;
     const operations: OutstandingOperation[] = [];
     const ends: number[] = [];
@@ -241,7 +241,7 @@ export class Forwarder {
       if (response.kind === "notLeader" && operation.attempts > 0) operation.attempts--;
       this.#discardHeldAfter(operation);
       this.#markUnsent(operation);
-      operation.notBeforeMs = Math.max(operation.notBeforeMs, this.#now() + RETRY_MS);
+      operation.notBeforeMs = Math.max(operation.notBeforeMs, this.#clock.monotonicMs() + RETRY_MS);
       return true;
     }
     if (this.#discardIfOutdated(from, operation)) return true;
@@ -335,7 +335,7 @@ export class Forwarder {
   /** Sends the operations that were waiting for this response. */
   #sendNext(from: number, { queue }: OutstandingOperation): void {
     // The session is making progress, so the operations that are held back must not time out.
-    if (queue.awaitsReads) queue.keepaliveMs = this.#now();
+    if (queue.awaitsReads) queue.keepaliveMs = this.#clock.monotonicMs();
     if (from === this.#leader && !this.#confirmed) {
       this.#confirmed = true;
       this.#sendUnsent();
@@ -345,7 +345,7 @@ export class Forwarder {
   #receivePart(from: number, operation: OutstandingOperation, part: ReplyPart): void {
     if (from !== this.#leader && this.#discardIfOutdated(from, operation)) return;
     const { target, isRead, request, queue } = operation;
-    queue.keepaliveMs = this.#now();
+    queue.keepaliveMs = this.#clock.monotonicMs();
     const rejection =
       !isRead || part.at > 0 ? null : (target.longReplyError?.(part.length) ?? null);
     if (rejection !== null) {
@@ -391,7 +391,7 @@ export class Forwarder {
     if (from !== this.#leader) return;
     for (const session of sessions) {
       const queue = this.#sessions.get(session);
-      if (queue !== undefined) queue.keepaliveMs = this.#now();
+      if (queue !== undefined) queue.keepaliveMs = this.#clock.monotonicMs();
     }
   }
 
@@ -415,7 +415,8 @@ export class Forwarder {
     for (const operation of this.#outstanding.values()) {
       this.#markUnsent(operation);
       const { target, sequence, arrivedMs } = operation;
-      const isAbandoned = target.isAbandoned?.(sequence, this.#now() - arrivedMs) === true;
+      const isAbandoned =
+        target.isAbandoned?.(sequence, this.#clock.monotonicMs() - arrivedMs) === true;
       operation.notBeforeMs = isAbandoned ? NEVER : 0;
       this.#hasUnsendable ||= isAbandoned;
     }
@@ -521,7 +522,7 @@ export class Forwarder {
   /** Sends a session's unsent operations, up to the first one that has to wait. */
   #sendInOrder(queue: OutstandingQueue): void {
     if (queue.awaitsReads && queue.readsInFlight > 0) return;
-    const nowMs = this.#now();
+    const nowMs = this.#clock.monotonicMs();
     queue.awaitsReads = false;
     let isFirst = true;
     let afterLarge = false;
@@ -545,7 +546,7 @@ export class Forwarder {
   #sendOne(operation: OutstandingOperation): boolean {
     const { queue, attempts, arrivedMs } = operation;
     const laterWrite = operation.wasRejected ? operation.laterWrite : "none";
-    const isTooOld = operation.isWrite && attempts > 0 && isTooOldToResend(arrivedMs, this.#now());
+    const isTooOld = operation.isWrite && attempts > 0 && isTooOldToResend(arrivedMs, this.#clock);
     if (isTooOld || laterWrite === "mayHaveRun") {
       operation.notBeforeMs = NEVER;
       this.#hasUnsendable = true;

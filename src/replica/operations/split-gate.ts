@@ -19,6 +19,7 @@ export interface SplittingReplica {
   readonly raft: Raft;
   readonly state: () => ShardState;
   readonly proposer: Proposer;
+  readonly clock: { readonly holdsEntries: boolean };
   readonly slotGate: SlotGate;
   readonly operations: { readonly hasReads: boolean };
 }
@@ -80,6 +81,7 @@ export class SplitGate {
     }
     if (raft.appliedIndex < raft.lastIndex || operations.hasReads) return false;
     this.cancel();
+    if (this.#replica.clock.holdsEntries) return false;
     const { voters, votersOutgoing } = raft.conf;
     if (votersOutgoing.length > 0) return false;
     const args = splitArguments({ ...request, voters });

@@ -18,21 +18,25 @@ const ROUNDS_KEPT = 256;
  */
 export class LeaderLease {
   readonly #durationMs: number;
+  readonly #clock: Pick<Clock, "suspendedMsSince">;
   readonly #sentAtMs = new Float64Array(ROUNDS_KEPT);
   readonly #roundOf = new Float64Array(ROUNDS_KEPT).fill(-1);
   #untilMs = Number.NEGATIVE_INFINITY;
+  /** When the round that gave the lease was sent. */
+  #fromMs = 0;
   #forbidden = false;
 
   /**
    * @param electionTimeoutMs The minimum time after which a voter may vote for another candidate.
    */
-  constructor(electionTimeoutMs: number) {
+  constructor(electionTimeoutMs: number, clock: Pick<Clock, "suspendedMsSince"> = {}) {
+    this.#clock = clock;
     this.#durationMs = (electionTimeoutMs * limits.leasePercent) / 100;
   }
 
-  /** The monotonic time at which the lease expires. */
+  /** The monotonic time at which the lease expires. A suspend of the host uses up the lease. */
   get untilMs(): number {
-    return this.#untilMs;
+    return this.#untilMs - (this.#clock.suspendedMsSince?.(this.#fromMs) ?? 0);
   }
 
   /**
@@ -73,16 +77,17 @@ export class LeaderLease {
     const untilMs = fromMs + this.#durationMs;
     if (untilMs <= this.#untilMs) return;
     this.#untilMs = untilMs;
+    this.#fromMs = fromMs;
     failpoints.reached?.("lease.renewed");
   }
 
   /** Returns the time since the lease expired: 0 if it is valid, `Infinity` if there is none. */
   expiredForMs(nowMs: number): number {
-    return Math.max(0, nowMs - this.#untilMs);
+    return Math.max(0, nowMs - this.untilMs);
   }
 
   isValid(nowMs: number): boolean {
-    return nowMs < this.#untilMs;
+    return nowMs < this.untilMs;
   }
 }
 

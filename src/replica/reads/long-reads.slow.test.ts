@@ -63,6 +63,7 @@ class FakeLeader implements LongReadsHost {
   epoch = 3;
   readonly keyspace: CommandTester["keyspace"];
   readonly blocksLongRead = () => this.isLocked;
+  readonly readsDueKey = () => false;
   answered = 0;
   #nowMs = 0;
   readonly #soon: (() => void)[] = [];

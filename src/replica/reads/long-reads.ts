@@ -38,6 +38,7 @@ const REPLY_BYTES_INITIAL = 16 * 1024;
 export interface LongReadsHost {
   readonly isLeader: boolean;
   leaseReadTime(): ReadTime | null;
+  readsDueKey(command: DataCommand, database: number, args: Args): boolean;
   readContext(time: ReadTime, database: number): CommandContext;
   readonly keyspace: Keyspace;
   /**
@@ -234,7 +235,8 @@ export class LongReads {
     const host = this.#host;
     const isHere = epoch === host.epoch && !host.blocksLongRead(command, args);
     const time = isHere ? host.leaseReadTime() : null;
-    return time === null ? null : host.readContext(time, database);
+    if (time === null || host.readsDueKey(command, database, args)) return null;
+    return host.readContext(time, database);
   }
 
   /**

@@ -3,12 +3,15 @@
 import { strict } from "../../base/invariant.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { viewOf } from "../../base/bytes.ts";
+import { operationDatabase } from "../../commands/internal/operation.ts";
+import { visitSlotsOfEncoded } from "../../commands/internal/operation-keys.ts";
 import { emptyHeader, readEntryHeader } from "../apply/entry-header.ts";
 import type { Batch } from "../operations/batch.ts";
 import type { Raft } from "../../raft/raft-core.ts";
 import type { OperationQueue } from "../operations/operation-queue.ts";
 import type { SlotGate } from "../operations/slot-gate.ts";
 import type { Replica } from "../replica.ts";
+import { DUE_KEY_ERROR, hasDueKey } from "./due-keys.ts";
 
 interface ReadParts {
   readonly raft: Raft;
@@ -51,23 +54,39 @@ export class QueuedReads {
   run(given: Batch): void {
     const replica = this.#replica;
     // Only a leader may hold reads at the gate. Another node would forward later writes past them.
-    const batch = replica.serving ? this.#parts.slotGate.admitReads(given) : given;
-    if (batch === null) return;
+    const admitted = replica.serving ? this.#parts.slotGate.admitReads(given) : given;
+    if (admitted === null) return;
+    const { clock } = replica;
+    const nowMs = replica.serving ? Math.max(clock.readMs(), clock.overdueMs) : 0;
+    if (!replica.serving || clock.holdsReads) return replica.retryReads([admitted]);
+    const batch = replica.isExpiryUncertain ? this.#rejectDue(admitted, nowMs) : admitted;
     if (replica.readable()) {
       this.#confirmAll();
-      replica.state.runLocal(batch, replica.clock.readMs());
+      replica.state.runLocal(batch, nowMs);
       this.#answered(batch);
       return;
     }
     const context = this.#nextContext;
-    if (!replica.serving || !this.#parts.raft.readIndex(context)) {
-      replica.retryReads([batch]);
-      return;
-    }
+    if (batch.count === 0) return this.#answered(batch);
+    if (!this.#parts.raft.readIndex(context)) return replica.retryReads([batch]);
     this.#nextContext++;
-    const replies = replica.state.captureLocal(batch, replica.clock.readMs());
+    const replies = replica.state.captureLocal(batch, nowMs);
     this.#waiting.set(context, { batch, replies });
     failpoints.reached?.("reads.captured");
+  }
+
+  /** Fails the reads of keys that are due by `nowMs`, and returns the other reads. */
+  #rejectDue(batch: Batch, nowMs: number): Batch {
+    const { operations } = this.#parts;
+    const [due, others] = operations.partition(batch, (_target, _sequence, { bytes, view }, at) =>
+      hasDueKey(this.#replica.state, nowMs, operationDatabase(bytes, at), view, (visit) =>
+        visitSlotsOfEncoded(bytes, view, at, visit),
+      ),
+    );
+    due.reject(DUE_KEY_ERROR);
+    operations.recycle(batch);
+    this.#answered(due);
+    return others;
   }
 
   /**

@@ -21,6 +21,8 @@ const DEFER_MS = 5_000;
 const DUE_LIST = DEFERRED_LIST + 1;
 /** The number of records that one call may examine in addition to those requested. */
 const STEPS_MIN = 4096;
+/** If the base is further ahead of the clock than this, about 4 s, the clock was set back. */
+const LEAD_TICKS_MAX = 64;
 /** The most records that `pick` skips at the head of a list. It is a power of two minus one. */
 const SKIPPED_MAX = 63;
 
@@ -247,6 +249,7 @@ export class ExpiryIndex {
     const nowTick = Math.floor(nowMs / TICK_MS);
     const nowHigh = Math.floor(nowTick / TWO_24);
     const nowLow = nowTick - nowHigh * TWO_24;
+    if (this.#baseHigh * TWO_24 + this.#baseLow - nowTick > LEAD_TICKS_MAX) this.#rewind(nowTick);
     let steps = STEPS_MIN + limit;
     this.#wanted = limit - this.#pruneDueList(nowMs, limit);
     while (this.#wanted > 0) {
@@ -256,6 +259,27 @@ export class ExpiryIndex {
       if (!this.#isBefore(nowHigh, nowLow) || !this.#advance(nowHigh, nowLow)) return true;
     }
     return true;
+  }
+
+  /**
+   * Moves the base back after the clock was set back. Otherwise, all new records would share one
+   * list, in which the expired ones would not be found. It takes O(records).
+   */
+  #rewind(tick: number): void {
+    this.#setBase(tick);
+    this.#deferredUntilMs = 0;
+    const firsts = this.#heads.slice(FIRST_LIST, DEFERRED_LIST);
+    this.#heads.fill(0, FIRST_LIST, DEFERRED_LIST);
+    this.#filled.fill(0);
+    for (let ref of firsts) {
+      while (ref !== 0) {
+        const next = this.#nextOf(ref);
+        // Finding the time of an element could read from disk, so that is left to the cascade.
+        const isKnown = !this.#arena.hasExpiringElements(ref);
+        this.#push(ref, this.#listFor(isKnown ? this.#arena.expireAt(ref) : 0));
+        ref = next;
+      }
+    }
   }
 
   /**

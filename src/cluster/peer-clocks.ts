@@ -1,0 +1,75 @@
+// Estimates the system clocks of the peers from their heartbeats, which are delayed by an unknown
+// time.
+import type { Clock } from "../platform/clock.ts";
+import { CLOCK_OFFSET_MS_MAX } from "../replica/cluster-clock.ts";
+import { StallWatch } from "./stall-watch.ts";
+
+/** A heartbeat that is older than this no longer counts for clocks, limits and statistics. */
+export const FRESH_MS = 5_000;
+/** A peer's clock counts as behind only if this many heartbeats in a row show it. */
+const SAMPLES = 5;
+
+/**
+ * An origin is a system clock minus the local monotonic clock. Unlike an offset, it stays valid
+ * when the local system clock steps.
+ */
+interface PeerClock {
+  readonly atMs: number;
+  /** The best estimate of the peer's origin. */
+  readonly originMs: number;
+  /** The origins that its last few heartbeats showed, each capped at this node's origin. */
+  readonly samples: readonly number[];
+  /** The peer's time in its last heartbeat, minus the local system clock on arrival. */
+  readonly apparentMs: number;
+}
+
+/** All offsets are a peer's system clock minus that of this node. */
+export class PeerClocks {
+  readonly stalls: StallWatch = new StallWatch();
+  readonly #system: Clock;
+  readonly #peers = new Map<number, PeerClock>();
+
+  constructor(system: Clock) {
+    this.#system = system;
+  }
+
+  /** Records the time in a heartbeat. Returns true if the offset has jumped since the last one. */
+  record(id: number, wallMs: number): boolean {
+    const [atMs, ownWallMs] = [this.#system.monotonicMs(), this.#system.wallMs()];
+    const [ownMs, apparentMs] = [ownWallMs - atMs, wallMs - ownWallMs];
+    const known = this.#peers.get(id);
+    // A heartbeat that was queued while this node stalled makes the peer's clock appear to be
+    // behind, by up to the length of the stall. Within that range, the last estimate is the best.
+    const leastMs = wallMs - atMs;
+    const mostMs = leastMs + this.stalls.waitedMsMax(atMs);
+    const sampleMs = Math.min(Math.max(known?.originMs ?? ownMs, leastMs), mostMs);
+    // On an overloaded machine, a heartbeat is also delayed in its sender and in queues. As in NTP,
+    // the least delayed of the recent samples is the best.
+    const samples = [...(known?.samples ?? []), Math.min(sampleMs, ownMs)].slice(-SAMPLES);
+    const originMs = Math.max(sampleMs, Math.min(ownMs, Math.max(...samples)));
+    this.#peers.set(id, { atMs, originMs, samples, apparentMs });
+    return Math.abs(apparentMs - (known?.apparentMs ?? apparentMs)) > CLOCK_OFFSET_MS_MAX;
+  }
+
+  /** Returns the offset of a peer that has sent a heartbeat. */
+  offsetMsOf(id: number): number {
+    return this.#peers.get(id)!.originMs - this.#system.wallMs() + this.#system.monotonicMs();
+  }
+
+  /** Returns the offsets of the peers that have sent a heartbeat recently. */
+  offsetsMs(): number[] {
+    if (this.#peers.size === 0) return [];
+    const nowMs = this.#system.monotonicMs();
+    const ownMs = this.#system.wallMs() - nowMs;
+    const fresh = [...this.#peers.values()].filter(({ atMs }) => nowMs - atMs < FRESH_MS);
+    return fresh.map(({ originMs }) => originMs - ownMs);
+  }
+
+  /** Returns the median offset, including this node's, or null with fewer than three clocks. */
+  medianMs(): number | null {
+    const offsets = [0, ...this.offsetsMs()].sort((left, right) => left - right);
+    // With only two clocks, it is impossible to determine which one is wrong.
+    if (offsets.length < 3) return null;
+    return (offsets[(offsets.length - 1) >> 1]! + offsets[offsets.length >> 1]!) / 2;
+  }
+}

@@ -1,0 +1,155 @@
+// The wall clock of a node. It is the system clock, unless the peers' clocks show that one to be
+// wrong. It also detects suspends of the host. See docs/internals/clocks.md.
+import { injectedBugs } from "../base/injected-bugs.ts";
+import { limits } from "../base/limits/limits.ts";
+import type { Clock } from "../platform/clock.ts";
+
+/** Two clocks agree if they differ by at most this much. */
+export const CLOCK_OFFSET_MS_MAX = 1_000;
+/** The smallest step of the system clock that is detected. Leases allow for smaller ones. */
+const STEP_MS_MIN = 20;
+/** The peers' time replaces a time that is further from it than this. */
+const ADOPTED_OFFSET_MS_MIN = 2 * CLOCK_OFFSET_MS_MAX;
+/** How long a confirmed time is kept against the peers, whose heartbeats may only be delayed. */
+const DOUBT_MS = 5_000;
+/** A heartbeat that arrives this soon after a step may have been sent before it. */
+const QUEUED_MS = 250;
+
+/** The evidence by which a {@link ClusterClock} judges the system clock. */
+export interface ClockWitnesses {
+  /** Returns the system clock of each responsive peer, minus that of this node. */
+  offsetsMs(): readonly number[];
+  /** Whether this node is the only voter, and so must do without peers. */
+  isAlone(): boolean;
+  /** Returns the latest time of an applied entry. */
+  loggedMs(): number;
+  /** Called after a large step of the system clock. */
+  onStep(stepMs: number): void;
+}
+
+const NO_WITNESSES: ClockWitnesses = {
+  offsetsMs: () => [],
+  isAlone: () => false,
+  loggedMs: () => 0,
+  onStep: () => {},
+};
+
+/**
+ * After a step of the system clock that no majority of the clocks has made, the time continues by
+ * the monotonic clock. One wrong clock therefore cannot expire keys.
+ */
+export class ClusterClock implements Clock {
+  readonly system: Clock;
+  readonly monotonicMs: () => number;
+  witnesses: ClockWitnesses = NO_WITNESSES;
+  /** What this clock adds to the system clock. It is 0 unless that clock is wrong. */
+  correctionMs = 0;
+  /** The time may be about to jump, because no peer has reported since the start or a step. */
+  isSettling = true;
+  /** The time is that of a majority of the known clocks. */
+  isAgreed = false;
+  #wasAgreed = false;
+  #doubtedSinceMs = Infinity;
+  /** The monotonic time of a large step about which no peer has been heard yet. */
+  #steppedAtMs = -Infinity;
+  /** The system clock at the last check for a step, and its distance from the monotonic clock. */
+  #checkedMs: number;
+  #originMs: number;
+  /** The monotonic time of the last forward step, and the sum of the recent ones. */
+  #resumedAtMs = -Infinity;
+  #suspendedMs = 0;
+
+  constructor(system: Clock) {
+    this.system = system;
+    this.monotonicMs = () => system.monotonicMs();
+    this.#checkedMs = system.wallMs();
+    this.#originMs = this.#checkedMs - system.monotonicMs();
+  }
+
+  wallMs(): number {
+    const systemMs = this.system.wallMs();
+    const passedMs = systemMs - this.#checkedMs;
+    if (passedMs >= 0 && passedMs < STEP_MS_MIN) return systemMs + this.correctionMs;
+    this.#checkForStep(systemMs);
+    return this.#checkedMs + this.correctionMs;
+  }
+
+  /** A forward step counts as a suspend, because the two cannot be told apart. */
+  suspendedMsSince(monotonicMs: number): number {
+    this.wallMs();
+    return monotonicMs > this.#resumedAtMs || injectedBugs.suspendIgnored ? 0 : this.#suspendedMs;
+  }
+
+  #checkForStep(systemMs: number): void {
+    this.#checkedMs = systemMs;
+    let nowMs = this.system.monotonicMs();
+    // The process may have been descheduled between the two readings.
+    if (Math.abs(systemMs - nowMs - this.#originMs) >= STEP_MS_MIN) {
+      this.#checkedMs = this.system.wallMs();
+      nowMs = this.system.monotonicMs();
+    }
+    const stepMs = Math.round(this.#checkedMs - nowMs - this.#originMs);
+    this.#originMs = this.#checkedMs - nowMs;
+    if (Math.abs(stepMs) >= STEP_MS_MIN) this.#onStep(stepMs, nowMs);
+  }
+
+  #onStep(stepMs: number, nowMs: number): void {
+    if (stepMs > 0) {
+      const isRecent = nowMs - this.#resumedAtMs <= limits.resendMsMax;
+      this.#suspendedMs = stepMs + (isRecent ? this.#suspendedMs : 0);
+      this.#resumedAtMs = nowMs;
+    }
+    this.correctionMs -= stepMs;
+    const isLarge = Math.abs(stepMs) > CLOCK_OFFSET_MS_MAX;
+    // A clock that keeps jumping must not keep the node waiting.
+    if (isLarge && !this.isSettling) this.#steppedAtMs = nowMs;
+    this.review();
+    if (isLarge) this.witnesses.onStep(stepMs);
+  }
+
+  /** Called after a heartbeat has updated the offset of a peer. */
+  onHeartbeat(): void {
+    if (this.isAgreed && this.correctionMs === 0) return;
+    if (this.monotonicMs() - this.#steppedAtMs >= QUEUED_MS) this.#steppedAtMs = -Infinity;
+    this.review();
+  }
+
+  /** Decides again which time is right. Call it when the witnesses may have changed. */
+  review(): void {
+    const offsets = [0, ...this.witnesses.offsetsMs()].sort((left, right) => left - right);
+    const isUnwitnessed = offsets.length === 1 && !this.witnesses.isAlone();
+    const [low, high] = [offsets[(offsets.length - 1) >> 1]!, offsets[offsets.length >> 1]!];
+    const isTie = high - low > CLOCK_OFFSET_MS_MAX;
+    const medianMs = isTie ? this.#breakTie(low, high) : (low + high) / 2;
+    const isKept = this.#wasAgreed && (isUnwitnessed || injectedBugs.clockStepIgnored);
+    if (!isKept) this.#follow(medianMs);
+    const isNear = Math.abs(medianMs - this.correctionMs) <= ADOPTED_OFFSET_MS_MIN;
+    this.isAgreed = isNear && !isTie && !isUnwitnessed;
+    this.#wasAgreed ||= this.isAgreed;
+    this.isSettling = this.#wasAgreed
+      ? this.correctionMs !== 0 && this.monotonicMs() - this.#steppedAtMs < DOUBT_MS
+      : isUnwitnessed;
+  }
+
+  #follow(medianMs: number): void {
+    if (Math.abs(medianMs) <= CLOCK_OFFSET_MS_MAX) this.correctionMs = 0;
+    else if (Math.abs(medianMs - this.correctionMs) > ADOPTED_OFFSET_MS_MIN) {
+      const nowMs = this.monotonicMs();
+      this.#doubtedSinceMs = Math.min(this.#doubtedSinceMs, nowMs);
+      if (this.#wasAgreed && nowMs - this.#doubtedSinceMs < DOUBT_MS) return;
+      this.correctionMs = Math.round(medianMs);
+    }
+    this.#doubtedSinceMs = Infinity;
+  }
+
+  /**
+   * Chooses between two clocks that disagree. Without a confirmed time, the earlier one is safer
+   * because it deletes no key, unless the log shows that it is behind.
+   */
+  #breakTie(low: number, high: number): number {
+    if (this.#wasAgreed) return this.correctionMs <= (low + high) / 2 ? low : high;
+    const earliestMs = this.witnesses.loggedMs() - limits.otherShardAheadMsMax;
+    const leastMs = earliestMs - this.system.wallMs();
+    return low < leastMs && high >= leastMs ? high : low;
+  }
+}
