@@ -72,6 +72,11 @@ type SimulatedBug = Exclude<
 
 /** The run that finds each bug. */
 export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> = {
+  expiryUsesLogReserve: byScenario(
+    "expiry on full disks",
+    3,
+    "a full disk recovers without more space",
+  ),
   staleReadUsesFirstShard: {
     seed: 6,
     short: true,

@@ -78,7 +78,7 @@ test("the transfer of a collection continues where the full disk has stopped it"
   for (let left = 100; left > 0; left--) await primary.send("RPUSH", "list", "x".repeat(30 * KIB));
   await standby.poll("it arrives", async () => (await standby.send("LLEN", "list")) === "100");
   await standby.advance(5_000);
-  await leaveFree(standby, 2 * MIB);
+  await leaveFree(standby, MIB / 2);
   await primary.send("COPY", "list", "copy");
   await standby.advance(10_000);
   const { resp, cluster } = standby.fleet.leader!.server!;
@@ -100,6 +100,9 @@ test("the transfer of a collection continues where the full disk has stopped it"
 test("a standby whose log is full can be promoted and flushed", async () => {
   const { primary, standby } = await start(1, 1, "none");
   const { diskSpace } = standby.fleet.leader!.server!.cluster.node;
+  // The standby would stop earlier if a snapshot of its data still fit.
+  for (let key = 0; key < 40; key++) await primary.send("SET", `old${key}`, "x".repeat(100 * KIB));
+  await standby.advance(5_000);
   await leaveFree(standby, MIB);
   for (let key = 0; key < 400; key++) {
     await primary.send("SET", `${key}`, "x".repeat(10 * KIB));

@@ -23,6 +23,7 @@ export const INVARIANTS = [
   "persisted state survives a restart",
   "memory is bounded",
   "disk is bounded",
+  "a full disk recovers without more space",
   "keys are evicted only at the memory limit",
   "replicas with equal logs have equal states",
   "no unexpected server exit",

@@ -90,7 +90,7 @@ export class ChangeFeedRun {
     const hadDiskFault = this.#faults.some(
       ({ kind, name }) => kind === "disk" && name !== "slow disk",
     );
-    if (hadDiskFault || this.#phase.plan.scenario === "full disks") return;
+    if (hadDiskFault || this.#phase.plan.scenario.endsWith("full disks")) return;
     this.#workload.reportFinding(
       "changes are deleted only for a reason",
       `${machine} drops them: ${String(why)}`,

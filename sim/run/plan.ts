@@ -323,12 +323,14 @@ export function withScenario(plan: SimPlan, scenario: string): SimPlan {
     const limits = { ...lowered, cacheMarginBytesMin: 1 };
     return { ...plan, scenario, knobs: { ...knobs, ...memory }, limits, hasCatchUpPhase: false };
   }
-  const { loweredLimits } = SCENARIOS.find(({ name }) => name === scenario)!;
+  const { loweredLimits, segmentBytes = plan.knobs.segmentBytes } = SCENARIOS.find(
+    ({ name }) => name === scenario,
+  )!;
   return {
     ...plan,
     scenario,
     nodes: Math.max(plan.nodes, SCENARIO_NODES_MIN),
-    knobs: { ...plan.knobs, maxMemoryBytes: 0, maxMemoryPolicy: "noeviction" },
+    knobs: { ...plan.knobs, segmentBytes, maxMemoryBytes: 0, maxMemoryPolicy: "noeviction" },
     limits: pickLimits(plan.seed, loweredLimits),
     reshards: true,
     usesBalancer: false,

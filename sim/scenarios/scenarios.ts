@@ -16,6 +16,7 @@ import {
   oneNodeDown,
   wrongClock,
 } from "./expiry-faults.ts";
+import { expiryOnFullDisks, SEGMENT_BYTES } from "./expiry-on-full-disks.ts";
 import { idleShards } from "./idle-shards.ts";
 import { killedScript } from "./killed-script.ts";
 import { orderedReads } from "./ordered-reads.ts";
@@ -28,6 +29,8 @@ export interface Scenario {
   readonly name: string;
   /** The limits that are always lowered in runs with this scenario. */
   readonly loweredLimits: readonly LimitName[];
+  /** The size of the WAL's segments, if the scenario depends on it. */
+  readonly segmentBytes?: number;
   run(context: ScenarioContext): Promise<void>;
 }
 
@@ -54,6 +57,12 @@ export const SCENARIOS: readonly Scenario[] = [
   { name: "killed script", loweredLimits: [], run: killedScript },
   { name: "sick node", loweredLimits: [], run: sickNode },
   { name: "idle shards", loweredLimits: [], run: idleShards },
+  {
+    name: "expiry on full disks",
+    loweredLimits: [],
+    segmentBytes: SEGMENT_BYTES,
+    run: expiryOnFullDisks,
+  },
 ];
 
 /** Runs the scenario with the given name. Does nothing if the name is empty. */

@@ -210,6 +210,8 @@ export const injectedBugs = {
   splitSourceKeepsServing: false,
   /** Data may use the reserved disk space. */
   dataUsesDiskReserve: false,
+  /** The names of expired keys may use up the reserve of a full write-ahead log. */
+  expiryUsesLogReserve: false,
   /** Writes are never throttled, however much garbage they leave on disk. */
   writesNeverThrottled: false,
   /** A replica supplies data for a repair although it has not applied the last write to it. */

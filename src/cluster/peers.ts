@@ -19,7 +19,7 @@ import type { MemberMessage } from "../transport/peer-handler.ts";
 import type { Forward, ForwardReply, RaftMessage } from "../transport/peer-message.ts";
 import { ChannelRelay } from "./pubsub/channel-relay.ts";
 import { CommandId } from "../commands/ids.ts";
-import { isFlush } from "./resources/flush-operations.ts";
+import { isFlush } from "../replica/operations/flush-operations.ts";
 import { growsMemory } from "./resources/growing-operations.ts";
 import { ColdForwards } from "./maintenance/cold-forwards.ts";
 import type { AccessLease } from "./access-lease.ts";
@@ -310,7 +310,11 @@ export class Peers {
     if (rejection !== null && finishesTxn(operation)) return members.removal.error;
     if (rejection === null) return tokens.rejectionOfOperation(operation);
     if (isFlush(operation)) return router.writeRejection(false, undefined, true);
-    return growsMemory(operation) ? rejection : router.writeRejection(false);
+    if (growsMemory(operation)) return rejection;
+    // A prepared shard must store whatever values the commit brings.
+    const id = operationCommandId(viewOf(operation), 0);
+    const isStep = id === CommandId.prepareTxn || TXN_ENDING_COMMANDS.has(id);
+    return isStep ? router.rejections.ofLargeStep : router.writeRejection(false);
   }
 
   onPeerUp(id: number): void {

@@ -164,6 +164,11 @@ export class Shard implements ShardEndpoint {
       sessionId: replicas.identities.allocateForReplica("expirer", id),
       isSuspended: isExpirySuspended,
       maySleep: () => deps.level.supports("clockOnDemand"),
+      // The disk engine's snapshots are small enough to shorten the log with all keys in place.
+      sweepsDownTo: () =>
+        values === null && deps.level.supports("expiryBySlot") && deps.logSpace.maySweep
+          ? diskSpace.snapshotBytesMax
+          : null,
     });
     this.#releaser = new Releaser(this.replica, {
       scheduler,
@@ -358,7 +363,7 @@ export class Shard implements ShardEndpoint {
   }
 
   #snapshotHost(): SnapshotHost {
-    const { wal, replicas, level, splits } = this.#deps;
+    const { wal, replicas, level, splits, diskSpace } = this.#deps;
     return {
       appendSnapshotMetadata: (shard, index, term) =>
         wal.appendSnapshotMetadata(shard, index, term),
@@ -367,6 +372,8 @@ export class Shard implements ShardEndpoint {
       beforeSave: () => splits.beforeSave(this),
       flushPages: () => this.valueMaintenance?.flushPages() ?? null,
       allowsDeltas: () => level.supports("deltaSnapshots"),
+      freeBytesIfShort: () =>
+        this.values === null ? diskSpace.measureIfBelow(this.maintenance.snapshotBytes) : null,
     };
   }
 

@@ -142,6 +142,8 @@ export const CommandId = {
   addDeadLetters: 272,
   lockAbove: 273,
   lookUp: 274,
+  /** Removes the expired keys of a range of slots. See `expire-slots.ts`. */
+  expireSlots: 275,
   /** Sets the shard clock back. See `rewind-clock.ts`. */
   rewindClock: 280,
 } as const;

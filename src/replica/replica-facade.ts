@@ -269,6 +269,11 @@ export abstract class ReplicaFacade {
     return this.hooks.writeBytesMax();
   }
 
+  /** The disk space for a leader's entries. */
+  get logSpace(): Pick<Proposer, "spaceBytes" | "hasSpace" | "acceptsSmallWrites"> {
+    return this.proposer;
+  }
+
   /** The size of a leader's entries that are not committed yet. */
   get uncommittedBytes(): number {
     return this.raft.uncommittedBytes;

@@ -295,10 +295,7 @@ export class Replica extends ReplicaFacade {
     }
     this.lease.acknowledged(this.raft.quorumRound());
     const needsClockEntry = this.clock.needsClockEntry && (this.#serving || this.#awaitsEntry);
-    if (
-      needsClockEntry &&
-      this.proposer.proposeClockEntry(this.#awaitsEntry || this.clock.isEntryUrgent)
-    )
+    if (needsClockEntry && this.proposer.proposeClockEntry(this.#awaitsEntry))
       this.#host.scheduleIteration(this);
   }
 
@@ -366,10 +363,12 @@ export class Replica extends ReplicaFacade {
     this.raft.limitApplying(this.#serving ? Infinity : bytes);
   }
 
-  /** Under backpressure, drops appends, as unapplied entries use memory. The leader resends. */
-  #shouldDropAppend({ type }: Message): boolean {
+  /** Drops appends whose entries need memory or disk space that is short. The leader resends. */
+  #shouldDropAppend(message: Message): boolean {
     const { raft } = this;
-    if (this.#hasBackpressure !== true || type !== MessageType.append) return false;
+    if (message.type !== MessageType.append) return false;
+    if (this.hooks.space.postpones(message.entries)) return true;
+    if (this.#hasBackpressure !== true) return false;
     const bytesMax = this.options.cachedLogBytes + limits.unappliedLogBytesMax;
     return raft.appliedIndex < raft.commitIndex && raft.logBytes > bytesMax;
   }

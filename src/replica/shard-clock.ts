@@ -211,11 +211,6 @@ export class ShardClock {
     return this.#beforeExpiry(untilMs) < untilMs;
   }
 
-  /** Whether reads would miss an expiration without the requested entry. */
-  get isEntryUrgent(): boolean {
-    return this.isExpiryNear() && !this.isStandby();
-  }
-
   /** Whether reads would soon lag behind the shard clock. If so, it requests an entry. */
   lags(): boolean {
     const { holdsExpiries, upperBoundMs, timeMs } = this.#state();

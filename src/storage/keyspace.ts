@@ -375,6 +375,8 @@ export interface Keyspace {
    * @param skipsLost Whether to skip keys that are corrupt on disk and that no other replica has.
    */
   walk(database: number, from: ScanPosition, visit: KeyVisitor, skipsLost?: boolean): void;
+  /** Visits all keys of a slot, even expired ones. The visitor must not change the keyspace. */
+  visitSlot(database: number, slot: number, visit: (ref: Ref, isExpired: boolean) => void): void;
   /**
    * Returns a random live key, or 0 if the database has none. The first random 32-bit number
    * selects the slot and the second the position in it, independently of the memory layout. Keys in

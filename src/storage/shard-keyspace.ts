@@ -513,6 +513,14 @@ export class ShardKeyspace extends ValuePools implements Keyspace {
     from.hash = 0;
   }
 
+  visitSlot(database: number, slot: number, visit: (ref: Ref, isExpired: boolean) => void): void {
+    const { store } = this;
+    const root = store.rootOf(store.databases[database]!, slot);
+    if (root === 0) return;
+    for (let ref = store.cursor.seek(root, 0); ref !== 0; ref = store.cursor.next())
+      visit(ref, store.isExpired(ref));
+  }
+
   randomKey(database: number, random1: number, random2: number): Ref {
     return randomKey(this.store, this.store.databases[database]!, random1, random2);
   }

@@ -321,7 +321,8 @@ export class SegmentPool {
     const missingBytes = this.#segmentBytes - bytes;
     const isForLater = this.#ready.length >= SPARE_FILES;
     const neededBytes = isForLater ? RECYCLED_FILES_MAX * this.#segmentBytes : missingBytes;
-    return missingBytes >= 0 && freeBytes >= neededBytes;
+    const keptBytes = this.#ready.length > 0 ? this.keptBytes : 0;
+    return missingBytes >= 0 && freeBytes >= neededBytes + keptBytes;
   }
 
   async #remove(path: string): Promise<void> {

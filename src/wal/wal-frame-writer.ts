@@ -119,16 +119,16 @@ export class WalFrameWriter {
   }
 
   /**
-   * Whether a full WAL still has space (64 KiB, or a quarter of a small segment) for a `FLUSHALL`
-   * or `FLUSHDB`.
+   * The space that is left before a full WAL rejects even `FLUSHALL` and `FLUSHDB`, which need
+   * 64 KiB, or a quarter of a small segment. From then on, it is negative.
    */
-  get hasReserveSpace(): boolean {
-    if (this.#noSpace && this.writing) return false;
+  get reserveLeftBytes(): number {
+    if (this.#noSpace && this.writing) return -Infinity;
     const { capacityBytes } = this.#segments.active.header;
     // The free space may be enough for a short segment.
     const totalBytes = this.capacityWith(this.#pool.freeBytes, 0) + this.reserveBytes;
-    const bytes = Math.max(this.#writableBytes(0), totalBytes - this.#queue.pendingBytes);
-    return bytes >= Math.min(capacityBytes / 4, WRITABLE_BYTES_MIN / 16);
+    const bytes = Math.max(this.#writableBytes(0), totalBytes) - this.#queue.pendingBytes;
+    return bytes - Math.min(capacityBytes / 4, WRITABLE_BYTES_MIN / 16);
   }
 
   /** The number of bytes that the active segment can still accept, given the free disk space. */

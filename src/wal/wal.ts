@@ -185,7 +185,12 @@ export class Wal {
 
   /** Whether a full WAL can still take a `FLUSHALL` or `FLUSHDB`, which lets it shrink. */
   get hasReserveSpace(): boolean {
-    return this.#writer.hasReserveSpace;
+    return this.reserveLeftBytes >= 0;
+  }
+
+  /** The bytes that can be written before {@link hasReserveSpace} becomes false. */
+  get reserveLeftBytes(): number {
+    return this.#writer.reserveLeftBytes;
   }
 
   /** Sets the listener, and reports a full disk or a failure that occurred before this call. */
@@ -221,6 +226,19 @@ export class Wal {
   /** The bytes that were written to the current segments, without their preallocated space. */
   get usedBytes(): number {
     return this.#segments.all.reduce((sum, { position }) => sum + position, 0);
+  }
+
+  /** The size of all files, including spares and retained segments. */
+  get fileBytes(): number {
+    let bytes = this.#pool.spareBytes;
+    for (const { position, header } of this.#segments.readable)
+      bytes += Math.min(header.capacityBytes, Math.max(position, header.filledBytes));
+    return bytes;
+  }
+
+  /** The number of the segment that is being written. */
+  get activeSegment(): number {
+    return this.#segments.active.number;
   }
 
   /** The number of segments that are currently part of the WAL. */

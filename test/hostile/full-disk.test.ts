@@ -2,7 +2,7 @@
 // and writes resume automatically when space is freed. Requires permission to mount a small file
 // system.
 import { spawnSync } from "node:child_process";
-import { closeSync, openSync, statfsSync, truncateSync, writeFileSync, writeSync } from "node:fs";
+import { closeSync, openSync, truncateSync, writeFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
@@ -83,7 +83,8 @@ describe.skipIf(!canMount())("a full disk", () => {
         expect(await connection.send("STRLEN", `key:${key}`)).toBe(`:${VALUE.length}`);
       }
       expect(await connection.send("INCR", "small")).toBe(refusal);
-      let availableMib = freeMib(disk);
+      // The space that is free now is kept for the next snapshot.
+      let availableMib = 0;
       let ballastMib = BALLAST_MIB;
       // Space that is freed gradually must not be consumed by work that does not let writes resume.
       while ((await connection.send("SET", "again", "1")) !== "+OK") {
@@ -103,6 +104,24 @@ describe.skipIf(!canMount())("a full disk", () => {
       }
       expect(await connection.send("GET", "again")).toBe('"1"');
     });
+    await server.kill();
+  });
+
+  test("accepts writes again after a restart and the deletion of a third of the keys", async () => {
+    if (!run("mount", "-t", "tmpfs", "-o", "size=64m", "tmpfs", disk))
+      throw new Error("cannot mount");
+    const server = await KvorumServer.start(lab, { data: join(disk, "data"), shards: 1, nodes: 1 });
+    const send = (...words: (string | Buffer)[]): Promise<string> =>
+      server.with((connection) => connection.send(...words));
+    let keys = 0;
+    for (let refusals = 0; refusals < 2;) {
+      if ((await send("SET", `key:${keys}`, VALUE)) === "+OK") keys++;
+      else await sleep(++refusals * 1_000);
+    }
+    await server.kill();
+    await server.restart();
+    for (let key = 0; key < keys / 3; key++) expect(await send("DEL", `key:${key}`)).toBe(":1");
+    await expect.poll(() => send("SET", "again", VALUE), { timeout: 20_000 }).toBe("+OK");
     await server.kill();
   });
 
@@ -167,9 +186,4 @@ function fillUp(path: string): number {
     closeSync(file);
   }
   return bytes;
-}
-
-function freeMib(directory: string): number {
-  const { bavail, bsize } = statfsSync(directory);
-  return (bavail * bsize) / MIB;
 }

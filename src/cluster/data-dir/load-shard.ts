@@ -80,7 +80,7 @@ export class ShardLoader {
     const index = recovered.snapshotIndex;
     const skips = await loadSkipRecords(environment.disk, store.directory, names, index);
     const isUnsaved = await isUnsavedSplit(origin, recovered, store);
-    const file = index === 0 || isUnsaved ? null : await store.find(index);
+    let file = index === 0 || isUnsaved ? null : await store.find(index);
     // A snapshot that was received but not installed loses its values below, and must not be taken
     // for the state of the split after another restart.
     if (file === null && origin.splitFrom !== undefined) await store.clear();
@@ -90,6 +90,7 @@ export class ShardLoader {
     if (file !== null) {
       const installer = new SnapshotInstaller(applier, this.#cacheBytes());
       conf = (await store.read(file, installer)).conf;
+      file = { ...file, bytes: installer.addedBytes };
     }
     const entries = recovered.tailAfter(index);
     if (values !== null) {

@@ -115,6 +115,9 @@ export class ShardMaintenance {
   #savedLogBytes = 0;
   /** The size of the data in the last snapshot that was saved successfully or loaded. */
   #savedDataBytes: number;
+  #savedIndex: number;
+  /** The first entry that was appended but not applied when the last snapshot started, if any. */
+  #missedIndex = Infinity;
   #retryMs = Number.NEGATIVE_INFINITY;
   #checkedMs = 0;
   /** The value of `appendedBytes` at the last check of whether the shard is quiet. */
@@ -145,6 +148,7 @@ export class ShardMaintenance {
     this.#startedMark = this.#savedMark = this.#replayCost.mark();
     this.#logBytesAtSnapshot = this.#savedLogBytes = -startupLogBytes;
     this.#savedDataBytes = replica.keyspace.stats().liveBytes;
+    this.#savedIndex = deps.snapshots.index;
     this.#checkedSlots = replica.keyspace.ownership.count;
   }
 
@@ -168,6 +172,7 @@ export class ShardMaintenance {
     // A snapshot that writes are waiting for must not pause.
     if (this.replayThrottle > 0) this.#deps.snapshots.expedite();
     this.#deps.cache?.check();
+    this.#deps.diskSpace.afterApply();
     this.#scheduleCompaction();
     const bytes = this.#replica.appends.appendedBytes - this.#logBytesAtSnapshot;
     // Balance the costs: saving a large state for a short log is wasteful, but a long log slows
@@ -213,14 +218,38 @@ export class ShardMaintenance {
    * The disk space needed for a snapshot that allows truncating the log, or 0 if none is needed.
    */
   get unsavedBytes(): number {
-    const { keyspace, appends } = this.#replica;
-    const isSaved = appends.appendedBytes === this.#logBytesAtSnapshot;
+    const { keyspace, appends, appliedIndex } = this.#replica;
+    const isSaved =
+      appends.appendedBytes === this.#logBytesAtSnapshot && appliedIndex < this.#missedIndex;
     const { lastOk, lastBytes } = this.#deps.snapshots.view(0);
     if (isSaved && lastOk) return 0;
-    const { liveBytes } = keyspace.stats();
+    if (this.#deps.values === null) return this.snapshotBytes;
     // With the disk engine, most cached data is already in the value log, and what a failed attempt
     // adds to it is not wasted.
-    return this.#deps.values === null ? liveBytes : Math.min(liveBytes, lastBytes);
+    return Math.min(keyspace.stats().liveBytes, lastBytes);
+  }
+
+  /**
+   * Estimates the size of the memory engine's next snapshot. Data is smaller in a file than in
+   * memory, but only the last snapshot shows by how much.
+   */
+  get snapshotBytes(): number {
+    const { newest } = this.#deps.snapshots;
+    const { liveBytes } = this.#replica.keyspace.stats();
+    const savedBytes = this.#savedDataBytes;
+    if (newest === null || newest.index !== this.#savedIndex) return liveBytes;
+    if (liveBytes >= savedBytes) return newest.bytes + liveBytes - savedBytes;
+    const bytes = Math.ceil((newest.bytes * liveBytes) / savedBytes);
+    // A failure may mean that the remaining data shrinks less than the deleted data did.
+    return this.#deps.snapshots.view(0).lastOk ? bytes : Math.min(liveBytes, newest.bytes);
+  }
+
+  /** Whether a snapshot is being saved, or will be when that of another shard is done. */
+  get isSavingSoon(): boolean {
+    const { snapshots, diskSpace, transfers } = this.#deps;
+    const isHeldUp =
+      this.#waitsForCatchUp || transfers.isReceiving || !diskSpace.hasSpaceForSnapshots;
+    return snapshots.saving || (this.#isPostponed && !isHeldUp);
   }
 
   /** The approximate size of a snapshot. For offloaded values, it contains only their locations. */
@@ -276,11 +305,14 @@ export class ShardMaintenance {
     const { diskSpace, values } = this.#deps;
     // A full WAL frees space only after all shards have saved a snapshot.
     if (diskSpace.isLogFull && this.unsavedBytes > 0) return true;
+    const { liveBytes } = this.#replica.keyspace.stats();
+    // The memory engine rejects new data until the old snapshot and the log have made space.
+    const freedBytes = this.#savedDataBytes + this.logBytes - liveBytes;
+    if (values === null && diskSpace.isFull && freedBytes > QUIET_BYTES) return true;
     if (!diskSpace.isLow) return false;
     // Deleting offloaded data hardly changes the size in memory, but leaves value log files unused.
     let obsoleteBytes = values?.unusedBytes ?? 0;
     if (this.unsavedBytes > 0) obsoleteBytes += this.#savedDataBytes + this.logBytes;
-    const { liveBytes } = this.#replica.keyspace.stats();
     return obsoleteBytes > 2 * liveBytes + QUIET_BYTES;
   }
 
@@ -311,20 +343,25 @@ export class ShardMaintenance {
   }
 
   #save(pace: SnapshotPace | null): Promise<SnapshotFile> {
-    const { snapshots, environment, values } = this.#deps;
+    const { snapshots, environment, values, diskSpace } = this.#deps;
     const { appendedBytes } = this.#replica.appends;
     const { liveBytes } = this.#replica.keyspace.stats();
     const joins = snapshots.saving;
     this.#logBytesAtSnapshot = appendedBytes;
+    const { appliedIndex, lastIndex } = this.#replica;
+    this.#missedIndex = appliedIndex < lastIndex ? appliedIndex + 1 : Infinity;
     const mark = this.#replayCost.mark();
     if (!joins) this.#startedMark = mark;
     const saving = snapshots.save(pace);
-    const onSaved = (): void => {
+    const onSaved = ({ index }: SnapshotFile): void => {
       this.#savedMark = mark;
+      this.#savedIndex = index;
       this.#savedLogBytes = appendedBytes;
       this.#savedDataBytes = liveBytes;
+      diskSpace.onSnapshotEnded();
     };
     const onFailed = (): void => {
+      diskSpace.onSnapshotEnded();
       if (values === null) return;
       this.#retryMs = environment.clock.monotonicMs() + RETRY_MS;
     };

@@ -1,10 +1,11 @@
 // Tracks a node's free disk space, and manages its reserve file, a ballast that can be released.
-// With the disk engine, data may not use the last free space, because garbage collection must write
-// before it can delete. See decision 0043.
+// Data may not use the last free space, because snapshots and garbage collection must write before
+// they can delete. See decision 0043.
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { isNoSpace } from "../../wal/segment-pool.ts";
 import { ReserveFile } from "./reserve-file.ts";
+import { type SnapshotDisk, SnapshotSpace } from "./snapshot-space.ts";
 import { FreeSpaceTrend } from "./free-space-trend.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { Wal } from "../../wal/wal.ts";
@@ -97,11 +98,19 @@ export class DiskSpace {
   #backoffUntilMs = Number.NEGATIVE_INFINITY;
   /** The WAL's `appendedBytes` at the last check, or -1 if the value log has changed size since. */
   #checkedLogBytes = 0;
+  readonly #snapshotSpace: SnapshotSpace;
+  /** The WAL's `appendedBytes` at which the space for snapshots is reviewed again. */
+  #reviewAt = Infinity;
+  /** The WAL's active segment when snapshots were last requested for lack of space. */
+  #savedSegment = 0;
+  /** Whether the free space has not been measured since the start, or since the last snapshot. */
+  #isOutdated = true;
   #isClosed = false;
 
   constructor(deps: DiskSpaceDeps, reserve: ReserveFile | null) {
     this.#deps = deps;
     this.#reserve = reserve;
+    this.#snapshotSpace = new SnapshotSpace(deps.wal, deps.shards);
   }
 
   async close(): Promise<void> {
@@ -123,28 +132,83 @@ export class DiskSpace {
    * to continue.
    */
   get hasSpaceForSnapshots(): boolean {
-    return !this.isLogFull || this.#unsavedBytes <= this.#deps.wal.freeBytes;
+    return !this.isLogFull || this.#unsavedBytes <= this.#snapshotDisk.freeBytes;
   }
 
   get #unsavedBytes(): number {
+    return this.#hasValueLog ? this.#allUnsavedBytes : this.#snapshotSpace.neededBytes;
+  }
+
+  get #allUnsavedBytes(): number {
     let bytes = 0;
     for (const { maintenance } of this.#deps.shards.values()) bytes += maintenance.unsavedBytes;
     return bytes;
   }
 
-  /**
-   * Returns the space that the WAL must leave free, if snapshots fit and would free much more.
-   * Otherwise, overwrites that outrun the snapshots could fill the disk permanently. The disk
-   * engine keeps `neededBytes` free instead.
-   */
-  #keptForSnapshots(): number {
+  get #snapshotDisk(): SnapshotDisk {
+    const holdsLog = !this.isLogSeparate;
+    const freeBytes = holdsLog ? this.#deps.wal.freeBytes : this.freeBytes;
+    const reserveBytes = this.#reserve?.bytes ?? 0;
+    const wholeBytes = STARTS * this.#startBytes + this.#releasableBytes;
+    return { freeBytes, reserveBytes, releasedBytes: wholeBytes - reserveBytes, holdsLog };
+  }
+
+  /** The size of the largest snapshot that fits, if the reserve is released. */
+  get snapshotBytesMax(): number {
+    const { freeBytes, reserveBytes } = this.#snapshotDisk;
+    return freeBytes + reserveBytes;
+  }
+
+  /** Measures the free space again if it was below `bytes`. Returns null otherwise. */
+  measureIfBelow(bytes: number): Promise<number> | null {
+    const { environment, options } = this.#deps;
+    const isShort = this.#snapshotDisk.freeBytes < bytes;
+    return isShort ? environment.disk.freeBytes(options.directory) : null;
+  }
+
+  /** Called after entries were applied, because a burst can use up the space between two ticks. */
+  afterApply(): void {
+    if (this.#deps.replicas.log.appendedBytes > this.#reviewAt) this.#reviewSnapshotSpace();
+  }
+
+  /** Reports that a snapshot has been saved or has failed, which frees files. */
+  onSnapshotEnded(): void {
+    if (this.#hasValueLog || this.#reserve === null) return;
+    this.#checkedMs = Number.NEGATIVE_INFINITY;
+    this.#isOutdated = true;
+    this.tick();
+  }
+
+  /** The disk engine keeps `neededBytes` free instead. */
+  #reviewSnapshotSpace(): void {
+    const { wal, shards, replicas } = this.#deps;
+    if (this.#hasValueLog || this.#isOutdated || this.#isClosed) return;
+    const space = this.#snapshotSpace;
+    space.review(this.#snapshotDisk);
+    wal.keptBytes = space.keptBytes;
+    this.#reviewAt = replicas.log.appendedBytes + space.reviewAfterBytes;
+    if (space.isUsedUp !== this.#isUsedUp) this.#updateState();
+    if (!space.isDue || this.#savedSegment === wal.activeSegment || shards.isSavingSnapshot) return;
+    if (this.#startSnapshots()) this.#savedSegment = wal.activeSegment;
+  }
+
+  /** Returns false if the snapshots have no space yet. */
+  #startSnapshots(): boolean {
+    if (!this.makeSpaceForSnapshots()) return false;
+    for (const { maintenance } of this.#deps.shards.values())
+      if (maintenance.unsavedBytes > 0) maintenance.saveInBackground(true);
+    return true;
+  }
+
+  /** Saves snapshots if they would shorten the WAL. Returns whether to wait for that. */
+  shortenLog(): boolean {
     const { wal, shards } = this.#deps;
-    const { usedBytes, freeBytes } = wal;
-    if (this.#hasValueLog || this.isLogSeparate || freeBytes > 2 * usedBytes) return 0;
-    const bytes = this.#unsavedBytes;
-    const isWorthwhile = bytes > 0 && usedBytes > 2 * bytes + wal.options.segmentBytes;
-    const fits = bytes <= freeBytes || shards.isSavingSnapshot;
-    return isWorthwhile && fits ? bytes + wal.options.segmentBytes : 0;
+    if (!this.#snapshotSpace.isKept) return false;
+    const all = [...shards.values()];
+    const isSaving = (): boolean => all.some(({ maintenance }) => maintenance.isSavingSoon);
+    if (wal.pendingBytes > 0 || this.#isOutdated || isSaving()) return true;
+    const mayHelp = wal.segmentCount > 1 && all.every(({ snapshots }) => snapshots.view(0).lastOk);
+    return mayHelp && (this.#startSnapshots() ? isSaving() : this.#wantedBytes > 0);
   }
 
   /** The free space below which space is low. */
@@ -200,15 +264,23 @@ export class DiskSpace {
     const marginBytes = this.#startBytes / SNAPSHOT_MARGIN_DIVISOR;
     const bytes = marginBytes + this.#unsavedBytes;
     if (bytes <= this.freeBytes) return true;
+    // The old snapshot of the memory engine is about to free its space.
+    if (!this.#hasValueLog && (this.#isOutdated || this.#deps.shards.isSavingSnapshot))
+      return false;
+    // While much data remains, a part of the reserve stays for the snapshots that follow a flush.
+    const roomBytes = this.freeBytes + reserve.bytes;
+    const fits =
+      marginBytes + this.#allUnsavedBytes <= roomBytes ||
+      bytes + marginBytes <= roomBytes - STARTS * this.#startBytes;
     // A file system frees whole blocks only, so releasing exactly what is missing is not enough.
-    if (bytes <= this.freeBytes + reserve.bytes) this.#wantedBytes = bytes + marginBytes;
+    if (fits) this.#wantedBytes = bytes + marginBytes;
     return false;
   }
 
   /** Called on every tick of the node. */
   tick(): void {
-    const { environment, replicas, wal } = this.#deps;
-    wal.keptBytes = this.#keptForSnapshots();
+    const { environment, replicas } = this.#deps;
+    this.#reviewSnapshotSpace();
     const reserve = this.#reserve;
     if ((reserve === null && !this.isWatched) || this.#checking !== null || this.#isClosed) return;
     const nowMs = environment.clock.monotonicMs();
@@ -248,6 +320,11 @@ export class DiskSpace {
         ? await environment.disk.freeBytes(`${options.directory}/log`)
         : dataBytes;
       this.isLogSeparate = Math.abs(wal.freeBytes - dataBytes) > SEPARATE_LOG_BYTES;
+      // A snapshot that ended during this check has requested another one.
+      if (reserve !== null && this.#checkedMs === nowMs) {
+        this.#isOutdated = false;
+        this.#snapshotSpace.onMeasured(this.#snapshotDisk);
+      }
     } catch (error) {
       if (nowMs >= this.#backoffUntilMs) {
         this.#backoffUntilMs = nowMs + BACKOFF_MS;
@@ -326,8 +403,9 @@ export class DiskSpace {
     const { environment, replicas, shards, cache } = this.#deps;
     const { freeBytes, neededBytes, isLow } = this;
     const leastBytes = neededBytes * (this.#isUsedUp ? RESUME_FACTOR : 1);
-    this.#isUsedUp =
-      this.#hasValueLog && freeBytes < leastBytes && !injectedBugs.dataUsesDiskReserve;
+    this.#isUsedUp = this.#hasValueLog
+      ? freeBytes < leastBytes && !injectedBugs.dataUsesDiskReserve
+      : this.#snapshotSpace.isUsedUp;
     const isFull = this.#isUsedUp || cache?.isStuckOnDisk === true;
     if (isFull === this.isFull && isLow === this.#wasLow) return;
     if (isFull !== this.isFull) {

@@ -12,8 +12,11 @@ const AMPLE_BYTES = 4 * 1024 ** 3;
 const FRESH_MS = 5_000;
 /** A node reports its space early after it has written this share of what it last reported. */
 const REPORT_SHARE = 1 / 8;
-/** The share of a full WAL's reserve for writes that bypass admission, such as `ACL SETUSER`. */
+/** The share of a full WAL's reserve for a shard's small writes, such as `DEL` or `ACL SETUSER`. */
 const OVERDRAFT_SHARE = 1 / 6;
+/** The shares of the reserve that these writes, and the sweeps of expired keys, must leave. */
+const OVERDRAFT_LEAVES = 1 / 4;
+const SWEEPS_LEAVE = 1 / 12;
 
 interface PeerSpace {
   /** The position in this node's WAL, as in `appendedBytes`, at which the peer would be full. */
@@ -145,7 +148,22 @@ export class LogSpace implements EntrySpace {
   }
 
   get overdraftBytesMax(): number {
-    return this.#deps.wal.reserveBytes * OVERDRAFT_SHARE;
+    const { reserveBytes, reserveLeftBytes } = this.#deps.wal;
+    // Each shard has its own overdraft, but all of them use this reserve.
+    return reserveLeftBytes < reserveBytes * OVERDRAFT_LEAVES ? 0 : reserveBytes * OVERDRAFT_SHARE;
+  }
+
+  /** Whether the reserve has space for an entry that removes expired keys by slot. */
+  get maySweep(): boolean {
+    const { reserveBytes, reserveLeftBytes } = this.#deps.wal;
+    return reserveLeftBytes >= reserveBytes * SWEEPS_LEAVE;
+  }
+
+  postpones(entries: readonly { readonly data: Uint8Array }[]): boolean {
+    const { wal, diskSpace } = this.#deps;
+    if (wal.freeBytes - wal.keptBytes > AMPLE_BYTES || entries.length === 0) return false;
+    const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
+    return bytes > this.ownBytes && diskSpace.shortenLog();
   }
 
   /** The bytes that will be appended to the WAL, but have not been yet. */

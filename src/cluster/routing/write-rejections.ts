@@ -64,11 +64,16 @@ export class WriteRejections {
     if (isFlush && wal.hasReserveSpace) return null;
     if (diskSpace.isLogFull || heartbeats.hasFullLogs) {
       const rejection = this.#logRejection();
-      if (rejection !== null) return rejection;
+      if (rejection !== null && (growsMemory || !this.#hasSpaceForDeletions)) return rejection;
     }
     if (!growsMemory) return null;
     const rejection = diskSpace.isFull || heartbeats.hasFullDisks ? this.#diskRejection() : null;
     return rejection ?? this.#memoryRejection(neededBytes);
+  }
+
+  /** Like {@link of} without the limits on data, for a step that a full log must not accept. */
+  get ofLargeStep(): string | null {
+    return this.#deps.removal.error ?? this.#logRejection();
   }
 
   /**
@@ -77,11 +82,19 @@ export class WriteRejections {
    * create a value that is larger than all of `maxmemory`.
    */
   mayExceedLimit(neededBytes: number): boolean {
-    if (this.of(false) !== null || this.#diskRejection() !== null) return false;
+    if (this.ofLargeStep !== null || this.#diskRejection() !== null) return false;
     for (const { memory } of this.#deps.shards.values()) {
       if (memory.isAddressSpaceFull || memory.cache?.isStuckOnDisk === true) return false;
     }
     return neededBytes <= (this.#deps.shards.system.memory.settings.maxMemoryBytes || Infinity);
+  }
+
+  /** A full log stops new data early, so that the rest of its space can take deletions. */
+  get #hasSpaceForDeletions(): boolean {
+    const { shards, wal } = this.#deps;
+    for (const { replica } of shards.values())
+      if (replica.isLeader && !replica.logSpace.acceptsSmallWrites) return false;
+    return wal.hasReserveSpace;
   }
 
   #logRejection(): string | null {

@@ -5,7 +5,7 @@ import { commitTxnCommand } from "./txn-commit.ts";
 import { endSessionsCommand } from "./end-sessions.ts";
 import { shardCommands } from "./end-shard.ts";
 import { evictKeysCommand } from "./evict-keys.ts";
-import { expireKeysCommand } from "./expire-keys.ts";
+import { expiryCommands } from "./expire-slots.ts";
 import { lastNumberCommand, replicateCommand } from "./standby-changes.ts";
 import { txnCommands } from "./txn-commands.ts";
 import { CommandTable, dataCommands } from "../table.ts";
@@ -52,7 +52,7 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   rawReplyCommand,
   watchVersionsCommand,
   recordCommand,
-  expireKeysCommand,
+  ...expiryCommands,
   releaseEntriesCommand,
   evictKeysCommand,
   systemSetCommand,

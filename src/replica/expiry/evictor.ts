@@ -55,7 +55,8 @@ export class Evictor implements ReplyTarget {
 
   /** Proposes the removal of keys that use about `bytes` bytes. Call it only if `ready` is true. */
   evict(bytes: number): void {
-    const { keyspace } = this.#replica;
+    const { keyspace, logSpace } = this.#replica;
+    if (!logSpace.hasSpace) return;
     const { maxMemoryPolicy, maxMemorySamples } = this.#settings;
     const rule = evictionRules[maxMemoryPolicy];
     const victims = this.#victims.choose(keyspace, rule, maxMemorySamples, bytes);

@@ -4,6 +4,10 @@ import { copyBytes, viewOf } from "../../base/bytes.ts";
 import { slotOf } from "../../base/slot.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { EXPIRED_FIELDS_MAX, expireKeysCommand } from "../../commands/internal/expire-keys.ts";
+import { expireSlotsCommand } from "../../commands/internal/expire-slots.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
+import { argsOf } from "../../resp/args-builder.ts";
 import { type Keyspace, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
 import { refineEarliestExpiry } from "../../storage/expiry/due-keys.ts";
@@ -12,6 +16,7 @@ import { Args } from "../../resp/args.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import type { Replica } from "../replica.ts";
 import type { ReplyTarget } from "../reply-target.ts";
+import { SweepPlanner } from "./sweep-planner.ts";
 
 /** The initial batch size, about 1 ms of work. The next batch waits until this one is applied. */
 const KEYS_INITIAL = 512;
@@ -19,8 +24,12 @@ const KEYS_INITIAL = 512;
  * The batch size doubles up to this (a few ms of work) under a backlog, to keep up with writers.
  */
 const KEYS_MAX = 2048;
+/** A batch of long names is cut at this size, so that it fits into a message. */
+const BYTES_MAX = 1024 * 1024;
 /** A shard gets every tick from this long before an expiration. */
 const WAKE_AHEAD_MS = 2_000;
+/** An upper bound for what a key adds to an entry, beyond its name. */
+const KEY_OVERHEAD_BYTES = 128;
 
 /** The dependencies of an {@link Expirer}. */
 export interface ExpirerOptions {
@@ -31,6 +40,8 @@ export interface ExpirerOptions {
   readonly isSuspended: () => boolean;
   /** Returns false while a member may need regular clock entries for its stale reads. */
   readonly maySleep: () => boolean;
+  /** Returns how much data may remain after a sweep, or null if none may be proposed now. */
+  readonly sweepsDownTo: () => number | null;
 }
 
 /** Captures the integer reply, which is the number of removed fields. */
@@ -50,6 +61,7 @@ export class Expirer implements ReplyTarget {
   readonly #options: ExpirerOptions;
   readonly #reply = new FieldCount();
   readonly #args = new Args(KEYS_INITIAL + 1);
+  readonly #sweeps = new SweepPlanner();
   #keysMax = KEYS_INITIAL;
   /**
    * More keys have expired than were proposed. The next batch starts as soon as this one is
@@ -96,29 +108,38 @@ export class Expirer implements ReplyTarget {
 
   /** Finds expired keys and proposes their removal, unless earlier removals are still in flight. */
   run(): void {
-    const { state, clock, serving } = this.#replica;
+    const { state, clock, serving, logSpace } = this.#replica;
     if (this.#inFlight > 0 || !state.holdsExpiries) return;
     if (!serving || this.#options.isSuspended()) return this.#followClock();
     const { keyspace } = state;
     const { ownership } = keyspace;
     const isAsleep = this.#options.maySleep() && !clock.isExpiryNear();
     keyspace.nowMs = isAsleep ? clock.peekMs() : clock.readMs();
+    const spaceBytes = injectedBugs.expiryUsesLogReserve ? Infinity : logSpace.spaceBytes;
+    // Without space, there are no clock entries either, so the time of reads may lag.
+    if (spaceBytes < Infinity && !logSpace.hasSpace) return this.#sweep();
     const found = new Map<number, Ref[]>();
-    let locked = 0;
+    const bytesMax = Math.min(spaceBytes, BYTES_MAX, limits.legacyOperationBytesMax);
+    let [locked, bytes, isCut] = [0, 0, false as boolean];
     const hasMore = keyspace.expired(this.#keysMax, (database, ref) => {
       // Skip the key until the migration or cross-shard transaction has unlocked its slot.
       if (ownership.hasLocks && ownership.isLocked(slotOfRef(keyspace, ref))) {
         locked++;
         return;
       }
+      bytes += keyspace.keyLengthOf(ref) + KEY_OVERHEAD_BYTES;
+      isCut ||= bytes > (found.size === 0 ? spaceBytes : bytesMax);
+      if (isCut) return;
       const refs = found.get(database);
       if (refs === undefined) found.set(database, [ref]);
       else refs.push(ref);
       const expireAt = keyspace.expireAtOf(ref);
       if (expireAt !== NO_EXPIRY && expireAt <= keyspace.nowMs) this.expiredKeys++;
     });
+    if (found.size === 0 && isCut) return this.#sweep();
+    this.#sweeps.reset();
     // If all keys that were found are locked, wait for the next tick instead of spinning.
-    this.#hasMore = hasMore && (found.size > 0 || locked === 0);
+    this.#hasMore = isCut || (hasMore && (found.size > 0 || locked === 0));
     this.#keysMax = this.#hasMore ? Math.min(2 * this.#keysMax, KEYS_MAX) : KEYS_INITIAL;
     // The scan may first have to get past keys that expire only in a few milliseconds.
     if (found.size === 0 && this.#hasMore) this.#scheduleScan();
@@ -133,6 +154,21 @@ export class Expirer implements ReplyTarget {
       if (others.length > 0) this.#propose(database, others);
       for (const ref of separate) this.#propose(database, [ref]);
     }
+  }
+
+  /** Removes the expired keys without naming them, if that frees the disk. */
+  #sweep(): void {
+    const { keyspace, clock } = this.#replica;
+    this.#hasMore = false;
+    this.#keysMax = KEYS_INITIAL;
+    const bytesMax = this.#options.sweepsDownTo();
+    if (bytesMax === null || !clock.isExpiryNear(0)) return;
+    keyspace.nowMs = clock.nowMs();
+    const range = this.#sweeps.next(keyspace, bytesMax);
+    if (range === null) return;
+    this.#inFlight++;
+    const args = argsOf(["", `${range[0]}`, `${range[1]}`]);
+    this.#replica.submit(expireSlotsCommand, true, 0, args, this, this.#sequence++);
   }
 
   /** Without recent entries, the time of reads depends on knowing the earliest expiration. */

@@ -93,6 +93,7 @@ export class Releaser implements ReplyTarget {
   get #mayRun(): boolean {
     const { serving } = this.#replica;
     if (!serving || this.#isClosed || this.isIdle || !this.#hasBudget) return false;
+    if (!this.#replica.logSpace.hasSpace) return false;
     // The keyspace currently has changes of a script that may be rolled back (tentative writes).
     return !this.#replica.keyspace.store.isTentative && !this.#options.isSuspended();
   }

@@ -1,4 +1,5 @@
 // Rejects the writes of a batch for which the write-ahead logs (WAL) have no disk space.
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import { CommandId } from "../../commands/ids.ts";
 import {
   decodeOperation,
@@ -10,6 +11,7 @@ import { isSlotStep } from "../../commands/internal/proposal-checks.ts";
 import { Args } from "../../resp/args.ts";
 import { mayWrite } from "../read-failure.ts";
 import type { Batch } from "./batch.ts";
+import { isFlush } from "./flush-operations.ts";
 import type { OperationQueue } from "./operation-queue.ts";
 
 /** Writes up to this size in one entry may use the reserve of the WAL, as a flush must. */
@@ -24,20 +26,37 @@ export interface EntrySpace {
   bytesFor(voters: readonly number[]): number;
   /** How much of the reserve a shard's small writes may use until an entry fits again. */
   readonly overdraftBytesMax: number;
+  /** Whether a follower must refuse these entries for now, because its snapshots need the space. */
+  postpones(entries: readonly { readonly data: Uint8Array }[]): boolean;
   onProposed(bytes: number): void;
   onRejected(): void;
 }
 
-/** These operations free space, or continue work that has already taken effect elsewhere. */
+/**
+ * These operations are the way out of a full disk, or end work that has already taken effect
+ * elsewhere. Whatever a client or a timer can repeat without limit must not be listed here.
+ */
 const NEVER_REJECTED: ReadonlySet<number> = new Set([
-  CommandId.flushall,
-  CommandId.flushdb,
+  CommandId.expireSlots,
+  CommandId.endShard,
+  CommandId.abandonShards,
+]);
+
+/** These internal writes are proposed again, so they can wait for space outside of the reserve. */
+const POSTPONED: ReadonlySet<number> = new Set([
   CommandId.expireKeys,
   CommandId.evictKeys,
   CommandId.releaseEntries,
   CommandId.endSessions,
-  CommandId.endShard,
-  CommandId.abandonShards,
+  CommandId.lockSlots,
+  CommandId.importSlots,
+]);
+
+/** These steps begin or decide a cross-shard transaction, which can still fail without effect. */
+const UNDECIDED_STEPS: ReadonlySet<number> = new Set([
+  CommandId.prepareTxn,
+  CommandId.lockTxn,
+  CommandId.commitParts,
 ]);
 
 /** Whether a `commitTxn` step runs a flush, or only fetches the stored reply of its request. */
@@ -48,18 +67,22 @@ export function commitsNoData(args: Args): boolean {
   return id === CommandId.flushall || id === CommandId.flushdb;
 }
 
-function kindOf({ bytes, view }: OperationBuffer, at: number): "required" | "write" | "read" {
+/** How much of the WAL's reserve an operation may use: any, the overdraft, or none. */
+function claimOf({ bytes, view }: OperationBuffer, at: number): "any" | "overdraft" | "none" {
   const id = operationCommandId(view, at);
-  if (id === CommandId.importSlots || id === CommandId.commitParts) return "write";
+  if (id === CommandId.expireKeys && injectedBugs.expiryUsesLogReserve) return "any";
+  if (POSTPONED.has(id)) return "none";
+  if (isFlush(bytes.subarray(at, at + operationLength(view, at)))) return "any";
+  if (UNDECIDED_STEPS.has(id)) return "overdraft";
   if (id === CommandId.commitTxn || id === CommandId.cleanUpTxns) {
     const args = new Args();
     decodeOperation(bytes, view, at, args);
-    if (id === CommandId.commitTxn) return commitsNoData(args) ? "required" : "write";
+    if (id === CommandId.commitTxn) return commitsNoData(args) ? "any" : "overdraft";
     // An empty cleanup confirms the leader for a quorum read.
-    return args.length(1) === 0 ? "read" : "required";
+    return args.length(1) === 0 ? "none" : "any";
   }
-  if (NEVER_REJECTED.has(id) || isSlotStep(id)) return "required";
-  return mayWrite(bytes, at) ? "write" : "read";
+  if (NEVER_REJECTED.has(id) || isSlotStep(id)) return "any";
+  return mayWrite(bytes, at) ? "overdraft" : "none";
 }
 
 /** Removes the writes beyond `bytesMax` from the open batch. Returns null if there are none. */
@@ -74,10 +97,9 @@ export function takeExcess(
   const [excess, kept] = operations.partition(open, (_target, _sequence, buffer, at) => {
     if (buffer !== open.logged) return false;
     const length = operationLength(buffer.view, at);
-    const kind = kindOf(buffer, at);
-    if (kind !== "required") {
-      // A full node admits no more writes, but logged reads could continue until they block it.
-      const mayUseReserve = optionalBytes + length <= uncheckedBytes && kind === "write";
+    const claim = claimOf(buffer, at);
+    if (claim !== "any") {
+      const mayUseReserve = optionalBytes + length <= uncheckedBytes && claim === "overdraft";
       if (bytes + length > bytesMax && !mayUseReserve) return true;
       optionalBytes += length;
     }

@@ -17,7 +17,13 @@ import { Proposer } from "./proposer.ts";
 
 const UNLIMITED = {
   writeBytesMax: () => Infinity,
-  space: { bytesFor: () => Infinity, overdraftBytesMax: 0, onProposed() {}, onRejected() {} },
+  space: {
+    bytesFor: () => Infinity,
+    overdraftBytesMax: 0,
+    postpones: () => false,
+    onProposed() {},
+    onRejected() {},
+  },
 };
 
 test("a long script starts over if a waiting write is requeued ahead of it", async () => {

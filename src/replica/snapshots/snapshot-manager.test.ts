@@ -28,6 +28,7 @@ class SnapshotFixture {
       beforeSave: () => null,
       flushPages: () => null,
       allowsDeltas: () => false,
+      freeBytesIfShort: () => null,
       setFloor: (_shard, index) => this.floors.push(index),
       sync: () => new Promise((resolve) => this.syncs.push(() => resolve(true))),
     };

@@ -21,7 +21,7 @@ import {
 } from "./snapshot-file.ts";
 import type { SnapshotPace } from "./snapshot-pace.ts";
 import type { SnapshotBase, SnapshotFile, SnapshotStore } from "./snapshot-store.ts";
-import { ReplicaSnapshotStream, StreamAborted } from "./snapshot-stream.ts";
+import { newChunkBuffer, ReplicaSnapshotStream, StreamAborted } from "./snapshot-stream.ts";
 
 /** What snapshots need from the WAL and from the other components of the shard. */
 export interface SnapshotHost {
@@ -36,6 +36,8 @@ export interface SnapshotHost {
   flushPages(): Promise<void> | null;
   /** Returns whether snapshots may be saved as deltas. */
   allowsDeltas(): boolean;
+  /** Measures the free disk space if a snapshot may not fit. Returns null otherwise. */
+  freeBytesIfShort(): Promise<number> | null;
 }
 
 /** A snapshot file, and the value log files that can be deleted once it is the newest one. */
@@ -211,6 +213,11 @@ export class SnapshotManager {
     return this.#running !== null;
   }
 
+  /** How much the running save has written. */
+  get writtenBytes(): number {
+    return this.saving ? this.#store.savedBytes : 0;
+  }
+
   /** The newest durable snapshot. The Raft log continues after it. */
   get newest(): SnapshotFile | null {
     return this.#newest;
@@ -342,7 +349,10 @@ export class SnapshotManager {
 
   async #save(pace: SnapshotPace | null): Promise<SnapshotFile> {
     this.#startedMs = this.#clock.monotonicMs();
+    this.#store.savedBytes = 0;
     try {
+      const measured = this.#host.freeBytesIfShort();
+      if (measured !== null) await this.#requireSpace(await measured);
       const flushed = this.isIncremental ? this.#host.flushPages() : null;
       if (flushed !== null) await flushed;
       let saved: SavedSnapshot | null = null;
@@ -364,6 +374,29 @@ export class SnapshotManager {
       this.#lastOk = false;
       throw error;
     }
+  }
+
+  /** Encodes the state without writing it, because only that shows whether the file fits. */
+  async #requireSpace(freeBytes: number): Promise<void> {
+    for (let work = this.#host.beforeSave(); work !== null; work = this.#host.beforeSave())
+      await work;
+    const stream = (this.#writing = this.stream());
+    try {
+      const buffer = newChunkBuffer();
+      for (let bytes = 0; bytes <= freeBytes; await this.#store.yieldToLoop()) {
+        const chunk = stream.next(buffer);
+        if (chunk === null) return;
+        bytes += chunk.length;
+      }
+    } catch (error) {
+      if (error instanceof StreamAborted) return await this.#requireSpace(freeBytes);
+      throw error;
+    } finally {
+      stream.release();
+      this.#writing = null;
+    }
+    const message = `ENOSPC: the snapshot is larger than the free disk space of ${freeBytes} bytes`;
+    throw Object.assign(new Error(message), { code: "ENOSPC" });
   }
 
   /** Writes the current state to a file. Resolves to null if the save must start again. */

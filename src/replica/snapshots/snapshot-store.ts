@@ -34,7 +34,7 @@ export interface SnapshotFile {
   readonly path: string;
   readonly index: number;
   readonly term: number;
-  /** The full size, even of a delta, or 0 if the file was found by listing the directory. */
+  /** The full size, even of a delta, or 0 if the file was only found in the directory. */
   readonly bytes: number;
   /** Set if the file has just been saved as a delta. */
   readonly base?: SnapshotBase;
@@ -65,6 +65,8 @@ export class SnapshotStore {
   readonly #disk: Disk;
   readonly #scheduler: Scheduler;
   readonly directory: string;
+  /** How much the last call to `save` has written so far. */
+  savedBytes = 0;
   #writers = 0;
 
   constructor(disk: Disk, scheduler: Scheduler, directory: string) {
@@ -153,6 +155,7 @@ export class SnapshotStore {
         if (chunk === null) break;
         await target.write(chunk);
         bytes += chunk.length;
+        this.savedBytes = bytes;
         failpoints.reached?.("snapshot.chunk.written");
       }
       await makeDurable();

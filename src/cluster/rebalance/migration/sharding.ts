@@ -125,7 +125,7 @@ export class Sharding {
       mayImport: (from: number) => guard.mayImport(shard, from),
       plan: () => this.#activePlan,
       coordinator: () =>
-        rejections.of(false) === null ? transactions.coordinatorOf(replica) : null,
+        rejections.ofLargeStep === null ? transactions.coordinatorOf(replica) : null,
     });
     this.#targets.set(replica, target);
     return target;

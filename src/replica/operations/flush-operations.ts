@@ -1,4 +1,4 @@
-// Recognizes the forwarded operations of FLUSHALL and FLUSHDB, which a node accepts on a full disk.
+// Recognizes the operations of FLUSHALL and FLUSHDB, which a node accepts on a full disk.
 import { viewOf } from "../../base/bytes.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { readTxnRequest } from "../../commands/internal/leader-requests.ts";

@@ -1,0 +1,265 @@
+// Deleting keys, or letting them expire, restores service on a full disk without more space.
+import { assert, describe, expect, onTestFinished, test, vi } from "vitest";
+import { LEVEL_OF, levelSupports } from "../../src/base/features.ts";
+import { FeatureLevel } from "../../src/cluster/feature-level.ts";
+import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
+import { repeats } from "../../test/support/scale.ts";
+import { ClusterFixture, plain } from "./testing/cluster-fixture.ts";
+
+const KIB = 1024;
+const MIB = 1024 * KIB;
+const DISK_BYTES = 12 * MIB;
+const VALUE = "v".repeat(2 * KIB);
+/** The snapshot of this many keys is larger than the reserve file, and their names than the log. */
+const KEYS = 1_200;
+const TTL_MS = 60_000;
+const nameOf = (key: number): string => `${key}:`.padEnd(KIB, "k");
+const range = (from: number, to: number): number[] =>
+  Array.from({ length: to - from }, (_, at) => from + at);
+
+interface Layout {
+  readonly nodes: number;
+  readonly shards: number;
+  readonly onDisk: "none" | "half" | "all";
+}
+
+class SmallDisks extends ClusterFixture {
+  /** The keys that were written, or may have been. */
+  keys = 0;
+
+  static async start({ nodes, shards, onDisk }: Layout, bytes = DISK_BYTES): Promise<SmallDisks> {
+    const site = new SmallDisks({ onDisk, smallCacheBytes: 512 * KIB, snapshotLogBytes: 4 * MIB });
+    for (let left = nodes; left > 0; left--) site.fleet.add().host.storage.limitBytes = bytes;
+    await site.fleet.form(nodes, false);
+    await site.advance(1_000);
+    await site.reshard(shards);
+    await site.advance(shards > 1 ? 10_000 : 0);
+    return site;
+  }
+
+  override async advance(ms: number): Promise<void> {
+    await this.world.advance(ms);
+  }
+
+  get nodes() {
+    return this.fleet.serving.map(({ server }) => server!.cluster.node);
+  }
+
+  async reshard(shards: number): Promise<void> {
+    const { sharding, system } = this.fleet.leader!.server!.cluster.node;
+    const { voters } = system.replica.conf;
+    await this.run(sharding.change((plan) => reshardedPlan(plan, shards, voters)));
+  }
+
+  async send(...words: string[]): Promise<string> {
+    return String(await this.sendTo(this.fleet.serving.at(-1)!, ...words));
+  }
+
+  /** Sends the commands at once, each on its own connection. */
+  sendAll(commands: string[][]): Promise<string[]> {
+    const replies = commands.map(async (words) => {
+      const client = this.clientAt(this.fleet.serving.at(-1)!);
+      const reply = plain(await client.call(...words));
+      client.close();
+      return String(reply);
+    });
+    return this.run(Promise.all(replies));
+  }
+
+  /** Writes new keys until there are `keysMax`, or until no write has succeeded for a while. */
+  async write(options: string[], keysMax = Infinity): Promise<void> {
+    for (let failures = 0; failures < 3 && this.keys < keysMax;) {
+      const keys = range(this.keys, (this.keys += 10));
+      const replies = await this.sendAll(
+        keys.map((key) => ["SET", nameOf(key), VALUE].concat(options)),
+      );
+      failures = replies.includes("OK") ? 0 : failures + 1;
+      if (failures > 0) await this.advance(1_500);
+    }
+  }
+
+  /** Another program takes all free space, and then the node's own writes fill its log. */
+  async fillFromOutside(options: string[]): Promise<void> {
+    await this.write(options, KEYS);
+    await this.advance(3_000);
+    for (let round = 0; round < 2; round++) {
+      for (const { host } of this.fleet.machines) host.storage.limitBytes = host.storage.usedBytes;
+      await this.advance(1_500);
+      await this.write(options);
+    }
+  }
+
+  expiring(): string[] {
+    return ["PXAT", `${Math.floor(this.world.clock.wallMs()) + TTL_MS}`];
+  }
+
+  async restart(): Promise<void> {
+    for (const machine of this.fleet.machines) {
+      machine.kill();
+      machine.start();
+    }
+    await this.until(() => this.fleet.allVotersUp);
+    await this.advance(3_000);
+  }
+
+  /** Sends a command until it is accepted, which it must be once a snapshot has been saved. */
+  async insist(...words: string[]): Promise<void> {
+    for (let left = 10; /^[A-Z]+ /.test(await this.send(...words)); left--) {
+      assert.isAbove(left, 0, `${words[0]} is still rejected`);
+      await this.advance(500);
+    }
+  }
+
+  async expectFull(): Promise<void> {
+    assert.match(await this.send("SET", "new", VALUE), /^MISCONF /);
+  }
+
+  /** Checks that all nodes have recovered, and can store much more than their logs hold. */
+  async expectRecovered(): Promise<void> {
+    await this.advance(10_000);
+    for (let left = 100; left > 0; left--) {
+      assert.equal(await this.send("SET", "new", VALUE.repeat(10)), "OK");
+      await this.advance(20);
+    }
+    for (const { diskSpace } of this.nodes) assert.isFalse(diskSpace.isLogFull);
+    const digests = this.nodes.map(({ shards }) =>
+      [...shards.values()].map(({ replica }) => replica.keyspace.digest(true)).toSorted(),
+    );
+    for (const digest of digests) assert.deepEqual(digest, digests[0]);
+  }
+}
+
+const SINGLE: Layout = { nodes: 1, shards: 1, onDisk: "none" };
+
+describe.each<Layout>([
+  SINGLE,
+  { nodes: 3, shards: 3, onDisk: "none" },
+  ...repeats<Layout>(
+    { nodes: 1, shards: 3, onDisk: "none" },
+    { nodes: 3, shards: 1, onDisk: "none" },
+    { nodes: 1, shards: 1, onDisk: "all" },
+    { nodes: 3, shards: 3, onDisk: "all" },
+  ),
+])("$nodes nodes, $shards shards, $onDisk on disk", (layout) => {
+  test("deleting a third of the keys frees a disk that they filled, after a restart", async () => {
+    const site = await SmallDisks.start(layout);
+    await site.write([]);
+    await site.restart();
+    await site.write([]);
+    await site.expectFull();
+    for (let key = 0; key < site.keys / 3; key += 3) {
+      await site.insist("DEL", nameOf(key));
+      await site.insist("UNLINK", nameOf(key + 1), nameOf(key + 2));
+    }
+    expect(await site.send("EXISTS", nameOf(0), nameOf(1), nameOf(2))).toBe("0");
+    await site.expectRecovered();
+  });
+
+  test("expiration frees a disk that the keys filled", async () => {
+    const site = await SmallDisks.start(layout);
+    await site.write(site.expiring());
+    await site.expectFull();
+    await site.advance(TTL_MS);
+    await site.expectRecovered();
+    expect(await site.send("DBSIZE")).toBe("1");
+  });
+
+  test("expiration frees a disk that another program filled, after a restart", async () => {
+    const site = await SmallDisks.start(layout, 64 * MIB);
+    await site.send("SET", "permanent", "1");
+    await site.fillFromOutside(site.expiring());
+    await site.restart();
+    await site.write(["PX", "20000"]);
+    await site.expectFull();
+    await site.advance(TTL_MS);
+    await site.expectRecovered();
+    expect(await site.send("DBSIZE")).toBe("2");
+  });
+});
+
+test("deletions free a disk that another program filled, if their names fit", async () => {
+  const site = await SmallDisks.start(SINGLE, 64 * MIB);
+  for (const key of range(0, 40)) await site.send("HSET", "hash", `${key}`, VALUE.repeat(50));
+  site.keys = KEYS;
+  await site.fillFromOutside([]);
+  await site.expectFull();
+  expect(await site.send("HDEL", "hash", "0")).toBe("1");
+  expect(await site.send("DEL", "hash")).toBe("1");
+  await site.expectRecovered();
+});
+
+test("expiration leaves space for FLUSHALL while a member runs an earlier release", async () => {
+  const spy = vi.spyOn(FeatureLevel.prototype, "supports");
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation((feature) => levelSupports(LEVEL_OF.expiryBySlot - 1, feature));
+  const site = await SmallDisks.start(SINGLE, 64 * MIB);
+  await site.fillFromOutside(site.expiring());
+  await site.advance(10 * TTL_MS);
+  expect(Number(await site.send("DBSIZE"))).toBeGreaterThan(KEYS / 2);
+  expect(await site.send("FLUSHALL")).toBe("OK");
+  await site.expectRecovered();
+});
+
+const INTERNAL_WRITES: Record<string, (site: SmallDisks, round: number) => Promise<unknown>> = {
+  "expiration and clock entries": (site) => site.send("EXISTS", nameOf(0)),
+  eviction: async (site, round) => {
+    if (round > 0) return;
+    const { settings } = site.nodes[0]!.system.memory;
+    Object.assign(settings, { maxMemoryPolicy: "volatile-random", maxMemoryBytes: 4 * MIB });
+  },
+  "cross-shard deletions": (site) => site.send("DEL", "a", "b", "c", "d"),
+  "deletions in every shard": (site) => site.sendAll(["a", "b", "c"].map((key) => ["DEL", key])),
+  "slot migrations": async (site, round) => round === 0 && site.reshard(2),
+};
+
+test.each([
+  "expiration and clock entries",
+  "eviction",
+  "cross-shard deletions",
+  ...repeats("deletions in every shard", "slot migrations"),
+])("%s: space is left for FLUSHALL", async (name) => {
+  const site = await SmallDisks.start({ ...SINGLE, shards: 3 }, 64 * MIB);
+  // The snapshots of the permanent data do not fit, so the log stays full.
+  for (const key of range(0, 60)) await site.send("SET", `large${key}`, VALUE.repeat(50));
+  for (const key of range(0, 300))
+    await site.send("XADD", `s${nameOf(key)}`, "DELAY", `${TTL_MS + key * 100}`, "*", "f", "v");
+  await site.fillFromOutside(name === "eviction" ? ["EX", "9999"] : site.expiring());
+  for (const round of range(0, 300)) {
+    await INTERNAL_WRITES[name]!(site, round);
+    await site.advance(500);
+    expect(site.nodes[0]!.wal.hasReserveSpace).toBe(true);
+  }
+  expect(await site.send("FLUSHALL")).toBe("OK");
+  await site.expectRecovered();
+});
+
+test("a snapshot that cannot fit fails without using disk space", async () => {
+  const site = await SmallDisks.start(SINGLE, 64 * MIB);
+  await site.write([], KEYS);
+  await site.advance(5_000);
+  await site.send("SET", "unsaved", "1");
+  const { storage } = site.fleet.leader!.host;
+  const { usedBytes } = storage;
+  storage.limitBytes = usedBytes + MIB;
+  await site.advance(1_500);
+  let peakBytes = 0;
+  const saving = site.nodes[0]!.system.maintenance.save().catch((error: unknown) => error);
+  await site.world.runUntil(() => (peakBytes = Math.max(peakBytes, storage.usedBytes)) < 0, 2_000);
+  expect(await saving).toMatchObject({ code: "ENOSPC" });
+  expect(peakBytes).toBeLessThan(usedBytes + 64 * KIB);
+  storage.limitBytes = 64 * MIB;
+  expect(await site.send("SAVE")).toBe("OK");
+});
+
+test("a follower with a slow disk keeps the space for its snapshots", async () => {
+  const site = await SmallDisks.start({ ...SINGLE, nodes: 3 });
+  await site.write([], 800);
+  const slow = site.fleet.machines.find((machine) => machine !== site.fleet.leader)!;
+  for (const { host } of site.fleet.machines) if (host !== slow.host) host.storage.limitBytes *= 9;
+  slow.host.storage.latencyMs = { min: 5, max: 5 };
+  for (let left = 100; left > 0; left--)
+    await site.sendAll(range(0, 4).map((key) => ["SET", `${key}`, VALUE.repeat(25)]));
+  await site.advance(20_000);
+  expect(slow.server!.cluster.node.wal.isBlocked).toBe(false);
+  await site.expectRecovered();
+});
