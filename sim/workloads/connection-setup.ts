@@ -9,8 +9,10 @@ import { printReply } from "./version-history.ts";
 import type { Workload } from "./workload.ts";
 
 /** How long a client tries to reach a server that is down, and then waits until it is ready. */
-const PATIENCE_MS = 1_500;
+const PATIENCE_MS = 3_000;
 const POLL_MS_MAX = 30;
+/** A simulated node with a fast disk loads its data within a few milliseconds. */
+const RECONNECT_MS_MAX = 4;
 
 interface Setup {
   readonly command: readonly string[];
@@ -38,10 +40,12 @@ export class ConnectionSetupWorkload implements Workload {
   readonly name = "connection setup";
   readonly rule: InvariantName = "connections keep the state that their clients set";
   readonly #findings: Finding[] = [];
+  /** The hosts that a client has waited for since they were last up. One wait limits the cost. */
+  readonly #awaited = new Set<string>();
   #checked = 0;
 
   async step(client: WorkloadClient): Promise<number> {
-    const own = await connectEarly(client);
+    const own = await this.#connectEarly(client);
     if (own === null) return 1;
     const { command, probe, expected } = client.random.pick(SETUPS);
     const [setup, isReady] = await Promise.all([own.send(command), whenReady(own)]);
@@ -66,20 +70,24 @@ export class ConnectionSetupWorkload implements Workload {
   check(): CheckResult[] {
     return [{ checkedCount: this.#checked, findings: this.#findings, undecided: [] }];
   }
-}
 
-/** Connects to a server that is down as soon as its port opens, or else to any server. */
-async function connectEarly(client: WorkloadClient): Promise<WorkloadClient | null> {
-  const servers = client.servers();
-  const all = await Promise.all(servers.map((server) => client.connectAnother(server)));
-  for (const each of all) each?.disconnect();
-  const down = servers[all.indexOf(null)];
-  if (down === undefined) return client.connectAnother();
-  for (const endMs = client.nowMs() + PATIENCE_MS; client.nowMs() < endMs;) {
-    const own = await client.connectAnother(down, POLL_MS_MAX);
-    if (own !== null) return own;
+  /** Connects to a server that is down as soon as its port opens, or else to any server. */
+  async #connectEarly(client: WorkloadClient): Promise<WorkloadClient | null> {
+    const servers = client.servers();
+    const all = await Promise.all(servers.map((each) => client.connectAnother(each, 1)));
+    for (const [at, each] of all.entries()) {
+      if (each !== null) this.#awaited.delete(servers[at]!.host);
+      each?.disconnect();
+    }
+    const down = servers.find(({ host }, at) => all[at] === null && !this.#awaited.has(host));
+    if (down === undefined) return client.connectAnother();
+    this.#awaited.add(down.host);
+    for (const endMs = client.nowMs() + PATIENCE_MS; client.nowMs() < endMs;) {
+      const own = await client.connectAnother(down, RECONNECT_MS_MAX);
+      if (own !== null) return own;
+    }
+    return null;
   }
-  return null;
 }
 
 /** Resolves with whether the server has answered a PING before the connection closed. */

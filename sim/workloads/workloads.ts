@@ -245,9 +245,9 @@ export const WORKLOADS: readonly WorkloadRow[] = [
   {
     name: "connection setup",
     long: 0.3,
-    short: 0.15,
+    short: 0.25,
     allowsShardOrder: true,
-    faults: ["kill", "stop"],
+    faults: ["kill", "stop", "restart loop"],
     create: () => new ConnectionSetupWorkload(),
   },
   { name: "backup", long: 0.2, short: 0, create: () => new BackupWorkload() },
