@@ -16,12 +16,18 @@ const TTL_MS = 40_000;
 const RECOVERY_MS = 30_000;
 /** With more permanent data on a node, expiration alone need not free its disk. */
 const PERMANENT_BYTES_MAX = MIB;
+/** The memory of a shard's empty tables, which its snapshots do not contain. */
+const EMPTY_SHARD_BYTES = 256 * KIB;
 
 /** The keys fill the disks, alone or with another program. Writes must resume once they expire. */
 export async function expiryOnFullDisks(context: ScenarioContext): Promise<void> {
   const { fleet, random, run } = context;
   const nodes = () => fleet.serving.map(({ server }) => server!.cluster.node);
-  if (nodes().some(({ shards }) => shards.dataBytesExcept(null) > PERMANENT_BYTES_MAX)) return;
+  for (const { shards } of nodes()) {
+    const bytes = shards.dataBytesExcept(null) - shards.size * EMPTY_SHARD_BYTES;
+    if (bytes > PERMANENT_BYTES_MAX)
+      return run.log(`the scenario is skipped: ${bytes} bytes of data`);
+  }
   const leaveFree = (bytes: number): void => {
     for (const { host } of fleet.machines) host.storage.limitBytes = host.storage.usedBytes + bytes;
   };
