@@ -147,9 +147,9 @@ describe("a recovery point", () => {
     const site = await Site.of(3);
     await site.send("SET", "short", "1", "EX", "600");
     const follower = site.fleet.machines.find((each) => each !== site.fleet.leader)!;
-    follower.host.wallSkewMs = HOUR_MS;
+    // The node does not follow a wrong clock, but may get such a timestamp from an earlier release.
+    follower.server!.cluster.node.replicas.hlc.observe(site.nowMs + HOUR_MS);
     await site.sendTo(follower, "KV.BACKUP", "CUT");
-    follower.host.wallSkewMs = 0;
     const startedMs = site.nowMs;
     await site.send("SET", "a", "1");
     const first = await site.backUp();

@@ -63,7 +63,8 @@ class Owner implements HeartbeatEvents {
   hasReplica(): boolean {
     return true;
   }
-  readonly isOnlyVoter = (): boolean => false;
+  readonly hasAllVoters = (): boolean => false;
+  otherHostOf = (id: number): string | null => `${id}`;
   readonly loggedTimeMs = (): number => 0;
   isLeader(): boolean {
     return true;
@@ -107,6 +108,21 @@ describe("Heartbeats", () => {
     const { owner, heartbeats } = setUp(offsets);
     heartbeats.tick();
     expect(owner.aside).toEqual(aside);
+  });
+
+  test("count the workers of a host as one clock", () => {
+    const owner = new Owner();
+    owner.otherHostOf = (id) => (id < 4 ? null : id < 7 ? "second" : "third");
+    const clock = new ClusterClock(owner.clock);
+    const heartbeats = new Heartbeats(clock, { has: () => false }, owner, owner);
+    const hear = (id: number, offsetMs: number) =>
+      heartbeats.onHeartbeat(id, { ...FULL, wallMs: owner.nowMs + offsetMs });
+    for (const id of [2, 3]) hear(id, 0);
+    expect(clock).toMatchObject({ isSettling: true, isAgreed: false });
+    for (const id of [4, 5, 6]) hear(id, -60_000);
+    expect(clock).toMatchObject({ isAgreed: false, correctionMs: -60_000 });
+    hear(7, 0);
+    expect(clock).toMatchObject({ isAgreed: true, correctionMs: 0 });
   });
 
   test("are sent once a second", () => {

@@ -157,7 +157,7 @@ export class Heartbeats {
     this.#events = events;
     clock.witnesses = {
       offsetsMs: () => this.#peerClocks.offsetsMs(),
-      isAlone: () => localStatus.isOnlyVoter(),
+      isAlone: () => localStatus.hasAllVoters(),
       loggedMs: () => localStatus.loggedTimeMs(),
       onStep: (stepMs) => {
         this.sendSoon();
@@ -200,7 +200,7 @@ export class Heartbeats {
     // A step of the local clock must be detected before the heartbeat counts as evidence.
     this.#clock.wallMs();
     // A peer whose clock has stepped needs the time of this node to judge the step.
-    if (this.#peerClocks.record(from, wallMs)) this.sendSoon();
+    if (this.#peerClocks.record(from, this.#localStatus.otherHostOf(from), wallMs)) this.sendSoon();
     this.#clock.onHeartbeat();
     const latest = {
       atMs: this.#clock.monotonicMs(),

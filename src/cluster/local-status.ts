@@ -67,10 +67,20 @@ export class LocalStatus {
     return this.#deps.capacity.estimate;
   }
 
-  /** Whether the node leads the system shard as its only voter. */
-  isOnlyVoter(): boolean {
-    const { isLeader, isSoleVoter } = this.#deps.shards.system.replica;
-    return isLeader && isSoleVoter;
+  /** Returns a name for a node's host, or null if it is this host. Workers share their host. */
+  otherHostOf(id: number): string | null {
+    const { members } = this.#deps.members.memberList;
+    const hostOf = (node: number): string =>
+      members.find((member) => member.id === node)?.hostLabel || `node ${node}`;
+    return hostOf(id) === hostOf(this.nodeId) ? null : hostOf(id);
+  }
+
+  /** Whether the system shard has a leader, and all of its voters are on this host. */
+  hasAllVoters(): boolean {
+    // Without a leader, the configuration may be an early one that is about to be replayed.
+    const { leader, conf } = this.#deps.shards.system.replica;
+    const voters = [leader, ...conf.voters, ...conf.votersOutgoing];
+    return leader !== 0 && voters.every((id) => this.otherHostOf(id) === null);
   }
 
   /** Returns the latest time of an entry that a local replica has applied. */

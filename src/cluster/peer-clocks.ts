@@ -15,6 +15,8 @@ const SAMPLES = 5;
  */
 interface PeerClock {
   readonly atMs: number;
+  /** The peer's host, or null if it shares the host and so the clock of this node. */
+  readonly host: string | null;
   /** The best estimate of the peer's origin. */
   readonly originMs: number;
   /** The origins that its last few heartbeats showed, each capped at this node's origin. */
@@ -34,7 +36,7 @@ export class PeerClocks {
   }
 
   /** Records the time in a heartbeat. Returns true if the offset has jumped since the last one. */
-  record(id: number, wallMs: number): boolean {
+  record(id: number, host: string | null, wallMs: number): boolean {
     const [atMs, ownWallMs] = [this.#system.monotonicMs(), this.#system.wallMs()];
     const [ownMs, apparentMs] = [ownWallMs - atMs, wallMs - ownWallMs];
     const known = this.#peers.get(id);
@@ -47,7 +49,7 @@ export class PeerClocks {
     // the least delayed of the recent samples is the best.
     const samples = [...(known?.samples ?? []), Math.min(sampleMs, ownMs)].slice(-SAMPLES);
     const originMs = Math.max(sampleMs, Math.min(ownMs, Math.max(...samples)));
-    this.#peers.set(id, { atMs, originMs, samples, apparentMs });
+    this.#peers.set(id, { atMs, host, originMs, samples, apparentMs });
     return Math.abs(apparentMs - (known?.apparentMs ?? apparentMs)) > CLOCK_OFFSET_MS_MAX;
   }
 
@@ -56,13 +58,17 @@ export class PeerClocks {
     return this.#peers.get(id)!.originMs - this.#system.wallMs() + this.#system.monotonicMs();
   }
 
-  /** Returns the offsets of the peers that have sent a heartbeat recently. */
+  /** Returns one offset for each other host that has sent a heartbeat recently. */
   offsetsMs(): number[] {
     if (this.#peers.size === 0) return [];
     const nowMs = this.#system.monotonicMs();
     const ownMs = this.#system.wallMs() - nowMs;
-    const fresh = [...this.#peers.values()].filter(({ atMs }) => nowMs - atMs < FRESH_MS);
-    return fresh.map(({ originMs }) => originMs - ownMs);
+    const newest = new Map<string, PeerClock>();
+    for (const peer of this.#peers.values()) {
+      if (peer.host === null || nowMs - peer.atMs >= FRESH_MS) continue;
+      if (peer.atMs >= (newest.get(peer.host)?.atMs ?? 0)) newest.set(peer.host, peer);
+    }
+    return Array.from(newest.values(), ({ originMs }) => originMs - ownMs);
   }
 
   /** Returns the median offset, including this node's, or null with fewer than three clocks. */

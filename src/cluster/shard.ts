@@ -133,7 +133,8 @@ export class Shard implements ShardEndpoint {
     // A former leader of this shard keeps reporting the lags of the other shards that it leads.
     const ageMs = Math.max(this.stalenessMs, replica.leaderSilentMs);
     if (state.appliedIndex >= replica.commitIndex) return ageMs;
-    const appliedAtMs = state.hlcMs || state.timeMs;
+    // Either time can be ahead, so the earlier one gives the upper bound.
+    const appliedAtMs = Math.min(state.hlcMs || Infinity, state.timeMs);
     return Math.max(ageMs, clock.wallMs() - appliedAtMs);
   }
 

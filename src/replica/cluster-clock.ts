@@ -12,14 +12,16 @@ const STEP_MS_MIN = 20;
 const ADOPTED_OFFSET_MS_MIN = 2 * CLOCK_OFFSET_MS_MAX;
 /** How long a confirmed time is kept against the peers, whose heartbeats may only be delayed. */
 const DOUBT_MS = 5_000;
+/** Heartbeats can be delayed by this much for longer, so they never set a confirmed time back. */
+const DELAY_MS_MAX = 10_000;
 /** A heartbeat that arrives this soon after a step may have been sent before it. */
 const QUEUED_MS = 250;
 
 /** The evidence by which a {@link ClusterClock} judges the system clock. */
 export interface ClockWitnesses {
-  /** Returns the system clock of each responsive peer, minus that of this node. */
+  /** Returns the system clock of each other responsive host, minus that of this node. */
   offsetsMs(): readonly number[];
-  /** Whether this node is the only voter, and so must do without peers. */
+  /** Whether all voters are on this host, which must then do without other clocks. */
   isAlone(): boolean;
   /** Returns the latest time of an applied entry. */
   loggedMs(): number;
@@ -132,8 +134,10 @@ export class ClusterClock implements Clock {
   }
 
   #follow(medianMs: number): void {
+    const behindMs = medianMs - this.correctionMs;
+    const aheadMsMax = this.#wasAgreed ? DELAY_MS_MAX : ADOPTED_OFFSET_MS_MIN;
     if (Math.abs(medianMs) <= CLOCK_OFFSET_MS_MAX) this.correctionMs = 0;
-    else if (Math.abs(medianMs - this.correctionMs) > ADOPTED_OFFSET_MS_MIN) {
+    else if (behindMs > ADOPTED_OFFSET_MS_MIN || -behindMs > aheadMsMax) {
       const nowMs = this.monotonicMs();
       this.#doubtedSinceMs = Math.min(this.#doubtedSinceMs, nowMs);
       if (this.#wasAgreed && nowMs - this.#doubtedSinceMs < DOUBT_MS) return;
@@ -144,10 +148,11 @@ export class ClusterClock implements Clock {
 
   /**
    * Chooses between two clocks that disagree. Without a confirmed time, the earlier one is safer
-   * because it deletes no key, unless the log shows that it is behind.
+   * because it deletes no existing key, unless the log shows that it is behind.
    */
   #breakTie(low: number, high: number): number {
     if (this.#wasAgreed) return this.correctionMs <= (low + high) / 2 ? low : high;
+    if (this.witnesses.isAlone()) return Math.abs(low) <= Math.abs(high) ? low : high;
     const earliestMs = this.witnesses.loggedMs() - limits.otherShardAheadMsMax;
     const leastMs = earliestMs - this.system.wallMs();
     return low < leastMs && high >= leastMs ? high : low;

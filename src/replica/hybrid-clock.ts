@@ -12,7 +12,7 @@ export interface TimestampSupport {
 export class HybridClock {
   /** The latest timestamp that this node has issued or received, in Unix ms. 0 if there is none. */
   latestMs = 0;
-  readonly #clock: Clock;
+  readonly #clock: Clock & { readonly isSettling?: boolean };
   readonly #level: TimestampSupport;
 
   constructor(clock: Clock, level: TimestampSupport) {
@@ -38,6 +38,8 @@ export class HybridClock {
    * timestamp proves that they do, even if `TimestampSupport` does not report it yet.
    */
   next(): number {
+    // A clock that no peer has checked yet may be far ahead, and timestamps never go back.
+    if (this.latestMs > 0 && this.#clock.isSettling === true) return this.latestMs;
     if (this.#level.supports("hybridTimestamps") || this.latestMs > 0)
       this.observe(Math.floor(this.#clock.wallMs()));
     return this.latestMs;

@@ -407,10 +407,8 @@ export class Replica extends ReplicaFacade {
     const isRunning = this.operations.open === this.proposer.longScript?.batch;
     // The gate may recycle the batch of a script that is no longer first.
     if (!isRunning) this.proposer.abortLongScript();
-    if (!isRunning && this.proposer.waitsForClock(this.operations.open)) {
-      this.#isBlocked = true;
-      return;
-    }
+    this.#isBlocked = !isRunning && this.proposer.waitsForClock(this.operations.open);
+    if (this.#isBlocked) return;
     if (!isRunning && (this.splitGate.isDraining || !this.slotGate.admitOpen())) {
       // If the batch waits for earlier reads, it is not blocked, because they run in this
       // iteration.

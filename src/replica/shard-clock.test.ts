@@ -25,7 +25,8 @@ describe("ShardClock", () => {
   /** Returns the clock of a new leader whose local clock is off by `errorMs`. */
   function leader(errorMs = 0): ShardClock {
     const nowMs = (): number => trueMs + errorMs;
-    const local = { monotonicMs: nowMs, wallMs: nowMs, isSettling: false, isAgreed: true };
+    const agreed = { isSettling: false, isAgreed: true, correctionMs: 0 };
+    const local = { monotonicMs: nowMs, wallMs: nowMs, ...agreed };
     const clock = new ShardClock(local, () => applied);
     clock.becomeLeader();
     return clock;

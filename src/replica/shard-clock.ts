@@ -24,7 +24,10 @@ const SLEW = 0.1;
 const ENTRY_WAIT_MS = 250;
 
 /** The node's own time, which is called the local clock here. */
-type LocalClock = Pick<ClusterClock, "wallMs" | "monotonicMs" | "isSettling" | "isAgreed">;
+type LocalClock = Pick<
+  ClusterClock,
+  "wallMs" | "monotonicMs" | "isSettling" | "isAgreed" | "correctionMs"
+>;
 
 /** The part of the state machine that the clock depends on. */
 interface AppliedClockState {
@@ -146,19 +149,22 @@ export class ShardClock {
     return this.isFarAhead || this.#clock.isSettling || this.#isRewinding;
   }
 
-  /** Whether reads must wait briefly for the right time. Call `peekMs` first. */
+  /** Whether reads must wait briefly for the right time. */
   get holdsReads(): boolean {
     if (this.#clock.isSettling) return true;
-    return this.overdueMs !== 0 && this.#clock.monotonicMs() < this.#awaitedUntilMs;
+    if (this.overdueMs === 0 || this.#clock.monotonicMs() >= this.#awaitedUntilMs) return false;
+    // The entry may have been applied since the last read.
+    this.peekMs();
+    return this.overdueMs !== 0;
   }
 
   /** Whether a wrong clock has put the shard clock so far ahead that it must be set back. */
   get isFarAhead(): boolean {
     const aheadMs = Math.max(this.#seenMs, this.#state().timeMs) - this.#localMs();
     if (aheadMs <= limits.otherShardAheadMsMax || injectedBugs.clockNeverRewound) return false;
-    return (
-      this.#clock.isAgreed && !this.#clock.isSettling && !this.#isRewinding && this.mayRewind()
-    );
+    // The time of the peers is only an estimate, so it never causes a rewind.
+    const { isAgreed, correctionMs } = this.#clock;
+    return isAgreed && correctionMs === 0 && !this.#isRewinding && this.mayRewind();
   }
 
   /** Requests the entry that sets the clock back, if one is needed. */
