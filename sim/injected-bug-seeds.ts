@@ -310,7 +310,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     limits: { standbyBatchBytes: 1024 },
     rule: "a standby has the primary's data",
   },
-  clockUpperBoundIgnored: byScenario("clock behind", 8, "expiring strings are linearizable"),
+  clockUpperBoundIgnored: byScenario("clock behind", 5, "expiring strings are linearizable"),
   // With these two, all shards drop their parts, so an acknowledged transaction is lost as a whole.
   runningTxnReportedEnded: byScenario("slow commit", 9, EXACTLY_ONCE),
   txnCommittedByOtherLeader: byScenario("late commit", 7, EXACTLY_ONCE),
@@ -331,9 +331,9 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
   sickNodeKeepsLeading: byScenario("sick node", 1, "one sick node causes no outage"),
-  clockSkewUnbounded: byScenario("wrong clock", 11, "clock skew affects only the node's shards"),
+  clockSkewUnbounded: byScenario("wrong clock", 1, "clock skew affects only the node's shards"),
   clockStepIgnored: {
-    seed: 1,
+    seed: 3,
     short: true,
     workload: "lifetime",
     fault: "suspend",
@@ -347,7 +347,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     tuning: { nodes: 1, diskMs: { min: 2, max: 10 }, faultEveryMs: [500, 2_000] },
     rule: TRUE_TIME,
   },
-  suspendIgnored: { ...byFault("suspend", 1), rule: ONE_LEASE },
+  suspendIgnored: { ...byFault("suspend", 3), rule: ONE_LEASE },
   restoreDropsPendingTxn: {
     seed: 3,
     commands: 60,

@@ -123,17 +123,26 @@ export async function wrongClock(context: ScenarioContext): Promise<void> {
   if (keys === null || fleet.machines.length < 3) return;
   const writers = new CounterWriters(context, SLOW);
   await writers.untilAcknowledged();
-  const wrong = context.pick(fleet.machines);
-  const led = new Set<number>();
+  // The last shard coordinates the transactions, so its time reaches the other shards.
+  const leadsLast = ({ server }: Machine): boolean =>
+    server?.cluster.node.shards.get(Math.max(...keys.keys()))?.replica.serving === true;
+  const wrong = (isTrusted && fleet.machines.find(leadsLast)) || context.pick(fleet.machines);
+  const [led, ahead] = [new Set<number>(), new Set<number>()];
   const recordLedShards = (): void => {
     for (const { id, replica } of wrong.server?.cluster.node.shards.values() ?? []) {
       if (replica.isLeader && isTrusted) led.add(id);
+    }
+    // A rewind often comes before the removal of the keys, so check the times too.
+    const latestMs = fleet.world.clock.wallMs() + HOUR_MS / 2;
+    for (const { server } of fleet.serving) {
+      for (const { id, replica } of server!.cluster.node.shards.values())
+        if (replica.state.timeMs > latestMs) ahead.add(id);
     }
   };
   const other = context.pick(fleet.machines.filter((machine) => machine !== wrong));
   const endLoss = dropReplies(run.faults, wrong, other);
   await context.advance(random.between(0, 500));
-  const offMs = random.chance(0.8) ? HOUR_MS : -HOUR_MS;
+  const offMs = isTrusted || random.chance(0.7) ? HOUR_MS : -HOUR_MS;
   const starting = isTrusted ? [] : context.pick([[], [wrong], fleet.machines, fleet.machines]);
   const names = starting.map(({ name }) => name).join(" ") || "none";
   run.log(`clock of ${wrong.name} off by ${offMs} ms; machines that restart: ${names}`);
@@ -145,6 +154,10 @@ export async function wrongClock(context: ScenarioContext): Promise<void> {
   await context.advance(random.between(3_000, 6_000), recordLedShards);
   correct();
   run.log(`clock of ${wrong.name} is right again; it has decided in shards ${[...led].join(" ")}`);
+  for (const id of ahead) {
+    if (!led.has(id))
+      run.reportFinding("clock skew affects only the node's shards", `shard ${id} was far ahead`);
+  }
   await writers.check();
   const spared = [...keys].filter(([shard]) => !led.has(shard));
   await context.expectReply(checkKeysExist(context, spared, wrong));

@@ -50,7 +50,7 @@ interface AppliedClockState {
  * min(clock, upper bound), and the next leader starts at the upper bound. Its shard clock then runs
  * 10% slower until its local clock has caught up. The further ahead it is, the less headroom its
  * entries get, because otherwise each change of leader would add a second. It slows down in the
- * same way after a small backward step of the local clock. After a large one, an entry sets it back.
+ * same way after a small backward step of the local clock. After a large one, it is set back.
  *
  * Reads may pass the upper bound until just before the earliest expiration, because they find the
  * same keys at all of these times. An idle shard therefore needs no entries.
