@@ -233,6 +233,27 @@ test.each([
   await site.expectRecovered();
 });
 
+test("a leader with free space leaves its full followers the space for FLUSHALL", async () => {
+  const site = await SmallDisks.start({ nodes: 3, shards: 9, onDisk: "none" }, 64 * MIB);
+  for (const key of range(0, 60)) await site.send("SET", `large${key}`, VALUE.repeat(50));
+  const followers = site.fleet.machines.slice(0, 2);
+  for (let round = 0; round < 2; round++) {
+    for (const { host } of followers) host.storage.limitBytes = host.storage.usedBytes;
+    await site.advance(1_500);
+    await site.write([]);
+  }
+  const [first, second, leader] = site.nodes;
+  for (const { replica } of [...first!.shards.led(), ...second!.shards.led()])
+    replica.transferLeadership(leader!.identity.nodeId, "operator");
+  await site.advance(1_500);
+  expect(leader!.shards.led()).toHaveLength(9);
+  for (const round of range(0, 60)) {
+    await site.sendAll(range(0, 30).map((key) => ["DEL", nameOf(-30 * round - key - 1)]));
+    expect([first!.wal.hasReserveSpace, second!.wal.hasReserveSpace]).toEqual([true, true]);
+  }
+  expect(await site.send("FLUSHALL")).toBe("OK");
+});
+
 test("a snapshot that cannot fit fails without using disk space", async () => {
   const site = await SmallDisks.start(SINGLE, 64 * MIB);
   await site.write([], KEYS);

@@ -270,7 +270,10 @@ export abstract class ReplicaFacade {
   }
 
   /** The disk space for a leader's entries. */
-  get logSpace(): Pick<Proposer, "spaceBytes" | "hasSpace" | "acceptsSmallWrites"> {
+  get logSpace(): Pick<
+    Proposer,
+    "spaceBytes" | "hasSpace" | "acceptsSmallWrites" | "overdraftBytes"
+  > {
     return this.proposer;
   }
 

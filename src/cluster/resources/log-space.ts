@@ -149,8 +149,13 @@ export class LogSpace implements EntrySpace {
 
   get overdraftBytesMax(): number {
     const { reserveBytes, reserveLeftBytes } = this.#deps.wal;
-    // Each shard has its own overdraft, but all of them use this reserve.
-    return reserveLeftBytes < reserveBytes * OVERDRAFT_LEAVES ? 0 : reserveBytes * OVERDRAFT_SHARE;
+    // All shards use this reserve, and those of the followers even if this node has space.
+    let unusedBytes = reserveBytes;
+    for (const { serving, logSpace } of this.#deps.replicas.all)
+      if (serving) unusedBytes -= logSpace.overdraftBytes;
+    return Math.min(reserveLeftBytes, unusedBytes) < reserveBytes * OVERDRAFT_LEAVES
+      ? 0
+      : reserveBytes * OVERDRAFT_SHARE;
   }
 
   /** Whether the reserve has space for an entry that removes expired keys by slot. */

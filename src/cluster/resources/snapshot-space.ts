@@ -39,7 +39,7 @@ export class SnapshotSpace {
   readonly #shards: LocalShards;
   /** The free space plus the size of the snapshots and the WAL, at the last measurement. */
   #totalBytes = Infinity;
-  #reviewedBytes = 0;
+  #reviewedBytes = Infinity;
 
   constructor(wal: Wal, shards: LocalShards) {
     this.#wal = wal;
