@@ -295,7 +295,7 @@ describe("commands without a rule", () => {
 
   // These run other commands, have their keys recorded on arrival, or change no client key.
   test("are only these internal commands, which record nothing themselves", () => {
-    const known = `exec system-set once stamped-once store-token
+    const known = `exec expire-slots system-set once stamped-once store-token
       effects script script-pipeline scripted-exec
       scripted-once scripted-commit-txn atomic-exec lock-slots import-slots release-slots
       abort-migration unlock-slots prepare-txn finalize-txn abort-txn clean-up-txns commit-txn

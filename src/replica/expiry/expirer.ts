@@ -6,7 +6,6 @@ import { failpoints } from "../../base/failpoints.ts";
 import { EXPIRED_FIELDS_MAX, expireKeysCommand } from "../../commands/internal/expire-keys.ts";
 import { expireSlotsCommand } from "../../commands/internal/expire-slots.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { injectedBugs } from "../../base/injected-bugs.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { type Keyspace, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
@@ -14,6 +13,7 @@ import { refineEarliestExpiry } from "../../storage/expiry/due-keys.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 import { Args } from "../../resp/args.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
+import { expiryUsesReserve } from "../operations/entry-space.ts";
 import type { Replica } from "../replica.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { SweepPlanner } from "./sweep-planner.ts";
@@ -115,7 +115,7 @@ export class Expirer implements ReplyTarget {
     const { ownership } = keyspace;
     const isAsleep = this.#options.maySleep() && !clock.isExpiryNear();
     keyspace.nowMs = isAsleep ? clock.peekMs() : clock.readMs();
-    const spaceBytes = injectedBugs.expiryUsesLogReserve ? Infinity : logSpace.spaceBytes;
+    const spaceBytes = expiryUsesReserve() ? Infinity : logSpace.spaceBytes;
     // Without space, there are no clock entries either, so the time of reads may lag.
     if (spaceBytes < Infinity && !logSpace.hasSpace) return this.#sweep();
     const found = new Map<number, Ref[]>();

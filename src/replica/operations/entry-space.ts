@@ -67,10 +67,15 @@ export function commitsNoData(args: Args): boolean {
   return id === CommandId.flushall || id === CommandId.flushdb;
 }
 
+/** Whether the names of expired keys may go into the reserve. Only an injected bug lets them. */
+export function expiryUsesReserve(): boolean {
+  return injectedBugs.expiryUsesLogReserve;
+}
+
 /** How much of the WAL's reserve an operation may use: any, the overdraft, or none. */
 function claimOf({ bytes, view }: OperationBuffer, at: number): "any" | "overdraft" | "none" {
   const id = operationCommandId(view, at);
-  if (id === CommandId.expireKeys && injectedBugs.expiryUsesLogReserve) return "any";
+  if (id === CommandId.expireKeys && expiryUsesReserve()) return "any";
   if (POSTPONED.has(id)) return "none";
   if (isFlush(bytes.subarray(at, at + operationLength(view, at)))) return "any";
   if (UNDECIDED_STEPS.has(id)) return "overdraft";
