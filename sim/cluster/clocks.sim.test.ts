@@ -28,7 +28,7 @@ async function makeLeader(site: ClusterFixture, machine: Machine): Promise<void>
   const { leader } = site.fleet;
   if (leader !== machine)
     nodeOf(leader!).system.replica.transferLeadership(nodeOf(machine).identity.nodeId, "clock");
-  await site.until(() => nodeOf(machine).system.replica.serving);
+  await site.until(() => nodeOf(machine).system.replica.isLeader);
 }
 
 /** Checks that a new key gets its TTL in true time, and is then removed without being read. */
@@ -145,6 +145,17 @@ describe.each([2 * HOUR_MS, -2 * HOUR_MS])("one of three clocks is off by %i ms"
     for (const key of ["before", "during"])
       expect(Number(await site.sendTo(wrong, "TTL", key))).toBeCloseTo(3_585, -1);
     await expectTrueTime(site, wrong);
+  });
+
+  test("on the node that founds the cluster", async () => {
+    const site = await ClusterFixture.of(1);
+    const founder = site.fleet.leader!;
+    founder.host.stepWall(stepMs);
+    await site.sendTo(founder, "SET", "alone", "1");
+    for (let left = 2; left > 0; left--) site.fleet.add().start();
+    await site.until(() => site.fleet.serving.length === 3);
+    await pass(site, 200);
+    await expectTrueTime(site, founder);
   });
 
   test("when only it and one other node restart", async () => {

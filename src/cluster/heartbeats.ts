@@ -199,9 +199,10 @@ export class Heartbeats {
     const shardBytes = memoryPressurePermille > 0 ? this.#localStatus.shardBytes() : null;
     // A step of the local clock must be detected before the heartbeat counts as evidence.
     this.#clock.wallMs();
-    // A peer whose clock has stepped needs the time of this node to judge the step.
-    if (this.#peerClocks.record(from, this.#localStatus.otherHostOf(from), wallMs)) this.sendSoon();
-    this.#clock.onHeartbeat();
+    const hasChanged = this.#peerClocks.record(from, this.#localStatus.otherHostOf(from), wallMs);
+    // A peer that is new, or whose clock has stepped, needs the time of this node.
+    if (hasChanged) this.sendSoon();
+    this.#clock.onHeartbeat(hasChanged);
     const latest = {
       atMs: this.#clock.monotonicMs(),
       delayMs: Math.max(0, this.#clock.wallMs() - wallMs),

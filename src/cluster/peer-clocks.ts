@@ -35,7 +35,7 @@ export class PeerClocks {
     this.#system = system;
   }
 
-  /** Records the time in a heartbeat. Returns true if the offset has jumped since the last one. */
+  /** Records the time in a heartbeat. Returns true if it is the first, or the offset has jumped. */
   record(id: number, host: string | null, wallMs: number): boolean {
     const [atMs, ownWallMs] = [this.#system.monotonicMs(), this.#system.wallMs()];
     const [ownMs, apparentMs] = [ownWallMs - atMs, wallMs - ownWallMs];
@@ -50,7 +50,7 @@ export class PeerClocks {
     const samples = [...(known?.samples ?? []), Math.min(sampleMs, ownMs)].slice(-SAMPLES);
     const originMs = Math.max(sampleMs, Math.min(ownMs, Math.max(...samples)));
     this.#peers.set(id, { atMs, host, originMs, samples, apparentMs });
-    return Math.abs(apparentMs - (known?.apparentMs ?? apparentMs)) > CLOCK_OFFSET_MS_MAX;
+    return Math.abs(apparentMs - (known?.apparentMs ?? Infinity)) > CLOCK_OFFSET_MS_MAX;
   }
 
   /** Returns the offset of a peer that has sent a heartbeat. */

@@ -51,6 +51,8 @@ export class ClusterClock implements Clock {
   /** The time is that of a majority of the known clocks. */
   isAgreed = false;
   #wasAgreed = false;
+  /** It was agreed with another host, and not only because this one was alone. */
+  #wasWitnessed = false;
   #doubtedSinceMs = Infinity;
   /** The monotonic time of a large step about which no peer has been heard yet. */
   #steppedAtMs = -Infinity;
@@ -109,9 +111,9 @@ export class ClusterClock implements Clock {
     if (isLarge) this.witnesses.onStep(stepMs);
   }
 
-  /** Called after a heartbeat has updated the offset of a peer. */
-  onHeartbeat(): void {
-    if (this.isAgreed && this.correctionMs === 0) return;
+  /** Called after a heartbeat. `hasChanged` is true if it showed a new or very different offset. */
+  onHeartbeat(hasChanged: boolean): void {
+    if (this.isAgreed && this.correctionMs === 0 && !hasChanged) return;
     if (this.monotonicMs() - this.#steppedAtMs >= QUEUED_MS) this.#steppedAtMs = -Infinity;
     this.review();
   }
@@ -128,6 +130,7 @@ export class ClusterClock implements Clock {
     const isNear = Math.abs(medianMs - this.correctionMs) <= ADOPTED_OFFSET_MS_MIN;
     this.isAgreed = isNear && !isTie && !isUnwitnessed;
     this.#wasAgreed ||= this.isAgreed;
+    this.#wasWitnessed ||= this.isAgreed && offsets.length > 1;
     this.isSettling = this.#wasAgreed
       ? this.correctionMs !== 0 && this.monotonicMs() - this.#steppedAtMs < DOUBT_MS
       : isUnwitnessed;
@@ -137,10 +140,12 @@ export class ClusterClock implements Clock {
     const behindMs = medianMs - this.correctionMs;
     const aheadMsMax = this.#wasAgreed ? DELAY_MS_MAX : ADOPTED_OFFSET_MS_MIN;
     if (Math.abs(medianMs) <= CLOCK_OFFSET_MS_MAX) this.correctionMs = 0;
-    else if (behindMs > ADOPTED_OFFSET_MS_MIN || -behindMs > aheadMsMax) {
+    // No delay makes the peers appear to be ahead.
+    else if (behindMs > ADOPTED_OFFSET_MS_MIN) this.correctionMs = Math.round(medianMs);
+    else if (-behindMs > aheadMsMax) {
       const nowMs = this.monotonicMs();
       this.#doubtedSinceMs = Math.min(this.#doubtedSinceMs, nowMs);
-      if (this.#wasAgreed && nowMs - this.#doubtedSinceMs < DOUBT_MS) return;
+      if (this.#wasWitnessed && nowMs - this.#doubtedSinceMs < DOUBT_MS) return;
       this.correctionMs = Math.round(medianMs);
     }
     this.#doubtedSinceMs = Infinity;

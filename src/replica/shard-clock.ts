@@ -23,6 +23,9 @@ const SLEW = 0.1;
 /** How long reads wait for an entry after the local clock has jumped past an expiration. */
 const ENTRY_WAIT_MS = 250;
 
+/** A time that was taken from the peers is not behind theirs by more than this. */
+const ESTIMATE_ERROR_MS_MAX = 30_000;
+
 /** The node's own time, which is called the local clock here. */
 type LocalClock = Pick<
   ClusterClock,
@@ -162,9 +165,10 @@ export class ShardClock {
   get isFarAhead(): boolean {
     const aheadMs = Math.max(this.#seenMs, this.#state().timeMs) - this.#localMs();
     if (aheadMs <= limits.otherShardAheadMsMax || injectedBugs.clockNeverRewound) return false;
-    // The time of the peers is only an estimate, so it never causes a rewind.
+    // The time of the peers is only an estimate, which delayed heartbeats lower.
     const { isAgreed, correctionMs } = this.#clock;
-    return isAgreed && correctionMs === 0 && !this.#isRewinding && this.mayRewind();
+    const isCertain = isAgreed && (correctionMs === 0 || aheadMs > ESTIMATE_ERROR_MS_MAX);
+    return isCertain && !this.#isRewinding && this.mayRewind();
   }
 
   /** Requests the entry that sets the clock back, if one is needed. */
