@@ -83,10 +83,12 @@ async function runBackup(directory: string, flags: TakeBackupFlags): Promise<voi
     // Apply retention before the backup too, because expired files may have filled the disk.
     await removeOld(backup, flags);
     const first = await keepAlive(backup.take());
+    // From the moment at which the backup says that it is running, a signal must end it properly.
+    const signal = flags.follow ? listenForSignals() : null;
     progress.end();
     await printRecoveryPoint(backup, first, (performance.now() - startedMs) / 1000, flags);
     await reportAndPrune(backup, first, flags);
-    if (flags.follow && !(await backUpContinuously(backup, first, flags, progress, after)))
+    if (signal && !(await backUpContinuously(backup, first, flags, progress, after, signal)))
       process.exitCode = 1;
   } catch (error) {
     after?.stop();
@@ -194,6 +196,13 @@ function followIntervalOf({ directory: { store } }: Backup): number {
   return store.isRemote ? limits.s3FollowMs : FOLLOW_INTERVAL_MS;
 }
 
+/** A second signal kills the process. That is safe, as an unfinished recovery point is ignored. */
+function listenForSignals(): AbortSignal {
+  const ended = new AbortController();
+  for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => ended.abort());
+  return ended.signal;
+}
+
 /** Backs up until a signal arrives. Returns whether all writes before the signal are included. */
 async function backUpContinuously(
   backup: Backup,
@@ -201,18 +210,14 @@ async function backUpContinuously(
   flags: TakeBackupFlags,
   progress: ProgressLine,
   after: AfterCommand | null,
+  signal: AbortSignal,
 ): Promise<boolean> {
-  const ended = new AbortController();
-  // A second signal kills the process. That is safe, because an unfinished recovery point is
-  // ignored.
-  for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => ended.abort());
   let [last, prunedMs, isFailing] = [first, performance.now(), false];
   const outage = new BucketOutage(nodeClock);
   const intervalMs = followIntervalOf(backup);
   for (let dueMs = performance.now() + intervalMs, isLast = false; !isLast;) {
     after?.catchUp(backup.completeNumber);
     progress.show(`backed up to ${timeText(last.timeMs)}`, null);
-    const { signal } = ended;
     await Promise.allSettled([pause(Math.max(0, dueMs - performance.now()), null, { signal })]);
     dueMs = performance.now() + intervalMs;
     // The last recovery point starts after the signal, and checks the files that it depends on.
