@@ -114,6 +114,16 @@ describe("ShardClock", () => {
     expect(leader().readMs()).toBeLessThanOrEqual(trueMs + boundMs);
   });
 
+  test("leader changes in quick succession keep the clock within the documented error", () => {
+    for (let count = 0; count < 100; count++) {
+      const clock = leader();
+      apply(clock);
+      trueMs += 50;
+      apply(clock);
+    }
+    expect(leader().nowMs() - trueMs).toBeLessThan(1_500);
+  });
+
   test("runs 10% slower on a new leader until the local clock catches up", () => {
     apply(leader());
     const clock = leader();

@@ -12,9 +12,7 @@ import type { ClusterClock } from "./cluster-clock.ts";
  * a new entry to advance.
  */
 export const HEADROOM_MS = 1_000;
-/**
- * The minimum distance from an entry's time to its upper bound, if the shard clock is far ahead.
- */
+/** The distance from an entry's time to its upper bound if the shard clock is a second ahead. */
 export const HEADROOM_MS_MIN = 200;
 /** A read requests a new upper bound when only this fraction of an entry's headroom is left. */
 const HEADROOM_MARGIN = 0.4;
@@ -62,6 +60,7 @@ export class ShardClock {
   readonly #clock: LocalClock;
   readonly #state: () => AppliedClockState;
   #isLeader = false;
+  #leaderSinceMs = 0;
   /** The leader's last reading. */
   #seenMs = 0;
   /** While the clock is slowed down, its reading and the monotonic time when that began. */
@@ -110,6 +109,7 @@ export class ShardClock {
     const mayBeSeen = applied.holdsExpiries && !injectedBugs.clockUpperBoundIgnored;
     this.onRoleChanged();
     this.#isLeader = true;
+    this.#leaderSinceMs = this.#clock.monotonicMs();
     this.#seenMs = Math.max(applied.timeMs, mayBeSeen ? applied.upperBoundMs : 0);
     this.#upperBoundMs = 0;
     this.#lastIndex = 0;
@@ -333,6 +333,10 @@ export class ShardClock {
   /** Returns the distance from a new entry's time to its upper bound. */
   #headroomMs(nowMs: number): number {
     const aheadMs = nowMs - this.#localMs();
-    return Math.max(HEADROOM_MS - aheadMs, HEADROOM_MS_MIN);
+    if (aheadMs <= HEADROOM_MS + HEADROOM_MS_MIN)
+      return Math.max(HEADROOM_MS - aheadMs, HEADROOM_MS_MIN);
+    // A leader may add only what it has made up by running slower, or the lead would keep growing.
+    const madeUpMs = Math.floor((this.#clock.monotonicMs() - this.#leaderSinceMs) * SLEW);
+    return Math.min(Math.max(madeUpMs, 1), HEADROOM_MS_MIN);
   }
 }
