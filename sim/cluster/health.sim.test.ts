@@ -182,7 +182,7 @@ const ROWS: readonly Row[] = [
   },
   {
     code: "standby-stopped",
-    alerts: ["SecondRegionBehind"],
+    alerts: ["CriticalProblem", "SecondRegionBehind"],
     async cause(scene) {
       const primary = await follow(scene);
       const { resp } = scene.leader.server!;
@@ -298,7 +298,7 @@ const ROWS: readonly Row[] = [
   },
   {
     code: "certificate-expired",
-    alerts: ["CertificateEnds"],
+    alerts: ["CriticalProblem", "CertificateEnds"],
     cause: (scene) => certify(scene, -1),
   },
   {

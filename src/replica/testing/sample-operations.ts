@@ -159,6 +159,8 @@ export class SampleClient {
       ),
       "ready-in": readyInArguments(appliedCommands.byName("xreadgroup")!, blocked),
       "end-sessions": endSessionsArguments([[1, 2]], []),
+      // An earlier time would change the results of the other samples.
+      "rewind-clock": [`${Number.MAX_SAFE_INTEGER}`],
       "abort-txn": txn.abortTxnArguments(TXN, 2),
       "clean-up-txns": txn.cleanUpArguments([TXN]),
       "entry-position": [],
