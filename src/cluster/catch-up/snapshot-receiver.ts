@@ -72,8 +72,6 @@ interface IncomingTransfer {
   installer: SnapshotInstaller | null;
   progressMs: number;
   reportedMs: number;
-  /** Whether the connection to the sender is lost. */
-  isDisconnected: boolean;
   failed: boolean;
 }
 
@@ -157,7 +155,6 @@ export class SnapshotReceiver {
       this.#rejectUnknown(from, chunk);
       return;
     }
-    receiving.isDisconnected = false;
     if (receiving.receivedChunks !== chunk.sequence) {
       if (!receiving.isRetransmitted) this.#fail(receiving, "chunks arrived out of order");
       // The sender repeated a written chunk, so the acknowledgment was lost. Send it again.
@@ -190,11 +187,15 @@ export class SnapshotReceiver {
   #declines(from: number, chunk: SnapshotChunk): boolean {
     const present = this.#current;
     if (present === null || present.from === from || chunk.indexMin === 0) return false;
-    if (present.metadata.index < chunk.indexMin || (present.isDisconnected && !present.isComplete))
-      return false;
+    if (present.metadata.index < chunk.indexMin || this.#isCutOff(present)) return false;
     present.offers.set(from, chunk.stream);
     this.#notifyOffers(present, SnapshotOutcome.elsewhere);
     return true;
+  }
+
+  /** Whether a transfer still needs chunks from a node to which there is no connection. */
+  #isCutOff({ from, isComplete }: IncomingTransfer): boolean {
+    return !isComplete && !this.#deps.transport.isUp(from);
   }
 
   /**
@@ -240,7 +241,6 @@ export class SnapshotReceiver {
       installer: null,
       progressMs: nowMs,
       reportedMs: nowMs,
-      isDisconnected: false,
       failed: false,
     };
     report("info", "receiving a snapshot", { from, index: metadata.index });
@@ -369,16 +369,17 @@ export class SnapshotReceiver {
     return loaded.applier;
   }
 
-  onPeerDown(id: number): void {
-    if (this.#receiving?.from === id) this.#receiving.isDisconnected = true;
-  }
-
   /** Reports progress to the sender, and aborts a transfer that has stalled. */
   tick(): void {
     const nowMs = this.#deps.clock.monotonicMs();
     if (this.#ready !== null) this.#offer(this.#ready);
     const receiving = this.#receiving;
     if (receiving === null) return;
+    // Another node is waiting to send a snapshot, so there is no reason to wait for this sender.
+    if (receiving.offers.size > 0 && this.#isCutOff(receiving)) {
+      this.#fail(receiving, `the connection to node ${receiving.from} is lost`);
+      return;
+    }
     // Time that this node spends writing or loading does not count as a stall.
     if (receiving.writtenChunks < receiving.receivedChunks) receiving.progressMs = nowMs;
     if (nowMs - receiving.reportedMs >= REPORT_INTERVAL_MS) {

@@ -56,7 +56,6 @@ export class SnapshotTransfers {
 
   onPeerDown(id: number): void {
     this.sender.onPeerDown(id);
-    this.receiver.onPeerDown(id);
   }
 
   tick(): void {

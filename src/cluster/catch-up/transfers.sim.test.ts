@@ -160,15 +160,20 @@ describe("a transfer in progress", () => {
 
   const begun = (cluster: SimCluster): number => countLogged(cluster, 4, "receiving a snapshot");
 
-  test("is not restarted when the leader changes", async () => {
-    const { cluster, leader } = await joining(4);
+  /** Transfers leadership to another voter, and returns its number. */
+  function handOver(cluster: SimCluster, leader: number): Promise<number> {
     const transferTarget = [1, 2, 3].find((number) => number !== leader)!;
     const { node } = cluster.machine(leader).node!;
     internalsOf(node.system.replica).raft.transferLeadership(
       cluster.machine(transferTarget).node!.node.identity.nodeId,
     );
     node.scheduleIteration();
-    const next = await cluster.untilLeader(leader);
+    return cluster.untilLeader(leader);
+  }
+
+  test("is not restarted when the leader changes", async () => {
+    const { cluster, leader } = await joining(4);
+    const next = await handOver(cluster, leader);
     expect(await cluster.run(next, "SET", "meanwhile", "1")).toBe("+OK\r\n");
     expect(hasData(cluster, 4)).toBe(false);
     await cluster.untilConverged();
@@ -196,6 +201,20 @@ describe("a transfer in progress", () => {
     cluster.kill(leader);
     await cluster.until("it begins anew", () => begun(cluster) === 2, 10_000);
     expect(cluster.world.clock.monotonicMs() - since).toBeLessThan(limits.transferStallMsMax / 3);
+    await cluster.until("the data are there", () => hasData(cluster, 4));
+  });
+
+  test("is restarted promptly when its sender stops after the next leader's offer", async () => {
+    const { cluster, leader } = await joining(4);
+    const next = await handOver(cluster, leader);
+    const skipped = "snapshot skipped: another node is sending one";
+    await cluster.until("the offer is declined", () => countLogged(cluster, next, skipped) > 0);
+    cluster.kill(leader);
+    await cluster.until(
+      "it begins anew",
+      () => begun(cluster) === 2,
+      limits.transferStallMsMax / 3,
+    );
     await cluster.until("the data are there", () => hasData(cluster, 4));
   });
 });
