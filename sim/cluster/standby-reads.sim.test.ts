@@ -2,6 +2,7 @@
 import { afterEach, expect, test, vi } from "vitest";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { overrideFeatures } from "../../src/cluster/testing/features.ts";
+import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { StandbyStateStore } from "../../src/server/features/standby/standby-state.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
@@ -108,7 +109,7 @@ test.each([Infinity, 0])(
     const { appendedBytes } = replicas.log;
     await standby.advance(5_000);
     // Stale reads depend on clock entries, but those must not use the reserve of a full log.
-    const isAdvanced = replicas.all.map(({ clock }) => clock.staleMs() > dueMs);
+    const isAdvanced = replicas.all.map((replica) => internalsOf(replica).applier.timeMs > dueMs);
     for (const key of ["a", "b", "c"]) expect(await standby.send("GET", key)).toBeNull();
     expect(isAdvanced).toEqual([bytes > 0, bytes > 0, bytes > 0]);
     expect(replicas.log.appendedBytes > appendedBytes).toBe(bytes > 0);
