@@ -38,6 +38,10 @@ export class ApplyWaiters {
     return { done, end };
   }
 
+  get isEmpty(): boolean {
+    return this.#waits.size === 0;
+  }
+
   onApplied(): void {
     if (this.#waits.size === 0) return;
     for (const [end, condition] of this.#waits) if (condition()) end();

@@ -262,7 +262,7 @@ export class KvorumNode {
           environment, identity, options, counterBase, level, wal, signals, transport, replicas,
           shards, retainedChanges, loader, cache, diskSpace, logSpace, heartbeats, sickness,
           transferQueue: this.transferQueue,
-          transferPacer, corruption, splits, forwards, remoteShards, inheritedFiles,
+          transferPacer, corruption, splits, forwards, remoteShards, inheritedFiles, applyWaiters,
           isStandby: () => this.#server?.isStandby() ?? false,
           isExpirySuspended: () => this.#server?.isExpirySuspended() ?? false,
           isReleaseTimerOff: () => this.isReleaseTimerOff(),

@@ -171,14 +171,14 @@ export class Peers {
     if (local === undefined) return;
     // The entries are views into the read buffer. They must be copied because the Raft log retains
     // them.
-    const entries = message.entries.map((entry) => ({
-      ...entry,
-      data: bufferPool.copyOf(entry.data),
-    }));
-    const retained = entries.length === 0 ? message : { ...message, entries };
-    if (this.#deps.splits.waiting.tryHold(local, retained)) return;
-    local.replica.onMessage(retained);
-    this.#deps.replicas.scheduleIteration(local.replica);
+    for (const entry of message.entries as readonly { data: Uint8Array }[])
+      entry.data = bufferPool.copyOf(entry.data);
+    if (this.#deps.splits.waiting.tryHold(local, message)) return;
+    const { replica } = local;
+    replica.onMessage(message);
+    // The acknowledgment of an entry that is already committed leaves nothing to do.
+    if (message.type !== MessageType.appendResponse || replica.hasWork)
+      this.#deps.replicas.scheduleIteration(replica);
   }
 
   onMessage(from: number, message: MemberMessage): void {

@@ -8,6 +8,7 @@ import { appliedCommands } from "../commands/internal/applied-commands.ts";
 import type { ValueFiles } from "../storage/disk/value-files.ts";
 import type { SnapshotMetadata } from "../raft/types.ts";
 import type { Applier, ShardState } from "../replica/apply/applier.ts";
+import { COMMIT_NOTICE_MS_MAX } from "../replica/commit-notice-timer.ts";
 import { Expirer } from "../replica/expiry/expirer.ts";
 import { Releaser } from "../replica/expiry/releaser.ts";
 import { ForwardReceiver } from "../replica/forwarding/forward-receiver.ts";
@@ -32,6 +33,7 @@ import type { ReplicaSet } from "../replica/replica-set.ts";
 import type { KeySignals } from "../storage/key-signals.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 import type { Wal } from "../wal/wal.ts";
+import type { ApplyWaiters } from "./apply-waiters.ts";
 import { SnapshotReceiver } from "./catch-up/snapshot-receiver.ts";
 import { SnapshotSender } from "./catch-up/snapshot-sender.ts";
 import type { TransferPacer } from "./catch-up/transfer-pacer.ts";
@@ -54,7 +56,11 @@ import type { RemoteShards } from "./routing/remote-shards.ts";
 import type { SicknessWatch } from "./sickness/sickness-watch.ts";
 import type { LogSpace } from "./resources/log-space.ts";
 
+/** A replica counts as serving stale reads for this long after the last one. */
+const STALE_READ_TICKS = 60_000 / TICK_MS;
+
 interface ShardDeps {
+  readonly applyWaiters: ApplyWaiters;
   readonly environment: NodeEnvironment;
   readonly logSpace: LogSpace;
   readonly identity: Identity;
@@ -110,6 +116,8 @@ export class Shard implements ShardEndpoint {
    */
   readonly values: ValueFiles | null;
   readonly valueMaintenance: ValueLogMaintenance | null;
+  /** For this many more ticks, the replica counts as serving stale reads. */
+  #staleReadTicks = 0;
 
   /**
    * How far this replica's log lags behind its leader. It is 0 on a leader that is serving, and
@@ -131,7 +139,8 @@ export class Shard implements ShardEndpoint {
     const { clock } = this.#deps.environment;
     if (serving) return replica.hasOneVoter ? 0 : leaseExpiry.expiredForMs(clock.monotonicMs());
     // A former leader of this shard keeps reporting the lags of the other shards that it leads.
-    const ageMs = Math.max(this.stalenessMs, replica.leaderSilentMs);
+    const withheldMs = replica.commitIndex < replica.lastIndex ? COMMIT_NOTICE_MS_MAX : 0;
+    const ageMs = Math.max(this.stalenessMs, replica.leaderSilentMs) + withheldMs;
     if (state.appliedIndex >= replica.commitIndex) return ageMs;
     // Either time can be ahead, so the earlier one gives the upper bound.
     const appliedAtMs = Math.min(state.hlcMs || Infinity, state.timeMs);
@@ -244,6 +253,18 @@ export class Shard implements ShardEndpoint {
     return this.memory.isIdle && this.transfers.isIdle && this.forwarder.count === 0;
   }
 
+  /** Whether anything on this node would notice if a follower applied entries a little later. */
+  get #isWatched(): boolean {
+    const { signals, applyWaiters } = this.#deps;
+    if (signals.watchCount > 0 || this.forwarder.count > 0 || !applyWaiters.isEmpty) return true;
+    const { changes, context } = this.replica.state;
+    return this.#staleReadTicks > 0 || changes !== null || context.observer !== null;
+  }
+
+  onStaleRead(): void {
+    this.#staleReadTicks = STALE_READ_TICKS;
+  }
+
   /** Called after the replica has applied entries. */
   afterApply(): void {
     this.#releaser.scheduleNext();
@@ -254,6 +275,7 @@ export class Shard implements ShardEndpoint {
 
   /** Called on each tick of the node, unless the shard is idle. */
   tick(): void {
+    if (this.#staleReadTicks > 0) this.#staleReadTicks--;
     this.transfers.tick();
     this.expirer.run();
     this.#releaser.run();
@@ -348,6 +370,7 @@ export class Shard implements ShardEndpoint {
       beforeAppend: (entries) => this.valueMaintenance?.beforeAppend(entries),
       mayApply: (entry) => splits.mayApply(this, entry) && corruption.mayApply(this, entry),
       onApplyFailed: (error) => this.valueMaintenance?.onApplyFailed(error) ?? false,
+      isWatched: () => this.#isWatched,
       onClockRewound: (byMs) =>
         this.#deps.environment.report("warn", "shard clock set back", { shard: this.id, byMs }),
       writeBytesMax: () => this.memory.writeBytesMax,

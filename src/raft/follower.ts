@@ -100,6 +100,7 @@ function rejectAppend(raft: RaftState, message: Message): void {
 function acknowledge(raft: RaftState, to: NodeId, index: Index, round: number): void {
   const response = raft.newMessage(MessageType.appendResponse, to);
   response.index = index;
+  response.rejectHint = raft.acceptHint;
   response.round = round;
   response.commit = raft.durable.persistedCommit;
   response.context = raft.untrustedIncarnation;

@@ -5,11 +5,11 @@ import { invariant } from "../base/invariant.ts";
 import { ENTRY_OVERHEAD_BYTES } from "./log.ts";
 import { maybeLeaveJoint } from "./membership-change.ts";
 import type { Progress } from "./progress.ts";
-import { appendAsLeader, maybeCommit, sendHeartbeats } from "./replication.ts";
+import { appendAsLeader, isUpToDate, maybeCommit, sendHeartbeats } from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
 import type { RaftState } from "./state.ts";
 import { maybeSendTimeoutNow } from "./transfer.ts";
-import { EntryType, Role } from "./types.ts";
+import { ACCEPTS_LATE_COMMIT, EntryType, Role } from "./types.ts";
 import type { Index, Message, NodeId, ProposalRejection } from "./types.ts";
 
 /**
@@ -24,9 +24,9 @@ export function rejectionOf(raft: RaftState, bytes: number): ProposalRejection |
 }
 
 /** Appends a command to the log. Returns its index, or 0 if the proposal is rejected. */
-export function propose(raft: RaftState, data: Uint8Array): Index {
+export function propose(raft: RaftState, data: Uint8Array, isRoutine: boolean): Index {
   if (rejectionOf(raft, data.length) !== null) return 0;
-  appendAsLeader(raft, raft.newEntry(EntryType.normal, data));
+  appendAsLeader(raft, raft.newEntry(EntryType.normal, data), isRoutine);
   return raft.log.lastIndex;
 }
 
@@ -58,7 +58,7 @@ export function onAppendResponse(raft: RaftState, message: Message): void {
   const progress = recordResponse(raft, message);
   if (progress === null) return;
   if (message.reject) onRejectedAppend(raft, progress, message);
-  else onAcceptedAppend(raft, progress, message.index);
+  else onAcceptedAppend(raft, progress, message);
 }
 
 function onRejectedAppend(raft: RaftState, progress: Progress, message: Message): void {
@@ -71,7 +71,8 @@ function onRejectedAppend(raft: RaftState, progress: Progress, message: Message)
   raft.appendsWanted = true;
 }
 
-function onAcceptedAppend(raft: RaftState, progress: Progress, index: Index): void {
+function onAcceptedAppend(raft: RaftState, progress: Progress, message: Message): void {
+  const { index, rejectHint, context } = message;
   invariant(
     index <= raft.log.lastIndex,
     "a follower acknowledges only entries that the leader has",
@@ -83,8 +84,9 @@ function onAcceptedAppend(raft: RaftState, progress: Progress, index: Index): vo
   else if (progress.match >= Math.min(raft.log.snapshotIndex, progress.snapshotIndex)) {
     progress.becomeReplicate();
   }
-  raft.appendsWanted = true;
-  maybeCommit(raft);
+  progress.acceptsLateCommit =
+    rejectHint === ACCEPTS_LATE_COMMIT && context === 0 && progress.state === "replicate";
+  if (!maybeCommit(raft) && !isUpToDate(raft, progress)) raft.appendsWanted = true;
   maybeSendTimeoutNow(raft, progress);
 }
 

@@ -112,6 +112,8 @@ export class Progress {
   commit: Index = 0;
   /** The commit index in the last append that was sent to the member. */
   commitSent: Index = 0;
+  /** In the replicate state: whether the member may learn the commit index late. */
+  acceptsLateCommit = false;
   /** In the probe state: true while waiting for the response to an append or a heartbeat. */
   probeSent = false;
   /** In the replicate state: true from a full send queue until the member next responds. */
@@ -145,6 +147,7 @@ export class Progress {
     this.untrustedIncarnation = 0;
     this.commit = 0;
     this.commitSent = 0;
+    this.acceptsLateCommit = false;
     this.probeSent = false;
     this.isSendQueueFull = false;
     this.sendWanted = false;
@@ -160,6 +163,7 @@ export class Progress {
       this.state === "snapshot" ? Math.max(this.match, this.snapshotIndex) + 1 : this.match + 1;
     this.state = "probe";
     this.next = next;
+    this.acceptsLateCommit = false;
     this.probeSent = false;
     this.isSendQueueFull = false;
     this.snapshotIndex = 0;
@@ -177,6 +181,7 @@ export class Progress {
 
   becomeSnapshot(index: Index): void {
     this.state = "snapshot";
+    this.acceptsLateCommit = false;
     this.probeSent = false;
     this.isSendQueueFull = false;
     this.snapshotIndex = index;
@@ -230,6 +235,8 @@ export class Progress {
    */
   setUntrustedIncarnation(untrustedIncarnation: number, commit: Index): void {
     this.untrustedIncarnation = untrustedIncarnation;
+    // A log becomes trusted again only through the leader's full commit index.
+    this.acceptsLateCommit = false;
     if (untrustedIncarnation === 0 || this.match <= commit) return;
     const end = this.match + 1;
     this.match = commit;

@@ -84,6 +84,9 @@ function releaseRead(raft: RaftState, read: PendingRead): void {
 }
 
 function respond(raft: RaftState, to: NodeId, context: number, index: Index): void {
+  // The follower waits until it has applied the read index.
+  raft.notices.hurry(raft.log.lastIndex);
+  raft.appendsWanted = true;
   const message = raft.newMessage(MessageType.readIndexResponse, to);
   message.context = context;
   message.index = index;

@@ -10,8 +10,9 @@ import { MessageType, Role } from "./types.ts";
 import type { EntriesRequest, Entry, FetchedEntries, Index, Term } from "./types.ts";
 
 /** Appends an entry of the leader's own term. The next `ready()` sends it to the followers. */
-export function appendAsLeader(raft: RaftState, entry: Entry): void {
+export function appendAsLeader(raft: RaftState, entry: Entry, isRoutine = false): void {
   raft.append(entry);
+  if (!isRoutine) raft.notices.hurry(entry.index);
   raft.uncommittedBytes += entryBytes(entry);
   raft.appendsWanted = true;
 }
@@ -41,15 +42,27 @@ export function updateOwnProgress(raft: RaftState): void {
   own.round = raft.round;
 }
 
-/** Sends all pending appends. Consecutive members at the same index share one array of entries. */
-export function flushAppends(raft: RaftState): void {
+/**
+ * Sends all pending appends. Consecutive members at the same index share one array of entries.
+ * Returns whether the commit index is withheld from a member.
+ */
+export function flushAppends(raft: RaftState): boolean {
   raft.appendsWanted = false;
   const cache: SliceCache = { from: 0, entries: null };
+  let withholdsCommit = false;
   for (const progress of raft.members.peers) {
     if (progress.isSendQueueFull) continue;
     if (progress.state === "replicate") streamAppends(raft, progress, cache);
     else if (progress.state === "probe") maybeProbe(raft, progress, cache);
+    withholdsCommit ||= progress.acceptsLateCommit && progress.commitSent < raft.commit;
   }
+  return withholdsCommit;
+}
+
+/** Returns whether a member in the replicate state has been sent everything that is due. */
+export function isUpToDate(raft: RaftState, progress: Progress): boolean {
+  if (progress.sendWanted || progress.next <= raft.log.lastIndex) return false;
+  return !raft.notices.isDueFor(progress, raft.commit);
 }
 
 const NO_ENTRIES: readonly Entry[] = Object.freeze([]);
@@ -65,7 +78,7 @@ function streamAppends(raft: RaftState, progress: Progress, cache: SliceCache): 
     if (!sendAppend(raft, progress, cache, true)) return;
     sent = true;
   }
-  if (sent || !(progress.sendWanted || progress.commitSent < raft.commit)) return;
+  if (sent || !(progress.sendWanted || raft.notices.isDueFor(progress, raft.commit))) return;
   // An empty append carries the commit index, and its response reveals lost appends.
   sendAppend(raft, progress, cache, false);
 }
@@ -106,12 +119,12 @@ function append(
   const message = raft.newMessage(MessageType.append, progress.id);
   message.index = progress.next - 1;
   message.logTerm = previousTerm;
-  message.commit = raft.commit;
+  message.commit = raft.notices.offeredTo(progress, raft.commit);
   message.round = raft.round;
   message.context = progress.untrustedIncarnation;
   message.entries = entries;
   if (progress.state === "replicate" && entries.length > 0) recordInflight(progress, entries);
-  progress.commitSent = raft.commit;
+  progress.commitSent = message.commit;
   progress.sendWanted = false;
   raft.send(message);
 }

@@ -3,6 +3,7 @@
 import { failpoints } from "../base/failpoints.ts";
 import { invariant } from "../base/invariant.ts";
 import { DbError } from "../base/errors.ts";
+import { CommitNotices } from "./commit-notices.ts";
 import { Durability } from "./durability.ts";
 import { entryBytes, RaftLog } from "./log.ts";
 import { ProgressTracker } from "./progress-tracker.ts";
@@ -119,6 +120,9 @@ export class RaftState {
   lastElection: ElectionNote | null = null;
   /** On a leader, true if some member may need an append. */
   appendsWanted = false;
+  readonly notices: CommitNotices = new CommitNotices();
+  /** On a follower, the `rejectHint` of its acknowledgments. See `Raft.acceptLateCommit`. */
+  acceptHint = 0;
   /** The current heartbeat round. It never decreases, even across terms. */
   round = 0;
   /** On a leader, true while the shell carries the heartbeat rounds. See `quiescence.ts`. */

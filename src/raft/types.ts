@@ -88,7 +88,7 @@ export type Vote = "refused" | "granted" | "doubtful";
  * | --- | --- | --- | --- |
  * | vote, preVote | last entry of the candidate | 0 | context |
  * | voteResponse, preVoteResponse | logTerm: term at commit | commit, if reject | reject, context |
- * | append | entry before `entries` | leader's commit | entries, round, context |
+ * | append | entry before `entries` | at most the leader's commit | entries, round, context |
  * | appendResponse | index: durable match, or rejected | durable commit | reject*, round, context |
  * | heartbeat | index: the oldest entry that a member may need | min(match, commit) | round |
  * | heartbeatResponse | - | durable commit | round, context |
@@ -106,7 +106,10 @@ export interface Message {
   readonly commit: Index;
   readonly entries: readonly Entry[];
   readonly reject: boolean;
-  /** In a rejecting `appendResponse`, the highest index at which the logs may match. */
+  /**
+   * In a rejecting `appendResponse`, the highest index at which the logs may match. In an accepting
+   * one, 0 or {@link ACCEPTS_LATE_COMMIT}.
+   */
   readonly rejectHint: Index;
   /** In a rejecting `appendResponse`, the sender's term at `rejectHint`. */
   readonly rejectHintTerm: Term;
@@ -124,6 +127,9 @@ export interface Message {
   readonly round: number;
   readonly snapshot: SnapshotMetadata | null;
 }
+
+/** Tells the leader that nothing waits on this follower's state. See `commit-notices.ts`. */
+export const ACCEPTS_LATE_COMMIT = 1;
 
 /** A message that is still being filled in. It is only used inside the core. */
 export type MessageDraft = { -readonly [Key in keyof Message]: Message[Key] };
@@ -261,6 +267,8 @@ export interface Ready {
    * True if the role, term or leader changed since the last `ready()`. Pending reads are canceled.
    */
   readonly roleChanged: boolean;
+  /** True if a follower has not been told the commit index. Call `Raft.advanceCommitNotices`. */
+  readonly withholdsCommit: boolean;
   /** The newest heartbeat round in `messages`. Record its start time before sending them. */
   readonly round: number;
 }

@@ -230,6 +230,13 @@ export abstract class ReplicaFacade {
     this.raft.initialize(first);
   }
 
+  /** See `Raft.advanceCommitNotices`. */
+  advanceCommitNotices(): boolean {
+    const isPending = this.raft.advanceCommitNotices();
+    if (this.raft.hasReady()) this.scheduleIteration();
+    return isPending;
+  }
+
   // ---- quiescence
 
   /** Begins a round that the node's shared heartbeat carries. Returns 0 if the shard is busy. */

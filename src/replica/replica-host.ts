@@ -12,6 +12,7 @@ import type {
 import type { Applier } from "./apply/applier.ts";
 import type { Batch } from "./operations/batch.ts";
 import type { EntrySpace } from "./operations/entry-space.ts";
+import type { CommitNoticeTimer } from "./commit-notice-timer.ts";
 import type { ClusterClock } from "./cluster-clock.ts";
 import type { HybridClock } from "./hybrid-clock.ts";
 import type { Replica } from "./replica.ts";
@@ -47,6 +48,8 @@ export interface ReplicaHooks {
   mayApply: (entry: Entry) => boolean;
   /** Called if applying throws. Returns true if a peer's snapshot will replace this state. */
   onApplyFailed(error: unknown): boolean;
+  /** Whether clients wait for the entries that this replica applies, or are told of them. */
+  isWatched(): boolean;
   /** Called when this leader sets the shard clock back. */
   readonly onClockRewound: (byMs: number) => void;
   /** Returns the memory that a write may need, or `Infinity` if no replica uses the disk engine. */
@@ -104,6 +107,7 @@ export interface ReplicaHost {
   readonly threads: Threads | null;
   readonly scriptServices: ScriptServices;
   readonly log: ReplicaLog;
+  readonly commitNotices: Pick<CommitNoticeTimer, "add">;
   /** A random number below 2^32 that identifies this start of this node. */
   readonly incarnation: number;
   /** The number of elements that one command may process. `Infinity` means no limit. */

@@ -366,7 +366,6 @@ export class Replica extends ReplicaFacade {
   /** Drops appends whose entries need memory or disk space that is short. The leader resends. */
   #shouldDropAppend(message: Message): boolean {
     const { raft } = this;
-    if (message.type !== MessageType.append) return false;
     if (this.hooks.space.postpones(message.entries)) return true;
     if (this.#hasBackpressure !== true) return false;
     const bytesMax = this.options.cachedLogBytes + limits.unappliedLogBytesMax;
@@ -375,7 +374,10 @@ export class Replica extends ReplicaFacade {
 
   /** Handles a Raft message from a peer. */
   onMessage(message: Message): void {
-    if (this.leaseGuard.rejects(message) || this.#shouldDropAppend(message)) return;
+    if (message.type === MessageType.append) {
+      if (this.#shouldDropAppend(message)) return;
+      this.raft.acceptLateCommit(!this.hooks.isWatched());
+    } else if (this.leaseGuard.rejects(message)) return;
     this.raft.step(message);
     this.leaseGuard.onMessage(message, this.raft.term);
   }
@@ -454,6 +456,7 @@ export class Replica extends ReplicaFacade {
       this.lease.sent(ready.round, this.#host.clock.monotonicMs());
       for (let i = 0; i < messages.length; i++) this.#host.send(this.options.shard, messages[i]!);
     }
+    if (ready.withholdsCommit) this.#host.commitNotices.add(this);
     if (this.raft.timeoutNowSent) this.lease.forbid();
     const snapshot = ready.snapshot ?? ready.state;
     if (snapshot !== null) this.#install(snapshot);

@@ -33,9 +33,9 @@ function outputOf(name: string): string {
 describe("the simulation detects the injected bug", () => {
   const found: { bug: InjectedBug; seed: number; rule: string }[] = [
     { bug: "voteNotPersisted", seed: 1, rule: "a leader's own vote is on its disk" },
-    { bug: "staleCompletionCounted", seed: 13, rule: "commit needs a quorum's disks" },
-    { bug: "jointChangeSkipped", seed: 800, rule: "a leader has all committed entries" },
-    { bug: "commitBeyondMatched", seed: 125, rule: "committed entries never change" },
+    { bug: "staleCompletionCounted", seed: 11, rule: "commit needs a quorum's disks" },
+    { bug: "jointChangeSkipped", seed: 1029, rule: "a leader has all committed entries" },
+    { bug: "commitBeyondMatched", seed: 9, rule: "committed entries never change" },
   ];
   test.each(found)("$bug", ({ bug, seed, rule }) => {
     injectBug(bug);

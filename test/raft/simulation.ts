@@ -61,12 +61,15 @@ export class Simulation {
   readonly #relaxed: boolean;
   /** True if the send queues between nodes are sometimes full. */
   readonly #fillsQueues: boolean;
+  /** True if followers sometimes accept to learn the commit index late. */
+  readonly #delaysCommits: boolean;
   #proposals = 0;
   #contexts = 0;
 
   constructor(seed: number) {
     this.#random = seededRandom(seed);
     this.#fillsQueues = seed % 8 === 0;
+    this.#delaysCommits = seed % 3 === 0;
     this.#lossPercent = this.#below(4) * this.#below(8);
     this.#tickPerMille = 20 + this.#below(100);
     this.#faultsPerMille = this.#below(3) * this.#below(50);
@@ -136,6 +139,8 @@ export class Simulation {
   /** Runs one step of normal operation: a tick, shell work, a client request or a compaction. */
   #work(node: TestNode, dice: number): void {
     const { core } = node;
+    core.acceptLateCommit(this.#delaysCommits && dice % 4 !== 0);
+    if (dice % 8 === 0) core.advanceCommitNotices();
     if (dice < 400 + this.#tickPerMille) core.tick();
     else if (dice < 900) this.#runShell();
     else if (dice < 930) this.#propose(node);
@@ -210,7 +215,8 @@ export class Simulation {
 
   #propose(node: TestNode): void {
     this.#proposals++;
-    node.core.propose(Buffer.from(`p${this.#proposals}`.padEnd(this.#below(80), ".")));
+    const data = Buffer.from(`p${this.#proposals}`.padEnd(this.#below(80), "."));
+    node.core.propose(data, this.#proposals % 4 !== 0);
   }
 
   #requestRead(node: TestNode): void {

@@ -148,6 +148,7 @@ export class ReadRouter {
 function servesStale(shard: Shard, ageMsMax: number, command: DataCommand, args: Args): boolean {
   const { replica } = shard;
   const { keyspace } = replica;
+  shard.onStaleRead();
   const isBounded = ageMsMax !== Infinity;
   if (replica.isStateLost || (isBounded && shard.dataAgeMs > ageMsMax)) return false;
   const { ownership } = keyspace;
