@@ -402,6 +402,11 @@ export class Heartbeats {
     return bytes;
   }
 
+  /** Whether any peer has reported that it has a memory limit and uses a part of it. */
+  get hasPressure(): boolean {
+    return this.#underPressure.size > 0;
+  }
+
   /**
    * Returns the local data size at which the first peer reaches its memory limit, or `Infinity`.
    */

@@ -178,6 +178,7 @@ export class KvorumNode {
     // Members and the resources of this node.
     const replicas = (this.replicas = this.#newReplicas(recovered, directory.restarted));
     replicas.attach(wal);
+    transport.caller = replicas;
     const applyWaiters = (this.applyWaiters = new ApplyWaiters(environment.scheduler));
     const removal = new RemovalState(environment, identity, options, membership.rejoins);
     const members = new MemberDirectory(

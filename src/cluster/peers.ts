@@ -171,8 +171,10 @@ export class Peers {
     if (local === undefined) return;
     // The entries are views into the read buffer. They must be copied because the Raft log retains
     // them.
-    for (const entry of message.entries as readonly { data: Uint8Array }[])
-      entry.data = bufferPool.copyOf(entry.data);
+    for (const entry of message.entries as readonly { data: Uint8Array }[]) {
+      const { data } = entry;
+      entry.data = data.length < bufferPool.bytesMin ? Buffer.from(data) : bufferPool.copyOf(data);
+    }
     if (this.#deps.splits.waiting.tryHold(local, message)) return;
     const { replica } = local;
     replica.onMessage(message);

@@ -47,9 +47,9 @@ export class RaftLog {
 
   /** Returns the entry at `index`, which must be in memory. */
   get(index: Index): Entry {
-    const entry = this.at(index);
-    invariant(entry !== null, "the log contains the requested entry");
-    return entry;
+    const offset = index - this.snapshotIndex - 1;
+    invariant(offset >= 0 && index <= this.lastIndex, "the log contains the requested entry");
+    return this.#slots[(this.#head + offset) & this.#mask]!;
   }
 
   /**

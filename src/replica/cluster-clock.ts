@@ -65,7 +65,7 @@ export class ClusterClock implements Clock {
 
   constructor(system: Clock) {
     this.system = system;
-    this.monotonicMs = () => system.monotonicMs();
+    this.monotonicMs = system.monotonicMs.bind(system);
     this.#checkedMs = system.wallMs();
     this.#originMs = this.#checkedMs - system.monotonicMs();
   }

@@ -244,7 +244,7 @@ export class Replica extends ReplicaFacade {
   /** Whether another iteration could make progress without waiting for the disk. */
   get hasWork(): boolean {
     if (this.raft.hasReady() || this.operations.hasReads || this.splitGate.isDrained) return true;
-    if (!this.#mayCloseBatch() || this.operations.open.count === 0 || this.#isBlocked) return false;
+    if (this.operations.open.count === 0 || this.#isBlocked || !this.#mayCloseBatch()) return false;
     if (this.proposer.shouldDelay(this.operations)) return false;
     return this.#serving || this.#canForward();
   }
@@ -293,7 +293,7 @@ export class Replica extends ReplicaFacade {
       if (!this.raft.hasReady() || this.#host.clock.monotonicMs() > untilMs) break;
       this.#takeReady();
     }
-    this.lease.acknowledged(this.raft.quorumRound());
+    if (this.lease.awaitedRound !== 0) this.lease.acknowledged(this.raft.quorumRound());
     const needsClockEntry = this.clock.needsClockEntry && (this.#serving || this.#awaitsEntry);
     if (needsClockEntry && this.proposer.proposeClockEntry(this.#awaitsEntry))
       this.#host.scheduleIteration(this);
@@ -444,7 +444,7 @@ export class Replica extends ReplicaFacade {
     if (ready.roleChanged) this.#onRoleChanged();
     for (const { data } of ready.entries) this.applier.expectBytes(data.length);
     if (ready.entries.length > 0) this.hooks.beforeAppend(ready.entries);
-    this.persister.persist(this.#host.log, ready, this.#host.clock);
+    if (ready.write !== 0) this.persister.persist(this.#host.log, ready, this.#host.clock);
     this.#ready = ready;
   }
 

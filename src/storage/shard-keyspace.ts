@@ -261,7 +261,8 @@ export class ShardKeyspace extends ValuePools implements Keyspace {
   get hasExpiries(): boolean {
     const { adoption, databases } = this.store;
     for (let number = 0; number < databases.length; number++) {
-      if (databases[number]!.hasExpiries) return true;
+      const { keysWithExpiry, expiringHashes, expiringSets } = databases[number]!;
+      if (keysWithExpiry > 0 || expiringHashes > 0 || expiringSets > 0) return true;
     }
     return adoption?.mayHaveExpiries === true;
   }

@@ -157,8 +157,9 @@ export class MemberLags {
 
   #lagAt(match: number): Omit<MemberLag, "nodeId"> {
     const samples = this.#samples;
-    const at = samples.findIndex(({ index }) => index > match);
-    if (at < 0) return { bytes: 0, ms: 0 };
+    // Search from the end, because a member is usually almost up to date.
+    const at = samples.findLastIndex(({ index }) => index <= match) + 1;
+    if (at === samples.length) return { bytes: 0, ms: 0 };
     const next = samples[at]!;
     const ms = Math.round(this.#clock.monotonicMs() - next.atMs);
     const since = samples.at(-1)!.bytes - next.bytes;

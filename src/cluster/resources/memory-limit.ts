@@ -174,8 +174,8 @@ export class MemoryLimit {
       if (this.settings.maxDiskBytes > 0) this.#maybeEvictFromDisk();
       return;
     }
+    if (!this.isLimited) return;
     const [limitBytes, shardLimitBytes] = [this.#nodeLimitBytes(), this.#shardLimitBytes()];
-    if (limitBytes === Infinity && shardLimitBytes === Infinity) return;
     const stats = this.#stats();
     if (!this.#evicts(stats)) return;
     // Advance the access clocks here too, because ticks are late under load.
@@ -311,7 +311,8 @@ export class MemoryLimit {
 
   /** Whether any limit applies, on this node or on a peer with a replica. */
   get isLimited(): boolean {
-    return this.cache !== null || this.#limitBytes() !== Infinity;
+    if (this.cache !== null || this.settings.maxMemoryBytes !== 0) return true;
+    return (this.#peers.hasPressure || this.isAddressSpaceFull) && this.#limitBytes() !== Infinity;
   }
 
   /**

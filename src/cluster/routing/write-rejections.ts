@@ -144,18 +144,18 @@ export class WriteRejections {
 
   #memoryRejection(neededBytes: (() => number) | undefined): string | null {
     const { identity, shards } = this.#deps;
-    const { cache, settings } = shards.system.memory;
+    const { memory } = shards.system;
+    const { cache, settings } = memory;
     if (cache !== null && settings.maxMemoryBytes > 0 && cache.stuckBytes > 0) {
       return `${OUT_OF_MEMORY} ${residentMemoryHint(cache.stuckBytes)}`;
     }
-    if (shards.system.memory.isAtMaxDisk) return AT_MAX_DISK;
+    if (cache !== null && memory.isAtMaxDisk) return AT_MAX_DISK;
     let bytes: number | undefined;
     for (const shard of shards.values()) {
-      const { isLimited, isAddressSpaceFull } = shard.memory;
-      if (!isLimited) continue;
+      if (!shard.memory.isLimited) continue;
       bytes ??= neededBytes?.() ?? 0;
       if (!shard.memory.rejectsWrites(bytes)) continue;
-      if (isAddressSpaceFull) return ADDRESS_SPACE_FULL;
+      if (shard.memory.isAddressSpaceFull) return ADDRESS_SPACE_FULL;
       // The disk is the cause, so more memory would not help.
       if (cache?.isStuckOnDisk === true) return this.#diskError([identity.nodeId]);
       return `${OUT_OF_MEMORY}${this.#causeText(shard)}`;

@@ -182,9 +182,8 @@ export class NodeConnection implements Connection {
 
   write(bytes: Uint8Array): boolean {
     const socket = this.#socket;
-    if (this.#ending || socket.destroyed) return true;
     const taken = this.writeNow(bytes, bytes.length);
-    if (taken === bytes.length) return true;
+    if (taken === bytes.length || this.#ending || socket.destroyed) return true;
     socket.write(taken === 0 ? bytes : bytes.subarray(taken));
     // Node's return value is not used, because it counts bytes that the kernel accepted during the
     // call.

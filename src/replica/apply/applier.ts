@@ -229,8 +229,9 @@ export class Applier {
     // it.
     keyspace.store.freePending();
     // The entry has set the shard clock back.
-    if (this.timeMs < header.timeMs) this.upperBoundMs = this.timeMs;
-    this.sessions.sweep(this.timeMs);
+    const { timeMs } = this.#runner;
+    if (timeMs < header.timeMs) this.upperBoundMs = timeMs;
+    this.sessions.sweep(timeMs);
     this.appliedIndex = index;
     this.appliedTerm = term;
     this.holdsExpiries = this.keyspace.hasExpiries;
@@ -261,7 +262,7 @@ export class Applier {
     let at = ENTRY_HEADER_BYTES;
     for (let done = 0; done < operations;) {
       const place = done % PREFETCH_KEYS_MAX;
-      if (place === 0) this.#prefetchKeys(data, view, at, operations - done);
+      if (place === 0 && operations > 1) this.#prefetchKeys(data, view, at, operations - done);
       prefetch.index = place;
       if (runner.mayRunSeries(data, at)) {
         const countMax = Math.min(operations - done, PREFETCH_KEYS_MAX - place);

@@ -104,7 +104,9 @@ export class BatchRunner {
     context.localSession = target;
     for (let sequence = first; sequence < end;) {
       const place = this.#done % PREFETCH_KEYS_MAX;
-      if (place === 0) this.#prefetchKeys(data, view, batch, run, sequence - first);
+      // Prefetching overlaps the cache misses of several keys, so one key gains nothing.
+      if (place === 0 && batch.count > 1)
+        this.#prefetchKeys(data, view, batch, run, sequence - first);
       prefetch.index = place;
       if (isLogged) {
         const countMax = Math.min(end - sequence, PREFETCH_KEYS_MAX - place);

@@ -103,10 +103,9 @@ export class Releaser implements ReplyTarget {
    * index of streams by next due time, may have changed.
    */
   scheduleNext(): void {
-    if (!this.#mayRun) return;
-    const { scheduler, tickMs } = this.#options;
     const firstMs = this.#firstMs;
-    if (firstMs >= this.#timerMs) return;
+    if (firstMs >= this.#timerMs || !this.#mayRun) return;
+    const { scheduler, tickMs } = this.#options;
     const waitMs = firstMs - this.#replica.clock.passedMs();
     if (waitMs > 2 * tickMs) return;
     const run = (): void => {

@@ -38,7 +38,8 @@ export class CommitDelay {
   #awaited = 0;
   #answeredMs = 0;
   #proposedMs = 0;
-  #isWorthwhile = false;
+  /** Whether the next batch may be delayed. */
+  isWorthwhile = false;
   #isDelaying = false;
   #credits = 0;
   #pausedBatches = 0;
@@ -67,7 +68,7 @@ export class CommitDelay {
   /** @param otherWrites The number of writes that are still unanswered. */
   onAnswered({ loggedCount, durableMs, committedMs }: Batch, otherWrites: number): void {
     if (this.#awaited > 0) this.#endSample(committedMs);
-    this.#isWorthwhile = false;
+    this.isWorthwhile = false;
     if (this.#syncMs < SYNC_MS_MIN) return;
     const quorumMs = durableMs === 0 ? 0 : committedMs - durableMs;
     this.#quorumMs = averaged(this.#quorumMs, Math.min(quorumMs, this.#syncMs));
@@ -78,12 +79,12 @@ export class CommitDelay {
     if (this.#returnedWrites === 0 || this.#pausedBatches > 0) return;
     const allReturnMs = (this.#returnMs / this.#returnedWrites) * this.#concurrentWrites;
     const roundMs = this.#syncMs + this.#quorumMs + allReturnMs;
-    this.#isWorthwhile = roundMs < ROUND_SYNCS_MAX * this.#syncMs;
+    this.isWorthwhile = roundMs < ROUND_SYNCS_MAX * this.#syncMs;
   }
 
   /** Returns how much longer the open batch should wait for the clients of earlier batches. */
   remainingMs(hasProposed: boolean, nowMs: number): number {
-    if (!this.#isWorthwhile || (!hasProposed && this.#awaited === 0)) return 0;
+    if (!this.isWorthwhile || (!hasProposed && this.#awaited === 0)) return 0;
     const remainingMs = this.#deadlineMs() - nowMs;
     if (remainingMs <= 0) return 0;
     failpoints.reached?.("batch.awaitsClients");
@@ -110,6 +111,6 @@ export class CommitDelay {
     if (this.#credits >= -TIMEOUT_COST) return;
     this.#credits = 0;
     this.#pausedBatches = PAUSE_BATCHES;
-    this.#isWorthwhile = false;
+    this.isWorthwhile = false;
   }
 }

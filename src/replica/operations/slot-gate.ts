@@ -113,8 +113,8 @@ export class SlotGate {
   admitOpen(): boolean {
     const isAdmitted = this.#admitOpen();
     const operations = this.#operations;
-    const { term, clock } = this.#replica;
     if (!isAdmitted || operations.open.crossShardSteps === 0) return isAdmitted;
+    const { term, clock } = this.#replica;
     let followsOthers = false as boolean;
     const leader = { term, latestMs: clock.acceptedMsMax };
     operations.open.forEach((_kind, { bytes, view }, at) => {

@@ -25,6 +25,8 @@ export class LeaderLease {
   /** When the round that gave the lease was sent. */
   #fromMs = 0;
   #forbidden = false;
+  /** The newest round that was sent, until a quorum acknowledges it. Otherwise 0. */
+  awaitedRound = 0;
 
   /**
    * @param electionTimeoutMs The minimum time after which a voter may vote for another candidate.
@@ -64,12 +66,13 @@ export class LeaderLease {
   sent(round: number, nowMs: number): void {
     const index = round % ROUNDS_KEPT;
     if (this.#roundOf[index] === round) return;
-    this.#roundOf[index] = round;
+    this.#roundOf[index] = this.awaitedRound = round;
     this.#sentAtMs[index] = nowMs;
   }
 
   /** Extends the lease, because a quorum has acknowledged this round or a later one. */
   acknowledged(round: number): void {
+    if (round >= this.awaitedRound) this.awaitedRound = 0;
     const index = round % ROUNDS_KEPT;
     if (this.#forbidden || this.#roundOf[index] !== round) return;
     const sentMs = this.#sentAtMs[index]!;

@@ -24,10 +24,7 @@ interface TimetableItem {
 export class Timetable {
   readonly #byKey = new Map<string, TimetableItem>();
   readonly #heap: TimetableItem[] = [];
-
-  get size(): number {
-    return this.#heap.length;
-  }
+  size = 0;
 
   /** The stream with the earliest time. */
   get first(): ScheduledStream | undefined {
@@ -48,7 +45,7 @@ export class Timetable {
     if (item === undefined) {
       item = { key, atMs, index: this.#heap.length };
       this.#byKey.set(key, item);
-      this.#heap.push(item);
+      this.size = this.#heap.push(item);
     }
     item.atMs = atMs;
     this.#sift(item, item.index);
@@ -59,6 +56,7 @@ export class Timetable {
     if (item === undefined) return;
     this.#byKey.delete(key);
     const last = this.#heap.pop()!;
+    this.size--;
     if (last !== item) this.#sift(last, item.index);
   }
 
