@@ -9,6 +9,7 @@ import { createRequire } from "node:module";
 import { dirname, join, relative } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { makeBindingsConstant } from "./constant-bindings.mjs";
+import { shortenCode } from "./shorter-code.mjs";
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const require = createRequire(import.meta.url);
@@ -49,6 +50,7 @@ export function build() {
     (file) => file.endsWith(".js") && !inlined.includes(file),
   );
   makeBindingsConstant(own.map((file) => join(root, file)));
+  shortenCode(own.map((file) => join(root, file)));
   bundleCommonJs(manifest);
   copyDeclarations(manifest);
   if (!bundleDashboard()) return false;
@@ -63,6 +65,7 @@ function sourceStamp() {
   const hash = createHash("sha256").update(`${process.version} ${hasSourceMaps}`);
   const single = ["package.json", "tsconfig.base.json", "tsconfig.build.json"];
   single.push("tools/build.mjs", "tools/constant-bindings.mjs");
+  single.push("tools/module-edits.mjs", "tools/shorter-code.mjs");
   const files = [...single.map((name) => join(root, name)), ...filesUnder("src")];
   for (const file of [...files, ...filesUnder("dashboard")]) {
     if (!existsSync(file)) continue;

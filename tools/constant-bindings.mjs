@@ -2,8 +2,8 @@
 // `const` and `class` into `var`, and V8 reads an imported or exported name through a mutable cell.
 // Optimized code must then load and check these values at each use, instead of embedding them.
 import { readFileSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { dirname, resolve } from "node:path";
+import { applyEdits, parseModule } from "./module-edits.mjs";
 
 /**
  * Rewrites ES modules that esbuild has generated from this project's sources. No line is added or
@@ -23,11 +23,8 @@ export function makeBindingsConstant(files) {
 }
 
 function readChunk(file) {
-  // Loaded here, because the build script must be importable before dependencies are installed.
-  const { parseSync } = createRequire(import.meta.url)("oxc-parser");
   const text = readFileSync(file, "utf8");
-  const { program, errors } = parseSync(file, text, { sourceType: "module" });
-  if (errors.length > 0) throw new Error(`${file}: ${errors[0].message}`);
+  const program = parseModule(file, text);
   const assigned = new Set();
   collectAssigned(program, assigned);
   const imported = new Set(
@@ -90,13 +87,4 @@ function importEdits({ specifiers, end }, exporter) {
       { start: range.start, end: range.end, text: `${imported.name} as ${name}$in` },
       { start: end, end, text: ` const ${name} = ${name}$in;` },
     ]);
-}
-
-function applyEdits(source, edits) {
-  let [result, at] = ["", 0];
-  for (const { start, end, text } of edits.toSorted((one, other) => one.start - other.start)) {
-    result += source.slice(at, start) + text;
-    at = end;
-  }
-  return result + source.slice(at);
 }

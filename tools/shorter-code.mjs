@@ -1,0 +1,61 @@
+// Rewrites two patterns of the bundled server that are slow until V8 has fully optimized them. See
+// docs/decisions/0066-keep-the-work-of-a-round-small.md.
+import { readFileSync, writeFileSync } from "node:fs";
+import { applyEdits, parseModule } from "./module-edits.mjs";
+
+/**
+ * The modules whose `#private` members become properties. These are enumerable, so the library's
+ * classes, which applications may log or serialize, keep their private members.
+ */
+const INTERNAL = /^(?:cluster|lua|platform|raft|replica|resp|server\/core|storage|transport|wal)\//;
+/** esbuild puts such a comment before the code of each module. */
+const MODULE_COMMENT = /^\/\/ \.build\/compiled\/(.*)$/gm;
+
+/** Rewrites ES modules in place. No line is added or removed. */
+export function shortenCode(files) {
+  // Each class has its own suffix, because a subclass may reuse a private name.
+  let classes = 0;
+  for (const file of files) {
+    const text = readFileSync(file, "utf8");
+    const modules = [...text.matchAll(MODULE_COMMENT)];
+    const isInternal = ({ start }) =>
+      INTERNAL.test(modules.findLast(({ index }) => index < start)?.[1] ?? "");
+    const edits = [];
+    const visit = (node, parent, names) => {
+      if (node === null || typeof node !== "object") return;
+      if (node.type === "ClassBody")
+        names = withMembers(names, node, isInternal(node) ? (classes++).toString(36) : null);
+      else if (node.type === "PrivateIdentifier") edits.push(...memberEdits(node, parent, names));
+      else if (node.type === "ExpressionStatement") edits.push(...invariantEdits(node.expression));
+      for (const key in node) visit(node[key], node, names);
+    };
+    visit(parseModule(file, text), null, new Map());
+    writeFileSync(file, applyEdits(text, edits));
+  }
+}
+
+/** Adds the new names of a class's private members, which are null if they stay private. */
+function withMembers(outer, { body }, suffix) {
+  const names = new Map(outer);
+  for (const { key } of body)
+    if (key?.type === "PrivateIdentifier") names.set(key.name, suffix && `${key.name}$${suffix}`);
+  return names;
+}
+
+/** The compiler has already checked that only the class itself uses the member. */
+function memberEdits({ name, start, end }, parent, names) {
+  const plain = names.get(name);
+  if (plain === null) return [];
+  const isBrandCheck = parent.type === "BinaryExpression";
+  return [{ start, end, text: isBrandCheck ? `"${plain}"` : plain }];
+}
+
+/** Turns `invariant(condition, rule)` into `(condition) || invariant(false, rule)`. */
+function invariantEdits({ type, callee, arguments: args }) {
+  if (type !== "CallExpression" || callee.name !== "invariant") return [];
+  const { end } = args[0];
+  return [
+    { start: callee.start, end: callee.end, text: "" },
+    { start: end, end, text: ") || invariant(false" },
+  ];
+}

@@ -1,0 +1,45 @@
+// Tests that a rewritten chunk behaves as before, and that the library keeps its private members.
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { shortenCode } from "./shorter-code.mjs";
+
+const CHUNK = `// .build/compiled/raft/base.js
+let calls = 0;
+function invariant(condition, rule) {
+  calls++;
+  if (!condition) throw new Error(rule);
+}
+class Base {
+  #value = 1;
+  get #double() { return 2 * this.#value; }
+  static isBase(other) { return #value in other; }
+  base() { return this.#double; }
+}
+class Derived extends Base {
+  #value = 5;
+  own(isChecked) {
+    if (isChecked) invariant(this.#value < 0 || this.#value > 9, "in range");
+    else invariant(this.#value === 5, "unchanged");
+    return this.#value;
+  }
+}
+// .build/compiled/client/client.js
+class Client { #password = "secret"; }
+const derived = new Derived();
+console.log(derived.base(), derived.own(false), Base.isBase(derived), Base.isBase({}), calls);
+console.log(Object.keys(derived).length, Object.keys(new Client()).length);
+try { derived.own(true); } catch (error) { console.log(error.message); }`;
+
+test("makes internal members plain, and calls invariant only if it is violated", () => {
+  const directory = mkdtempSync(join(tmpdir(), "kvorum-shorter-"));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, "chunk.mjs");
+  writeFileSync(file, CHUNK);
+  shortenCode([file]);
+  const output = execFileSync(process.execPath, [file], { encoding: "utf8" });
+  expect(output).toBe("2 5 true false 0\n2 0\nin range\n");
+  expect(readFileSync(file, "utf8").split("\n")).toHaveLength(CHUNK.split("\n").length);
+});
