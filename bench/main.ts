@@ -19,6 +19,7 @@ import { etcd } from "./servers/etcd.ts";
 import { kvorumBuild } from "./servers/kvorum.ts";
 import { kvrocks } from "./servers/kvrocks.ts";
 import { redis, valkey } from "./servers/redis.ts";
+import { launcherOf } from "./servers/releases.ts";
 
 function print(text: string): void {
   process.stdout.write(`${text}\n`);
@@ -41,7 +42,8 @@ async function measure(options: Options): Promise<boolean> {
   const peers = [redis, valkey, kvrocks, etcd].filter(({ product }) =>
     options.peers.includes(product),
   );
-  const builds = options.builds.map(({ name, command }) =>
+  const releases = options.releases.map((name) => ({ name, command: [launcherOf(name)] }));
+  const builds = [...releases, ...options.builds].map(({ name, command }) =>
     kvorumBuild(`${CURRENT} ${name}`, command),
   );
   const environment = {

@@ -1,20 +1,31 @@
 // Measures several servers side by side. The speed of a shared host changes within a second, so the
 // servers take short turns, and only figures of the same round are divided by each other.
-import { withDeadline } from "../test/support/resp-connection.ts";
+import { withConnection, withDeadline } from "../test/support/resp-connection.ts";
 import { Histogram } from "./load/histogram.ts";
+import { valueOf } from "./load/keys.ts";
+import { cycle, PipelineConnection, pipelineOf } from "./load/pipelines.ts";
 import { threadCpuSeconds } from "./proc.ts";
 import { BUSIEST, CPU_TIME, P50, P99, type Samples, THROUGHPUT } from "./report/results.ts";
-import type { Fixture, Run, Scenario, Server } from "./run.ts";
+import { allFinished, type Fixture, type Run, type Scenario, type Server } from "./run.ts";
 import { infoFields } from "./servers/resp-control.ts";
 import type { Product } from "./servers/server.ts";
+import { expectSlowSyncs, withoutSyncDelay } from "./servers/slow-sync.ts";
 
 const ROUNDS = 9;
 const TURNS_PER_ROUND = 2;
 const TURN_MS = 100;
 const TURN_TIMEOUT_MS = 60_000;
 const CLOSE_TIMEOUT_MS = 5_000;
-/** V8 needs time to compile each workload's code, and much more for a server's first workload. */
-const WARM_UP_MS = { peer: 200, newPeer: 3_000, kvorum: 1_000, newNode: 4_000, newCluster: 8_000 };
+/**
+ * V8 optimizes a function after thousands of calls, and most of a node's functions run once for
+ * each batch from read to reply. A new node needs this many such rounds to reach its speed.
+ */
+const WARM_UP_ROUNDS = 50_000;
+const WARM_UP_WRITES = Array.from({ length: 64 }, (_, at) =>
+  pipelineOf([["SET", `warm-up:${at}`, valueOf(100, at)]]),
+);
+/** How long each server then runs the workload alone before the first measured turn. */
+const WARM_UP_MS = { peer: 200, newPeer: 3_000, kvorum: 1_000, newKvorum: 2_000 };
 const WARM_UP_TURN_MS = 500;
 
 /** The figures of one round, by name. */
@@ -46,6 +57,8 @@ export interface Workload {
   readonly fixture: Fixture;
   readonly peers?: readonly Product[];
   readonly turnMs?: number;
+  /** The operations that warm Kvorum, for a workload that runs much code besides that of `SET`. */
+  readonly warmUpOperations?: number;
   readonly count?: (server: Server) => Promise<Sample>;
   readonly open: (server: Server, run: Run) => Promise<Driver>;
 }
@@ -156,16 +169,40 @@ const usedServers = new WeakSet<Server>();
 
 function warmUpMsOf(server: Server): number {
   const isNew = !usedServers.has(server);
-  usedServers.add(server);
+  if (server.product === "kvorum") return isNew ? WARM_UP_MS.newKvorum : WARM_UP_MS.kvorum;
   // Kvrocks has a cache to fill, and etcd's client has much code to compile.
-  if (isNew && ["kvrocks", "etcd"].includes(server.product)) return WARM_UP_MS.newPeer;
-  if (server.product !== "kvorum") return WARM_UP_MS.peer;
-  if (!isNew) return WARM_UP_MS.kvorum;
-  return server.ports.length > 1 ? WARM_UP_MS.newCluster : WARM_UP_MS.newNode;
+  const isSlow = isNew && ["kvrocks", "etcd"].includes(server.product);
+  return isSlow ? WARM_UP_MS.newPeer : WARM_UP_MS.peer;
+}
+
+/** Sends writes one at a time, so that each takes a round of its own. */
+async function writeAlone({ port }: Server, rounds: number): Promise<void> {
+  const next = cycle(WARM_UP_WRITES);
+  const [connection] = await PipelineConnection.open(port, 1);
+  for (let round = 0; round < rounds; round++)
+    await withDeadline(connection!.send(next()), TURN_TIMEOUT_MS, "no answer");
+  connection!.close();
+}
+
+/** Gives V8 the calls that it needs to optimize a Kvorum server, however long they take. */
+async function optimize(
+  run: Run,
+  workload: Workload,
+  server: Server,
+  target: Target,
+): Promise<void> {
+  if (server.product !== "kvorum") return;
+  const { fixture, warmUpOperations = 0 } = workload;
+  if (!usedServers.has(server))
+    await writeAlone(server, run.scaled(fixture.warmUpRounds ?? WARM_UP_ROUNDS));
+  const totals = new Round();
+  while (totals.operations < run.scaled(warmUpOperations))
+    await totals.takeTurn(target, run.scaled(WARM_UP_TURN_MS));
 }
 
 /** Returns the scenario that measures a workload on the servers of its fixture. */
-export function warm({ name, title, fixture, peers, turnMs, count, open }: Workload): Scenario {
+export function warm(workload: Workload): Scenario {
+  const { name, title, fixture, peers, turnMs, count, open } = workload;
   return {
     name,
     title,
@@ -180,6 +217,17 @@ export function warm({ name, title, fixture, peers, turnMs, count, open }: Workl
           warmUpMs: warmUpMsOf(server),
           ...(count && { count: () => count(server) }),
         });
+      }
+      // With the delay, the rounds would take minutes.
+      await withoutSyncDelay(run.children, () =>
+        allFinished(servers.map((server, at) => optimize(run, workload, server, targets[at]!))),
+      );
+      for (const server of servers) {
+        usedServers.add(server);
+        if (fixture.hasSlowSyncs !== true) continue;
+        await withConnection(server.port, (client) =>
+          expectSlowSyncs(server.name, () => client.request("INCR", "syncs")),
+        );
       }
       const samples = await interleave(run, targets, turnMs);
       for (const server of servers) {

@@ -1,15 +1,19 @@
 // Parses the command line of `npm run bench`.
 import { resolve } from "node:path";
 import { parseArgs } from "node:util";
+import { RELEASE_TABLE } from "../test/support/releases.ts";
 import { PUBLISHED_RESULTS } from "./report/results.ts";
 
 const PEERS = ["redis", "valkey", "kvrocks", "etcd"];
+const RELEASES = RELEASE_TABLE.map(({ version }) => version);
 
 export interface Options {
   readonly action: "measure" | "page" | "list" | "help";
   /** The names of scenarios and groups. */
   readonly names: readonly string[];
   readonly peers: readonly string[];
+  /** The versions of the releases to compare with. */
+  readonly releases: readonly string[];
   readonly builds: readonly { readonly name: string; readonly command: readonly string[] }[];
   /** If undefined, each scenario uses its own number. */
   readonly rounds: number | undefined;
@@ -27,7 +31,9 @@ the published scenarios. It needs Linux, a C compiler, and the output of \`npm r
   --list                print the scenarios and their groups
   --peers NAMES         other products (default: redis,valkey,kvrocks,etcd; "" for none);
                         REDIS_SERVER and KVROCKS select other executables
-  --build NAME=COMMAND  another build as a baseline, such as 0.4.0=../old/bin/kvorum; repeatable
+  --releases VERSIONS   releases as baselines, which are built from the git history (default: the
+                        latest if the run updates bench/results.json, and otherwise none)
+  --build NAME=COMMAND  another build as a baseline, such as old=../old/bin/kvorum; repeatable
   --rounds N            rounds of each scenario (default: 9 for throughput and latency)
   --dir DIRECTORY       where to store data (default: the system's temporary directory)
   --results FILE        update this file instead of bench/results.json and the documentation
@@ -48,6 +54,14 @@ function parseBuild(text: string): Options["builds"][number] {
   return { name: name!, command: command.split(" ") };
 }
 
+function parseChoices(option: string, list: string, choices: readonly string[]): string[] {
+  const names = splitNames(list);
+  const unknown = names.find((name) => !choices.includes(name));
+  if (unknown !== undefined)
+    throw new RangeError(`--${option}: ${unknown} is not one of ${choices.join(", ")}`);
+  return names;
+}
+
 /** Parses the arguments. Throws a RangeError or TypeError if they are invalid. */
 export function readOptions(args: readonly string[]): Options {
   const text = { type: "string" } as const;
@@ -57,6 +71,7 @@ export function readOptions(args: readonly string[]): Options {
     allowPositionals: true,
     options: {
       peers: { ...text, default: PEERS.join() },
+      releases: text,
       build: { ...text, multiple: true, default: [] },
       rounds: text,
       dir: text,
@@ -68,19 +83,18 @@ export function readOptions(args: readonly string[]): Options {
       help: flag,
     },
   });
-  const peers = splitNames(values.peers);
-  const unknown = peers.find((name) => !PEERS.includes(name));
-  if (unknown !== undefined)
-    throw new RangeError(`--peers: ${unknown} is not one of ${PEERS.join(", ")}`);
-  const results = resolve(values.results ?? PUBLISHED_RESULTS);
+  const path = resolve(values.results ?? PUBLISHED_RESULTS);
+  const results = values["no-save"] || (values.smoke && path === PUBLISHED_RESULTS) ? null : path;
+  const releases = values.releases ?? (results === PUBLISHED_RESULTS ? RELEASES.at(-1)! : "");
   return {
     action: (["help", "list", "page"] as const).find((name) => values[name]) ?? "measure",
     names: positionals.flatMap(splitNames),
-    peers,
+    peers: parseChoices("peers", values.peers, PEERS),
+    releases: parseChoices("releases", releases, RELEASES),
     builds: values.build.map(parseBuild),
     rounds: values.rounds === undefined ? undefined : parsePositive("rounds", values.rounds, true),
     isSmoke: values.smoke,
-    results: values["no-save"] || (values.smoke && results === PUBLISHED_RESULTS) ? null : results,
+    results,
     directory: values.dir,
   };
 }

@@ -1,10 +1,8 @@
 // What scenarios share: the options, the products, and servers that stay warm between scenarios.
-import { withConnection } from "../test/support/resp-connection.ts";
 import type { Options } from "./options.ts";
 import type { Samples } from "./report/results.ts";
 import { Children } from "./servers/children.ts";
 import type { Contender, Deployment, Product, Setup } from "./servers/server.ts";
-import { expectSlowSyncs } from "./servers/slow-sync.ts";
 
 const SMOKE_DIVISOR = 50;
 
@@ -24,8 +22,10 @@ export interface Server extends Deployment {
 
 /** Servers and their data. Consecutive scenarios with the same fixture use the same processes. */
 export interface Fixture extends Setup {
-  /** Named changes of the setup. Each gets its own server. */
+  /** Named changes of the setup. Each gets its own server of each build of Kvorum. */
   readonly variants?: Readonly<Record<string, Partial<Setup>>>;
+  /** Overrides the number of lone writes that warm a new Kvorum server. */
+  readonly warmUpRounds?: number;
   readonly load?: (server: Server, run: Run) => Promise<unknown>;
 }
 
@@ -66,8 +66,8 @@ export class Run {
   async servers(fixture: Fixture, peers?: readonly Product[]): Promise<Server[]> {
     if (fixture !== this.#fixture) await this.stopAll();
     this.#fixture = fixture;
-    const { variants = { "": {} } } = fixture;
     const starting = this.contenders(peers).flatMap((contender) => {
+      const variants = (contender.product === "kvorum" ? fixture.variants : null) ?? { "": {} };
       const servers =
         this.#servers.get(contender) ??
         Object.entries(variants).map(([label, setup]) => {
@@ -86,11 +86,6 @@ export class Run {
     const deployment = await contender.start(this.children, fixture);
     const server = { ...deployment, name, port: await deployment.leaderPort() };
     await fixture.load?.(server, this);
-    if (fixture.hasSlowSyncs === true) {
-      await withConnection(server.port, (client) =>
-        expectSlowSyncs(name, () => client.request("INCR", "syncs")),
-      );
-    }
     return server;
   }
 

@@ -15,7 +15,7 @@ const environment = { processor: "one", "Node.js": "24.0.0" };
 afterAll(() => rmSync(directory, { recursive: true }));
 
 test("saves after each scenario, keeps the others, and continues after a failure", async () => {
-  const old = { date: "", commit: "", samples: { Kvorum: { value: [1] } } };
+  const old = { date: "", commit: "", linux: "", samples: { Kvorum: { value: [1] } } };
   writeResults(path, { environment, scenarios: { a: old, kept: old } });
   const saved = (name: string): number =>
     readResults(path).scenarios[name]!.samples["Kvorum"]!["value"]![0]!;

@@ -1,4 +1,5 @@
 // Runs scenarios one after another, and saves the results after each.
+import { release } from "node:os";
 import { inspect } from "node:util";
 import { type Results, writeResults } from "./report/results.ts";
 import { formatSamples } from "./report/text.ts";
@@ -12,7 +13,7 @@ export async function runScenarios(
   commit: string,
   print: (text: string) => void,
 ): Promise<string[]> {
-  const origin = { date: new Date().toISOString().split("T")[0]!, commit };
+  const origin = { date: new Date().toISOString().split("T")[0]!, commit, linux: release() };
   const failed: string[] = [];
   for (const scenario of scenarios) {
     print(`${scenario.name}: ${scenario.title.replaceAll("`", "")}`);

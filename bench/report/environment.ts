@@ -1,7 +1,7 @@
 // Describes the machine and the versions of a run.
 import { execFileSync } from "node:child_process";
 import { statfsSync } from "node:fs";
-import { availableParallelism, cpus, release, totalmem } from "node:os";
+import { availableParallelism, cpus, totalmem } from "node:os";
 import type { Contender } from "../servers/server.ts";
 import type { Environment } from "./results.ts";
 
@@ -35,7 +35,7 @@ export function describeEnvironment(directory: string, peers: readonly Contender
   return {
     processor: `${cpus()[0]?.model.trim() ?? "unknown"}, ${availableParallelism()} cores`,
     memory: `${(totalmem() / 2 ** 30).toFixed(0)} GiB`,
-    Linux: `${release()}, ${FILE_SYSTEMS[type] ?? `0x${type.toString(16)}`}`,
+    "file system": FILE_SYSTEMS[type] ?? `0x${type.toString(16)}`,
     // Kvorum's launcher uses the one on the PATH.
     "Node.js": versionOf("node"),
     ...Object.fromEntries(peers.map(({ name, program }) => [name, versionOf(program)])),

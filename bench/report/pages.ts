@@ -10,6 +10,8 @@ import {
   CPU_TIME,
   CURRENT,
   DISK_READS,
+  ONE_PROCESS,
+  type Origin,
   P50,
   P99,
   ratiosOf,
@@ -27,6 +29,11 @@ const CHARTS = {
   slow: "Disks that sync in 2 ms",
   durable: "A fast local disk",
   relaxed: "Without syncing",
+};
+
+const WARM_OF_COLD: Readonly<Record<string, string>> = {
+  "cold-set-1": "durable-set-1",
+  "cold-set": "durable-set",
 };
 
 interface Row {
@@ -62,6 +69,7 @@ function markdown(head: readonly string[], rows: readonly (readonly string[])[])
 }
 
 function table(rows: readonly Row[], columns: readonly Column[]): string {
+  if (rows.length === 0) return "The result file has no figures for these scenarios.";
   return markdown(
     ["Scenario", ...columns.map(([heading]) => heading)],
     rows.map(({ title, samples }) => [title].concat(columns.map(([, cell]) => cell(samples)))),
@@ -95,11 +103,49 @@ function figureTable(rows: readonly Row[], figures?: readonly string[]): string 
   );
 }
 
+/** The throughput of new servers, beside that of warm ones with the same clients. */
+function coldTable(results: Results): string {
+  const cells = (samples: Samples = {}): string[] => [
+    formatFigure(samples[CURRENT]?.[THROUGHPUT]),
+    formatInterval(ratiosOf(samples, THROUGHPUT, "Redis")),
+  ];
+  const rows = rowsOf(results, ...Object.keys(WARM_OF_COLD));
+  const builds = othersIn(rows).filter((name) => name !== "Redis");
+  const head = [
+    "Scenario",
+    "Cold, per second",
+    "Cold, × Redis",
+    "Warm, per second",
+    "Warm, × Redis",
+  ];
+  return markdown(
+    [...head, ...builds.map((name) => `Cold, × ${name}`)],
+    rows.map(({ name, title, samples }) =>
+      [title].concat(
+        cells(samples),
+        cells(results.scenarios[WARM_OF_COLD[name]!]?.samples),
+        builds.map((build) => formatRatio(ratiosOf(samples, THROUGHPUT, build))),
+      ),
+    ),
+  );
+}
+
+function workersTable(rows: readonly Row[]): string {
+  const alone = `${CURRENT}, ${ONE_PROCESS}`;
+  return table(rows, [
+    ["Per second", (samples) => formatFigure(samples[CURRENT]![THROUGHPUT])],
+    [`× ${ONE_PROCESS}`, (samples) => formatInterval(ratiosOf(samples, THROUGHPUT, alone))],
+    ["× Redis", (samples) => formatInterval(ratiosOf(samples, THROUGHPUT, "Redis"))],
+    [`CPU time, × ${ONE_PROCESS}`, (samples) => formatRatio(ratiosOf(samples, CPU_TIME, alone))],
+  ]);
+}
+
 function environmentOf(results: Results): string {
   const all = rowsOf(results).map(({ name }) => results.scenarios[name]!);
-  const list = (field: "date" | "commit"): string =>
+  const list = (field: keyof Origin): string =>
     [...new Set(all.map((each) => each[field]))].join(", ");
   const facts = Object.entries(results.environment).map((pair) => pair.join(" "));
+  facts.push(`Linux ${list("linux")}`);
   return `Measured on ${list("date")} at commit ${list("commit")}, with ${facts.join("; ")}.`;
 }
 
@@ -118,7 +164,7 @@ function summaryOf({ scenarios, environment }: Results): string {
   const ratios = markdown(
     ["Workload", `Redis ${environment["Redis"]} has`, "Fast local disk", "Disk with 2 ms syncs"],
     [
-      ["Durable `SET`, 8 clients", always, "", ratio("slow-set-8")],
+      ["Durable `SET`, 8 clients", always, ratio("durable-set-8"), ratio("slow-set-8")],
       ["Durable `SET`, 50 clients", always, ratio("durable-set"), ratio("slow-set")],
       ["Durable `SET`, pipelined", always, ratio("durable-set-p16"), ratio("slow-set-p16")],
       ["`GET` beside durable writes", always, "", ratio("slow-get")],
@@ -159,7 +205,9 @@ function blocksOf(results: Results): Record<string, string> {
       (samples) => formatInterval(ratiosOf(samples, BUSIEST, "control")),
     ]),
     failover: figureTable(rowsOf(results, "failover")),
-    start: figureTable(rowsOf(results, "cold-set", "restart", "memory")),
+    workers: workersTable(rowsOf(results, "workers")),
+    cold: coldTable(results),
+    start: figureTable(rowsOf(results, "restart", "memory")),
   };
 }
 

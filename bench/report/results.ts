@@ -8,6 +8,8 @@ export const PUBLISHED_RESULTS: string = join(import.meta.dirname, "..", "result
 
 /** The name of the build in this repository. */
 export const CURRENT = "Kvorum";
+/** The variant with which the scenarios of `--workers` compare. */
+export const ONE_PROCESS = "one process";
 
 export const THROUGHPUT = "operations/s";
 export const CPU_TIME = "CPU µs/operation";
@@ -24,9 +26,12 @@ export type Samples = Record<string, Record<string, number[]>>;
 /** The machine, and the versions of Node.js and of the other products. */
 export type Environment = Readonly<Record<string, string>>;
 
+/** When a scenario was measured, and on which commit and kernel. */
+export type Origin = Record<"date" | "commit" | "linux", string>;
+
 export interface Results {
   readonly environment: Environment;
-  readonly scenarios: Record<string, { date: string; commit: string; samples: Samples }>;
+  readonly scenarios: Record<string, Origin & { samples: Samples }>;
 }
 
 export function readResults(path: string): Results {

@@ -14,6 +14,7 @@ import { maintenanceScenarios } from "./maintenance.ts";
 import { resourceScenarios, startScenarios } from "./resources.ts";
 import { scalingScenarios } from "./scaling.ts";
 import { shardingScenarios } from "./sharding.ts";
+import { workerScenarios } from "./workers.ts";
 
 type Groups = Readonly<Record<string, readonly Scenario[]>>;
 
@@ -25,6 +26,7 @@ export const PUBLISHED: Groups = {
   relaxed: relaxedScenarios,
   embedded: embeddedScenarios,
   start: [failover, ...startScenarios],
+  workers: workerScenarios,
   scaling: scalingScenarios,
 };
 

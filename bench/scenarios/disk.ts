@@ -32,7 +32,13 @@ async function count(server: Server): Promise<Sample> {
 }
 
 function onDisk(fixture: Fixture): Context {
-  return { fixture: { cacheMb: CACHE_MB, ...fixture }, peers: ["kvrocks"], turnMs: 200, count };
+  return {
+    fixture: { cacheMb: CACHE_MB, ...fixture },
+    peers: ["kvrocks"],
+    turnMs: 200,
+    warmUpOperations: 50_000,
+    count,
+  };
 }
 
 function records(fsync: Fixture["fsync"]): Context {

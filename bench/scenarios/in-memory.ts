@@ -12,6 +12,12 @@ const SCRIPT_SHA = createHash("sha1").update(SCRIPT).digest("hex");
 const ALL_PEERS = ["redis", "valkey", "kvrocks"] as const;
 const FIXED_RATE = { rate: 2_000, turnMs: 250, peers: ["redis"] } as const;
 const PIPELINED_SET = { ...SET, depth: DEPTH };
+const SMALL_SCRIPT = {
+  peers: ["redis"],
+  before: ["SCRIPT", "LOAD", SCRIPT],
+  operation: (key: number) => [["EVALSHA", SCRIPT_SHA, "1", keyOf(key)]],
+} as const;
+const JOBS = { peers: ["redis"], warmUpOperations: 10_000 } as const;
 /** A turn must span many syncs, because all clients start it together. */
 const SLOW_TURN_MS = 200;
 
@@ -34,7 +40,7 @@ export const slowScenarios: readonly Scenario[] = [
     ["slow-set-rate", "`SET`, 2 ms syncs", { ...SET, ...FIXED_RATE }],
     ["slow-get-rate", "`GET` beside 5 writers, 2 ms syncs", { ...GET, ...FIXED_RATE, writers: 5 }],
   ]),
-  warm({ ...slow, name: "slow-bullmq", title: "BullMQ jobs", open: openBullMq }),
+  warm({ ...slow, ...JOBS, name: "slow-bullmq", title: "BullMQ jobs", open: openBullMq }),
   ...commands(slowed(three), [
     ["slow-three-set", "Three nodes, `SET`, 64 clients", { ...SET, clients: 64 }],
     ["slow-three-set-p16", "Three nodes, `SET`, pipelined", PIPELINED_SET],
@@ -45,23 +51,21 @@ export const slowScenarios: readonly Scenario[] = [
 export const durableScenarios: readonly Scenario[] = [
   ...commands(durable, [
     ["durable-set", "`SET`, 50 clients", SET],
+    ["durable-set-8", "`SET`, 8 clients", { ...SET, clients: 8 }],
     ["durable-set-1", "`SET`, 1 client", { ...SET, clients: 1 }],
     ["durable-set-p16", "`SET`, pipelined", PIPELINED_SET],
     ["durable-set-rate", "`SET`, local disk", { ...SET, ...FIXED_RATE }],
+    ["script", "Small Lua script, 50 clients", { ...SMALL_SCRIPT, warmUpOperations: 50_000 }],
     [
-      "script",
-      "Lua script that reads and writes",
-      {
-        peers: ["redis"],
-        before: ["SCRIPT", "LOAD", SCRIPT],
-        operation: (key) => [["EVALSHA", SCRIPT_SHA, "1", keyOf(key)]],
-      },
+      "script-1",
+      "Small Lua script, 1 client",
+      { ...SMALL_SCRIPT, clients: 1, warmUpOperations: 10_000 },
     ],
   ]),
-  warm({ ...durable, peers: ["redis"], name: "bullmq", title: "BullMQ jobs", open: openBullMq }),
+  warm({ ...durable, ...JOBS, name: "bullmq", title: "BullMQ jobs", open: openBullMq }),
   warm({
     ...durable,
-    peers: ["redis"],
+    ...JOBS,
     name: "queue",
     title: "`db.queue` against BullMQ",
     open: openQueue,
@@ -72,6 +76,7 @@ export const durableScenarios: readonly Scenario[] = [
       "Three nodes, `SET`, 64 clients",
       { ...SET, clients: 64, peers: ["redis", "etcd"] },
     ],
+    ["three-set-1", "Three nodes, `SET`, 1 client", { ...SET, clients: 1 }],
     ["three-set-p16", "Three nodes, `SET`, pipelined", PIPELINED_SET],
     ["three-get", "Three nodes, linearizable `GET`", { ...GET, peers: ["etcd"] }],
     ["three-set-rate", "Three nodes, `SET`, local disk", { ...SET, ...FIXED_RATE }],

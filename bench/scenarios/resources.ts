@@ -1,17 +1,17 @@
 // What a server costs apart from its steady load: cold starts, restarts, memory and idle CPU time.
 import { fill, preload } from "../load/fill.ts";
 import { keyOf } from "../load/keys.ts";
-import { infoSum, repeated, Round, type Sample } from "../measure.ts";
+import { infoSum, type Procedure, repeated, Round, type Sample } from "../measure.ts";
 import { residentBytes, threadCpuSeconds } from "../proc.ts";
 import { BYTES, SECONDS } from "../report/results.ts";
 import type { Run, Scenario, Server } from "../run.ts";
 import { pause } from "../servers/children.ts";
 import { request } from "../servers/resp-control.ts";
-import { loadBatches, openCommands, SET, VALUE_BYTES } from "./commands.ts";
+import { type CommandLoad, loadBatches, openCommands, SET, VALUE_BYTES } from "./commands.ts";
 
 export const MANY_KEYS = 1_000_000;
-const COLD_OPERATIONS = 100_000;
-const COLD_TURN_MS = 100;
+/** The last turn goes beyond the wanted number of writes, so the turns are short. */
+const COLD_TURN_MS = { lone: 20, many: 100 };
 /** The time that a server gets to finish its background work and to return freed memory. */
 const SETTLE_MS = 4_000;
 const IDLE_AFTER_MS = 12_000;
@@ -23,12 +23,14 @@ async function loadMany({ port }: Server, run: Run): Promise<void> {
   await pause(run.scaled(SETTLE_MS));
 }
 
-async function firstWrites(server: Server, run: Run): Promise<Sample> {
-  const target = { pids: server.pids(), driver: await openCommands(SET, server, run) };
-  const round = new Round();
-  while (round.operations < run.scaled(COLD_OPERATIONS)) await round.takeTurn(target, COLD_TURN_MS);
-  await target.driver.close();
-  return round.sample;
+function firstWrites(load: CommandLoad, writes: number, turnMs: number): Procedure["sample"] {
+  return async (server, run) => {
+    const target = { pids: server.pids(), driver: await openCommands(load, server, run) };
+    const round = new Round();
+    while (round.operations < run.scaled(writes)) await round.takeTurn(target, turnMs);
+    await target.driver.close();
+    return round.sample;
+  };
 }
 
 async function restart(server: Server, run: Run): Promise<Sample> {
@@ -98,10 +100,17 @@ const COLD = { fixture: { fsync: "always" }, peers: ["redis"], isCold: true } as
 export const startScenarios: readonly Scenario[] = [
   repeated({
     ...COLD,
+    name: "cold-set-1",
+    title: "1 client, the first 2,000 `SET`s",
+    rounds: 5,
+    sample: firstWrites({ ...SET, clients: 1 }, 2_000, COLD_TURN_MS.lone),
+  }),
+  repeated({
+    ...COLD,
     name: "cold-set",
-    title: "`SET`s per second, the first 100,000",
+    title: "50 clients, the first 100,000 `SET`s",
     rounds: 3,
-    sample: firstWrites,
+    sample: firstWrites(SET, 100_000, COLD_TURN_MS.many),
   }),
   repeated({
     name: "restart",

@@ -1,6 +1,6 @@
 // Compares one cluster with independent three-node clusters that have as many nodes in total. They
 // scale perfectly by definition, and suffer equally from sharing this machine's cores.
-import { SLOT_COUNT, slotOfKey } from "../../src/base/slot.ts";
+import { slotOfKey } from "../../src/base/slot.ts";
 import type { DistributionReport } from "../../src/server/report/types.ts";
 import { ProcessCluster } from "../../test/support/process-cluster.ts";
 import { keyOf } from "../load/keys.ts";
@@ -11,7 +11,7 @@ import { CURRENT } from "../report/results.ts";
 import { allFinished, type Run, type Scenario } from "../run.ts";
 import { until } from "../servers/children.ts";
 import { BENCHMARK_CLUSTER } from "../servers/kvorum.ts";
-import { infoFields, request } from "../servers/resp-control.ts";
+import { infoFields, request, slotLeaders } from "../servers/resp-control.ts";
 import { SET } from "./commands.ts";
 
 const REPLICAS = 3;
@@ -26,14 +26,8 @@ async function distributionOf(port: number): Promise<DistributionReport> {
   return (JSON.parse(report) as { sharing: DistributionReport }).sharing;
 }
 
-/** Returns the port of each slot's leader. */
-async function leadersOf({ ports }: ProcessCluster): Promise<Uint16Array> {
-  const ranges = await request(ports[0]!, "CLUSTER", "SLOTS");
-  const leaders = new Uint16Array(SLOT_COUNT);
-  for (const [first, last, [, port]] of ranges as [number, number, [string, number]][]) {
-    leaders.fill(port, first, last + 1);
-  }
-  return leaders;
+function leadersOf({ ports }: ProcessCluster): Promise<Uint16Array> {
+  return slotLeaders(ports[0]!);
 }
 
 /** Starts a cluster, waits until every node leads slots, and turns the balancer off. */

@@ -1,8 +1,9 @@
 // Runs Kvorum for the benchmarks through its command line, as a user would.
+import { SLOT_COUNT } from "../../src/base/slot.ts";
 import { type ClusterOptions, ProcessCluster } from "../../test/support/process-cluster.ts";
-import { filesOpenedSynced } from "../proc.ts";
+import { filesOpenedSynced, runningPids } from "../proc.ts";
 import { until } from "./children.ts";
-import { request } from "./resp-control.ts";
+import { request, slotLeaders } from "./resp-control.ts";
 import type { Contender } from "./server.ts";
 import { syncEnvironment } from "./slow-sync.ts";
 
@@ -32,6 +33,19 @@ function expectSyncedLogs({ nodes }: ProcessCluster): void {
   }
 }
 
+/** Waits until the balancer has given each worker an equal share of the slots, and turns it off. */
+async function spreadSlots(cluster: ProcessCluster): Promise<void> {
+  const [port, workers] = [cluster.ports[0]!, cluster.members()];
+  await until("the workers share the slots", [], async () => {
+    const leaders = await slotLeaders(port);
+    const share = Math.floor(SLOT_COUNT / workers.length);
+    return workers.every(
+      (worker) => leaders.filter((each) => each === worker.port).length >= share,
+    );
+  });
+  await request(port, "CONFIG", "SET", "balance", "off");
+}
+
 /** @param command The launcher of a build, optionally preceded by Node.js and its options. */
 export function kvorumBuild(name: string, command: readonly string[]): Contender {
   const program = command.at(-1)!;
@@ -39,7 +53,16 @@ export function kvorumBuild(name: string, command: readonly string[]): Contender
     name,
     product: "kvorum",
     program,
-    async start(children, { fsync, hasSlowSyncs, nodes = 1, shards = 1, cacheMb, flags = [] }) {
+    async start(children, setup) {
+      const {
+        fsync,
+        hasSlowSyncs,
+        nodes = 1,
+        shards = 1,
+        workers = 1,
+        cacheMb,
+        flags = [],
+      } = setup;
       const variables = Object.entries(syncEnvironment(children, hasSlowSyncs));
       const engine =
         cacheMb === undefined ? [] : ["--engine", "disk", "--maxmemory", `${cacheMb}mb`];
@@ -47,18 +70,20 @@ export function kvorumBuild(name: string, command: readonly string[]): Contender
         ...BENCHMARK_CLUSTER,
         nodes,
         shards,
+        workers,
         fsync,
         command: program,
         wrapper: () => ["env", ...variables.map((pair) => pair.join("=")), ...command.slice(0, -1)],
         // Automatic sharding would change the configuration during a measurement.
-        flags: ["--balance", "off", ...engine, ...flags],
+        flags: [...(workers > 1 ? [] : ["--balance", "off"]), ...engine, ...flags],
       });
+      if (workers > 1) await spreadSlots(cluster);
       if (fsync === "always") expectSyncedLogs(cluster);
       return {
         product: "kvorum",
         ports: cluster.ports,
         cluster,
-        pids: () => cluster.pids,
+        pids: () => (workers > 1 ? runningPids(cluster.pids) : cluster.pids),
         leaderPort: () => leaderPortOf(cluster),
         kill: (node) => cluster.kill(node),
         launch: (node) => void cluster.launch(node),

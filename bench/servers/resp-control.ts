@@ -1,4 +1,5 @@
 // Control requests that work on both Redis and Kvorum: readiness, role, INFO fields and saving.
+import { SLOT_COUNT } from "../../src/base/slot.ts";
 import type { PlainReply } from "../../test/support/reply.ts";
 import { withConnection } from "../../test/support/resp-connection.ts";
 import { until } from "./children.ts";
@@ -49,4 +50,14 @@ function valuePart(line: string): string {
 /** Saves a snapshot. The server refuses while it is writing another, so this retries. */
 export function save(port: number): Promise<void> {
   return until("a snapshot is saved", [], async () => (await request(port, "SAVE")) === "OK");
+}
+
+/** Returns the port of each slot's leader. */
+export async function slotLeaders(port: number): Promise<Uint16Array> {
+  const ranges = await request(port, "CLUSTER", "SLOTS");
+  const leaders = new Uint16Array(SLOT_COUNT);
+  for (const [first, last, [, leader]] of ranges as [number, number, [string, number]][]) {
+    leaders.fill(leader, first, last + 1);
+  }
+  return leaders;
 }

@@ -12,6 +12,8 @@ export interface Setup {
   readonly nodes?: number;
   /** The default is 1. Only Kvorum has shards. */
   readonly shards?: number;
+  /** The value of Kvorum's `--workers`. The default is 1. */
+  readonly workers?: number;
   /** Selects Kvorum's disk engine, and limits its memory and that of Kvrocks. */
   readonly cacheMb?: number;
   /** Further flags for Kvorum. */

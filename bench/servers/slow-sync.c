@@ -1,6 +1,7 @@
 // A preload library for the benchmarks, which makes every sync take DELAY_MS longer. A sync is an
 // fsync, an fdatasync, or a positioned write to a file that was opened with O_DSYNC or O_SYNC.
 // The kernel's dm-delay would need root, and would also delay writes that nothing waits for.
+// There is no delay while the file SUSPENDED exists.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>
@@ -10,6 +11,7 @@
 #include <unistd.h>
 
 static void delay(void) {
+  if (access(SUSPENDED, F_OK) == 0) return;
   struct timespec left = {0, DELAY_MS * 1000000L};
   while (nanosleep(&left, &left) != 0 && errno == EINTR) {}
 }
