@@ -27,6 +27,9 @@ const INITIAL_BYTES = 16 * 1024;
 /** A larger buffer is not kept for reuse. */
 const KEPT_BYTES_MAX = 2 * 1024 * 1024;
 const PAGE_BYTES = 4096;
+/** Retained contents up to this size share slabs, because an allocation for each is slow. */
+const SLAB_ITEM_BYTES_MAX = 4000;
+const SLAB_BYTES_MAX = 16 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 const NO_VIEW = new DataView(NO_BYTES.buffer);
 
@@ -54,6 +57,10 @@ export class OperationBuffer {
   /** Whether a caller still references a part of the current memory. */
   #isShared = false;
   #spare: Buffer = NO_BYTES;
+  /** The memory for the short results of {@link retain}, and the length of its used part. */
+  #slab: Buffer = NO_BYTES;
+  #slabView: DataView = NO_VIEW;
+  #slabLength = 0;
 
   /**
    * @param initialBytes The initial size. The buffer grows as needed.
@@ -87,6 +94,32 @@ export class OperationBuffer {
   share(): Buffer {
     this.#isShared = true;
     return this.bytes.subarray(0, this.length);
+  }
+
+  /**
+   * Like {@link share}, for a caller that keeps many results for a long time, drops the oldest
+   * first, and counts only their lengths. Contents that fill less than half of the buffer are
+   * copied. Node's pool of small buffers is not used, because each result would then keep the
+   * short-lived buffers around it alive.
+   */
+  retain(): Uint8Array {
+    const { bytes, view, length } = this;
+    if (length > SLAB_ITEM_BYTES_MAX) {
+      if (length > bytes.length / 2) return this.share();
+      const used = bytes.subarray(0, length);
+      return this.#memory?.copyOf(used) ?? new Uint8Array(used);
+    }
+    if (this.#slabLength + length > this.#slab.length) {
+      // Slabs start small, because the buffer may be used only once.
+      const size = Math.max(length, Math.min(2 * this.#slab.length, SLAB_BYTES_MAX));
+      this.#slab = Buffer.allocUnsafeSlow(size);
+      this.#slabView = new DataView(this.#slab.buffer);
+      this.#slabLength = 0;
+    }
+    const at = this.#slabLength;
+    copyBytes(bytes, view, 0, this.#slab, this.#slabView, at, length);
+    this.#slabLength = at + length;
+    return this.#slab.subarray(at, at + length);
   }
 
   /**

@@ -173,3 +173,12 @@ test.each([
   changeLimits({});
   expect(Buffer.from(table.peekReply(1, 0)!).toString()).toBe(stored);
 });
+
+test("a stored reply does not retain the pooled buffer that it was a part of", () => {
+  const table = new SessionTable();
+  table.checkIn(9, 4, 4, 0);
+  table.store(9, 4, Buffer.from(":1\r\n"));
+  const stored = table.peekReply(9, 4)!;
+  expect([...stored]).toEqual([...REPLY]);
+  expect(stored.buffer.byteLength).toBe(REPLY.length);
+});

@@ -51,6 +51,11 @@ const NO_SLOTS = new Float64Array(0);
 const NEW: SessionLookup = { kind: "new" };
 const FORGOTTEN: SessionLookup = { kind: "forgotten" };
 
+/** A short reply is usually a part of Node's buffer pool, and would keep all of that alive. */
+function outsideOfPool(reply: Uint8Array): Uint8Array {
+  return reply.length < Buffer.poolSize ? new Uint8Array(reply) : reply;
+}
+
 /**
  * Replicated state. It changes only when entries are applied, so it is the same on every replica.
  */
@@ -237,7 +242,7 @@ export class SessionTable {
     const isKept =
       reply.length <= SHORT_REPLY_BYTES_MAX ||
       this.#replyBytes + reply.length <= limits.longRepliesBytesMax;
-    const kept = { bytes: isKept ? reply : this.#substituteFor(reply), slot };
+    const kept = { bytes: isKept ? outsideOfPool(reply) : this.#substituteFor(reply), slot };
     record.replies.set(sequence, kept);
     record.sequenceMax = Math.max(record.sequenceMax, sequence);
     this.#count(kept, 1);

@@ -121,3 +121,13 @@ describe("CLIENT NO-TOUCH", () => {
     expect(tester.backend.muted).toBe(false);
   });
 });
+
+test("a short transaction retains little more memory than is counted for it", async () => {
+  const tester = await ServerTester.start();
+  const client = tester.connect();
+  client.ask("MULTI");
+  client.ask("SET k v");
+  const [session] = tester.server.sessions.values();
+  const { bytes, length } = session!.state.transaction!.operations;
+  expect(bytes.buffer.byteLength - length).toBeLessThan(KIB);
+});

@@ -39,6 +39,9 @@ import {
   watchVersionsCommand,
 } from "../../../commands/internal/watch-versions.ts";
 
+/** The queue starts small, because `maxmemory-clients` counts only its used part. */
+const QUEUE_BYTES_INITIAL = 1024;
+
 function tooBig(): string {
   const { transactionBytesMax, transactionCommandsMax } = limits;
   const most = `${transactionBytesMax} bytes and ${transactionCommandsMax} commands`;
@@ -284,7 +287,7 @@ function multi(session: Session, args: Args, reply: ReplyWriter): void {
   session.state.transaction = {
     failed: session.state.watched?.isIncomplete === true,
     failedByNode: session.state.watched?.isIncomplete === true,
-    operations: new OperationBuffer(),
+    operations: new OperationBuffer(QUEUE_BYTES_INITIAL),
     starts: [],
     user: session.state.user,
     writes: false,
