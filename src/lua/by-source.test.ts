@@ -18,6 +18,17 @@ describe("BySource", () => {
     expect(values).toMatchObject({ size: 99, bytes: 9900 });
   });
 
+  test("does not return a removed or replaced value for a shared source", () => {
+    const [values, source] = [new BySource<string>(), Buffer.from("one")];
+    const twice = (): unknown[] => [values.get(source, true), values.get(source, true)];
+    values.set(source, "first");
+    expect(twice()).toEqual(["first", "first"]);
+    values.set(source, "second");
+    expect(twice()).toEqual(["second", "second"]);
+    values.clear();
+    expect(twice()).toEqual([undefined, undefined]);
+  });
+
   test("removes the oldest entry first, and stores copies of the sources", () => {
     const values = new BySource<string>();
     const source = Buffer.from("one");

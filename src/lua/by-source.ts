@@ -7,14 +7,14 @@ const SAMPLES = 16;
 interface SourceEntry<Value> {
   readonly source: Buffer;
   readonly value: Value;
-  /** An unchanging array that is known to equal `source`. */
-  shared: Uint8Array | null;
 }
 
 /** A map from script sources to values, in insertion order. */
 export class BySource<Value> {
   readonly #buckets = new Map<number, SourceEntry<Value>[]>();
   readonly #order = new Set<SourceEntry<Value>>();
+  /** The entries by unchanging arrays that are known to equal their sources. */
+  readonly #shared = new WeakMap<Uint8Array, SourceEntry<Value>>();
   /** The total length of all sources. */
   bytes = 0;
 
@@ -26,15 +26,18 @@ export class BySource<Value> {
    * @param isShared Whether the bytes of `source` never change, so that one comparison is enough.
    */
   get(source: Uint8Array, isShared = false): Value | undefined {
+    const known = isShared ? this.#shared.get(source) : undefined;
+    if (known !== undefined && this.#order.has(known)) return known.value;
     const entry = this.#find(this.#buckets.get(sampleOf(source)), source);
-    if (isShared && entry !== undefined) entry.shared = source;
+    if (isShared && entry !== undefined) this.#shared.set(source, entry);
     return entry?.value;
   }
 
   /** Stores a value under a copy of `source`, replacing any existing entry. Returns the copy. */
   set(source: Uint8Array, value: Value): Uint8Array {
     this.delete(source);
-    const kept = { source: Buffer.from(source), value, shared: null };
+    const kept = { source: Buffer.allocUnsafeSlow(source.length), value };
+    kept.source.set(source);
     const sample = sampleOf(source);
     const bucket = this.#buckets.get(sample);
     if (bucket === undefined) this.#buckets.set(sample, [kept]);
@@ -73,7 +76,7 @@ export class BySource<Value> {
     source: Uint8Array,
   ): SourceEntry<Value> | undefined {
     if (kept === undefined) return undefined;
-    for (const each of kept) if (each.shared === source || each.source.equals(source)) return each;
+    for (const each of kept) if (each.source.equals(source)) return each;
     return undefined;
   }
 }

@@ -3,7 +3,7 @@
 import { copyBytes, viewOf } from "../base/bytes.ts";
 import { Args } from "../resp/args.ts";
 import { RespWriter } from "../resp/writer.ts";
-import { LuaType } from "./lua-memory.ts";
+import { LuaType, VALUE_BYTES } from "./lua-memory.ts";
 import type { Pointer } from "./lua-module.ts";
 import type { Lua, LuaFunction } from "./lua.ts";
 import { ReplyToLua } from "./reply-to-lua.ts";
@@ -110,8 +110,11 @@ export class CommandCalls {
     const count = lua.count(state);
     if (count === 0) return NO_ARGUMENTS;
     let size = 0;
-    for (let index = 1; index <= count; index++) {
-      const value = lua.argument(state, index);
+    for (
+      let index = 1, value = lua.argument(state, 1);
+      index <= count;
+      index++, value += VALUE_BYTES
+    ) {
       const type = lua.type(value);
       if (type === LuaType.number) {
         if (isPlainInteger(lua.number(value))) {
@@ -119,8 +122,10 @@ export class CommandCalls {
           continue;
         }
         this.#stringifyNumber(state, index);
+        // The stack may have moved.
+        value = lua.argument(state, index);
       } else if (type !== LuaType.string) return BAD_ARGUMENTS;
-      lua.findText(lua.argument(state, index));
+      lua.findText(value);
       size += lua.textLength;
     }
     this.#copyArguments(state, count, size);
@@ -138,8 +143,10 @@ export class CommandCalls {
     args.count = count;
     const { bytes: luaBytes, view: luaView } = lua;
     let at = 0;
+    const { offsets, lengths } = args;
+    const first = lua.argument(state, 1);
     for (let index = 0; index < count; index++) {
-      const value = lua.argument(state, index + 1);
+      const value = first + index * VALUE_BYTES;
       let length: number;
       if (lua.type(value) === LuaType.number) length = writeInteger(bytes, at, lua.number(value));
       else {
@@ -147,8 +154,8 @@ export class CommandCalls {
         length = lua.textLength;
         copyBytes(luaBytes, luaView, lua.textAt, bytes, view, at, length);
       }
-      args.offsets[index] = at;
-      args.lengths[index] = length;
+      offsets[index] = at;
+      lengths[index] = length;
       at += length;
     }
   }

@@ -30,7 +30,8 @@ const TYPE_NAMES = [
 
 const STATE_TOP = 8;
 const STATE_BASE = 12;
-const VALUE_BYTES = 16;
+/** The distance between two values on the stack or in an array. */
+export const VALUE_BYTES = 16;
 const VALUE_TYPE = 8;
 const STRING_HASH = 8;
 const STRING_LENGTH = 12;
@@ -45,6 +46,9 @@ const TABLE_SIZE = 28;
  */
 const NODE_BYTES = 32;
 const NODE_NEXT = 28;
+
+/** Up to this length, building a string by character is faster than creating a buffer. */
+const BUILT_TEXT_MAX = 12;
 
 const number = new Float64Array(1);
 const numberWords = new Uint32Array(number.buffer);
@@ -132,14 +136,20 @@ export class LuaMemory {
 
   /** Points `textAt` and `textLength` at a string value. */
   findText(value: Pointer): void {
-    const at = this.object(value);
+    const words = this.module.HEAPU32;
+    const at = words[value >> 2]!;
     this.textAt = at + STRING_TEXT;
-    this.textLength = this.module.HEAPU32[(at + STRING_LENGTH) >> 2]!;
+    this.textLength = words[(at + STRING_LENGTH) >> 2]!;
   }
 
   /** Returns the current string (see `textAt`), with one character per byte. */
   text(): string {
-    return this.textBuffer().toString("latin1");
+    const { textAt, textLength } = this;
+    if (textLength > BUILT_TEXT_MAX) return this.textBuffer().toString("latin1");
+    const bytes = this.module.HEAPU8;
+    let text = "";
+    for (let at = textAt; at < textAt + textLength; at++) text += String.fromCharCode(bytes[at]!);
+    return text;
   }
 
   /** Returns a view of the current string, without copying it. */
@@ -147,9 +157,14 @@ export class LuaMemory {
     return Buffer.from(this.module.HEAPU8.buffer, this.textAt, this.textLength);
   }
 
-  /** Whether a table has no allocated slots, which shows that nothing was stored in it. */
-  isUntouched(table: Pointer): boolean {
-    return this.isPlainArray(table) && this.module.HEAPU32[(table + TABLE_SIZE) >> 2] === 0;
+  /** Whether tables have no allocated slots, which shows that nothing was stored in them. */
+  areUntouched(tables: readonly Pointer[]): boolean {
+    const words = this.module.HEAPU32;
+    for (const table of tables) {
+      const hasNodes = words[(table + TABLE_NODES) >> 2] !== this.dummyNode;
+      if (hasNodes || words[(table + TABLE_SIZE) >> 2] !== 0) return false;
+    }
+    return true;
   }
 
   /** Whether a table has only an array part, and no hash part. */

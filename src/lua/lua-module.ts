@@ -96,7 +96,12 @@ interface WebAssemblyApi {
 /** The exports of the module that are used in addition to its functions. */
 interface Exports {
   readonly __indirect_function_table: { get(pointer: Pointer): unknown };
+  stackSave(): Pointer;
+  stackRestore(stack: Pointer): void;
+  setThrew(threw: number, value: number): void;
 }
+
+type ProtectedFunction = (state: Pointer, data: Pointer) => void;
 
 let loading: Promise<LuaModule> | null = null;
 
@@ -116,14 +121,15 @@ async function loadExclusively(): Promise<LuaModule> {
   const before = new Set(Object.getOwnPropertyNames(globalThis));
   const api = Reflect.get(globalThis, "WebAssembly") as WebAssemblyApi;
   const { instantiate } = api;
-  let functions: object | undefined;
+  let functions: Exports | undefined;
   api.instantiate = async (code, ...given) => {
-    const isEmpty = code.byteLength === 0;
-    const made = await instantiate(isEmpty && embeddedWasm ? embeddedWasm.bytes() : code, ...given);
+    const bytes = code.byteLength === 0 && embeddedWasm ? embeddedWasm.bytes() : code;
     // Other code in this process may instantiate modules at the same time.
-    if (made.instance !== undefined && "lua_newstate" in made.instance.exports) {
-      functions = made.instance.exports;
-    }
+    if (!isLua(bytes)) return instantiate(code, ...given);
+    const imports = given[0] as { readonly env: object };
+    const env = { ...imports.env, invoke_vii: protectedCaller(() => functions!) };
+    const made = await instantiate(bytes, { ...imports, env });
+    functions = made.instance?.exports as Exports | undefined;
     return made;
   };
   try {
@@ -132,13 +138,45 @@ async function loadExclusively(): Promise<LuaModule> {
     for (const [name, code] of Object.entries(functions)) {
       if (Object.hasOwn(module, `_${name}`)) Reflect.set(module, `_${name}`, code);
     }
-    const { __indirect_function_table: table } = functions as Exports;
+    const { __indirect_function_table: table } = functions;
     Reflect.set(module, "functionAt", (pointer: Pointer) => table.get(pointer));
     return module;
   } finally {
     api.instantiate = instantiate;
     removeWarningGlobals(before);
   }
+}
+
+function isLua(code: object): boolean {
+  if (!ArrayBuffer.isView(code)) return false;
+  return Buffer.from(code.buffer, code.byteOffset, code.byteLength).includes("lua_newstate");
+}
+
+/**
+ * Returns the import with which Emscripten implements `setjmp`, and so every protected call of Lua.
+ * The package's own version builds the messages of its assertions on each call.
+ */
+function protectedCaller(
+  exportsOf: () => Exports,
+): (pointer: Pointer, state: Pointer, data: Pointer) => void {
+  const known = new Map<Pointer, ProtectedFunction>();
+  return (pointer, state, data) => {
+    const exports = exportsOf();
+    let run = known.get(pointer);
+    if (run === undefined) {
+      run = exports.__indirect_function_table.get(pointer) as ProtectedFunction;
+      known.set(pointer, run);
+    }
+    const stack = exports.stackSave();
+    try {
+      run(state, data);
+    } catch (error) {
+      exports.stackRestore(stack);
+      // `longjmp` throws a number.
+      if (typeof error !== "number") throw error;
+      exports.setThrew(1, 0);
+    }
+  };
 }
 
 /**

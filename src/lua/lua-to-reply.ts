@@ -113,21 +113,16 @@ export class LuaToReply {
    */
   #writeSpecial(table: Pointer, reply: RespWriter, depth: number): boolean {
     const lua = this.#lua;
-    const text = (name: SpecialField): string | null => {
-      const value = lua.field(table, this.#names[name]);
-      if (value === 0 || lua.type(value) !== LuaType.string) return null;
-      lua.findText(value);
-      return lua.text();
-    };
     if (lua.isPlainArray(table)) return false;
-    const error = text("err");
+    const error = this.#textOf(table, "err");
     if (error !== null) {
       reply.error(error);
       return true;
     }
-    const status = text("ok");
+    const status = this.#textOf(table, "ok");
     if (status !== null) {
-      reply.simple(status.replace(/[\r\n]/g, " "));
+      if (status === "OK") reply.ok();
+      else reply.simple(status.replace(/[\r\n]/g, " "));
       return true;
     }
     const double = lua.field(table, this.#names.double);
@@ -135,7 +130,16 @@ export class LuaToReply {
       reply.double(textOfDouble(lua.number(double)));
       return true;
     }
-    return this.#writeMapOrSet(table, reply, depth) || this.#writeSpecialText(table, reply, text);
+    return this.#writeMapOrSet(table, reply, depth) || this.#writeSpecialText(table, reply);
+  }
+
+  /** Returns a field of a table if it is a string, and otherwise null. */
+  #textOf(table: Pointer, name: SpecialField): string | null {
+    const lua = this.#lua;
+    const value = lua.field(table, this.#names[name]);
+    if (value === 0 || lua.type(value) !== LuaType.string) return null;
+    lua.findText(value);
+    return lua.text();
   }
 
   #writeMapOrSet(table: Pointer, reply: RespWriter, depth: number): boolean {
@@ -162,13 +166,9 @@ export class LuaToReply {
     return false;
   }
 
-  #writeSpecialText(
-    table: Pointer,
-    reply: RespWriter,
-    text: (name: SpecialField) => string | null,
-  ): boolean {
+  #writeSpecialText(table: Pointer, reply: RespWriter): boolean {
     const lua = this.#lua;
-    const bigNumber = text("big_number");
+    const bigNumber = this.#textOf(table, "big_number");
     if (bigNumber !== null) {
       const digits = bigNumber.replace(/[\r\n]/g, " ");
       if (reply.protocol === 3) reply.raw(Buffer.from(`(${digits}\r\n`, "latin1"));

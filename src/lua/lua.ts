@@ -344,7 +344,7 @@ export class Lua extends LuaMemory {
         this.argumentType(inner, 2) === LuaType.table &&
         this.number(this.argument(inner, 3)) === 0.5 &&
         this.text() === "abc" &&
-        this.isUntouched(table);
+        this.areUntouched([table]);
       const name = this.internName("x");
       this.pushText(inner, "x");
       module._lua_pushnumber(inner, 7);
@@ -352,7 +352,7 @@ export class Lua extends LuaMemory {
       module._lua_pushnumber(inner, 8);
       module._lua_rawseti(inner, 2, 1_000_003);
       const isField =
-        !this.isUntouched(table) &&
+        !this.areUntouched([table]) &&
         this.number(this.field(table, name)) === 7 &&
         this.number(this.item(table, 1_000_003)) === 8 &&
         this.item(table, 1_000_004) === 0;

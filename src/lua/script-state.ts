@@ -50,6 +50,7 @@ export class ScriptState {
    * Maps each guarded table, which is an empty read-only proxy, to a reference to the real table.
    */
   readonly #guarded = new Map<Pointer, number>();
+  readonly #guardedTables: readonly Pointer[];
   readonly #hook: Pointer;
   readonly #keysName: Pointer;
   readonly #argumentsName: Pointer;
@@ -73,6 +74,7 @@ export class ScriptState {
     lua.onLargeBlock = (bytes) => this.#onLargeBlock(bytes);
     const prepare = lua.code((state) => this.#prepare(state));
     invariant(lua.protect(prepare) === 0, "the script sandbox is set up without an error");
+    this.#guardedTables = [...this.#guarded.keys()];
     module._lua_sethook(lua.state, this.#hook, HOOK_ON_COUNT, HOOK_STEPS);
   }
 
@@ -124,7 +126,7 @@ export class ScriptState {
    */
   end(): boolean {
     const { lua } = this;
-    for (const table of this.#guarded.keys()) if (!lua.isUntouched(table)) return false;
+    if (!lua.areUntouched(this.#guardedTables)) return false;
     if (lua.usedBytes > COLLECT_BYTES) lua.module._lua_gc(lua.state, 2, 0);
     return true;
   }

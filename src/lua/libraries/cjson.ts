@@ -9,23 +9,33 @@ import { JsonEncoder } from "./json-encoder.ts";
 
 /** The settings that a script can change. Each script starts with the defaults. */
 export class JsonSettings {
-  encodeDepthMax = 1000;
-  decodeDepthMax = 1000;
-  precision = 14;
-  keepsBuffer = true;
-  convertsSparse = false;
-  sparseRatio = 2;
-  sparseSafe = 10;
-  encodesInvalid: boolean | "null" = false;
-  decodesInvalid = true;
+  encodeDepthMax!: number;
+  decodeDepthMax!: number;
+  precision!: number;
+  keepsBuffer!: boolean;
+  convertsSparse!: boolean;
+  sparseRatio!: number;
+  sparseSafe!: number;
+  encodesInvalid!: boolean | "null";
+  decodesInvalid!: boolean;
 
-  /** Restores the defaults. */
+  constructor() {
+    this.reset();
+  }
+
+  /** Restores the defaults. It runs before every script, for which `Object.assign` is too slow. */
   reset(): void {
-    Object.assign(this, defaults);
+    this.encodeDepthMax = 1000;
+    this.decodeDepthMax = 1000;
+    this.precision = 14;
+    this.keepsBuffer = true;
+    this.convertsSparse = false;
+    this.sparseRatio = 2;
+    this.sparseSafe = 10;
+    this.encodesInvalid = false;
+    this.decodesInvalid = true;
   }
 }
-
-const defaults = new JsonSettings();
 
 export function jsonFunctions(lua: Lua, settings: JsonSettings): Record<string, LuaFunction> {
   const encoder = new JsonEncoder(lua, settings);
