@@ -20,6 +20,29 @@ export const ScriptFlag = {
   isBySha: "s",
 } as const;
 
+const KIND_INDEX = 2;
+const COLON = 0x3a;
+
+/** Whether the arguments of {@link scriptCommand} have one of the letters of {@link ScriptFlag}. */
+export function hasScriptFlag({ bytes, offsets, lengths }: Args, flag: string): boolean {
+  const letter = flag.charCodeAt(0);
+  const end = offsets[KIND_INDEX]! + lengths[KIND_INDEX]!;
+  for (let at = offsets[KIND_INDEX]!; at < end && bytes[at] !== COLON; at++) {
+    if (bytes[at] === letter) return true;
+  }
+  return false;
+}
+
+/** Returns the function name in the arguments of {@link scriptCommand}, or "" for a script. */
+export function functionNameOf({ bytes, offsets, lengths }: Args): string {
+  const end = offsets[KIND_INDEX]! + lengths[KIND_INDEX]!;
+  let at = offsets[KIND_INDEX]!;
+  while (at < end && bytes[at] !== COLON) at++;
+  let name = "";
+  while (++at < end) name += String.fromCharCode(bytes[at]!);
+  return name;
+}
+
 /**
  * Runs a script. The arguments are the user whose permissions apply (empty for no restrictions);
  * the letters of {@link ScriptFlag}, a colon, and the function name if the source is a library; the

@@ -16,6 +16,7 @@ import { firstSlotOfEncoded } from "../../commands/internal/operation-keys.ts";
 import { entrySupports } from "../../base/features.ts";
 import type { Args } from "../../resp/args.ts";
 import type { RespWriter } from "../../resp/writer.ts";
+import { Trait, traitsOf } from "./command-traits.ts";
 import type { ScriptMessage } from "./script-services.ts";
 import type { CommandContext, DataCommand } from "../../commands/command.ts";
 import type { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
@@ -180,7 +181,7 @@ export class Effects {
     args: Args,
     reply: ReplyWriter,
   ): void {
-    const isWrite = command.flags.includes("write");
+    const isWrite = (traitsOf(command) & Trait.writes) !== 0;
     const context = isWrite ? contexts.writing : contexts.reading;
     context.database = database;
     context.work = 0;

@@ -201,13 +201,18 @@ export class ScriptRun extends ScriptCalls {
   }
 
   protected runData(command: DataCommand, args: Args, reply: ReplyWriter): void {
-    const rejection = this.#abortForDisk(command, args);
-    const { pages } = this.#contexts.writing.keyspace;
-    if (rejection === null) this.options.onCall?.(command, args, this.database);
-    if (rejection !== null) reply.error(rejection);
-    else if (pages !== null || this.#contexts.meter !== null)
-      this.#callWithPages(pages, command, args, reply);
-    else this.#effects.run(this.#contexts, command, this.database, args, reply);
+    const contexts = this.#contexts;
+    const { keyspace } = contexts.writing;
+    const { database, options } = this;
+    const found = diskAbortOf(keyspace, database, command, args, options.yieldsForDisk);
+    if (found !== null) {
+      this.#abort(found, reply);
+      return;
+    }
+    options.onCall?.(command, args, database);
+    const { pages } = keyspace;
+    if (pages !== null || contexts.meter !== null) this.#callWithPages(pages, command, args, reply);
+    else this.#effects.run(contexts, command, database, args, reply);
   }
 
   #callWithPages(
@@ -219,20 +224,13 @@ export class ScriptRun extends ScriptCalls {
     const found = runWithPages(pages, this.options.yieldsForDisk, reply, () => {
       this.#effects.run(this.#contexts, command, this.database, args, reply);
     });
-    if (found === null) return;
-    this.diskRead = found.arrival;
-    reply.error((this.abortReason = found.end));
+    if (found !== null) this.#abort(found, reply);
   }
 
-  /**
-   * Aborts the script and returns the error if the command's values are corrupt or still on disk.
-   */
-  #abortForDisk(command: DataCommand, args: Args): string | null {
-    const { keyspace } = this.#contexts.writing;
-    const found = diskAbortOf(keyspace, this.database, command, args, this.options.yieldsForDisk);
-    if (found === null) return null;
-    this.diskRead = found.arrival;
-    return (this.abortReason = found.end);
+  #abort({ end, arrival }: DiskAbort, reply: ReplyWriter): void {
+    this.diskRead = arrival;
+    this.abortReason = end;
+    reply.error(end);
   }
 
   /**

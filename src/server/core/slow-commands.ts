@@ -3,7 +3,13 @@
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { decodeOperation } from "../../commands/internal/operation.ts";
-import { ScriptFlag, SOURCE_INDEX, unscripted } from "../../commands/internal/script.ts";
+import {
+  functionNameOf,
+  hasScriptFlag,
+  ScriptFlag,
+  SOURCE_INDEX,
+  unscripted,
+} from "../../commands/internal/script.ts";
 import { sha1Hex } from "../../lua/sha1.ts";
 import type { ForwardTimeListener } from "../../replica/forwarding/forward-receiver.ts";
 import { Args } from "../../resp/args.ts";
@@ -31,6 +37,7 @@ export function timedEntryOf(
   command: DataCommand,
   args: Args,
 ): CommandEntry | undefined {
+  if (command.id === CommandId.effects) return undefined;
   const script = scriptOf(command, args);
   if (script !== null) return commands.byName(commandNameOf(script));
   return commands.byName(unscripted(command.id) === CommandId.exec ? "exec" : command.name);
@@ -54,13 +61,7 @@ function scriptOf({ id }: DataCommand, args: Args): Args | null {
   return first;
 }
 
-function functionNameOf(script: Args): string {
-  const kind = script.text(2);
-  return kind.slice(kind.indexOf(":") + 1);
-}
-
 function commandNameOf(script: Args): string {
-  const kind = script.text(2);
-  if (!kind.endsWith(":")) return "fcall";
-  return kind.includes(ScriptFlag.isBySha) ? "evalsha" : "eval";
+  if (functionNameOf(script) !== "") return "fcall";
+  return hasScriptFlag(script, ScriptFlag.isBySha) ? "evalsha" : "eval";
 }

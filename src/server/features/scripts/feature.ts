@@ -4,10 +4,9 @@ import { viewOf } from "../../../base/bytes.ts";
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
-import { ScriptFlag } from "../../../commands/internal/script.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
-import { KEY_LOCKING, shebangFlags, withoutKeyLocking } from "../../../lua/shebang.ts";
+import { withoutKeyLocking } from "../../../lua/shebang.ts";
 import { oldNameOf, shared, tunable } from "../../config/parameter.ts";
 import { readInteger } from "../../config/values.ts";
 import type { SessionOperation } from "../../core/command-entry.ts";
@@ -16,21 +15,15 @@ import type { Feature } from "../../core/feature.ts";
 import { runAdminOperation } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { humanBytes } from "../../info/section.ts";
+import { digestAt } from "./digest-texts.ts";
 import { functionCommands } from "./functions.ts";
 import { LibraryStore } from "./library-store.ts";
+import { PreparedScript } from "./prepared-script.ts";
 import { ScriptStore, tooManyScripts } from "./script-store.ts";
-import {
-  flagsOf,
-  kill,
-  MAY_WRITE,
-  NO_WRITES,
-  SCRIPT_SYNTAX,
-  scriptOperation,
-} from "./script-operation.ts";
+import { kill, MAY_WRITE, SCRIPT_SYNTAX, scriptOperation } from "./script-operation.ts";
 import { ServerScripts } from "./server-scripts.ts";
 
 const NO_SCRIPT = "NOSCRIPT No matching script. Please use EVAL.";
-const SHA_DIGITS = 40;
 /** No other client is served while a script runs, so an hour is effectively unlimited. */
 const SCRIPT_MS_MAX = 3_600_000;
 
@@ -40,29 +33,22 @@ function evaluate(
   isReadOnly: boolean,
 ): NonNullable<SessionCommandRow["operation"]> {
   return (session, args, isDirect = false): SessionOperation | string => {
-    const source = isBySha ? cachedSourceOf(session, args) : args.bytesAt(1);
-    if (source === null) return NO_SCRIPT;
-    const declaredFlags = shebangFlags(source);
-    if (isReadOnly && declaredFlags?.includes(NO_WRITES) === false) return MAY_WRITE;
     const store = session.server.get(ScriptStore);
-    const flags = flagsOf(declaredFlags ?? [], isReadOnly);
+    const prepared = isBySha ? store.find(digestAt(args, 1)) : new PreparedScript(args.bytesAt(1));
+    if (prepared === null) return NO_SCRIPT;
+    if (isReadOnly && prepared.declaresWrites) return MAY_WRITE;
+    const { source } = prepared;
     // The leader compiles the script, and may run a release that would reject this flag.
     const hidesFlag =
-      declaredFlags?.includes(KEY_LOCKING) === true &&
-      !session.server.level.supports("keyLockingFlag");
+      prepared.declaresKeyLocking && !session.server.level.supports("keyLockingFlag");
     const sent = hidesFlag ? withoutKeyLocking(source) : source;
     const templates = isBySha && !hidesFlag ? store.templates : null;
     // A wrapped operation may identify a write for its token, and a retry may use EVAL instead.
-    const origin = isBySha && isDirect && !hidesFlag ? ScriptFlag.isBySha : "";
-    const operation = scriptOperation(session, args, sent, flags + origin, "", templates);
+    const kind = prepared.kindOf(isReadOnly, isBySha && isDirect && !hidesFlag);
+    const operation = scriptOperation(session, args, sent, kind, templates);
     if (!isBySha && typeof operation !== "string") store.cache(source);
     return operation;
   };
-}
-
-function cachedSourceOf({ server }: Session, args: Args): Uint8Array | null {
-  if (args.length(1) !== SHA_DIGITS) return null;
-  return server.get(ScriptStore).find(args.text(1).toLowerCase());
 }
 
 function load(session: Session, args: Args, reply: ReplyWriter): void {
@@ -87,9 +73,7 @@ function exists({ server }: Session, args: Args, reply: ReplyWriter): void {
   const store = server.get(ScriptStore);
   reply.array(args.count - 2);
   for (let at = 2; at < args.count; at++) {
-    // Check the length first, because decoding a million arguments would stall the node.
-    const isSha = args.length(at) === SHA_DIGITS;
-    reply.integer(isSha && store.find(args.text(at).toLowerCase()) !== null ? 1 : 0);
+    reply.integer(store.find(digestAt(args, at)) === null ? 0 : 1);
   }
 }
 
@@ -107,8 +91,8 @@ function flush(session: Session, args: Args, reply: ReplyWriter): void {
 
 /** SCRIPT SHOW, as in Valkey: returns the source of a cached script. */
 function show({ server }: Session, args: Args, reply: ReplyWriter): void {
-  const source = server.get(ScriptStore).find(args.text(2).toLowerCase());
-  if (source === null) reply.error(NO_SCRIPT);
+  const source = server.get(ScriptStore).find(digestAt(args, 2))?.source;
+  if (source === undefined) reply.error(NO_SCRIPT);
   else reply.bulk(source, viewOf(source), 0, source.length);
 }
 

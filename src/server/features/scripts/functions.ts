@@ -25,7 +25,7 @@ import { readLibraries } from "./library-payload.ts";
 import { LibraryStore, RESTORE_POLICIES, tooManyLibraries } from "./library-store.ts";
 import {
   ATOMIC,
-  flagsOf,
+  callKindOf,
   kill,
   MAY_WRITE,
   NO_WRITES,
@@ -43,7 +43,7 @@ function call(isReadOnly: boolean): NonNullable<SessionCommandRow["operation"]> 
     if (found === undefined) return NOT_FOUND;
     const { name, flags } = found.function;
     if (isReadOnly && !flags.includes(NO_WRITES)) return MAY_WRITE;
-    return scriptOperation(session, args, found.library.source, flagsOf(flags, false), name);
+    return scriptOperation(session, args, found.library.source, callKindOf(flags, false, "", name));
   };
 }
 

@@ -28,12 +28,36 @@ const ALLOW_OOM = "allow-oom";
 /** A Kvorum-specific flag: the script's writes are rolled back if it fails. */
 export const ATOMIC = "atomic";
 
-/** Converts the flags that a script or function declares to letters for {@link scriptOperation}. */
-export function flagsOf(declared: readonly string[], onlyReads: boolean): string {
-  const mayWrite = !onlyReads && !declared.includes(NO_WRITES);
-  let flags = mayWrite ? "" : ScriptFlag.onlyReads;
+/** The flags and the function name of a call, with which {@link scriptOperation} encodes it. */
+export interface CallKind {
+  /** Argument 2 of {@link scriptCommand}. */
+  readonly text: string;
+  /** The same for a connection in which all scripts are atomic. */
+  readonly atomicText: string;
+  readonly isReadOnly: boolean;
+  readonly declaresAtomic: boolean;
+  readonly isFunction: boolean;
+}
+
+/**
+ * @param declared The flags that the script or function declares.
+ * @param origin Further letters of {@link ScriptFlag}.
+ * @param name The function to call, or empty for a script.
+ */
+export function callKindOf(
+  declared: readonly string[],
+  onlyReads: boolean,
+  origin: string,
+  name = "",
+): CallKind {
+  const isReadOnly = onlyReads || declared.includes(NO_WRITES);
+  const declaresAtomic = declared.includes(ATOMIC);
+  let flags = isReadOnly ? ScriptFlag.onlyReads : "";
   if (declared.includes(ALLOW_OOM)) flags += ScriptFlag.ignoresFullMemory;
-  return declared.includes(ATOMIC) ? flags + ScriptFlag.isAtomic : flags;
+  if (declaresAtomic) flags += ScriptFlag.isAtomic;
+  const text = `${flags}${origin}:${name}`;
+  const atomicText = declaresAtomic ? text : `${flags}${origin}${ScriptFlag.isAtomic}:${name}`;
+  return { text, atomicText, isReadOnly, declaresAtomic, isFunction: name !== "" };
 }
 
 /** Implements `SCRIPT KILL` and `FUNCTION KILL`. Any node accepts them, and the leader acts. */
@@ -50,41 +74,38 @@ const argsBuilder = new ArgsBuilder();
  * Builds the operation for `EVAL script numkeys ...` or a variant, or returns an error reply. The
  * operation is valid only until the next call.
  *
- * @param flags The flag letters from {@link flagsOf}.
- * @param name The function to call in the library `source`, or empty if `source` is a script.
+ * @param source The script, or the library of the function.
  * @param templates Pass them if `source` is cached and never changes, so that it is not copied.
  */
 export function scriptOperation(
   { server, state }: Session,
   args: Args,
   source: Uint8Array,
-  flags: string,
-  name = "",
+  { text, atomicText, isReadOnly, declaresAtomic, isFunction }: CallKind,
   templates: ScriptTemplates | null = null,
 ): SessionOperation | string {
   if (!server.level.supports("scripts")) return LEVEL_TOO_LOW;
   // Below feature level 10 (see docs/internals/feature-levels.md), the leader may run a release
   // that would ignore the flag.
-  const declaresAtomic = flags.includes(ScriptFlag.isAtomic);
   if (declaresAtomic && !server.level.supports("atomicTxns")) return UPGRADE_REQUIRED;
   const keys = integerArgument(args, 2);
-  if (Number.isNaN(keys)) return name === "" ? NOT_AN_INTEGER : BAD_KEY_COUNT;
+  if (Number.isNaN(keys)) return isFunction ? BAD_KEY_COUNT : NOT_AN_INTEGER;
   if (keys > args.count - 3) return TOO_MANY_KEYS;
   if (keys < 0) return NEGATIVE_KEYS;
   state.hasSentScripts = true;
   const user = state.user.isUnlimited ? "" : state.user.name;
-  const kind = `${flags}${state.isAtomic && !declaresAtomic ? ScriptFlag.isAtomic : ""}:${name}`;
+  const kind = state.isAtomic ? atomicText : text;
   const headBytes = user.length + kind.length;
-  const template = templates?.find(source, headBytes, args.span) ?? null;
+  const { span } = args;
+  const template = templates?.find(source, headBytes, span) ?? null;
   const builder = template ?? argsBuilder;
   const at = template === null ? 0 : TEMPLATE_SOURCE_AT - headBytes;
-  builder.begin(headBytes + source.length + args.span, at);
+  builder.begin(headBytes + source.length + span, at);
   builder.addText("");
   builder.addText(user);
   builder.addText(kind);
   if (template === null) builder.addBytes(source);
   else builder.addInPlace(source.length);
   for (let index = 2; index < args.count; index++) builder.addArgument(args, index);
-  const isReadOnly = flags.includes(ScriptFlag.onlyReads);
   return { command: scriptCommand, args: builder.args, isReadOnly };
 }

@@ -8,6 +8,7 @@ import { sha1Hex } from "../../../lua/sha1.ts";
 import { runChangeSteps } from "../../core/change-steps.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
+import { PreparedScript } from "./prepared-script.ts";
 import { ScriptTemplates } from "./script-templates.ts";
 
 /** The prefix of script records in the system data, the map that is replicated to all nodes. */
@@ -26,13 +27,13 @@ export class ScriptStore implements FeaturePart {
   readonly templates: ScriptTemplates = new ScriptTemplates();
   readonly #server: RespServer;
   /** The scripts from EVAL, with the most recently used last. */
-  readonly #evalCache = new Map<string, Uint8Array>();
+  readonly #evalCache = new Map<string, PreparedScript>();
   /**
    * Caches the SHA-1 of each source, because computing it takes longer than running most scripts.
    */
   readonly #digests = new BySource<string>();
   #newest = "";
-  readonly #loaded = new Map<string, Uint8Array>();
+  readonly #loaded = new Map<string, PreparedScript>();
   #loadedBytes = 0;
   /** The scripts whose SCRIPT LOAD is in flight. They already count toward the size limit. */
   readonly #loading = new Set<{ readonly sha: string; readonly bytes: number }>();
@@ -52,8 +53,9 @@ export class ScriptStore implements FeaturePart {
     return this.#digests.bytes + this.#loadedBytes;
   }
 
-  /** Returns the source with this SHA-1, or null. */
-  find(sha: string): Uint8Array | null {
+  /** Returns the script with this SHA-1, or null if there is none or `sha` is null. */
+  find(sha: string | null): PreparedScript | null {
+    if (sha === null) return null;
     const loaded = this.#loaded.get(sha);
     if (loaded !== undefined) return loaded;
     const seen = this.#evalCache.get(sha);
@@ -74,13 +76,13 @@ export class ScriptStore implements FeaturePart {
       return;
     }
     const sha = sha1Hex(source);
-    this.#evalCache.set(sha, digests.set(source, sha));
+    this.#evalCache.set(sha, new PreparedScript(digests.set(source, sha)));
     this.#newest = sha;
-    for (const [oldest, oldestSource] of this.#evalCache) {
+    for (const [oldest, script] of this.#evalCache) {
       const isFew = this.#evalCache.size <= limits.evalScriptsMax;
       if (isFew && digests.bytes <= limits.loadedScriptsBytesMax) break;
       this.#evalCache.delete(oldest);
-      digests.delete(oldestSource);
+      digests.delete(script.source);
     }
   }
 
@@ -139,11 +141,11 @@ export class ScriptStore implements FeaturePart {
     for (const name of names) {
       if (!name.startsWith(PREFIX)) continue;
       const sha = name.slice(PREFIX.length);
-      this.#loadedBytes -= this.#loaded.get(sha)?.length ?? 0;
+      this.#loadedBytes -= this.#loaded.get(sha)?.source.length ?? 0;
       this.#announced.delete(sha);
       const text = systemData.get(name);
       if (text === null) this.#loaded.delete(sha);
-      else this.#loaded.set(sha, Buffer.from(text, "latin1"));
+      else this.#loaded.set(sha, new PreparedScript(Buffer.alloc(text.length, text, "latin1")));
       this.#loadedBytes += text?.length ?? 0;
     }
     const flushes = systemData.get(FLUSHES) ?? "";
