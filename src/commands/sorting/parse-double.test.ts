@@ -78,3 +78,13 @@ test("the fast path for short decimals gives the same result as Number", () => {
     propertyRuns(2_000),
   );
 });
+
+test.each([
+  ["7368000000004095", 7_368_000_000_004_095],
+  ["-9007199254740991", -Number.MAX_SAFE_INTEGER],
+  ["9007199254740992", NaN],
+  ["9007199254740993", NaN],
+  ["9999999999999999", NaN],
+])("the fast path takes only safe integers of 16 digits: %s", (text, value) => {
+  expect(parseShortDecimal(Buffer.from(text), 0, text.length)).toBe(value);
+});

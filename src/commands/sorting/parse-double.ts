@@ -26,6 +26,7 @@ const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 
 /**
  * A fast path for the most common syntax: up to 15 digits, with an optional minus sign and point.
+ * Safe integers of 16 digits qualify too, because job queues use them as scores.
  *
  * @returns The number, or NaN for any other syntax.
  */
@@ -48,7 +49,7 @@ export function parseShortDecimal(bytes: Uint8Array, offset: number, length: num
       return NaN;
     }
   }
-  if (digits === 0 || digits > SHORT_DIGITS_MAX) return NaN;
+  if (digits === 0 || value > Number.MAX_SAFE_INTEGER) return NaN;
   if (decimalsAt < end) value /= POWERS[end - decimalsAt]!;
   return isNegative ? -value : value;
 }
