@@ -4,11 +4,14 @@ import type { DataCommand } from "../../commands/command.ts";
 
 export const Trait = { writes: 1, growsMemory: 2, isForbidden: 4 } as const;
 
-const traitsById: number[] = [];
+/** Is set for each command whose traits have been computed. */
+const KNOWN = 8;
+/** A command ID has 16 bits. */
+const traitsById = new Uint8Array(2 ** 16);
 
 /** Returns the `Trait` bits of a command. */
 export function traitsOf(command: DataCommand): number {
-  return (traitsById[command.id] ??= traitsIn(command.flags));
+  return (traitsById[command.id] ||= KNOWN | traitsIn(command.flags));
 }
 
 function traitsIn(flags: DataCommand["flags"]): number {
