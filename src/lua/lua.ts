@@ -74,11 +74,7 @@ export class Lua extends LuaMemory {
     this.bytesMax = bytesMax;
     this.#scratch = module._malloc(SCRATCH_BYTES);
     this.#length = module._malloc(8);
-    const allocator = module.addFunction(
-      (_data: number, block: Pointer, before: number, after: number) =>
-        this.#allocate(block, before, after),
-      "iiiii",
-    );
+    const allocator = module.addFunction(this.#allocate, "iiiii");
     this.state = module._lua_newstate(allocator, 0);
     this.#outer = module._lua_newstate(allocator, 0);
     invariant(this.state !== 0 && this.#outer !== 0, "there is memory for an empty Lua state");
@@ -308,7 +304,8 @@ export class Lua extends LuaMemory {
     throw new Error("lua_error never returns");
   }
 
-  #allocate(block: Pointer, before: number, after: number): Pointer {
+  /** The `lua_Alloc` callback. */
+  readonly #allocate = (_data: number, block: Pointer, before: number, after: number): Pointer => {
     const { module } = this;
     if (after === 0) {
       if (block === 0) return 0;
@@ -324,7 +321,7 @@ export class Lua extends LuaMemory {
     this.usedBytes += growth;
     this.#blocksEnd = Math.max(this.#blocksEnd, moved + after);
     return moved;
-  }
+  };
 
   /**
    * Verifies the memory layout that `LuaMemory` assumes. Relying on that layout is acceptable
