@@ -5,6 +5,7 @@ import { ElectionCauses } from "./election-causes.ts";
 import { viewOf } from "../base/bytes.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { bufferPool } from "../base/buffer-pool.ts";
+import { SLAB_ITEM_BYTES_MAX } from "../base/slab.ts";
 import { injectedBugs } from "../base/injected-bugs.ts";
 import {
   decodeOperation,
@@ -173,7 +174,10 @@ export class Peers {
     // them.
     for (const entry of message.entries as readonly { data: Uint8Array }[]) {
       const { data } = entry;
-      entry.data = data.length < bufferPool.bytesMin ? Buffer.from(data) : bufferPool.copyOf(data);
+      entry.data =
+        data.length > SLAB_ITEM_BYTES_MAX
+          ? bufferPool.copyOf(data)
+          : local.receivedEntries.copy(data, viewOf(data), data.length);
     }
     if (this.#deps.splits.waiting.tryHold(local, message)) return;
     const { replica } = local;

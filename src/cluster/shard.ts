@@ -3,6 +3,7 @@
 import { levelSupports } from "../base/features.ts";
 import { viewOf } from "../base/bytes.ts";
 import { invariant } from "../base/invariant.ts";
+import { Slab } from "../base/slab.ts";
 import type { DataCommand } from "../commands/command.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
 import type { ValueFiles } from "../storage/disk/value-files.ts";
@@ -100,6 +101,8 @@ export class Shard implements ShardEndpoint {
    */
   readonly forwarder: Forwarder;
   readonly receiver: ForwardReceiver;
+  /** The memory for the short entries that this replica receives. */
+  readonly receivedEntries: Slab = new Slab();
   /** Proposes the deletion of expired keys and fields. */
   readonly expirer: Expirer;
   readonly #deps: ShardDeps;

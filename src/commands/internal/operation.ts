@@ -1,6 +1,7 @@
 // Encodes and decodes an operation: one command as it is forwarded and stored in a Raft log entry.
 // The layout is in docs/internals/entry-format.md.
 import { copyBytes } from "../../base/bytes.ts";
+import { Slab, SLAB_ITEM_BYTES_MAX } from "../../base/slab.ts";
 import { DbError } from "../../base/errors.ts";
 import type { BufferPool } from "../../base/buffer-pool.ts";
 import { STORED_DATABASES } from "../../storage/keyspace.ts";
@@ -27,9 +28,6 @@ const INITIAL_BYTES = 16 * 1024;
 /** A larger buffer is not kept for reuse. */
 const KEPT_BYTES_MAX = 2 * 1024 * 1024;
 const PAGE_BYTES = 4096;
-/** Retained contents up to this size share slabs, because an allocation for each is slow. */
-const SLAB_ITEM_BYTES_MAX = 4000;
-const SLAB_BYTES_MAX = 16 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 const NO_VIEW = new DataView(NO_BYTES.buffer);
 
@@ -57,10 +55,7 @@ export class OperationBuffer {
   /** Whether a caller still references a part of the current memory. */
   #isShared = false;
   #spare: Buffer = NO_BYTES;
-  /** The memory for the short results of {@link retain}, and the length of its used part. */
-  #slab: Buffer = NO_BYTES;
-  #slabView: DataView = NO_VIEW;
-  #slabLength = 0;
+  #slab: Slab | null = null;
 
   /**
    * @param initialBytes The initial size. The buffer grows as needed.
@@ -99,8 +94,7 @@ export class OperationBuffer {
   /**
    * Like {@link share}, for a caller that keeps many results for a long time, drops the oldest
    * first, and counts only their lengths. Contents that fill less than half of the buffer are
-   * copied. Node's pool of small buffers is not used, because each result would then keep the
-   * short-lived buffers around it alive.
+   * copied.
    */
   retain(): Uint8Array {
     const { bytes, view, length } = this;
@@ -109,17 +103,7 @@ export class OperationBuffer {
       const used = bytes.subarray(0, length);
       return this.#memory?.copyOf(used) ?? new Uint8Array(used);
     }
-    if (this.#slabLength + length > this.#slab.length) {
-      // Slabs start small, because the buffer may be used only once.
-      const size = Math.max(length, Math.min(2 * this.#slab.length, SLAB_BYTES_MAX));
-      this.#slab = Buffer.allocUnsafeSlow(size);
-      this.#slabView = new DataView(this.#slab.buffer);
-      this.#slabLength = 0;
-    }
-    const at = this.#slabLength;
-    copyBytes(bytes, view, 0, this.#slab, this.#slabView, at, length);
-    this.#slabLength = at + length;
-    return this.#slab.subarray(at, at + length);
+    return (this.#slab ??= new Slab()).copy(bytes, view, length);
   }
 
   /**
