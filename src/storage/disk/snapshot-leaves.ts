@@ -77,6 +77,11 @@ export class SnapshotLeaves {
   readonly #batch = nextBatchId();
   readonly #beforeImages = new BeforeImageQueue();
   #beforeImageBytes = 0;
+  /**
+   * In the pin's slot, before-images up to this hash have become standalone. No image may cover
+   * that range, even if the scan pauses and then finds other leaves in it.
+   */
+  #standaloneEnd = 0;
   #pendingWrites: PendingWrite[] = [];
   #pendingLeaves: PendingLeaf[] = [];
   /** The uncompressed size of the pending writes, which measures the work spent on them. */
@@ -156,7 +161,8 @@ export class SnapshotLeaves {
     const pin = this.#pin;
     const words = store.arena.words[leaf >>> 16]!;
     const base = (leaf & 0xffff) << 2;
-    if (words[base + WORD_PREFIX]! >>> 0 !== pin.hash) return null;
+    if (words[base + WORD_PREFIX]! >>> 0 !== pin.hash || pin.hash < this.#standaloneEnd)
+      return null;
     if (hasImage(store, leaf) && imageIndexOf(words, base) <= pin.index) {
       return store.residency!.leaves.coldInfoOf(leaf);
     }
@@ -176,6 +182,7 @@ export class SnapshotLeaves {
     const isShort = images.length <= LEAF_BEFORE_IMAGES_MAX;
     if (!isShort || !records.refs.every((ref) => this.#canBeWritten(ref))) {
       for (const { ref } of images) this.standalone.push(ref);
+      if (images.length > 0) this.#standaloneEnd = end;
       return null;
     }
     const long = records.refs.findIndex((ref) => this.#isLong(ref));
@@ -191,14 +198,22 @@ export class SnapshotLeaves {
   /** Ends the pin's current slot. Its remaining before-images are moved to `standalone`. */
   finishSlot(db: StoredDatabase): void {
     for (const { ref } of this.#takeBeforeImages(db, Infinity)) this.standalone.push(ref);
+    this.#standaloneEnd = 0;
   }
 
-  /** Dequeues the before-images of the pin's slot whose hashes are less than `end`. */
+  /**
+   * Dequeues the before-images from the pin's position up to the hash `end`. Earlier ones become
+   * standalone. They are left from a leaf in whose middle the scan resumed, and no lookup would
+   * find them in the image of another leaf.
+   */
   #takeBeforeImages(db: StoredDatabase, end: number): HashedRecord[] {
     const { arena } = this.#store;
     const taken = this.#beforeImages.take(db.id, this.#pin.slot, end);
     for (const { ref } of taken) this.#beforeImageBytes -= arena.unitsOf(ref) * UNIT_BYTES;
-    return taken;
+    let passed = 0;
+    for (; passed < taken.length && taken[passed]!.hash < this.#pin.hash; passed++)
+      this.standalone.push(taken[passed]!.ref);
+    return passed === 0 ? taken : taken.slice(passed);
   }
 
   /** Returns whether a record's value is in the value log, or can be written to it. */
