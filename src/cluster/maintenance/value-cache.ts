@@ -14,8 +14,9 @@ import type { LocalShards } from "../local-shards.ts";
 import type { Shard } from "../shard.ts";
 
 /**
- * Offloading continues until usage is this fraction below the limit, so that not every write
- * restarts it.
+ * Offloading aims for a usage this fraction below the limit, so that not every write restarts it.
+ * It ends within half of that distance. Under a steady load, it would otherwise never end, and
+ * would write a tiny batch in each iteration of the event loop.
  */
 const SLACK_FRACTION = 1 / 64;
 /**
@@ -241,9 +242,11 @@ export class ValueCache implements CacheLimit {
     for (;;) {
       // Yield first, because a command that has just loaded a value is still using it.
       await yieldToLoop(scheduler);
-      const bytes = this.excessBytes + this.#incomingBytes + this.limitBytes * SLACK_FRACTION;
-      const shard = bytes > 0 ? this.#nextShard(progress) : undefined;
-      if (shard === undefined) this.#recordFloor(bytes > 0, startedMs);
+      const slackBytes = this.limitBytes * SLACK_FRACTION;
+      const bytes = this.excessBytes + this.#incomingBytes + slackBytes;
+      const isDue = bytes > slackBytes / 2;
+      const shard = isDue ? this.#nextShard(progress) : undefined;
+      if (shard === undefined) this.#recordFloor(isDue, startedMs);
       this.#admit();
       if (shard !== undefined) await this.#offload(shard, bytes, progress);
       else if (this.#waiters.length === 0) break;

@@ -64,6 +64,18 @@ test("no replica reads a value from disk only to replace or delete it", async ()
   expect(await loadCounts()).not.toContain(0);
 });
 
+test("offloads in large batches under a steady write load", async () => {
+  const cacheBytes = 1024 * 1024;
+  const cluster = new SimCluster(1);
+  await cluster.form(1, 1, { engine: "disk", cacheBytes });
+  const { offloader } = cluster.machine(1).node!.node.system.replica.keyspace;
+  const offload = vi.spyOn(offloader!, "offload");
+  for (let key = 0; key < 1_500; key++) await cluster.run(1, "SET", `key${key}`, valueOf(key, 0));
+  const requested = offload.mock.calls.map(([bytes]) => bytes);
+  expect(requested.length).toBeGreaterThan(10);
+  expect(Math.min(...requested)).toBeGreaterThan(cacheBytes / 128);
+});
+
 /** Flips a bit in the middle of each value in the files of a stopped node. */
 function corruptValues(cluster: SimCluster, number: number): void {
   const { storage } = cluster.world.host(`n${number}`);
