@@ -1,7 +1,7 @@
 // Tests value log files on a simulated disk: closing them, reading entries, and failed writes.
 import { expect, test } from "vitest";
 import { ValueFiles } from "../../storage/disk/value-files.ts";
-import { ENTRY_HEAD_BYTES, finishEntry } from "../../storage/disk/value-log.ts";
+import { ENTRY_HEAD_BYTES, EntryGroup, finishEntry } from "../../storage/disk/value-log.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 
 test("rejects reads and writes after the files are closed", async () => {
@@ -38,6 +38,31 @@ test("reads back entries around each size at which the read method changes", asy
       const read = [files.readNow(places[at]!, true), await files.read(places[at]!), together[at]!];
       expect(read.map((each) => each.equals(entry))).toEqual([true, true, true]);
     }
+    await files.close();
+  };
+  await world.settle(run());
+});
+
+test("keeps images and values in separate files once the first file is full", async () => {
+  const { world } = new SimCluster(1);
+  const { clock, disk } = world.host("n1").start();
+  const onFatal = (error: Error): never => expect.fail(String(error));
+  const run = async (): Promise<void> => {
+    const files = await ValueFiles.open({ clock, disk, onFatal }, "/values", 1024);
+    const [values, images]: [number[], number[]] = [[], []];
+    for (let count = 0; count < 50; count++) {
+      values.push((await files.append(Buffer.alloc(100))).file);
+      images.push((await files.append(Buffer.alloc(100), EntryGroup.images)).file);
+    }
+    expect(new Set(values).size).toBeGreaterThan(2);
+    expect([...new Set(values)].filter((file) => images.includes(file))).toEqual([values[0]]);
+    const current = [values.at(-1)!, images.at(-1)!];
+    const unusedOfCurrent = (): number[] => current.filter((file) => files.unused().includes(file));
+    expect(unusedOfCurrent()).toEqual([]);
+    await files.rotateAwayFrom(new Set([current[1]!]));
+    expect(unusedOfCurrent()).toEqual([current[1]]);
+    await files.rotateAwayFrom(new Set(current));
+    expect(unusedOfCurrent()).toEqual(current);
     await files.close();
   };
   await world.settle(run());

@@ -19,7 +19,7 @@ import {
 import { imageBytesOf, isLater, recordsOf, writeImage } from "./leaf-image.ts";
 import { leafAt, type TablePosition, positionOfLeaf } from "./leaf-walk.ts";
 import type { LogBatch } from "./value-batch.ts";
-import type { EntryLocation } from "./value-log.ts";
+import { EntryGroup, type EntryLocation } from "./value-log.ts";
 
 /** A leaf's table position, and the range of its image in the batch. */
 interface BatchedLeaf {
@@ -32,6 +32,7 @@ let batches = 0;
 
 export class LeafBatch implements LogBatch {
   readonly entries: Buffer;
+  readonly group: EntryGroup = EntryGroup.images;
   readonly #store: KeyspaceStore;
   readonly #number = nextBatchId();
   readonly #written: BatchedLeaf[] = [];

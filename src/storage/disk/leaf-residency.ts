@@ -26,6 +26,7 @@ import { coldLeavesIn, type TablePosition, positionOfLeaf } from "./leaf-walk.ts
 import { byLocation, type EntryLocation, keyOf } from "./value-log.ts";
 import { LeafMark, needsMerge, setMark } from "./partial-leaf.ts";
 import { LoadedLeaves } from "./loaded-leaves.ts";
+import type { PinnedImages } from "./pinned-images.ts";
 import { UNIT_BYTES } from "../records/segments.ts";
 import { entriesBytes } from "../collections/tree-roots.ts";
 
@@ -51,6 +52,8 @@ export class LeafResidency {
   mergeCount = 0;
   mergedBytes = 0;
   readonly loaded: LoadedLeaves;
+  /** Set while a local snapshot is writing images. */
+  pinnedImages: PinnedImages | null = null;
   readonly #store: KeyspaceStore;
   readonly #reader: EntryReader;
   readonly #stats: CacheStats;
@@ -247,6 +250,7 @@ export class LeafResidency {
     if (this.#entries.length < count * 2) this.#entries = new Int32Array(count * 2);
     if (failpoints.reached !== null && needsMerge(this.#store, cold))
       failpoints.reached?.("keys.merging");
+    this.pinnedImages?.beforeLoad(cold);
     const image = imageIn(entry);
     readImage(arena, image, db.id, this.#entries);
     this.#adoptEntries(cold, count);

@@ -3,11 +3,12 @@
 // state is reused. Other leaves get a new image. See docs/internals/value-log.md.
 import { limits } from "../../base/limits/limits.ts";
 import { Buffer } from "node:buffer";
+import { bufferPool } from "../../base/buffer-pool.ts";
 import { compareBytes } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { slotOf } from "../../base/slot.ts";
 import { type Ref, SYSTEM_DATABASE } from "../keyspace.ts";
-import { type ColdLeafInfo, imageIndexOf } from "../tables/cold-page.ts";
+import { type ColdLeafInfo, imageIndexOf, type LeafSummary } from "../tables/cold-page.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import type { Pin } from "../snapshots/pins.ts";
 import { TWO_32 } from "../records/record.ts";
@@ -28,7 +29,8 @@ import {
 import { leafAt, type TablePosition } from "./leaf-walk.ts";
 import { attachLocation, writeLongEntry } from "./long-entry.ts";
 import { type HashedRecord, BeforeImageQueue } from "./before-image-queue.ts";
-import type { EntryLocation, ValueLocation } from "./value-log.ts";
+import { PinnedImages } from "./pinned-images.ts";
+import { byLocation, EntryGroup, type EntryLocation, type ValueLocation } from "./value-log.ts";
 
 /**
  * The limit for queued before-images, which are records that were replaced or removed after the
@@ -46,8 +48,9 @@ const POSITION_MAX = 0xffff;
 /** Bytes that are waiting to be written to their reserved location. */
 interface PendingWrite {
   readonly location: EntryLocation;
-  /** Starts with the entry, which is shorter if it was compressed. */
-  readonly bytes: Buffer;
+  /** The entry is in `buffer`, from the offset `at`. */
+  readonly buffer: Buffer;
+  readonly at: number;
 }
 
 /** A value that is being written to the value log, and the identity and version of its record. */
@@ -76,6 +79,7 @@ export class SnapshotLeaves {
   readonly #pin: Pin;
   readonly #batch = nextBatchId();
   readonly #beforeImages = new BeforeImageQueue();
+  readonly #pinnedImages: PinnedImages;
   #beforeImageBytes = 0;
   /**
    * In the pin's slot, before-images up to this hash have become standalone. No image may cover
@@ -96,6 +100,8 @@ export class SnapshotLeaves {
     this.#store = store;
     this.#pin = pin;
     this.#writes = writes;
+    this.#pinnedImages = new PinnedImages(store, pin);
+    if (writes) store.residency!.leaves.pinnedImages = this.#pinnedImages;
   }
 
   /** Whether any writes are pending. */
@@ -140,6 +146,8 @@ export class SnapshotLeaves {
 
   /** Stops writing leaf images. Before-images and their neighbors go into the snapshot itself. */
   #stopWritingImages(): void {
+    const { leaves } = this.#store.residency!;
+    if (leaves.pinnedImages === this.#pinnedImages) leaves.pinnedImages = null;
     this.#writes = false;
     this.#beforeImageBytes = 0;
     for (const ref of this.#beforeImages.takeAll()) this.standalone.push(ref);
@@ -167,6 +175,13 @@ export class SnapshotLeaves {
       return store.residency!.leaves.coldInfoOf(leaf);
     }
     if (!this.#writes || pin.numbers[pin.at] === SYSTEM_DATABASE) return null;
+    const pinned = this.#pinnedImages.take(leaf);
+    // A longer leaf may need more space in the chunk than `recordsMax` has asked for.
+    if (pinned !== null && pinned.count <= LEAF_BEFORE_IMAGES_MAX) {
+      for (const { ref } of this.#takeBeforeImages(db, hashEndOf(words, base)))
+        store.arena.retire(ref);
+      return pinned;
+    }
     // The image of a cold or partial leaf has too many or too few writes. Load it to compare the
     // records' versions.
     const isCold = (words[base]! & 0xff) !== PageKind.leaf;
@@ -179,6 +194,11 @@ export class SnapshotLeaves {
     const images = this.#takeBeforeImages(db, end);
     const records = this.#recordsOf(leaf, images);
     if (records.refs.length === 0) return null;
+    const { leaves } = this.#store.residency!;
+    const isSame = images.length === 0 && records.refs.length === leaves.keyCountOf(leaf);
+    // The leaf was offloaded after the pin, but has not changed since the pin.
+    if (isSame && hasImage(this.#store, leaf))
+      return this.#pinnedInfoOf(leaves.coldInfoOf(leaf), leaves.locationOf(leaf));
     const isShort = images.length <= LEAF_BEFORE_IMAGES_MAX;
     if (!isShort || !records.refs.every((ref) => this.#canBeWritten(ref))) {
       for (const { ref } of images) this.standalone.push(ref);
@@ -190,7 +210,7 @@ export class SnapshotLeaves {
       this.#writeLong(db, records.refs[long]!, records.hashes[long]! >>> 0, images);
       return null;
     }
-    const info = this.#write(db, leaf, records, images.length === 0);
+    const info = this.#write(db, leaf, records, isSame);
     for (const { ref } of images) arena.retire(ref);
     return info;
   }
@@ -289,7 +309,8 @@ export class SnapshotLeaves {
     );
   }
 
-  #write(db: StoredDatabase, leaf: number, records: LeafRecords, isWhole: boolean): ColdLeafInfo {
+  /** @param isSame Whether no key has changed since the pin, so the leaf gets the image too. */
+  #write(db: StoredDatabase, leaf: number, records: LeafRecords, isSame: boolean): ColdLeafInfo {
     const { arena, residency } = this.#store;
     const { refs, slot, depth, prefix, hashes } = records;
     const saved: SavedValue[] = [];
@@ -297,7 +318,8 @@ export class SnapshotLeaves {
       if (fitsInImage(arena, ref)) return undefined;
       const plainLength = residency!.entryBytesOf(ref);
       const buffer = this.#bufferFor(plainLength);
-      const { file, offset, length } = this.#add(buffer, residency!.writeEntry(ref, buffer, 0));
+      const length = residency!.writeEntry(ref, buffer, 0);
+      const { file, offset } = this.#add(length, EntryGroup.values);
       const value = { file, offset, length, plainLength };
       const index = arena.versionIndex(ref);
       saved.push({
@@ -312,9 +334,8 @@ export class SnapshotLeaves {
     const buffer = this.#bufferFor(imageBytesOf(arena, refs, (ref) => !fitsInImage(arena, ref)));
     const { compression } = residency!.reader.log;
     const located = { slot, depth, prefix, refs, hashes, locations: values };
-    const image = this.#add(buffer, writeImage(arena, located, buffer, 0, compression));
-    // The image also serves the live leaf if no key has changed or been added since the pin.
-    const isSame = isWhole && refs.length === residency!.leaves.keyCountOf(leaf);
+    const imageBytes = writeImage(arena, located, buffer, 0, compression);
+    const image = this.#add(imageBytes, EntryGroup.images);
     if (isSame) markImagePending(this.#store, leaf, this.#batch, this.#pin.index, POSITION_MAX);
     const leafPosition = { db, slot, hash: prefix };
     this.#pendingLeaves.push({
@@ -322,8 +343,13 @@ export class SnapshotLeaves {
       values: saved,
       image: isSame ? image : null,
     });
+    return this.#pinnedInfoOf(summaryOf(arena, refs, values), image);
+  }
+
+  /** Describes an image that has exactly the pinned records of its range. */
+  #pinnedInfoOf(summary: LeafSummary, image: EntryLocation): ColdLeafInfo {
     const { index } = this.#pin;
-    const { count, expiring, dueSeconds, fileUsage } = summaryOf(arena, refs, values);
+    const { count, expiring, dueSeconds, fileUsage } = summary;
     return {
       count,
       expiring,
@@ -338,14 +364,14 @@ export class SnapshotLeaves {
   /**
    * Reserves a location for the entry at the start of the last `#bufferFor` buffer, and queues it.
    */
-  #add(buffer: Buffer, length: number): EntryLocation {
-    const location = this.#store.residency!.reader.log.reserve(length);
-    this.#pendingWrites.push({ location, bytes: buffer });
+  #add(length: number, group: EntryGroup): EntryLocation {
+    const location = this.#store.residency!.reader.log.reserve(length, group);
+    this.#pendingWrites.push({ location, buffer: this.#buffer, at: this.#bufferAt });
     this.#bufferAt += length;
     return location;
   }
 
-  /** Returns the next part of the shared buffer, so that adjacent entries can share one write. */
+  /** Returns the next part of the shared buffer. */
   #bufferFor(length: number): Buffer {
     this.#plainBytes += length;
     if (this.#buffer.length - this.#bufferAt < length) {
@@ -366,6 +392,7 @@ export class SnapshotLeaves {
     this.#pendingLeaves = [];
     this.#plainBytes = 0;
     this.#bufferAt = 0;
+    pending.sort((left, right) => byLocation(left.location, right.location));
     await this.#finish(pending, expected);
     if (this.#long !== null) await this.#finishLong(this.#long);
   }
@@ -384,25 +411,27 @@ export class SnapshotLeaves {
   async #finish(pending: readonly PendingWrite[], expected: readonly PendingLeaf[]): Promise<void> {
     const { log } = this.#store.residency!.reader;
     for (let from = 0; from < pending.length;) {
-      const { location, bytes } = pending[from]!;
+      const { location } = pending[from]!;
       let { length } = location;
       let to = from + 1;
-      // Combine entries that are adjacent both in the file and in memory into one write.
+      // Combine entries that are adjacent in a file into one write.
       for (; to < pending.length; to++) {
         const next = pending[to]!;
         const isNext =
           next.location.file === location.file && next.location.offset === location.offset + length;
-        const isAdjacent = next.bytes.byteOffset === bytes.byteOffset + length;
-        if (!isNext || !isAdjacent || next.bytes.buffer !== bytes.buffer) break;
+        if (!isNext) break;
         length += next.location.length;
       }
-      const all = Buffer.from(bytes.buffer, bytes.byteOffset, length);
+      const all = bufferPool.acquire(length);
+      for (const { location: own, buffer, at } of pending.slice(from, to))
+        buffer.copy(all, own.offset - location.offset, at, at + own.length);
       try {
-        await log.write(all, { ...location, length });
+        await log.write(all.subarray(0, length), { ...location, length });
       } catch (error) {
         this.#cancel(pending.slice(from));
         throw error;
       }
+      bufferPool.release(all);
       from = to;
     }
     this.#store.freePending();

@@ -8,6 +8,7 @@ import type { StoredDatabase } from "../tables/database.ts";
 import type { KeyspaceStore } from "../store.ts";
 import {
   ENTRY_HEAD_BYTES,
+  type EntryGroup,
   type EntryLocation,
   keyLengthOf,
   type ValueLog,
@@ -24,6 +25,7 @@ export const EXAMINED_RECORDS_MAX = 16_384;
 /** Entries that are appended to the value log with one write. */
 export interface LogBatch {
   readonly entries: Buffer;
+  readonly group?: EntryGroup;
   /** Called after the write, with the location of the first entry. */
   onWritten(first: EntryLocation): void;
   /** Called instead if the batch is not written. */
@@ -37,7 +39,7 @@ export async function writeBatches(log: ValueLog, batches: readonly LogBatch[]):
   let done = 0;
   try {
     for (const batch of batches) {
-      const first = await log.append(batch.entries);
+      const first = await log.append(batch.entries, batch.group);
       done++;
       batch.onWritten(first);
       bufferPool.release(batch.entries);

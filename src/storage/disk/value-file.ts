@@ -84,6 +84,11 @@ export function corruptEntryError(
   );
 }
 
+/** Returns the error for a log that needs a new file and has none. */
+export function cannotCreateFile(cause: unknown): Error {
+  return new Error(`cannot create a new value log file: ${String(cause)}`, { cause });
+}
+
 /** Returns the state of a file that has just been opened. */
 export async function logFileOf(number: number, file: DiskFile, bytes: number): Promise<ValueFile> {
   const idle = { isDirty: false, writing: 0, unwrittenBytes: 0, holders: 0, isInherited: false };

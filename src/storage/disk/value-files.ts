@@ -11,6 +11,7 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { linkOrCopy, makeDirectories, syncFile, writeAll } from "../../platform/disk-file.ts";
 import {
+  cannotCreateFile,
   checked,
   corruptEntryError,
   logFileOf,
@@ -22,9 +23,9 @@ import {
 } from "./value-file.ts";
 import { gatherEntries } from "./gather-entries.ts";
 import type { ValueLogUsage } from "./value-log-usage.ts";
-import { type EntryLocation, type ValueLog } from "./value-log.ts";
+import { EntryGroup, type EntryLocation, type ValueLog } from "./value-log.ts";
 
-/** A new file is started when the current one exceeds 1/`FILES_WANTED` of the total size. */
+/** A new file is started when a current one exceeds 1/`FILES_WANTED` of the total size. */
 const FILES_WANTED = 64;
 /** Longer entries get their own buffer, and are not read by `readIfFast`. */
 const SHORT_BYTES_MAX = 64 * 1024;
@@ -91,7 +92,10 @@ export class ValueFiles implements ValueLog {
   #linking: Promise<void> | null = null;
   /** The number of the file that was created when the value log was opened. */
   readonly #firstNumber: number;
-  #current: ValueFile;
+  /** The files that get new entries, by `EntryGroup`. The groups share one until it is full. */
+  #current: readonly ValueFile[];
+  /** The highest number of a file that has been current. */
+  #lastNumber: number;
   /** The next file. It is created in advance, because `reserve` is synchronous. */
   #next: ValueFile | null = null;
   #opening: Promise<void> | null = null;
@@ -119,8 +123,8 @@ export class ValueFiles implements ValueLog {
       this.#files.set(file.number, file);
       this.diskBytes += file.bytes;
     }
-    this.#current = current;
-    this.#firstNumber = current.number;
+    this.#current = Object.values(EntryGroup).map(() => current);
+    this.#firstNumber = this.#lastNumber = current.number;
   }
 
   /**
@@ -184,9 +188,10 @@ export class ValueFiles implements ValueLog {
     return Math.max(this.#fileBytesMin, Math.min(bytes, this.diskBytes / 8));
   }
 
-  #grow(bytes: number): void {
+  #grow(file: ValueFile, bytes: number): void {
+    file.bytes += bytes;
     this.diskBytes += bytes;
-    if (this.#current.isInherited) this.inheritedBytes += bytes;
+    if (file.isInherited) this.inheritedBytes += bytes;
     this.onGrowth(bytes);
   }
 
@@ -259,8 +264,8 @@ export class ValueFiles implements ValueLog {
     );
   }
 
-  async append(entries: Uint8Array): Promise<EntryLocation> {
-    const location = this.reserve(entries.length);
+  async append(entries: Uint8Array, group?: EntryGroup): Promise<EntryLocation> {
+    const location = this.reserve(entries.length, group);
     try {
       await this.write(entries, location);
     } catch (error) {
@@ -271,9 +276,10 @@ export class ValueFiles implements ValueLog {
   }
 
   appendNow(entry: Uint8Array): EntryLocation | null {
-    if (this.#isClosed || this.#current.bytes + entry.length >= 2 ** 32) return null;
+    const { bytes } = this.#current[EntryGroup.values]!;
+    if (this.#isClosed || bytes + entry.length >= 2 ** 32) return null;
     const location = this.reserve(entry.length);
-    if (writeEntryNow(this.#current, entry, location.offset)) return location;
+    if (writeEntryNow(this.#fileOf(location.file), entry, location.offset)) return location;
     this.cancelReservation(location);
     return null;
   }
@@ -283,10 +289,8 @@ export class ValueFiles implements ValueLog {
     if (target === undefined) return;
     // Shorten the file if possible, because each retry on a full disk would otherwise leave a gap.
     // The next entry overwrites any part that was written.
-    if (!isReferenced && target === this.#current && target.bytes === offset + length) {
-      target.bytes = offset;
-      this.#grow(-length);
-    }
+    if (!isReferenced && this.#current.includes(target) && target.bytes === offset + length)
+      this.#grow(target, -length);
     settle(target, length);
   }
 
@@ -305,47 +309,55 @@ export class ValueFiles implements ValueLog {
     failpoints.reached?.("values.written");
   }
 
-  reserve(length: number): EntryLocation {
+  reserve(length: number, group: EntryGroup = EntryGroup.values): EntryLocation {
+    let target = this.#current[group]!;
     // If the next file is not ready yet, the current one keeps growing.
-    if (this.#next !== null && this.#current.bytes >= this.#wantedBytes) this.#switchTo(this.#next);
+    if (this.#next !== null && target.bytes >= this.#wantedBytesOf(target)) {
+      target = this.#next;
+      this.#switchTo(target, (file, each) => each === group || this.#wantedBytesOf(file) === 0);
+    }
     // This limit is reached only if no new file can be created.
-    if (this.#current.bytes + length >= 2 ** 32) throw cannotCreateFile(this.#failure);
-    const target = this.#current;
+    if (target.bytes + length >= 2 ** 32) throw cannotCreateFile(this.#failure);
     const location = { file: target.number, offset: target.bytes, length };
-    target.bytes += length;
     target.unwrittenBytes += length;
-    this.#grow(length);
-    const wantsNext = this.#next === null && target.bytes * 2 >= this.#wantedBytes;
+    this.#grow(target, length);
+    const wantsNext = this.#next === null && target.bytes * 2 >= this.#wantedBytesOf(target);
     if (wantsNext && !this.#isClosed) this.#opening ??= this.#openNext();
     return location;
   }
 
-  /** The size at which the current file is succeeded by a new one. */
-  get #wantedBytes(): number {
+  /** Returns the size at which a current file is succeeded by a new one. */
+  #wantedBytesOf({ isInherited, holders }: ValueFile): number {
     // New data stays out of inherited files, except while targets borrow each new file too.
-    if (this.#current.isInherited && this.#current.holders === 0) return 0;
+    if (isInherited && holders === 0) return 0;
     const bytes = Math.max(this.#fileBytesMin, this.diskBytes / FILES_WANTED);
     return Math.min(bytes, limits.valueFileBytesMax);
   }
 
-  #switchTo(next: ValueFile): void {
+  #switchTo(next: ValueFile, isReplaced: (file: ValueFile, group: number) => boolean): void {
     this.#files.set(next.number, next);
-    this.#current = next;
+    this.#current = this.#current.map((file, group) => (isReplaced(file, group) ? next : file));
+    this.#lastNumber = next.number;
     this.#next = null;
   }
 
-  /** Switches to a new file if the current one is in `numbers`. Rejects with the disk's error. */
+  /** Switches from the current files in `numbers` to a new one. Rejects with the disk's error. */
   async rotateAwayFrom(numbers: ReadonlySet<number>): Promise<void> {
-    if (!numbers.has(this.#current.number) || this.#isClosed) return;
-    if (this.#next === null) await (this.#opening ??= this.#openNext());
-    if (!numbers.has(this.#current.number)) return;
-    if (this.#next === null) throw cannotCreateFile(this.#failure);
-    this.#switchTo(this.#next);
+    const isReplaced = ({ number }: ValueFile): boolean => numbers.has(number);
+    if (!this.#current.some(isReplaced) || this.#isClosed) return;
+    // The other group may take the next file first.
+    while (this.#next === null) {
+      const last = this.#lastNumber;
+      await (this.#opening ??= this.#openNext());
+      if (!this.#current.some(isReplaced) || this.#isClosed) return;
+      if (this.#next === null && this.#lastNumber === last) throw cannotCreateFile(this.#failure);
+    }
+    this.#switchTo(this.#next, isReplaced);
   }
 
   async #openNext(): Promise<void> {
     try {
-      this.#next = await create(this.#disk, this.directory, this.#current.number + 1);
+      this.#next = await create(this.#disk, this.directory, this.#lastNumber + 1);
       this.#failure = null;
     } catch (error) {
       this.#failure = error;
@@ -376,7 +388,7 @@ export class ValueFiles implements ValueLog {
 
   /** Returns whether the numbers of the source's files will stay below those of the own files. */
   canBorrowFrom(source: ValueFiles): boolean {
-    return source.#current.number + SPLIT_NUMBER_GAP / 2 < Math.min(...this.#files.keys());
+    return source.#lastNumber + SPLIT_NUMBER_GAP / 2 < Math.min(...this.#files.keys());
   }
 
   /**
@@ -391,7 +403,7 @@ export class ValueFiles implements ValueLog {
   }
 
   #borrow(source: ValueFiles): void {
-    if (this.#borrowed.has(source.#current.number)) return;
+    if (this.#borrowed.has(source.#lastNumber)) return;
     for (const [number, file] of source.#files) {
       if (this.#borrowed.has(number)) continue;
       file.holders++;
@@ -510,7 +522,7 @@ export class ValueFiles implements ValueLog {
     return [...this.#files.values()].map((file) => {
       const { number, bytes, writing, holders, identity, isInherited } = file;
       const usedBytes = this.usedBytesOf(number);
-      const isClosed = number !== this.#current.number && writing + holders === 0;
+      const isClosed = !this.#current.includes(file) && writing + holders === 0;
       const isUnused = isClosed && usedBytes === 0;
       return { number, bytes, usedBytes, isHeld: holders > 0, isUnused, identity, isInherited };
     });
@@ -528,7 +540,7 @@ export class ValueFiles implements ValueLog {
       const found = this.#files.get(number);
       // Records may have started to refer to the file's last entries since it was listed.
       if (found === undefined || found.holders > 0 || this.usedBytesOf(number) > 0) continue;
-      strict.invariant?.(found !== this.#current, "the current file is never deleted");
+      strict.invariant?.(!this.#current.includes(found), "a current file is never deleted");
       this.#files.delete(number);
       this.diskBytes -= found.bytes;
       if (found.isInherited) this.inheritedBytes -= found.bytes;
@@ -574,10 +586,6 @@ export async function removeValueFiles(disk: Disk, directory: string): Promise<v
  */
 function numberAfter(last: number, clock: Clock): number {
   return Math.max(last + 1, Math.floor(clock.wallMs() / 1000));
-}
-
-function cannotCreateFile(cause: unknown): Error {
-  return new Error(`cannot create a new value log file: ${String(cause)}`, { cause });
 }
 
 async function create(disk: Disk, directory: string, number: number): Promise<ValueFile> {

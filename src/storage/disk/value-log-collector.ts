@@ -19,6 +19,7 @@ import { BATCH_BYTES } from "./value-batch.ts";
 import {
   byLocation,
   ENTRY_HEAD_BYTES,
+  EntryGroup,
   type EntryLocation,
   keyLengthOf,
   type ValueLog,
@@ -68,7 +69,10 @@ export class ValueLogCollector {
       ? this.#collectPages(files)
       : await this.#collect(files);
     try {
-      await this.#relocate(collected);
+      const images = collected.filter(({ isImage }) => isImage);
+      const values = collected.filter(({ isImage }) => !isImage);
+      await this.#relocate(values, EntryGroup.values);
+      await this.#relocate(images, EntryGroup.images);
     } finally {
       for (const { page } of collected) if (page !== undefined) nodes.endIo(page);
     }
@@ -89,7 +93,7 @@ export class ValueLogCollector {
     return moving;
   }
 
-  async #relocate(collected: Relocation[]): Promise<void> {
+  async #relocate(collected: Relocation[], group: EntryGroup): Promise<void> {
     const { log } = this.#store.residency!.reader;
     collected.sort((left, right) => byLocation(left.location, right.location));
     for (let from = 0; from < collected.length;) {
@@ -101,7 +105,7 @@ export class ValueLogCollector {
       const read = await this.#store.residency!.reader.readAll(moving);
       const entries = read.filter((entry) => entry !== null);
       if (entries.length > 0) {
-        const { file, offset: start } = await appendAll(log, entries);
+        const { file, offset: start } = await appendAll(log, entries, group);
         let offset = start;
         for (const [number, entry] of read.entries()) {
           if (entry === null) continue;
@@ -222,14 +226,18 @@ export class ValueLogCollector {
 }
 
 /** Appends entries with one write, and resolves to the location of the first. */
-async function appendAll(log: ValueLog, entries: readonly Buffer[]): Promise<EntryLocation> {
+async function appendAll(
+  log: ValueLog,
+  entries: readonly Buffer[],
+  group: EntryGroup,
+): Promise<EntryLocation> {
   const buffer = bufferPool.acquire(entries.reduce((sum, { length }) => sum + length, 0));
   let end = 0;
   for (const entry of entries) {
     buffer.set(entry, end);
     end += entry.length;
   }
-  const location = await log.append(buffer.subarray(0, end));
+  const location = await log.append(buffer.subarray(0, end), group);
   bufferPool.release(buffer);
   return location;
 }

@@ -30,6 +30,13 @@ export function byLocation(left: EntryLocation, right: EntryLocation): number {
   return left.file - right.file || left.offset - right.offset;
 }
 
+/**
+ * Selects the file for new entries. Images are replaced much sooner than values, so the two are
+ * kept apart. Pages count as values.
+ */
+export const EntryGroup = { values: 0, images: 1 } as const;
+export type EntryGroup = (typeof EntryGroup)[keyof typeof EntryGroup];
+
 export interface ValueLog {
   /** The compression for new entries. Each entry records its own compression. */
   readonly compression: Compression;
@@ -60,14 +67,14 @@ export interface ValueLog {
    */
   readRange(range: EntryLocation, target: Uint8Array): Promise<number>;
   /** Appends consecutive entries, and resolves to the location of the first. */
-  append(entries: Uint8Array): Promise<EntryLocation>;
+  append(entries: Uint8Array, group?: EntryGroup): Promise<EntryLocation>;
   /** Appends an entry synchronously. Returns null if the disk does not accept it. */
   appendNow?(entry: Uint8Array): EntryLocation | null;
   /** Reserves space for entries. The caller must promptly {@link write} or cancel all of it. */
-  reserve(bytes: number): EntryLocation;
+  reserve(bytes: number, group?: EntryGroup): EntryLocation;
   /**
    * Gives up reserved space that was not written, or whose write failed. Cancel the last range
-   * first, because only space at the end of the log can be used again.
+   * first, because only space at the end of a file can be used again.
    *
    * @param isReferenced Whether a record refers to the space, so that it must not be used again.
    */
