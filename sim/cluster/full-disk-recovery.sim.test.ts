@@ -247,10 +247,16 @@ test("a leader with free space leaves its full followers the space for FLUSHALL"
     replica.transferLeadership(leader!.identity.nodeId, "operator");
   await site.advance(1_500);
   expect(leader!.shards.led()).toHaveLength(9);
+  // Without snapshots, both logs fill up. The leader protects the later one, which its quorum needs.
+  for (const { host } of followers) host.storage.limitBytes = 0;
   for (const round of range(0, 60)) {
     await site.sendAll(range(0, 30).map((key) => ["DEL", nameOf(-30 * round - key - 1)]));
-    expect([first!.wal.hasReserveSpace, second!.wal.hasReserveSpace]).toEqual([true, true]);
+    expect([first!.wal.hasReserveSpace, second!.wal.hasReserveSpace]).toContain(true);
   }
+  const overdrafts = leader!.replicas.all.map(({ logSpace }) => logSpace.overdraftBytes);
+  const overdraftBytes = overdrafts.reduce((sum, bytes) => sum + bytes);
+  expect(overdraftBytes).toBeGreaterThan(0);
+  expect(overdraftBytes).toBeLessThan(first!.wal.reserveBytes);
   expect(await site.send("FLUSHALL")).toBe("OK");
 });
 
