@@ -5,10 +5,13 @@ import { v8Options } from "./v8-options.ts";
 
 // This needs a test, because V8 silently ignores an option that it no longer has.
 test.each(Object.entries(v8Options))(
-  "this V8 has the option %s, with a lower default",
+  "this V8 has the option %s, with another default",
   (option, value) => {
     const options = execFileSync(process.execPath, ["--v8-options"], { encoding: "utf8" });
     const found = new RegExp(`--${option} .*\\n.*default: (?:--${option}=)?(\\d+)`).exec(options);
-    expect(Number(found?.[1])).toBeLessThan(value);
+    const [low, high] = option.startsWith("invocation")
+      ? [value, Number(found?.[1])]
+      : [Number(found?.[1]), value];
+    expect(low).toBeLessThan(high);
   },
 );

@@ -3,6 +3,9 @@ import module from "node:module";
 import { setFlagsFromString } from "node:v8";
 import { isNodeJs } from "../../platform/system/runtime.ts";
 
+/** V8 has Maglev, its fast optimizing compiler, since Node.js 22. */
+const HAS_MAGLEV = Number.parseInt(process.versions.v8) >= 12;
+
 /** The options by their V8 flag names. */
 export const v8Options: Readonly<Record<string, number>> = {
   // The inlining limits in bytes of bytecode, per function and in total, so that a command's hot
@@ -12,6 +15,8 @@ export const v8Options: Readonly<Record<string, number>> = {
   // The data is off-heap, so V8 sees a heap that does not grow and runs a full collection after
   // every 10 MB of new buffers. That costs a fifth of the CPU time of nodes that are being filled.
   "heap-growing-percent": 100,
+  // Most functions run once per batch of commands, so a new node reaches the default of 400 late.
+  ...(HAS_MAGLEV && { "invocation-count-for-maglev": 100 }),
 };
 
 /**
