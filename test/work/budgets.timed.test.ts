@@ -22,11 +22,11 @@ const COLUMNS = [
  * bytes are those of unoptimized code, which allocates several times as much as a warm node.
  */
 const BUDGETS = {
-  GET: [148, 136, 2_000, 1, 1, 1, 0],
-  SET: [876, 535, 14_200, 1, 2, 1, 0],
-  EVALSHA: [1_674, 802, 44_500, 1, 2, 1, 0],
-  "SET, leader": [1_750, 640, 34_500, 4.3, 6, 3.7, 4],
-  "SET, follower": [960, 412, 18_500, 1.8, 2.8, 3.5, 2],
+  GET: [145, 134, 2_200, 1, 1, 1, 0],
+  SET: [693, 496, 13_000, 1, 2, 1, 0],
+  EVALSHA: [1_360, 750, 20_500, 1, 2, 1, 0],
+  "SET, leader": [1_140, 586, 21_500, 3.1, 4.1, 2.3, 2],
+  "SET, follower": [475, 305, 12_000, 1.1, 2.1, 1.2, 1],
 };
 type Row = keyof typeof BUDGETS;
 

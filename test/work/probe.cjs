@@ -27,7 +27,8 @@ function readCounters() {
  */
 function stretchShortTimers() {
   const { setTimeout } = timers;
-  timers.setTimeout = (run, ms, ...rest) => setTimeout(run, ms === COMMIT_NOTICE_MS ? 100 : ms, ...rest);
+  timers.setTimeout = (run, ms, ...rest) =>
+    setTimeout(run, ms === COMMIT_NOTICE_MS ? 100 : ms, ...rest);
   syncBuiltinESMExports();
 }
 
