@@ -156,6 +156,7 @@ describe.each([2 * HOUR_MS, -2 * HOUR_MS])("one of three clocks is off by %i ms"
     await site.until(() => site.fleet.serving.length === 3);
     await pass(site, 200);
     await expectTrueTime(site, founder);
+    expect(await site.sendTo(founder, "GET", "alone")).toBe("1");
   });
 
   test("when only it and one other node restart", async () => {

@@ -40,7 +40,9 @@ test("consecutive writes take one append per follower, and are applied in batche
   for (let count = 0; count < 200; count++) await site.run(client.call(...SET));
   const appends = sends.mock.calls.filter(([, { type }]) => type === MessageType.append);
   expect(appends.length).toBeLessThan(2 * 200 * 1.05);
-  expect(applies.mock.calls.length).toBeLessThanOrEqual(Math.ceil((site.world.nowMs - startMs) / 2) + 1);
+  expect(applies.mock.calls.length).toBeLessThanOrEqual(
+    Math.ceil((site.world.nowMs - startMs) / 2) + 1,
+  );
 });
 
 test("followers apply the last write within a few milliseconds", async () => {
@@ -67,7 +69,13 @@ test.each([
     ],
   ],
   ["a change feed", [["CONFIG", "SET", "changefeed-retention", "1mb 1h"]]],
-  ["stale reads", [["KV.CONSISTENCY", "stale"], ["GET", "key"]]],
+  [
+    "stale reads",
+    [
+      ["KV.CONSISTENCY", "stale"],
+      ["GET", "key"],
+    ],
+  ],
 ])("a follower with %s applies writes at once", async (_name, commands) => {
   const { site, follower, lagMsOf } = await setUp();
   const client = site.clientAt(follower);
@@ -89,6 +97,18 @@ test("a follower applies at once what it has forwarded", async () => {
     return lastIndex - appliedIndex;
   };
   expect([lagOf(follower), lagOf(other)]).toEqual([0, 1]);
+});
+
+test.each([
+  ["WAIT", "2", "0"],
+  ["WAITAOF", "1", "2", "0"],
+])("followers apply writes at once after %s", async (...wait) => {
+  const { site, leader, follower, nodeOf } = await setUp();
+  const client = site.clientAt(leader);
+  await site.run(client.callAll([SET, wait]));
+  await site.advance(0.5);
+  const { appliedIndex } = nodeOf(leader).system.replica;
+  expect(nodeOf(follower).system.replica.appliedIndex).toBe(appliedIndex);
 });
 
 test("all followers apply a change of shared data at once", async () => {

@@ -247,7 +247,7 @@ test("a leader with free space leaves its full followers the space for FLUSHALL"
     replica.transferLeadership(leader!.identity.nodeId, "operator");
   await site.advance(1_500);
   expect(leader!.shards.led()).toHaveLength(9);
-  // Without snapshots, both logs fill up. The leader protects the later one, which its quorum needs.
+  // Without snapshots, both logs fill up. The leader protects the one that its quorum needs.
   for (const { host } of followers) host.storage.limitBytes = 0;
   for (const round of range(0, 60)) {
     await site.sendAll(range(0, 30).map((key) => ["DEL", nameOf(-30 * round - key - 1)]));

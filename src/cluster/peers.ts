@@ -177,7 +177,7 @@ export class Peers {
       entry.data =
         data.length > SLAB_ITEM_BYTES_MAX
           ? bufferPool.copyOf(data)
-          : local.receivedEntries.copy(data, viewOf(data), data.length);
+          : local.replica.receivedEntries.copy(data, viewOf(data), data.length);
     }
     if (this.#deps.splits.waiting.tryHold(local, message)) return;
     const { replica } = local;

@@ -3,13 +3,11 @@
 import { levelSupports } from "../base/features.ts";
 import { viewOf } from "../base/bytes.ts";
 import { invariant } from "../base/invariant.ts";
-import { Slab } from "../base/slab.ts";
 import type { DataCommand } from "../commands/command.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
 import type { ValueFiles } from "../storage/disk/value-files.ts";
 import type { SnapshotMetadata } from "../raft/types.ts";
 import type { Applier, ShardState } from "../replica/apply/applier.ts";
-import { COMMIT_NOTICE_MS_MAX } from "../replica/commit-notice-timer.ts";
 import { Expirer } from "../replica/expiry/expirer.ts";
 import { Releaser } from "../replica/expiry/releaser.ts";
 import { ForwardReceiver } from "../replica/forwarding/forward-receiver.ts";
@@ -101,8 +99,6 @@ export class Shard implements ShardEndpoint {
    */
   readonly forwarder: Forwarder;
   readonly receiver: ForwardReceiver;
-  /** The memory for the short entries that this replica receives. */
-  readonly receivedEntries: Slab = new Slab();
   /** Proposes the deletion of expired keys and fields. */
   readonly expirer: Expirer;
   readonly #deps: ShardDeps;
@@ -142,8 +138,7 @@ export class Shard implements ShardEndpoint {
     const { clock } = this.#deps.environment;
     if (serving) return replica.hasOneVoter ? 0 : leaseExpiry.expiredForMs(clock.monotonicMs());
     // A former leader of this shard keeps reporting the lags of the other shards that it leads.
-    const withheldMs = replica.commitIndex < replica.lastIndex ? COMMIT_NOTICE_MS_MAX : 0;
-    const ageMs = Math.max(this.stalenessMs, replica.leaderSilentMs) + withheldMs;
+    const ageMs = Math.max(this.stalenessMs, replica.leaderSilentMs) + replica.commitLateMs;
     if (state.appliedIndex >= replica.commitIndex) return ageMs;
     // Either time can be ahead, so the earlier one gives the upper bound.
     const appliedAtMs = Math.min(state.hlcMs || Infinity, state.timeMs);

@@ -1,6 +1,7 @@
 // What the rest of the node may ask of a replica. The parts are protected: callers get facts,
 // operations, and narrow roles. `Replica` adds the event loop iteration that drives the parts.
 import { injectedBugs } from "../base/injected-bugs.ts";
+import { Slab } from "../base/slab.ts";
 import type { DataCommand } from "../commands/command.ts";
 import { visitSlots } from "../commands/internal/operation-keys.ts";
 import { isSoleVoter, membersOf } from "../raft/conf-change.ts";
@@ -18,6 +19,7 @@ import {
 import type { Args } from "../resp/args.ts";
 import type { ShardKeyspace } from "../storage/shard-keyspace.ts";
 import type { Applier, ShardState } from "./apply/applier.ts";
+import { COMMIT_NOTICE_MS_MAX } from "./commit-notice-timer.ts";
 import { Persister } from "./log/persister.ts";
 import type { Batch } from "./operations/batch.ts";
 import { OperationQueue } from "./operations/operation-queue.ts";
@@ -60,6 +62,8 @@ export abstract class ReplicaFacade {
   /** For measuring and tracing operations. */
   readonly timing: Pick<OperationQueue, "times" | "observeNewest">;
   readonly leaseExpiry: Readonly<Pick<LeaderLease, "untilMs" | "expiredForMs">>;
+  /** The memory for the short entries that this replica receives. */
+  readonly receivedEntries: Slab = new Slab();
   readonly scripts: Proposer["scripts"];
   readonly throttle: Proposer["throttle"];
   protected readonly hooks: ReplicaHooks;
@@ -176,6 +180,11 @@ export abstract class ReplicaFacade {
     return this.raft.commitIndex;
   }
 
+  /** How long ago the leader may have committed an entry without telling this follower. */
+  get commitLateMs(): number {
+    return this.commitIndex < this.lastIndex ? COMMIT_NOTICE_MS_MAX : 0;
+  }
+
   get appliedIndex(): number {
     return this.applier.appliedIndex;
   }
@@ -231,8 +240,8 @@ export abstract class ReplicaFacade {
   }
 
   /** See `Raft.advanceCommitNotices`. */
-  advanceCommitNotices(): boolean {
-    const isPending = this.raft.advanceCommitNotices();
+  advanceCommitNotices(isUrgent = false): boolean {
+    const isPending = this.raft.advanceCommitNotices(isUrgent);
     if (this.raft.hasReady()) this.scheduleIteration();
     return isPending;
   }

@@ -250,6 +250,11 @@ export class ClusterView {
     return keys;
   }
 
+  /** Makes the followers of this node's shards learn of all commits without delay. */
+  announceCommits(): void {
+    for (const { replica } of this.#cluster.node.shards.led()) replica.advanceCommitNotices(true);
+  }
+
   /** Asks another node how many replicas have the given log indexes of the shards that it leads. */
   replicationProgress(
     leader: number,

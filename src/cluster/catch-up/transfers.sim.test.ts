@@ -216,5 +216,6 @@ describe("a transfer in progress", () => {
       limits.transferStallMsMax / 3,
     );
     await cluster.until("the data are there", () => hasData(cluster, 4));
+    expect(begun(cluster)).toBe(2);
   });
 });

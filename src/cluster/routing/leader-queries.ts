@@ -64,6 +64,7 @@ export class LeaderQueries {
     const logged = progress.flatMap(({ shard, index }) => {
       const replica = this.#deps.shards.get(shard)?.replica;
       if (replica === undefined || (index === 0 && !replica.serving)) return [];
+      replica.advanceCommitNotices(true);
       const { commitIndex } = replica;
       const { persistedIndex } = replica.log;
       const wanted = index === 0 ? commitIndex : index;
@@ -124,6 +125,7 @@ export class LeaderQueries {
     const replica = this.#deps.shards.get(shard)?.replica;
     // Until a leader serves, its commit index may be below that of an acknowledged write.
     if (replica?.serving !== true) return null;
+    replica.advanceCommitNotices(true);
     const index = wanted === 0 ? replica.commitIndex : wanted;
     const hasIndex = (id: number): boolean =>
       (id === replica.nodeId ? replica.log.persistedIndex : (replica.progressOf(id)?.match ?? 0)) >=

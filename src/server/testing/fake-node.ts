@@ -398,6 +398,8 @@ export class FakeNode implements NodeView, ClusterReports {
     return [];
   }
 
+  announceCommits(): void {}
+
   async replicationProgress(): Promise<[]> {
     return [];
   }

@@ -47,6 +47,8 @@ export class AwaitedWrites {
   constructor(node: NodeView, slots: WrittenSlots) {
     this.#node = node;
     this.#slots = slots;
+    // Applications use `WAIT` before they read from a replica.
+    node.announceCommits();
   }
 
   /** Returns the minimum counts over the shards. */
