@@ -90,7 +90,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "acknowledged users and scripts hold on every node",
   },
   lockWaitsForLaterReservation: {
-    seed: 15,
+    seed: 127,
     short: true,
     workload: "hot keys",
     rule: "the slot gate has no deadlock",
@@ -298,7 +298,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EQUAL_STATES,
     equivalents: [{ rule: SINGLE_NODE, reason: "A client can receive the wrong reply first." }],
   },
-  resentReadSeesLaterWrite: { seed: 36, short: true, workload: "equivalence", rule: SINGLE_NODE },
+  resentReadSeesLaterWrite: { seed: 52, short: true, workload: "equivalence", rule: SINGLE_NODE },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
     seed: 1,
