@@ -1,7 +1,7 @@
 // The leader's view of one follower: how far its log matches, and which appends are in flight. The
 // states and names follow etcd's tracker package.
 import { invariant } from "../base/invariant.ts";
-import type { Index, NodeId, ProgressState, ProgressView, Term } from "./types.ts";
+import type { Entry, Index, NodeId, ProgressState, ProgressView, Term } from "./types.ts";
 
 /**
  * The flow control window of unacknowledged appends, limited in number and in bytes. It is a ring
@@ -127,6 +127,8 @@ export class Progress {
   sentTerm: Term = 0;
   /** The first index that is being read from the WAL files for the member, or 0 if none is. */
   fetchingFrom: Index = 0;
+  /** The entries after `sentIndex` that were read from these files, but did not fit the window. */
+  fetched: readonly Entry[] | null = null;
   /** In the snapshot state: a lower bound for the index of the snapshot in transit. */
   snapshotIndex: Index = 0;
 
@@ -154,6 +156,7 @@ export class Progress {
     this.advanced = false;
     this.sentIndex = 0;
     this.fetchingFrom = 0;
+    this.fetched = null;
     this.snapshotIndex = 0;
     this.inflights.reset();
   }
@@ -163,6 +166,7 @@ export class Progress {
       this.state === "snapshot" ? Math.max(this.match, this.snapshotIndex) + 1 : this.match + 1;
     this.state = "probe";
     this.next = next;
+    this.fetched = null;
     this.acceptsLateCommit = false;
     this.probeSent = false;
     this.isSendQueueFull = false;
@@ -181,6 +185,7 @@ export class Progress {
 
   becomeSnapshot(index: Index): void {
     this.state = "snapshot";
+    this.fetched = null;
     this.acceptsLateCommit = false;
     this.probeSent = false;
     this.isSendQueueFull = false;

@@ -521,6 +521,26 @@ describe("compaction", () => {
 });
 
 describe("compacted entries", () => {
+  test("are not read again if they did not fit into the window", () => {
+    const core = leaderOfThree({ entryBytesPerMessageMax: 1, inflightMessagesMax: 1 });
+    const acknowledge = (from: number, index: number) =>
+      core.step(message({ type: MessageType.appendResponse, term: 2, from, index }));
+    for (let count = 0; count < 4; count++) core.propose(new Uint8Array(1));
+    pump(core);
+    acknowledge(2, 5);
+    pump(core);
+    core.compact(4);
+    acknowledge(3, 1);
+    const [request] = core.ready().entriesRequests;
+    core.supplyEntries(request!, { termBefore: 2, entries: [2, 3, 4].map((at) => entry(at, 2)) });
+    for (const index of [2, 3, 4, 5]) {
+      const { messages, entriesRequests } = core.ready();
+      expect(entriesRequests).toEqual([]);
+      expect(messages).toMatchObject([{ to: 3, logTerm: 2, entries: [{ index }] }]);
+      acknowledge(3, index);
+    }
+  });
+
   test("are requested again if they arrive while the send queue is full", () => {
     const core = leaderOfThree();
     for (let count = 0; count < 4; count++) core.propose(new Uint8Array(1));

@@ -147,6 +147,11 @@ const FETCHED_MESSAGE_BYTES_MIN = 512;
 function requestEntries(raft: RaftState, progress: Progress): void {
   const { id: to, next: from } = progress;
   if (!progress.active || progress.inflights.full || progress.fetchingFrom === from) return;
+  const { fetched } = progress;
+  if (fetched?.[0]!.index === from) {
+    appendFetched(raft, progress, progress.sentTerm, fetched);
+    return;
+  }
   // If the member needs the whole log, send a snapshot instead, which is usually smaller.
   if (from === 1) {
     requestSnapshot(raft, progress);
@@ -206,8 +211,11 @@ function appendFetched(
     bytes += entryBytes(entry);
     if (at > from && bytes > raft.config.entryBytesPerMessageMax) {
       append(raft, progress, previousTerm, entries.slice(from, at));
-      // Stop after one probe, or when the window is full. The rest is read again later.
-      if (progress.state !== "replicate" || progress.inflights.full) return;
+      if (progress.state !== "replicate") return;
+      if (progress.inflights.full) {
+        progress.fetched = entries.slice(at);
+        return;
+      }
       previousTerm = entries[at - 1]!.term;
       [from, bytes] = [at, entryBytes(entry)];
     }
@@ -227,6 +235,7 @@ function recordInflight(progress: Progress, entries: readonly Entry[]): void {
   let bytes = 0;
   for (const entry of entries) bytes += entryBytes(entry);
   progress.next += entries.length;
+  progress.fetched = null;
   progress.sentIndex = progress.next - 1;
   progress.sentTerm = entries.at(-1)!.term;
   progress.inflights.add(progress.sentIndex, bytes);
