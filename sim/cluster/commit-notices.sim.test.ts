@@ -1,8 +1,7 @@
 // Tests that followers learn of commits with later entries, unless something waits on their state.
 import { expect, test, vi } from "vitest";
 import { MessageType } from "../../src/raft/types.ts";
-import { COMMIT_NOTICE_MS_MAX } from "../../src/replica/commit-notice-timer.ts";
-import { ClusterFixture } from "./testing/cluster-fixture.ts";
+import { ClusterFixture, plain } from "./testing/cluster-fixture.ts";
 
 const SET = ["SET", "key", "value"];
 const LINK_MS = 0.05;
@@ -49,7 +48,7 @@ test("followers apply the last write within a few milliseconds", async () => {
   const { follower, lagMsOf } = await setUp();
   const lagMs = await lagMsOf(follower);
   expect(lagMs).toBeGreaterThan(1);
-  expect(lagMs).toBeLessThan(COMMIT_NOTICE_MS_MAX + 1);
+  expect(lagMs).toBeLessThan(5);
 });
 
 test.each([
@@ -84,6 +83,19 @@ test.each([
     await site.advance(100);
   }
   expect(await lagMsOf(follower)).toBeLessThan(1);
+});
+
+test("the first stale read with a bound finds the latest write", async () => {
+  const { site, leader, follower } = await setUp();
+  await site.advance(2_000);
+  await site.sendTo(leader, ...SET);
+  await site.advance(0.5);
+  const commands = [
+    ["KV.CONSISTENCY", "stale", "10000"],
+    ["GET", "key"],
+  ];
+  const replies = await site.run(site.clientAt(follower).callAll(commands));
+  expect(replies.map(plain)).toEqual(["OK", "value"]);
 });
 
 test("a follower applies at once what it has forwarded", async () => {

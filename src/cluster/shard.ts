@@ -138,7 +138,7 @@ export class Shard implements ShardEndpoint {
     const { clock } = this.#deps.environment;
     if (serving) return replica.hasOneVoter ? 0 : leaseExpiry.expiredForMs(clock.monotonicMs());
     // A former leader of this shard keeps reporting the lags of the other shards that it leads.
-    const ageMs = Math.max(this.stalenessMs, replica.leaderSilentMs) + replica.commitLateMs;
+    const ageMs = Math.max(this.stalenessMs, replica.leaderSilentMs);
     if (state.appliedIndex >= replica.commitIndex) return ageMs;
     // Either time can be ahead, so the earlier one gives the upper bound.
     const appliedAtMs = Math.min(state.hlcMs || Infinity, state.timeMs);

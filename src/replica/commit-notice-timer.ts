@@ -2,9 +2,8 @@
 // further entry has carried them. See `raft/commit-notices.ts`.
 import type { Scheduler, Timer } from "../platform/clock.ts";
 
+/** A follower on whose state nothing waits learns of a commit after one to two intervals. */
 const INTERVAL_MS = 2;
-/** How much later a follower on whose state nothing waits learns of a commit. */
-export const COMMIT_NOTICE_MS_MAX: number = 2 * INTERVAL_MS;
 
 /** A leader that has withheld its commit index. */
 export interface NoticeSource {

@@ -19,7 +19,6 @@ import {
 import type { Args } from "../resp/args.ts";
 import type { ShardKeyspace } from "../storage/shard-keyspace.ts";
 import type { Applier, ShardState } from "./apply/applier.ts";
-import { COMMIT_NOTICE_MS_MAX } from "./commit-notice-timer.ts";
 import { Persister } from "./log/persister.ts";
 import type { Batch } from "./operations/batch.ts";
 import { OperationQueue } from "./operations/operation-queue.ts";
@@ -30,6 +29,9 @@ import { hasDueKey } from "./reads/due-keys.ts";
 import { LeaderLease, LeaseGuard } from "./reads/lease.ts";
 import type { ReplicaHooks, ReplicaHost, ReplicaOptions } from "./replica-host.ts";
 import { ShardClock } from "./shard-clock.ts";
+
+/** By this time, a heartbeat has carried the commit index, unless the leader has failed. */
+const WITHHELD_MS_MAX = 100;
 
 /** The state that a replica starts from. */
 export interface LoadedReplica {
@@ -180,9 +182,9 @@ export abstract class ReplicaFacade {
     return this.raft.commitIndex;
   }
 
-  /** How long ago the leader may have committed an entry without telling this follower. */
-  get commitLateMs(): number {
-    return this.commitIndex < this.lastIndex ? COMMIT_NOTICE_MS_MAX : 0;
+  /** Whether a live leader may be withholding the commit index from this follower. */
+  get mayLackCommit(): boolean {
+    return this.raft.mayLackCommit && this.leaderSilentMs < WITHHELD_MS_MAX;
   }
 
   get appliedIndex(): number {

@@ -150,7 +150,9 @@ function servesStale(shard: Shard, ageMsMax: number, command: DataCommand, args:
   const { keyspace } = replica;
   shard.onStaleRead();
   const isBounded = ageMsMax !== Infinity;
-  if (replica.isStateLost || (isBounded && shard.dataAgeMs > ageMsMax)) return false;
+  if (replica.isStateLost) return false;
+  // From the next entry on, this replica learns of commits at once.
+  if (isBounded && (replica.mayLackCommit || shard.dataAgeMs > ageMsMax)) return false;
   const { ownership } = keyspace;
   if (ownership.isAllWritable) return true;
   // The slot map can learn of a migration before this replica has received the keys.
