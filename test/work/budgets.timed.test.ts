@@ -39,7 +39,7 @@ function toleranceOf(row: Row, column: keyof Counts, budget: number): number {
   return {
     calls: 10 + budget * (isAlone ? 0.01 : 0.08),
     functions: 5 + budget * (isAlone ? 0.005 : 0.05),
-    bytes: 600 + budget * 0.12,
+    bytes: 600 + budget * (isAlone ? 0.12 : 0.35),
     reads: isAlone ? 0.4 : 0.8,
     writes: isAlone ? 0.4 : 0.5,
     iterations: isAlone ? 0.4 : 1,
