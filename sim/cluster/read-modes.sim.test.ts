@@ -357,6 +357,7 @@ test.each([
     // A lagging replica measures its age from the last entry that it has applied.
     await site.send(site.leader, "SET {a} old");
     await site.advance(500);
+    expect(await read(replica, "READONLY")).toBe("old");
     stopApplying(follower);
     if (fault === "lags") stopApplying(replica);
     else site.isolate(replica);
