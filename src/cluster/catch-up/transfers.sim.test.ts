@@ -199,7 +199,7 @@ describe("a transfer in progress", () => {
     const { cluster, leader } = await joining(6);
     const since = cluster.world.clock.monotonicMs();
     cluster.kill(leader);
-    await cluster.until("it begins anew", () => begun(cluster) === 2, 10_000);
+    await cluster.until("the transfer restarts", () => begun(cluster) === 2, 10_000);
     expect(cluster.world.clock.monotonicMs() - since).toBeLessThan(limits.transferStallMsMax / 3);
     await cluster.until("the data are there", () => hasData(cluster, 4));
   });
@@ -211,7 +211,7 @@ describe("a transfer in progress", () => {
     await cluster.until("the offer is declined", () => countLogged(cluster, next, skipped) > 0);
     cluster.kill(leader);
     await cluster.until(
-      "it begins anew",
+      "the transfer restarts",
       () => begun(cluster) === 2,
       limits.transferStallMsMax / 3,
     );
