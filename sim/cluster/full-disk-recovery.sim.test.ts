@@ -13,6 +13,8 @@ const VALUE = "v".repeat(2 * KIB);
 /** The snapshot of this many keys is larger than the reserve file, and their names than the log. */
 const KEYS = 1_200;
 const TTL_MS = 60_000;
+/** A full follower asks for a snapshot every five seconds, and the first may only free space. */
+const RESYNC_MS = 15_000;
 const nameOf = (key: number): string => `${key}:`.padEnd(KIB, "k");
 const range = (from: number, to: number): number[] =>
   Array.from({ length: to - from }, (_, at) => from + at);
@@ -247,17 +249,61 @@ test("a leader with free space leaves its full followers the space for FLUSHALL"
     replica.transferLeadership(leader!.identity.nodeId, "operator");
   await site.advance(1_500);
   expect(leader!.shards.led()).toHaveLength(9);
-  // Without snapshots, both logs fill up. The leader protects the one that its quorum needs.
+  // Without snapshots, both logs fill up.
+  const limits = followers.map(({ host }) => host.storage.limitBytes);
   for (const { host } of followers) host.storage.limitBytes = 0;
   for (const round of range(0, 60)) {
     await site.sendAll(range(0, 30).map((key) => ["DEL", nameOf(-30 * round - key - 1)]));
-    expect([first!.wal.hasReserveSpace, second!.wal.hasReserveSpace]).toContain(true);
+    expect([first!.wal.hasReserveSpace, second!.wal.hasReserveSpace]).toEqual([true, true]);
   }
   const overdrafts = leader!.replicas.all.map(({ logSpace }) => logSpace.overdraftBytes);
   const overdraftBytes = overdrafts.reduce((sum, bytes) => sum + bytes);
   expect(overdraftBytes).toBeGreaterThan(0);
   expect(overdraftBytes).toBeLessThan(first!.wal.reserveBytes);
+  for (const [at, { host }] of followers.entries()) host.storage.limitBytes = limits[at]!;
   expect(await site.send("FLUSHALL")).toBe("OK");
+  await site.advance(RESYNC_MS);
+  await site.expectRecovered();
+});
+
+describe.each<Layout>([
+  { nodes: 3, shards: 3, onDisk: "none" },
+  { nodes: 3, shards: 1, onDisk: "all" },
+  ...repeats<Layout>(
+    { nodes: 3, shards: 1, onDisk: "none" },
+    { nodes: 3, shards: 3, onDisk: "all" },
+  ),
+])("one full follower, $shards shards, $onDisk on disk", (layout) => {
+  async function start() {
+    const site = await SmallDisks.start(layout, 128 * MIB);
+    const machine = site.fleet.machines.find((other) => other !== site.fleet.leader)!;
+    return { site, storage: machine.host.storage, follower: machine.server!.cluster.node };
+  }
+
+  test("catches up after FLUSHALL if another program filled its disk", async () => {
+    const { site, storage, follower } = await start();
+    for (const key of range(0, 60)) await site.send("SET", `large${key}`, VALUE.repeat(50));
+    storage.limitBytes = storage.usedBytes;
+    await site.advance(1_500);
+    await site.write([], 2_000);
+    expect([follower.wal.isBlocked, follower.wal.hasReserveSpace]).toEqual([false, true]);
+    expect(follower.diskSpace.isLogFull || follower.diskSpace.isFull).toBe(true);
+    expect(await site.send("FLUSHALL")).toBe("OK");
+    await site.advance(RESYNC_MS);
+    await site.expectRecovered();
+  });
+
+  test.runIf(layout.onDisk === "none")("catches up when the data fits its disk again", async () => {
+    const { site, storage, follower } = await start();
+    storage.limitBytes = DISK_BYTES;
+    await site.write([], 5_000);
+    expect([follower.wal.isBlocked, follower.diskSpace.isFull]).toEqual([false, true]);
+    for (let key = KEYS; key < site.keys; key += 100)
+      await site.insist("DEL", ...range(key, key + 100).map(nameOf));
+    await site.advance(RESYNC_MS);
+    await site.expectRecovered();
+    expect(await site.send("DBSIZE")).toBe(`${KEYS + 1}`);
+  });
 });
 
 test("a snapshot that cannot fit fails without using disk space", async () => {

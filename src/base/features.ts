@@ -88,7 +88,7 @@ export const LEVELS = [
       "keylessTokens",
     ],
   },
-  { level: 15, release: "0.6.0", features: ["clockRewinds", "expiryBySlot"] },
+  { level: 15, release: "0.6.0", features: ["clockRewinds", "expiryBySlot", "boundedSnapshots"] },
 ] as const;
 
 type Level = (typeof LEVELS)[number];

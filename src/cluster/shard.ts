@@ -6,7 +6,7 @@ import { invariant } from "../base/invariant.ts";
 import type { DataCommand } from "../commands/command.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
 import type { ValueFiles } from "../storage/disk/value-files.ts";
-import type { SnapshotMetadata } from "../raft/types.ts";
+import type { Message, SnapshotMetadata } from "../raft/types.ts";
 import type { Applier, ShardState } from "../replica/apply/applier.ts";
 import { Expirer } from "../replica/expiry/expirer.ts";
 import { Releaser } from "../replica/expiry/releaser.ts";
@@ -259,6 +259,19 @@ export class Shard implements ShardEndpoint {
     return this.#staleReadTicks > 0 || changes !== null || context.observer !== null;
   }
 
+  /** A follower that declines entries catches up with a snapshot, as soon as one fits. */
+  #hasSpaceFor(append: Message): boolean {
+    const { logSpace, diskSpace } = this.#deps;
+    const admission = logSpace.admit(append, this.replica.conf);
+    if (admission === "declined") {
+      this.replica.declineEntries();
+      const { storedBytes } = this.memory;
+      const fileBytes = this.values === null ? this.maintenance.snapshotBytes : storedBytes;
+      this.transfers.request(diskSpace.replacementBytesMax(storedBytes, fileBytes));
+    }
+    return admission === "accepted";
+  }
+
   onStaleRead(): void {
     this.#staleReadTicks = STALE_READ_TICKS;
   }
@@ -369,6 +382,7 @@ export class Shard implements ShardEndpoint {
       mayApply: (entry) => splits.mayApply(this, entry) && corruption.mayApply(this, entry),
       onApplyFailed: (error) => this.valueMaintenance?.onApplyFailed(error) ?? false,
       isWatched: () => this.#isWatched,
+      mayAppend: (message) => this.#deps.logSpace.isAmple || this.#hasSpaceFor(message),
       onClockRewound: (byMs) =>
         this.#deps.environment.report("warn", "shard clock set back", { shard: this.id, byMs }),
       writeBytesMax: () => this.memory.writeBytesMax,
@@ -433,6 +447,7 @@ export class Shard implements ShardEndpoint {
       store,
       pacer: transferPacer,
       mayInstall: () => splits.mayDiscardState(this),
+      makeSpace: (bytes) => this.#deps.diskSpace.makeSpaceForTransfer(bytes),
       newApplier: () => this.#connect(this.#deps.loader.newApplier(this.id, this.values)),
       release: (applier) => this.#release(applier),
       disk: values === null ? undefined : { values, snapshots, cache: memory.cache! },

@@ -129,6 +129,8 @@ export function onHeartbeat(raft: RaftState, message: Message): void {
     raft.commitTo(message.commit);
   }
   raft.announcedNeededIndex = message.index;
+  response.reject = raft.decliningResponses > 0;
+  if (response.reject) raft.decliningResponses--;
   response.context = raft.untrustedIncarnation;
   response.round = message.round;
   response.commit = raft.durable.persistedCommit;

@@ -93,7 +93,8 @@ function onAcceptedAppend(raft: RaftState, progress: Progress, message: Message)
 /** Handles a heartbeat response. This resumes a paused probe and recovers from lost appends. */
 export function onHeartbeatResponse(raft: RaftState, message: Message): void {
   const progress = recordResponse(raft, message);
-  if (progress === null) return;
+  // A follower that rejects a heartbeat would drop the entries again. See `Raft.declineEntries`.
+  if (progress === null || message.reject) return;
   progress.probeSent = false;
   if (progress.isSendQueueFull) raft.appendsWanted = true;
   progress.isSendQueueFull = false;

@@ -123,6 +123,8 @@ export class RaftState {
   readonly notices: CommitNotices = new CommitNotices();
   /** On a follower, the `rejectHint` of its acknowledgments. See `Raft.acceptLateCommit`. */
   acceptHint = 0;
+  /** On a follower, how many more heartbeat responses ask the leader not to resend entries. */
+  decliningResponses = 0;
   /** The current heartbeat round. It never decreases, even across terms. */
   round = 0;
   /** On a leader, true while the shell carries the heartbeat rounds. See `quiescence.ts`. */

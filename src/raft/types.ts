@@ -91,7 +91,7 @@ export type Vote = "refused" | "granted" | "doubtful";
  * | append | entry before `entries` | at most the leader's commit | entries, round, context |
  * | appendResponse | index: durable match, or rejected | durable commit | reject*, round, context |
  * | heartbeat | index: the oldest entry that a member may need | min(match, commit) | round |
- * | heartbeatResponse | - | durable commit | round, context |
+ * | heartbeatResponse | - | durable commit | round, context, reject |
  * | snapshot | - | - | snapshot |
  * | readIndex | - | - | context |
  * | readIndexResponse | index to wait for | - | context, reject |

@@ -215,6 +215,11 @@ export abstract class ReplicaFacade {
     this.raft.loseState();
   }
 
+  /** See `Raft.declineEntries`. */
+  declineEntries(): void {
+    this.raft.declineEntries();
+  }
+
   /** Continues with the entry that `ReplicaHooks.mayApply` refused. */
   resumeApplying(): void {
     this.raft.resumeApplying();

@@ -42,6 +42,8 @@ export interface ReplicaOptions {
 export interface ReplicaHooks {
   /** Called before writes are proposed. The node may add its own, such as evictions. */
   beforeWrites(): void;
+  /** Whether the disk has space for a leader's append. If not, the append is dropped. */
+  mayAppend(append: Message): boolean;
   /** Called with the entries that are about to be appended to the WAL. */
   beforeAppend(entries: readonly Entry[]): void;
   /** If this returns false, the entry is not applied until `resumeApplying` is called. */

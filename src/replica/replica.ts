@@ -366,7 +366,7 @@ export class Replica extends ReplicaFacade {
   /** Drops appends whose entries need memory or disk space that is short. The leader resends. */
   #shouldDropAppend(message: Message): boolean {
     const { raft } = this;
-    if (this.hooks.space.postpones(message.entries)) return true;
+    if (!this.hooks.mayAppend(message)) return true;
     if (this.#hasBackpressure !== true) return false;
     const bytesMax = this.options.cachedLogBytes + limits.unappliedLogBytesMax;
     return raft.appliedIndex < raft.commitIndex && raft.logBytes > bytesMax;

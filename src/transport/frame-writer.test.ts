@@ -48,6 +48,7 @@ const MESSAGES: readonly PeerMessage[] = [
     isWorking: true,
     loadedBytes: 1,
     index: 1,
+    bytesMax: 1,
   },
   {
     kind: "bootstrapReply",

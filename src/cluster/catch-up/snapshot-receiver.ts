@@ -3,6 +3,7 @@
 // arrives. The transfer survives leader changes, because a snapshot contains only committed state.
 import { bufferPool } from "../../base/buffer-pool.ts";
 import { failpoints } from "../../base/failpoints.ts";
+import { levelSupports } from "../../base/features.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { MessageType, type SnapshotMetadata } from "../../raft/types.ts";
@@ -85,6 +86,8 @@ interface SnapshotReceiverDeps {
   readonly pacer: Pick<TransferPacer, "onSent" | "onReceived" | "isLimitingSenders">;
   /** Whether a snapshot may replace the state now. A split may still depend on that state. */
   readonly mayInstall: () => boolean;
+  /** Called when a transfer begins, so that a full disk can release its reserve. */
+  readonly makeSpace: (bytes: number) => void;
   readonly newApplier: () => Applier;
   /** Releases the resources of a state from {@link newApplier} that will not be installed. */
   readonly release: (applier: Applier) => void;
@@ -128,10 +131,13 @@ export class SnapshotReceiver {
     return target instanceof IncomingState ? target.memoryBytes : 0;
   }
 
-  /** Requests a snapshot from the leader, because the local state is corrupt. */
-  requestSnapshot(leader: number): void {
-    const { shard } = this.#deps.replica.options;
-    this.#deps.transport.send(leader, { ...emptyStatus, shard, outcome: SnapshotOutcome.wanted });
+  /** See `SnapshotTransfers.request`. */
+  requestSnapshot(leader: number, bytesMax: number): void {
+    const { transport, replica } = this.#deps;
+    // An earlier release would send a snapshot of any size.
+    if (bytesMax > 0 && !levelSupports(transport.versionOf(leader), "boundedSnapshots")) return;
+    const { wanted: outcome } = SnapshotOutcome;
+    transport.send(leader, { ...emptyStatus, shard: replica.options.shard, outcome, bytesMax });
   }
 
   /** Handles the leader's report that this node's transfer is queued after other transfers. */
@@ -214,6 +220,7 @@ export class SnapshotReceiver {
     const { store, newApplier, disk, clock, report } = this.#deps;
     if (this.#receiving !== null) this.#fail(this.#receiving, "a newer transfer has started");
     this.#queued.from = 0;
+    this.#deps.makeSpace(chunk.totalBytes);
     const nowMs = clock.monotonicMs();
     // A transfer that a crash has interrupted may have left files.
     if (disk !== undefined) this.#cleanUp(() => disk.snapshots.removeUnsavedValues());

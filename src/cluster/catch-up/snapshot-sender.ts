@@ -119,6 +119,11 @@ export class SnapshotSender {
     return this.#history.get(to)?.hasFailedOnCorruption === true;
   }
 
+  /** Handles a follower's request for a snapshot of at most `bytesMax`, or of any size if 0. */
+  onWanted(to: number, bytesMax: number): void {
+    if (bytesMax === 0 || this.#deps.stateBytes() <= bytesMax) this.start({ to, indexMin: 0 });
+  }
+
   /** Queues a transfer to a follower, unless a sufficient one is already queued or in progress. */
   start({ to, indexMin }: SnapshotRequest): void {
     const { clock, replica, queue, pacer, shardId, transport } = this.#deps;
@@ -451,4 +456,5 @@ export const emptyStatus = {
   isWorking: false,
   loadedBytes: 0,
   index: 0,
+  bytesMax: 0,
 } as const;

@@ -51,7 +51,7 @@ export class SnapshotTransfers {
   onStatus(from: number, status: SnapshotStatus): void {
     if (status.outcome === SnapshotOutcome.waiting) this.receiver.onWaiting(from, status.detail);
     else if (status.outcome !== SnapshotOutcome.wanted) this.sender.onStatus(from, status);
-    else if (this.#deps.replica.serving) this.sender.start({ to: from, indexMin: 0 });
+    else if (this.#deps.replica.serving) this.sender.onWanted(from, status.bytesMax);
   }
 
   onPeerDown(id: number): void {
@@ -65,13 +65,18 @@ export class SnapshotTransfers {
 
   /** Requests a snapshot while the replica has a log but no state. Called on every tick. */
   requestLostState(): void {
+    if (this.#deps.replica.isStateLost) this.request(0);
+  }
+
+  /** Asks the leader for a snapshot if its state has at most `bytesMax`, or in any case if 0. */
+  request(bytesMax: number): void {
     const { clock, replica, expectsSplit } = this.#deps;
-    const { isStateLost, leader, nodeId: id } = replica;
-    if (!isStateLost || leader === 0 || leader === id || this.isReceiving || expectsSplit()) return;
+    const { leader, nodeId: id } = replica;
+    if (leader === 0 || leader === id || this.isReceiving || expectsSplit()) return;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#requestedMs < REQUEST_INTERVAL_MS) return;
     this.#requestedMs = nowMs;
-    this.receiver.requestSnapshot(leader);
+    this.receiver.requestSnapshot(leader, bytesMax);
   }
 
   /** Lists all transfers, for status reports. */

@@ -47,6 +47,8 @@ const FILES_NEEDED = 3;
  */
 const LOW_FACTOR = 2;
 const RESUME_FACTOR = 1.125;
+/** A full node replaces a state with the leader's only if that has shrunk to this share of it. */
+const REPLACEMENT_SHARE = 7 / 8;
 /** If the free space of two directories differs by more, they are on different file systems. */
 const SEPARATE_LOG_BYTES = 256 * 1024 * 1024;
 
@@ -157,6 +159,32 @@ export class DiskSpace {
   get snapshotBytesMax(): number {
     const { freeBytes, reserveBytes } = this.#snapshotDisk;
     return freeBytes + reserveBytes;
+  }
+
+  /** Whether more data would take the space that the memory engine keeps for its snapshots. */
+  get isOverfull(): boolean {
+    return this.#snapshotSpace.isOverfull;
+  }
+
+  /**
+   * Returns the size of the largest state that may replace a replica's state of `storedBytes`.
+   *
+   * @param fileBytes How much of the disk a copy of the current state would take.
+   */
+  replacementBytesMax(storedBytes: number, fileBytes: number): number {
+    // A part of the reserve stays for the snapshots that follow a flush.
+    const roomBytes = this.snapshotBytesMax - STARTS * this.#startBytes;
+    const factor = Math.max(1, storedBytes / Math.max(1, fileBytes));
+    const bytes = Math.max(this.#startBytes, roomBytes * factor);
+    const usefulBytes = this.isFull || this.isLogFull ? storedBytes * REPLACEMENT_SHARE : Infinity;
+    return Math.max(1, Math.floor(Math.min(bytes, usefulBytes, Number.MAX_SAFE_INTEGER)));
+  }
+
+  /** On a full disk, has the next check release the reserve for an incoming snapshot that fits. */
+  makeSpaceForTransfer(bytes: number): void {
+    const neededBytes = bytes + this.#startBytes / SNAPSHOT_MARGIN_DIVISOR;
+    if ((this.isFull || this.isLogFull) && neededBytes <= this.snapshotBytesMax)
+      this.#wantedBytes = Math.max(this.#wantedBytes, neededBytes);
   }
 
   /** Measures the free space again if it was below `bytes`. Returns null otherwise. */

@@ -1,6 +1,7 @@
-// Decides how much a leader may propose. An entry cannot be withdrawn, so one that does not fit
-// into the write-ahead logs (WAL) would block them. See docs/internals/wal-format.md.
+// Decides how much a leader may propose and a follower may append. An entry cannot be withdrawn, so
+// one that does not fit into a write-ahead log (WAL) blocks it. See docs/internals/wal-format.md.
 import type { Clock } from "../../platform/clock.ts";
+import type { ConfState, Message } from "../../raft/types.ts";
 import { type EntrySpace, UNCHECKED_ENTRY_BYTES } from "../../replica/operations/entry-space.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { Wal } from "../../wal/wal.ts";
@@ -18,7 +19,10 @@ const OVERDRAFT_SHARE = 1 / 6;
 const OVERDRAFT_LEAVES = 1 / 4;
 const SWEEPS_LEAVE = 1 / 12;
 
+type Admission = "accepted" | "postponed" | "declined";
+
 interface PeerSpace {
+  readonly reportedBytes: number;
   /** The position in this node's WAL, as in `appendedBytes`, at which the peer would be full. */
   readonly fullAt: number;
   /** How much more space the peer had than this node. */
@@ -41,6 +45,7 @@ export class LogSpace implements EntrySpace {
   #proposedUpTo = 0;
   #reservedBytes = 0;
   #reportAt = Infinity;
+  #declinedMs = Number.NEGATIVE_INFINITY;
 
   constructor(deps: LogSpaceDeps) {
     this.#deps = deps;
@@ -48,7 +53,9 @@ export class LogSpace implements EntrySpace {
 
   /** Returns the value of `logSpaceBytes` for a heartbeat that is being sent. */
   takeReport(): number {
-    const bytes = this.ownBytes;
+    // If two followers counted on each other's space, both could decline the same entry.
+    const isDeclining = this.#deps.clock.monotonicMs() - this.#declinedMs < FRESH_MS;
+    const bytes = isDeclining ? 0 : this.ownBytes;
     const isAmple = bytes >= AMPLE_BYTES;
     const stepBytes = isAmple ? Infinity : Math.max(UNCHECKED_ENTRY_BYTES, bytes * REPORT_SHARE);
     this.#reportAt = this.#durableBytes + stepBytes;
@@ -69,6 +76,7 @@ export class LogSpace implements EntrySpace {
     const { clock, replicas } = this.#deps;
     const bytes = reportedBytes || Infinity;
     this.#peers.set(from, {
+      reportedBytes: bytes,
       fullAt: replicas.log.appendedBytes + bytes - lagBytes,
       surplusBytes: bytes - this.ownBytes,
       atMs: clock.monotonicMs(),
@@ -164,11 +172,40 @@ export class LogSpace implements EntrySpace {
     return reserveLeftBytes >= reserveBytes * SWEEPS_LEAVE;
   }
 
-  postpones(entries: readonly { readonly data: Uint8Array }[]): boolean {
-    const { wal, diskSpace } = this.#deps;
-    if (wal.freeBytes - wal.keptBytes > AMPLE_BYTES || entries.length === 0) return false;
-    const bytes = entries.reduce((sum, { data }) => sum + data.length, 0);
-    return bytes > this.ownBytes && diskSpace.shortenLog();
+  /** Whether a follower has space for any append, so that it need not call {@link admit}. */
+  get isAmple(): boolean {
+    const { wal } = this.#deps;
+    return wal.freeBytes - wal.keptBytes > AMPLE_BYTES;
+  }
+
+  /**
+   * Decides on a follower's append. It is postponed while snapshots make space for it. If there is
+   * no space, it is declined, unless the quorum needs this node to accept it with its reserve.
+   */
+  admit({ index, entries, commit }: Message, conf: ConfState): Admission {
+    const { clock, diskSpace } = this.#deps;
+    if (entries.length === 0) return "accepted";
+    const bytes = entries.reduce((sum, { data }) => sum + data.length, 1);
+    const fits = bytes <= this.ownBytes;
+    if (fits && !diskSpace.isOverfull) return "accepted";
+    if (!fits && diskSpace.shortenLog()) return "postponed";
+    // The reserve is too small for a backlog, so a node that has one cannot help the quorum.
+    const hasBacklog = !fits && commit > index + entries.length;
+    const isNeeded = [conf.voters, conf.votersOutgoing].some((ids) => this.#isNeeded(ids, bytes));
+    if (isNeeded && !hasBacklog) return "accepted";
+    this.#declinedMs = clock.monotonicMs();
+    this.onRejected();
+    return "declined";
+  }
+
+  /** Whether these voters have no majority with space for `bytes` without this node. */
+  #isNeeded(voters: readonly number[], bytes: number): boolean {
+    const sinceMs = this.#deps.clock.monotonicMs() - FRESH_MS;
+    const others = voters.filter((id) => {
+      const peer = this.#peers.get(id);
+      return peer !== undefined && peer.atMs > sinceMs && peer.reportedBytes > bytes;
+    });
+    return voters.length > 0 && others.length <= voters.length >> 1;
   }
 
   /** The bytes that will be appended to the WAL, but have not been yet. */

@@ -7,6 +7,8 @@ import type { LocalShards } from "../local-shards.ts";
 /** Data leaves this many segments to the WAL, but at most this share of a very small disk. */
 const LOG_SEGMENTS = 3;
 const LOG_SHARE_MAX = 1 / 2;
+/** A follower's data may take this share of that space, if the quorum accepts more data. */
+const OVERFULL_SHARE = 1 / 3;
 /** New data is accepted again when there is space for this share of a segment. */
 const RESUME_SHARE = 1 / 8;
 /** Snapshots are due when the WAL can grow by less than a segment and this share of its size. */
@@ -28,6 +30,8 @@ export interface SnapshotDisk {
 export class SnapshotSpace {
   /** Whether new data must be rejected, because its snapshots would not fit. */
   isUsedUp = false;
+  /** Whether the data has grown beyond that point, because the other replicas have more space. */
+  isOverfull = false;
   /** Whether the WAL must leave `keptBytes` free. It need not if snapshots do not fit anyway. */
   isKept = false;
   keptBytes = 0;
@@ -82,13 +86,12 @@ export class SnapshotSpace {
     this.#reviewedBytes = neededBytes;
     const logBytes = Math.min(LOG_SEGMENTS * segmentBytes, this.#totalBytes * LOG_SHARE_MAX);
     const owedBytes = (holdsLog ? logBytes : 0) + Math.min(releasedBytes, allBytes);
-    const spareBytes = Math.min(
-      leftBytes + reserveBytes * RESERVE_SHARE,
-      this.#totalBytes - owedBytes - allBytes - largestBytes,
-    );
+    const unusedBytes = this.#totalBytes - owedBytes - allBytes - largestBytes;
+    const spareBytes = Math.min(leftBytes + reserveBytes * RESERVE_SHARE, unusedBytes);
     const resumeBytes = Math.min(segmentBytes * RESUME_SHARE, allBytes);
     this.isUsedUp = this.isUsedUp ? spareBytes < resumeBytes : didFit && spareBytes < 0;
     this.isKept = didFit && holdsLog;
+    this.isOverfull = (this.isKept || this.isOverfull) && -unusedBytes > logBytes * OVERFULL_SHARE;
     this.keptBytes = this.isKept ? Math.max(0, neededBytes - writtenBytes) : 0;
     this.isDue =
       this.isKept &&

@@ -26,8 +26,6 @@ export interface EntrySpace {
   bytesFor(voters: readonly number[]): number;
   /** How much of the reserve a shard's small writes may use until an entry fits again. */
   readonly overdraftBytesMax: number;
-  /** Whether a follower must refuse these entries for now, because its snapshots need the space. */
-  postpones(entries: readonly { readonly data: Uint8Array }[]): boolean;
   onProposed(bytes: number): void;
   onRejected(): void;
 }

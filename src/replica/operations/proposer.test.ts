@@ -20,7 +20,6 @@ const UNLIMITED = {
   space: {
     bytesFor: () => Infinity,
     overdraftBytesMax: 0,
-    postpones: () => false,
     onProposed() {},
     onRejected() {},
   },

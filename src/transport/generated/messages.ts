@@ -390,6 +390,7 @@ export interface SnapshotStatus {
   readonly isWorking: boolean;
   readonly loadedBytes: number;
   readonly index: number;
+  readonly bytesMax: number;
 }
 
 /** Decodes `SnapshotStatus`. Missing fields are zero, empty or undefined. */
@@ -403,6 +404,7 @@ export function readSnapshotStatus(pbf: PbfReader, end?: number): SnapshotStatus
     isWorking: false,
     loadedBytes: 0,
     index: 0,
+    bytesMax: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -414,6 +416,7 @@ export function readSnapshotStatus(pbf: PbfReader, end?: number): SnapshotStatus
     else if (field === 6) obj.isWorking = pbf.readBoolean();
     else if (field === 7) obj.loadedBytes = pbf.readVarint();
     else if (field === 8) obj.index = pbf.readVarint();
+    else if (field === 9) obj.bytesMax = pbf.readVarint();
   }
   return obj;
 }
@@ -428,6 +431,7 @@ export function writeSnapshotStatus(obj: SnapshotStatus, pbf: PbfWriter): void {
   if (obj.isWorking) pbf.writeBooleanField(6, obj.isWorking);
   if (obj.loadedBytes) pbf.writeVarintField(7, obj.loadedBytes);
   if (obj.index) pbf.writeVarintField(8, obj.index);
+  if (obj.bytesMax) pbf.writeVarintField(9, obj.bytesMax);
 }
 
 /** `Forward` in proto/kvorum.proto. */

@@ -160,6 +160,7 @@ export const messagesByKind: {
     isWorking: fc.boolean(),
     loadedBytes: uint53,
     index: uint53,
+    bytesMax: uint53,
   }),
   forward: fc.record({
     kind: fc.constant("forward"),
