@@ -9,6 +9,7 @@ import {
   fromSource,
   simulate,
   simulationNode,
+  testSlow,
   testNewerNodes,
   testProcesses,
 } from "./tiers.ts";
@@ -45,7 +46,7 @@ async function runFull(steps: Steps): Promise<void> {
   await checkSources(steps);
   await checkUnused(steps);
   await steps.test("unit tests", { projects: ["unit"] });
-  await steps.test("slow tests", { projects: ["scaled", "slow"], node: simulationNode(steps) });
+  await testSlow(steps, simulationNode(steps));
   await steps.test("smoke tests", { projects: ["smoke"] });
   await testProcesses(steps);
   // These runs check for differences between runtimes, which higher counts do not help to find.

@@ -25,6 +25,8 @@ export interface FileResult {
   readonly passed: readonly string[];
   readonly skipped: readonly string[];
   readonly failures: readonly Failure[];
+  /** Whether the worker process ended before the file did. */
+  readonly isUnfinished: boolean;
 }
 
 /** The results of one run of vitest. */
@@ -60,6 +62,7 @@ function resultOf(module: TestModule): FileResult {
       ...outside.map((error) => failureOf("", error)),
       ...[...module.children.allTests("failed")].flatMap(failuresOf),
     ],
+    isUnfinished: module.state() === "pending" || module.state() === "queued",
   };
 }
 

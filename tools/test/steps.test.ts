@@ -10,6 +10,8 @@ test.each([
   { project: "process", timeouts: [true, false], expected: false },
   { project: "process", timeouts: [], expected: false },
   { project: "slow", timeouts: [true], expected: false },
+  { project: "slow", timeouts: [], isUnfinished: true, expected: true },
+  { project: "slow", timeouts: [false], isUnfinished: true, expected: false },
 ])("a $project file with timeouts $timeouts is rerun: $expected", (row) => {
   const failures = row.timeouts.map((isTimeout) => ({ test: "t", message: "", isTimeout }));
   const file = {
@@ -19,6 +21,7 @@ test.each([
     passed: [],
     skipped: [],
     failures,
+    isUnfinished: row.isUnfinished ?? false,
   };
   expect(mayRerun(file)).toBe(row.expected);
 });

@@ -22,10 +22,13 @@ export interface Selection {
   readonly node?: string;
 }
 
-/** Whether a file may run a second time: it uses real time, and all its failures are timeouts. */
-export function mayRerun({ project, failures }: FileResult): boolean {
-  const hasOnlyTimeouts = failures.length > 0 && failures.every(({ isTimeout }) => isTimeout);
-  return hasOnlyTimeouts && REAL_TIME_PROJECTS.has(project);
+/**
+ * Whether a file may run a second time: it uses real time and all its failures are timeouts, or its
+ * worker process died before any test had failed.
+ */
+export function mayRerun({ project, failures, isUnfinished }: FileResult): boolean {
+  if (failures.length === 0) return isUnfinished;
+  return failures.every(({ isTimeout }) => isTimeout) && REAL_TIME_PROJECTS.has(project);
 }
 
 /** Runs steps with one set of environment variables, and counts their results. */
@@ -58,12 +61,13 @@ export class Steps {
     });
   }
 
-  /** Runs tests. A file that only timed out runs once more, alone. */
+  /** Runs tests. A file that only timed out or lost its worker runs once more, alone. */
   async test(name: string, selection: Selection): Promise<boolean> {
     return this.#timed(name, async () => {
       const { files, errors } = await this.#vitest(name, selection);
-      let hasPassed = errors.length === 0;
-      for (const error of errors) this.tally.fail(name, error);
+      // Each worker that died has left one error, and one file whose rerun or failure replaces it.
+      let hasPassed = errors.length <= files.filter(({ isUnfinished }) => isUnfinished).length;
+      if (!hasPassed) for (const error of errors) this.tally.fail(name, error);
       for (const file of files) {
         const final = mayRerun(file) ? await this.#rerun(name, file, selection) : file;
         this.tally.addFile(name, final);
@@ -75,15 +79,20 @@ export class Steps {
 
   /** The result of the second run if it passed, and otherwise the failures of both runs. */
   async #rerun(name: string, first: FileResult, selection: Selection): Promise<FileResult> {
-    console.log(`rerun  ${first.path}, because it timed out`);
+    const cause = first.isUnfinished ? "lost its worker process" : "timed out";
+    console.log(`rerun  ${first.path}, because it ${cause}`);
     const alone = { ...selection, projects: [first.project], args: [first.path] };
     const { files, errors } = await this.#vitest(`${name} rerun`, alone);
     const second = files.find(({ path }) => path === first.path);
-    if (second?.failures.length === 0 && errors.length === 0) {
-      this.tally.addFlaky(first.path);
+    if (second?.failures.length === 0 && !second.isUnfinished && errors.length === 0) {
+      this.tally.addFlaky(`${first.path} ${cause}`);
       return second;
     }
-    const outside = errors.map((message) => ({ test: "", message, isTimeout: false }));
+    const outside = [`it ${cause}`, ...errors].map((message) => ({
+      test: "",
+      message,
+      isTimeout: false,
+    }));
     return { ...first, failures: [...first.failures, ...(second?.failures ?? []), ...outside] };
   }
 

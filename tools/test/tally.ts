@@ -47,9 +47,9 @@ export class Tally {
     }
   }
 
-  /** Records that a file passed only when it was rerun. */
-  addFlaky(path: string): void {
-    this.#flaky.push(path);
+  /** Records that a file passed only when it was rerun. `what` has its path and the cause. */
+  addFlaky(what: string): void {
+    this.#flaky.push(what);
   }
 
   /** The slowest files, the flaky files, the failures, and last "N passed, N failed". */
@@ -57,7 +57,7 @@ export class Tally {
     const slowest = this.files.toSorted((a, b) => b.durationMs - a.durationMs);
     return [
       ...(slowest.length > SLOWEST_FILES ? slowestLines(slowest.slice(0, SLOWEST_FILES)) : []),
-      ...this.#flaky.map((path) => `FLAKY  ${path} timed out, and passed when it ran alone`),
+      ...this.#flaky.map((what) => `FLAKY  ${what}, and passed when it ran alone`),
       ...this.#failures.map((text) => `FAILED ${text}`),
       closingLine(this.totals),
     ].join("\n");

@@ -104,6 +104,17 @@ export async function quickTier(steps: Steps): Promise<void> {
   }
 }
 
+/** A worker retains the fixtures of the files that it has run, up to 7 GB for all slow tests. */
+const SLOW_PARTS = 3;
+
+/** Runs the slow and the scaled tests, in parts with workers of their own. */
+export async function testSlow(steps: Steps, node: string): Promise<void> {
+  for (let part = 1; part <= SLOW_PARTS; part++) {
+    const args = [`--shard=${part}/${SLOW_PARTS}`];
+    await steps.test(`slow tests, part ${part}`, { projects: ["scaled", "slow"], node, args });
+  }
+}
+
 /** The steps of `npm run test:full`. */
 export async function fullTier(steps: Steps): Promise<void> {
   const node = simulationNode(steps);
@@ -115,9 +126,6 @@ export async function fullTier(steps: Steps): Promise<void> {
   await testNewerNodes(steps, ["test/smoke/"]);
   // The slow tests leave no idle time, and each simulating process needs gigabytes of memory.
   await seeds;
-  await Promise.all([
-    steps.test("slow tests", { projects: ["scaled", "slow"], node }),
-    checkUnused(steps),
-  ]);
+  await Promise.all([testSlow(steps, node), checkUnused(steps)]);
   await steps.test("timed tests", { projects: ["timed"] });
 }
