@@ -306,6 +306,19 @@ describe.each<Layout>([
   });
 });
 
+test("a full follower helps a quorum whose other follower only seems to be available", async () => {
+  const site = await SmallDisks.start({ ...SINGLE, nodes: 3 }, 128 * MIB);
+  const leader = site.fleet.leader!;
+  const [full, other] = site.fleet.machines.filter((machine) => machine !== leader);
+  full!.host.storage.limitBytes = DISK_BYTES;
+  const { logSpace } = full!.server!.cluster.node;
+  while (!logSpace.isDeclining) await site.write([], site.keys + 10);
+  site.world.fabric.cut(leader.name, other!.name);
+  site.world.fabric.cut(other!.name, leader.name);
+  expect(String(await site.sendTo(leader, "DEL", nameOf(0)))).toBe("1");
+  expect(site.fleet.leader).toBe(leader);
+});
+
 test("a snapshot that cannot fit fails without using disk space", async () => {
   const site = await SmallDisks.start(SINGLE, 64 * MIB);
   await site.write([], KEYS);

@@ -8,13 +8,13 @@ import { SimCluster } from "./testing/sim-cluster.ts";
 const VALUE = "x".repeat(100_000);
 
 /**
- * Fills a machine's disk, and writes through machine `by` until its WAL reports that it is full.
+ * Fills a machine's disk, and writes through machine `by` until it reports that its WAL is full.
  */
 async function fillDisk(cluster: SimCluster, number: number, by: number): Promise<void> {
   const { storage } = cluster.world.host(`n${number}`);
   storage.limitBytes = storage.usedBytes;
   const { node } = cluster.machine(number).node!;
-  for (let write = 0; !node.diskSpace.isLogFull; write++) {
+  for (let write = 0; !node.localStatus.isLogFull(); write++) {
     expect(write).toBeLessThan(10_000);
     expect(await cluster.run(by, "set", `k${write % 10}`, VALUE)).toMatch(/^\+OK/);
   }
@@ -22,6 +22,8 @@ async function fillDisk(cluster: SimCluster, number: number, by: number): Promis
 
 /** Like {@link fillDisk}, but continues until a WAL write blocks and no snapshot can free space. */
 async function fillLog(cluster: SimCluster, number: number, by: number): Promise<void> {
+  // A follower accepts entries that do not fit if it has not noticed yet that the space is gone.
+  cluster.machine(number).node!.node.logSpace.admit = () => "accepted";
   await fillDisk(cluster, number, by);
   cluster.world.host(`n${number}`).storage.limitBytes = 0;
   for (let write = 0; write < 200; write++) await cluster.run(by, "set", `k${write % 10}`, VALUE);

@@ -6,6 +6,7 @@ import type { MemberDirectory } from "./membership/member-directory.ts";
 import { type MemberLag, combineLags } from "./membership/member-lags.ts";
 import type { NodeOptions } from "./node-environment.ts";
 import type { Capacity } from "./resources/capacity.ts";
+import type { LogSpace } from "./resources/log-space.ts";
 import type { DiskSpace } from "./resources/disk-space.ts";
 
 interface LocalStatusDeps {
@@ -15,6 +16,7 @@ interface LocalStatusDeps {
   readonly members: MemberDirectory;
   readonly cache: ValueCache | null;
   readonly diskSpace: DiskSpace;
+  readonly logSpace: LogSpace;
   readonly capacity: Capacity;
 }
 
@@ -45,7 +47,7 @@ export class LocalStatus {
   }
 
   isLogFull(): boolean {
-    return this.#deps.diskSpace.isLogFull;
+    return this.#deps.diskSpace.isLogFull || this.#deps.logSpace.isDeclining;
   }
 
   isDiskFull(): boolean {

@@ -197,7 +197,7 @@ export class KvorumNode {
     const capacity = (this.capacity = new Capacity(environment, shards, cache, diskSpace));
     const tokens = (this.tokens = new TokenMemoryLimit(shards));
     const localStatus = (this.localStatus = new LocalStatus({
-      nodeId, options, shards, members, cache, diskSpace, capacity,
+      nodeId, options, shards, members, cache, diskSpace, logSpace, capacity,
     }));
     const heartbeats = (this.heartbeats = new Heartbeats(clock, members.starting, localStatus, {
       send: (fields) => this.peers.sendHeartbeat(fields),

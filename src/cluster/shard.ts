@@ -58,6 +58,9 @@ import type { LogSpace } from "./resources/log-space.ts";
 /** A replica counts as serving stale reads for this long after the last one. */
 const STALE_READ_TICKS = 60_000 / TICK_MS;
 
+/** A full node replaces a state with the leader's only if that has shrunk to this share of it. */
+const SHRUNK_SHARE = 31 / 32;
+
 interface ShardDeps {
   readonly applyWaiters: ApplyWaiters;
   readonly environment: NodeEnvironment;
@@ -262,14 +265,23 @@ export class Shard implements ShardEndpoint {
   /** A follower that declines entries catches up with a snapshot, as soon as one fits. */
   #hasSpaceFor(append: Message): boolean {
     const { logSpace, diskSpace } = this.#deps;
-    const admission = logSpace.admit(append, this.replica.conf);
+    const { replica, transfers } = this;
+    // Entries could overtake that snapshot, whose file would then take space for nothing.
+    if (transfers.isReceiving && !replica.isStateLost && logSpace.isDeclining) return false;
+    const admission = logSpace.admit(append, replica.conf, replica.keyspace.ownership.count > 0);
     if (admission === "declined") {
-      this.replica.declineEntries();
-      const { storedBytes } = this.memory;
-      const fileBytes = this.values === null ? this.maintenance.snapshotBytes : storedBytes;
-      this.transfers.request(diskSpace.replacementBytesMax(storedBytes, fileBytes));
+      replica.declineEntries();
+      const usefulBytes = diskSpace.isShort ? this.memory.storedBytes * SHRUNK_SHARE : Infinity;
+      transfers.request(Math.ceil(Math.min(this.#replacementBytesMax, usefulBytes + 1)));
     }
     return admission === "accepted";
+  }
+
+  /** The size of the largest state whose snapshot fits on the disk beside the current one. */
+  get #replacementBytesMax(): number {
+    const { storedBytes } = this.memory;
+    const fileBytes = this.values === null ? this.maintenance.snapshotBytes : storedBytes;
+    return this.#deps.diskSpace.transferBytesMax(Math.max(1, storedBytes / (fileBytes + 1)));
   }
 
   onStaleRead(): void {
@@ -421,6 +433,7 @@ export class Shard implements ShardEndpoint {
 
   #newTransfers(store: LoadedShard["store"]): SnapshotTransfers {
     const { transport, splits, identity, replicas, transferPacer, environment } = this.#deps;
+    const { diskSpace, logSpace } = this.#deps;
     const { clock, report } = environment;
     const { values, snapshots, memory } = this;
     const sender = new SnapshotSender({
@@ -447,7 +460,12 @@ export class Shard implements ShardEndpoint {
       store,
       pacer: transferPacer,
       mayInstall: () => splits.mayDiscardState(this),
-      makeSpace: (bytes) => this.#deps.diskSpace.makeSpaceForTransfer(bytes),
+      makeSpace: (bytes) => {
+        if (!diskSpace.isShort && !logSpace.isDeclining) return true;
+        const fits = bytes <= this.#replacementBytesMax;
+        if (fits) diskSpace.makeSpaceForTransfer(bytes);
+        return fits;
+      },
       newApplier: () => this.#connect(this.#deps.loader.newApplier(this.id, this.values)),
       release: (applier) => this.#release(applier),
       disk: values === null ? undefined : { values, snapshots, cache: memory.cache! },

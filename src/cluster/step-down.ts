@@ -57,10 +57,11 @@ export class StepDown {
       const { voters } = replica.conf;
       const candidates = voters.filter((each) => each !== identity.nodeId && isBetter(each));
       if (candidates.length <= voters.length / 2) continue;
-      const fields = { shard: id, heir: candidates[0]! };
-      environment.report("warn", "disk full: transferring leadership", fields);
+      // A follower that is short of space itself may be too far behind to take over.
+      const heir = candidates.find((each) => !heartbeats.isDiskFull(each)) ?? candidates[0]!;
+      environment.report("warn", "disk full: transferring leadership", { shard: id, heir });
       replicas.scheduleIteration();
-      replica.transferLeadership(candidates[0]!, "diskFull");
+      replica.transferLeadership(heir, "diskFull");
     }
   }
 }

@@ -49,7 +49,12 @@ export function tickLeader(raft: RaftState): void {
 /** Steps down if no quorum has responded, because another leader may have been elected. */
 function checkQuorum(raft: RaftState): void {
   const active = raft.members.quorumActive();
-  for (const progress of raft.members.peers) progress.resetActivity();
+  for (const progress of raft.members.peers) {
+    progress.resetActivity();
+    progress.isNeeded =
+      progress.hasDeclined && !raft.members.hasQuorumWithout(progress, raft.checkedIndex);
+  }
+  raft.checkedIndex = raft.log.lastIndex;
   if (raft.config.checkQuorum && !active) becomeFollower(raft, raft.term, 0);
 }
 
@@ -93,8 +98,10 @@ function onAcceptedAppend(raft: RaftState, progress: Progress, message: Message)
 /** Handles a heartbeat response. This resumes a paused probe and recovers from lost appends. */
 export function onHeartbeatResponse(raft: RaftState, message: Message): void {
   const progress = recordResponse(raft, message);
+  if (progress === null) return;
   // A follower that rejects a heartbeat would drop the entries again. See `Raft.declineEntries`.
-  if (progress === null || message.reject) return;
+  progress.hasDeclined ||= message.reject;
+  if (message.reject && !progress.isNeeded) return;
   progress.probeSent = false;
   if (progress.isSendQueueFull) raft.appendsWanted = true;
   progress.isSendQueueFull = false;

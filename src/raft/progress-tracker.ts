@@ -90,6 +90,14 @@ export class ProgressTracker {
     return this.#jointQuorumOf("commit");
   }
 
+  /** Returns whether a quorum has `index` on disk without counting one member. */
+  hasQuorumWithout(member: Progress, index: Index): boolean {
+    return [this.#voters, this.#outgoing].every((voters) => {
+      const others = voters.filter((voter) => voter !== member && voter.match >= index);
+      return voters.length === 0 || others.length > voters.length / 2;
+    });
+  }
+
   /** Returns whether a quorum has responded since the last quorum check. */
   quorumActive(): boolean {
     return majorityActive(this.#voters) && majorityActive(this.#outgoing);

@@ -114,6 +114,10 @@ export class Progress {
   commitSent: Index = 0;
   /** In the replicate state: whether the member may learn the commit index late. */
   acceptsLateCommit = false;
+  /** Whether the member has declined entries in this term. See `Raft.declineEntries`. */
+  hasDeclined = false;
+  /** For such a member: whether the others were no quorum at the last quorum check. */
+  isNeeded = false;
   /** In the probe state: true while waiting for the response to an append or a heartbeat. */
   probeSent = false;
   /** In the replicate state: true from a full send queue until the member next responds. */
@@ -149,6 +153,7 @@ export class Progress {
     this.untrustedIncarnation = 0;
     this.commit = 0;
     this.commitSent = 0;
+    this.hasDeclined = this.isNeeded = false;
     this.acceptsLateCommit = false;
     this.probeSent = false;
     this.isSendQueueFull = false;

@@ -6,7 +6,7 @@ import { injectedBugs } from "../base/injected-bugs.ts";
 import { entryBytes } from "./log.ts";
 import type { Progress } from "./progress.ts";
 import type { RaftState } from "./state.ts";
-import { MessageType, Role } from "./types.ts";
+import { IS_NEEDED, MessageType, Role } from "./types.ts";
 import type { EntriesRequest, Entry, FetchedEntries, Index, Term } from "./types.ts";
 
 /** Appends an entry of the leader's own term. The next `ready()` sends it to the followers. */
@@ -123,6 +123,7 @@ function append(
   message.round = raft.round;
   message.context = progress.untrustedIncarnation;
   message.entries = entries;
+  if (progress.isNeeded) message.rejectHint = IS_NEEDED;
   if (progress.state === "replicate" && entries.length > 0) recordInflight(progress, entries);
   progress.commitSent = message.commit;
   progress.sendWanted = false;

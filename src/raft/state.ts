@@ -123,6 +123,8 @@ export class RaftState {
   readonly notices: CommitNotices = new CommitNotices();
   /** On a follower, the `rejectHint` of its acknowledgments. See `Raft.acceptLateCommit`. */
   acceptHint = 0;
+  /** On a leader, the last index at the last quorum check. */
+  checkedIndex: Index = 0;
   /** On a follower, how many more heartbeat responses ask the leader not to resend entries. */
   decliningResponses = 0;
   /** The current heartbeat round. It never decreases, even across terms. */

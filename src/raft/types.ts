@@ -108,7 +108,7 @@ export interface Message {
   readonly reject: boolean;
   /**
    * In a rejecting `appendResponse`, the highest index at which the logs may match. In an accepting
-   * one, 0 or {@link ACCEPTS_LATE_COMMIT}.
+   * one, 0 or {@link ACCEPTS_LATE_COMMIT}. In an `append`, 0 or {@link IS_NEEDED}.
    */
   readonly rejectHint: Index;
   /** In a rejecting `appendResponse`, the sender's term at `rejectHint`. */
@@ -130,6 +130,8 @@ export interface Message {
 
 /** Tells the leader that nothing waits on this follower's state. See `commit-notices.ts`. */
 export const ACCEPTS_LATE_COMMIT = 1;
+/** Tells a follower that has declined entries that they cannot be committed without it. */
+export const IS_NEEDED = 1;
 
 /** A message that is still being filled in. It is only used inside the core. */
 export type MessageDraft = { -readonly [Key in keyof Message]: Message[Key] };

@@ -175,7 +175,7 @@ export class ClusterView {
       writes: node.wal.nextSequence,
       writtenBytes: node.replicas.log.appendedBytes,
       changesSinceSnapshot: this.#data.changesSinceSnapshot(),
-      healthy: !node.diskSpace.isLogFull,
+      healthy: !node.localStatus.isLogFull(),
     };
   }
 

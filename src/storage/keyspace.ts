@@ -109,6 +109,8 @@ export interface KeyspaceStats {
   readonly liveBytes: number;
   /** The memory that compaction could release. */
   readonly deadBytes: number;
+  /** The part of `liveBytes` for tables with an entry per slot, which snapshots do not contain. */
+  readonly rootBytes: number;
   /** The part of `liveBytes` that is retained only for pins (see {@link Keyspace.pin}). */
   readonly heldBytes: number;
   /** The part of `liveBytes` that stores the replies of writes with idempotency tokens. */

@@ -75,6 +75,7 @@ export function statsOf(store: KeyspaceStore): KeyspaceStats {
     untouchedBytes: arena.segments.reservedBytes - arena.segments.touchedBytes,
     liveBytes,
     deadBytes: reservedBytes - liveBytes,
+    rootBytes,
     heldBytes: arena.beforeImageUnits * UNIT_BYTES + nodes.heldBytes,
     tokenBytes: databases[SYSTEM_DATABASE]!.tokenBytes,
     freesSoon: dropped.length > 0 || store.detached !== null || nodes.hasTreesToFree,

@@ -86,8 +86,8 @@ interface SnapshotReceiverDeps {
   readonly pacer: Pick<TransferPacer, "onSent" | "onReceived" | "isLimitingSenders">;
   /** Whether a snapshot may replace the state now. A split may still depend on that state. */
   readonly mayInstall: () => boolean;
-  /** Called when a transfer begins, so that a full disk can release its reserve. */
-  readonly makeSpace: (bytes: number) => void;
+  /** Prepares the disk for a state of this size. Returns false if it is too full for that. */
+  readonly makeSpace: (bytes: number) => boolean;
   readonly newApplier: () => Applier;
   /** Releases the resources of a state from {@link newApplier} that will not be installed. */
   readonly release: (applier: Applier) => void;
@@ -154,6 +154,11 @@ export class SnapshotReceiver {
     const isKnown = this.#isCurrentTransfer(from, chunk);
     if (!isKnown && chunk.sequence === 0 && chunk.metadata !== null) {
       if (this.#declines(from, chunk)) return;
+      if (!this.#deps.makeSpace(chunk.totalBytes)) {
+        this.#deps.replica.declineEntries();
+        this.#refuse(from, chunk, "the receiver's disk is full");
+        return;
+      }
       this.#begin(from, chunk, chunk.metadata);
     }
     const receiving = this.#receiving;
@@ -207,11 +212,15 @@ export class SnapshotReceiver {
   /**
    * Rejects a chunk of a transfer that this node has aborted, or that began before it restarted.
    */
-  #rejectUnknown(from: number, { shard, stream }: SnapshotChunk): void {
+  #rejectUnknown(from: number, chunk: SnapshotChunk): void {
+    const { stream } = chunk;
     const present = this.#current;
     if (present?.offers.get(from) === stream) return;
     if (present?.from === from && present.id === stream) return;
-    const detail = "the receiver has no record of this transfer";
+    this.#refuse(from, chunk, "the receiver has no record of this transfer");
+  }
+
+  #refuse(from: number, { shard, stream }: SnapshotChunk, detail: string): void {
     const { refused: outcome } = SnapshotOutcome;
     this.#deps.transport.send(from, { ...emptyStatus, shard, stream, outcome, detail });
   }
@@ -220,7 +229,6 @@ export class SnapshotReceiver {
     const { store, newApplier, disk, clock, report } = this.#deps;
     if (this.#receiving !== null) this.#fail(this.#receiving, "a newer transfer has started");
     this.#queued.from = 0;
-    this.#deps.makeSpace(chunk.totalBytes);
     const nowMs = clock.monotonicMs();
     // A transfer that a crash has interrupted may have left files.
     if (disk !== undefined) this.#cleanUp(() => disk.snapshots.removeUnsavedValues());

@@ -44,6 +44,9 @@ const QUIET_MS = 1000;
 /** A quiet shard divides the log size that triggers a snapshot by this number. */
 const QUIET_DIVISOR = 8;
 
+/** The assumed disk space for the snapshot of a shard without data. */
+const EMPTY_SNAPSHOT_BYTES = 8 * 1024;
+
 /** The minimum assumed cost of an incremental snapshot. */
 const CHANGES_BYTES_MIN = 8 * 1024 * 1024;
 
@@ -133,6 +136,8 @@ export class ShardMaintenance {
    * delay.
    */
   #isPostponed = false;
+  /** Whether space has been low since the last snapshot, even if other shards have freed some. */
+  #wasSpaceLow = false;
   /** When a tick last found no backlog of expired keys. */
   #noExpiryMs = 0;
 
@@ -234,8 +239,12 @@ export class ShardMaintenance {
    * memory, but only the last snapshot shows by how much.
    */
   get snapshotBytes(): number {
+    const { liveBytes, rootBytes } = this.#replica.keyspace.stats();
+    return Math.min(liveBytes - rootBytes + EMPTY_SNAPSHOT_BYTES, this.#extrapolate(liveBytes));
+  }
+
+  #extrapolate(liveBytes: number): number {
     const { newest } = this.#deps.snapshots;
-    const { liveBytes } = this.#replica.keyspace.stats();
     const savedBytes = this.#savedDataBytes;
     if (newest === null || newest.index !== this.#savedIndex) return liveBytes;
     if (liveBytes >= savedBytes) return newest.bytes + liveBytes - savedBytes;
@@ -273,6 +282,7 @@ export class ShardMaintenance {
   tick(): void {
     const { environment, diskSpace, snapshots, expirer, memory } = this.#deps;
     memory.tick();
+    this.#wasSpaceLow ||= diskSpace.isLow;
     if (this.#isPostponed) this.saveInBackground();
     const nowMs = environment.clock.monotonicMs();
     if (!expirer.isBehind) this.#noExpiryMs = nowMs;
@@ -309,7 +319,7 @@ export class ShardMaintenance {
     // The memory engine rejects new data until the old snapshot and the log have made space.
     const freedBytes = this.#savedDataBytes + this.logBytes - liveBytes;
     if (values === null && diskSpace.isFull && freedBytes > QUIET_BYTES) return true;
-    if (!diskSpace.isLow) return false;
+    if (!this.#wasSpaceLow) return false;
     // Deleting offloaded data hardly changes the size in memory, but leaves value log files unused.
     let obsoleteBytes = values?.unusedBytes ?? 0;
     if (this.unsavedBytes > 0) obsoleteBytes += this.#savedDataBytes + this.logBytes;
@@ -358,6 +368,7 @@ export class ShardMaintenance {
       this.#savedIndex = index;
       this.#savedLogBytes = appendedBytes;
       this.#savedDataBytes = liveBytes;
+      this.#wasSpaceLow = false;
       diskSpace.onSnapshotEnded();
     };
     const onFailed = (): void => {

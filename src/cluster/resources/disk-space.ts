@@ -47,8 +47,6 @@ const FILES_NEEDED = 3;
  */
 const LOW_FACTOR = 2;
 const RESUME_FACTOR = 1.125;
-/** A full node replaces a state with the leader's only if that has shrunk to this share of it. */
-const REPLACEMENT_SHARE = 7 / 8;
 /** If the free space of two directories differs by more, they are on different file systems. */
 const SEPARATE_LOG_BYTES = 256 * 1024 * 1024;
 
@@ -166,25 +164,25 @@ export class DiskSpace {
     return this.#snapshotSpace.isOverfull;
   }
 
-  /**
-   * Returns the size of the largest state that may replace a replica's state of `storedBytes`.
-   *
-   * @param fileBytes How much of the disk a copy of the current state would take.
-   */
-  replacementBytesMax(storedBytes: number, fileBytes: number): number {
-    // A part of the reserve stays for the snapshots that follow a flush.
-    const roomBytes = this.snapshotBytesMax - STARTS * this.#startBytes;
-    const factor = Math.max(1, storedBytes / Math.max(1, fileBytes));
-    const bytes = Math.max(this.#startBytes, roomBytes * factor);
-    const usefulBytes = this.isFull || this.isLogFull ? storedBytes * REPLACEMENT_SHARE : Infinity;
-    return Math.max(1, Math.floor(Math.min(bytes, usefulBytes, Number.MAX_SAFE_INTEGER)));
+  /** Whether the node rejects new data, for either reason. */
+  get isShort(): boolean {
+    return this.isFull || this.isLogFull;
   }
 
-  /** On a full disk, has the next check release the reserve for an incoming snapshot that fits. */
+  /** Returns the largest state that can be received, if it is `factor` times its file size. */
+  transferBytesMax(factor: number): number {
+    // A part of the reserve stays for the snapshots that follow a flush.
+    const bytes = (this.snapshotBytesMax - STARTS * this.#startBytes) * factor;
+    return Math.min(Math.max(this.#startBytes, bytes), Number.MAX_SAFE_INTEGER);
+  }
+
+  /** Has the next check release as much of the reserve as an incoming snapshot needs. */
   makeSpaceForTransfer(bytes: number): void {
     const neededBytes = bytes + this.#startBytes / SNAPSHOT_MARGIN_DIVISOR;
-    if ((this.isFull || this.isLogFull) && neededBytes <= this.snapshotBytesMax)
-      this.#wantedBytes = Math.max(this.#wantedBytes, neededBytes);
+    this.#wantedBytes = Math.max(
+      this.#wantedBytes,
+      Math.min(neededBytes, this.transferBytesMax(1)),
+    );
   }
 
   /** Measures the free space again if it was below `bytes`. Returns null otherwise. */
@@ -376,7 +374,8 @@ export class DiskSpace {
     this.#blockedSinceMs = wal.isBlocked ? Math.min(this.#blockedSinceMs, nowMs) : Infinity;
     if (nowMs - this.#blockedSinceMs < FULL_CHECK_INTERVAL_MS) return;
     // A follower keeps receiving entries, which must not take the space for garbage collection.
-    const keptBytes = shards.led().length > 0 ? this.#startBytes : this.#releasableBytes;
+    let keptBytes = shards.led().length > 0 ? this.#startBytes : this.#releasableBytes;
+    if (!this.#hasValueLog) keptBytes = Math.min(keptBytes, this.#allUnsavedBytes);
     const bytes = wal.pendingBytes + this.#startBytes / SNAPSHOT_MARGIN_DIVISOR;
     if (bytes <= this.freeBytes + reserve.bytes - keptBytes) this.#wantedBytes = bytes;
   }

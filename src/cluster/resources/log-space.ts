@@ -1,7 +1,7 @@
 // Decides how much a leader may propose and a follower may append. An entry cannot be withdrawn, so
 // one that does not fit into a write-ahead log (WAL) blocks it. See docs/internals/wal-format.md.
 import type { Clock } from "../../platform/clock.ts";
-import type { ConfState, Message } from "../../raft/types.ts";
+import { type ConfState, IS_NEEDED, type Message } from "../../raft/types.ts";
 import { type EntrySpace, UNCHECKED_ENTRY_BYTES } from "../../replica/operations/entry-space.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { Wal } from "../../wal/wal.ts";
@@ -54,8 +54,7 @@ export class LogSpace implements EntrySpace {
   /** Returns the value of `logSpaceBytes` for a heartbeat that is being sent. */
   takeReport(): number {
     // If two followers counted on each other's space, both could decline the same entry.
-    const isDeclining = this.#deps.clock.monotonicMs() - this.#declinedMs < FRESH_MS;
-    const bytes = isDeclining ? 0 : this.ownBytes;
+    const bytes = this.isDeclining ? 0 : this.ownBytes;
     const isAmple = bytes >= AMPLE_BYTES;
     const stepBytes = isAmple ? Infinity : Math.max(UNCHECKED_ENTRY_BYTES, bytes * REPORT_SHARE);
     this.#reportAt = this.#durableBytes + stepBytes;
@@ -172,6 +171,10 @@ export class LogSpace implements EntrySpace {
     return reserveLeftBytes >= reserveBytes * SWEEPS_LEAVE;
   }
 
+  get isDeclining(): boolean {
+    return this.#deps.clock.monotonicMs() - this.#declinedMs < FRESH_MS;
+  }
+
   /** Whether a follower has space for any append, so that it need not call {@link admit}. */
   get isAmple(): boolean {
     const { wal } = this.#deps;
@@ -182,16 +185,21 @@ export class LogSpace implements EntrySpace {
    * Decides on a follower's append. It is postponed while snapshots make space for it. If there is
    * no space, it is declined, unless the quorum needs this node to accept it with its reserve.
    */
-  admit({ index, entries, commit }: Message, conf: ConfState): Admission {
-    const { clock, diskSpace } = this.#deps;
+  admit(append: Message, conf: ConfState, hasSlots: boolean): Admission {
+    const { clock, wal, diskSpace } = this.#deps;
+    const { index, entries, commit, rejectHint } = append;
     if (entries.length === 0) return "accepted";
     const bytes = entries.reduce((sum, { data }) => sum + data.length, 1);
     const fits = bytes <= this.ownBytes;
-    if (fits && !diskSpace.isOverfull) return "accepted";
+    if (fits && !(diskSpace.isOverfull && hasSlots)) return "accepted";
     if (!fits && diskSpace.shortenLog()) return "postponed";
-    // The reserve is too small for a backlog, so a node that has one cannot help the quorum.
-    const hasBacklog = !fits && commit > index + entries.length;
-    const isNeeded = [conf.voters, conf.votersOutgoing].some((ids) => this.#isNeeded(ids, bytes));
+    // A node cannot help the quorum if its reserve is too small for what is already committed.
+    const isSmall = wal.reserveLeftBytes - bytes >= wal.reserveBytes * OVERDRAFT_LEAVES;
+    const hasBacklog = !fits && commit > index + (isSmall ? entries.length : 0);
+    // The leader knows better, but only after an election timeout.
+    const isNeeded =
+      rejectHint === IS_NEEDED ||
+      [conf.voters, conf.votersOutgoing].some((ids) => this.#isNeeded(ids, bytes));
     if (isNeeded && !hasBacklog) return "accepted";
     this.#declinedMs = clock.monotonicMs();
     this.onRejected();

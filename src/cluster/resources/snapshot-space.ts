@@ -44,6 +44,8 @@ export class SnapshotSpace {
   /** The free space plus the size of the snapshots and the WAL, at the last measurement. */
   #totalBytes = Infinity;
   #reviewedBytes = Infinity;
+  /** The smallest size of all snapshots since `isUsedUp` became true. */
+  #usedUpBytes = Infinity;
 
   constructor(wal: Wal, shards: LocalShards) {
     this.#wal = wal;
@@ -86,12 +88,15 @@ export class SnapshotSpace {
     this.#reviewedBytes = neededBytes;
     const logBytes = Math.min(LOG_SEGMENTS * segmentBytes, this.#totalBytes * LOG_SHARE_MAX);
     const owedBytes = (holdsLog ? logBytes : 0) + Math.min(releasedBytes, allBytes);
-    const unusedBytes = this.#totalBytes - owedBytes - allBytes - largestBytes;
-    const spareBytes = Math.min(leftBytes + reserveBytes * RESERVE_SHARE, unusedBytes);
+    const spareBytes = Math.min(
+      leftBytes + reserveBytes * RESERVE_SHARE,
+      this.#totalBytes - owedBytes - allBytes - largestBytes,
+    );
     const resumeBytes = Math.min(segmentBytes * RESUME_SHARE, allBytes);
     this.isUsedUp = this.isUsedUp ? spareBytes < resumeBytes : didFit && spareBytes < 0;
+    this.#usedUpBytes = this.isUsedUp ? Math.min(this.#usedUpBytes, allBytes) : Infinity;
+    this.isOverfull = allBytes > this.#usedUpBytes + logBytes * OVERFULL_SHARE;
     this.isKept = didFit && holdsLog;
-    this.isOverfull = (this.isKept || this.isOverfull) && -unusedBytes > logBytes * OVERFULL_SHARE;
     this.keptBytes = this.isKept ? Math.max(0, neededBytes - writtenBytes) : 0;
     this.isDue =
       this.isKept &&
