@@ -286,8 +286,8 @@ test.each([
     name: "a follower with a full disk",
     status: cluster(LEADER, node(2, "follower", { isLogFull: true }), node(3, "follower")),
     says: [
-      "critical: the disk of node 2 is full. Free disk space, but do not delete files in " +
-        "the data directory [log-full]",
+      "critical: the disk of node 2 is full. Delete keys or free disk space, but do not " +
+        "delete files in the data directory [log-full]",
       "3 voters, 1 behind: one more failure will block writes",
     ],
   },

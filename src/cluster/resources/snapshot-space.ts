@@ -44,7 +44,9 @@ export class SnapshotSpace {
   /** The free space plus the size of the snapshots and the WAL, at the last measurement. */
   #totalBytes = Infinity;
   #reviewedBytes = Infinity;
-  /** The smallest size of all snapshots since `isUsedUp` became true. */
+  /** If snapshots stop fitting and the total with the reserve is below this, others took space. */
+  #takenBelowBytes = Infinity;
+  /** The smallest size of all snapshots since they have left no spare space. */
   #usedUpBytes = Infinity;
 
   constructor(wal: Wal, shards: LocalShards) {
@@ -82,9 +84,13 @@ export class SnapshotSpace {
     // Any write can put any snapshot out of date, so the current ones count too.
     const neededBytes = Math.min(allBytes, grownBytes + largestBytes);
     const leftBytes = freeBytes + writtenBytes - neededBytes;
-    // If another program has taken the space, rejecting writes early would not bring it back.
-    const didFit =
-      Math.min(neededBytes, this.#reviewedBytes) <= freeBytes + writtenBytes + reserveBytes;
+    const wholeBytes = this.#totalBytes + reserveBytes;
+    const roomBytes = freeBytes + writtenBytes + reserveBytes;
+    const fits = Math.min(neededBytes, this.#reviewedBytes) <= roomBytes;
+    if (fits) this.#takenBelowBytes = wholeBytes - segmentBytes;
+    // If another program has taken the space, rejecting writes early would not bring it back. The
+    // free space alone does not show that, because it also drops when the WAL prepares a file.
+    const didFit = fits || wholeBytes > this.#takenBelowBytes;
     this.#reviewedBytes = neededBytes;
     const logBytes = Math.min(LOG_SEGMENTS * segmentBytes, this.#totalBytes * LOG_SHARE_MAX);
     const owedBytes = (holdsLog ? logBytes : 0) + Math.min(releasedBytes, allBytes);
@@ -94,7 +100,8 @@ export class SnapshotSpace {
     );
     const resumeBytes = Math.min(segmentBytes * RESUME_SHARE, allBytes);
     this.isUsedUp = this.isUsedUp ? spareBytes < resumeBytes : didFit && spareBytes < 0;
-    this.#usedUpBytes = this.isUsedUp ? Math.min(this.#usedUpBytes, allBytes) : Infinity;
+    const hasSpare = !this.isUsedUp && spareBytes >= 0;
+    this.#usedUpBytes = hasSpare ? Infinity : Math.min(this.#usedUpBytes, allBytes);
     this.isOverfull = allBytes > this.#usedUpBytes + logBytes * OVERFULL_SHARE;
     this.isKept = didFit && holdsLog;
     this.keptBytes = this.isKept ? Math.max(0, neededBytes - writtenBytes) : 0;

@@ -333,6 +333,7 @@ export class SnapshotManager {
   async adopt(file: SnapshotFile): Promise<void> {
     // A running save may be using any base file.
     await this.#makeNewest(file, () => this.saving);
+    this.#lastOk = true;
     failpoints.reached?.("install.adopted");
   }
 

@@ -81,7 +81,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     severity: "critical",
     impairsVoter: true,
     meaning: "The write-ahead log of a node cannot grow.",
-    remedy: "Free disk space, but do not delete files in the data directory",
+    remedy: "Delete keys or free disk space, but do not delete files in the data directory",
     find: ({ nodeId, isLogFull }) =>
       isLogFull ? { summary: `the disk of node ${nodeId} is full` } : null,
   },
