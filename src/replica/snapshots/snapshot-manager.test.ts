@@ -20,6 +20,7 @@ class SnapshotFixture {
   readonly pruned: number[] = [];
   readonly syncs: (() => void)[] = [];
   saved: (file: SnapshotFile) => void = () => {};
+  failed: (error: Error) => void = () => {};
   readonly snapshots: SnapshotManager;
 
   constructor() {
@@ -33,7 +34,7 @@ class SnapshotFixture {
       sync: () => new Promise((resolve) => this.syncs.push(() => resolve(true))),
     };
     const store = {
-      save: () => new Promise((resolve) => (this.saved = resolve)),
+      save: () => new Promise((...both) => ([this.saved, this.failed] = both)),
       prune: (index: number) => Promise.resolve(this.pruned.push(index)),
     };
     const replica = { options: { shard: SHARD }, state: {} } as Replica;
@@ -59,6 +60,16 @@ test("a save that ends after a newer snapshot is installed changes nothing", asy
   expect(fixture.marks).toEqual([20]);
   expect(fixture.floors).toEqual([20]);
   expect(fixture.snapshots.index).toBe(20);
+});
+
+test("an installed snapshot makes up for a failed save", async () => {
+  const fixture = new SnapshotFixture();
+  const saving = fixture.snapshots.save();
+  fixture.failed(new Error("no space"));
+  await expect(saving).rejects.toThrow("no space");
+  expect(fixture.snapshots.view(0).lastOk).toBe(false);
+  await Promise.all([fixture.snapshots.adopt(file(20)), fixture.sync()]);
+  expect(fixture.snapshots.view(0).lastOk).toBe(true);
 });
 
 test("a save that ends first is superseded by the newer installed snapshot", async () => {

@@ -331,9 +331,9 @@ export class SnapshotManager {
 
   /** Makes an installed snapshot from the leader the newest one. */
   async adopt(file: SnapshotFile): Promise<void> {
+    this.#lastOk = true;
     // A running save may be using any base file.
     await this.#makeNewest(file, () => this.saving);
-    this.#lastOk = true;
     failpoints.reached?.("install.adopted");
   }
 
