@@ -45,6 +45,7 @@ class Receiver {
       store,
       clock: { monotonicMs: () => 0 },
       mayInstall: () => true,
+      makeSpace: () => true,
       newApplier: () => this.#newApplier(),
       release: (applier: Applier) => void this.released.push(this.appliers.indexOf(applier)),
       adopt: async () => {},
