@@ -37,7 +37,7 @@ test("new data is accepted if another program has taken that space", () => {
   expect(review({ data: 95, log: 256, free: 0 })).toMatchObject({ isUsedUp: false, isKept: false });
 });
 
-test("a node that starts without that space is overfull once its data has grown by a segment", () => {
+test("a node that starts without that space is overfull once its data grows by a segment", () => {
   const review = reviewer();
   expect(review({ data: 130, log: 256, free: 120 }).isOverfull).toBe(false);
   expect(review({ data: 190, log: 256, free: 120 }).isOverfull).toBe(false);
