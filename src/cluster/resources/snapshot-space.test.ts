@@ -1,3 +1,4 @@
+// Tests how a node tells its own use of the disk from that of another program.
 import { expect, test } from "vitest";
 import type { Wal } from "../../wal/wal.ts";
 import type { LocalShards } from "../local-shards.ts";
