@@ -7,13 +7,8 @@ import { PUBLISHED_RESULTS, readResults } from "./results.ts";
 
 const results = readResults(PUBLISHED_RESULTS);
 
-/** The scenarios that were added after the last run. Remove each one when it has results. */
-const UNMEASURED = select(["durable-set-8", "script-1", "three-set-1", "cold-set-1", "workers"]);
-
 test("every published scenario has results", () => {
-  const names = select([])
-    .filter((each) => !UNMEASURED.includes(each))
-    .map(({ name }) => name);
+  const names = select([]).map(({ name }) => name);
   expect(names.filter((name) => !(name in results.scenarios))).toEqual([]);
 });
 
