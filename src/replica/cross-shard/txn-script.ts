@@ -58,7 +58,7 @@ export class TxnScript extends ScriptCalls {
   /** In a thread, a script can pause until its guesses are verified, instead of stopping. */
   isInThread = false;
   /** If true, a call is undone and repeated instead of being guessed. That needs a thread. */
-  awaitsReplies = false;
+  awaitsReplies = (): boolean => false;
   readonly #run: TxnRun;
   readonly #inputs: ScriptInputs;
   readonly #effects: OperationEffects;
@@ -90,7 +90,7 @@ export class TxnScript extends ScriptCalls {
 
   /** If each remote call ends a slice, it is cheaper to repeat writes only when they are needed. */
   replay(): void {
-    if (!this.awaitsReplies) this.#run.reopen();
+    if (!this.awaitsReplies()) this.#run.reopen();
   }
 
   pause(): void {}
@@ -149,7 +149,7 @@ export class TxnScript extends ScriptCalls {
     this.#excessGuesses += isBlind ? 1 : -GUESSES_PER_CALL;
     const isFutile =
       this.#excessGuesses > EXCESS_GUESSES_MAX || (isBlind && isScan && run.scannedPages > 0);
-    const pauses = this.awaitsReplies ? run.guessedShards.length > 0 : isFutile && this.isInThread;
+    const pauses = this.awaitsReplies() ? run.guessedShards.length > 0 : isFutile && this.isInThread;
     if (pauses && !run.isStopped) {
       run.rollBackTo(savepoint);
       run.draws = draws;

@@ -164,7 +164,7 @@ export class TxnScripts {
         this.#scheduler.after(CHECK_MS, resolve);
       });
     script.isInThread = true;
-    script.awaitsReplies = this.awaitsReplies;
+    script.awaitsReplies = () => this.awaitsReplies;
     try {
       while (!this.#runSlice(engine, script, args, reply)) {
         // A script that has seen impossible data may never end. The interval between checks grows,

@@ -130,7 +130,7 @@ export class TreeNodes {
    * that those writes have created and released.
    */
   #tentativeGeneration = -1;
-  readonly #tentativeCreated = new Set<number>();
+  #tentativeCreated = new Set<number>();
   readonly #tentativeReleased: number[] = [];
 
   constructor(arena: Arena) {
@@ -418,6 +418,18 @@ export class TreeNodes {
     this.#updateFrozenGeneration();
   }
 
+  /** Starts nested tentative writes. Returns the function that frees their nodes and ends them. */
+  beginNested(): () => void {
+    const [generation, created] = [this.#tentativeGeneration, this.#tentativeCreated];
+    const released = this.#tentativeReleased.length;
+    this.#tentativeCreated = new Set();
+    this.beginTentative();
+    return () => {
+      this.#discardTentative(generation, released);
+      this.#tentativeCreated = created;
+    };
+  }
+
   /** Releases the nodes that the tentative writes removed from their trees. */
   commitTentative(): void {
     this.#tentativeGeneration = -1;
@@ -429,11 +441,15 @@ export class TreeNodes {
 
   /** Frees the nodes that the tentative writes created. */
   rollbackTentative(): void {
-    this.#tentativeGeneration = -1;
+    this.#discardTentative(-1, 0);
+  }
+
+  #discardTentative(outerGeneration: number, outerReleased: number): void {
+    this.#tentativeGeneration = outerGeneration;
     this.#updateFrozenGeneration();
     this.layoutChanges++;
     for (const ref of this.#tentativeCreated) this.#free(ref);
-    this.#tentativeReleased.length = 0;
+    this.#tentativeReleased.length = outerReleased;
     if (this.#tentativeCreated.size > 0) this.#tentativeCreated.clear();
   }
 
