@@ -88,7 +88,11 @@ export const LEVELS = [
       "keylessTokens",
     ],
   },
-  { level: 15, release: "0.6.0", features: ["clockRewinds", "expiryBySlot", "boundedSnapshots"] },
+  {
+    level: 15,
+    release: "0.6.0",
+    features: ["clockRewinds", "expiryBySlot", "boundedSnapshots", "evaluationUndo"],
+  },
 ] as const;
 
 type Level = (typeof LEVELS)[number];

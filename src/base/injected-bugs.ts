@@ -150,6 +150,10 @@ export const injectedBugs = {
   repliesKeptAfterExtension: false,
   /** A run commits although it has guessed a wrong reply. */
   guessedRepliesCommitted: false,
+  /** Calls that follow a blind guess allow further guesses, so a loop on wrong ones never stops. */
+  guessedLoopRunsOn: false,
+  /** After a command of a transaction is rolled back, the next one repeats all earlier writes. */
+  rollbackRepeatsWrites: false,
   /** A run commits although some of its slots were locked only afterward. */
   probeCommitted: false,
   /** A transaction that has locks waits for further ones. */

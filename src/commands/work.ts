@@ -44,3 +44,29 @@ const COMMAND_ELEMENTS = 8;
 export function expectCommands(context: CommandContext, commands: number): void {
   expectWork(context, commands * COMMAND_ELEMENTS);
 }
+
+/**
+ * Adds up commands that run without yielding, and repeats the notice of long work as they go on,
+ * because other nodes wait only for a limited time after each.
+ */
+export class LongWorkNotice {
+  readonly #announce: () => void;
+  #elements = 0;
+
+  constructor(announce: () => void) {
+    this.#announce = announce;
+  }
+
+  /** Counts one command, and the elements that it processes. */
+  add(elements: number): void {
+    this.#elements += COMMAND_ELEMENTS + elements;
+    if (this.#elements < limits.longWorkElements) return;
+    this.reset();
+    this.#announce();
+  }
+
+  /** Call it when the event loop continues. */
+  reset(): void {
+    this.#elements = 0;
+  }
+}

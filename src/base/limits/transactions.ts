@@ -10,7 +10,7 @@ export type TransactionLimit =
   | "txnLockedSlotsMax"
   | "txnAllLockedMsMax"
   | "txnAllLockedTotalMsMax"
-  | "txnGuessedRunsMax"
+  | "txnWorkFactorMax"
   | "txnProbeMsMax"
   | "txnScriptThreadsMax"
   | "txnEvaluationBytesMax"
@@ -75,11 +75,11 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
       "`busy-reply-threshold` is higher.",
     whenExceeded: "The script is aborted and has no effect.",
   },
-  txnGuessedRunsMax: {
-    value: 24,
+  txnWorkFactorMax: {
+    value: 32,
     unit: "number",
-    description: "Runs of a cross-shard script that end at an unknown reply of another node.",
-    whenExceeded: "It leaves its group, and then runs in a thread that waits for each reply.",
+    description: "Work of all runs of a cross-shard transaction, as a multiple of its calls.",
+    whenExceeded: "It leaves its group. A script then runs in a thread that waits for each reply.",
     simulatedRange: [2, 6],
     isInternal: true,
   },

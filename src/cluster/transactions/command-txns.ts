@@ -15,6 +15,7 @@ import { TxnCounts, type TxnHost } from "./txn-host.ts";
 import type { LogPort } from "./log-port.ts";
 import type { TxnCoordinator } from "./txn-coordinator.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { FeatureSupport } from "../feature-level.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { TxnIds } from "./txn-ids.ts";
 
@@ -24,6 +25,7 @@ interface CommandTxnsDeps {
   readonly shards: LocalShards;
   readonly slotMap: SlotMap;
   readonly txnIds: TxnIds;
+  readonly level: FeatureSupport<"evaluationUndo">;
 }
 
 export class CommandTxns {
@@ -52,7 +54,7 @@ export class CommandTxns {
 
   /** Returns the scheduler for the requests of a coordinator. */
   groupsOf(replica: Replica, coordinator: TxnCoordinator): TxnGroups {
-    const { environment, replicas, shards, slotMap, txnIds } = this.#deps;
+    const { environment, replicas, shards, slotMap, txnIds, level } = this.#deps;
     const known = this.#groups.get(replica);
     if (known?.coordinator === coordinator) return known.groups;
     const host: TxnHost = {
@@ -69,6 +71,7 @@ export class CommandTxns {
       hasEvents: () => this.#port.hasEvents?.() === true,
       hasMissEvents: () => this.#port.hasMissEvents?.() === true,
       slotOwners: () => slotOwnersOf(slotMap),
+      supportsUndo: () => level.supports("evaluationUndo"),
       isLeading: () =>
         !this.#isClosed &&
         replica.isLeader &&

@@ -69,7 +69,7 @@ const RULES: Readonly<Record<(typeof BUGS)[number], readonly string[]>> = {
   guessedRepliesCommitted: [AS_EVALUATED, AS_ONE_SHARD],
   probeCommitted: ["a committed run has used only locked slots"],
   evaluationOpenAcrossAwait: [
-    "tentative writes are not nested",
+    "tentative writes begin only once",
     "no slots are locked during tentative writes",
   ],
   txnTokenNotStored: [AS_ONE_SHARD],

@@ -107,7 +107,7 @@ export class Transactions {
       deps.keyRelay,
     );
     this.commands = new CommandTxns(
-      { environment, replicas, shards, slotMap, txnIds: this.gateway.ids },
+      { environment, replicas, shards, slotMap, level: deps.level, txnIds: this.gateway.ids },
       this.logs,
       reads.empty,
     );

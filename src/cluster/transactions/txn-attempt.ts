@@ -8,10 +8,19 @@ import { evaluateCommand } from "../../commands/internal/leader-requests.ts";
 import { TxnStatus } from "../../commands/internal/txn-format.ts";
 import { expectCommands } from "../../commands/work.ts";
 import { sleep, yieldToLoop } from "../../platform/clock.ts";
-import { evaluateArguments, readEvaluations } from "../../replica/cross-shard/evaluation-format.ts";
+import {
+  evaluateArguments,
+  type EvaluationReply,
+  type RequestedCall,
+  readEvaluations,
+} from "../../replica/cross-shard/evaluation-format.ts";
+import type { ShardCall } from "../../replica/cross-shard/call-graph.ts";
 import type { GroupRun, OperationResult } from "../../replica/cross-shard/group-run.ts";
 import type { RememberedReplies } from "../../replica/cross-shard/remembered-replies.ts";
+import type { ShardRun } from "../../replica/cross-shard/shard-run.ts";
 import { TxnRun } from "../../replica/cross-shard/txn-run.ts";
+import { ValueCopies } from "../../replica/cross-shard/value-copies.ts";
+import { WorkBudget } from "../../replica/cross-shard/work-budget.ts";
 import { bytesOf } from "./log-port.ts";
 import type { TxnCoordinator } from "./txn-coordinator.ts";
 import type { TxnHost } from "./txn-host.ts";
@@ -49,8 +58,8 @@ export class TxnAttempt {
   #extensions = 0;
   /** How far the time was last pinned ahead of the locks. */
   #leadMs = 0;
-  /** The runs since the time was last pinned. */
-  #runs = 0;
+  /** The work since the time was last pinned. */
+  #budget: WorkBudget;
   /** The monotonic time at which the clocks reach the pinned time. */
   #reachedAtMs = 0;
   #obstacle: Obstacle | null = null;
@@ -62,13 +71,14 @@ export class TxnAttempt {
     this.#host = host;
     this.#coordinator = coordinator;
     this.#plan = plan;
+    this.#budget = new WorkBudget(host.counts);
     this.#pinned = { timeMs: 0, workMax, semantics };
   }
 
   /** @param mode Whether the first locks fail at a conflict, wait, or cover all slots. */
   async run(mode: "noWait" | "ordered" | "all"): Promise<ValidRun | Obstacle> {
     const { locks } = this;
-    const { group, replies, seed, slots } = this.#plan;
+    const { group, slots } = this.#plan;
     const { scripts, scheduler } = this.#host;
     this.#obstacle = await (mode === "all"
       ? locks.acquireAll()
@@ -77,10 +87,13 @@ export class TxnAttempt {
     if (this.#obstacle === null) failpoints.reached?.("txn.locked");
     this.#pin();
     while (this.#mayContinue()) {
-      if (++this.#runs % limits.txnGuessedRunsMax === 0) group.onManyRuns();
+      if (this.#budget.isExhausted) {
+        group.onBudgetExhausted();
+        this.#budget.renew();
+      }
       if (group.scripts.usesThread && this.#plan.isShared) return MUST_RUN_ALONE;
       const { killed } = group.scripts;
-      const run = new TxnRun(this.#host, locks, replies, this.#pinned, seed);
+      const run = new TxnRun(this.#host, locks, this.#plan, this.#pinned, this.#budget);
       const results = await this.#drive(run);
       if (run.guessedShards.length > 0 && !(await this.#verify(run))) continue;
       if (run.needsAll) return TxnStatus.needsAllSlots;
@@ -133,17 +146,55 @@ export class TxnAttempt {
   async #verify(run: TxnRun): Promise<boolean> {
     if (!this.#mayContinue()) return false;
     this.#expectWork(run);
-    const requests = run.guessedShards.map(async (shard) => {
-      const args = evaluateArguments(shard.request());
-      const outcome = await this.#host.port.run(shard.terms.shard, evaluateCommand, args);
-      const bytes = bytesOf(outcome);
-      if (bytes === null) this.#obstacle ??= obstacleOf(shard.terms.shard, outcome);
-      return bytes === null ? [] : [readEvaluations(bytes)];
-    });
-    const replies = (await Promise.all(requests)).flat();
+    const canUndo = this.#host.supportsUndo();
+    const guesses = run.guessedShards.map((shard) => ({ shard, calls: [...shard.guessed] }));
+    const replies = await Promise.all(
+      guesses.map(({ shard }) => this.#evaluate(shard, shard.requestedCalls(canUndo))),
+    );
     failpoints.reached?.("txn.evaluated");
     this.#expectWork(run);
-    return this.#mayContinue() && run.verify(replies);
+    if (!this.#mayContinue()) return false;
+    const areRight = run.verify(replies.flat());
+    const willRepeat = !areRight || this.#plan.group.scripts.awaitsReplies;
+    if (willRepeat && this.#budget.wantsCopies) {
+      const bytes = this.#budget.beginCopy();
+      await Promise.all(guesses.map(({ shard, calls }) => this.#copy(shard, calls, bytes)));
+    }
+    return areRight && this.#mayContinue();
+  }
+
+  /** Sends calls to a shard's leader. Returns no reply if the attempt has met an obstacle. */
+  async #evaluate(
+    { terms }: ShardRun,
+    calls: readonly RequestedCall[],
+  ): Promise<EvaluationReply[]> {
+    this.#budget.spend(calls.length);
+    const args = evaluateArguments({ ...terms, calls });
+    const outcome = await this.#host.port.run(terms.shard, evaluateCommand, args);
+    const bytes = bytesOf(outcome);
+    if (bytes === null) this.#obstacle ??= obstacleOf(terms.shard, outcome);
+    return bytes === null ? [] : [readEvaluations(bytes)];
+  }
+
+  /**
+   * Copies the values that guessed calls have used after a write. A leader keeps no state, so it
+   * would have to repeat all those writes for each further reply.
+   */
+  async #copy(shard: ShardRun, guessed: readonly ShardCall[], bytes: number): Promise<void> {
+    const { replies, group } = this.#plan;
+    const { shard: number, pinned, localReplica } = shard.terms;
+    const dependent = guessed.filter(({ after }) => after.length > 0);
+    if (dependent.length === 0 || localReplica() !== null) return;
+    const copies = replies.copies.get(number) ?? new ValueCopies(this.#host.empty.hashSeed);
+    replies.copies.set(number, copies);
+    const exports = copies.exportsFor(dependent, bytes);
+    const [reply] = exports.length === 0 ? [] : await this.#evaluate(shard, exports);
+    if (reply === undefined) return;
+    const copiedBytes = reply.evaluations.reduce((sum, one) => sum + one.reply.length, 0);
+    this.#coordinator.replica.state.expectBytes(copiedBytes);
+    if (!copies.load(exports, reply.evaluations, pinned)) return;
+    this.#budget.onCopied();
+    group.scripts.awaitsReplies = false;
   }
 
   async #extend(found: ReadonlySet<number>): Promise<void> {
@@ -171,7 +222,7 @@ export class TxnAttempt {
     );
     replies.invalidate();
     group.scripts.awaitsReplies = false;
-    this.#runs = 0;
+    this.#budget = new WorkBudget(this.#host.counts);
     if (this.#pinned.timeMs >= neededMs) return;
     // A lead that was too short must grow, even if it has missed by very little.
     const wantedMs = 4 * this.#leadMs + 2 * (neededMs - this.#pinned.timeMs);

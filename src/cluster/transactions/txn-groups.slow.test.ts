@@ -28,7 +28,7 @@ beforeAll(loadScripts);
 
 test.each([
   [1, {}],
-  [2, { txnGuessedRunsMax: 2, txnExtensionsMax: 2, txnEvaluationBytesMax: 16 }],
+  [2, { txnWorkFactorMax: 2, txnExtensionsMax: 2, txnEvaluationBytesMax: 16 }],
 ])("random operations and faults match a single shard, seed %i", async (seed, changes) => {
   changeLimits(changes);
   onTestFinished(() => changeLimits({}));

@@ -16,6 +16,8 @@ export class TxnCounts {
   extensions = 0;
   /** The attempts that have locked all slots, which pauses the cluster. */
   globalLocks = 0;
+  /** The commands that were guessed, evaluated, repeated or sent to other nodes for evaluation. */
+  work = 0;
   /** The parts whose replies differed from the evaluated ones. Each is a bug. */
   divergedParts = 0;
 }
@@ -32,6 +34,8 @@ export interface TxnHost extends LocalData {
   /** The current work limit and semantics version of entries. */
   readonly settings: { readonly workMax: number; readonly semantics: number };
   slotOwners(): SlotOwners;
+  /** Whether all nodes have the feature `evaluationUndo`. */
+  supportsUndo(): boolean;
   /** Whether the node still leads the shard in the coordinator's term. */
   isLeading(): boolean;
   readonly onFatal: (error: Error) => void;

@@ -14,7 +14,7 @@ import type { CommandContext, DataCommand, PinnedValues } from "../command.ts";
 import { eventRanks } from "./event-ranks.ts";
 import { internalCommand } from "../define.ts";
 import { CommandTable, dataCommands } from "../table.ts";
-import { expectCommands } from "../work.ts";
+import { ELEMENT_BYTES, expectCommands, LongWorkNotice } from "../work.ts";
 import { commandHalves } from "./command-halves.ts";
 import { storeTokenCommand } from "./once.ts";
 import {
@@ -228,6 +228,7 @@ export function runWrites(context: CommandContext, args: Args): boolean {
   const { database, stepFilter } = context;
   const own = new Args(8);
   expectCommands(context, args.count - FIRST_PART_WRITE);
+  const notice = new LongWorkNotice(() => context.onLongWork?.());
   const ranks = rankedPartsOf(args) === 0 ? null : readRanks(args);
   let checksum = 0;
   stateOf(context).runPinned(pinned, () => {
@@ -245,6 +246,7 @@ export function runWrites(context: CommandContext, args: Args): boolean {
         else applyObserved(command, context, own, capture);
       });
       const reply = capture.take();
+      notice.add(context.work + reply.length / ELEMENT_BYTES);
       checksum = crc32(reply, 0, reply.length, checksum);
     }
   });

@@ -9,6 +9,7 @@ import { FIRST_KEY, integerArgument, openValue, readKey, removeKey } from "../ar
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import type { EventSpec } from "../rules.ts";
+import { LongWorkNotice } from "../work.ts";
 import { replyBytes } from "./txn-steps.ts";
 
 const FIRST_EXPORTED = 3;
@@ -16,6 +17,8 @@ const RECORD_AT = 5;
 const FIRST_LOOKED_UP = 2;
 /** A value up to this size is cheaper to repeat than to refer to. */
 const REPEATED_BYTES_MAX = 64;
+/** Exporting this many bytes takes as long as processing one element. */
+const EXPORTED_ELEMENT_BYTES = 64;
 
 /** The keyspace notification of a stored value. */
 export interface StoredEvent {
@@ -90,6 +93,7 @@ function exportValues(context: CommandContext, args: Args, reply: ReplyWriter): 
   const { keyspace, database } = context;
   const types = integerArgument(args, 1);
   let budget = integerArgument(args, 2);
+  const notice = new LongWorkNotice(() => context.onLongWork?.());
   reply.array(args.count - FIRST_EXPORTED);
   for (let index = FIRST_EXPORTED; index < args.count; index++) {
     const ref = readKey(context, args, index);
@@ -104,6 +108,7 @@ function exportValues(context: CommandContext, args: Args, reply: ReplyWriter): 
     if (record === null || record.bytes > budget) reply.nil();
     else {
       budget -= record.bytes;
+      notice.add(record.bytes / EXPORTED_ELEMENT_BYTES);
       replyBytes(reply, record.write());
     }
   }

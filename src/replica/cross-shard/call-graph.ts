@@ -20,8 +20,8 @@ export interface ShardCall extends SeededOperation {
   readonly depth: number;
   /** Its position among all calls of the run. */
   readonly position: number;
-  /** The value of {@link CallGraph.rollbacks} when it was made. */
-  readonly branch: number;
+  /** For a write that has been rolled back, the position of the first call after that. */
+  undoneAt: number;
   /** Null if the local replica's result is authoritative. */
   readonly remembered: RememberedCall | null;
   /** The result that the run has used, which may be a guess. */
@@ -43,8 +43,6 @@ export function withTokenSlot(
 export class CallGraph {
   /** The writes that have not been rolled back, in order. */
   readonly writes: ShardCall[] = [];
-  /** The number of times that writes were rolled back. */
-  rollbacks = 0;
   /** The last write to each slot since the last flush or swap, and that flush or swap. */
   #lastBySlot = new Map<number, ShardCall>();
   #lastFlush: ShardCall | undefined;
@@ -119,7 +117,6 @@ export class CallGraph {
 
   /** Removes the last write, and returns it. */
   undoWrite(): ShardCall {
-    this.rollbacks++;
     this.#undo.pop()?.();
     return this.writes.pop()!;
   }

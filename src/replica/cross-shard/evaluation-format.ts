@@ -23,6 +23,7 @@ const FIRST_CALL = 3;
 const IS_WANTED = 1;
 const STARTS_OVER = 2;
 const AHEAD_SHIFT = 2;
+const NO_OPERATION = new Uint8Array(0);
 const REPLY_HEAD_BYTES = 8;
 const EVALUATION_HEAD_BYTES = 21;
 
@@ -30,8 +31,11 @@ const EVALUATION_HEAD_BYTES = 21;
 export interface RequestedCall extends SeededOperation {
   /** False for a write that is only repeated because later commands depend on it. */
   readonly isWanted: boolean;
-  /** The earlier writes of the request are rolled back before this command. */
-  readonly startsOver: boolean;
+  /**
+   * Before this command, the writes of the request from this index on are undone. An index above 0
+   * needs the feature `evaluationUndo`.
+   */
+  readonly undoesFrom?: number | undefined;
   /** If N > 0, this last command is a `SCAN` that continues for 2^N pages. */
   readonly aheadBits?: number | undefined;
 }
@@ -62,30 +66,41 @@ export function evaluateArguments({ txn, lock, pinned, calls }: EvaluationReques
   head.setFloat64(TXN_HEADER_BYTES + 8, pinned.timeMs, true);
   head.setFloat64(TXN_HEADER_BYTES + 16, pinned.workMax, true);
   head.setUint8(TXN_HEADER_BYTES + 24, pinned.semantics);
-  const heads = Buffer.allocUnsafe(calls.length * CALL_BYTES);
-  for (const [nth, { seed, isWanted, startsOver, aheadBits = 0 }] of calls.entries()) {
-    heads.writeUInt32LE(seed, nth * CALL_BYTES);
-    heads[nth * CALL_BYTES + 4] =
-      (isWanted ? IS_WANTED : 0) | (startsOver ? STARTS_OVER : 0) | (aheadBits << AHEAD_SHIFT);
+  const heads = Buffer.allocUnsafe(2 * calls.length * CALL_BYTES);
+  const operations: Uint8Array[] = [];
+  const add = (operation: Uint8Array, number: number, flags: number): void => {
+    heads.writeUInt32LE(number, operations.length * CALL_BYTES);
+    heads[operations.length * CALL_BYTES + 4] = flags;
+    operations.push(operation);
+  };
+  for (const { operation, seed, isWanted, undoesFrom, aheadBits = 0 } of calls) {
+    if (undoesFrom !== undefined && undoesFrom > 0) add(NO_OPERATION, undoesFrom, 0);
+    const flags = (isWanted ? IS_WANTED : 0) | (undoesFrom === 0 ? STARTS_OVER : 0);
+    add(operation, seed, flags | (aheadBits << AHEAD_SHIFT));
   }
-  return argsOfParts([head, heads, ...calls.map(({ operation }) => operation)]);
+  return argsOfParts([head, heads.subarray(0, operations.length * CALL_BYTES), ...operations]);
 }
 
 /** Decodes what {@link evaluateArguments} wrote. The result points into the arguments. */
 export function readEvaluationRequest(args: Args): EvaluationRequest {
   const txn = readTxnHeader(args, REQUEST_BYTES);
   const [view, at] = [args.view, afterTxnHeader(args)];
-  const calls = Array.from({ length: args.count - FIRST_CALL }, (_, nth) => {
+  const calls: RequestedCall[] = [];
+  for (let nth = 0, undoesFrom: number | undefined; nth < args.count - FIRST_CALL; nth++) {
     const headAt = args.offset(2) + nth * CALL_BYTES;
-    const flags = view.getUint8(headAt + 4);
-    return {
-      operation: args.bytesAt(FIRST_CALL + nth),
-      seed: view.getUint32(headAt, true),
-      isWanted: (flags & IS_WANTED) !== 0,
-      startsOver: (flags & STARTS_OVER) !== 0,
-      aheadBits: flags >> AHEAD_SHIFT || undefined,
-    };
-  });
+    const [number, flags] = [view.getUint32(headAt, true), view.getUint8(headAt + 4)];
+    const operation = args.bytesAt(FIRST_CALL + nth);
+    if (operation.length > 0) {
+      calls.push({
+        operation,
+        seed: number,
+        isWanted: (flags & IS_WANTED) !== 0,
+        undoesFrom: (flags & STARTS_OVER) === 0 ? undoesFrom : 0,
+        aheadBits: flags >> AHEAD_SHIFT || undefined,
+      });
+    }
+    undoesFrom = operation.length === 0 ? number : undefined;
+  }
   const lock = txn.below === 0 ? null : { lockNumber: txn.below, index: view.getFloat64(at, true) };
   const [timeMs, workMax] = [view.getFloat64(at + 8, true), view.getFloat64(at + 16, true)];
   return { txn, lock, pinned: { timeMs, workMax, semantics: view.getUint8(at + 24) }, calls };

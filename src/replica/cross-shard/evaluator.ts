@@ -18,10 +18,12 @@ import type { TxnId } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import { runSeeded, type SeededOperation } from "../../commands/internal/txn-part.ts";
 import { preparedTxn } from "../../commands/internal/txn-records.ts";
+import { ELEMENT_BYTES } from "../../commands/work.ts";
 import { Args } from "../../resp/args.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
+import { beginNested } from "../../storage/tentative-writes.ts";
 import type { ShardState } from "../apply/applier.ts";
 import { ApplyContext } from "../apply/apply-context.ts";
 import { diskAbortOf } from "../scripts/script-run.ts";
@@ -64,6 +66,13 @@ export interface EvaluatingReplica {
   readonly budgetBytes: number;
 }
 
+/** Tentative writes that are rolled back together. */
+interface Level {
+  /** The writes in order, with the memory that each needs. */
+  readonly writes: Map<SeededOperation, number>;
+  readonly meter: WriteMeter | null;
+}
+
 /** Returns an observer that only passes on a copy of each missing key that is read. */
 export function missObserver(onKey: (key: Uint8Array) => unknown): CommandObserver {
   return {
@@ -94,9 +103,17 @@ export class Evaluator {
   readonly arrivals: Promise<unknown>[] = [];
   /** If false, cold data is read synchronously. */
   yieldsForDisk = true;
+  /** Called after each command, also a repeated one, with the elements that it has processed. */
+  onCommand: ((elements: number) => void) | null = null;
   readonly context: ApplyContext;
   readonly #pinned: PinnedValues;
-  readonly #meter: WriteMeter | null;
+  readonly #budgetBytes: number;
+  /** The writes up to the last {@link undo}, and those after it, which are nested in them. */
+  #outer: Level;
+  #inner: Level | null = null;
+  #undoInner: (() => void) | null = null;
+  /** The sum of the costs of the writes in both levels. */
+  #costBytes = 0;
   readonly #args = new Args(8);
   readonly #restore: () => void;
   readonly #missed = new MissedKeys();
@@ -107,7 +124,8 @@ export class Evaluator {
     const [watchCount, wasMuted] = [signals.watchCount, access?.muted === true];
     this.context = new ApplyContext(keyspace);
     this.#pinned = pinned;
-    this.#meter = budgetBytes === Infinity ? null : new WriteMeter(budgetBytes);
+    this.#budgetBytes = budgetBytes;
+    this.#outer = this.#newLevel();
     keyspace.begin();
     keyspace.prefetch.reset();
     store.ignoresLocks = true;
@@ -134,6 +152,7 @@ export class Evaluator {
   /** Rolls back all writes. */
   close(): void {
     const { keyspace } = this.context;
+    this.#undoInner?.();
     if (injectedBugs.evaluatedWritesKept && keyspace.ownership.hasLocks) keyspace.commit();
     else keyspace.rollback();
     this.#restore();
@@ -167,7 +186,6 @@ export class Evaluator {
     let status = this.load(call);
     const command = appliedCommands.byId(operationCommandId(args.view, 0))!;
     const isWrite = command.flags.includes("write");
-    const costBefore = this.#meter?.cost.divisibleBytes ?? 0;
     // The accesses of a write count when its part runs.
     if (context.keyspace.access !== null) context.keyspace.access.muted = isWrite;
     context.observer = this.#missed.observer;
@@ -178,37 +196,105 @@ export class Evaluator {
         runSeeded(context, args, 0, call.seed, capture, () => {
           // A standby cannot reject what its primary has written.
           const isMetered = isWrite && command.id !== CommandId.follow;
-          status = this.#apply(command, isMetered ? this.#meter : null);
+          status = this.#apply(command, isMetered ? this.#level.meter : null);
         });
       });
     }
+    const reply = status === EvaluationStatus.done ? capture.take() : NOTHING;
+    this.onCommand?.(context.work + (call.operation.length + reply.length) / ELEMENT_BYTES);
     return {
       status,
-      reply: status === EvaluationStatus.done ? capture.take() : NOTHING,
+      reply,
       hits: isWrite ? 0 : context.hits,
       missed: this.#missed.packed,
       work: context.work,
-      costBytes: (this.#meter?.cost.divisibleBytes ?? 0) - costBefore,
+      costBytes: isWrite ? this.#record(call) : 0,
     };
+  }
+
+  /**
+   * Undoes some of the writes, and returns false if the evaluator must be closed instead. The writes
+   * since the previous call are rolled back, and the others among them are repeated. Only later
+   * writes are rolled back the next time, so a write is usually repeated at most once.
+   */
+  undo(undone: readonly SeededOperation[]): boolean {
+    const [outer, inner] = [this.#outer.writes, this.#inner?.writes];
+    const [outerSize, innerSize] = [outer.size, inner?.size];
+    for (const write of undone) {
+      this.#costBytes -= outer.get(write) ?? inner?.get(write) ?? 0;
+      if (!outer.delete(write)) inner?.delete(write);
+    }
+    if (outer.size === outerSize && inner?.size === innerSize) return true;
+    const { keyspace } = this.context;
+    const kept = [...(outer.size < outerSize ? outer : []), ...(inner ?? [])];
+    this.#undoInner?.();
+    this.#inner = this.#undoInner = null;
+    if (outer.size < outerSize) {
+      keyspace.rollback();
+      keyspace.begin();
+      keyspace.store.ignoresLocks = true;
+      this.#outer = this.#newLevel();
+    }
+    for (const [write, costBytes] of kept) {
+      if (!this.#runAgain(write)) return false;
+      this.#outer.writes.set(write, costBytes);
+    }
+    this.#inner = this.#newLevel();
+    this.#undoInner = beginNested(keyspace.store);
+    return true;
   }
 
   /** Runs writes that have been evaluated before. Returns false if one could not run to its end. */
   repeat(writes: readonly SeededOperation[]): boolean {
+    for (const write of writes) {
+      if (!this.#runAgain(write)) return false;
+      this.#record(write);
+    }
+    return true;
+  }
+
+  get #level(): Level {
+    return this.#inner ?? this.#outer;
+  }
+
+  #newLevel(): Level {
+    const meter = this.#budgetBytes === Infinity ? null : new WriteMeter(this.#budgetBytes);
+    return { writes: new Map(), meter };
+  }
+
+  /**
+   * Adds the write that has just run to its level, and returns the memory that it needs. A new level
+   * measures the values that it changes again, which must not count again after each undo.
+   */
+  #record(write: SeededOperation): number {
+    const bytes = measuredBytesOf(this.#outer) + measuredBytesOf(this.#inner);
+    const costBytes = Math.max(0, bytes - this.#costBytes);
+    this.#costBytes += costBytes;
+    this.#level.writes.set(write, costBytes);
+    return costBytes;
+  }
+
+  #runAgain(write: SeededOperation): boolean {
     const { context } = this;
     const args = this.#args;
-    let isDone = true as boolean;
-    const apply = (): void => {
-      const command = appliedCommands.byId(operationCommandId(args.view, 0))!;
-      isDone = this.#apply(command, this.#meter) === EvaluationStatus.done;
-    };
+    let status = this.load(write);
+    if (status !== EvaluationStatus.done) return false;
+    const command = appliedCommands.byId(operationCommandId(args.view, 0))!;
+    const meter = command.id === CommandId.follow ? null : this.#level.meter;
     if (context.keyspace.access !== null) context.keyspace.access.muted = true;
+    context.observer = null;
     context.runPinned(this.#pinned, () => {
-      for (const write of writes) {
-        isDone &&= this.load(write) === EvaluationStatus.done;
-        if (isDone) runSeeded(context, args, 0, write.seed, capture, apply);
-      }
+      runSeeded(
+        context,
+        args,
+        0,
+        write.seed,
+        capture,
+        () => (status = this.#apply(command, meter)),
+      );
     });
-    return isDone;
+    this.onCommand?.(context.work + write.operation.length / ELEMENT_BYTES);
+    return status === EvaluationStatus.done;
   }
 
   #apply(command: DataCommand, meter: WriteMeter | null): number {
@@ -234,4 +320,8 @@ export class Evaluator {
       throw error;
     }
   }
+}
+
+function measuredBytesOf(level: Level | null): number {
+  return level?.meter?.cost.divisibleBytes ?? 0;
 }

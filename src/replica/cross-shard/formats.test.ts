@@ -111,11 +111,15 @@ test.each([
   [null, `${F0} ${F0}`],
 ])("a request to evaluate under the lock %j", (lock, held) => {
   const calls = [
-    { ...FIRST, isWanted: true, startsOver: false },
-    { ...SECOND, isWanted: false, startsOver: true },
+    { ...FIRST, isWanted: true },
+    { ...SECOND, isWanted: false, undoesFrom: 0 },
+    { ...FIRST, isWanted: true, undoesFrom: 1 },
   ];
   const args = evaluateArguments({ txn: TXN, lock, pinned: PINNED, calls });
-  const expected = golden(`${TXN_ID} ${held} ${F4} ${F5} 09 | 07000000 01 08000000 02 | aa | bbcc`);
+  const expected = golden(
+    `${TXN_ID} ${held} ${F4} ${F5} 09 | 07000000 01 08000000 02 01000000 00 07000000 01 ` +
+      "| aa | bbcc | | aa",
+  );
   expect(hexOfArgs(args)).toBe(expected);
   const read = readEvaluationRequest(args);
   expect(read.lock).toEqual(lock);

@@ -34,7 +34,7 @@ export class GroupRun {
   }
 
   /** Makes later runs shorter. A single operation then waits for replies instead of guessing. */
-  onManyRuns(): void {
+  onBudgetExhausted(): void {
     if (this.#operations.length > 1) this.#keep(1);
     else if (this.scripts.runner.threads !== null) {
       // In a thread, a scan waits for its pages anyway, and can still guess its other calls.

@@ -7,6 +7,7 @@ import { operationArgumentCount, operationKind } from "../../commands/internal/o
 import type { ShardCall } from "./call-graph.ts";
 import { type Evaluation, EvaluationStatus } from "./evaluator.ts";
 import { nextScan } from "./scan-ahead.ts";
+import type { ValueCopies } from "./value-copies.ts";
 
 /** A command with its seed and its earlier writes, which determine its result under a lock. */
 export interface RememberedCall {
@@ -22,6 +23,8 @@ export class RememberedReplies {
   readonly distrusted: Set<number> = new Set();
   /** The memory that one entry of each shard may need. */
   readonly budgets: Map<number, number> = new Map();
+  /** The copied values of each shard. They are dropped when the locks change. */
+  readonly copies: Map<number, ValueCopies> = new Map();
   /** The error with which one of the shards' leaders rejects writes that need more memory. */
   rejection: string | null = null;
   /** The calls of the current run and of the one before it. Older ones are forgotten. */
@@ -42,6 +45,7 @@ export class RememberedReplies {
   /** Turns all results into guesses, because the locks or the pinned time have changed. */
   invalidate(): void {
     if (!injectedBugs.repliesKeptAfterExtension) this.#generation++;
+    this.copies.clear();
   }
 
   /** Returns the entry for a call, and creates one without a result if there is none. */

@@ -2,7 +2,7 @@
 // changes are harmless.
 import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import { expectCommands } from "../../commands/work.ts";
+import { expectCommands, LongWorkNotice } from "../../commands/work.ts";
 import type { Args } from "../../resp/args.ts";
 import {
   type EvaluationRequest,
@@ -52,13 +52,18 @@ function evaluateAll(
   let evaluator = Evaluator.on(replica, pinned);
   let [bytes, work] = [0, 0];
   expectCommands(evaluator.context, calls.length);
+  const notice = new LongWorkNotice(() => replica.state.context.onLongWork?.());
+  evaluator.onCommand = (elements) => notice.add(elements);
+  evaluator.yieldsForDisk = yieldsForDisk;
+  /** The indexes of the calls that have not been undone. */
+  const kept: number[] = [];
   try {
     for (const [nth, call] of calls.entries()) {
-      if (call.startsOver) {
-        evaluator.close();
-        evaluator = Evaluator.on(replica, pinned);
-      }
-      evaluator.yieldsForDisk = yieldsForDisk;
+      const undone: RequestedCall[] = [];
+      while ((kept.at(-1) ?? -1) >= (call.undoesFrom ?? nth)) undone.push(calls[kept.pop()!]!);
+      // The coordinator asks again for the remaining calls.
+      if (undone.length > 0 && !evaluator.undo(undone)) break;
+      kept.push(nth);
       if (call.aheadBits !== undefined) return [...evaluations, ...scanAhead(evaluator, call)];
       const evaluation = evaluator.run(call);
       if (evaluation.status === EvaluationStatus.cold) {

@@ -1,5 +1,6 @@
 // One shard in one run of a cross-shard transaction. If the local replica has the locked state, it
 // evaluates the calls. Otherwise their results are remembered, or guessed and verified afterward.
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import { invariant, strict } from "../../base/invariant.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -9,7 +10,7 @@ import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import { packPart } from "../../commands/internal/txn-part.ts";
 import { reservedVersionText } from "../../storage/reserved-versions.ts";
 import { CallGraph, type ShardCall, withDependencies } from "./call-graph.ts";
-import type { EvaluationRequest, RequestedCall } from "./evaluation-format.ts";
+import type { RequestedCall } from "./evaluation-format.ts";
 import {
   type EvaluatingReplica,
   type Evaluation,
@@ -18,6 +19,7 @@ import {
   holdsLock,
   TENTATIVE_VERSION,
 } from "./evaluator.ts";
+import type { ValueCopies } from "./value-copies.ts";
 
 /** Calls repeat only the writes that they need, until those outnumber the calls by this many. */
 const EXCESS_REPEATS_MAX = 1024;
@@ -36,6 +38,9 @@ export interface ShardTerms {
   readonly lock: HeldLock | null;
   readonly pinned: PinnedValues;
   readonly localReplica: () => EvaluatingReplica | null;
+  /** What the node has instead of a replica. */
+  readonly copies: () => ValueCopies | undefined;
+  readonly onEvaluated: (elements: number) => void;
 }
 
 export class ShardRun {
@@ -52,6 +57,8 @@ export class ShardRun {
   /** The version index that a reply has promised for the writes, or 0. */
   reservedVersion = 0;
   #evaluator: Evaluator | null = null;
+  /** The copies on which the evaluator is open, if it is not on a replica. */
+  #copies: ValueCopies | undefined;
   /** The calls whose writes the evaluator has, besides all those up to a position. */
   readonly #covered = new Set<ShardCall>();
   #coveredUpTo = -1;
@@ -72,10 +79,10 @@ export class ShardRun {
     return (isLeader || state.keyspace.access === null) && holdsLock(state, txn, lock);
   }
 
-  /** Evaluates a call on the local replica. Returns null if that has become impossible. */
+  /** Evaluates a call on local data. Returns null if that is impossible. */
   evaluate(call: ShardCall): Evaluation | null {
     const evaluator = (this.#evaluator ??= this.#open());
-    if (evaluator === null) return null;
+    if (evaluator === null || this.#copies?.covers(call) === false) return null;
     const calls = withDependencies([call], this.#covered, this.#coveredUpTo);
     if (this.#excessRepeats <= EXCESS_REPEATS_MAX) this.#excessRepeats += calls.length - 2;
     let result: Evaluation | null = null;
@@ -87,6 +94,11 @@ export class ShardRun {
       return null;
     }
     return result;
+  }
+
+  /** Undoes writes that have been removed from the graph. */
+  undo(writes: readonly ShardCall[]): void {
+    if (injectedBugs.rollbackRepeatsWrites || this.#evaluator?.undo(writes) === false) this.close();
   }
 
   /** Returns a reply of `KV.RECORD` with the version that the key will have after the commit. */
@@ -110,9 +122,15 @@ export class ShardRun {
   }
 
   #open(): Evaluator | null {
-    const replica = this.#hasFailed ? null : this.terms.localReplica();
-    if (replica === null || (this.isLocal && !this.#isCurrent(replica))) return null;
-    return Evaluator.on(replica, this.terms.pinned);
+    if (this.#hasFailed) return null;
+    const { pinned, localReplica, copies, onEvaluated } = this.terms;
+    const replica = localReplica();
+    if (this.isLocal && (replica === null || !this.#isCurrent(replica))) return null;
+    this.#copies = replica === null ? copies() : undefined;
+    let evaluator = replica && Evaluator.on(replica, pinned);
+    if (this.#copies) evaluator = new Evaluator(this.#copies.keyspace, pinned, Infinity);
+    if (evaluator !== null) evaluator.onCommand = onEvaluated;
+    return evaluator;
   }
 
   /** Rolls back the tentative writes. Later calls repeat those on which they depend. */
@@ -123,27 +141,37 @@ export class ShardRun {
     this.#coveredUpTo = -1;
   }
 
-  /** Returns the request that evaluates the guessed calls, or the first ones if they are large. */
-  request(): EvaluationRequest {
-    const branches = new Map<number, ShardCall[]>();
-    let bytes = 0;
-    for (const call of this.guessed) {
-      if (!branches.has(call.branch)) branches.set(call.branch, []);
-      branches.get(call.branch)!.push(call);
-    }
+  /**
+   * Returns what the leader runs to evaluate the guessed calls, or the first ones if they are large.
+   *
+   * @param canUndo Whether the leader can undo a part of the writes.
+   */
+  requestedCalls(canUndo: boolean): RequestedCall[] {
     const wanted = new Set(this.guessed);
     const calls: RequestedCall[] = [];
-    for (const [branch, guessed] of branches) {
-      if (bytes > limits.txnEvaluationBytesMax) return { ...this.terms, calls };
-      for (const [nth, call] of withDependencies(guessed, new Set()).entries()) {
-        const { operation, seed } = call;
-        const isWanted = call.branch === branch && wanted.has(call);
-        calls.push({ operation, seed, isWanted, startsOver: nth === 0 && bytes > 0 });
-        bytes += operation.length;
+    /** The writes that the leader has at this point, with their indexes in `calls`. */
+    const writes: { readonly call: ShardCall; readonly index: number }[] = [];
+    let bytes = 0;
+    let undoesFrom: number | undefined;
+    const add = (call: ShardCall, isWanted: boolean): void => {
+      if (call.isWrite) writes.push({ call, index: calls.length });
+      calls.push({ operation: call.operation, seed: call.seed, isWanted, undoesFrom });
+      bytes += call.operation.length;
+      undoesFrom = undefined;
+    };
+    for (const call of withDependencies(this.guessed, new Set())) {
+      while ((writes.at(-1)?.call.undoneAt ?? Infinity) <= call.position)
+        undoesFrom = writes.pop()!.index;
+      if (undoesFrom !== undefined && bytes > limits.txnEvaluationBytesMax) return calls;
+      // COMPAT(beside 0.5.0)
+      if (undoesFrom !== undefined && !canUndo) {
+        undoesFrom = 0;
+        for (const write of writes.splice(0)) add(write.call, false);
       }
+      add(call, wanted.has(call));
     }
     if (this.scanAhead !== null) calls.push(this.scanAhead);
-    return { ...this.terms, calls };
+    return calls;
   }
 
   /** Encodes the writes as the shard's part. */

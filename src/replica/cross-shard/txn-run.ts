@@ -13,6 +13,7 @@ import {
   unpackNames,
 } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
+import { LongWorkNotice } from "../../commands/work.ts";
 import { type ShardCall, withTokenSlot } from "./call-graph.ts";
 import type { EmptyShard } from "./empty-shard.ts";
 import type { EvaluationReply } from "./evaluation-format.ts";
@@ -20,8 +21,9 @@ import { type EvaluatingReplica, type Evaluation, EvaluationStatus } from "./eva
 import type { RememberedReplies } from "./remembered-replies.ts";
 import { integerReply } from "./rules/replies.ts";
 import { aheadBitsOf } from "./scan-ahead.ts";
-import { ShardRun } from "./shard-run.ts";
+import { ShardRun, type ShardTerms } from "./shard-run.ts";
 import { type ClientCall, encodeCall, type ShardedData, takeRanks } from "./sharded-data.ts";
+import type { WorkBudget } from "./work-budget.ts";
 
 /** The reply to all calls of a run that cannot continue. It never reaches a client. */
 export const RUN_STOPPED: Uint8Array = Buffer.from("-ERR the transaction will run again\r\n");
@@ -101,6 +103,8 @@ export class TxnRun implements ShardedData {
   readonly #locks: LockedSlots;
   readonly #replies: RememberedReplies;
   readonly #seed: number;
+  readonly #budget: WorkBudget;
+  readonly #notice = new LongWorkNotice(() => this.announceLongWork());
   readonly #shards = new Map<number, ShardRun>();
   /** The shard of each write, in order. */
   readonly #written: ShardRun[] = [];
@@ -109,9 +113,9 @@ export class TxnRun implements ShardedData {
   constructor(
     local: LocalData,
     locks: LockedSlots,
-    replies: RememberedReplies,
+    { replies, seed }: { readonly replies: RememberedReplies; readonly seed: number },
     pinned: PinnedValues,
-    seed: number,
+    budget: WorkBudget,
   ) {
     this.#local = local;
     this.logsMisses = local.hasMissEvents?.() === true;
@@ -120,7 +124,9 @@ export class TxnRun implements ShardedData {
     this.#replies = replies;
     this.pinned = pinned;
     this.#seed = seed;
+    this.#budget = budget;
     replies.beginRun();
+    budget.onRun();
   }
 
   get hashSeed(): readonly [number, number] {
@@ -160,6 +166,7 @@ export class TxnRun implements ShardedData {
     this.lastMissed = [];
     visitSlots(call.command, call.args, (slot) => slots.push(slot) > 0);
     if (slots.length > 0) return this.callSlots(slots, call);
+    this.#notice.add(0);
     return this.#local.empty.evaluate({ operation: encodeCall(call), seed: 0 }, this.pinned).reply;
   }
 
@@ -188,12 +195,16 @@ export class TxnRun implements ShardedData {
   }
 
   rollBackTo(savepoint: number): void {
+    const undone = new Map<ShardRun, ShardCall[]>();
     for (const shard of this.#written.splice(savepoint)) {
-      const { operation, result } = shard.graph.undoWrite();
-      this.writtenBytes -= operation.length;
-      shard.costBytes -= result!.costBytes;
-      shard.close();
+      const write = shard.graph.undoWrite();
+      write.undoneAt = this.callCount;
+      this.writtenBytes -= write.operation.length;
+      shard.costBytes -= write.result!.costBytes;
+      if (!undone.has(shard)) undone.set(shard, []);
+      undone.get(shard)!.push(write);
     }
+    for (const [shard, writes] of undone) shard.undo(writes);
   }
 
   random32(): number {
@@ -211,6 +222,7 @@ export class TxnRun implements ShardedData {
   /** Rolls back all tentative writes, so that the event loop may continue. The run can go on. */
   close(): void {
     for (const shard of this.#shards.values()) shard.close();
+    this.#notice.reset();
   }
 
   /** Undoes {@link close} in advance. Otherwise, each call repeats the writes that it needs. */
@@ -284,6 +296,8 @@ export class TxnRun implements ShardedData {
   #call(id: number, slots: readonly number[] | null, client: ClientCall): Uint8Array {
     const shard = this.#shardRun(id);
     const call = this.#newCall(shard, withTokenSlot(slots, client), client);
+    this.#budget.onCall(this.callCount);
+    this.#notice.add(0);
     const result = shard.isLocal ? shard.evaluate(call) : this.#recall(shard, call, client);
     if (result === null) {
       this.#replies.distrusted.add(id);
@@ -346,7 +360,7 @@ export class TxnRun implements ShardedData {
       after,
       depth,
       position: this.callCount++,
-      branch: graph.rollbacks,
+      undoneAt: Infinity,
       remembered: isLocal ? null : this.#replies.entryOf(terms.shard, operation, seed, after),
       result: null,
     };
@@ -378,8 +392,7 @@ export class TxnRun implements ShardedData {
     const isFirst =
       page === null && this.guessedShards.every(({ scanAhead }) => scanAhead === null);
     const aheadBits = isFirst ? aheadBitsOf(operation, this.scannedPages) : 0;
-    if (aheadBits > 0)
-      shard.scanAhead = { operation, seed: 0, isWanted: true, startsOver: false, aheadBits };
+    if (aheadBits > 0) shard.scanAhead = { operation, seed: 0, isWanted: true, aheadBits };
     return page;
   }
 
@@ -395,8 +408,13 @@ export class TxnRun implements ShardedData {
     // A shard whose clock is too far ahead for the others keeps its own time.
     const pinned = { ...this.pinned, timeMs: Math.max(this.pinned.timeMs, lock?.timeMs ?? 0) };
     const localReplica = (): EvaluatingReplica | null => this.#local.localReplica(shard);
+    const copies: ShardTerms["copies"] = () => this.#replies.copies.get(shard);
+    const onEvaluated = (elements: number): void => {
+      this.#budget.spend(1);
+      this.#notice.add(elements);
+    };
     const made = new ShardRun(
-      { shard, txn, lock, pinned, localReplica },
+      { shard, txn, lock, pinned, localReplica, copies, onEvaluated },
       this.#replies.distrusted.has(shard),
     );
     if (made.isLocal) this.#replies.budgets.set(shard, localReplica()!.budgetBytes);

@@ -1,4 +1,5 @@
 // The host of a script in a cross-shard transaction.
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import type { Args } from "../../resp/args.ts";
@@ -14,8 +15,9 @@ import type { ClientCall } from "./sharded-data.ts";
 import { RUN_STOPPED, type TxnRun } from "./txn-run.ts";
 
 /**
- * A script stops after this many blind guesses, plus `GUESSES_PER_CALL` for each other call.
- * Guesses can keep a loop going forever, and a real loop still gets eight times as far in each run.
+ * A script stops after this many blind guesses, plus `GUESSES_PER_CALL` for each call before the
+ * first. Guesses can keep a loop going forever, and a real loop still gets eight times as far in
+ * each run.
  */
 const EXCESS_GUESSES_MAX = 64;
 const GUESSES_PER_CALL = 7;
@@ -65,6 +67,7 @@ export class TxnScript extends ScriptCalls {
   readonly #observed: ClientCall[] = [];
   #hasEffects = false;
   #excessGuesses = 0;
+  #followsGuess = false;
 
   constructor(
     dependencies: ScriptDependencies,
@@ -146,15 +149,20 @@ export class TxnScript extends ScriptCalls {
     const result = runGuarded(run, call, true);
     const isScan = command.id === CommandId.scan;
     const isBlind = run.blindGuesses > blindGuesses;
-    this.#excessGuesses += isBlind ? 1 : -GUESSES_PER_CALL;
+    this.#followsGuess ||= isBlind && !injectedBugs.guessedLoopRunsOn;
+    if (isBlind) this.#excessGuesses++;
+    else if (!this.#followsGuess) this.#excessGuesses -= GUESSES_PER_CALL;
     const isFutile =
       this.#excessGuesses > EXCESS_GUESSES_MAX || (isBlind && isScan && run.scannedPages > 0);
-    const pauses = this.awaitsReplies() ? run.guessedShards.length > 0 : isFutile && this.isInThread;
+    const pauses = this.awaitsReplies()
+      ? run.guessedShards.length > 0
+      : isFutile && this.isInThread;
     if (pauses && !run.isStopped) {
       run.rollBackTo(savepoint);
       run.draws = draws;
       run.undoneFrom = callCount;
       this.#excessGuesses = -GUESSES_PER_CALL * callCount;
+      this.#followsGuess = false;
       this.mustRepeatCall = true;
       return;
     }

@@ -171,6 +171,11 @@ const transactionMetrics = unlabeledMetrics(
       ({ extensions }) => extensions,
     ],
     [
+      "kvorum_cross_shard_evaluations_total",
+      "Commands that cross-shard transactions have guessed, evaluated or repeated before a commit.",
+      ({ work }) => work,
+    ],
+    [
       "kvorum_cross_shard_global_locks_total",
       "Times that a script or transaction locked all slots, which pauses the whole cluster.",
       ({ globalLocks }) => globalLocks,

@@ -90,6 +90,8 @@ export class GroupHarness extends ShardNetwork {
   stepMsMin = 0;
   /** If true, the reference shard skips the requests that commit, so they must have no effect. */
   expectsAborts = false;
+  /** If false, requests to evaluate commands are those for the leaders of 0.5.0. */
+  supportsUndo = true;
   /** The number of requests to evaluate commands, and the size of the steps of transactions. */
   evaluations = 0;
   loggedBytes = 0;
@@ -288,6 +290,7 @@ export class GroupHarness extends ShardNetwork {
       localReplica: (shard) =>
         this.#replicaOf(shard, shard === own ? ownPlacement() : this.placements[shard - 1]!),
       slotOwners: () => this.map,
+      supportsUndo: () => this.supportsUndo,
       // A leader notices only the second of its successors.
       isLeading: () => term >= this.termOf(own) - 1,
     };

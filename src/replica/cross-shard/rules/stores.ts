@@ -9,9 +9,15 @@ import { takeRanks } from "../sharded-data.ts";
 import type { CommandRun } from "./command-run.ts";
 import { integerReply } from "./replies.ts";
 import { withScratch } from "./scratch.ts";
-import { fetchValues, isOmitted, resultBytesMax, storeResult, storeValue } from "./values.ts";
+import {
+  ALL_TYPES,
+  fetchValues,
+  isOmitted,
+  resultBytesMax,
+  storeResult,
+  storeValue,
+} from "./values.ts";
 
-const ALL_TYPES = -1;
 const OK = Buffer.from("+OK\r\n");
 const TEMPORARY_NAME = Buffer.from("result");
 

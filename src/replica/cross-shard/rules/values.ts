@@ -5,6 +5,9 @@ import { numberAt } from "../../../resp/reply-parts.ts";
 import type { CommandRun } from "./command-run.ts";
 import { contentOf, elementsOf, NOTHING } from "./replies.ts";
 
+/** The mask of all record types. */
+export const ALL_TYPES = -1;
+
 /** What `kvorum.export-values` returns for a key. */
 export interface FetchedValue {
   readonly key: Uint8Array;
@@ -32,11 +35,16 @@ export function fetchValues(
   const groups = run.byShard(keys, (key) => key);
   return groups.flatMap((group) => {
     const reply = run.call("kvorum.export-values", [`${types}`, `${bytesMax}`, ...group]);
-    return elementsOf(reply).map((element, at) => {
-      const fields = elementsOf(element);
-      const [type = 0, count = 0, bytes = 0] = fields.map((field) => numberAt(field));
-      return { key: group[at]!, type, count, bytes, record: contentOf(fields[3]) };
-    });
+    return fetchedValuesOf(reply, group);
+  });
+}
+
+/** Decodes the reply of `kvorum.export-values` for these keys. */
+export function fetchedValuesOf(reply: Uint8Array, keys: readonly Uint8Array[]): FetchedValue[] {
+  return elementsOf(reply).map((element, at) => {
+    const fields = elementsOf(element);
+    const [type = 0, count = 0, bytes = 0] = fields.map((field) => numberAt(field));
+    return { key: keys[at]!, type, count, bytes, record: contentOf(fields[3]) };
   });
 }
 
