@@ -64,10 +64,10 @@ export function describeTentativeWrites(kind: KeyspaceFactory): void {
     kind.check(second.keyspace);
   });
 
-  test("tentative writes cannot be nested, and end only once", () => {
+  test("tentative writes begin and end only once", () => {
     const { keyspace } = start(kind);
     keyspace.begin();
-    expect(() => keyspace.begin()).toThrow("not nested");
+    expect(() => keyspace.begin()).toThrow("begin only once");
     keyspace.rollback();
     expect(() => keyspace.rollback()).toThrow("open tentative writes");
     expect(() => keyspace.commit()).toThrow("open tentative writes");
