@@ -310,24 +310,27 @@ export interface Keyspace {
   ): boolean;
 
   /**
-   * Replaces `removed` bytes at offset `at` of a live record's value with `added` uninitialized
-   * bytes, in place if possible. The caller must fill them immediately. The key keeps its type and
-   * expiration time, and gets a new version. The value must not be a collection.
+   * Begins an edit of a live string, in place if possible, and appends `added` uninitialized bytes,
+   * which the caller must fill immediately. It may change earlier bytes only through
+   * {@link bytesToChange}. The key keeps its expiration time, and gets a new version.
    *
    * @param ref The key's record.
    * @returns The key's record after the change. `ref` stays readable until the next change.
    */
-  splice(
+  extend(
     database: number,
     bytes: Uint8Array,
     view: DataView,
     offset: number,
     length: number,
     ref: Ref,
-    at: number,
-    removed: number,
     added: number,
   ): Ref;
+  /**
+   * Like `bytesOf`, for changing `length` bytes at offset `at` of a string that the current command
+   * has created or extended. Tentative writes save those bytes for a rollback.
+   */
+  bytesToChange(ref: Ref, at: number, length: number): Uint8Array;
   /**
    * Replaces the value and expiration time of the target key with those of the source key, which
    * must exist and differ from the target. If `moves` is set, the source is removed, and a large
@@ -412,7 +415,7 @@ export interface Keyspace {
   expired(limit: number, visit: (database: number, ref: Ref) => void): boolean;
 
   /**
-   * Starts tentative writes, which `commit` makes final and `rollback` undoes. They cannot nest.
+   * Starts tentative writes, which `commit` makes final and `rollback` undoes. None may be open.
    */
   begin(): void;
   commit(): void;

@@ -156,8 +156,7 @@ export class ShardKeyspace extends ValuePools implements Keyspace {
 
   /** Like {@link fetch}, for the keys that a scan will visit, without their values. */
   fetchSpan(database: number, span: KeySpan): Promise<unknown> | null {
-    const { store } = this;
-    return store.residency?.leaves.fetchSpan(store.databases[database]!, span) ?? null;
+    return this.store.residency?.leaves.fetchSpan(this.store.databases[database]!, span) ?? null;
   }
 
   /** Estimates the number of bytes that {@link fetch} would load into memory. */
@@ -431,7 +430,7 @@ export class ShardKeyspace extends ValuePools implements Keyspace {
     const old = store.withValue(db, found);
     const kind = arena.kindOf(old);
     const valueLength = arena.valueLength(old);
-    if (store.fitsInPlace(db, old, valueLength, expireAtMs)) {
+    if (store.fitsInPlace(db, old, valueLength, expireAtMs, true)) {
       store.overwrite(db, old, kind, valueLength, expireAtMs);
       return true;
     }
@@ -441,20 +440,23 @@ export class ShardKeyspace extends ValuePools implements Keyspace {
     return true;
   }
 
-  splice(
+  extend(
     database: number,
     bytes: Uint8Array,
     view: DataView,
     offset: number,
     length: number,
     ref: Ref,
-    at: number,
-    removed: number,
     added: number,
   ): Ref {
     const db = this.store.databases[database]!;
-    const { store } = this;
-    return spliceValue(store, db, bytes, view, offset, length, ref, at, removed, added);
+    const end = this.store.arena.valueLength(ref);
+    return spliceValue(this.store, db, bytes, view, offset, length, ref, end, 0, added);
+  }
+
+  bytesToChange(ref: Ref, at: number, length: number): Uint8Array {
+    if (this.store.isTentative) this.store.undo.edited.get(ref)?.saveRange(at, length);
+    return this.store.arena.bytes[ref >>> 16]!;
   }
 
   transfer(

@@ -49,7 +49,7 @@ import {
 import { HashTable } from "./tables/hash-table.ts";
 import { TableCursor } from "./tables/table-cursor.ts";
 import { TableGrowth } from "./tables/table-growth.ts";
-import { logPut, UndoKind, UndoLog } from "./tentative-writes.ts";
+import { isLongString, logEdit, logPut, UndoKind, UndoLog } from "./tentative-writes.ts";
 import { LOGGED_BYTES_MIN } from "./disk/value-log-usage.ts";
 import { Residency, type ValueLog } from "./disk/residency.ts";
 import type { DetachedSlots, SlotAdoption } from "./slots/split-keyspace.ts";
@@ -282,22 +282,36 @@ export class KeyspaceStore {
     }
   }
 
-  /** Returns whether the located record can be overwritten in place with this length and expiry. */
-  fitsInPlace(db: StoredDatabase, ref: Ref, valueLength: number, expireAtMs: number): boolean {
-    if (this.isTentative && !this.undo.created.has(ref)) return false;
-    const isTimed = (this.arena.words[ref >>> 16]![(ref & 0xffff) << 2]! & FLAG_TIME) !== 0;
+  /**
+   * Returns whether the located record can be overwritten in place with this length and expiry.
+   *
+   * @param isEdit Whether the existing bytes of the value stay, except for those that
+   *   `Keyspace.bytesToChange` announces.
+   */
+  fitsInPlace(
+    db: StoredDatabase,
+    ref: Ref,
+    valueLength: number,
+    expireAtMs: number,
+    isEdit = false,
+  ): boolean {
+    const { arena } = this;
+    if (this.isTentative && !this.undo.created.has(ref) && !(isEdit && isLongString(arena, ref)))
+      return false;
+    const isTimed = (arena.words[ref >>> 16]![(ref & 0xffff) << 2]! & FLAG_TIME) !== 0;
     if (!isTimed && expireAtMs !== NO_EXPIRY) return false;
-    if (this.arena.unitsWith(ref, valueLength) !== this.arena.unitsOf(ref)) return false;
+    const units = arena.unitsWith(ref, valueLength);
+    if (units !== arena.unitsOf(ref) && !(isEdit && arena.canGrowInBuffer(ref, units)))
+      return false;
     return this.pins.count === 0 || !this.pins.isNeeded(db, this.slot, this.keyHash, ref);
   }
 
-  #mayChange(ref: Ref): boolean {
-    if (this.isTentative) return this.undo.created.has(ref);
-    if (this.pins.count === 0) return true;
+  #isPinned(ref: Ref): boolean {
+    if (this.pins.count === 0) return false;
     const { arena } = this;
     const key = [arena.views[ref >>> 16]!, arena.keyOffset(ref), arena.keyLength(ref)] as const;
     const db = this.byId[arena.databaseOf(ref)]!;
-    return !this.pins.isNeeded(db, slotOf(...key), this.hashOf(...key), ref);
+    return this.pins.isNeeded(db, slotOf(...key), this.hashOf(...key), ref);
   }
 
   /** Sets the kind, value length, expiration time and version of a record in place. */
@@ -308,7 +322,8 @@ export class KeyspaceStore {
     valueLength: number,
     expireAtMs: number,
   ): void {
-    strict.invariant?.(this.#mayChange(ref), "no pin or rollback needs an overwritten record");
+    strict.invariant?.(!this.#isPinned(ref), "no pin needs an overwritten record");
+    if (this.isTentative && !this.undo.created.has(ref)) logEdit(this, db, ref);
     const words = this.arena.words[ref >>> 16]!;
     const base = (ref & 0xffff) << 2;
     const head = words[base]!;

@@ -204,7 +204,9 @@ function runOperations(
     if (newValue.equals(oldValue)) continue;
     if (!isEdited) ref = editString(context, args, ref, neededLength);
     isEdited = true;
-    newValue.write(keyspace.bytesOf(ref), keyspace.valueOffsetOf(ref), offset, width);
+    const at = Math.floor(offset / 8);
+    const target = keyspace.bytesToChange(ref, at, Math.ceil((offset + width) / 8) - at);
+    newValue.write(target, keyspace.valueOffsetOf(ref), offset, width);
   }
 }
 

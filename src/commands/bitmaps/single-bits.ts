@@ -58,8 +58,8 @@ function setbit(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const grows = ref === 0 || at >= context.keyspace.valueLengthOf(ref);
   if (grows || bit !== old) {
     const edited = editString(context, args, ref, at + 1);
-    context.keyspace.bytesOf(edited)[context.keyspace.valueOffsetOf(edited) + at]! ^=
-      (bit ^ old) << (7 - (offset & 7));
+    const bytes = context.keyspace.bytesToChange(edited, at, 1);
+    bytes[context.keyspace.valueOffsetOf(edited) + at]! ^= (bit ^ old) << (7 - (offset & 7));
   }
   reply.integer(old);
 }

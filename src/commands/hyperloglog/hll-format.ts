@@ -64,6 +64,11 @@ export function markStale(bytes: Uint8Array, at: number): void {
   bytes[at + STALE_AT]! |= STALE;
 }
 
+/** Returns the offset of a register in a dense value. It may extend into the next byte. */
+export function denseOffsetOf(index: number): number {
+  return HEADER_BYTES + ((index * 6) >>> 3);
+}
+
 /** Returns a register of the dense value at `at`. Registers have six bits, lowest bits first. */
 export function denseRegister(bytes: Uint8Array, at: number, index: number): number {
   const bit = index * 6;

@@ -10,8 +10,10 @@ import { rejectExcessiveWork } from "../work.ts";
 import { RegisterSet } from "./hll-count.ts";
 import { debugCommands } from "./hll-debug.ts";
 import {
+  denseOffsetOf,
   denseRegister,
   ENCODING_DENSE,
+  HEADER_BYTES,
   markStale,
   REGISTERS,
   setDenseRegister,
@@ -128,10 +130,11 @@ function addDense(context: CommandContext, args: Args, found: Ref): boolean {
     if (update.value <= denseRegister(keyspace.bytesOf(ref), at, update.index)) continue;
     if (!isChanged) ref = editString(context, args, ref, 0);
     isChanged = true;
-    const bytes = keyspace.bytesOf(ref);
+    const bytes = keyspace.bytesToChange(ref, denseOffsetOf(update.index), 2);
     setDenseRegister(bytes, keyspace.valueOffsetOf(ref), update.index, update.value);
   }
-  if (isChanged) markStale(keyspace.bytesOf(ref), keyspace.valueOffsetOf(ref));
+  if (isChanged)
+    markStale(keyspace.bytesToChange(ref, 0, HEADER_BYTES), keyspace.valueOffsetOf(ref));
   return isChanged;
 }
 

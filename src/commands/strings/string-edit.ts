@@ -103,7 +103,7 @@ function putArgument(
     args.bytes,
     args.view,
     args.offset(index),
-    keyspace.bytesOf(ref),
+    keyspace.bytesToChange(ref, at, args.length(index)),
     keyspace.viewOf(ref),
     keyspace.valueOffsetOf(ref) + at,
     args.length(index),
@@ -111,8 +111,8 @@ function putArgument(
 }
 
 /**
- * Returns a writable record for the string key in argument 1, which the caller must modify
- * immediately. The record keeps its TTL and gets a new version. Added bytes are zero.
+ * Returns a record for the string key in argument 1, which the caller must modify immediately
+ * through `bytesToChange`. The record keeps its TTL and gets a new version. Added bytes are zero.
  *
  * @param ref The key's record, or 0 to create the key.
  * @param length The minimum length of the value. A longer value is not truncated.
@@ -147,16 +147,13 @@ function createString(context: CommandContext, args: Args, length: number): Ref 
 
 /** Extends a string by `added` bytes, which the caller must fill. */
 function extend(context: CommandContext, args: Args, ref: Ref, added: number): Ref {
-  const { keyspace } = context;
-  return keyspace.splice(
+  return context.keyspace.extend(
     context.database,
     args.bytes,
     args.view,
     args.offset(1),
     args.length(1),
     ref,
-    keyspace.valueLengthOf(ref),
-    0,
     added,
   );
 }

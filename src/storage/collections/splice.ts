@@ -1,13 +1,13 @@
 // Replaces a range of bytes in a record's value, in place if possible.
 import { slotOf } from "../../base/slot.ts";
-import type { Ref } from "../keyspace.ts";
+import { RecordType, type Ref } from "../keyspace.ts";
 import type { StoredDatabase } from "../tables/database.ts";
 import type { KeyspaceStore } from "../store.ts";
 
 /**
  * Replaces `removed` bytes at offset `at` of a live record's value with `added` uninitialized
  * bytes, which the caller must fill immediately. The key keeps its type, expiration time and tree,
- * and gets a new version.
+ * and gets a new version. A string can only be extended at its end.
  *
  * @returns The key's record. It differs from `ref` if the size changed too much, or if a snapshot,
  *   a long read or a rollback needs the old record. The old record then stays readable until the
@@ -36,9 +36,11 @@ export function spliceValue(
   const expireAt = arena.expireAt(ref);
   const kind = arena.kindOf(ref);
   if (!canWriteInPlace) store.locate(db, keyBytes, keyView, keyOffset, keyLength);
-  const stays = canWriteInPlace
-    ? arena.unitsWith(ref, length) === arena.unitsOf(ref)
-    : store.fitsInPlace(db, ref, length, expireAt);
+  const isString = kind === RecordType.string;
+  const stays =
+    canWriteInPlace && !isString
+      ? arena.unitsWith(ref, length) === arena.unitsOf(ref)
+      : store.fitsInPlace(db, ref, length, expireAt, isString);
   if (stays) {
     if (store.signals.watchCount > 0) store.signals.signal(slotOf(keyView, keyOffset, keyLength));
     if (removed !== added) {

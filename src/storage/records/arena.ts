@@ -152,6 +152,13 @@ export class Arena {
     return units > SHARED_UNITS_MAX && this.segments.kinds[ref >>> 16] === SegmentKind.large;
   }
 
+  /** Returns whether a record has a dedicated buffer in which it can grow to `units`. */
+  canGrowInBuffer(ref: number, units: number): boolean {
+    const oldUnits = this.unitsOf(ref);
+    if (units < oldUnits || !this.isLarge(ref, oldUnits)) return false;
+    return units * UNIT_BYTES <= this.segments.largeBytes(ref >>> 16);
+  }
+
   #mustShare(units: number): boolean {
     return units <= CROWDED_UNITS_MAX && this.segments.filledFraction > 1;
   }
