@@ -7,6 +7,7 @@ import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { ShardKeyspace } from "../shard-keyspace.ts";
 import type { KeyspaceSnapshot } from "../snapshots/keyspace-snapshot.ts";
 import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
+import { beginNested } from "../tentative-writes.ts";
 import { checkStore } from "../testing/check-store.ts";
 import { ColdKeyspace } from "../testing/cold-keyspace.ts";
 import { load, save, SEEDS, transfer } from "../testing/cold-snapshots.ts";
@@ -76,6 +77,7 @@ class Pair {
     for (const tester of this.testers) tester.advance(1);
     for (let tries = this.random.between(0, 3); tries > 0; tries--) await this.#dryRun(command);
     this.run(command);
+    if (this.random.chance(0.05)) await this.#nestDryRuns();
     if (this.random.chance(0.05)) this.disk.offloadAll();
     if (this.random.chance(0.05)) await this.disk.offloader!.offload(2_000);
     if (this.random.chance(0.05)) this.disk.cleanStep(1);
@@ -86,15 +88,32 @@ class Pair {
     assert.deepEqual(actual, expected, command.join(" "));
   }
 
+  /** Alternates tentative commands with interrupted ones that are undone separately. */
+  async #nestDryRuns(): Promise<void> {
+    const arrivals = [];
+    for (const { keyspace } of this.testers) keyspace.begin();
+    for (let left = 4; left > 0; left--) {
+      const command = this.command();
+      this.run(command);
+      arrivals.push(this.#dryRun(command));
+      this.run(command);
+    }
+    const commits = this.random.chance(0.5);
+    for (const { keyspace } of this.testers) keyspace[commits ? "commit" : "rollback"]();
+    for (const arrival of arrivals) await arrival;
+  }
+
   #dryRun(command: [string, ...string[]]): Promise<void> | null {
     const { disk, random } = this;
     const tester = new CommandTester(disk);
     Object.assign(tester.context, { ...this.testers[0]!.context, random32: () => 0 });
     tester.advance(0);
     const attempt = { waits: random.chance(0.5), leavesMax: random.between(0, 12) };
-    disk.begin();
+    const undoNested = disk.store.isTentative ? beginNested(disk.store) : null;
+    if (undoNested === null) disk.begin();
     const arrival = disk.pages!.attempt(attempt, () => tester.run(...command));
-    disk.rollback();
+    if (undoNested === null) disk.rollback();
+    else undoNested();
     disk.writeIndex = this.testers[0]!.context.index;
     return arrival;
   }

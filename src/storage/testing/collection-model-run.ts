@@ -3,7 +3,7 @@
 import { KEEP_EXPIRY, type Keyspace, NO_EXPIRY, RecordType } from "../keyspace.ts";
 import type { KeyspaceSnapshot } from "../snapshots/keyspace-snapshot.ts";
 import { type CollectionValue, SMALL_HASH_BYTES_MAX, SMALL_HASH_FIELDS_MAX } from "../values.ts";
-import type { KeyspaceFactory } from "./keyspace-factory.ts";
+import { type KeyspaceFactory, nest } from "./keyspace-factory.ts";
 import { same } from "./same.ts";
 import { compareValue, type ModelValue } from "./value-comparison.ts";
 import { bytesOf, textAt } from "./value-reader.ts";
@@ -37,6 +37,8 @@ export class CollectionModelRun {
   readonly #options: CollectionRunOptions;
   #model: Model = new Map();
   #saved: Model | null = null;
+  /** The open nested writes, innermost last, each with the state at its start. */
+  readonly #nested: { model: Model; digest: string; undo: () => void }[] = [];
   readonly #pins: PendingSnapshot[] = [];
   #state: number;
 
@@ -111,6 +113,7 @@ export class CollectionModelRun {
     const kind = this.#random(1000);
     if (kind < 8) this.#toggleTentative();
     else if (kind < 12) this.#pin();
+    else if (kind < 24 && this.#saved !== null) this.#toggleNested();
     else if (kind < 60 && this.#saved === null) this.#readSome();
     else if (kind < 70) this.#drop();
     else if (kind < 90) this.#transfer();
@@ -312,18 +315,41 @@ export class CollectionModelRun {
 
   #toggleTentative(): void {
     if (this.#saved === null) {
-      this.#saved = new Map([...this.#model].map(([key, value]) => [key, copyOf(value)]));
+      this.#saved = this.#copyModel();
       this.keyspace.begin();
     } else {
       this.#endTentative(this.#random(2) === 0);
     }
   }
 
+  #copyModel(): Model {
+    return new Map([...this.#model].map(([key, value]) => [key, copyOf(value)]));
+  }
+
+  #toggleNested(): void {
+    const { keyspace } = this;
+    if (this.#random(2) < this.#nested.length) this.#undoNested();
+    else {
+      const before = { model: this.#copyModel(), digest: keyspace.digest(true) };
+      this.#nested.push({ ...before, undo: nest(keyspace) });
+    }
+  }
+
+  #undoNested(): void {
+    const { model, digest, undo } = this.#nested.pop()!;
+    undo();
+    same(this.keyspace.digest(true), digest, "digest after nested writes");
+    this.#model = model;
+    this.#forgetExpired();
+  }
+
   #endTentative(commits: boolean): void {
     if (commits) {
+      while (this.#nested.length > 0) this.#undoNested();
       this.keyspace.commit();
     } else {
       this.keyspace.rollback();
+      this.#nested.length = 0;
       this.#model = this.#saved!;
       this.#forgetExpired();
     }

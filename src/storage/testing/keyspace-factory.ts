@@ -1,5 +1,8 @@
 // The interface that the conformance suite requires from the engine under test.
+import { invariant } from "../../base/invariant.ts";
 import type { Keyspace } from "../keyspace.ts";
+import { ShardKeyspace } from "../shard-keyspace.ts";
+import { beginNested } from "../tentative-writes.ts";
 import { KeyspaceTester } from "./keyspace-tester.ts";
 import type { ChunkLoader } from "./model-run.ts";
 
@@ -15,6 +18,12 @@ export interface KeyspaceFactory {
 
 /** The time at which the suite's tests start, in Unix ms. */
 export const NOW = 1_700_000_000_000;
+
+/** Starts tentative writes within the open ones, and returns the function that undoes them. */
+export function nest(keyspace: Keyspace): () => void {
+  invariant(keyspace instanceof ShardKeyspace, "nested writes need a store");
+  return beginNested(keyspace.store);
+}
 
 /** Creates an empty keyspace at time `NOW` and log index 1. */
 export function start(kind: KeyspaceFactory): { keyspace: Keyspace; tester: KeyspaceTester } {

@@ -103,6 +103,19 @@ export class KeyspaceTester {
     return ref;
   }
 
+  /** Appends `added` to an existing string, and then overwrites parts of it. */
+  edit(database: number, key: string, added: string, parts: readonly [number, string][]): void {
+    const { keyspace } = this;
+    const old = this.find(database, key);
+    const end = keyspace.valueLengthOf(old);
+    const name = [database, this.#bytes, this.#view, MARGIN, key.length] as const;
+    const ref = keyspace.extend(...name, old, added.length);
+    const valueAt = keyspace.valueOffsetOf(ref);
+    keyspace.bytesOf(ref).set(Buffer.from(added, "latin1"), valueAt + end);
+    for (const [at, text] of parts)
+      keyspace.bytesToChange(ref, at, text.length).set(Buffer.from(text, "latin1"), valueAt + at);
+  }
+
   remove(database: number, key: string): boolean {
     this.#load(key);
     return this.keyspace.remove(database, this.#bytes, this.#view, MARGIN, key.length);

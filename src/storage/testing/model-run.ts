@@ -3,8 +3,9 @@
 import { Buffer } from "node:buffer";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import { DATABASE_COUNT, KEEP_EXPIRY, type Keyspace, NO_EXPIRY } from "../keyspace.ts";
+import { DATABASE_COUNT, KEEP_EXPIRY, type Keyspace, NO_EXPIRY, RecordType } from "../keyspace.ts";
 import type { KeyspaceSnapshot } from "../snapshots/keyspace-snapshot.ts";
+import { nest } from "./keyspace-factory.ts";
 import { KeyspaceTester } from "./keyspace-tester.ts";
 import { copyState, emptyState, isLive, type ModelState, slotOfText } from "./model.ts";
 import { OpenView } from "./open-view.ts";
@@ -37,6 +38,12 @@ interface OpenSnapshot {
   readonly digest: string;
 }
 
+/** Open tentative writes, with the state at their start. */
+interface Level {
+  readonly state: ModelState;
+  readonly undo: () => void;
+}
+
 /** One random sequence of calls on one keyspace. Throws if the keyspace and the model differ. */
 export class ModelRun {
   readonly #options: ModelRunOptions;
@@ -45,8 +52,8 @@ export class ModelRun {
   readonly #pins: OpenSnapshot[] = [];
   readonly #views: OpenView[] = [];
   #state: ModelState = emptyState();
-  /** The model's state at the start of the open tentative writes. Undefined if none are open. */
-  #before: ModelState | undefined;
+  /** The outer tentative writes come first. */
+  readonly #levels: Level[] = [];
   #random: number;
   /** The number of snapshots verified, so that tests can assert that there were some. */
   snapshots = 0;
@@ -68,7 +75,7 @@ export class ModelRun {
       this.#step();
       if (step % 500 === 499) this.#compareAll();
     }
-    if (this.#before !== undefined) this.#endTentative();
+    while (this.#levels.length > 0) this.#endTentative();
     while (this.#pins.length > 0) this.#readPin();
     while (this.#views.length > 0) this.#readView();
     this.#compareAll();
@@ -76,7 +83,8 @@ export class ModelRun {
 
   #step(): void {
     const choice = this.#below(1000);
-    if (choice < 300) this.#put();
+    if (choice < 220) this.#put();
+    else if (choice < 320) this.#edit();
     else if (choice < 430) this.#create();
     else if (choice < 600) this.#remove();
     else if (choice < 680) this.#setExpiry();
@@ -88,7 +96,7 @@ export class ModelRun {
     else if (choice < 846) this.#swap();
     else if (choice < 856) this.#rename();
     else if (choice < 870) this.#toggleTentative();
-    else if (this.#before === undefined) this.#betweenCommands(choice);
+    else if (this.#levels.length === 0) this.#betweenCommands(choice);
   }
 
   #betweenCommands(choice: number): void {
@@ -135,23 +143,26 @@ export class ModelRun {
   }
 
   #toggleTentative(): void {
-    if (this.#before !== undefined) {
+    const [keyspace, depth] = [this.#keyspace, this.#levels.length];
+    if (depth === 3 || (depth > 0 && this.#below(3) > 0)) {
       this.#endTentative();
       return;
     }
-    this.#before = copyState(this.#state);
-    this.#keyspace.begin();
+    const state = copyState(this.#state);
+    if (depth === 0) keyspace.begin();
+    this.#levels.push({ state, undo: depth > 0 ? nest(keyspace) : () => keyspace.rollback() });
   }
 
   #endTentative(): void {
-    invariant(this.#before !== undefined, "tentative writes are open");
-    if (this.#below(2) === 0) {
+    // The outer writes can be rolled back while nested ones are open.
+    const depth = this.#below(4) === 0 ? 0 : this.#levels.length - 1;
+    const [{ state, undo }, nested] = this.#levels.splice(depth) as [Level, Level?];
+    if (depth === 0 && nested === undefined && this.#below(2) === 0) {
       this.#keyspace.commit();
     } else {
-      this.#keyspace.rollback();
-      this.#state = this.#before;
+      undo();
+      this.#state = state;
     }
-    this.#before = undefined;
     this.#compareAll();
   }
 
@@ -174,6 +185,28 @@ export class ModelRun {
     if (expiry === KEEP_EXPIRY) this.#tester.replace(database, key, value);
     else this.#tester.put(database, key, value, expiry);
     this.#write(database, key, 1, value, expiry);
+  }
+
+  /** Edits a string, preferably a long one, in several places that may overlap. */
+  #edit(): void {
+    const database = this.#database();
+    const strings = [...this.#state.databases[database]!].filter(
+      ([, each]) => each.type === RecordType.string && isLive(each, this.#keyspace.nowMs),
+    );
+    const long = strings.filter(([, each]) => each.value.length > 200);
+    const choices = long.length > 0 && this.#below(4) > 0 ? long : strings;
+    if (choices.length === 0) return;
+    const [key, record] = choices[this.#below(choices.length)]!;
+    const added = "+".repeat([0, 0, 1, 5, 300][this.#below(5)]!);
+    let value = record.value + added;
+    const parts = Array.from({ length: this.#below(4) }, (): [number, string] => {
+      const at = this.#below(1 + (this.#below(2) === 0 ? value.length : value.length % 50));
+      const text = this.#value().slice(0, value.length - at);
+      value = value.slice(0, at) + text + value.slice(at + text.length);
+      return [at, text];
+    });
+    this.#tester.edit(database, key, added, parts);
+    this.#write(database, key, RecordType.string, value, KEEP_EXPIRY);
   }
 
   /**
