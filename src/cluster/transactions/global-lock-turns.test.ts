@@ -32,6 +32,11 @@ test("a script waits out one turn of the maximum length, but not two", async () 
   expect(await startsOf([ms, ms, 1, 1])).toEqual([0, 2 * ms, null, null]);
 });
 
+test("a script waits for any number of shorter turns", async () => {
+  const heldMs = Array.from({ length: 20 }, () => 1_000);
+  expect(await startsOf(heldMs)).toEqual(heldMs.map((ms, at) => 2 * ms * at));
+});
+
 test("a script waits out a turn that cross-shard overhead has made longer", async () => {
   const ms = limits.txnAllLockedTotalMsMax;
   expect(await startsOf([ms, ms, 1])).toEqual([0, 2 * ms, null]);

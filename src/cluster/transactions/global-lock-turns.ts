@@ -10,6 +10,8 @@ export class GlobalLockTurns {
   #last: Promise<unknown> = Promise.resolve();
   /** The length of the last turn that locked the slots. */
   #heldMs = 0;
+  /** The end of the last turn that locked the slots for less than `txnAllLockedMsMax`. */
+  #progressMs = -Infinity;
 
   constructor(clock: Clock, scheduler: Scheduler) {
     this.#clock = clock;
@@ -17,8 +19,8 @@ export class GlobalLockTurns {
   }
 
   /**
-   * Waits for a turn. Returns null if it came too late. Otherwise returns the function that ends
-   * it, given the monotonic time since which the slots were locked, or `Infinity`.
+   * Waits for a turn. Returns null if the queue has stalled. Otherwise returns the function that
+   * ends the turn, given the monotonic time since which the slots were locked, or `Infinity`.
    */
   async take(): Promise<((lockedSinceMs: number) => void) | null> {
     const [previous, sinceMs] = [this.#last, this.#clock.monotonicMs()];
@@ -30,11 +32,13 @@ export class GlobalLockTurns {
     const end = (lockedSinceMs: number): void => {
       const heldMs = this.#clock.monotonicMs() - lockedSinceMs;
       if (heldMs > 0) this.#heldMs = heldMs;
+      if (heldMs >= 0 && heldMs < limits.txnAllLockedMsMax)
+        this.#progressMs = lockedSinceMs + heldMs;
       pass(heldMs > 0 ? sleep(this.#scheduler, heldMs) : undefined);
     };
     // A script can wait out one turn of any length, with its pause.
     const waitMsMax = 3 * Math.max(limits.txnAllLockedMsMax, this.#heldMs);
-    if (this.#clock.monotonicMs() - sinceMs <= waitMsMax) return end;
+    if (this.#clock.monotonicMs() - Math.max(sinceMs, this.#progressMs) <= waitMsMax) return end;
     end(Infinity);
     return null;
   }
