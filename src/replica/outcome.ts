@@ -57,6 +57,7 @@ export type WaitReason =
   | "majority"
   | "answer"
   | "turn"
+  | "overload"
   | "shard"
   | "route"
   | "access"
@@ -83,6 +84,11 @@ const WAIT_POLICIES: Readonly<Record<WaitReason, WaitPolicy>> = {
     limit: "earlierCommandWaitMsMax",
     code: "CLUSTERDOWN",
     why: "the shards running earlier commands on this connection did not respond",
+  },
+  overload: {
+    limit: "earlierCommandWaitMsMax",
+    code: "TRYAGAIN",
+    why: "the cluster is overloaded, and earlier commands on this connection have taken too long",
   },
   shard: {
     limit: "txnStepMsMax",

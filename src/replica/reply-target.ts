@@ -95,6 +95,11 @@ export interface ReplyTarget {
   /** The number of unanswered operations, including the one being submitted. */
   readonly openOperations?: number;
   /**
+   * The number of submitted operations that have failed. Only a target that delivers its replies in
+   * order has this count. Its operations wait for earlier ones as long as none of those fails.
+   */
+  readonly failures?: number | undefined;
+  /**
    * The target represents a client of another node. Only that node has seen all attempts of a
    * write, so it determines the final outcome.
    */

@@ -107,8 +107,8 @@ export const waitLimits: Record<WaitLimit, Limit> = {
   earlierCommandWaitMsMax: {
     value: (of) => of("leaderlessMsMax") + 3_000,
     unit: "ms",
-    description: "Time that a command waits for another shard to reply to an earlier command.",
-    whenExceeded: "The command fails with `CLUSTERDOWN` and is not executed.",
+    description: "Time that a command waits behind earlier commands that fail.",
+    whenExceeded: "The command fails with `CLUSTERDOWN` or `TRYAGAIN`, and is not executed.",
   },
   txnStepMsMax: {
     // Longer than `leaderlessMsMax`, so that a step that waits for a leader is rejected first.

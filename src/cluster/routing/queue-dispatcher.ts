@@ -4,6 +4,7 @@ import type { ShardEndpoint } from "./shard-endpoint.ts";
 import type { CrossShardPipeline } from "./session-queue.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
 import { PipelineBatcher } from "./pipeline-batcher.ts";
+import type { RemoteShards } from "./remote-shards.ts";
 import type { SessionQueuesHost } from "./session-queues.ts";
 import type { SharedLogFrame } from "./shared-log-frame.ts";
 import { runPipeline, runCrossShard } from "./cross-shard-operations.ts";
@@ -19,6 +20,7 @@ interface QueueDispatcherDeps {
   readonly environment: NodeEnvironment;
   readonly level: FeatureLevel;
   readonly shards: LocalShards;
+  readonly remoteShards: RemoteShards;
   readonly transactions: Transactions;
   readonly loadStats: LoadStats;
   readonly gathers: LargeGathers;
@@ -76,6 +78,12 @@ export class QueueDispatcher implements SessionQueuesHost {
 
   runPipeline(pipeline: CrossShardPipeline): Promise<readonly QueuedOperation[]> {
     return this.pipelines.run(pipeline);
+  }
+
+  hasAllLeaders(): boolean {
+    const { shards, remoteShards } = this.#deps;
+    const all = [...shards.values(), ...remoteShards.byId.values()];
+    return all.every(({ waitReason }) => waitReason === null);
   }
 
   onAnswered(): void {

@@ -87,7 +87,7 @@ export class Router {
   #isMuted = false;
 
   constructor(deps: RouterDeps) {
-    const { environment, level, shards, transactions, loadStats, gathers } = deps;
+    const { environment, level, shards, loadStats } = deps;
     this.operationLimit = deps.operationLimit;
     this.rejections = deps.rejections;
     this.#removal = deps.removal;
@@ -109,12 +109,7 @@ export class Router {
       logPendingBytes: () => deps.wal.pendingBytes,
       reroute: (batch) => this.#queues.reroute(batch),
     });
-    const dispatcher = new QueueDispatcher(
-      { environment, level, shards, transactions, loadStats, gathers },
-      this.map,
-      this.#routes,
-      this.#frame,
-    );
+    const dispatcher = new QueueDispatcher(deps, this.map, this.#routes, this.#frame);
     this.pipelines = dispatcher.pipelines;
     this.#queues = new SessionQueues(dispatcher, environment.clock);
   }
@@ -408,8 +403,6 @@ export class Router {
   #leastOpenMax(): number {
     let least = this.#least(({ replica, memory }) => Math.min(replica.openMax, memory.openMax));
     for (const { openMax } of this.#remoteShards.byId.values()) least = Math.min(least, openMax);
-    const all = [...this.#shards.values(), ...this.#remoteShards.byId.values()];
-    if (all.every(({ waitReason }) => waitReason === null)) return least;
     return Math.min(least, this.#queues.openMax(this.#system.replica.conf.voters.length));
   }
 

@@ -101,6 +101,10 @@ export class ScriptRequest implements ReplyTarget {
     return this.#target.acknowledged;
   }
 
+  get failures(): number | undefined {
+    return this.#target.failures;
+  }
+
   isAbandoned(sequence: number, waitedMs: number): boolean {
     return this.#target.isAbandoned?.(sequence, waitedMs) === true;
   }

@@ -94,8 +94,8 @@ export class SessionQueue {
   sendsPipelines = false;
   /** The last time at which an operation was sent, or at which the queue became nonempty. */
   progressMs = 0;
-  /** The total stall time between the queue becoming nonempty and `progressMs`. */
-  stalledMs = 0;
+  /** True if the operations sent last were all returned while a shard had no leader. */
+  wasReturned = false;
   /** The last time at which the queue waited for a leader. */
   leaderlessMs: number = -Infinity;
   /**
@@ -105,6 +105,13 @@ export class SessionQueue {
   isReadingAll = false;
   /** Tracks the repeated returns of the oldest unanswered operation. */
   #rerouteLoop: RerouteLoop | null = null;
+  /** The total stall time before `progressMs`, and the last time at which it could have grown. */
+  #stalledMs = 0;
+  #lastStallMs = -Infinity;
+  /** The time at which `wait` became another reason than "turn". */
+  #turnEndedMs = 0;
+  /** The target's count of failures at `progressMs`. */
+  #failures: number | undefined = undefined;
 
   /** Operations before `sequence` may be in flight in any shard. */
   constructor(target: ReplyTarget, sequence: number) {
@@ -117,12 +124,60 @@ export class SessionQueue {
     return this.waiting.length === 0 && this.target.acknowledged > this.lastInFlight;
   }
 
+  /** Whether an operation of the session has failed since `progressMs`. */
+  get hasFailure(): boolean {
+    return this.target.failures !== this.#failures;
+  }
+
+  /** Disregards the failures so far. */
+  clearFailures(): void {
+    this.#failures = this.target.failures;
+  }
+
+  /** Called when the queue becomes nonempty. */
+  start(nowMs: number): void {
+    this.wait = "turn";
+    this.#restart(nowMs, 0);
+  }
+
+  /** Records why the first queued operation cannot be sent. */
+  noteWait(wait: WaitReason, nowMs: number): void {
+    if (this.wait === "turn") this.#turnEndedMs = nowMs;
+    this.wait = wait;
+  }
+
+  /** Records that an operation was sent. Stalls from before its arrival no longer count. */
+  noteSent({ sinceMs }: QueuedOperation, nowMs: number): void {
+    if (this.#isTurnStalled(nowMs)) this.#lastStallMs = nowMs;
+    this.#restart(nowMs, sinceMs > this.#lastStallMs ? 0 : this.#stalledMsAt(nowMs));
+  }
+
+  #restart(nowMs: number, stalledMs: number): void {
+    this.progressMs = this.#turnEndedMs = nowMs;
+    this.#stalledMs = stalledMs;
+    this.wasReturned = false;
+    this.clearFailures();
+  }
+
+  /**
+   * Whether the wait for earlier operations counts as a stall. Usually it does not, because they
+   * have their own timeouts, and the client could not get an error before their replies anyway.
+   * That does not apply to independent callers, and a client that has left should add no more load.
+   */
+  #isTurnStalled(nowMs: number): boolean {
+    const { target } = this;
+    if (this.hasFailure || this.wasReturned || target.failures === undefined) return true;
+    return target.isAbandoned?.(this.lastInFlight, nowMs - this.progressMs) === true;
+  }
+
   /** Returns the total time for which shards have stalled this queue, up to `nowMs`. */
-  stalledMsAt(nowMs: number): number {
-    const gapMs = this.isReadingAll ? 0 : nowMs - this.progressMs;
+  #stalledMsAt(nowMs: number): number {
+    const turnEndedMs = this.wait === "turn" ? nowMs : this.#turnEndedMs;
+    const sinceMs = this.#isTurnStalled(nowMs) ? this.progressMs : turnEndedMs;
+    const gapMs = this.isReadingAll ? 0 : nowMs - sinceMs;
     const replyMsMax = STALL_FRACTION * Math.min(waitTimeoutMs("leader"), waitTimeoutMs("lock"));
     const counts = gapMs > replyMsMax || this.wait === "alone";
-    return counts ? this.stalledMs + gapMs : this.stalledMs;
+    return counts ? this.#stalledMs + gapMs : this.#stalledMs;
   }
 
   /**
@@ -130,8 +185,10 @@ export class SessionQueue {
    * wait changes. Time counts from its arrival, but only while the session is stalled.
    */
   hasTimedOut(nowMs: number): boolean {
-    const sinceMs = this.waiting[0]?.sinceMs ?? nowMs;
-    return Math.min(nowMs - sinceMs, this.stalledMsAt(nowMs)) > waitTimeoutMs(this.wait);
+    const timeoutMs = waitTimeoutMs(this.wait);
+    if (nowMs - (this.waiting[0]?.sinceMs ?? nowMs) <= timeoutMs) return false;
+    if (this.wait === "turn" && !this.#isTurnStalled(nowMs)) return false;
+    return this.#stalledMsAt(nowMs) > timeoutMs;
   }
 
   /**
@@ -202,8 +259,8 @@ export class SessionQueue {
 export type NextDestination =
   | { readonly kind: "waits"; readonly wait: WaitReason }
   /**
-   * The operation must fail: it is too old to resend safely, keeps being returned, or its client
-   * has left.
+   * The operation must fail: it has timed out, is too old to resend safely, keeps being returned,
+   * or its client has left.
    */
   | { readonly kind: "nowhere"; readonly wait: WaitReason }
   | { readonly kind: "shard"; readonly shard: ShardEndpoint }
@@ -216,6 +273,7 @@ export type NextDestination =
 
 const WAIT_FOR_PREDECESSORS: NextDestination = { kind: "waits", wait: "turn" };
 const SHARD_UNKNOWN: NextDestination = { kind: "waits", wait: "shard" };
+const PREDECESSORS_FAILED: NextDestination = { kind: "nowhere", wait: "turn" };
 const STALE_ROUTE: NextDestination = { kind: "nowhere", wait: "route" };
 const CLIENT_LEFT: NextDestination = { kind: "nowhere", wait: "client" };
 
@@ -230,6 +288,9 @@ export function nextDestination(
 ): NextDestination {
   const first = queue.waiting[0]!;
   const { bytes, command, target, sequence, sinceMs, arrivedUnsharded, hasRerouteTimedOut } = first;
+  // The failure of an earlier operation turns the wait for it into a stall, possibly a long one.
+  if ((queue.hasFailure || queue.wasReturned) && queue.wait === "turn" && queue.hasTimedOut(nowMs))
+    return PREDECESSORS_FAILED;
   if (queue.wouldOvertake(sequence, target)) return WAIT_FOR_PREDECESSORS;
   if (hasRerouteTimedOut) return STALE_ROUTE;
   if (hasOrigin(bytes, 0) && isTooOldToResend(sinceMs, clock))

@@ -46,6 +46,7 @@ async function runAlternating(
     route: ({ bytes }: QueuedOperation) => shards[Buffer.from(bytes).includes("left") ? 0 : 1]!,
     runCrossShard: () => Promise.resolve([]),
     only: () => null,
+    hasAllLeaders: () => true,
     runPipeline: ({ operations }: CrossShardPipeline) => Promise.resolve(operations),
     onAnswered: () => {
       // The ticks dispatch often enough.
@@ -82,7 +83,7 @@ test.each([200, 2_000])(
   },
 );
 
-test("a pipeline times out if one of its shards repeatedly replies too late", async () => {
+test("independent callers time out if a shard repeatedly replies too late", async () => {
   const { failed, endMs } = await runAlternating([200, 5_000]);
   expect(failed).toBeGreaterThan(90);
   expect(endMs).toBeLessThan(12_000);
@@ -259,6 +260,7 @@ function leaderless() {
   };
   const host = {
     only: () => shard,
+    hasAllLeaders: () => state.lacks === null,
     onAnswered: () => (state.told = errors.length),
   } as unknown as SessionQueuesHost;
   const lanes = new SessionQueues(
@@ -303,6 +305,60 @@ test("an operation has one deadline, even if its reason to wait changes", () => 
   expect(errors).toEqual([expect.stringMatching(/^CLUSTERDOWN .*not executed$/)]);
   // Without the notification, the error would not be flushed until the next reply.
   expect(state.told).toBe(1);
+});
+
+test("the wait for a slow reply does not shorten the wait for a leader", () => {
+  const { target, errors, write, tickAt } = leaderless();
+  Object.assign(target, { failures: 0 });
+  write(2);
+  tickAt(20_000, null);
+  tickAt(20_100, "leader");
+  tickAt(25_000, "leader");
+  expect(errors).toEqual([]);
+  tickAt(25_200, "leader");
+  expect(errors).toEqual([expect.stringMatching(/^CLUSTERDOWN there is no leader/)]);
+});
+
+test.each([
+  { cause: "a migration", migrations: 1, hasLeaders: false, errors: [] },
+  { cause: "an outage", migrations: 0, hasLeaders: false, errors: ["CLUSTERDOWN", "CLUSTERDOWN"] },
+  { cause: "conflicts", migrations: 0, hasLeaders: true, errors: [] },
+])("a transaction is returned late because of $cause", async (each) => {
+  let nowMs = 0;
+  const errors: string[] = [];
+  const returns: (() => void)[] = [];
+  const target = {
+    sessionId: 1,
+    acknowledged: 1,
+    failures: 0,
+    failReply(_sequence: number, { error }: Failure) {
+      target.failures++;
+      errors.push(error.split(" ")[0]!);
+      target.acknowledged++;
+    },
+  };
+  const host = {
+    route: () => "several",
+    runCrossShard: (operations: unknown) =>
+      new Promise((resolve) => returns.push(() => resolve(operations))),
+    only: () => null,
+    hasAllLeaders: () => each.hasLeaders,
+    onAnswered: () => {},
+    mapVersion: 1,
+  };
+  const queues = new SessionQueues(
+    host as unknown as SessionQueuesHost,
+    clockOf(() => nowMs),
+  );
+  const [rename, args] = [appliedCommands.byName("rename")!, argsOf(["RENAME", "a", "b"])];
+  for (const sequence of [1, 2]) queues.enqueue(rename, true, 0, args, target as never, sequence);
+  for (; nowMs < 9_000; nowMs += TICK_MS) queues.tick();
+  host.mapVersion += each.migrations;
+  returns[0]!();
+  await Promise.resolve();
+  queues.dispatchQueued();
+  expect(errors).toEqual(each.errors);
+  expect(returns).toHaveLength(errors.length === 0 ? 2 : 1);
 });
 
 test("lowers the limit per session as more operations wait for a leader", () => {

@@ -52,6 +52,8 @@ export interface SessionQueuesHost extends Routing {
   runPipeline(pipeline: CrossShardPipeline): Promise<readonly QueuedOperation[]>;
   /** Notifies the node that replies were written or that a queued operation may be ready. */
   onAnswered(): void;
+  /** Returns whether this node knows a leader for every shard. */
+  hasAllLeaders(): boolean;
   readonly frame: SharedLogFrame;
   /** Increases with each update of the slot map. */
   readonly mapVersion: number;
@@ -108,11 +110,12 @@ export class SessionQueues {
   }
 
   /**
-   * Returns how many operations a session may have outstanding. The queued operations count,
-   * because all of them may reach a leader at once.
+   * Returns how many operations a session may have outstanding. The size of the queued operations
+   * counts only while a leader is missing, because all of them may then reach it at once.
    */
   openMax(nodes: number): number {
-    return sessionOperationsMax(this.#pendingCount, this.pendingBytes, this.#waiting.size, nodes);
+    const bytes = this.#host.hasAllLeaders() ? 0 : this.pendingBytes;
+    return sessionOperationsMax(this.#pendingCount, bytes, this.#waiting.size, nodes);
   }
 
   /**
@@ -258,7 +261,7 @@ export class SessionQueues {
     while (sessionQueue.waiting.length > 0) {
       const destination = nextDestination(sessionQueue, this.#host, nowMs, this.#clock);
       if (destination.kind === "waits") {
-        sessionQueue.wait = destination.wait;
+        sessionQueue.noteWait(destination.wait, nowMs);
         if (isWaitForLeader(destination.wait)) sessionQueue.leaderlessMs = nowMs;
         return;
       }
@@ -283,7 +286,7 @@ export class SessionQueues {
       this.pendingBytes -= bytes;
       this.#pendingCount -= operations.length;
       this.#recordSent(sessionQueue, null, operations.at(-1)!);
-      void this.#runPipeline(destination.pipeline);
+      void this.#runPipeline(sessionQueue, destination.pipeline);
       return;
     }
     const operations =
@@ -305,8 +308,11 @@ export class SessionQueues {
       );
   }
 
-  async #runPipeline(pipeline: CrossShardPipeline): Promise<void> {
+  async #runPipeline(sessionQueue: SessionQueue, pipeline: CrossShardPipeline): Promise<void> {
+    const { mapVersion } = this.#host;
     const unexecuted = await this.#host.runPipeline(pipeline);
+    if (unexecuted.length === pipeline.operations.length)
+      this.#noteReturn(sessionQueue, mapVersion);
     if (unexecuted.length > 0) failpoints.reached?.("sessionQueue.pipeline.split");
     for (const operation of unexecuted) this.#requeue(operation).runsSingly = true;
     this.#host.onAnswered();
@@ -319,12 +325,11 @@ export class SessionQueues {
   #recordSent(
     sessionQueue: SessionQueue,
     shard: ShardEndpoint | null,
-    { target, sequence }: QueuedOperation,
+    operation: QueuedOperation,
   ): void {
+    const { target, sequence } = operation;
     if (shard !== this.#soleShard) this.#soleShard = null;
-    const nowMs = this.#clock.monotonicMs();
-    sessionQueue.stalledMs = sessionQueue.stalledMsAt(nowMs);
-    sessionQueue.progressMs = nowMs;
+    sessionQueue.noteSent(operation, this.#clock.monotonicMs());
     sessionQueue.noteMapVersion(shard === null ? null : this.#host.mapVersion, target);
     sessionQueue.setDestination(shard);
     sessionQueue.sharesFrame = false;
@@ -376,7 +381,9 @@ export class SessionQueues {
     const { command, target, sequence } = operations[0]!;
     const sessionQueue = this.#queueOf(target, sequence);
     sessionQueue.isReadingAll = readsAllKeys(command.id);
+    const { mapVersion } = this.#host;
     const again = await this.#host.runCrossShard(operations, route);
+    if (again.length === operations.length) this.#noteReturn(sessionQueue, mapVersion);
     if (sessionQueue.isReadingAll && again.length === 0)
       sessionQueue.progressMs = this.#clock.monotonicMs();
     sessionQueue.isReadingAll = false;
@@ -384,10 +391,20 @@ export class SessionQueues {
     this.#host.onAnswered();
   }
 
+  /** Migrations, conflicts and new leaders return operations too, but those are not outages. */
+  #noteReturn(sessionQueue: SessionQueue, sentMapVersion: number): void {
+    if (sentMapVersion === this.#host.mapVersion && !this.#host.hasAllLeaders())
+      sessionQueue.wasReturned = true;
+  }
+
   #failFirst(sessionQueue: SessionQueue, wait: WaitReason): void {
     const { bytes, isWrite, target, sequence } = this.#dequeue(sessionQueue);
     const mayHaveRun = isWrite && hasOrigin(bytes, 0);
-    target.failReply(sequence, failureFor(waitFailure(wait, mayHaveRun), bytes));
+    const isOverload = wait === "turn" && !sessionQueue.hasFailure && this.#host.hasAllLeaders();
+    const failure = waitFailure(isOverload ? "overload" : wait, mayHaveRun);
+    target.failReply(sequence, failureFor(failure, bytes));
+    // The next operation must not take this failure for the sign of an outage.
+    if (isOverload) sessionQueue.clearFailures();
     this.#host.onAnswered();
   }
 
@@ -403,11 +420,7 @@ export class SessionQueues {
   #add(operation: QueuedOperation): SessionQueue {
     const { target, sequence, bytes } = operation;
     const sessionQueue = this.#queueOf(target, sequence);
-    if (sessionQueue.waiting.length === 0) {
-      sessionQueue.progressMs = this.#clock.monotonicMs();
-      sessionQueue.stalledMs = 0;
-      sessionQueue.wait = "turn";
-    }
+    if (sessionQueue.waiting.length === 0) sessionQueue.start(this.#clock.monotonicMs());
     const before = sessionQueue.waiting.findLastIndex((other) => other.sequence <= sequence);
     if (before === sessionQueue.waiting.length - 1) sessionQueue.waiting.push(operation);
     else sessionQueue.waiting.splice(before + 1, 0, operation);

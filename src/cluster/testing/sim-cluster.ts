@@ -85,6 +85,7 @@ export class SimClient implements ReplyTarget {
   hasAbandoned = false;
   /** Set it to simulate a closed connection. */
   isClosed = false;
+  failures = 0;
   readonly #machine: SimMachine;
   readonly #writer = new RespWriter(4096);
   readonly #args = new Args();
@@ -156,6 +157,7 @@ export class SimClient implements ReplyTarget {
   }
 
   failReply(sequence: number, { error }: Failure): void {
+    this.failures++;
     this.rawReply(sequence, Buffer.from(`-${error}\r\n`));
   }
 

@@ -37,6 +37,10 @@ export class LoggedReadTarget implements ReplyTarget {
     return this.#client.openOperations ?? 0;
   }
 
+  get failures(): number | undefined {
+    return this.#client.failures;
+  }
+
   get isUnordered(): boolean {
     return this.#client.isUnordered === true;
   }

@@ -62,6 +62,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   readonly order: ReplyOrder = new ReplyOrder();
   /** Null if the session does not count as client traffic, as for the dashboard's requests. */
   meter: SessionMeter | null = null;
+  failures = 0;
   /** The writer's error count when `openReplies` was last called. */
   #errorsBefore = 0;
   #closed = false;
@@ -356,7 +357,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   /** Answers the current command with an error, after all earlier replies. */
   replyError(error: string): void {
-    this.failReply(this.order.issued++, notExecuted(error));
+    this.#writeFailure(this.order.issued++, notExecuted(error));
   }
 
   /**
@@ -434,6 +435,11 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   failReply(sequence: number, failure: Failure): void {
+    this.failures++;
+    this.#writeFailure(sequence, failure);
+  }
+
+  #writeFailure(sequence: number, failure: Failure): void {
     this.server.cron.evidence.onFailure(failure);
     if (failure.isCorrupt === true) this.meter?.onCorruptValue();
     const { causes } = this.state;

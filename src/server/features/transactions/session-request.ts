@@ -23,6 +23,10 @@ export abstract class SessionRequest extends RawReplyTarget {
     return this.session.acknowledged;
   }
 
+  get failures(): number {
+    return this.session.failures;
+  }
+
   /** Called before the error reply if the node has failed the operation. */
   protected abstract onFailure(): void;
 
