@@ -150,6 +150,20 @@ describe.each([
   });
 });
 
+test("rolled-back commands cost no more if the writes exceed the size of a reply", async () => {
+  onTestFinished(() => changeLimits({}));
+  const [tags, member] = [["far", "own"], "m#".padEnd(200, "x")];
+  const works = [];
+  for (const lowered of [{}, { txnEvaluationBytesMax: 4_096 }]) {
+    changeLimits(lowered);
+    const harness = newHarness("absent");
+    await harness.complete(exec(50, (nth) => stepsOf(`sadd <set ${member}`, 2 * nth, tags)));
+    const request = exec(100, (nth) => stepsOf(`smove <set >set ${member}`, nth, tags));
+    works.push(await workOf(harness, request));
+  }
+  expect(works[1]).toBe(works[0]);
+});
+
 test("the leaders of 0.5.0 evaluate rolled-back commands correctly", async () => {
   const harness = newHarness("absent");
   const tags = ["far", "own"];

@@ -151,6 +151,8 @@ export class ShardRun {
     const calls: RequestedCall[] = [];
     /** The writes that the leader has at this point, with their indexes in `calls`. */
     const writes: { readonly call: ShardCall; readonly index: number }[] = [];
+    // A request that is cut short costs another run, which sends all earlier writes again.
+    const bytesMax = canUndo ? limits.operationBytesMax / 2 : limits.txnEvaluationBytesMax;
     let bytes = 0;
     let undoesFrom: number | undefined;
     const add = (call: ShardCall, isWanted: boolean): void => {
@@ -162,7 +164,7 @@ export class ShardRun {
     for (const call of withDependencies(this.guessed, new Set())) {
       while ((writes.at(-1)?.call.undoneAt ?? Infinity) <= call.position)
         undoesFrom = writes.pop()!.index;
-      if (undoesFrom !== undefined && bytes > limits.txnEvaluationBytesMax) return calls;
+      if (undoesFrom !== undefined && bytes > bytesMax) return calls;
       // COMPAT(beside 0.5.0)
       if (undoesFrom !== undefined && !canUndo) {
         undoesFrom = 0;
