@@ -20,7 +20,7 @@ import type { RememberedReplies } from "../../replica/cross-shard/remembered-rep
 import type { ShardRun } from "../../replica/cross-shard/shard-run.ts";
 import { TxnRun } from "../../replica/cross-shard/txn-run.ts";
 import { ValueCopies } from "../../replica/cross-shard/value-copies.ts";
-import { WorkBudget } from "../../replica/cross-shard/work-budget.ts";
+import { WorkBudget, type WorkMeter, workMeters } from "../../replica/cross-shard/work-budget.ts";
 import { bytesOf } from "./log-port.ts";
 import type { TxnCoordinator } from "./txn-coordinator.ts";
 import type { TxnHost } from "./txn-host.ts";
@@ -54,6 +54,7 @@ export class TxnAttempt {
   readonly #host: TxnHost;
   readonly #coordinator: TxnCoordinator;
   readonly #plan: TxnPlan;
+  readonly #meter: WorkMeter | null;
   #pinned: PinnedValues;
   #extensions = 0;
   /** How far the time was last pinned ahead of the locks. */
@@ -71,7 +72,8 @@ export class TxnAttempt {
     this.#host = host;
     this.#coordinator = coordinator;
     this.#plan = plan;
-    this.#budget = new WorkBudget(host.counts);
+    this.#meter = workMeters.open?.(plan.group.operations) ?? null;
+    this.#budget = new WorkBudget(host.counts, this.#meter);
     this.#pinned = { timeMs: 0, workMax, semantics };
   }
 
@@ -222,7 +224,7 @@ export class TxnAttempt {
     );
     replies.invalidate();
     group.scripts.awaitsReplies = false;
-    this.#budget = new WorkBudget(this.#host.counts);
+    this.#budget = new WorkBudget(this.#host.counts, this.#meter);
     if (this.#pinned.timeMs >= neededMs) return;
     // A lead that was too short must grow, even if it has missed by very little.
     const wantedMs = 4 * this.#leadMs + 2 * (neededMs - this.#pinned.timeMs);

@@ -33,6 +33,10 @@ export class GroupRun {
     this.scripts = scripts;
   }
 
+  get operations(): readonly TxnOperation[] {
+    return this.#operations;
+  }
+
   /** Makes later runs shorter. A single operation then waits for replies instead of guessing. */
   onBudgetExhausted(): void {
     if (this.#operations.length > 1) this.#keep(1);

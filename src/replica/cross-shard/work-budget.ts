@@ -2,14 +2,24 @@
 // The unit is one command, whether it is guessed, evaluated, repeated or sent to another node.
 import { limits } from "../../base/limits/limits.ts";
 import { ELEMENT_BYTES } from "../../commands/work.ts";
+import type { TxnOperation } from "./operation-run.ts";
 
 /** Starting a run and verifying it costs about as much as this many commands. */
 const RUN_COST = 64;
 /** Values are first copied when this fraction of the budget is spent. */
 const COPY_FRACTION = 1 / 8;
 
+/** Receives each piece of work, as a number of commands. */
+export type WorkMeter = (commands: number) => void;
+
+/** The hook with which the simulator measures each attempt. It is null in production. */
+export const workMeters: {
+  open: ((operations: readonly TxnOperation[]) => WorkMeter | null) | null;
+} = { open: null };
+
 export class WorkBudget {
   readonly #total: { work: number };
+  readonly #meter: WorkMeter | null;
   #spent = 0;
   /** The part of `#spent` that an earlier way of running has cost. */
   #forgiven = 0;
@@ -18,8 +28,9 @@ export class WorkBudget {
   #calls = 0;
 
   /** @param total A counter that also receives all work. */
-  constructor(total: { work: number }) {
+  constructor(total: { work: number }, meter: WorkMeter | null) {
     this.#total = total;
+    this.#meter = meter;
   }
 
   get #limit(): number {
@@ -38,6 +49,7 @@ export class WorkBudget {
   spend(commands: number): void {
     this.#spent += commands;
     this.#total.work += commands;
+    this.#meter?.(commands);
   }
 
   onRun(): void {
