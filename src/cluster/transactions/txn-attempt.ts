@@ -184,9 +184,9 @@ export class TxnAttempt {
    */
   async #copy(shard: ShardRun, guessed: readonly ShardCall[], bytes: number): Promise<void> {
     const { replies, group } = this.#plan;
-    const { shard: number, pinned, localReplica } = shard.terms;
+    const { shard: number, pinned } = shard.terms;
     const dependent = guessed.filter(({ after }) => after.length > 0);
-    if (dependent.length === 0 || localReplica() !== null) return;
+    if (dependent.length === 0) return;
     const copies = replies.copies.get(number) ?? new ValueCopies(this.#host.empty.hashSeed);
     replies.copies.set(number, copies);
     const exports = copies.exportsFor(dependent, bytes);

@@ -164,6 +164,19 @@ test("rolled-back commands cost no more if the writes exceed the size of a reply
   expect(works[1]).toBe(works[0]);
 });
 
+test("a transaction is linear if the local replica is missing its data", async () => {
+  const tags = ["far", "own"];
+  const perCommand = [];
+  for (const size of SIZES) {
+    const harness = newHarness("follower");
+    harness.shards[0]!.isFollowerLagging = true;
+    await harness.complete(exec(size, (nth) => stepsOf("rpush <list v#", nth, tags)));
+    const request = exec(size, (nth) => stepsOf("rpoplpush <list >list", nth, tags));
+    perCommand.push((await workOf(harness, request)) / size);
+  }
+  expectLinear("lagging", perCommand);
+});
+
 test("the leaders of 0.5.0 evaluate rolled-back commands correctly", async () => {
   const harness = newHarness("absent");
   const tags = ["far", "own"];

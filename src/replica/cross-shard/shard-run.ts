@@ -38,7 +38,7 @@ export interface ShardTerms {
   readonly lock: HeldLock | null;
   readonly pinned: PinnedValues;
   readonly localReplica: () => EvaluatingReplica | null;
-  /** What the node has instead of a replica. */
+  /** What the node has instead of a current replica. */
   readonly copies: () => ValueCopies | undefined;
   readonly onEvaluated: (elements: number) => void;
 }
@@ -126,9 +126,10 @@ export class ShardRun {
     const { pinned, localReplica, copies, onEvaluated } = this.terms;
     const replica = localReplica();
     if (this.isLocal && (replica === null || !this.#isCurrent(replica))) return null;
-    this.#copies = replica === null ? copies() : undefined;
-    let evaluator = replica && Evaluator.on(replica, pinned);
-    if (this.#copies) evaluator = new Evaluator(this.#copies.keyspace, pinned, Infinity);
+    this.#copies = this.isLocal || copies()?.isEmpty === true ? undefined : copies();
+    const evaluator = this.#copies
+      ? new Evaluator(this.#copies.keyspace, pinned, Infinity)
+      : replica && Evaluator.on(replica, pinned);
     if (evaluator !== null) evaluator.onCommand = onEvaluated;
     return evaluator;
   }

@@ -1,5 +1,5 @@
-// Copies of the values in a shard of which the coordinator has no replica. Guesses come from them if
-// a transaction keeps reading what it has written. Like all guesses, those are verified afterward.
+// Copies of the values in a shard of which the coordinator has no current replica. Guesses come from
+// them if a transaction keeps reading what it has written. Like all guesses, they are verified.
 import { latin1 } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
@@ -34,6 +34,10 @@ export class ValueCopies {
 
   get keyspace(): ShardKeyspace {
     return this.#scratch.context.keyspace;
+  }
+
+  get isEmpty(): boolean {
+    return this.#copied.size === 0;
   }
 
   /** Whether all keys of a call have been copied. */
