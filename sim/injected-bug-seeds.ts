@@ -61,6 +61,13 @@ function byScenario(
   return { seed, commands: 0, workload: "counter", scenario, rule };
 }
 
+/** Returns a run without faults that lasts until it has sent its large requests. */
+function byCost(seed: number, cluster: PlanTuning): BugReproduction {
+  const tuning = { ...cluster, faultNames: [], workMsMax: 10_000 };
+  const rule = "work grows linearly with a request";
+  return { seed, short: true, commands: 5, workload: "large requests", tuning, rule };
+}
+
 /**
  * The bugs that a simulation of a whole cluster must find. The excluded bugs are found by
  * simulations of one component, or by dedicated tests.
@@ -300,6 +307,8 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   },
   resentReadSeesLaterWrite: { seed: 52, short: true, workload: "equivalence", rule: SINGLE_NODE },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
+  guessedLoopRunsOn: byCost(5, { nodes: 5, replicationFactor: 3 }),
+  rollbackRepeatsWrites: byCost(2, { nodes: 1, replicationFactor: 0 }),
   standbyAppliesPartsSingly: {
     seed: 1,
     commands: 400,

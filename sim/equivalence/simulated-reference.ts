@@ -16,8 +16,6 @@ import {
 import type { ReferenceConnection } from "./comparison.ts";
 import type { Reference } from "./workload.ts";
 
-const HOST = "reference";
-
 const SETTINGS: ServerKnobs = {
   ...defaultNodeOptions,
   sync: "no",
@@ -33,6 +31,7 @@ export class SimulatedReference implements Reference {
   readonly dialect = "kvorum";
   readonly #world: SimWorld;
   readonly #subject: Fleet | undefined;
+  readonly #name: string;
   #server: Promise<RunningServer> | null = null;
   /**
    * Pipelines run one at a time, because another client's deletion can abort a transaction that
@@ -40,15 +39,19 @@ export class SimulatedReference implements Reference {
    */
   #previous: Promise<unknown> = Promise.resolve();
 
-  /** @param subject The cluster whose hash seed, and thus order of fields, the node adopts. */
-  constructor(world: SimWorld, subject?: Fleet) {
+  /**
+   * @param subject The cluster whose hash seed, and thus order of fields, the node adopts.
+   * @param name The name of the host. Each reference in a world needs its own.
+   */
+  constructor(world: SimWorld, subject?: Fleet, name: string = "reference") {
+    this.#name = name;
     this.#world = world;
     this.#subject = subject;
   }
 
   async connect(): Promise<ReferenceConnection> {
     const { resp } = await (this.#server ??= this.#start());
-    const client = new LocalClient(resp, { remote: HOST, user: "default" });
+    const client = new LocalClient(resp, { remote: this.#name, user: "default" });
     return {
       send: (commands) => {
         const encoded = commands.map((words) => words.map((word) => Buffer.from(word, "latin1")));
@@ -62,11 +65,11 @@ export class SimulatedReference implements Reference {
 
   /** Ends the node's process, whose timers would cost CPU time for the rest of the run. */
   close(): void {
-    this.#world.host(HOST).kill();
+    this.#world.host(this.#name).kill();
   }
 
   async #start(): Promise<RunningServer> {
-    const host = this.#world.host(HOST);
+    const host = this.#world.host(this.#name);
     host.storage.latencyMs = { min: 0, max: 0 };
     const process = host.start();
     const hashSeed = this.#subject?.serving[0]!.server!.cluster.node.identity.hashSeed ?? [1, 2];

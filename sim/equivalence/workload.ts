@@ -37,7 +37,7 @@ const OWN_DATABASES = [8, 10, 12, 14];
 /** The average number of pipelines after which a client continues with other kinds of keys. */
 const SESSION_ROUNDS = 25;
 /** Longer than an election, so that most commands that wait for one get their reply. */
-const REPLY_TIMEOUT_MS = 12_000;
+export const REPLY_TIMEOUT_MS = 12_000;
 /**
  * What a step counts toward the command budget of a run. Its real number of commands would leave
  * little for the other workloads, so `commandsMax` bounds those.

@@ -62,6 +62,7 @@ export const INVARIANTS = [
   "caches stay within their limit",
   "a run stays within its event budget",
   "replies match a single node",
+  "work grows linearly with a request",
   "a standby has the primary's data",
   "reads honor their mode",
   "the slot gate has no deadlock",

@@ -24,7 +24,7 @@ import type { RunFinding, RunReport } from "./report.ts";
 import { SimRun } from "./run.ts";
 import { shortened } from "./short-plan.ts";
 import { NoTranscript, type Transcript } from "./transcript.ts";
-import { forbidsEviction, pickWorkloads, withWorkloads } from "./workloads.ts";
+import { forbidsEviction, needsShards, pickWorkloads, withWorkloads } from "./workloads.ts";
 
 /** The number of commands per client, unless a run specifies it. */
 export const DEFAULT_COMMANDS = { long: 1_000, short: 60 } as const;
@@ -91,6 +91,8 @@ export type PlanTuning = Partial<
     SimPlan,
     | "faultNames"
     | "nodes"
+    | "replicationFactor"
+    | "workMsMax"
     | "clients"
     | "thinkMs"
     | "replyTimeoutMs"
@@ -140,6 +142,7 @@ export function planOf(spec: RunSpec, without: Omissions = new Set()): SimPlan {
     forbidsEviction(workload) && ({ maxMemoryBytes: 0, maxMemoryPolicy: "noeviction" } as const);
   const plan = {
     ...chosen,
+    reshards: chosen.reshards || needsShards(workload),
     ...spec.tuning,
     knobs: { ...chosen.knobs, ...memory, ...spec.knobs },
     stopAt: spec.stopAt ?? [],

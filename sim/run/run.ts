@@ -7,11 +7,13 @@ import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { Trace } from "../../src/platform/simulated/trace.ts";
 import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
+import { workMeters } from "../../src/replica/cross-shard/work-budget.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { type ReshardingDriver, reshardingDriverOf } from "./resharding-driver.ts";
 import { Fleet } from "../cluster/fleet.ts";
 import type { ServerExit, Machine } from "../cluster/machine.ts";
 import { Splitter } from "../cluster/splitter.ts";
+import { CostWorkload } from "../equivalence/cost-workload.ts";
 import { AIMED_FAULTS } from "../faults/aimed.ts";
 import { runDeadNodesPhase } from "../faults/dead-nodes.ts";
 import { synchronizeClocks } from "../faults/clocks.ts";
@@ -172,6 +174,7 @@ export class SimRun {
     // Load the script engine now, because servers would load it on demand, in real time.
     await loadScripts();
     this.#meter.open();
+    this.#measureWork();
     changeLimits(this.#plan.limits);
     this.#transcript.fault(`limits: ${formatLimits(this.#plan.limits) || "defaults"}`);
     this.#transcript.fault(`workloads: ${this.#plan.workloads.join(", ")}`);
@@ -183,7 +186,18 @@ export class SimRun {
     } finally {
       changeLimits({});
       this.#meter.close();
+      workMeters.open = null;
     }
+  }
+
+  /** Stops the run at a request that costs too much, because each retry would cost as much. */
+  #measureWork(): void {
+    const workload = this.#workloads.find((each) => each instanceof CostWorkload);
+    const onExcess = (text: string): void => {
+      this.#reportFinding("work grows linearly with a request", text);
+      this.#mustStop = true;
+    };
+    workMeters.open = (operations) => workload?.meterFor(operations, onExcess) ?? null;
   }
 
   async #runPhases(): Promise<RunReport> {
@@ -483,7 +497,7 @@ export class SimRun {
   }
 
   #reportFinding(rule: InvariantName, text: string, cause?: string): void {
-    if (this.#findings.length >= FINDINGS_MAX) return;
+    if (this.#mustStop || this.#findings.length >= FINDINGS_MAX) return;
     this.#transcript.fault(`FINDING: ${rule}: ${text}`);
     const finding = { rule, atMs: this.#world.nowMs, text, ...(cause !== undefined && { cause }) };
     this.#findings.push(finding);

@@ -21,6 +21,7 @@ const RETAINING: ReadonlySet<string> = new Set(["change feed", "standby"]);
 export function pickWorkloads(plan: SimPlan): string[] {
   const isDrawn = (row: WorkloadRow): boolean => {
     if (row.evicts === !evicts(plan)) return false;
+    if (row.needsShards === true && !plan.reshards) return false;
     // Retained changes would take the memory and disk space that this scenario measures.
     if (RETAINING.has(row.name) && plan.scenario === BEYOND_MEMORY) return false;
     const random = new SimRandom(plan.seed ^ hashText(`draw ${row.name}`));
@@ -67,6 +68,11 @@ export function withWorkloads(base: SimPlan, workloads: string[], without: Omiss
 /** Whether the named workload would report evicted keys as lost. */
 export function forbidsEviction(workload: string): boolean {
   return WORKLOADS.some((row) => row.name === workload && row.evicts === false);
+}
+
+/** Whether the named workload does nothing in a cluster with one shard. */
+export function needsShards(workload: string): boolean {
+  return WORKLOADS.some((row) => row.name === workload && row.needsShards === true);
 }
 
 /** Creates the workloads of a plan. */

@@ -3,6 +3,7 @@ import type { LimitName } from "../../src/base/limits/limits.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { Fleet } from "../cluster/fleet.ts";
 import type { ServerKnobs } from "../cluster/server.ts";
+import { CostWorkload } from "../equivalence/cost-workload.ts";
 import { FULL_MEMORY_BYTES, FullMemoryWorkload } from "../equivalence/full-memory.ts";
 import { SimulatedReference } from "../equivalence/simulated-reference.ts";
 import {
@@ -76,6 +77,8 @@ export interface WorkloadRow {
   readonly exceedsLimits?: true;
   /** If set, only runs with (true) or without (false) eviction draw it. */
   readonly evicts?: boolean;
+  /** Only runs with resharding draw it. */
+  readonly needsShards?: true;
   /** Kinds of faults that are added to a run with this workload, unless it has a single kind. */
   readonly faults?: readonly string[];
   /** Limits that runs with this workload lower more often. */
@@ -164,6 +167,15 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     // Its slots can grow beyond the lowered size, and must still be able to migrate.
     keptLimits: ["slotBytesMax"],
     create: (setup) => new EquivalenceWorkload(...comparisonOf(setup)),
+  },
+  {
+    name: "large requests",
+    long: 0.4,
+    short: 0.15,
+    evicts: false,
+    needsShards: true,
+    keptLimits: ["slotBytesMax"],
+    create: ({ fleet, random, isOnly }) => new CostWorkload(fleet!, random, isOnly),
   },
   {
     name: "full memory",
