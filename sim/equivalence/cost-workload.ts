@@ -1,5 +1,5 @@
 // The equivalence workload for large cross-shard requests, which compares their cost as well as
-// their replies. The reference runs first, so that a request can be stopped as it exceeds its limit.
+// their replies. The reference runs first, so that a request can be stopped at its limit.
 import { slotOfKey } from "../../src/base/slot.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { TxnOperation } from "../../src/replica/cross-shard/operation-run.ts";

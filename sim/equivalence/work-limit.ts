@@ -1,11 +1,11 @@
-// The most counted work that one attempt of a cross-shard request may cost. The numbers repeat those
-// of the product on purpose, so that a change there cannot raise the limit unnoticed.
+// The most counted work that one attempt of a cross-shard request may cost. The numbers repeat
+// those of the product on purpose, so that a change there cannot raise the limit unnoticed.
 import { limits } from "../../src/base/limits/limits.ts";
 import type { LargeRequest } from "./large-requests.ts";
 
 /** The budget is granted once for guessing, and once for waiting for replies. */
 const BUDGETS = 2;
-/** Whatever the budget, one run can exceed each grant, and two more can precede the first copies. */
+/** Whatever the budget, one run can exceed each grant, and two can precede the first copies. */
 const UNBUDGETED_RUNS = BUDGETS + 2;
 /** The budget counts each run as this many calls. */
 const RUN_CALLS = 64;

@@ -175,6 +175,7 @@ test("a transaction is linear if the local replica is missing its data", async (
     perCommand.push((await workOf(harness, request)) / size);
   }
   expectLinear("lagging", perCommand);
+  expect(perCommand[0]).toBeLessThan(100);
 });
 
 test("the leaders of 0.5.0 evaluate rolled-back commands correctly", async () => {

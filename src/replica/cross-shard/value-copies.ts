@@ -1,5 +1,5 @@
-// Copies of the values in a shard of which the coordinator has no current replica. Guesses come from
-// them if a transaction keeps reading what it has written. Like all guesses, they are verified.
+// Copies of the values in a shard of which the coordinator has no current replica. Guesses come
+// from them if a transaction keeps reading what it has written, and are verified afterward.
 import { latin1 } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
