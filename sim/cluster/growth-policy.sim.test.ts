@@ -103,3 +103,22 @@ test("a busy leader does not split a queue either", async () => {
   site.busy.set(site.leader, 0.9);
   expect(await reasonForOneShard(site)).toContain("kvorum shard split 1");
 });
+
+test("a leader splits for plain clients only while it spends its time on their reads", async () => {
+  const site = await MonitoredFixture.of(3, { onDisk: "none" });
+  const { leader } = site;
+  site.busy.set(leader, 0.9);
+  // Commands take no simulated time, so this attributes 80% of the time to one of them.
+  const serve = async (costly: string): Promise<void> => {
+    const startMs = site.world.nowMs;
+    await site.pipeline(READS.slice(0, 50));
+    await site.advance(1_000);
+    leader.server!.resp.commands.byName(costly)!.recordTime((site.world.nowMs - startMs) * 800);
+  };
+  for (let second = 0; second < 15; second++) await serve("set");
+  expect(reasonOf(site)).toContain("its clients connect only to that node");
+  const startMs = site.world.nowMs;
+  while (site.shardingReport.shards.length === 1 && site.world.nowMs - startMs < 180_000)
+    await serve("get");
+  expect(site.shardingReport.shards).toHaveLength(3);
+});

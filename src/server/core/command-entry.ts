@@ -217,7 +217,8 @@ export class CommandEntry {
   }
 }
 
-function hasKeys({ keys }: CommandDescription): boolean {
+/** Whether a command has key arguments at fixed or counted positions. */
+export function hasKeys({ keys }: CommandDescription): boolean {
   return keys.first > 0 || keys.countAt !== undefined;
 }
 

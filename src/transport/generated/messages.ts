@@ -1038,6 +1038,7 @@ export interface NodeLoad {
   readonly slots: readonly number[];
   readonly isMapped: boolean;
   readonly keyUse: KeyUse | undefined;
+  readonly runPermille: number;
 }
 
 /** Decodes `NodeLoad`. Missing fields are zero, empty or undefined. */
@@ -1049,6 +1050,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
     slots: [],
     isMapped: false,
     keyUse: undefined,
+    runPermille: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1058,6 +1060,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
     else if (field === 4) pbf.readPackedVarint(obj.slots);
     else if (field === 5) obj.isMapped = pbf.readBoolean();
     else if (field === 6) obj.keyUse = readKeyUse(pbf, pbf.readVarint() + pbf.pos);
+    else if (field === 7) obj.runPermille = pbf.readVarint();
   }
   return obj;
 }
@@ -1070,6 +1073,7 @@ export function writeNodeLoad(obj: NodeLoad, pbf: PbfWriter): void {
   if (obj.slots) pbf.writePackedVarint(4, obj.slots as number[]);
   if (obj.isMapped) pbf.writeBooleanField(5, obj.isMapped);
   if (obj.keyUse) pbf.writeMessage(6, writeKeyUse, obj.keyUse);
+  if (obj.runPermille) pbf.writeVarintField(7, obj.runPermille);
 }
 
 /** `KeyUse` in proto/kvorum.proto. */

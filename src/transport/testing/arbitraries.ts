@@ -372,6 +372,7 @@ export const messagesByKind: {
     crossSlotCommands: uint53,
     slots: fc.array(uint53),
     isMapped: fc.boolean(),
+    runPermille: fc.nat(1000),
     keyUse: fc.record({
       operations: uint53,
       crossShardOperations: uint53,

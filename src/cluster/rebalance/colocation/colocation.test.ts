@@ -100,7 +100,15 @@ test("a migration for load moves a set as one slot", () => {
   const set = [10, 500, 1_000, 1_500];
   const loads = new Float64Array(SLOT_COUNT).fill(100, 0, 1_600);
   const nodes = [1, 2, 3].map((id) => {
-    return { id, busyPermille: 900, host: `${id}`, cores: 2, commands: 1, isMapped: true };
+    return {
+      id,
+      busyPermille: 900,
+      runPermille: 0,
+      host: `${id}`,
+      cores: 2,
+      commands: 1,
+      isMapped: true,
+    };
   });
   const shardsOfSet = (plan: ShardPlan): number => {
     const demand = () => ({ loads, crossSlotPermille: 0 });

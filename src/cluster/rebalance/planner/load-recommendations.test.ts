@@ -34,6 +34,9 @@ interface Situation {
   readonly cores?: number;
   readonly isMapped?: boolean;
   readonly hasWorkers?: boolean;
+  /** The commands per second of the first node, and the time that it spends running them. */
+  readonly commands?: number;
+  readonly runPermille?: number;
 }
 
 function recommend({
@@ -44,13 +47,16 @@ function recommend({
   cores = 0,
   isMapped = true,
   hasWorkers = false,
+  commands = 1000,
+  runPermille = 0,
 }: Situation): PlanRecommendation | string {
   const nodes = busy.map((busyPermille, place) => ({
     id: place + 1,
     busyPermille,
     host: machines[place] ?? `${place}`,
     cores,
-    commands: place === 0 ? 1000 : 0,
+    commands: place === 0 ? commands : 0,
+    runPermille: place === 0 ? runPermille : 0,
     isMapped,
   }));
   const leaderOf = (shard: number): number => ((shard - 1) % nodes.length) + 1;
@@ -83,8 +89,21 @@ test("nodes on one host take over load only if the host has idle cores", () => {
   expect(recommend({ ...beside, cores: 2 })).toMatchObject({ kind: "divide" });
 });
 
-test("does not shard if clients connect to only one node", () => {
-  expect(recommend({ isMapped: false })).toContain("its clients connect only to that node");
+test.each([
+  { load: "single GETs", commands: 30_000, runPermille: 30, usec: "1 of 30" },
+  { load: "pipelined cheap reads", commands: 200_000, runPermille: 800, usec: "4 of 5" },
+  { load: "large values", commands: 1_000, runPermille: 300, usec: "300 of 900" },
+])("does not shard if one node would forward $load", ({ usec, ...load }) => {
+  expect(recommend({ ...load, isMapped: false })).toContain(
+    `its clients connect only to that node, and forwarding would save at most ${usec} micro`,
+  );
+});
+
+test("shards for any client if its commands cost much more to run than to forward", () => {
+  const costly = { isMapped: false, commands: 5_000, runPermille: 700 };
+  expect(recommend(costly)).toMatchObject({ kind: "divide" });
+  const demand = { ...EVEN, crossSlotPermille: 200 };
+  expect(recommend({ ...costly, demand })).toContain("use keys in multiple slots");
 });
 
 test("does not shard if many commands have keys in several slots", () => {

@@ -40,6 +40,10 @@ const CROSS_SLOT_PERMILLE_MAX = 50;
  * connect only to that node. After sharding, it would still have to forward all of them.
  */
 const GATEWAY_SHARE_MAX = 0.6;
+/** Forwarding is cheap if running a command takes at least this many times as long. */
+const RUN_RATIO_MIN = 2;
+/** The CPU time that forwarding a command is assumed to need at least, in microseconds. */
+const FORWARD_USEC_MIN = 25;
 /**
  * The ratio of the busiest shard's load to the mean that justifies rebalancing, and the minimum
  * reduction of that ratio.
@@ -58,6 +62,8 @@ export interface NodeLoadStats {
   readonly id: number;
   /** The utilization of its event loop, in thousandths. */
   readonly busyPermille: number;
+  /** The part of `busyPermille` spent running reads and scripts, which only a leader does. */
+  readonly runPermille: number;
   /** Identifies the host, whose cores all its nodes share. `cores` is 0 if it is not reported. */
   readonly host: string;
   readonly cores: number;
@@ -168,9 +174,13 @@ function shardForLoad(
   const underloaded = nodes.filter((node) => hasSpareCpu(node, busiest, nodes)).length;
   if (underloaded === 0) return `${busy}, but no other host has spare CPU capacity`;
   const commands = nodes.reduce((sum, node) => sum + node.commands, 0);
-  if (!busiest.isMapped && busiest.commands > commands * GATEWAY_SHARE_MAX) {
+  const wouldForward = !busiest.isMapped && busiest.commands > commands * GATEWAY_SHARE_MAX;
+  if (wouldForward && !isForwardingCheap(busiest)) {
+    const usec = Math.round((busiest.runPermille * 1000) / busiest.commands);
+    const totalUsec = Math.round((busiest.busyPermille * 1000) / busiest.commands);
     return (
-      `${busy}, but its clients connect only to that node. Use the Node.js library, or a Redis ` +
+      `${busy}, but its clients connect only to that node, and forwarding would save at most ` +
+      `${usec} of ${totalUsec} microseconds per command. Use the Node.js library, or a Redis ` +
       "Cluster client with nodes that have a --cluster-port"
     );
   }
@@ -191,6 +201,22 @@ function shardForLoad(
     reason,
     plan: { ...withEqualSplits(plan, partCounts, { weights }), isOwn: true },
   };
+}
+
+/**
+ * Whether a node would shed load by forwarding its clients' commands instead of running them. It
+ * would still parse each command and send its reply, and forwarding repeats about that much work.
+ * The rest of its busy time therefore estimates the cost, even for large values.
+ */
+export function isForwardingCheap(
+  node: Pick<NodeLoadStats, "busyPermille" | "runPermille" | "commands">,
+): boolean {
+  const { busyPermille, runPermille, commands } = node;
+  const forwardPermille = Math.max(
+    busyPermille - runPermille,
+    (commands * FORWARD_USEC_MIN) / 1000,
+  );
+  return runPermille > forwardPermille * RUN_RATIO_MIN;
 }
 
 function sumOf(loads: Float64Array): number {

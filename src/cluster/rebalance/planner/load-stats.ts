@@ -4,7 +4,7 @@ import { levelSupports } from "../../../base/features.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import type { KeyUse, NodeCapacity } from "../../../transport/generated/messages.ts";
 import type { NodeLoad } from "../../../transport/peer-message.ts";
-import type { SlotDemand, NodeLoadStats } from "./load-recommendations.ts";
+import { isForwardingCheap, type NodeLoadStats, type SlotDemand } from "./load-recommendations.ts";
 import type { ShardSize } from "./size-recommendations.ts";
 import { addRates, SlotLoads, type SlotRates } from "./slot-loads.ts";
 import type { Identity } from "../../data-dir/identity.ts";
@@ -33,6 +33,7 @@ const SEND_PERMILLE_MIN = 50;
 interface ReceivedLoad {
   readonly atMs: number;
   readonly busyPermille: number;
+  readonly runPermille: number;
   readonly isMapped: boolean;
   readonly rates: SlotRates;
   readonly keyUse: KeyUse | undefined;
@@ -60,18 +61,21 @@ export class LoadStats {
    * time can be measured.
    */
   loopBusyMs: () => number = () => 0;
+  /** Returns the part of that time spent running reads and scripts. The server replaces it. */
+  runMs: () => number = () => 0;
   /**
    * Returns the host of a node. The default treats each node as its own host, and is replaced where
    * the addresses are available.
    */
   hostOf: (id: number) => string = (id) => `${id}`;
   busyPermille = 0;
+  #runPermille = 0;
   readonly #deps: LoadStatsDeps;
   readonly #received = new Map<number, ReceivedLoad>();
   #secondAtMs = 0;
   #sentAtMs = 0;
   /** Samples of the total busy time, of which the oldest is about `BUSY_WINDOW_MS` old. */
-  readonly #samples: { readonly atMs: number; readonly busyMs: number }[] = [];
+  readonly #samples: Readonly<Record<"atMs" | "busyMs" | "runMs", number>>[] = [];
 
   constructor(deps: LoadStatsDeps) {
     this.#deps = deps;
@@ -91,14 +95,24 @@ export class LoadStats {
   }
 
   #measure(atMs: number): void {
-    const busyMs = this.loopBusyMs();
+    const [busyMs, runMs] = [this.loopBusyMs(), this.runMs()];
     const samples = this.#samples;
-    samples.push({ atMs, busyMs });
+    samples.push({ atMs, busyMs, runMs });
     while (samples.length > 2 && atMs - samples[1]!.atMs >= BUSY_WINDOW_MS) samples.shift();
     const [first] = samples;
     if (first === undefined || first.atMs === atMs) return;
     const share = (busyMs - first.busyMs) / (atMs - first.atMs);
     this.busyPermille = Math.round(Math.min(1, share) * 1000);
+    // The total falls when an operator resets the statistics.
+    const runShare = Math.max(0, runMs - first.runMs) / (atMs - first.atMs);
+    this.#runPermille = Math.min(this.busyPermille, Math.round(runShare * 1000));
+  }
+
+  /** Whether this node's commands cost much more to run than to forward. */
+  get hasCostlyCommands(): boolean {
+    const { busyPermille, loads } = this;
+    const { commands } = loads;
+    return isForwardingCheap({ busyPermille, runPermille: this.#runPermille, commands });
   }
 
   #broadcast(): void {
@@ -115,6 +129,7 @@ export class LoadStats {
     const message: NodeLoad = {
       kind: "nodeLoad",
       busyPermille: this.busyPermille,
+      runPermille: this.#runPermille,
       commands: Math.round(commands),
       crossSlotCommands: Math.round(crossSlotCommands),
       slots: [...slots].flatMap(([slot, rate]) => [slot, Math.round(rate)]),
@@ -138,7 +153,7 @@ export class LoadStats {
 
   onLoad(
     from: number,
-    { busyPermille, commands, crossSlotCommands, slots, isMapped, keyUse }: NodeLoad,
+    { busyPermille, runPermille, commands, crossSlotCommands, slots, isMapped, keyUse }: NodeLoad,
   ): void {
     const rates = new Map<number, number>();
     for (let at = 0; at + 1 < slots.length; at += 2) {
@@ -148,6 +163,7 @@ export class LoadStats {
     this.#received.set(from, {
       atMs,
       busyPermille,
+      runPermille,
       isMapped,
       keyUse,
       rates: { commands, crossSlotCommands, slots: rates },
@@ -165,13 +181,21 @@ export class LoadStats {
       if (id === nodeId) {
         const { busyPermille, loads } = this;
         const { isMapped, commands } = loads;
-        return { id, host, cores, busyPermille, isMapped, commands };
+        return {
+          id,
+          host,
+          cores,
+          busyPermille,
+          runPermille: this.#runPermille,
+          isMapped,
+          commands,
+        };
       }
       const received = this.#recentLoadOf(id);
       if (received === null)
-        return { id, host, cores, busyPermille: 0, isMapped: false, commands: 0 };
-      const { busyPermille, isMapped, rates } = received;
-      return { id, host, cores, busyPermille, isMapped, commands: rates.commands };
+        return { id, host, cores, busyPermille: 0, runPermille: 0, isMapped: false, commands: 0 };
+      const { busyPermille, runPermille, isMapped, rates } = received;
+      return { id, host, cores, busyPermille, runPermille, isMapped, commands: rates.commands };
     });
   }
 

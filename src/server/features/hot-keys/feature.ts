@@ -3,6 +3,7 @@
 import { integerArgument } from "../../../commands/arguments.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
+import { hasKeys } from "../../core/command-entry.ts";
 import type { Feature } from "../../core/feature.ts";
 import { CrossSlotDetector } from "./cross-slot-detector.ts";
 import { HotKeys } from "./hot-keys.ts";
@@ -70,6 +71,12 @@ export const hotKeysFeature: Feature = {
   services: { keyCounts: HotKeys, crossSlotUse: CrossSlotDetector },
   attach(server, { node }) {
     server.get(HotKeys).loadStats = node.loadStats;
+    // A split does not spread the cost of writes, because every replica applies them.
+    const spread = server.commands.all.filter(
+      ({ description, isWrite, operation }) =>
+        operation !== null || (!isWrite && hasKeys(description)),
+    );
+    node.loadStats.runMs = () => spread.reduce((sum, { usec }) => sum + usec, 0) / 1000;
   },
   commands,
   metricsAfter: {

@@ -46,12 +46,14 @@ interface SlotSample {
   readonly session: Session;
   readonly slot: number;
   readonly isMultiSlot: boolean;
+  /** Whether it is a write or a script. */
+  readonly isWrite: boolean;
   readonly weight: number;
 }
 
 /** The always-on access counts of one server. */
 export class HotKeys implements FeaturePart, HotKeyService {
-  loadStats: Pick<LoadStats, "keyUse" | "loads"> | null = null;
+  loadStats: Pick<LoadStats, "hasCostlyCommands" | "keyUse" | "loads"> | null = null;
   readonly #server: RespServer;
   readonly #routing = new RoutingClients();
   #isMapped = false;
@@ -81,7 +83,7 @@ export class HotKeys implements FeaturePart, HotKeyService {
     const slot = index === 0 ? NO_SLOT : slotAt(args, index);
     const spansSlots = index !== 0 && commandSpansSlots(entry!, args);
     const isMultiSlot = spansSlots || (index !== 0 && leavesTransactionSlot(session, slot));
-    this.#countSlots({ session, slot, isMultiSlot, weight });
+    this.#countSlots({ session, slot, isMultiSlot, isWrite: entry?.isWrite === true, weight });
     if (index === 0) return left;
     this.#server.get(CrossSlotDetector).countSample(entry!, spansSlots, weight);
     this.#countKey(session.state.database, args, index, weight);
@@ -151,9 +153,18 @@ export class HotKeys implements FeaturePart, HotKeyService {
     // `work` is reset whenever a session's input starts to run, so a value above 0 means that this
     // command was pipelined with the previous one.
     const follows = before.session === session && batch.work > 0 && slot !== before.slot;
-    const isMultiSlot = before.isMultiSlot || (follows && !this.#routing.includes(session));
+    const isMultiSlot = before.isMultiSlot || (follows && this.#slowsDown(before, sample));
     if (before.slot !== NO_SLOT) backend.recordSlotAccess(before.slot, isMultiSlot, before.weight);
     if (slot !== NO_SLOT) backend.recordSlotAccess(slot, isMultiSlot, weight);
+  }
+
+  /**
+   * Whether a split would slow down two pipelined commands for different slots. The shards run
+   * pipelined reads concurrently, which pays off if they are costly.
+   */
+  #slowsDown(first: SlotSample, second: SlotSample): boolean {
+    if (this.#routing.includes(first.session)) return false;
+    return first.isWrite || second.isWrite || this.loadStats?.hasCostlyCommands !== true;
   }
 
   /** Returns the argument index of a randomly chosen key, or 0 if the command has no keys. */
