@@ -122,7 +122,28 @@ async function fillHosts({ site }: Scene, command?: string): Promise<Cure> {
   return () => site.command("CONFIG SET maxmemory 0");
 }
 
+/** Runs scripts that compute the key of a job, and fills the hosts to a share of their capacity. */
+async function runJobs({ site, victim }: Scene, prefix: string, usage: number): Promise<Cure> {
+  const script = "redis.call('set', ARGV[1] .. redis.call('incr', KEYS[1]), ARGV[2])";
+  const add = ["EVAL", script, "1", `${prefix}:id`, `${prefix}:`, "v".repeat(8_000)];
+  await site.pipeline(
+    Array.from({ length: 150 }, () => add),
+    victim,
+  );
+  await site.advance(2_000);
+  const bytes = Math.max(...site.shardingReport.capacities.map(({ heldBytes }) => heldBytes));
+  await site.command(`CONFIG SET capacity ${Math.round(bytes / usage)}`);
+  await site.advance(4_000);
+  return () => site.command("CONFIG SET capacity 0");
+}
+
 const ROWS: readonly Row[] = [
+  {
+    code: "costly-split-ahead",
+    alerts: ["Problem"],
+    nodes: 4,
+    cause: (scene) => runJobs(scene, "bull:mail", 0.4),
+  },
   { code: "no-capacity-for-repair", alerts: ["Problem"], nodes: 4, cause: fillHosts },
   {
     code: "replicas-do-not-fit",
@@ -417,6 +438,28 @@ test.each(ROWS)("$code appears in every view, and clears", async (row) => {
   phases.push({ scrape: scrapeFleet(site.fleet), minutes: 1 });
   const expected = { 660: row.alerts.map((name) => `Kvorum${name}`), 770: [] };
   if (isInstalled("promtool")) await checkAlerts(lab.directory, phases, expected);
+});
+
+test.each([
+  { nodes: 4, prefix: "bull:mail", usage: 0.4, when: "at about" },
+  { nodes: 3, prefix: "bull:mail", usage: 0.75, when: "as soon as a host is added" },
+])("the warning of a split $when names its keys only in the text", async (row) => {
+  const scene = await start(row.nodes);
+  await runJobs(scene, row.prefix, row.usage);
+  const { text, metrics } = viewsOf(scene.site.fleet, scene.observer);
+  expect(text).toContain(`warning: the cluster will split ${row.when}`);
+  expect(text).toContain("This affects the keys bull:mail:*.");
+  expect(metrics + JSON.stringify(problemsAt(scene.observer))).not.toContain("bull");
+});
+
+test.each([
+  { nodes: 4, prefix: "{mail}", usage: 0.4 },
+  { nodes: 4, prefix: "bull:mail", usage: 0.2 },
+  { nodes: 3, prefix: "bull:mail", usage: 0.4 },
+])("a split that is harmless or far away is no problem: %j", async ({ nodes, prefix, usage }) => {
+  const scene = await start(nodes);
+  await runJobs(scene, prefix, usage);
+  expect(codesAt(scene.observer)).toEqual([]);
 });
 
 test("a client's own errors are no problem", async () => {

@@ -217,6 +217,11 @@ export class ClusterSharding {
     return this.#cluster.node.policy.unshardedReason;
   }
 
+  /** See `CrossShardPolicy.costlySplit`. */
+  get costlySplit(): string | null {
+    return this.#cluster.node.crossShard.costlySplit;
+  }
+
   /** The setting `shard-split-size`. */
   get splitBytes(): number {
     return this.#cluster.node.policy.splitBytes;

@@ -28,6 +28,18 @@ export function CrossShard({ permille, perSecond, remedy, gatherFailure }: Cross
   );
 }
 
+/** The keys whose operations a coming split would slow down. */
+export function SplitPrefixes() {
+  return (
+    <section class="panel" aria-label="Keys that a split would slow down">
+      <header>
+        <h2>Keys that a split would slow down</h2>
+      </header>
+      <Prefixes />
+    </section>
+  );
+}
+
 function Prefixes() {
   const loaded = useLoaded(
     () => requestJson<{ prefixes: CrossShardPrefix[] }>("GET", "/v1/cluster/shards/prefixes"),

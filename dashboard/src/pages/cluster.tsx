@@ -8,10 +8,12 @@ import type {
   ShardingReport,
   NodeReport,
 } from "../../../src/server/report/types.ts";
+import { COSTLY_SPLIT } from "../../../src/server/report/health/problem.ts";
 import { connectionStatus, state } from "../live.ts";
 import { AlertList } from "../components/alert-list.tsx";
 import { Balance } from "../components/balance.tsx";
 import { NodeTable } from "../components/cluster-tables.tsx";
+import { SplitPrefixes } from "../components/cross-shard.tsx";
 import { Confirm } from "../components/dialog.tsx";
 import { type DryRunResult, DryRunPreview } from "../components/dry-run-preview.tsx";
 import { ShardsPanel } from "../components/shards-panel.tsx";
@@ -75,6 +77,7 @@ export function Cluster() {
   return (
     <div class="stack">
       {connectionStatus.value === "live" && <AlertList alerts={alertsOf(now)} />}
+      {now.problems.some(({ code }) => code === COSTLY_SPLIT) && <SplitPrefixes />}
       <section class="panel">
         <header>
           <h2>Nodes</h2>

@@ -41,7 +41,7 @@ export function viewsOf({ machines }: Fleet, observer: Machine): HealthViews {
   });
   const { nodeId, problems } = statusReport(resp);
   return {
-    text: statusText(nodes),
+    text: statusText(nodes, Infinity, resp.node.sharding.crossShardPrefixes()),
     json: JSON.parse(statusJson(nodes)) as HealthViews["json"],
     banners: alertsOf(state).map(({ title }) => title),
     metrics: serverMetricsText(resp),

@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { queryCluster } from "./cluster-status.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "../connect-flags.ts";
+import { COSTLY_SPLIT } from "../../server/report/health/problem.ts";
 import { readPrefixes } from "./cross-shard-text.ts";
 import { largeKeyLines } from "./large-keys.ts";
 import { healthOf } from "./status-health.ts";
@@ -33,8 +34,10 @@ export function addStatusCommand(program: Command): void {
     .action(async (flags: ConnectFlags & { readonly json: boolean }) => {
       const status = await queryCluster(addressOf(flags));
       const columns = terminalColumns();
-      const crosses = status.some(({ report }) => report?.sharing?.crossShard?.remedy);
-      const { isServing } = healthOf(status);
+      const { isServing, problems } = healthOf(status);
+      const crosses =
+        status.some(({ report }) => report?.sharing?.crossShard?.remedy) ||
+        problems.some(({ code }) => code === COSTLY_SPLIT);
       const prefixes = crosses && isServing ? await readPrefixes(addressOf(flags)) : null;
       const text = flags.json
         ? statusJson(status, prefixes)

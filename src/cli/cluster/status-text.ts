@@ -8,7 +8,7 @@ import type {
   StatusReport,
 } from "../../server/report/types.ts";
 import { type QueriedNode, startupText } from "./cluster-status.ts";
-import { crossShardLines } from "./cross-shard-text.ts";
+import { crossShardLines, summaryWithPrefixes } from "./cross-shard-text.ts";
 import { standbyText } from "./standby-text.ts";
 import { busyValueLines, scrubLines } from "./scrub-text.ts";
 import { placementLines } from "./placement-text.ts";
@@ -44,7 +44,7 @@ export function statusText(
       : [`this cluster ${standbyText(following)}`];
   const crossing = crossShardLines(leader?.sharing?.crossShard, prefixes);
   const lines = [
-    ...adviceOn(nodes),
+    ...adviceOn(nodes, prefixes),
     ...crossing,
     ...follows,
     ...scrubLines(nodes),
@@ -57,7 +57,7 @@ export function statusText(
 /**
  * Returns the lines about the cluster as a whole: urgent problems, its overall state, then details.
  */
-export function adviceOn(nodes: QueriedNodes): string[] {
+export function adviceOn(nodes: QueriedNodes, prefixes: Prefixes = null): string[] {
   const members = membersOf(nodes);
   const removed = nodes.filter(isRemoved).map(({ nodeId, address }) => {
     return (
@@ -65,7 +65,7 @@ export function adviceOn(nodes: QueriedNodes): string[] {
       "requests. Stop it"
     );
   });
-  if (!isListOutdated(nodes)) return [...adviceOnMembers(members), ...removed];
+  if (!isListOutdated(nodes)) return [...adviceOnMembers(members, prefixes), ...removed];
   const member = members.find(({ report }) => report !== null);
   const example = member === undefined ? "" : `, such as ${member.address}`;
   return [
@@ -74,15 +74,16 @@ export function adviceOn(nodes: QueriedNodes): string[] {
   ];
 }
 
-function adviceOnMembers(nodes: QueriedNodes): string[] {
+function adviceOnMembers(nodes: QueriedNodes, prefixes: Prefixes): string[] {
   const leader = leaderOf(nodes);
   const { problems, isHealthy, tolerance } = healthOf(nodes);
   const unresponsive = nodes.filter(({ report, start }) => report === null && start === null);
   const transfers = nodes.flatMap(({ report }) => report?.transfers ?? []);
   return [
-    ...groupProblems(problems).map(
-      ({ severity, summary, remedy, code }) => `${severity}: ${summary}. ${remedy} [${code}]`,
-    ),
+    ...groupProblems(problems).map((problem) => {
+      const { severity, remedy, code } = problem;
+      return `${severity}: ${summaryWithPrefixes(problem, prefixes)}. ${remedy} [${code}]`;
+    }),
     ...(tolerance === null ? [] : [isHealthy ? `healthy: ${tolerance}` : tolerance]),
     ...(leader === null ? [] : placementLines(placementOf(problems, leader), leader.hosts)),
     ...downLines(unresponsive.filter(({ isUpIndirectly }) => !isUpIndirectly)),
@@ -161,7 +162,7 @@ export function statusJson(nodes: QueriedNodes, prefixes: Prefixes = null): stri
     leader: leader?.role === "leader" ? leader.nodeId : (leader?.leaderId ?? null),
     term: leader?.term ?? null,
     voters: leader?.voters ?? null,
-    advice: adviceOn(nodes),
+    advice: adviceOn(nodes, prefixes),
     backups: backupsOf(nodes) ?? [],
     following: standbyReportOf(nodes),
     sharing: leader?.sharing ?? null,

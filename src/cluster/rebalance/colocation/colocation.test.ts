@@ -38,7 +38,7 @@ test.each([
 });
 
 test("finds a rare fixed pair among random ones, and forgets it", () => {
-  const stats = new KeyUseStats((slot) => slot);
+  const stats = new KeyUseStats({ ownerOf: (slot) => slot, owners: [1, 2] });
   for (let at = 0; at < 6_000; at++) {
     stats.addOperation(at % 300 === 0 ? keys("b", "a") : keys(`x:${at}`, `y:${at}`), 100);
     stats.addOperation([], 300);
@@ -51,6 +51,24 @@ test("finds a rare fixed pair among random ones, and forgets it", () => {
   expect(relatedPairsOf(use, loads.fill(10_000))).toEqual([]);
   for (let second = 0; second < 300; second++) stats.tick();
   expect(stats.report()).toMatchObject({ operations: 0, pairs: [], prefixes: [] });
+});
+
+test("with one shard, reports only the related keys that a split would separate", () => {
+  const stats = new KeyUseStats({ ownerOf: () => 1, owners: [1] });
+  for (let at = 0; at < 100; at++) {
+    stats.addOperation(keys("queue:high", "queue:low"), 100, true);
+    stats.addOperation(keys("{mail}:wait", `{mail}:${at}`), 100, true);
+    stats.addOperation(keys(`user:${at}`, `cart:${at}`), 100, false);
+  }
+  expect(stats.report()).toMatchObject({ crossShardOperations: 0, prefixes: [] });
+  for (let at = 0; at < 100; at++)
+    stats.addOperation(keys("bull:mail:wait", "bull:mail:active", `bull:mail:${at}`), 1, true);
+  expect(stats.report()).toMatchObject({
+    crossShardOperations: 100,
+    prefixes: [{ prefix: "bull:mail:*", rate: 100 }],
+  });
+  for (let second = 0; second < 60; second++) stats.tick();
+  expect(stats.report()).toMatchObject({ crossShardOperations: 0, prefixes: [] });
 });
 
 test("joins pairs into sets, and displaces only idle sets at the limit", () => {

@@ -1,9 +1,10 @@
 // Estimates from samples which slots this node's clients use together, how many of their operations
 // cross shards, and which key prefixes those have. An operation is a command with keys, a script or
-// a whole transaction. Nodes exchange the results as `KeyUse`.
+// a whole transaction. With one shard, it reports the operations that would cross after a split.
 import { limits } from "../../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOfKey } from "../../../base/slot.ts";
 import type { KeyUse } from "../../../transport/generated/messages.ts";
+import type { SlotMap } from "../../routing/slot-map.ts";
 import { FrequentItems, highestSums } from "./frequent-items.ts";
 
 const SHARE_HALF_LIFE_SECONDS = 10;
@@ -22,35 +23,51 @@ const FAILURE_SECONDS = 3_600;
 export type SlotPair = readonly [number, number];
 
 export class KeyUseStats {
-  readonly #ownerOf: (slot: number) => number;
+  readonly #slotMap: Pick<SlotMap, "ownerOf" | "owners">;
   readonly #operations = new FrequentItems<"all" | "crossShard">(SHARE_HALF_LIFE_SECONDS);
   readonly #prefixes = new FrequentItems<string>(SHARE_HALF_LIFE_SECONDS);
   readonly #pairs = new FrequentItems<number>(PAIR_HALF_LIFE_SECONDS);
   /** All operations, with the half-life of the pairs. */
   readonly #earlier = new FrequentItems<"all">(PAIR_HALF_LIFE_SECONDS);
+  /** The pairs of scripts and transactions in one shard, each with its prefixes on further lines. */
+  readonly #relatedUses = new FrequentItems<string>(PAIR_HALF_LIFE_SECONDS);
+  /** The pairs of the last report. A split keeps them together, as with the queues of Sidekiq. */
+  #frequentPairs: ReadonlySet<number> = new Set();
   #failure = { reason: "", secondsLeft: 0 };
 
-  constructor(ownerOf: (slot: number) => number) {
-    this.#ownerOf = ownerOf;
+  constructor(slotMap: Pick<SlotMap, "ownerOf" | "owners">) {
+    this.#slotMap = slotMap;
+  }
+
+  get #isUnsharded(): boolean {
+    return this.#slotMap.owners.length === 1;
   }
 
   /**
    * Counts a sample that represents `weight` operations.
    *
    * @param keys The declared keys. They may be omitted if they are in one slot.
+   * @param isRelated False if it uses its keys independently, as `MGET` does.
    */
-  addOperation(keys: readonly Uint8Array[], weight: number): void {
+  addOperation(keys: readonly Uint8Array[], weight: number, isRelated = false): void {
     this.#operations.add("all", weight);
     this.#earlier.add("all", weight);
     if (keys.length < 2) return;
-    const [first, ...others] = new Set(keys.map((key) => slotOfKey(key)));
-    for (const slot of others) this.addPair(first!, slot, weight);
-    if (others.some((slot) => this.#ownerOf(slot) !== this.#ownerOf(first!)))
+    const [first, ...others] = new Map(keys.map((key) => [slotOfKey(key), key]));
+    const [firstSlot, firstKey] = first!;
+    for (const [slot, key] of others)
+      this.addPair(firstSlot, slot, weight, isRelated ? [firstKey, key] : []);
+    const owner = this.#slotMap.ownerOf(firstSlot);
+    if (others.some(([slot]) => this.#slotMap.ownerOf(slot) !== owner))
       this.addCrossing(keys, weight);
   }
 
-  addPair(one: number, other: number, weight: number): void {
-    this.#pairs.add(Math.min(one, other) * SLOT_COUNT + Math.max(one, other), weight);
+  /** @param relatedKeys The keys that are known in these slots, or none if they are independent. */
+  addPair(one: number, other: number, weight: number, relatedKeys: readonly Uint8Array[]): void {
+    const pair = Math.min(one, other) * SLOT_COUNT + Math.max(one, other);
+    this.#pairs.add(pair, weight);
+    if (relatedKeys.length > 0 && this.#isUnsharded && !this.#frequentPairs.has(pair))
+      this.#relatedUses.add([pair, ...new Set(relatedKeys.map(prefixOf))].join("\n"), weight);
   }
 
   /** Records that operations, which {@link addOperation} counts too, have crossed shards. */
@@ -69,6 +86,7 @@ export class KeyUseStats {
   tick(): void {
     for (const items of [this.#operations, this.#prefixes, this.#pairs, this.#earlier])
       items.tick();
+    this.#relatedUses.tick();
     this.#failure.secondsLeft--;
   }
 
@@ -77,15 +95,32 @@ export class KeyUseStats {
     // Scale the pairs to the present load, with which `relatedPairsOf` compares them.
     const scale = (operations + 1) / (this.#earlier.rateOf("all") + 1);
     const pairs = this.#pairs.top(limits.slotSetSlotsMax, PAIR_SAMPLES_MIN);
+    this.#frequentPairs = new Set(pairs.map(([pair]) => pair));
+    const [crossShardOperations, prefixes] = this.#isUnsharded
+      ? this.#forecast()
+      : [this.#operations.rateOf("crossShard"), this.#prefixes.top(PREFIXES_REPORTED)];
     return keyUseOf(
       {
         operations,
-        crossShardOperations: this.#operations.rateOf("crossShard"),
+        crossShardOperations,
         gatherFailure: this.#failure.secondsLeft > 0 ? this.#failure.reason : "",
       },
       highestSums(pairs.map(([pair, rate]) => [pair, Math.round(rate * scale)])),
-      this.#prefixes.top(PREFIXES_REPORTED),
+      prefixes,
     );
+  }
+
+  /** Returns the rate and prefixes of the related keys that a split would separate. */
+  #forecast(): [perMinute: number, prefixes: [string, number][]] {
+    let total = 0;
+    const rates: [string, number][] = [];
+    for (const [use, rate] of this.#relatedUses.top(Infinity)) {
+      const [pair, ...prefixes] = use.split("\n");
+      if (this.#frequentPairs.has(Number(pair))) continue;
+      total += rate;
+      for (const prefix of prefixes) rates.push([prefix, rate]);
+    }
+    return [total, highestSums(rates).slice(0, PREFIXES_REPORTED)];
   }
 }
 

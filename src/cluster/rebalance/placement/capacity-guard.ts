@@ -61,7 +61,7 @@ export class CapacityGuard {
     const isUnmeasured = (shard: number): boolean =>
       this.#hasCapacities && layout.flowsInto(shard).some(({ holders }) => holders.length === 0);
     return {
-      mayEvict: this.#isCache,
+      mayEvict: this.isCache,
       wasExceeded: false,
       addedBytesOf: (shard, node) => layout.addedBytesOf(shard, node),
       freeBytesOf: (shard, node) => (isUnmeasured(shard) ? null : (free.get(node) ?? null)),
@@ -93,7 +93,7 @@ export class CapacityGuard {
    * migration would never finish, and the balancer makes no other change until it has.
    */
   fullTargetOf(plan: ShardPlan): number | undefined {
-    if (!this.#hasCapacities || this.#isCache || isFullyReplicated(plan)) return undefined;
+    if (!this.#hasCapacities || this.isCache || isFullyReplicated(plan)) return undefined;
     const layout = this.#layoutOf(plan);
     const arriving = new Map<number, number>();
     for (const { id } of plan.shards) {
@@ -127,7 +127,7 @@ export class CapacityGuard {
       return layout.plannedBytesOf(id) > 0 && bytes > capacity * fillFraction();
     };
     if (this.#waitingShardsOf(placed).length === 0 && !members.some(isOverfilled)) return null;
-    return this.#isCache
+    return this.isCache
       ? "keys will be evicted to make the data fit"
       : "some data will not move until a healthy node has free capacity for it";
   }
@@ -154,7 +154,7 @@ export class CapacityGuard {
       waitingBytes: waitingShards.reduce((sum, id) => sum + layout.bytesOf(id), 0),
       fullTargets: [...new Set(fullTargets)],
       irreplaceableNodes: waitingShards.length > 0 ? [] : this.#irreplaceableNodes(plan, layout),
-      isCache: this.#isCache,
+      isCache: this.isCache,
     };
   }
 
@@ -164,7 +164,7 @@ export class CapacityGuard {
     return capacity.host !== null && level.supports("replicationFactor");
   }
 
-  get #isCache(): boolean {
+  get isCache(): boolean {
     const { maxMemoryPolicy, maxMemoryBytes, maxDiskBytes } = this.#deps.memory.settings;
     const limitBytes = this.#deps.cache === null ? maxMemoryBytes : maxDiskBytes;
     return limitBytes > 0 && evictionRules[maxMemoryPolicy].from === "all";
@@ -209,7 +209,7 @@ export class CapacityGuard {
   #fullTargetsOf(target: number, { bytes, holders }: DataFlow, layout: DataLayout): number[] {
     const { heartbeats, loadStats } = this.#deps;
     // The balancer migrates no slots to a full node, so in a cache, an operator has asked for this.
-    if (this.#isCache) return [];
+    if (this.isCache) return [];
     const groupBytes = Math.min(bytes, limits.slotGroupBytesMax);
     return loadStats.groupOf(target).members.filter((id) => {
       if (holders.includes(id)) return false;

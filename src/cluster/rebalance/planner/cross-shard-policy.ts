@@ -4,8 +4,10 @@ import { SLOT_COUNT } from "../../../base/slot.ts";
 import { relatedPairsOf, type SlotPair } from "../colocation/key-use-stats.ts";
 import { dividedSetsOf, mayColocate, SetKeeper } from "../colocation/set-keeper.ts";
 import { withPairs } from "../colocation/slot-sets.ts";
+import { countHosts } from "../placement/failure-domains.ts";
 import type { ShardPlan } from "../shard-plan.ts";
 import { slotOwnersIn } from "./choose-splits.ts";
+import { capacitySplitOutlook } from "./growth-policy.ts";
 import {
   hasUnknownOrigin,
   type PlanRecommendation,
@@ -24,6 +26,8 @@ import type { ShardingPolicy } from "./sharding-policy.ts";
 
 /** How long an obstacle that only a measurement of all slots can find is assumed to last. */
 const OBSTACLE_MS = 3_600_000;
+/** Fewer cross-shard operations per minute than this do not justify a warning before a split. */
+const FORECAST_RATE_MIN = 30;
 const USE_HASH_TAG = "Give keys that are used together the same hash tag, such as {jobs}";
 
 interface CrossShardPolicyDeps {
@@ -85,6 +89,19 @@ export class CrossShardPolicy {
     if (typeof result === "string")
       this.#undoObstacle = { reason: result, untilMs: clock.monotonicMs() + OBSTACLE_MS };
     return result;
+  }
+
+  /** Says when a split for capacity will slow down the clients, as a clause, if that is near. */
+  get costlySplit(): string | null {
+    const { shards, policy, guard, loadStats } = this.#deps;
+    const { replicationFactor } = policy;
+    if (policy.mode !== "on" || !policy.isUnsharded || replicationFactor === null) return null;
+    const view = policy.sizeView(policy.withReplicationFactor(shards.plan));
+    const hosts = countHosts(view.capacities.keys(), view.failureDomainOf);
+    // A cache is always full, which is no sign that it will get another host.
+    const outlook = capacitySplitOutlook(view, hosts === replicationFactor && !guard.isCache);
+    if (outlook === null) return null;
+    return loadStats.clusterKeyUse().crossShardOperations >= FORECAST_RATE_MIN ? outlook : null;
   }
 
   /** Says what the operator can do about cross-shard operations, and what the balancer will do. */

@@ -1,11 +1,20 @@
 // Decides whether a cluster stays in one shard although it has more hosts than its replication
 // factor. The first split changes the cost of commands that span slots, and is expensive to undo.
 import { limits } from "../../../base/limits/limits.ts";
+import { bytesText } from "../../../base/sizes.ts";
+import type { NodeCapacity } from "../../../transport/generated/messages.ts";
 import { countHosts } from "../placement/failure-domains.ts";
 import type { ShardPlan } from "../shard-plan.ts";
 import { slotOwnersIn } from "./choose-splits.ts";
 import { COMMANDS_MIN } from "./load-recommendations.ts";
-import { isNearCapacity, type SizeView, totalBytesOf } from "./size-recommendations.ts";
+import {
+  hasSpareHosts,
+  isNearCapacity,
+  NEAR_CAPACITY_FRACTION,
+  type SizeView,
+  splitSizeOf,
+  totalBytesOf,
+} from "./size-recommendations.ts";
 
 /**
  * Below this usage, a forecast that a node will be full does not force a split. A queue that builds
@@ -50,14 +59,31 @@ export function crossSlotReason(command: string): string {
   );
 }
 
+/** Returns the smallest amount of data at which the capacity of a node forces the first split. */
+function capacitySplitBytesOf({ bytes, leftMs }: NodeCapacity): number {
+  const isFilling = isNearCapacity({ bytes, leftMs, heldBytes: 0, cores: 0 });
+  return bytes * (isFilling ? FORECAST_USAGE_MIN : NEAR_CAPACITY_FRACTION);
+}
+
 /** Whether a node is near capacity, or would be once it has received all data. */
 function needsCapacity(view: SizeView): boolean {
   const bytes = totalBytesOf(view);
-  return [...view.capacities.values()].some((capacity) => {
-    if (capacity === undefined) return false;
-    const heldBytes = Math.max(capacity.heldBytes, bytes);
-    return (
-      heldBytes >= capacity.bytes * FORECAST_USAGE_MIN && isNearCapacity({ ...capacity, heldBytes })
-    );
-  });
+  return [...view.capacities.values()].some(
+    (each) => each !== undefined && Math.max(each.heldBytes, bytes) >= capacitySplitBytesOf(each),
+  );
+}
+
+/**
+ * Says, as a clause, when the only shard will be split for capacity. Returns null if its data could
+ * still double before that.
+ *
+ * @param expectsHost True if one more host would let the data be spread, and may soon be added.
+ */
+export function capacitySplitOutlook(view: SizeView, expectsHost: boolean): string | null {
+  if (expectsHost && needsCapacity(view)) return "as soon as a host is added";
+  const nodes = hasSpareHosts(view) ? [...view.capacities.values()] : [];
+  const sizes = nodes.map((each) => (each === undefined ? Infinity : capacitySplitBytesOf(each)));
+  const [bytes, splitBytes] = [totalBytesOf(view), Math.min(splitSizeOf(view), ...sizes)];
+  if (bytes * 2 <= splitBytes) return null;
+  return `at about ${bytesText(Math.round(splitBytes))} of data (now ${bytesText(bytes)})`;
 }

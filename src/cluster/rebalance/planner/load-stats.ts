@@ -55,7 +55,7 @@ interface LoadStatsDeps {
 export class LoadStats {
   /** The load from this node's clients, regardless of which node runs their commands. */
   readonly loads: SlotLoads = new SlotLoads();
-  readonly keyUse: KeyUseStats = new KeyUseStats((slot) => this.#deps.slotMap.ownerOf(slot));
+  readonly keyUse: KeyUseStats;
   /**
    * Returns the total busy time of the event loop. The default returns 0, and is replaced where the
    * time can be measured.
@@ -79,6 +79,7 @@ export class LoadStats {
 
   constructor(deps: LoadStatsDeps) {
     this.#deps = deps;
+    this.keyUse = new KeyUseStats(deps.slotMap);
   }
 
   /** Samples the load each second and sends it periodically. Called on every node tick. */
@@ -140,8 +141,8 @@ export class LoadStats {
   }
 
   /** While any operations cross shards, all others are needed to compute their share. */
-  #isOfInterest({ operations, pairs, gatherFailure }: KeyUse): boolean {
-    if (pairs.length > 0 || gatherFailure !== "") return true;
+  #isOfInterest({ operations, crossShardOperations, pairs, gatherFailure }: KeyUse): boolean {
+    if (crossShardOperations > 0 || pairs.length > 0 || gatherFailure !== "") return true;
     return operations > 0 && this.clusterKeyUse().crossShardOperations > 0;
   }
 

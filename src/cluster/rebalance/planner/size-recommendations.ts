@@ -88,6 +88,13 @@ export function fitsInOneShard(view: SizeView): boolean {
   return permille * 2 < SPLIT_PERMILLE && totalBytesOf(view) * 2 < view.splitBytes;
 }
 
+/** Returns the size at which a cluster's only shard will be split. */
+export function splitSizeOf(view: SizeView): number {
+  const permille = Math.max(...view.plan.shards.map(({ id }) => view.sizeOf(id).addressedPermille));
+  if (permille === 0) return view.splitBytes;
+  return Math.min(view.splitBytes, (totalBytesOf(view) * SPLIT_PERMILLE) / permille);
+}
+
 /** Returns whether a node is near capacity, or will be full within a day. */
 export function isNearCapacity({ bytes, heldBytes, leftMs }: NodeCapacity): boolean {
   return heldBytes >= bytes * NEAR_CAPACITY_FRACTION || (leftMs > 0 && leftMs <= NEAR_CAPACITY_MS);

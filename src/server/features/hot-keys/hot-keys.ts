@@ -88,15 +88,16 @@ export class HotKeys implements FeaturePart, HotKeyService {
     this.#server.get(CrossSlotDetector).countSample(entry!, spansSlots, weight);
     this.#countKey(session.state.database, args, index, weight);
     this.#routing.countSample(session, weight);
-    if (session.state.transaction === null)
-      this.loadStats?.keyUse.addOperation(spansSlots ? keysOfCommand(entry!, args) : [], weight);
+    if (session.state.transaction !== null) return left;
+    const keys = spansSlots ? keysOfCommand(entry!, args) : [];
+    this.loadStats?.keyUse.addOperation(keys, weight, entry!.hasRelatedKeys);
     return left;
   }
 
   observeTransaction(transaction: OpenTransaction, watched: WatchedKeys | null): void {
     if (this.#randomBelow(this.#interval) !== 0) return;
     const keys = keysOfTransaction(transaction, watched);
-    if (keys.length > 0) this.loadStats?.keyUse.addOperation(keys, this.#interval);
+    if (keys.length > 0) this.loadStats?.keyUse.addOperation(keys, this.#interval, true);
   }
 
   onSlotMapRequest(session: Session): void {
@@ -124,7 +125,7 @@ export class HotKeys implements FeaturePart, HotKeyService {
         this.#countKey(database, args, index, weight);
         if (slot !== declaredSlot) this.#server.backend.recordSlotAccess(slot, true, weight);
         if (!slots.includes(slot) && slots.push(slot) > 1)
-          this.loadStats?.keyUse.addPair(slots[0]!, slot, weight);
+          this.loadStats?.keyUse.addPair(slots[0]!, slot, weight, [args.bytesAt(index)]);
         return true;
       });
       if (spansSlots && detector.isChecking) detector.report("a script");

@@ -14,7 +14,11 @@ test.each([
   const tester = await ServerTester.start();
   tester.backend.leads = false;
   const [sampler, loads] = [tester.server.get(HotKeys), new SlotLoads()];
-  sampler.loadStats = { hasCostlyCommands: false, loads, keyUse: new KeyUseStats(() => 1) };
+  sampler.loadStats = {
+    hasCostlyCommands: false,
+    loads,
+    keyUse: new KeyUseStats({ ownerOf: () => 1, owners: [1] }),
+  };
   const pass = (seconds: number): void => {
     for (let left = seconds; left > 0; left--) sampler.onSecond();
   };

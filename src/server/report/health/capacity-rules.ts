@@ -1,5 +1,6 @@
-// The health rules for data that cannot move, or could not after a failure, for lack of capacity.
+// The health rules for a lack of capacity, which keeps data from moving or forces a split.
 import { bytesText } from "../../../base/sizes.ts";
+import { COSTLY_SPLIT } from "./problem.ts";
 import { listText } from "./problem-text.ts";
 import type { ClusterFacts, Rule } from "./rule.ts";
 
@@ -51,6 +52,21 @@ export const capacityRules: readonly Rule<ClusterFacts>[] = [
         "a failure could not be repaired: other hosts lack the capacity for the replicas of " +
         listText("node", nodes);
       return { nodes, summary };
+    },
+  },
+  {
+    code: COSTLY_SPLIT,
+    severity: "warning",
+    meaning: "A split for capacity is near, and would slow down scripts or transactions.",
+    remedy: "Give keys that are used together one hash tag, such as {jobs}, or delete data",
+    find({ server }) {
+      const when = server?.node.sharding.costlySplit ?? null;
+      if (when === null) return null;
+      const summary =
+        `the cluster will split ${when}. Scripts and transactions that use several hash slots ` +
+        "will then take several times as long, and a job queue can lose half of its throughput " +
+        "or more";
+      return { summary };
     },
   },
 ];

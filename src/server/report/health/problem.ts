@@ -6,6 +6,9 @@ export const SEVERITIES = ["critical", "degraded", "warning"] as const;
 /** A cluster is healthy if it has only warnings. */
 export type Severity = (typeof SEVERITIES)[number];
 
+/** The problem to which views add key prefixes. Reports omit those, as they need a permission. */
+export const COSTLY_SPLIT = "costly-split-ahead";
+
 /** Something that is wrong with a cluster. */
 export interface Problem {
   readonly code: string;
