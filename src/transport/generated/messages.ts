@@ -1039,6 +1039,7 @@ export interface NodeLoad {
   readonly isMapped: boolean;
   readonly keyUse: KeyUse | undefined;
   readonly runPermille: number;
+  readonly clientBytes: number;
 }
 
 /** Decodes `NodeLoad`. Missing fields are zero, empty or undefined. */
@@ -1051,6 +1052,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
     isMapped: false,
     keyUse: undefined,
     runPermille: 0,
+    clientBytes: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1061,6 +1063,7 @@ export function readNodeLoad(pbf: PbfReader, end?: number): NodeLoad {
     else if (field === 5) obj.isMapped = pbf.readBoolean();
     else if (field === 6) obj.keyUse = readKeyUse(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 7) obj.runPermille = pbf.readVarint();
+    else if (field === 8) obj.clientBytes = pbf.readVarint();
   }
   return obj;
 }
@@ -1074,6 +1077,7 @@ export function writeNodeLoad(obj: NodeLoad, pbf: PbfWriter): void {
   if (obj.isMapped) pbf.writeBooleanField(5, obj.isMapped);
   if (obj.keyUse) pbf.writeMessage(6, writeKeyUse, obj.keyUse);
   if (obj.runPermille) pbf.writeVarintField(7, obj.runPermille);
+  if (obj.clientBytes) pbf.writeVarintField(8, obj.clientBytes);
 }
 
 /** `KeyUse` in proto/kvorum.proto. */

@@ -373,6 +373,7 @@ export const messagesByKind: {
     slots: fc.array(uint53),
     isMapped: fc.boolean(),
     runPermille: fc.nat(1000),
+    clientBytes: uint53,
     keyUse: fc.record({
       operations: uint53,
       crossShardOperations: uint53,

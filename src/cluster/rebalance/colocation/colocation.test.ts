@@ -122,6 +122,7 @@ test("a migration for load moves a set as one slot", () => {
       id,
       busyPermille: 900,
       runPermille: 0,
+      clientBytes: 0,
       host: `${id}`,
       cores: 2,
       commands: 1,

@@ -37,6 +37,7 @@ interface Situation {
   /** The commands per second of the first node, and the time that it spends running them. */
   readonly commands?: number;
   readonly runPermille?: number;
+  readonly clientBytes?: number;
 }
 
 function recommend({
@@ -49,6 +50,7 @@ function recommend({
   hasWorkers = false,
   commands = 1000,
   runPermille = 0,
+  clientBytes = 0,
 }: Situation): PlanRecommendation | string {
   const nodes = busy.map((busyPermille, place) => ({
     id: place + 1,
@@ -57,6 +59,7 @@ function recommend({
     cores,
     commands: place === 0 ? commands : 0,
     runPermille: place === 0 ? runPermille : 0,
+    clientBytes: place === 0 ? clientBytes : 0,
     isMapped,
   }));
   const leaderOf = (shard: number): number => ((shard - 1) % nodes.length) + 1;
@@ -90,12 +93,13 @@ test("nodes on one host take over load only if the host has idle cores", () => {
 });
 
 test.each([
-  { load: "single GETs", commands: 30_000, runPermille: 30, usec: "1 of 30" },
-  { load: "pipelined cheap reads", commands: 200_000, runPermille: 800, usec: "4 of 5" },
-  { load: "large values", commands: 1_000, runPermille: 300, usec: "300 of 900" },
-])("does not shard if one node would forward $load", ({ usec, ...load }) => {
+  { load: "single GETs", commands: 30_000, runPermille: 30, cost: 90 },
+  { load: "pipelined cheap reads", commands: 200_000, runPermille: 800, cost: 600 },
+  { load: "large values", commands: 1_000, runPermille: 400, clientBytes: 5e8, cost: 103 },
+  { load: "a small part of its work", commands: 100, runPermille: 100, cost: 0 },
+])("does not shard if one node would forward $load", ({ cost, ...load }) => {
   expect(recommend({ ...load, isMapped: false })).toContain(
-    `its clients connect only to that node, and forwarding would save at most ${usec} micro`,
+    `would save ${load.runPermille / 10}% of its time, and cost about ${cost}%. Use the Node.js`,
   );
 });
 

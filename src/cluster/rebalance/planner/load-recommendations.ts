@@ -42,8 +42,14 @@ const CROSS_SLOT_PERMILLE_MAX = 50;
 const GATEWAY_SHARE_MAX = 0.6;
 /** Forwarding is cheap if running a command takes at least this many times as long. */
 const RUN_RATIO_MIN = 2;
-/** The CPU time that forwarding a command is assumed to need at least, in microseconds. */
-const FORWARD_USEC_MIN = 25;
+/** If a node spends less of its busy time running commands, forwarding them gains too little. */
+const RUN_SHARE_MIN = 1 / 3;
+/**
+ * The CPU time for forwarding a command, and each byte of it and of its reply. These are estimates,
+ * because a leader forwards nothing before the split.
+ */
+const FORWARD_USEC = 30;
+const FORWARD_USEC_PER_BYTE = 0.002;
 /**
  * The ratio of the busiest shard's load to the mean that justifies rebalancing, and the minimum
  * reduction of that ratio.
@@ -57,18 +63,24 @@ const GAIN_MIN = 0.1;
 const SPARE_PERMILLE = 500;
 const SPARE_BESIDE_BUSY_PERMILLE = 1_500;
 
-/** The load statistics of one node. */
-export interface NodeLoadStats {
-  readonly id: number;
+/** What a node spends on the commands of its clients. */
+export interface CommandCosts {
   /** The utilization of its event loop, in thousandths. */
   readonly busyPermille: number;
   /** The part of `busyPermille` spent running reads and scripts, which only a leader does. */
   readonly runPermille: number;
+  /** The commands per second from its clients. */
+  readonly commands: number;
+  /** The bytes per second that it exchanges with them. */
+  readonly clientBytes: number;
+}
+
+/** The load statistics of one node. */
+export interface NodeLoadStats extends CommandCosts {
+  readonly id: number;
   /** Identifies the host, whose cores all its nodes share. `cores` is 0 if it is not reported. */
   readonly host: string;
   readonly cores: number;
-  /** The commands per second from its clients. */
-  readonly commands: number;
   /** True if most commands come from clients that would send them to the leaders of new shards. */
   readonly isMapped: boolean;
 }
@@ -176,11 +188,10 @@ function shardForLoad(
   const commands = nodes.reduce((sum, node) => sum + node.commands, 0);
   const wouldForward = !busiest.isMapped && busiest.commands > commands * GATEWAY_SHARE_MAX;
   if (wouldForward && !isForwardingCheap(busiest)) {
-    const usec = Math.round((busiest.runPermille * 1000) / busiest.commands);
-    const totalUsec = Math.round((busiest.busyPermille * 1000) / busiest.commands);
     return (
-      `${busy}, but its clients connect only to that node, and forwarding would save at most ` +
-      `${usec} of ${totalUsec} microseconds per command. Use the Node.js library, or a Redis ` +
+      `${busy}, but its clients connect only to that node. Forwarding their commands would save ` +
+      `${percent(busiest.runPermille)} of its time, and cost about ` +
+      `${percent(forwardPermilleOf(busiest))}. Use the Node.js library, or a Redis ` +
       "Cluster client with nodes that have a --cluster-port"
     );
   }
@@ -203,20 +214,16 @@ function shardForLoad(
   };
 }
 
-/**
- * Whether a node would shed load by forwarding its clients' commands instead of running them. It
- * would still parse each command and send its reply, and forwarding repeats about that much work.
- * The rest of its busy time therefore estimates the cost, even for large values.
- */
-export function isForwardingCheap(
-  node: Pick<NodeLoadStats, "busyPermille" | "runPermille" | "commands">,
-): boolean {
-  const { busyPermille, runPermille, commands } = node;
-  const forwardPermille = Math.max(
-    busyPermille - runPermille,
-    (commands * FORWARD_USEC_MIN) / 1000,
-  );
-  return runPermille > forwardPermille * RUN_RATIO_MIN;
+/** Whether a node would shed much load by forwarding its clients' commands to other leaders. */
+export function isForwardingCheap(node: CommandCosts): boolean {
+  const { busyPermille, runPermille } = node;
+  if (runPermille < busyPermille * RUN_SHARE_MIN) return false;
+  return runPermille > forwardPermilleOf(node) * RUN_RATIO_MIN;
+}
+
+/** Estimates the utilization that forwarding all commands would add. */
+function forwardPermilleOf({ commands, clientBytes }: CommandCosts): number {
+  return (commands * FORWARD_USEC + clientBytes * FORWARD_USEC_PER_BYTE) / 1000;
 }
 
 function sumOf(loads: Float64Array): number {

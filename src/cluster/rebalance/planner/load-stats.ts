@@ -4,7 +4,12 @@ import { levelSupports } from "../../../base/features.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import type { KeyUse, NodeCapacity } from "../../../transport/generated/messages.ts";
 import type { NodeLoad } from "../../../transport/peer-message.ts";
-import { isForwardingCheap, type NodeLoadStats, type SlotDemand } from "./load-recommendations.ts";
+import {
+  type CommandCosts,
+  isForwardingCheap,
+  type NodeLoadStats,
+  type SlotDemand,
+} from "./load-recommendations.ts";
 import type { ShardSize } from "./size-recommendations.ts";
 import { addRates, SlotLoads, type SlotRates } from "./slot-loads.ts";
 import type { Identity } from "../../data-dir/identity.ts";
@@ -30,10 +35,13 @@ const BUSY_WINDOW_MS = 10_000;
 /** A node below this utilization usually sends nothing, and other nodes treat it as idle. */
 const SEND_PERMILLE_MIN = 50;
 
+const IDLE: CommandCosts = { busyPermille: 0, runPermille: 0, commands: 0, clientBytes: 0 };
+
+type Totals = Readonly<Record<"atMs" | "busyMs" | "runMs" | "bytes", number>>;
+
 interface ReceivedLoad {
   readonly atMs: number;
-  readonly busyPermille: number;
-  readonly runPermille: number;
+  readonly costs: CommandCosts;
   readonly isMapped: boolean;
   readonly rates: SlotRates;
   readonly keyUse: KeyUse | undefined;
@@ -61,8 +69,8 @@ export class LoadStats {
    * time can be measured.
    */
   loopBusyMs: () => number = () => 0;
-  /** Returns the part of that time spent running reads and scripts. The server replaces it. */
-  runMs: () => number = () => 0;
+  /** Returns the run time of reads and scripts, and the clients' bytes. The server replaces it. */
+  clientTotals: () => Pick<Totals, "runMs" | "bytes"> = () => ({ runMs: 0, bytes: 0 });
   /**
    * Returns the host of a node. The default treats each node as its own host, and is replaced where
    * the addresses are available.
@@ -70,12 +78,13 @@ export class LoadStats {
   hostOf: (id: number) => string = (id) => `${id}`;
   busyPermille = 0;
   #runPermille = 0;
+  #clientBytes = 0;
   readonly #deps: LoadStatsDeps;
   readonly #received = new Map<number, ReceivedLoad>();
   #secondAtMs = 0;
   #sentAtMs = 0;
-  /** Samples of the total busy time, of which the oldest is about `BUSY_WINDOW_MS` old. */
-  readonly #samples: Readonly<Record<"atMs" | "busyMs" | "runMs", number>>[] = [];
+  /** Samples of the totals, of which the oldest is about `BUSY_WINDOW_MS` old. */
+  readonly #samples: Totals[] = [];
 
   constructor(deps: LoadStatsDeps) {
     this.#deps = deps;
@@ -96,24 +105,29 @@ export class LoadStats {
   }
 
   #measure(atMs: number): void {
-    const [busyMs, runMs] = [this.loopBusyMs(), this.runMs()];
+    const last = { atMs, busyMs: this.loopBusyMs(), ...this.clientTotals() };
     const samples = this.#samples;
-    samples.push({ atMs, busyMs, runMs });
+    samples.push(last);
     while (samples.length > 2 && atMs - samples[1]!.atMs >= BUSY_WINDOW_MS) samples.shift();
     const [first] = samples;
     if (first === undefined || first.atMs === atMs) return;
-    const share = (busyMs - first.busyMs) / (atMs - first.atMs);
-    this.busyPermille = Math.round(Math.min(1, share) * 1000);
-    // The total falls when an operator resets the statistics.
-    const runShare = Math.max(0, runMs - first.runMs) / (atMs - first.atMs);
-    this.#runPermille = Math.min(this.busyPermille, Math.round(runShare * 1000));
+    // A total falls when an operator resets the statistics.
+    const perSecond = (name: keyof Totals): number =>
+      Math.round((Math.max(0, last[name] - first[name]) / (atMs - first.atMs)) * 1000);
+    this.busyPermille = Math.min(1000, perSecond("busyMs"));
+    this.#runPermille = Math.min(this.busyPermille, perSecond("runMs"));
+    this.#clientBytes = perSecond("bytes");
+  }
+
+  get #costs(): CommandCosts {
+    const { busyPermille, loads } = this;
+    const [runPermille, clientBytes] = [this.#runPermille, this.#clientBytes];
+    return { busyPermille, runPermille, clientBytes, commands: loads.commands };
   }
 
   /** Whether this node's commands cost much more to run than to forward. */
   get hasCostlyCommands(): boolean {
-    const { busyPermille, loads } = this;
-    const { commands } = loads;
-    return isForwardingCheap({ busyPermille, runPermille: this.#runPermille, commands });
+    return isForwardingCheap(this.#costs);
   }
 
   #broadcast(): void {
@@ -129,8 +143,7 @@ export class LoadStats {
     const { commands, crossSlotCommands, slots } = this.loads.rates();
     const message: NodeLoad = {
       kind: "nodeLoad",
-      busyPermille: this.busyPermille,
-      runPermille: this.#runPermille,
+      ...this.#costs,
       commands: Math.round(commands),
       crossSlotCommands: Math.round(crossSlotCommands),
       slots: [...slots].flatMap(([slot, rate]) => [slot, Math.round(rate)]),
@@ -152,10 +165,9 @@ export class LoadStats {
     return sumOfKeyUses([this.keyUse.report(), ...received]);
   }
 
-  onLoad(
-    from: number,
-    { busyPermille, runPermille, commands, crossSlotCommands, slots, isMapped, keyUse }: NodeLoad,
-  ): void {
+  onLoad(from: number, load: NodeLoad): void {
+    const { busyPermille, runPermille, clientBytes, commands } = load;
+    const { crossSlotCommands, slots, isMapped, keyUse } = load;
     const rates = new Map<number, number>();
     for (let at = 0; at + 1 < slots.length; at += 2) {
       if (slots[at]! < SLOT_COUNT) rates.set(slots[at]!, slots[at + 1]!);
@@ -163,8 +175,7 @@ export class LoadStats {
     const atMs = this.#deps.environment.clock.monotonicMs();
     this.#received.set(from, {
       atMs,
-      busyPermille,
-      runPermille,
+      costs: { busyPermille, runPermille, clientBytes, commands },
       isMapped,
       keyUse,
       rates: { commands, crossSlotCommands, slots: rates },
@@ -179,24 +190,15 @@ export class LoadStats {
       .filter((id) => id === nodeId || this.#deps.transport.versionOf(id) !== 0);
     return up.map((id) => {
       const [host, cores] = [this.hostOf(id), this.capacityOf(id)?.cores ?? 0];
-      if (id === nodeId) {
-        const { busyPermille, loads } = this;
-        const { isMapped, commands } = loads;
-        return {
-          id,
-          host,
-          cores,
-          busyPermille,
-          runPermille: this.#runPermille,
-          isMapped,
-          commands,
-        };
-      }
+      if (id === nodeId) return { id, host, cores, isMapped: this.loads.isMapped, ...this.#costs };
       const received = this.#recentLoadOf(id);
-      if (received === null)
-        return { id, host, cores, busyPermille: 0, runPermille: 0, isMapped: false, commands: 0 };
-      const { busyPermille, runPermille, isMapped, rates } = received;
-      return { id, host, cores, busyPermille, runPermille, isMapped, commands: rates.commands };
+      return {
+        id,
+        host,
+        cores,
+        isMapped: received?.isMapped ?? false,
+        ...(received?.costs ?? IDLE),
+      };
     });
   }
 

@@ -76,7 +76,11 @@ export const hotKeysFeature: Feature = {
       ({ description, isWrite, operation }) =>
         operation !== null || (!isWrite && hasKeys(description)),
     );
-    node.loadStats.runMs = () => spread.reduce((sum, { usec }) => sum + usec, 0) / 1000;
+    node.loadStats.clientTotals = () => {
+      let usec = 0;
+      for (const entry of spread) usec += entry.usec;
+      return { runMs: usec / 1000, bytes: server.stats.inputBytes + server.stats.outputBytes };
+    };
   },
   commands,
   metricsAfter: {
