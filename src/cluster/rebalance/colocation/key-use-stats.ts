@@ -29,7 +29,7 @@ export class KeyUseStats {
   readonly #pairs = new FrequentItems<number>(PAIR_HALF_LIFE_SECONDS);
   /** All operations, with the half-life of the pairs. */
   readonly #earlier = new FrequentItems<"all">(PAIR_HALF_LIFE_SECONDS);
-  /** The pairs of scripts and transactions in one shard, each with its prefixes on further lines. */
+  /** With one shard, the pairs of related keys, each with its prefixes on further lines. */
   readonly #relatedUses = new FrequentItems<string>(PAIR_HALF_LIFE_SECONDS);
   /** The pairs of the last report. A split keeps them together, as with the queues of Sidekiq. */
   #frequentPairs: ReadonlySet<number> = new Set();

@@ -188,18 +188,15 @@ export class LoadStats {
     const up = this.#deps.members
       .ids()
       .filter((id) => id === nodeId || this.#deps.transport.versionOf(id) !== 0);
-    return up.map((id) => {
-      const [host, cores] = [this.hostOf(id), this.capacityOf(id)?.cores ?? 0];
-      if (id === nodeId) return { id, host, cores, isMapped: this.loads.isMapped, ...this.#costs };
-      const received = this.#recentLoadOf(id);
-      return {
-        id,
-        host,
-        cores,
-        isMapped: received?.isMapped ?? false,
-        ...(received?.costs ?? IDLE),
-      };
-    });
+    return up.map((id) => this.#statsOf(id));
+  }
+
+  #statsOf(id: number): NodeLoadStats {
+    const node = { id, host: this.hostOf(id), cores: this.capacityOf(id)?.cores ?? 0 };
+    if (id === this.#deps.identity.nodeId)
+      return { ...node, ...this.#costs, isMapped: this.loads.isMapped };
+    const received = this.#recentLoadOf(id);
+    return { ...node, ...(received?.costs ?? IDLE), isMapped: received?.isMapped ?? false };
   }
 
   /** Returns the capacity of a member, or undefined if it has not reported it recently. */
