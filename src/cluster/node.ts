@@ -326,7 +326,7 @@ export class KvorumNode {
     // Operations, and the work that carries out the plan.
     const transactions = (this.transactions = new Transactions({
       environment, identity, level, replicas, shards, slotMap, keyRelay, logs, migrationSources,
-      logSpace,
+      logSpace, loadStats, leaderQueries,
     }));
     const rejections = new WriteRejections({
       identity, wal, shards, members, removal, diskSpace, heartbeats,

@@ -309,6 +309,11 @@ export abstract class ReplicaFacade {
     return this.operations.open;
   }
 
+  /** Whether an operation of a client is waiting for a lock. */
+  get hasLockWaiters(): boolean {
+    return this.slotGate.hasWaitingClients;
+  }
+
   blocksRead(command: DataCommand, args: Args): boolean {
     return this.slotGate.blocksRead(command, args);
   }

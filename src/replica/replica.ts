@@ -323,7 +323,7 @@ export class Replica extends ReplicaFacade {
     const { raft, operations } = this;
     const aloneMs = raft.isIsolated ? waitTimeoutMs("alone") : undefined;
     let failed = this.#forwarder.tick(nowMs, raft.leader !== 0, aloneMs);
-    failed = this.slotGate.failTimedOut(nowMs) || failed;
+    failed = this.slotGate.tick(nowMs) || failed;
     // The pause has used up the timeouts, but the new leader is about to report the outcomes.
     if (isResuming) return failed;
     const { waitReason } = this;

@@ -66,6 +66,8 @@ export interface ScanPosition {
   slot: number;
   /** An unsigned 32-bit keyed hash. The next key has this hash or a greater one. */
   hash: number;
+  /** If present, a walk stops at the start of this slot. */
+  endSlot?: number;
 }
 
 /** A number of consecutive keys in scan order, starting at a position. */

@@ -167,6 +167,12 @@ export class Ownership {
     return this.#locked[slot] === 1;
   }
 
+  /** Returns the first locked slot after `slot`, or `SLOT_COUNT` if there is none. */
+  lockedAfter(slot: number): number {
+    const next = this.hasLocks ? this.#locked.indexOf(1, slot + 1) : -1;
+    return next === -1 ? SLOT_COUNT : next;
+  }
+
   /** Returns whether a slot is locked by a migration, as opposed to a transaction. */
   isMigrating(slot: number): boolean {
     if (!this.isLocked(slot)) return false;

@@ -496,8 +496,8 @@ export class ShardKeyspace extends ValuePools implements Keyspace {
     const { databases, skippingCursor } = this.store;
     const cursor = skipsLost ? skippingCursor : this.store.cursor;
     const db = databases[database]!;
-    let { slot, hash } = from;
-    for (; slot < SLOT_COUNT; slot++, hash = 0) {
+    const { endSlot = SLOT_COUNT } = from;
+    for (let { slot, hash } = from; slot < endSlot; slot++, hash = 0) {
       const root = this.store.rootOf(db, slot);
       let ref = root === 0 ? 0 : cursor.seek(root, hash);
       let continues = true;
@@ -512,7 +512,7 @@ export class ShardKeyspace extends ValuePools implements Keyspace {
       from.hash = ref === 0 ? 0 : cursor.hash;
       return;
     }
-    from.slot = SLOT_COUNT;
+    from.slot = endSlot;
     from.hash = 0;
   }
 

@@ -8,6 +8,7 @@ export type TransactionLimit =
   | "txnAbandonedRequestsMax"
   | "txnExtensionsMax"
   | "txnLockedSlotsMax"
+  | "txnReservationMsMax"
   | "txnAllLockedMsMax"
   | "txnAllLockedTotalMsMax"
   | "txnWorkFactorMax"
@@ -59,13 +60,20 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     simulatedRange: [32, 256],
     isInternal: true,
   },
+  txnReservationMsMax: {
+    value: 500,
+    unit: "ms",
+    description: "Time that a waiting operation keeps others off free slots while no lock ends.",
+    whenExceeded: "It reserves nothing until the remaining locks have ended.",
+    isInternal: true,
+  },
   txnAllLockedMsMax: {
     value: 5_000,
     unit: "ms",
     description:
       "Work of a script that has locked all shards, as its estimated time on one shard, unless " +
       "`busy-reply-threshold` is higher.",
-    whenExceeded: "The script is aborted and has no effect.",
+    whenExceeded: "If another client waits, the script is aborted and has no effect.",
   },
   txnAllLockedTotalMsMax: {
     value: (of) => 12 * of("txnAllLockedMsMax"),
@@ -73,7 +81,7 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     description:
       "Time that a script keeps all shards locked, including all cross-shard overhead, unless " +
       "`busy-reply-threshold` is higher.",
-    whenExceeded: "The script is aborted and has no effect.",
+    whenExceeded: "If another client waits, the script is aborted and has no effect.",
   },
   txnWorkFactorMax: {
     value: 32,

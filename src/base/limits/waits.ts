@@ -77,8 +77,10 @@ export const waitLimits: Record<WaitLimit, Limit> = {
   leaderQueryMsMax: {
     value: 2_000,
     unit: "ms",
-    description: "Time that `WAIT`, `DEBUG OBJECT` or the balancer waits for a shard's leader.",
-    whenExceeded: "`WAIT` and the balancer ask again, and `DEBUG OBJECT` fails with `TRYAGAIN`.",
+    description: "Time that a node waits for a shard's leader to answer a query.",
+    whenExceeded:
+      "`WAIT` and the balancer ask again, `DEBUG OBJECT` fails with `TRYAGAIN`, and an overdue " +
+      "script that has locked all shards is aborted.",
     simulatedRange: [500, 2_000],
   },
   commitMsMax: {

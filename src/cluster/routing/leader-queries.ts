@@ -1,5 +1,6 @@
 // Asks the leader of a shard for facts that are not part of the replicated state, so that no read
-// command can return them: the progress of its followers, how it stores a key, and slot sizes.
+// command can return them: the progress of its followers, how it stores a key, slot sizes, and
+// whether clients are waiting for locks.
 import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { describeKey } from "../../commands/keys/describe-key.ts";
@@ -24,6 +25,7 @@ const EMPTY_QUERY = {
   slotShard: 0,
   slots: [],
   syncs: false,
+  lockedShard: 0,
 };
 
 interface LeaderQueriesDeps {
@@ -95,6 +97,12 @@ export class LeaderQueries {
     return (await this.#ask(leader, { slotShard, slots }))?.slotBytes ?? [];
   }
 
+  /** Whether clients are waiting for locks in a shard. It is true if the node cannot tell. */
+  async mayHaveWaiters(leader: number, lockedShard: number): Promise<boolean> {
+    if (leader === this.#deps.identity.nodeId) return !this.#hasNoWaiters(lockedShard);
+    return (await this.#ask(leader, { lockedShard }))?.hasNoWaiters !== true;
+  }
+
   onMessage(from: number, message: LeaderQuery | LeaderQueryReply): void {
     const { environment, identity, shards } = this.#deps;
     if (message.kind === "leaderQueryReply") this.#open.get(message.request)?.(message);
@@ -117,8 +125,14 @@ export class LeaderQueries {
       progress: query.progress.flatMap((each) => this.#progressOf(each) ?? []),
       description: this.#descriptionOf(query),
       slotBytes: [],
+      hasNoWaiters: this.#hasNoWaiters(query.lockedShard),
       ...results,
     });
+  }
+
+  #hasNoWaiters(shard: number): boolean {
+    const replica = this.#deps.shards.get(shard)?.replica;
+    return replica?.serving === true && !replica.hasLockWaiters;
   }
 
   #progressOf({ shard, index: wanted }: ReplicationProgress): ReplicationProgress | null {

@@ -1,5 +1,6 @@
 // Tests reads of all keys across shards while other commands change the keys.
 import { expect, test } from "vitest";
+import { limits } from "../../base/limits/limits.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
@@ -37,4 +38,18 @@ test.each([
     { shardOf: () => 1, shards: [1], isPartial: false, version: 1 },
   );
   expect([reply, counts]).toEqual([NEEDS_LOCKS, row.expected]);
+});
+
+test("DBSIZE counts once before it asks for its locks again, and gives up in the end", async () => {
+  let [counts, nowMs] = [0, 0];
+  const read: LogPort["read"] = async () => Buffer.from(`$7\r\n1 ${++counts} 0 ${counts}\r\n`);
+  const clock = { monotonicMs: () => nowMs };
+  const reader = new AllKeysReader({ read } as LogPort, new SimRandom(1), clock);
+  const command = appliedCommands.byId(CommandId.dbsize)!;
+  const operation = { command, args: argsOf(["dbsize"]), database: 0, protocol: 2 };
+  const map = { shardOf: () => 1, shards: [1], isPartial: false, version: 1 };
+  expect([await reader.read(operation, map), counts]).toEqual([NEEDS_LOCKS, 3]);
+  expect([await reader.read(operation, map), counts]).toEqual([NEEDS_LOCKS, 4]);
+  nowMs += limits.lockedMsMax + 1;
+  expect(Buffer.from((await reader.read(operation, map))!).toString()).toMatch(/^-TRYAGAIN /u);
 });

@@ -17,7 +17,7 @@ import {
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Args } from "../../resp/args.ts";
-import { replyOf } from "../../replica/outcome.ts";
+import { replyOf, waitFailure, waitTimeoutMs } from "../../replica/outcome.ts";
 import { confirmLeaders } from "./confirm-leaders.ts";
 import { bulkOf, isError, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import {
@@ -58,6 +58,8 @@ export class AllKeysReader {
   readonly #random: Random;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #slotSets: ScanSlotSets;
+  /** The reads that have needed locks, and since when. */
+  readonly #contended = new WeakMap<Uint8Array, number>();
 
   constructor(port: LogPort, random: Random, clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
@@ -70,9 +72,30 @@ export class AllKeysReader {
    * Runs a command for which `readsAllKeys` is true. Returns its reply, {@link NEEDS_LOCKS}, or
    * null if slots have migrated and it must be routed again.
    */
-  read(operation: CrossShardOperation, map: SlotOwners): Promise<Uint8Array | null> {
-    if (operation.command.id === CommandId.scan) return this.#scan(operation, map);
-    return this.#confirmed(operation, map, map.shards, () => this.#readAll(operation, map));
+  async read(operation: CrossShardOperation, map: SlotOwners): Promise<Uint8Array | null> {
+    const { command, args } = operation;
+    if (command.id === CommandId.scan) return this.#scan(operation, map);
+    const sinceMs = this.#contended.get(args.bytes);
+    if (sinceMs !== undefined) return this.#awaitLongLocks(operation, map, sinceMs);
+    const read = (): Promise<Uint8Array | null> => this.#readAll(operation, map);
+    const reply = await this.#confirmed(operation, map, map.shards, read);
+    if (reply === NEEDS_LOCKS) this.#contended.set(args.bytes, this.#clock.monotonicMs());
+    return reply;
+  }
+
+  /**
+   * Prepares a read to request its locks again. It may have given up at a long lock, and a count
+   * waits for that without delaying others.
+   */
+  async #awaitLongLocks(
+    { args, database, isGone }: CrossShardOperation,
+    map: SlotOwners,
+    sinceMs: number,
+  ): Promise<Uint8Array> {
+    if (this.#clock.monotonicMs() - sinceMs > waitTimeoutMs("lock"))
+      return replyOf(waitFailure("lock", false));
+    const counts = await this.#queryAll(CommandId.countKeys, args, database, map, isGone);
+    return counts?.find((reply) => isError(reply)) ?? NEEDS_LOCKS;
   }
 
   /** Runs a read of some shards. For a `quorum` read, it first confirms their leaders. */

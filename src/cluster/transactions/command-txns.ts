@@ -17,6 +17,8 @@ import type { TxnCoordinator } from "./txn-coordinator.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { FeatureSupport } from "../feature-level.ts";
 import type { LocalShards } from "../local-shards.ts";
+import type { LoadStats } from "../rebalance/planner/load-stats.ts";
+import type { LeaderQueries } from "../routing/leader-queries.ts";
 import type { TxnIds } from "./txn-ids.ts";
 
 interface CommandTxnsDeps {
@@ -26,6 +28,8 @@ interface CommandTxnsDeps {
   readonly slotMap: SlotMap;
   readonly txnIds: TxnIds;
   readonly level: FeatureSupport<"evaluationUndo">;
+  readonly loadStats: LoadStats;
+  readonly leaderQueries: LeaderQueries;
 }
 
 export class CommandTxns {
@@ -72,6 +76,7 @@ export class CommandTxns {
       hasMissEvents: () => this.#port.hasMissEvents?.() === true,
       slotOwners: () => slotOwnersOf(slotMap),
       supportsUndo: () => level.supports("evaluationUndo"),
+      mayHaveWaiters: () => this.#mayHaveWaiters(),
       isLeading: () =>
         !this.#isClosed &&
         replica.isLeader &&
@@ -81,6 +86,14 @@ export class CommandTxns {
     const groups = new TxnGroups(host, coordinator);
     this.#groups.set(replica, { coordinator, groups });
     return groups;
+  }
+
+  async #mayHaveWaiters(): Promise<boolean> {
+    const { slotMap, loadStats, leaderQueries } = this.#deps;
+    const answers = slotMap.owners.map((shard) =>
+      leaderQueries.mayHaveWaiters(loadStats.groupOf(shard).leader, shard),
+    );
+    return (await Promise.all(answers)).includes(true);
   }
 
   #localReplica(shard: number): EvaluatingReplica | null {

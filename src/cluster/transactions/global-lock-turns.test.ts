@@ -7,7 +7,7 @@ import { HarnessTime } from "./testing/harness-time.ts";
 /** Requests all turns at once, and returns the time at which each starts, or null. */
 async function startsOf(heldMs: readonly number[]): Promise<(number | null)[]> {
   const time = new HarnessTime();
-  const turns = new GlobalLockTurns(time, time);
+  const turns = new GlobalLockTurns(time, time, async () => true);
   const starts = heldMs.map(async (ms) => {
     const end = await turns.take();
     if (end === null) return null;
@@ -40,4 +40,9 @@ test("a script waits for any number of shorter turns", async () => {
 test("a script waits out a turn that cross-shard overhead has made longer", async () => {
   const ms = limits.txnAllLockedTotalMsMax;
   expect(await startsOf([ms, ms, 1])).toEqual([0, 2 * ms, null]);
+});
+
+test("the pause after a turn that exceeded the limits is no longer than they are", async () => {
+  const ms = limits.txnAllLockedTotalMsMax;
+  expect(await startsOf([10 * ms, 1])).toEqual([0, 11 * ms]);
 });

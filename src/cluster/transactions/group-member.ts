@@ -6,6 +6,7 @@ import { CommandId } from "../../commands/ids.ts";
 import type { TxnRequest } from "../../commands/internal/leader-requests.ts";
 import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
 import { decodeOperation, operationCommandId } from "../../commands/internal/operation.ts";
+import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import { TxnStatus } from "../../commands/internal/txn-format.ts";
 import { SHORT_REPLY_BYTES_MAX } from "../../replica/apply/session-table.ts";
 import type { OperationResult } from "../../replica/cross-shard/group-run.ts";
@@ -27,6 +28,8 @@ export class GroupMember {
   readonly answer: (outcome: Outcome | Promise<Outcome>) => void;
   /** True after its group has failed for a reason that may not concern this request. */
   runsAlone = false;
+  /** Whether it is `DBSIZE`, `KEYS` or `RANDOMKEY`, whose gateway can wait without locks. */
+  readonly readsAllKeys: boolean;
   readonly #isScriptPipeline: boolean;
 
   constructor(request: TxnRequest, sinceMs: number, answer: GroupMember["answer"]) {
@@ -36,7 +39,9 @@ export class GroupMember {
     this.slots = new Set(slots.length === 0 || request.flags.allSlots ? [0, ...slots] : slots);
     this.sinceMs = sinceMs;
     this.answer = answer;
-    this.#isScriptPipeline = operationCommandId(viewOf(operation), 0) === CommandId.scriptPipeline;
+    const id = operationCommandId(viewOf(operation), 0);
+    this.readsAllKeys = readsAllKeys(id);
+    this.#isScriptPipeline = id === CommandId.scriptPipeline;
     const all = this.#isScriptPipeline ? argumentsOf(operation) : [operation];
     this.operations = all.map((bytes) => ({ bytes, protocol, writers: request.writers }));
   }

@@ -74,6 +74,7 @@ export class GroupTxn {
       return TxnStatus.done;
     }
     this.#host.counts.globalLocks++;
+    this.scripts.delaysOthers = () => turns.delaysOthers();
     const status = await this.#attempt("all");
     endTurn?.(this.scripts.allLockedSinceMs);
     return status;
@@ -96,6 +97,7 @@ export class GroupTxn {
   async #attempt(mode: "noWait" | "ordered" | "all"): Promise<number> {
     invariant(this.state === "running", "no attempt follows a proposed commit");
     const attempt = new TxnAttempt(this.#host, this.#coordinator, this.#plan);
+    attempt.locks.isForRead = this.#members.every(({ readsAllKeys }) => readsAllKeys);
     const end = await attempt.run(mode);
     if (typeof end !== "number" && "run" in end) return this.#commit(attempt.locks, end);
     this.#end(attempt.locks, UNCHANGED);

@@ -42,6 +42,8 @@ import type { LocalShards } from "../local-shards.ts";
 import type { KeyRelay } from "../pubsub/key-relay.ts";
 import type { MigrationSources } from "../rebalance/migration/migration-sources.ts";
 import type { SlotMap } from "../routing/slot-map.ts";
+import type { LoadStats } from "../rebalance/planner/load-stats.ts";
+import type { LeaderQueries } from "../routing/leader-queries.ts";
 import type { LogSpace } from "../resources/log-space.ts";
 
 const RECOVERY_SCAN_MS = 250;
@@ -57,6 +59,8 @@ interface TransactionsDeps {
   readonly keyRelay: KeyRelay;
   readonly logs: ShardLogs;
   readonly migrationSources: MigrationSources;
+  readonly loadStats: LoadStats;
+  readonly leaderQueries: LeaderQueries;
 }
 
 export class Transactions {
@@ -72,7 +76,7 @@ export class Transactions {
 
   constructor(deps: TransactionsDeps) {
     this.#deps = deps;
-    const { environment, replicas, shards, slotMap } = deps;
+    const { environment, replicas, shards } = deps;
     const { identities } = replicas;
     this.logs = deps.logs;
     const reads = {
@@ -106,11 +110,7 @@ export class Transactions {
       deps.level,
       deps.keyRelay,
     );
-    this.commands = new CommandTxns(
-      { environment, replicas, shards, slotMap, level: deps.level, txnIds: this.gateway.ids },
-      this.logs,
-      reads.empty,
-    );
+    this.commands = new CommandTxns({ ...deps, txnIds: this.gateway.ids }, this.logs, reads.empty);
     this.migrationPauses = new MigrationPauses(this.logs, reads.clock);
     this.#recovery = new TxnRecovery(this.#finalizer);
   }

@@ -68,8 +68,6 @@ export class TxnGateway {
   readonly #keyReads: CrossShardReader;
   readonly #admission: RequestAdmission;
   readonly #allKeys: AllKeysReader;
-  /** The reads of all keys that need locks. If they start over, they skip the attempts without. */
-  readonly #contendedReads = new WeakSet<Uint8Array>();
 
   /** @param identity From `WriterIdentities`. It is unique to this start of this node. */
   constructor(
@@ -105,10 +103,9 @@ export class TxnGateway {
       const reply = await readVersions(this.#port, operation, map);
       return reply === null ? AGAIN : { outcome: "done", reply };
     }
-    if (readsAllKeys(command.id) && !this.#contendedReads.has(args.bytes)) {
+    if (readsAllKeys(command.id)) {
       const reply = await this.#allKeys.read(operation, map);
       if (reply !== NEEDS_LOCKS) return reply === null ? AGAIN : { outcome: "done", reply };
-      this.#contendedReads.add(args.bytes);
     }
     const named = namedKeys(command, args);
     const keysOnly = named.isBlind || NEED_NO_VALUES.has(command.id);

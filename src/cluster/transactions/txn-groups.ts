@@ -40,7 +40,9 @@ export class TxnGroups {
   constructor(host: TxnHost, coordinator: TxnCoordinator) {
     this.#host = host;
     this.#coordinator = coordinator;
-    this.#turns = new GlobalLockTurns(host.scripts.clock, host.scheduler);
+    this.#turns = new GlobalLockTurns(host.scripts.clock, host.scheduler, () =>
+      host.mayHaveWaiters(),
+    );
   }
 
   /** Runs a gateway's request at most once. The outcome has the client's reply or a `TxnStatus`. */

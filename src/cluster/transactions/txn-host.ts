@@ -36,6 +36,8 @@ export interface TxnHost extends LocalData {
   slotOwners(): SlotOwners;
   /** Whether all nodes have the feature `evaluationUndo`. */
   supportsUndo(): boolean;
+  /** Whether clients are waiting for locks in any shard, or some leader cannot tell. */
+  mayHaveWaiters(): Promise<boolean>;
   /** Whether the node still leads the shard in the coordinator's term. */
   isLeading(): boolean;
   readonly onFatal: (error: Error) => void;

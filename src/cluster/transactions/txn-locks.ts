@@ -40,6 +40,8 @@ export class TxnLocks implements LockedSlots {
   readonly byShard: Map<number, HeldLock> = new Map();
   /** The shards that may hold a lock, and must be finalized. */
   readonly participants: Set<number> = new Set();
+  /** Whether {@link acquireAll} gives up at a long lock, because it only serves a read. */
+  isForRead = false;
   readonly #port: LogPort;
   readonly #map: SlotOwners;
   /** The owners of the locked slots. */
@@ -88,7 +90,8 @@ export class TxnLocks implements LockedSlots {
   async acquireAll(): Promise<Obstacle | null> {
     invariant(this.participants.size === 0, "a transaction waits for all slots without locks");
     const shards = this.#map.shards.map((shard): [number, number[]] => [shard, []]);
-    const obstacle = await this.#lockInOrder(shards, { ...NO_FLAGS, allSlots: true });
+    const flags = { ...NO_FLAGS, allSlots: true, hasAllKeys: this.isForRead };
+    const obstacle = await this.#lockInOrder(shards, flags);
     return obstacle ?? (this.hasAll ? null : TxnStatus.wrongShard);
   }
 

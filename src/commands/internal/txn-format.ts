@@ -140,7 +140,10 @@ export interface TxnFlags {
   readonly allSlots: boolean;
   /** The operation does not read values. */
   readonly keysOnly: boolean;
-  /** The operation scans all keys, so every shard sends all its keys. */
+  /**
+   * The operation scans all keys, so every shard sends all its keys. For a lock step, see
+   * `rejectAllKeysRead`.
+   */
   readonly hasAllKeys: boolean;
   /** The prepare step does not wait for locks, because other shards are prepared concurrently. */
   readonly noWait: boolean;

@@ -10,8 +10,10 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { packSlots, unpackSlots } from "./migration-steps.ts";
 import {
+  afterTxnHeader,
   coordinatorOf,
   readTxnHeader,
+  REJECTED_BIT,
   type TxnFlags,
   type TxnId,
   TxnStatus,
@@ -76,6 +78,18 @@ export function readLockReply(reply: Uint8Array): HeldLock | number {
 /** Returns the slots that a lock step requests. */
 export function slotsRequestedBy(args: Args): readonly number[] {
   return prepareFlagsOf(args).allSlots ? ALL_SLOTS : unpackSlots(args.bytesAt(2));
+}
+
+/**
+ * Marks the lock step of a read of all keys so that it is rejected when it is applied. Returns
+ * false for the step of any other transaction.
+ *
+ * @param args They are modified in place, so they must point into the batch that becomes the entry.
+ */
+export function rejectAllKeysRead(args: Args): boolean {
+  if (!prepareFlagsOf(args).hasAllKeys) return false;
+  args.bytes[afterTxnHeader(args) + 4]! |= REJECTED_BIT;
+  return true;
 }
 
 /**

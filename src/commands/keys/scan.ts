@@ -1,6 +1,7 @@
 // The commands that iterate over a database: SCAN and KEYS.
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { Keyspace, KeySpan, Ref, ScanPosition } from "../../storage/keyspace.ts";
+import { ALL_SLOTS_TXN_LOCK } from "../../storage/ownership.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { integerArgument, replyKey } from "../arguments.ts";
@@ -64,7 +65,7 @@ export const scanCommands: readonly DataCommand[] = defineCommands("generic", [
 
 /** One pass over keys, with its filters. All commands reuse a single instance. */
 class KeyWalk {
-  readonly position: ScanPosition = { slot: 0, hash: 0 };
+  readonly position: ScanPosition = { slot: 0, hash: 0, endSlot: SLOT_COUNT };
   refs: Uint32Array = new Uint32Array(64);
   found = 0;
   /** The number of keys that may still be examined. */
@@ -88,6 +89,7 @@ class KeyWalk {
   reset(slot: number, hash: number, budget: number): void {
     this.position.slot = slot;
     this.position.hash = hash;
+    this.position.endSlot = SLOT_COUNT;
     this.budget = budget;
     this.found = 0;
     this.type = ANY_TYPE;
@@ -187,9 +189,15 @@ export function isScanWithType(args: Args): boolean {
   return beginScan(args) === undefined && walk.withType;
 }
 
+/** Returns the slot at which a `SCAN` call starts, or `SLOT_COUNT` if it reads no keys. */
+export function scanSlotOf(args: Args): number {
+  return spanOf(args)?.slot ?? SLOT_COUNT;
+}
+
 function spanOf(args: Args): KeySpan | null {
   // Include one more key, because its position is the cursor in the reply.
-  return beginScan(args) === undefined ? { ...walk.position, keys: walk.budget + 1 } : null;
+  if (beginScan(args) !== undefined) return null;
+  return { slot: walk.position.slot, hash: walk.position.hash, keys: walk.budget + 1 };
 }
 
 /**
@@ -207,8 +215,13 @@ function scan(context: CommandContext, args: Args, reply: ReplyWriter): void {
     reply.error(error);
     return;
   }
-  if (walk.position.slot < SLOT_COUNT) walk.run(context, args, true);
   const { position } = walk;
+  const { ownership } = context.keyspace;
+  // A page ends before a locked slot, so that the slot gate need only check the cursor's slot. A
+  // logged scan runs without locks, and under a lock of all slots, only its owner can scan.
+  if (context.index === 0 && ownership.lockOf(ALL_SLOTS_TXN_LOCK) === undefined)
+    position.endSlot = ownership.lockedAfter(position.slot);
+  if (position.slot < SLOT_COUNT) walk.run(context, args, true);
   const ended = position.slot >= SLOT_COUNT;
   reply.array(2);
   reply.bulkText(ended ? "0" : String(position.slot * HASH_RANGE + position.hash));

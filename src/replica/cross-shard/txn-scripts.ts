@@ -21,7 +21,8 @@ const CHECK_MS = 20;
 const ONE_SHARD_CALL_MS = 0.002;
 export const ALL_LOCKED_TOO_LONG: string =
   "ERR the script was aborted and had no effect: it has locked all shards for longer than " +
-  "busy-reply-threshold. Process fewer keys in each call, or raise that setting";
+  "busy-reply-threshold while other clients were waiting. Process fewer keys in each call, or " +
+  "raise that setting";
 
 /**
  * Synchronous work that can pause. It yields a promise to wait for, or "verify" to have the guesses
@@ -38,6 +39,8 @@ export class TxnScripts {
   awaitsReplies = false;
   /** The monotonic time since which all slots have been locked, or `Infinity`. */
   allLockedSinceMs: number = Infinity;
+  /** Whether others are waiting for those locks. It is called only beyond the time limits. */
+  delaysOthers: () => boolean = () => true;
   /** The error of a script that a user has killed, or whose thread has failed. */
   killed: string | null = null;
   readonly runner: ScriptRunner;
@@ -137,7 +140,7 @@ export class TxnScripts {
       lockedMs > services.limitMs &&
       (this.#workMs > Math.max(services.limitMs, limits.txnAllLockedMsMax) ||
         lockedMs > limits.txnAllLockedTotalMsMax);
-    return this.killed ?? (isTooLong ? ALL_LOCKED_TOO_LONG : null);
+    return this.killed ?? (isTooLong && this.delaysOthers() ? ALL_LOCKED_TOO_LONG : null);
   }
 
   *#runInThread(run: TxnRun, script: TxnScript, args: Args, reply: RespWriter): Pausable<void> {

@@ -64,6 +64,11 @@ export function isClientSession(identity: number): boolean {
   return offset > 0 && offset <= CLIENT_IDENTITIES;
 }
 
+/** Whether a session ID belongs to one of these internal writers, on any node. */
+export function isSessionOf(identity: number, writers: readonly InternalWriter[]): boolean {
+  return writers.some((writer) => OFFSETS[writer] === identity % BLOCK_SIZE);
+}
+
 /** Assigns the session IDs for one start of one node. */
 export class WriterIdentities {
   readonly clients: ActiveClients = new ActiveClients();

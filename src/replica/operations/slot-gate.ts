@@ -1,8 +1,10 @@
 // Checks operations against slot ownership before the leader proposes or runs them. Those routed
 // before slots left the shard (at a stale epoch) are routed again. Those on locked slots wait here,
 // as do later operations of their sessions. See docs/internals/routing.md.
+import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import { scanSlotOf } from "../../commands/keys/scan.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { isScripted, unscripted } from "../../commands/internal/script.ts";
 import {
@@ -18,7 +20,7 @@ import {
 } from "../../commands/internal/operation-keys.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { isDuplicatePrepare, rejectNoWait } from "../../commands/internal/txn-steps.ts";
-import { slotsAddedBy } from "../../commands/internal/txn-lock.ts";
+import { rejectAllKeysRead, slotsAddedBy } from "../../commands/internal/txn-lock.ts";
 import { isLateLock } from "../../commands/internal/migration-steps.ts";
 import {
   checkBeforePropose,
@@ -28,15 +30,31 @@ import {
   slotsLockedBy,
 } from "../../commands/internal/proposal-checks.ts";
 import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
-import { isTxnLock, type SlotOwnership, ALL_SLOTS_TXN_LOCK } from "../../storage/ownership.ts";
+import {
+  isTxnLock,
+  type SlotLock,
+  type SlotOwnership,
+  ALL_SLOTS_TXN_LOCK,
+} from "../../storage/ownership.ts";
 import { Args } from "../../resp/args.ts";
 import type { ShardState } from "../apply/applier.ts";
 import { hasOrderedRetry } from "../forwarding/ordered-retries.ts";
+import { type InternalWriter, isSessionOf } from "../forwarding/writer-identities.ts";
 import { type Batch, LOGGED } from "./batch.ts";
 import type { OperationQueue } from "./operation-queue.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { waitTimeoutMs } from "../outcome.ts";
 import { isLeaderRequest } from "../../commands/internal/leader-requests.ts";
+
+/** The sessions that carry the reads of all clients of a node, which are independent. */
+const SHARED_SESSIONS: readonly InternalWriter[] = ["borrower", "allKeys"];
+/** The sessions whose operations no client waits for. */
+const BACKGROUND_SESSIONS: readonly InternalWriter[] = [
+  "expirer",
+  "releaser",
+  "evictor",
+  "following",
+];
 
 /** A lock that has been proposed but not applied. */
 interface ProposedLock {
@@ -79,6 +97,13 @@ export class SlotGate {
    * it.
    */
   #isAllReserved = false;
+  /**
+   * The locks that have outlasted a reservation, with their slots. An operation that needs one of
+   * them reserves nothing, because it would only pass the delay on to others.
+   */
+  readonly #longLocks = new Map<SlotLock, ReadonlySet<number>>();
+  /** Since when slots have been reserved without a release, and the count of releases then. */
+  #stall: { readonly sinceMs: number; readonly releases: number } | null = null;
   /** A split is waiting until its slots are not locked, so new lock requests wait too. */
   #holdsLocks = false;
   readonly #replica: GatedReplica;
@@ -104,6 +129,18 @@ export class SlotGate {
   /** The size of the waiting operations. */
   get bytes(): number {
     return this.#waiting.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** Whether an operation of a client is waiting, as opposed to background work. */
+  get hasWaitingClients(): boolean {
+    let isFound = false;
+    for (const batch of this.#waiting) {
+      batch.forEachStored((_kind, { view }, at, _length, { sessionId }) => {
+        const isMigration = operationCommandId(view, at) === CommandId.lockSlots;
+        isFound ||= !isMigration && !isSessionOf(sessionId, BACKGROUND_SESSIONS);
+      });
+    }
+    return isFound;
   }
 
   /**
@@ -217,8 +254,16 @@ export class SlotGate {
   /** Whether a read that could otherwise run immediately must wait because its keys are locked. */
   blocksRead(command: DataCommand, args: Args): boolean {
     if (!this.#ownership.hasLocks) return false;
-    if (readsAllKeys(command.id)) return true;
-    return !visitSlots(command, args, (slot) => !this.#ownership.isLocked(slot));
+    const isLocked = (slot: number): boolean => this.#ownership.isLocked(slot);
+    if (command.id === CommandId.scan) return this.#blocksScan(args, isLocked);
+    return readsAllKeys(command.id) || !visitSlots(command, args, (slot) => !isLocked(slot));
+  }
+
+  /** An unlogged `SCAN` needs only its cursor's slot, because its page ends before a locked one. */
+  #blocksScan(args: Args, isLocked: (slot: number) => boolean): boolean {
+    if (this.#ownership.lockOf(ALL_SLOTS_TXN_LOCK) !== undefined) return true;
+    const slot = scanSlotOf(args);
+    return slot < SLOT_COUNT && isLocked(slot);
   }
 
   /**
@@ -259,9 +304,19 @@ export class SlotGate {
     }
     const operations = this.#operations;
     this.#lockedByBatch.clear();
-    const [waiting, free] = operations.partition(batch, (target, _sequence, { bytes, view }, at) =>
-      this.#mustWait(bytes, view, at, target),
-    );
+    const [waiting, free] = operations.partition(batch, ({ sessionId }, _sequence, buffer, at) => {
+      const { bytes, view } = buffer;
+      const id = operationCommandId(view, at);
+      if (isSlotStep(id)) return this.#mustStepWait(id, this.#lockedBy(bytes, view, at));
+      // System data belongs to no slot. Restarted nodes read the placement plan before they elect
+      // leaders, and a lock can be waiting for one of those leaders.
+      if (id === CommandId.hget && operationDatabase(bytes, at) === SYSTEM_DATABASE) return false;
+      const isOrdered = isOrderedIn(sessionId, id);
+      if (isOrdered && this.#waitingSessions.has(sessionId)) return true;
+      const mustWait = this.#mustWait(bytes, view, at, buffer === batch.local);
+      if (mustWait && isOrdered) this.#waitingSessions.add(sessionId);
+      return mustWait;
+    });
     operations.recycle(batch);
     if (waiting.count > 0) this.#waiting.push(waiting);
     else operations.recycle(waiting);
@@ -271,42 +326,42 @@ export class SlotGate {
   }
 
   /**
-   * Whether an operation must wait. If an admitted one locks slots, later ones on those slots wait.
+   * Whether the decoded step must wait. If it is admitted, later operations on the slots that it
+   * locks wait.
    */
-  #mustWait(bytes: Uint8Array, view: DataView, at: number, { sessionId }: ReplyTarget): boolean {
-    const id = operationCommandId(view, at);
-    // System data belongs to no slot. Restarted nodes read the placement plan before they elect
-    // leaders, and a lock can be waiting for one of those leaders.
-    if (id === CommandId.hget && operationDatabase(bytes, at) === SYSTEM_DATABASE) return false;
-    if (isSlotStep(id)) {
-      const slots = this.#lockedBy(bytes, view, at);
-      if (isDuplicatePrepare(this.#replica.state.keyspace, id, this.#args)) return false;
-      if (id === CommandId.lockTxn && this.#admitsExtension()) return false;
-      // Do not queue a late lock request. It could wait for the lock of its own migration, whose
-      // target shard is waiting for this reply.
-      if (isLateLock(this.#ownership, id, this.#args)) return false;
-      const mustWait = (this.#isAllReserved || this.#holdsLocks) && slots.length > 0;
-      if (mustWait || slots.some((slot) => this.#isLocked(slot))) {
-        if (rejectNoWait(id, this.#args)) return false;
-        // Reserve the slots. Otherwise, other operations could keep locking them and starve this
-        // one. Behind a lock that is admitted but not proposed, the reservation covers only the
-        // rest of the batch: that lock may be checked again, and must not wait for its own
-        // successor. This request is retried as soon as that lock is applied.
-        const followsLock =
-          this.#lockedByBatch.size > 0 && !injectedBugs.lockWaitsForLaterReservation;
-        const reserved = followsLock ? this.#lockedByBatch : this.#reserved;
-        for (const slot of slots) reserved.add(slot);
-        return true;
-      }
+  #mustStepWait(id: number, slots: readonly number[]): boolean {
+    if (isDuplicatePrepare(this.#replica.state.keyspace, id, this.#args)) return false;
+    if (id === CommandId.lockTxn && this.#admitsExtension()) return false;
+    // Do not queue a late lock request. It could wait for the lock of its own migration, whose
+    // target shard is waiting for this reply.
+    if (isLateLock(this.#ownership, id, this.#args)) return false;
+    const mustWait = (this.#isAllReserved || this.#holdsLocks) && slots.length > 0;
+    if (!mustWait && !slots.some((slot) => this.#isLocked(slot))) {
       for (const slot of slots) this.#lockedByBatch.add(slot);
       return false;
     }
-    const isOrdered = isOrderedCommand(id);
-    if (isOrdered && this.#waitingSessions.has(sessionId)) return true;
-    if (isScripted(id) && this.#lockedByBatch.size > 0) {
-      if (isOrdered) this.#waitingSessions.add(sessionId);
-      return true;
+    if (rejectNoWait(id, this.#args)) return false;
+    // A read of all keys gives up, so that it releases the shards that it has already locked.
+    if (this.#hasLongLock(slots)) return id !== CommandId.lockTxn || !rejectAllKeysRead(this.#args);
+    // Reserve the slots. Otherwise, other operations could keep locking them and starve this one.
+    // Behind a lock that is admitted but not proposed, the reservation covers only the rest of the
+    // batch: that lock may be checked again, and must not wait for its own successor. This request
+    // is retried as soon as that lock is applied.
+    const followsLock = this.#lockedByBatch.size > 0 && !injectedBugs.lockWaitsForLaterReservation;
+    const reserved = followsLock ? this.#lockedByBatch : this.#reserved;
+    for (const slot of slots) reserved.add(slot);
+    return true;
+  }
+
+  /** Whether any other operation must wait for the slots that it uses. */
+  #mustWait(bytes: Uint8Array, view: DataView, at: number, isUnlogged: boolean): boolean {
+    const id = operationCommandId(view, at);
+    if (isScripted(id) && this.#lockedByBatch.size > 0) return true;
+    if (id === CommandId.scan && isUnlogged) {
+      decodeOperation(bytes, view, at, this.#args);
+      return this.#blocksScan(this.#args, (slot) => this.#isLocked(slot));
     }
+    const isOrdered = isOrderedCommand(id);
     // Commands like `FLUSHDB` arrive here if this shard owned all slots when they were routed.
     const needsAll = isOrdered && !readsAllKeys(id) && encodedUsesUndeclaredKeys(bytes, view, at);
     if (
@@ -315,16 +370,11 @@ export class SlotGate {
     ) {
       // Locked slots may already be in another shard, or have changes that have not arrived here
       // yet.
-      this.#isAllReserved = true;
-      if (isOrdered) this.#waitingSessions.add(sessionId);
+      this.#isAllReserved ||= this.#longLocks.size === 0;
       return true;
     }
-    const isFree = needsAll
-      ? this.#lockedByBatch.size + this.#proposed.length === 0
-      : visitSlotsOfEncoded(bytes, view, at, (slot) => !this.#isLocked(slot));
-    if (isFree) return false;
-    if (isOrdered) this.#waitingSessions.add(sessionId);
-    return true;
+    if (needsAll) return this.#lockedByBatch.size + this.#proposed.length > 0;
+    return !visitSlotsOfEncoded(bytes, view, at, (slot) => !this.#isLocked(slot));
   }
 
   /**
@@ -366,6 +416,8 @@ export class SlotGate {
     const { state } = this.#replica;
     const { epoch, releases } = this.#ownership;
     operations.epoch = epoch;
+    for (const lock of this.#longLocks.keys())
+      if (this.#ownership.lockOf(lock.move) !== lock) this.#longLocks.delete(lock);
     const proposed = this.#proposed.length;
     if (proposed > 0) {
       this.#proposed = this.#proposed.filter(({ index }) => index > state.appliedIndex);
@@ -394,12 +446,34 @@ export class SlotGate {
     this.#operations.putFirst(this.#takeWaiting());
   }
 
+  /** Called on every tick. Returns true if it has failed or requeued operations. */
+  tick(nowMs: number): boolean {
+    return this.#failTimedOut(nowMs) || this.#findLongLocks(nowMs);
+  }
+
+  /**
+   * While slots are reserved, short transactions drain. If none ends any more, the remaining locks
+   * are long, and the waiting operations are checked again. Returns true in that case.
+   */
+  #findLongLocks(nowMs: number): boolean {
+    const { releases, locks, hasLocks } = this.#ownership;
+    const isReserved = hasLocks && (this.#isAllReserved || this.#reserved.size > 0);
+    if (!isReserved) this.#stall = null;
+    else if (this.#stall?.releases !== releases) this.#stall = { sinceMs: nowMs, releases };
+    if (this.#stall === null || nowMs - this.#stall.sinceMs < limits.txnReservationMsMax)
+      return false;
+    this.#stall = null;
+    for (const lock of locks) this.#longLocks.set(lock, new Set(lock.slots));
+    this.#operations.putFirst(this.#takeWaiting());
+    return true;
+  }
+
   /**
    * Fails the operations that have timed out, but only if the head of the queue has not moved for
    * that long. In a queue that moves, every operation gets its turn. Returns true if it wrote
    * replies.
    */
-  failTimedOut(nowMs: number): boolean {
+  #failTimedOut(nowMs: number): boolean {
     const oldest = this.#waiting[0];
     if (oldest === undefined) {
       this.#first = null;
@@ -419,7 +493,7 @@ export class SlotGate {
         ({ sessionId }, _sequence, { view }, at) => {
           // Later operations of the same session fail too, so that they do not overtake it.
           if (batch.sinceMs > staleMs && !failed.has(sessionId)) return false;
-          if (isOrderedCommand(operationCommandId(view, at))) failed.add(sessionId);
+          if (isOrderedIn(sessionId, operationCommandId(view, at))) failed.add(sessionId);
           return true;
         },
       );
@@ -447,6 +521,12 @@ export class SlotGate {
     return this.#reserved.has(slot) || this.#isTaken(slot);
   }
 
+  #hasLongLock(slots: readonly number[]): boolean {
+    for (const locked of this.#longLocks.values())
+      if (slots.some((slot) => locked.has(slot))) return true;
+    return false;
+  }
+
   #isTaken(slot: number): boolean {
     if (this.#lockedByBatch.has(slot) || this.#ownership.isLocked(slot)) return true;
     return this.#proposed.some(({ slots }) => slots.has(slot));
@@ -464,4 +544,9 @@ export class SlotGate {
  */
 function isOrderedCommand(id: number): boolean {
   return unscripted(id) !== CommandId.commitTxn && !isSlotStep(id);
+}
+
+/** Whether an operation must stay in order with the other operations of a session. */
+function isOrderedIn(sessionId: number, id: number): boolean {
+  return isOrderedCommand(id) && !isSessionOf(sessionId, SHARED_SESSIONS);
 }

@@ -926,6 +926,7 @@ export interface LeaderQuery {
   readonly slotShard: number;
   readonly slots: readonly number[];
   readonly syncs: boolean;
+  readonly lockedShard: number;
 }
 
 /** Decodes `LeaderQuery`. Missing fields are zero, empty or undefined. */
@@ -939,6 +940,7 @@ export function readLeaderQuery(pbf: PbfReader, end?: number): LeaderQuery {
     slotShard: 0,
     slots: [],
     syncs: false,
+    lockedShard: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -950,6 +952,7 @@ export function readLeaderQuery(pbf: PbfReader, end?: number): LeaderQuery {
     else if (field === 6) obj.slotShard = pbf.readVarint();
     else if (field === 7) pbf.readPackedVarint(obj.slots);
     else if (field === 8) obj.syncs = pbf.readBoolean();
+    else if (field === 9) obj.lockedShard = pbf.readVarint();
   }
   return obj;
 }
@@ -964,6 +967,7 @@ export function writeLeaderQuery(obj: LeaderQuery, pbf: PbfWriter): void {
   if (obj.slotShard) pbf.writeVarintField(6, obj.slotShard);
   if (obj.slots) pbf.writePackedVarint(7, obj.slots as number[]);
   if (obj.syncs) pbf.writeBooleanField(8, obj.syncs);
+  if (obj.lockedShard) pbf.writeVarintField(9, obj.lockedShard);
 }
 
 /** `LeaderQueryReply` in proto/kvorum.proto. */
@@ -972,6 +976,7 @@ export interface LeaderQueryReply {
   readonly progress: readonly ReplicationProgress[];
   readonly description: string;
   readonly slotBytes: readonly number[];
+  readonly hasNoWaiters: boolean;
 }
 
 /** Decodes `LeaderQueryReply`. Missing fields are zero, empty or undefined. */
@@ -981,6 +986,7 @@ export function readLeaderQueryReply(pbf: PbfReader, end?: number): LeaderQueryR
     progress: [],
     description: "",
     slotBytes: [],
+    hasNoWaiters: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -988,6 +994,7 @@ export function readLeaderQueryReply(pbf: PbfReader, end?: number): LeaderQueryR
     else if (field === 2) obj.progress.push(readReplicationProgress(pbf, pbf.readVarint() + pbf.pos));
     else if (field === 3) obj.description = pbf.readString();
     else if (field === 4) pbf.readPackedVarint(obj.slotBytes);
+    else if (field === 5) obj.hasNoWaiters = pbf.readBoolean();
   }
   return obj;
 }
@@ -998,6 +1005,7 @@ export function writeLeaderQueryReply(obj: LeaderQueryReply, pbf: PbfWriter): vo
   if (obj.progress) for (const item of obj.progress) pbf.writeMessage(2, writeReplicationProgress, item);
   if (obj.description) pbf.writeStringField(3, obj.description);
   if (obj.slotBytes) pbf.writePackedVarint(4, obj.slotBytes as number[]);
+  if (obj.hasNoWaiters) pbf.writeBooleanField(5, obj.hasNoWaiters);
 }
 
 /** `ReplicationProgress` in proto/kvorum.proto. */

@@ -350,6 +350,7 @@ export const messagesByKind: {
   leaderQuery: fc.record({
     kind: fc.constant("leaderQuery"),
     syncs: fc.boolean(),
+    lockedShard: uint53,
     slotShard: uint53,
     slots: fc.array(uint53),
     request: uint53,
@@ -360,6 +361,7 @@ export const messagesByKind: {
   }),
   leaderQueryReply: fc.record({
     kind: fc.constant("leaderQueryReply"),
+    hasNoWaiters: fc.boolean(),
     slotBytes: fc.array(uint53),
     request: uint53,
     progress: fc.array(fc.record({ shard: uint53, index: uint53, replicas: fc.nat() })),
