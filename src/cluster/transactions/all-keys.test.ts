@@ -40,7 +40,7 @@ test.each([
   expect([reply, counts]).toEqual([NEEDS_LOCKS, row.expected]);
 });
 
-test("DBSIZE counts once before it asks for its locks again, and gives up in the end", async () => {
+test("DBSIZE counts before it locks again unless slots have migrated, and gives up in the end", async () => {
   let [counts, nowMs] = [0, 0];
   const read: LogPort["read"] = async () => Buffer.from(`$7\r\n1 ${++counts} 0 ${counts}\r\n`);
   const clock = { monotonicMs: () => nowMs };
@@ -49,6 +49,8 @@ test("DBSIZE counts once before it asks for its locks again, and gives up in the
   const operation = { command, args: argsOf(["dbsize"]), database: 0, protocol: 2 };
   const map = { shardOf: () => 1, shards: [1], isPartial: false, version: 1 };
   expect([await reader.read(operation, map), counts]).toEqual([NEEDS_LOCKS, 3]);
+  expect([await reader.read(operation, map), counts]).toEqual([NEEDS_LOCKS, 4]);
+  map.version++;
   expect([await reader.read(operation, map), counts]).toEqual([NEEDS_LOCKS, 4]);
   nowMs += limits.lockedMsMax + 1;
   expect(Buffer.from((await reader.read(operation, map))!).toString()).toMatch(/^-TRYAGAIN /u);

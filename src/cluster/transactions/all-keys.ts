@@ -58,8 +58,8 @@ export class AllKeysReader {
   readonly #random: Random;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #slotSets: ScanSlotSets;
-  /** The reads that have needed locks, and since when. */
-  readonly #contended = new WeakMap<Uint8Array, number>();
+  /** The reads that have needed locks, with the version of the slot map and since when it held. */
+  readonly #contended = new WeakMap<Uint8Array, { version: number; sinceMs: number }>();
 
   constructor(port: LogPort, random: Random, clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
@@ -75,11 +75,14 @@ export class AllKeysReader {
   async read(operation: CrossShardOperation, map: SlotOwners): Promise<Uint8Array | null> {
     const { command, args } = operation;
     if (command.id === CommandId.scan) return this.#scan(operation, map);
-    const sinceMs = this.#contended.get(args.bytes);
-    if (sinceMs !== undefined) return this.#awaitLongLocks(operation, map, sinceMs);
+    const earlier = this.#contended.get(args.bytes);
+    if (earlier?.version === map.version)
+      return this.#awaitLongLocks(operation, map, earlier.sinceMs);
     const read = (): Promise<Uint8Array | null> => this.#readAll(operation, map);
-    const reply = await this.#confirmed(operation, map, map.shards, read);
-    if (reply === NEEDS_LOCKS) this.#contended.set(args.bytes, this.#clock.monotonicMs());
+    // A read whose locks have failed because slots migrated requests them again at once.
+    const reply = earlier ? NEEDS_LOCKS : await this.#confirmed(operation, map, map.shards, read);
+    if (reply === NEEDS_LOCKS)
+      this.#contended.set(args.bytes, { version: map.version, sinceMs: this.#clock.monotonicMs() });
     return reply;
   }
 
