@@ -183,7 +183,7 @@ test("it is aborted if another script waits for its turn to lock all shards", as
 });
 
 test("it is aborted if a leader is too old to tell whether clients are waiting", async () => {
-  const { send: original } = PeerTransport.prototype;
+  const original = Reflect.get(PeerTransport.prototype, "send");
   vi.spyOn(PeerTransport.prototype, "send").mockImplementation(function (
     this: PeerTransport,
     to,

@@ -65,12 +65,15 @@ export class GlobalLockTurns {
   delaysOthers(): boolean {
     const poll = this.#poll;
     if (this.#waiting > 0 || poll.hasWaiters) return true;
-    if (this.#clock.monotonicMs() < poll.dueMs) return false;
-    poll.dueMs = Infinity;
-    void this.#askLeaders().then((hasWaiters) => {
-      poll.hasWaiters = hasWaiters;
-      poll.dueMs = this.#clock.monotonicMs() + POLL_MS;
-    });
+    if (this.#clock.monotonicMs() >= poll.dueMs) void this.#ask();
     return false;
+  }
+
+  async #ask(): Promise<void> {
+    // The answer must not count for a later turn.
+    const poll = this.#poll;
+    poll.dueMs = Infinity;
+    poll.hasWaiters = await this.#askLeaders();
+    poll.dueMs = this.#clock.monotonicMs() + POLL_MS;
   }
 }
