@@ -40,7 +40,7 @@ test.each([
   expect([reply, counts]).toEqual([NEEDS_LOCKS, row.expected]);
 });
 
-test("DBSIZE counts before it locks again unless slots have migrated, and gives up in the end", async () => {
+test("DBSIZE counts before it locks again unless slots have migrated, then gives up", async () => {
   let [counts, nowMs] = [0, 0];
   const read: LogPort["read"] = async () => Buffer.from(`$7\r\n1 ${++counts} 0 ${counts}\r\n`);
   const clock = { monotonicMs: () => nowMs };
