@@ -68,7 +68,7 @@ export class TxnAttempt {
   /** Begins a transaction, which the caller must end. */
   constructor(host: TxnHost, coordinator: TxnCoordinator, plan: TxnPlan) {
     const { workMax, semantics } = host.settings;
-    this.locks = new TxnLocks(coordinator.begin(), host.port, host.slotOwners());
+    this.locks = new TxnLocks(coordinator.begin(), host);
     this.#host = host;
     this.#coordinator = coordinator;
     this.#plan = plan;

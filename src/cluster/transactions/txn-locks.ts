@@ -14,10 +14,12 @@ import {
   lockTxnCommand,
   readLockReply,
 } from "../../commands/internal/txn-lock.ts";
+import { yieldToLoop } from "../../platform/clock.ts";
 import type { LockedSlots } from "../../replica/cross-shard/txn-run.ts";
 import { type Failure, type Outcome, waitFailure } from "../../replica/outcome.ts";
 import type { SlotOwners } from "./cross-shard-operation.ts";
-import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
+import { bytesOf, SHARD_REMOVED } from "./log-port.ts";
+import type { TxnHost } from "./txn-host.ts";
 
 /** A shard has not completed a step, so the operations that need it fail without having run. */
 export interface ShardFailure {
@@ -42,15 +44,15 @@ export class TxnLocks implements LockedSlots {
   readonly participants: Set<number> = new Set();
   /** Whether {@link acquireAll} gives up at a long lock, because it only serves a read. */
   isForRead = false;
-  readonly #port: LogPort;
+  readonly #host: TxnHost;
   readonly #map: SlotOwners;
   /** The owners of the locked slots. */
   readonly #owners = new Map<number, number>();
 
-  constructor(txn: TxnId, port: LogPort, map: SlotOwners) {
+  constructor(txn: TxnId, host: TxnHost) {
     this.txn = txn;
-    this.#port = port;
-    this.#map = map;
+    this.#host = host;
+    this.#map = host.slotOwners();
   }
 
   get hasAll(): boolean {
@@ -104,7 +106,7 @@ export class TxnLocks implements LockedSlots {
   }
 
   async #lock(shard: number, slots: readonly number[], flags: TxnFlags): Promise<Obstacle | null> {
-    const outcome = await this.#port.run(
+    const outcome = await this.#host.port.run(
       shard,
       lockTxnCommand,
       lockArguments(this.txn, slots, flags),
@@ -118,6 +120,10 @@ export class TxnLocks implements LockedSlots {
     if ((this.byShard.get(shard) ?? lock).lockNumber !== lock.lockNumber) return TxnStatus.finished;
     this.byShard.set(shard, lock);
     for (const slot of flags.allSlots ? lock.owned : slots) this.#owners.set(slot, shard);
+    // A local follower usually receives the commit index together with this reply, and applies the
+    // lock in its next iteration. The run then needs neither guesses nor requests to the leader.
+    const appliedIndex = this.#host.localReplica(shard)?.state.appliedIndex ?? Infinity;
+    if (appliedIndex < lock.index) await yieldToLoop(this.#host.scheduler);
     return null;
   }
 }
