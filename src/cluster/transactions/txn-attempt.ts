@@ -32,6 +32,12 @@ const LEAD_MS_MAX = 100;
 /** Ends an attempt whose first request has a long script, which must not delay the others. */
 export const MUST_RUN_ALONE = -1;
 
+/**
+ * Whether the first locks of an attempt fail at a conflict, wait, or cover all slots. "probed" is
+ * like "noWait", but a probe without locks first adds the undeclared slots.
+ */
+export type LockMode = "noWait" | "probed" | "ordered" | "all";
+
 /** What the attempts of a transaction share. */
 export interface TxnPlan {
   readonly group: GroupRun;
@@ -77,16 +83,16 @@ export class TxnAttempt {
     this.#pinned = { timeMs: 0, workMax, semantics };
   }
 
-  /** @param mode Whether the first locks fail at a conflict, wait, or cover all slots. */
-  async run(mode: "noWait" | "ordered" | "all"): Promise<ValidRun | Obstacle> {
+  async run(mode: LockMode): Promise<ValidRun | Obstacle> {
     const { locks } = this;
     const { group, slots } = this.#plan;
     const { scripts, scheduler } = this.#host;
-    this.#obstacle = await (mode === "all"
-      ? locks.acquireAll()
-      : locks.acquire(slots, mode === "ordered"));
+    if (mode === "all") this.#obstacle = await locks.acquireAll();
+    // Before a probe, the local followers apply the parts of the previous transaction.
+    else if (mode === "probed") await yieldToLoop(scheduler);
+    else this.#obstacle = await locks.acquire(slots, mode === "ordered");
     group.scripts.allLockedSinceMs = mode === "all" ? scripts.clock.monotonicMs() : Infinity;
-    if (this.#obstacle === null) failpoints.reached?.("txn.locked");
+    if (this.#obstacle === null && mode !== "probed") failpoints.reached?.("txn.locked");
     this.#pin();
     while (this.#mayContinue()) {
       if (this.#budget.isExhausted) {
@@ -99,6 +105,7 @@ export class TxnAttempt {
       const results = await this.#drive(run);
       if (run.guessedShards.length > 0 && !(await this.#verify(run))) continue;
       if (run.needsAll) return TxnStatus.needsAllSlots;
+      for (const slot of slots) if (!locks.has(slot)) run.unlocked.add(slot);
       if (run.unlocked.size > 0) await this.#extend(run.unlocked);
       else if (run.isIncomplete) await yieldToLoop(scheduler);
       const isProbe = run.unlocked.size > 0 && !injectedBugs.probeCommitted;
@@ -202,10 +209,12 @@ export class TxnAttempt {
   async #extend(found: ReadonlySet<number>): Promise<void> {
     const { slots } = this.#plan;
     for (const slot of found) slots.add(slot);
-    if (++this.#extensions > limits.txnExtensionsMax || slots.size > limits.txnLockedSlotsMax)
+    const isExtension = this.locks.participants.size > 0;
+    if (isExtension) this.#extensions++;
+    if (this.#extensions > limits.txnExtensionsMax || slots.size > limits.txnLockedSlotsMax)
       this.#obstacle ??= TxnStatus.needsAllSlots;
     if (!this.#mayContinue()) return;
-    this.#host.counts.extensions++;
+    if (isExtension) this.#host.counts.extensions++;
     this.#obstacle = await this.locks.acquire(found, false);
     failpoints.reached?.("txn.extended");
     this.#pin();
@@ -218,6 +227,7 @@ export class TxnAttempt {
   #pin(): void {
     const { replies, group } = this.#plan;
     const lockTimes = [...this.locks.byShard.values()].map(({ timeMs }) => timeMs);
+    if (lockTimes.length === 0) lockTimes.push(this.#coordinator.replica.state.timeMs);
     const neededMs = Math.min(
       injectedBugs.txnTimeBeforeLock ? Math.min(...lockTimes) : Math.max(...lockTimes),
       this.#coordinator.replica.clock.acceptedMsMax,
