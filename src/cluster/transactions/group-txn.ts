@@ -13,7 +13,13 @@ import { waitFailure } from "../../replica/outcome.ts";
 import type { GlobalLockTurns } from "./global-lock-turns.ts";
 import { type GroupMember, storedReplyOf } from "./group-member.ts";
 import { bytesOf } from "./log-port.ts";
-import { MUST_RUN_ALONE, TxnAttempt, type TxnPlan, type ValidRun } from "./txn-attempt.ts";
+import {
+  type LockMode,
+  MUST_RUN_ALONE,
+  TxnAttempt,
+  type TxnPlan,
+  type ValidRun,
+} from "./txn-attempt.ts";
 import { NO_SPACE, resultOfFailedCommit, type TxnCoordinator } from "./txn-coordinator.ts";
 import { type TxnResult, UNCHANGED } from "./txn-finalizer.ts";
 import type { TxnHost } from "./txn-host.ts";
@@ -28,6 +34,8 @@ export class GroupTxn {
   readonly scripts: TxnScripts;
   /** "committing" means that no script runs any more. "abandoned" includes an unknown outcome. */
   state: "running" | "committing" | "committed" | "abandoned" = "running";
+  /** Whether it has used undeclared slots, and could lock them without a conflict. */
+  hasFreeUndeclaredSlots = false;
   readonly #host: TxnHost;
   readonly #coordinator: TxnCoordinator;
   readonly #plan: TxnPlan;
@@ -55,8 +63,8 @@ export class GroupTxn {
   }
 
   /** Returns the requests that have not run, and need another transaction. */
-  async run(turns: GlobalLockTurns): Promise<readonly GroupMember[]> {
-    let status = await this.#attemptOnSlots();
+  async run(turns: GlobalLockTurns, firstMode: LockMode): Promise<readonly GroupMember[]> {
+    let status = await this.#attemptOnSlots(firstMode);
     if (status === TxnStatus.needsAllSlots) status = await this.#attemptOnAll(turns);
     if (this.state !== "committed") this.state = "abandoned";
     if (status === MUST_RUN_ALONE) this.#members[0]!.runsAlone = true;
@@ -80,13 +88,15 @@ export class GroupTxn {
     return status;
   }
 
-  async #attemptOnSlots(): Promise<number> {
+  async #attemptOnSlots(firstMode: LockMode): Promise<number> {
     const { slots } = this.#plan;
     const declared = slots.size;
     const needsAll = this.#members.some(({ request }) => request.flags.allSlots);
     if (needsAll || declared > limits.txnLockedSlotsMax) return TxnStatus.needsAllSlots;
     for (let attempt = 1; attempt <= PARTIAL_ATTEMPTS_MAX; attempt++) {
-      const status = await this.#attempt(attempt === 1 ? "noWait" : "ordered");
+      const status = await this.#attempt(attempt === 1 ? firstMode : "ordered");
+      this.hasFreeUndeclaredSlots =
+        attempt === 1 && status === TxnStatus.done && slots.size > declared;
       if (status !== TxnStatus.locked && status !== TxnStatus.wrongShard) return status;
       this.#host.counts.conflicts++;
     }
@@ -94,7 +104,7 @@ export class GroupTxn {
   }
 
   /** Returns `TxnStatus.done` if no further attempt is needed. */
-  async #attempt(mode: "noWait" | "ordered" | "all"): Promise<number> {
+  async #attempt(mode: LockMode): Promise<number> {
     invariant(this.state === "running", "no attempt follows a proposed commit");
     const attempt = new TxnAttempt(this.#host, this.#coordinator, this.#plan);
     attempt.locks.isForRead = this.#members.every(({ readsAllKeys }) => readsAllKeys);

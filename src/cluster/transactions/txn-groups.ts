@@ -7,6 +7,7 @@ import type { Outcome } from "../../replica/outcome.ts";
 import { GlobalLockTurns } from "./global-lock-turns.ts";
 import { GroupMember } from "./group-member.ts";
 import { GroupTxn } from "./group-txn.ts";
+import type { LockMode } from "./txn-attempt.ts";
 import type { TxnCoordinator } from "./txn-coordinator.ts";
 import type { TxnHost } from "./txn-host.ts";
 
@@ -31,6 +32,8 @@ export class TxnGroups {
   #waiting: GroupMember[] = [];
   /** For each declared slot, the number of transactions that may have locked it. */
   readonly #busy = new Map<number, number>();
+  /** The first declared slots of the scripts that will probably use undeclared ones again. */
+  readonly #probed = new Set<number>();
   /** The unanswered blind writes, with the oldest first. */
   readonly #blindWrites = new Set<{ readonly sinceMs: number }>();
   #backlogAtMs: number = -Infinity;
@@ -148,9 +151,15 @@ export class TxnGroups {
     if (members.length > 1) failpoints.reached?.("txn.grouped");
     const txn = new GroupTxn(this.#host, this.#coordinator, members);
     const slots = new Set(members.flatMap((member) => [...member.slots]));
+    const [firstSlot = 0] = slots;
+    const isScript = members.some(({ request }) => request.isScript);
+    let mode: LockMode = isScript && this.#probed.has(firstSlot) ? "probed" : "noWait";
+    if (members.some((member) => this.#isBlocked(member))) mode = "ordered";
     this.#countBusy(slots, 1);
     this.running.add(txn);
-    const remaining = await txn.run(this.#turns);
+    const remaining = await txn.run(this.#turns, mode);
+    if (isScript && txn.hasFreeUndeclaredSlots) this.#probed.add(firstSlot);
+    else if (isScript) this.#probed.delete(firstSlot);
     this.running.delete(txn);
     this.#waiting.unshift(...remaining);
     this.#setTimer();
