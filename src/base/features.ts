@@ -91,7 +91,13 @@ export const LEVELS = [
   {
     level: 15,
     release: "0.6.0",
-    features: ["clockRewinds", "expiryBySlot", "boundedSnapshots", "evaluationUndo"],
+    features: [
+      "clockRewinds",
+      "expiryBySlot",
+      "boundedSnapshots",
+      "evaluationUndo",
+      "repeatedSources",
+    ],
   },
 ] as const;
 

@@ -59,11 +59,13 @@ const WRONG_SHARD = Uint8Array.of(TxnStatus.wrongShard);
  */
 export type CrossShardOutcome = Outcome | typeof AGAIN;
 
+type GatewayFeatures = FeatureSupport<"leaderCoordination" | "commandTxns" | "repeatedSources">;
+
 export class TxnGateway {
   readonly ids: TxnIds;
   readonly legacy: LegacyTxns;
   readonly #port: LogPort;
-  readonly #level: FeatureSupport<"leaderCoordination" | "commandTxns">;
+  readonly #level: GatewayFeatures;
   readonly #notifications: { readonly hasEvents: boolean };
   readonly #keyReads: CrossShardReader;
   readonly #admission: RequestAdmission;
@@ -75,7 +77,7 @@ export class TxnGateway {
     finalizer: TxnFinalizer,
     identity: number,
     host: CrossShardReaderHost,
-    level: FeatureSupport<"leaderCoordination" | "commandTxns">,
+    level: GatewayFeatures,
     notifications: { readonly hasEvents: boolean } = { hasEvents: false },
   ) {
     this.#notifications = notifications;
@@ -191,7 +193,7 @@ export class TxnGateway {
     const outcome = await this.#port.run(
       coordinatorShard,
       requestTxnCommand,
-      txnRequestArguments(requestId, transaction),
+      txnRequestArguments(requestId, transaction, this.#level.supports("repeatedSources")),
     );
     this.ids.close(requestId);
     if (outcome === SHARD_REMOVED) return { outcome: "done", reply: WRONG_SHARD, usec: 0 };

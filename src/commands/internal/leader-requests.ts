@@ -22,6 +22,7 @@ import {
   unpackNames,
 } from "./txn-format.ts";
 import { packSlots, unpackSlots } from "./migration-steps.ts";
+import { packRepeatedSources, unpackRepeatedSources } from "./repeated-sources.ts";
 
 const common = {
   flags: ["write"],
@@ -123,22 +124,31 @@ export interface TxnRequest {
 const TRANSACTION_BYTES = 3;
 const IS_SCRIPT = 1;
 const LOGS_COMMANDS = 2;
+const IS_PACKED = 4;
 const SHARD_BYTES = 4;
 
-/** Encodes the arguments of {@link requestTxnCommand}. */
+/**
+ * Encodes the arguments of {@link requestTxnCommand}.
+ *
+ * @param mayPack Whether a repeated script source may be sent only once. Requires feature level 15.
+ */
 export function txnRequestArguments(
   requestId: TxnHeader,
   transaction: Omit<TxnRequest, "requestId">,
+  mayPack = false,
 ): Args {
   const { flags, protocol, isScript, logsCommands = false, shards, operation } = transaction;
+  const packed = mayPack ? packRepeatedSources(operation) : null;
   const head = allocateTxnHeader(requestId, TRANSACTION_BYTES);
   head.setUint8(TXN_HEADER_BYTES, flagBits(flags));
   head.setUint8(TXN_HEADER_BYTES + 1, protocol);
   head.setUint8(
     TXN_HEADER_BYTES + 2,
-    (isScript ? IS_SCRIPT : 0) | (logsCommands ? LOGS_COMMANDS : 0),
+    (isScript ? IS_SCRIPT : 0) |
+      (logsCommands ? LOGS_COMMANDS : 0) |
+      (packed === null ? 0 : IS_PACKED),
   );
-  const parts: (Uint8Array | DataView)[] = [head, operation];
+  const parts: (Uint8Array | DataView)[] = [head, packed ?? operation];
   for (const { shard, names } of shards) {
     const keys = packNames(names.keys, SHARD_BYTES);
     keys.writeUInt32LE(shard);
@@ -148,7 +158,7 @@ export function txnRequestArguments(
   return argsOfParts(parts);
 }
 
-/** Decodes what {@link txnRequestArguments} wrote. The result points into the arguments. */
+/** Decodes what {@link txnRequestArguments} wrote. The result may point into the arguments. */
 export function readTxnRequest(args: Args): TxnRequest {
   const requestId = readTxnHeader(args, TRANSACTION_BYTES);
   const { bytes, view } = args;
@@ -176,7 +186,7 @@ export function readTxnRequest(args: Args): TxnRequest {
     logsCommands,
     writers,
     shards,
-    operation: args.bytesAt(2),
+    operation: (kind & IS_PACKED) === 0 ? args.bytesAt(2) : unpackRepeatedSources(args.bytesAt(2)),
   };
 }
 
