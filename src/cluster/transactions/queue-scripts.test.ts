@@ -96,18 +96,6 @@ test("a script whose probe was outdated extends its locks", async () => {
   harness.check();
 });
 
-test("an overdue group waits for its locks without a conflict", async () => {
-  const harness = new QueueHarness("leader");
-  const first = harness.send(script(COUNT, KEYS));
-  while (!harness.isLocked("id") || !harness.isLocked("wait")) await harness.step();
-  const second = harness.sendTogether([script(COUNT, KEYS)]);
-  harness.time.skippedMs += 1_000;
-  harness.time.fireDue();
-  await harness.settle();
-  expect([await first, ...(await second)]).toEqual([":0\r\n", ":0\r\n"]);
-  expect(harness.counts).toMatchObject({ commits: 2, conflicts: 0 });
-});
-
 test("a request contains each source once", async () => {
   const harness = new QueueHarness("leader");
   const padded = (source: string, length: number): Words => script(source.padEnd(length), KEYS);

@@ -7,7 +7,6 @@ import type { Outcome } from "../../replica/outcome.ts";
 import { GlobalLockTurns } from "./global-lock-turns.ts";
 import { GroupMember } from "./group-member.ts";
 import { GroupTxn } from "./group-txn.ts";
-import type { LockMode } from "./txn-attempt.ts";
 import type { TxnCoordinator } from "./txn-coordinator.ts";
 import type { TxnHost } from "./txn-host.ts";
 
@@ -153,8 +152,7 @@ export class TxnGroups {
     const slots = new Set(members.flatMap((member) => [...member.slots]));
     const [firstSlot = 0] = slots;
     const isScript = members.some(({ request }) => request.isScript);
-    let mode: LockMode = isScript && this.#probed.has(firstSlot) ? "probed" : "noWait";
-    if (members.some((member) => this.#isBlocked(member))) mode = "ordered";
+    const mode = isScript && this.#probed.has(firstSlot) ? "probed" : "noWait";
     this.#countBusy(slots, 1);
     this.running.add(txn);
     const remaining = await txn.run(this.#turns, mode);
