@@ -1,5 +1,5 @@
-// Tests that the counted work of a cross-shard request grows linearly with its commands. All keys of
-// a shard share one slot, which is the worst case, because each call then depends on all writes.
+// Tests that the counted work of a cross-shard request grows linearly with its commands. The keys
+// of a shard share one slot, which is the worst case, because each call depends on all writes.
 // `TXN_COST_SIZES=100,1000,10000` selects other numbers of commands, and prints the results.
 import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
@@ -90,7 +90,7 @@ async function workOf(harness: GroupHarness, request: Words): Promise<number> {
 
 function expectLinear(name: string, perCommand: readonly number[]): void {
   if (FRACTIONS.length > 1) console.info(`${name}: ${perCommand.map(Math.round).join(" ")}`);
-  expect(Math.max(...perCommand), name).toBeLessThanOrEqual(2 * perCommand[0]!);
+  expect(Math.max(...perCommand)).toBeLessThanOrEqual(2 * perCommand[0]!);
 }
 
 function stepsOf(lines: string, nth: number, [first, second]: readonly string[]): Uint8Array[] {

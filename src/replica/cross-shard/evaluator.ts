@@ -213,8 +213,8 @@ export class Evaluator {
   }
 
   /**
-   * Undoes some of the writes, and returns false if the evaluator must be closed instead. The writes
-   * since the previous call are rolled back, and the others among them are repeated. Only later
+   * Undoes some of the writes, and returns false if the evaluator must be closed instead. All
+   * writes since the previous call are rolled back, and the remaining ones are repeated. Only later
    * writes are rolled back the next time, so a write is usually repeated at most once.
    */
   undo(undone: readonly SeededOperation[]): boolean {
@@ -263,8 +263,8 @@ export class Evaluator {
   }
 
   /**
-   * Adds the write that has just run to its level, and returns the memory that it needs. A new level
-   * measures the values that it changes again, which must not count again after each undo.
+   * Adds the write that has just run to its level, and returns the memory that it needs. A new
+   * level measures the changed values again, which must not count again after each undo.
    */
   #record(write: SeededOperation): number {
     const bytes = measuredBytesOf(this.#outer) + measuredBytesOf(this.#inner);

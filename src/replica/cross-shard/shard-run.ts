@@ -143,7 +143,7 @@ export class ShardRun {
   }
 
   /**
-   * Returns what the leader runs to evaluate the guessed calls, or the first ones if they are large.
+   * Returns the commands that evaluate the guessed calls, or the first ones if they are large.
    *
    * @param canUndo Whether the leader can undo a part of the writes.
    */

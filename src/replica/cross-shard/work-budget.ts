@@ -1,4 +1,4 @@
-// Counts the work of the runs of a cross-shard transaction, and decides when guessing no longer pays.
+// Counts the work of all runs of a cross-shard transaction, and decides when to stop guessing.
 // The unit is one command, whether it is guessed, evaluated, repeated or sent to another node.
 import { limits } from "../../base/limits/limits.ts";
 import { ELEMENT_BYTES } from "../../commands/work.ts";
