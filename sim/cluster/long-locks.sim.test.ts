@@ -112,6 +112,24 @@ test("a read of a locked key does not delay the other cross-shard reads of its n
   expect(await site.run(read)).toBe("2");
 });
 
+test("a transaction that waits for a long lock frees its other keys in a busy shard", async () => {
+  const { finish } = await lockTwoKeys();
+  const other = keys[1][6]!;
+  const waiting = send(["EVAL", WRITE, "3", keys[1][5]!, other, keys[2][6]!]);
+  const state = { isDone: false };
+  const busy = (async () => {
+    while (!state.isDone) await send(["EVAL", WRITE, "2", keys[1][1]!, keys[2][1]!]);
+  })();
+  // Its group first waits for the slots that the script has declared.
+  await site.advance(1.6 * limits.txnGroupWaitMsMax);
+  const startMs = site.world.nowMs;
+  expect(await site.run(send(["EXISTS", other]))).toBe("1");
+  expect(site.world.nowMs - startMs).toBeLessThan(1.5 * limits.txnReservationMsMax);
+  state.isDone = true;
+  await finish();
+  await site.run(Promise.all([waiting, busy]));
+});
+
 test("a page of SCAN ends before a locked slot, and only the next page waits", async () => {
   const locked = keys[1][5]!;
   const { finish } = await lockTwoKeys();

@@ -97,6 +97,7 @@ export const LEVELS = [
       "boundedSnapshots",
       "evaluationUndo",
       "repeatedSources",
+      "yieldingReads",
     ],
   },
 ] as const;

@@ -63,8 +63,8 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
   txnReservationMsMax: {
     value: 500,
     unit: "ms",
-    description: "Time that a waiting operation keeps others off free slots while no lock ends.",
-    whenExceeded: "It reserves nothing until the remaining locks have ended.",
+    description: "Time that a waiting operation keeps others off free slots because of one lock.",
+    whenExceeded: "It reserves nothing until that lock has ended.",
     isInternal: true,
   },
   txnAllLockedMsMax: {

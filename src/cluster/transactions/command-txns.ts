@@ -15,7 +15,6 @@ import { TxnCounts, type TxnHost } from "./txn-host.ts";
 import type { LogPort } from "./log-port.ts";
 import type { TxnCoordinator } from "./txn-coordinator.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
-import type { FeatureSupport } from "../feature-level.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { LoadStats } from "../rebalance/planner/load-stats.ts";
 import type { LeaderQueries } from "../routing/leader-queries.ts";
@@ -27,7 +26,7 @@ interface CommandTxnsDeps {
   readonly shards: LocalShards;
   readonly slotMap: SlotMap;
   readonly txnIds: TxnIds;
-  readonly level: FeatureSupport<"evaluationUndo">;
+  readonly level: TxnHost["level"];
   readonly loadStats: LoadStats;
   readonly leaderQueries: LeaderQueries;
 }
@@ -75,7 +74,7 @@ export class CommandTxns {
       hasEvents: () => this.#port.hasEvents?.() === true,
       hasMissEvents: () => this.#port.hasMissEvents?.() === true,
       slotOwners: () => slotOwnersOf(slotMap),
-      supportsUndo: () => level.supports("evaluationUndo"),
+      level,
       mayHaveWaiters: () => this.#mayHaveWaiters(),
       isLeading: () =>
         !this.#isClosed &&

@@ -107,7 +107,10 @@ export class GroupTxn {
   async #attempt(mode: LockMode): Promise<number> {
     invariant(this.state === "running", "no attempt follows a proposed commit");
     const attempt = new TxnAttempt(this.#host, this.#coordinator, this.#plan);
-    attempt.locks.isForRead = this.#members.every(({ readsAllKeys }) => readsAllKeys);
+    // A gateway of 0.5.0 would request the locks again at once. COMPAT(beside 0.5.0)
+    attempt.locks.isForRead =
+      this.#host.level.supports("yieldingReads") &&
+      this.#members.every(({ readsAllKeys }) => readsAllKeys);
     const end = await attempt.run(mode);
     if (typeof end !== "number" && "run" in end) return this.#commit(attempt.locks, end);
     this.#end(attempt.locks, UNCHANGED);

@@ -155,7 +155,7 @@ export class TxnAttempt {
   async #verify(run: TxnRun): Promise<boolean> {
     if (!this.#mayContinue()) return false;
     this.#expectWork(run);
-    const canUndo = this.#host.supportsUndo();
+    const canUndo = this.#host.level.supports("evaluationUndo");
     const guesses = run.guessedShards.map((shard) => ({ shard, calls: [...shard.guessed] }));
     const replies = await Promise.all(
       guesses.map(({ shard }) => this.#evaluate(shard, shard.requestedCalls(canUndo))),

@@ -55,8 +55,8 @@ class Leader {
     );
   }
 
-  send(name: "set" | "get" | "flushall", key: string): void {
-    const isWrite = name !== "get";
+  send(name: "set" | "get" | "scan" | "flushall", key: string): void {
+    const isWrite = name !== "get" && name !== "scan";
     const args = argsOf(name === "set" ? [name, key, "v"] : [name, key]);
     const command = appliedCommands.byId(CommandId[name])!;
     this.operations.add(command, isWrite, true, 0, args, this.#target, this.#sent++);
@@ -261,4 +261,12 @@ test("a stale retry is returned only after the writes of its epoch have been app
   leader.sendStaleRetry();
   leader.work();
   expect(ranBeforeReturn).toEqual([1]);
+});
+
+test("a page of SCAN waits for a migration, which could end before the page runs", () => {
+  const leader = new Leader();
+  leader.send("set", "free");
+  leader.send("scan", "0");
+  leader.propose();
+  expect(leader.ran).toEqual([0]);
 });

@@ -49,12 +49,7 @@ import { isLeaderRequest } from "../../commands/internal/leader-requests.ts";
 /** The sessions that carry the reads of all clients of a node, which are independent. */
 const SHARED_SESSIONS: readonly InternalWriter[] = ["borrower", "allKeys"];
 /** The sessions whose operations no client waits for. */
-const BACKGROUND_SESSIONS: readonly InternalWriter[] = [
-  "expirer",
-  "releaser",
-  "evictor",
-  "following",
-];
+const BACKGROUND_SESSIONS: readonly InternalWriter[] = ["expirer", "evictor"];
 
 /** A lock that has been proposed but not applied. */
 interface ProposedLock {
@@ -102,8 +97,8 @@ export class SlotGate {
    * them reserves nothing, because it would only pass the delay on to others.
    */
   readonly #longLocks = new Map<SlotLock, ReadonlySet<number>>();
-  /** Since when slots have been reserved without a release, and the count of releases then. */
-  #stall: { readonly sinceMs: number; readonly releases: number } | null = null;
+  /** The time at which each lock was first seen while slots were reserved. */
+  readonly #heldSinceMs = new WeakMap<SlotLock, number>();
   /** A split is waiting until its slots are not locked, so new lock requests wait too. */
   #holdsLocks = false;
   readonly #replica: GatedReplica;
@@ -273,10 +268,7 @@ export class SlotGate {
    */
   blocksLongRead(command: DataCommand, args: Args): boolean {
     if (!readsAllKeys(command.id)) return this.blocksRead(command, args);
-    for (const { move } of this.#ownership.locks) {
-      if (!isTxnLock(move) || move === ALL_SLOTS_TXN_LOCK) return true;
-    }
-    return false;
+    return this.#isMigrating || this.#ownership.lockOf(ALL_SLOTS_TXN_LOCK) !== undefined;
   }
 
   /** Whether a whole batch is admitted without checking its operations individually. */
@@ -357,7 +349,8 @@ export class SlotGate {
   #mustWait(bytes: Uint8Array, view: DataView, at: number, isUnlogged: boolean): boolean {
     const id = operationCommandId(view, at);
     if (isScripted(id) && this.#lockedByBatch.size > 0) return true;
-    if (id === CommandId.scan && isUnlogged) {
+    // A migration can end before an admitted page runs, which would then pass over its slots.
+    if (id === CommandId.scan && isUnlogged && !this.#isMigrating) {
       decodeOperation(bytes, view, at, this.#args);
       return this.#blocksScan(this.#args, (slot) => this.#isLocked(slot));
     }
@@ -452,18 +445,19 @@ export class SlotGate {
   }
 
   /**
-   * While slots are reserved, short transactions drain. If none ends any more, the remaining locks
-   * are long, and the waiting operations are checked again. Returns true in that case.
+   * A lock that outlasts a reservation is long. Returns true if there is a new one, in which case
+   * the waiting operations are checked again.
    */
   #findLongLocks(nowMs: number): boolean {
-    const { releases, locks, hasLocks } = this.#ownership;
-    const isReserved = hasLocks && (this.#isAllReserved || this.#reserved.size > 0);
-    if (!isReserved) this.#stall = null;
-    else if (this.#stall?.releases !== releases) this.#stall = { sinceMs: nowMs, releases };
-    if (this.#stall === null || nowMs - this.#stall.sinceMs < limits.txnReservationMsMax)
-      return false;
-    this.#stall = null;
-    for (const lock of locks) this.#longLocks.set(lock, new Set(lock.slots));
+    if (!this.#isAllReserved && this.#reserved.size === 0) return false;
+    const { size } = this.#longLocks;
+    for (const lock of this.#ownership.locks) {
+      const sinceMs = this.#heldSinceMs.get(lock) ?? nowMs;
+      this.#heldSinceMs.set(lock, sinceMs);
+      if (nowMs - sinceMs >= limits.txnReservationMsMax && !this.#longLocks.has(lock))
+        this.#longLocks.set(lock, new Set(lock.slots));
+    }
+    if (this.#longLocks.size === size) return false;
     this.#operations.putFirst(this.#takeWaiting());
     return true;
   }
@@ -519,6 +513,11 @@ export class SlotGate {
 
   #isLocked(slot: number): boolean {
     return this.#reserved.has(slot) || this.#isTaken(slot);
+  }
+
+  get #isMigrating(): boolean {
+    for (const { move } of this.#ownership.locks) if (!isTxnLock(move)) return true;
+    return false;
   }
 
   #hasLongLock(slots: readonly number[]): boolean {

@@ -108,6 +108,8 @@ test("shards for any client if its commands cost much more to run than to forwar
   expect(recommend(costly)).toMatchObject({ kind: "divide" });
   const demand = { ...EVEN, crossSlotPermille: 200 };
   expect(recommend({ ...costly, demand })).toContain("use keys in multiple slots");
+  const hot = { ...EVEN, loads: EVEN.loads.map((_, slot) => (slot === 7 ? 5_000 : 0)) };
+  expect(recommend({ ...costly, demand: hot })).toContain("most commands use one hash slot");
 });
 
 test("does not shard if many commands have keys in several slots", () => {

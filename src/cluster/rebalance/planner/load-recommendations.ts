@@ -40,6 +40,8 @@ const CROSS_SLOT_PERMILLE_MAX = 50;
  * connect only to that node. After sharding, it would still have to forward all of them.
  */
 const GATEWAY_SHARE_MAX = 0.6;
+/** Forwarding gains too little if one slot has more than this share of the commands. */
+const HOT_SLOT_SHARE_MAX = 0.8;
 /** Forwarding is cheap if running a command takes at least this many times as long. */
 const RUN_RATIO_MIN = 2;
 /** If a node spends less of its busy time running commands, forwarding them gains too little. */
@@ -196,13 +198,16 @@ function shardForLoad(
     );
   }
   const { loads, crossSlotPermille } = view.demand();
+  const sumOfLoads = sumOf(loads);
   if (crossSlotPermille > CROSS_SLOT_PERMILLE_MAX) {
     const share = percent(crossSlotPermille);
     return `${busy}, but ${share} of the commands use keys in multiple slots`;
   }
+  if (wouldForward && loads.some((load) => load > sumOfLoads * HOT_SLOT_SHARE_MAX))
+    return `${busy}, but most commands use one hash slot, which a split cannot divide`;
   const added = Math.min(nodes.length - present, underloaded, SHARDS_MAX - plan.shards.length);
   if (added === 0) return `${busy}, but the cluster has the maximum number of shards`;
-  const weights = weightsOf(sumOf(loads) < COMMANDS_MIN ? loads.map(() => 0) : loads);
+  const weights = weightsOf(sumOfLoads < COMMANDS_MIN ? loads.map(() => 0) : loads);
   const loadOf = ({ slots }: PlannedShard): number =>
     slots.reduce((sum, [first, last]) => sum + sumOf(weights.subarray(first, last + 1)), 0);
   const partCounts = partCountsFor(plan, slotOwnersIn(plan).length + added, loadOf);

@@ -290,7 +290,7 @@ export class GroupHarness extends ShardNetwork {
       localReplica: (shard) =>
         this.#replicaOf(shard, shard === own ? ownPlacement() : this.placements[shard - 1]!),
       slotOwners: () => this.map,
-      supportsUndo: () => this.supportsUndo,
+      level: { supports: () => this.supportsUndo },
       mayHaveWaiters: async () => true,
       // A leader notices only the second of its successors.
       isLeading: () => term >= this.termOf(own) - 1,
