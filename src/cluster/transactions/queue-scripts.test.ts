@@ -96,6 +96,24 @@ test("a script whose probe was outdated extends its locks", async () => {
   harness.check();
 });
 
+test("a probe takes its locks if a declared key keeps changing", async () => {
+  const harness = new QueueHarness("absent");
+  await harness.lockStepsOf(ADD);
+  harness.migrate("hot", 3);
+  harness.lockSteps = harness.evaluations = 0;
+  const source = "return redis.call('incrby', KEYS[1], redis.call('get', KEYS[2]))";
+  harness.runLocally(["incr", "hot"]);
+  const reply = harness.send(script(source, ["id", "hot"]));
+  while (harness.lockSteps === 0 && harness.evaluations < 20) {
+    harness.runLocally(["incr", "hot"]);
+    await harness.step();
+  }
+  await harness.settle();
+  expect(await reply).toMatch(/^:\d+/u);
+  expect(harness.evaluations).toBeLessThanOrEqual(6);
+  harness.check();
+});
+
 test("a request contains each source once", async () => {
   const harness = new QueueHarness("leader");
   const padded = (source: string, length: number): Words => script(source.padEnd(length), KEYS);

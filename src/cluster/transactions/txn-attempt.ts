@@ -28,6 +28,8 @@ import { type Obstacle, obstacleOf, TxnLocks } from "./txn-locks.ts";
 
 /** The most by which the time is pinned ahead of the locks. */
 const LEAD_MS_MAX = 100;
+/** After this many runs without any lock have guessed wrong, the declared slots are locked. */
+const WRONG_PROBES_MAX = 4;
 
 /** Ends an attempt whose first request has a long script, which must not delay the others. */
 export const MUST_RUN_ALONE = -1;
@@ -94,7 +96,7 @@ export class TxnAttempt {
     group.scripts.allLockedSinceMs = mode === "all" ? scripts.clock.monotonicMs() : Infinity;
     if (this.#obstacle === null && mode !== "probed") failpoints.reached?.("txn.locked");
     this.#pin();
-    while (this.#mayContinue()) {
+    for (let wrongProbes = 0; this.#mayContinue();) {
       if (this.#budget.isExhausted) {
         group.onBudgetExhausted();
         this.#budget.renew();
@@ -103,7 +105,12 @@ export class TxnAttempt {
       const { killed } = group.scripts;
       const run = new TxnRun(this.#host, locks, this.#plan, this.#pinned, this.#budget);
       const results = await this.#drive(run);
-      if (run.guessedShards.length > 0 && !(await this.#verify(run))) continue;
+      if (run.guessedShards.length > 0 && !(await this.#verify(run))) {
+        // Without locks, other clients can change the data so that the guesses are never right.
+        if (locks.participants.size === 0 && ++wrongProbes === WRONG_PROBES_MAX)
+          await this.#extend(new Set(slots));
+        continue;
+      }
       if (run.needsAll) return TxnStatus.needsAllSlots;
       for (const slot of slots) if (!locks.has(slot)) run.unlocked.add(slot);
       if (run.unlocked.size > 0) await this.#extend(run.unlocked);

@@ -37,6 +37,26 @@ test.each([
   checkStore(keyspace.store);
 });
 
+test("a value that is changed before and after an undo counts once toward the memory", () => {
+  const shard = new ShardTester(1);
+  for (const key of ["a", "b", "c"]) shard.run(0, "set", key, "x".repeat(10_000));
+  const pinned = { timeMs: shard.timeMs, workMax: Infinity, semantics: 0 };
+  const evaluator = new Evaluator(shard.leader.keyspace, pinned, 1_000_000);
+  const callOf = (...words: string[]) => ({
+    operation: encodedOperation(appliedCommands.byName(words[0]!)!.id, 0, argsOf(words)),
+    seed: 1,
+  });
+  const editAll = (): number[] =>
+    ["a", "b", "c"].map((key) => evaluator.run(callOf("setrange", key, "0", "y")).costBytes);
+  expect(editAll()).toEqual([0, 20_000, 20_000]);
+  const pop = callOf("rpop", "list");
+  evaluator.run(pop);
+  expect(evaluator.undo([pop])).toBe(true);
+  expect(editAll()).toEqual([0, 0, 0]);
+  evaluator.close();
+  checkStore(shard.leader.keyspace.store);
+});
+
 test("a record that was indexed during a migration is not indexed twice", () => {
   const { keyspace, held } = startMigration();
   const { store, slotMigrator } = keyspace;

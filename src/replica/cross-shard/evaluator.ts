@@ -239,7 +239,7 @@ export class Evaluator {
       if (!this.#runAgain(write)) return false;
       this.#outer.writes.set(write, costBytes);
     }
-    this.#inner = this.#newLevel();
+    this.#inner = this.#newLevel(this.#outer.meter);
     this.#undoInner = beginNested(keyspace.store);
     return true;
   }
@@ -257,17 +257,14 @@ export class Evaluator {
     return this.#inner ?? this.#outer;
   }
 
-  #newLevel(): Level {
-    const meter = this.#budgetBytes === Infinity ? null : new WriteMeter(this.#budgetBytes);
+  #newLevel(outer: WriteMeter | null = null): Level {
+    const meter = this.#budgetBytes === Infinity ? null : new WriteMeter(this.#budgetBytes, outer);
     return { writes: new Map(), meter };
   }
 
-  /**
-   * Adds the write that has just run to its level, and returns the memory that it needs. A new
-   * level measures the changed values again, which must not count again after each undo.
-   */
+  /** Adds the write that has just run to its level, and returns the memory that it needs. */
   #record(write: SeededOperation): number {
-    const bytes = measuredBytesOf(this.#outer) + measuredBytesOf(this.#inner);
+    const bytes = this.#level.meter?.cost.divisibleBytes ?? 0;
     const costBytes = Math.max(0, bytes - this.#costBytes);
     this.#costBytes += costBytes;
     this.#level.writes.set(write, costBytes);
@@ -320,8 +317,4 @@ export class Evaluator {
       throw error;
     }
   }
-}
-
-function measuredBytesOf(level: Level | null): number {
-  return level?.meter?.cost.divisibleBytes ?? 0;
 }

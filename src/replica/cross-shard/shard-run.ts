@@ -165,6 +165,8 @@ export class ShardRun {
     for (const call of withDependencies(this.guessed, new Set())) {
       while ((writes.at(-1)?.call.undoneAt ?? Infinity) <= call.position)
         undoesFrom = writes.pop()!.index;
+      const isTooLarge = bytes + call.operation.length > limits.operationBytesMax;
+      if (isTooLarge && calls.some(({ isWanted }) => isWanted)) return calls;
       if (undoesFrom !== undefined && bytes > bytesMax) return calls;
       // COMPAT(beside 0.5.0)
       if (undoesFrom !== undefined && !canUndo) {

@@ -267,6 +267,6 @@ test("a page of SCAN waits for a migration, which could end before the page runs
   const leader = new Leader();
   leader.send("set", "free");
   leader.send("scan", "0");
-  leader.propose();
+  leader.work();
   expect(leader.ran).toEqual([0]);
 });

@@ -42,6 +42,16 @@ export class MemoryCost {
   /** The keys that have been counted, each with the length to which it has been padded. */
   readonly #keys = new Map<number, number>();
   readonly #changedBytes = new Map<number, number>();
+  readonly #outerKeys: ReadonlyMap<number, number> | null = null;
+
+  /** @param outer The cost of earlier commands, which this one continues without changing it. */
+  constructor(outer: MemoryCost | null = null) {
+    if (outer === null) return;
+    this.#outerKeys = outer.#keys;
+    this.#keptBytes = outer.#keptBytes;
+    this.#releasedBytes = outer.#releasedBytes;
+    this.#largestValueBytes = outer.#largestValueBytes;
+  }
 
   get bytes(): number {
     return this.#keptBytes + Math.max(this.#collectedBytes, this.#releasedBytes);
@@ -89,7 +99,7 @@ export class MemoryCost {
   }
 
   #addValue({ id, bytes, hasPages }: ValueSize, padded: number): void {
-    const known = this.#keys.get(id);
+    const known = this.#keys.get(id) ?? this.#outerKeys?.get(id);
     this.#keys.set(id, Math.max(known ?? 0, padded));
     if (hasPages) return;
     const growth = Math.max(0, padded - Math.max(known ?? 0, bytes));

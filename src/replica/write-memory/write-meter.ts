@@ -34,7 +34,7 @@ export class OverBudget extends Error {
 }
 
 export class WriteMeter implements LeafObserver {
-  readonly cost: MemoryCost = new MemoryCost();
+  readonly cost: MemoryCost;
   /** If false, commands are measured but never interrupted. */
   isEnforced = true;
   /** Whether the measured operation has an idempotency token. */
@@ -46,7 +46,9 @@ export class WriteMeter implements LeafObserver {
   #failedBytes = 0;
   #collectsLeaves = false;
 
-  constructor(budgetBytes: number) {
+  /** @param outer A meter whose measurement this one continues. */
+  constructor(budgetBytes: number, outer: WriteMeter | null = null) {
+    this.cost = new MemoryCost(outer?.cost);
     this.#budgetBytes = budgetBytes;
   }
 
