@@ -58,14 +58,15 @@ export const capacityRules: readonly Rule<ClusterFacts>[] = [
     code: COSTLY_SPLIT,
     severity: "warning",
     meaning: "A split for capacity is near, and would slow down scripts or transactions.",
-    remedy: "Give keys that are used together one hash tag, such as {jobs}, or delete data",
+    remedy:
+      "Give each group of related keys a hash tag, such as the prefix {mail} for a BullMQ " +
+      "queue, or delete data",
     find({ server }) {
       const when = server?.node.sharding.costlySplit ?? null;
       if (when === null) return null;
       const summary =
         `the cluster will split ${when}. Scripts and transactions that use several hash slots ` +
-        "will then take several times as long, and a job queue can lose half of its throughput " +
-        "or more";
+        "will then take several times as long, and a job queue can lose most of its throughput";
       return { summary };
     },
   },
