@@ -3,6 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 import { SLOT_COUNT } from "../../src/base/slot.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
+import { sleep } from "../../src/platform/clock.ts";
 import { type PlainValue, plain, ClusterFixture } from "./testing/cluster-fixture.ts";
 import { counts } from "../../test/support/scale.ts";
 
@@ -152,7 +153,7 @@ test("a script writes only while its fencing token is valid", async () => {
   const fence = Number(await ask("KV.LOCK", "report", "ann", 100));
   expect(await ask("EVAL", script, 2, "report", "pages", fence)).toBe("1");
   // The shard clock of a new leader may run 10% slower.
-  await site.advance(120);
+  await site.run(sleep(site.process.scheduler, 120));
   expect(await ask("EVAL", script, 2, "report", "pages", fence)).toMatch(/^LOCK_LOST /);
   expect(await ask("GET", "pages")).toBe("1");
 });
