@@ -84,7 +84,7 @@ export class CostWorkload implements Workload {
       if (work <= limit) return;
       const text = `more than ${limit} units of work for ${commands} commands`;
       if (wasWithin) onExcess(`${text}: ${request.description}`);
-      // The clock stands still during a script, so nothing else would end an endless loop.
+      // Simulated time does not advance during a script, so no timeout can end an infinite loop.
       throw new Error(text);
     };
   }
