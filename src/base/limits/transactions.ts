@@ -15,6 +15,7 @@ export type TransactionLimit =
   | "txnProbeMsMax"
   | "txnScriptThreadsMax"
   | "txnEvaluationBytesMax"
+  | "txnCopiedBytesMax"
   | "txnRememberedBytesMax";
 
 /** The value and documentation of each transaction limit. */
@@ -113,6 +114,15 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     whenExceeded: "The remaining replies take another request.",
     simulatedRange: [KIB, 64 * KIB],
     isInternal: true,
+  },
+  txnCopiedBytesMax: {
+    value: (of) => Math.floor(of("messageBytesMax") / 4),
+    unit: "bytes",
+    description:
+      "Values of one shard that a cross-shard transaction copies, because it keeps reading " +
+      "what it has written to them. The disk engine may allow less.",
+    whenExceeded: "The shard repeats the earlier writes for each reply, which is slow.",
+    simulatedRange: [KIB, 64 * KIB],
   },
   txnRememberedBytesMax: {
     value: 1024 * MIB,

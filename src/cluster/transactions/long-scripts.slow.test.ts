@@ -111,6 +111,63 @@ test("a chain of 200 remote reads waits for each reply instead of running again"
   harness.check();
 });
 
+/** Each loop needs a remote reply for its next call, and writes to one slot again and again. */
+const CHAINS = {
+  "a local list": "redis.call('rpush', '{own}path' .. n, at)",
+  "a remote list": "redis.call('rpush', '{far}path' .. n, at)",
+  "new remote keys": "redis.call('set', '{far}seen' .. n .. ':' .. i, at)",
+  "both shards": "redis.call('lpush', '{own}a' .. n, redis.call('incr', '{far}b' .. n))",
+};
+
+test.each(Object.entries(CHAINS))(
+  "a chain of reads that writes to %s is linear",
+  async (_, write) => {
+    for (let link = 0; link < 1_000; link++) harness.runLocally(["set", `{far}${link}`, link + 1]);
+    const perLink = [];
+    for (const links of [250, 1_000]) {
+      const chain = `local at, n = 0, ${links}
+      for i = 1, n do at = redis.call('get', '{far}' .. at) ${write} end
+      return at`;
+      harness.counts.work = 0;
+      expect(await harness.complete(script(chain, KEYS))).toContain(`\r\n${links}\r\n`);
+      perLink.push(harness.counts.work / links);
+      harness.check();
+    }
+    expect(perLink[1]).toBeLessThan(1.5 * perLink[0]!);
+  },
+  120_000,
+);
+
+/** Commands whose replies or effects depend on earlier writes. `x` and `y` are drawn keys. */
+const CHAINED_CALLS = [
+  "'rpush', x .. 'list', at",
+  "'rpoplpush', x .. 'list', y .. 'list'",
+  "'lpop', x .. 'list'",
+  "'sadd', x .. 'set', at % 7",
+  "'smove', x .. 'set', y .. 'set', i % 7",
+  "'incrby', x .. 'n' .. at % 40, #replies % 5",
+  "'append', x .. 'n' .. i % 40, '0'",
+  "'del', x .. 'n' .. at % 40, y .. 'n' .. i % 40",
+  "'rename', x .. 'n' .. at % 40, y .. 'n' .. i % 40",
+  "'mget', x .. 'n' .. at % 40, y .. 'n' .. i % 40",
+];
+
+test("a waiting script gets the replies of one shard from copies", async () => {
+  for (let link = 0; link < 150; link++) harness.runLocally(["set", `{far}${link}`, link + 1]);
+  for (let round = 0; round < 6; round++) {
+    const tagOf = (): string => `'{${KEYS[harness.below(2)]!}}'`;
+    const calls = Array.from({ length: 5 }, () => {
+      const call = CHAINED_CALLS[harness.below(CHAINED_CALLS.length)]!;
+      return `x, y = ${tagOf()}, ${tagOf()} replies[#replies + 1] = redis.pcall(${call})`;
+    });
+    const chain = `local at, replies, x, y = 0, {}
+      for i = 1, 150 do at = redis.call('get', '{far}' .. at) ${calls.join(" ")} end
+      return replies`;
+    expect(await harness.complete(script(chain, KEYS))).toMatch(/^\*750\r\n/u);
+    harness.check();
+  }
+}, 120_000);
+
 test("a killed script has no effect", async () => {
   harness.expectsAborts = true;
   const reply = harness.send(script(`${WRITE} ${LOOP}`, KEYS));

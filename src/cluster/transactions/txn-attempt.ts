@@ -31,6 +31,9 @@ const LEAD_MS_MAX = 100;
 /** After this many runs without any lock have guessed wrong, the declared slots are locked. */
 const WRONG_PROBES_MAX = 4;
 
+/** A waiting script copies the values of a call that follows a longer chain of writes. */
+const DEPTH_MAX = 16;
+
 /** Ends an attempt whose first request has a long script, which must not delay the others. */
 export const MUST_RUN_ALONE = -1;
 
@@ -71,6 +74,8 @@ export class TxnAttempt {
   #budget: WorkBudget;
   /** The monotonic time at which the clocks reach the pinned time. */
   #reachedAtMs = 0;
+  /** False once a guess from complete copies has been wrong. */
+  #trustsCopies = true;
   #obstacle: Obstacle | null = null;
 
   /** Begins a transaction, which the caller must end. */
@@ -104,7 +109,9 @@ export class TxnAttempt {
       if (group.scripts.usesThread && this.#plan.isShared) return MUST_RUN_ALONE;
       const { killed } = group.scripts;
       const run = new TxnRun(this.#host, locks, this.#plan, this.#pinned, this.#budget);
+      run.defersGuesses = group.scripts.awaitsReplies && this.#trustsCopies;
       const results = await this.#drive(run);
+      run.endDeferrals();
       if (run.guessedShards.length > 0 && !(await this.#verify(run))) {
         // Without locks, other clients can change the data so that the guesses are never right.
         if (locks.participants.size === 0 && ++wrongProbes === WRONG_PROBES_MAX)
@@ -152,10 +159,33 @@ export class TxnAttempt {
       }
       pacer.onRan(scripts.clock.monotonicMs() - startMs);
       if (step.done === true) return step.value;
-      if (step.value === "verify") areRight = await this.#verify(run);
-      else await step.value;
+      if (step.value !== "verify") await step.value;
+      else areRight = (await this.#continueOnCopies(run)) || (await this.#verify(run));
       run.isIncomplete ||= !this.#mayContinue();
     }
+  }
+
+  /**
+   * Copies the values of a waiting script's call if it depends on many writes, which a replica
+   * would repeat for each reply. Returns whether the script can repeat its call without a
+   * verification.
+   */
+  async #continueOnCopies(run: TxnRun): Promise<boolean> {
+    if (!run.defersGuesses) return false;
+    // A local replica repeats writes too. The next run treats it like a remote one.
+    for (const { isLocal, hasRepeatedMuch, terms } of this.#budget.isExhausted ? run.shards : []) {
+      if (!isLocal || !hasRepeatedMuch) continue;
+      this.#plan.replies.distrusted.add(terms.shard);
+      run.isIncomplete = true;
+    }
+    const shards = run.guessedShards;
+    if (shards.some(({ guessed }) => guessed[0]!.position < run.undoneFrom)) return false;
+    const deep = shards.filter(({ guessed }) => guessed.some(({ depth }) => depth > DEPTH_MAX));
+    const bytes = this.#budget.copiedBytesMax;
+    const copied = await Promise.all(deep.map((shard) => this.#copy(shard, shard.guessed, bytes)));
+    if (!copied.includes(true)) return false;
+    run.dropUndoneGuesses();
+    return true;
   }
 
   /** Has the leaders evaluate the guessed calls. Returns whether all guesses were right. */
@@ -164,6 +194,7 @@ export class TxnAttempt {
     this.#expectWork(run);
     const canUndo = this.#host.level.supports("evaluationUndo");
     const guesses = run.guessedShards.map((shard) => ({ shard, calls: [...shard.guessed] }));
+    const hasDeferred = run.defersGuesses && guesses.some(({ shard }) => shard.hasCompleteCopies);
     const replies = await Promise.all(
       guesses.map(({ shard }) => this.#evaluate(shard, shard.requestedCalls(canUndo))),
     );
@@ -171,10 +202,11 @@ export class TxnAttempt {
     this.#expectWork(run);
     if (!this.#mayContinue()) return false;
     const areRight = run.verify(replies.flat());
-    const willRepeat = !areRight || this.#plan.group.scripts.awaitsReplies;
-    if (willRepeat && this.#budget.wantsCopies) {
+    if (!areRight && hasDeferred) this.#trustsCopies = false;
+    if (!areRight && this.#budget.wantsCopies) {
       const bytes = this.#budget.beginCopy();
-      await Promise.all(guesses.map(({ shard, calls }) => this.#copy(shard, calls, bytes)));
+      const copied = guesses.map(({ shard, calls }) => this.#copy(shard, calls, bytes));
+      if ((await Promise.all(copied)).includes(true)) this.#budget.onCopied();
     }
     return areRight && this.#mayContinue();
   }
@@ -194,23 +226,25 @@ export class TxnAttempt {
 
   /**
    * Copies the values that guessed calls have used after a write. A leader keeps no state, so it
-   * would have to repeat all those writes for each further reply.
+   * would have to repeat all those writes for each further reply. Returns whether it has copied
+   * any.
    */
-  async #copy(shard: ShardRun, guessed: readonly ShardCall[], bytes: number): Promise<void> {
-    const { replies, group } = this.#plan;
-    const { shard: number, pinned } = shard.terms;
+  async #copy(shard: ShardRun, guessed: readonly ShardCall[], bytes: number): Promise<boolean> {
+    const { copies: byShard, budgets } = this.#plan.replies;
+    const { shard: number } = shard.terms;
     const dependent = guessed.filter(({ after }) => after.length > 0);
-    if (dependent.length === 0) return;
-    const copies = replies.copies.get(number) ?? new ValueCopies(this.#host.empty.hashSeed);
-    replies.copies.set(number, copies);
-    const exports = copies.exportsFor(dependent, bytes);
+    if (dependent.length === 0) return false;
+    const copies = byShard.get(number) ?? new ValueCopies(this.#host.empty.hashSeed);
+    byShard.set(number, copies);
+    const ownBudget = this.#host.localReplica(this.#coordinator.shard)?.budgetBytes ?? 0;
+    const allowed = Math.min(limits.txnCopiedBytesMax, ownBudget, budgets.get(number) ?? Infinity);
+    const totalBytesMax = Math.max(allowed, limits.txnPrepareBytesMax);
+    const exports = copies.exportsFor(shard.callsToCopy(dependent), bytes, totalBytesMax);
     const [reply] = exports.length === 0 ? [] : await this.#evaluate(shard, exports);
-    if (reply === undefined) return;
+    if (reply === undefined) return false;
     const copiedBytes = reply.evaluations.reduce((sum, one) => sum + one.reply.length, 0);
     this.#coordinator.replica.state.expectBytes(copiedBytes);
-    if (!copies.load(exports, reply.evaluations, pinned)) return;
-    this.#budget.onCopied();
-    group.scripts.awaitsReplies = false;
+    return copies.load(exports, reply.evaluations);
   }
 
   async #extend(found: ReadonlySet<number>): Promise<void> {

@@ -164,6 +164,19 @@ test("rolled-back commands cost no more if the writes exceed the size of a reply
   expect(works[1]).toBe(works[0]);
 });
 
+test("a loop is linear on a remote value that is too large for a command to gather", async () => {
+  changeLimits({ txnPrepareBytesMax: 512 });
+  onTestFinished(() => changeLimits({}));
+  const perCommand = [];
+  for (const size of [50, 250]) {
+    const harness = newHarness("absent");
+    await harness.complete(exec(size, (nth) => stepsOf("zadd <due # job#", nth, ["far", "own"])));
+    perCommand.push((await workOf(harness, script(MOVE_JOBS, ["{far}due", "{own}ready"]))) / size);
+  }
+  expectLinear("large value", perCommand);
+  expect(perCommand[0]).toBeLessThan(100);
+});
+
 test("a transaction is linear if the local replica is missing its data", async () => {
   const tags = ["far", "own"];
   const perCommand = [];

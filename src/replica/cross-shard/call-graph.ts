@@ -143,5 +143,10 @@ export function withDependencies(
       if (earlier.isWrite) needed.push(earlier);
     }
   }
-  return needed.sort((left, right) => left.position - right.position);
+  return needed.sort(byPosition);
+}
+
+/** Orders calls as they were made. */
+export function byPosition(left: ShardCall, right: ShardCall): number {
+  return left.position - right.position;
 }

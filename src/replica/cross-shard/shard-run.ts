@@ -38,7 +38,6 @@ export interface ShardTerms {
   readonly lock: HeldLock | null;
   readonly pinned: PinnedValues;
   readonly localReplica: () => EvaluatingReplica | null;
-  /** What the node has instead of a current replica. */
   readonly copies: () => ValueCopies | undefined;
   readonly onEvaluated: (elements: number) => void;
 }
@@ -50,6 +49,8 @@ export class ShardRun {
   readonly isLocal: boolean;
   /** The calls whose results were guessed, in order. */
   guessed: ShardCall[] = [];
+  /** The calls whose guesses came from complete copies, and are verified later. */
+  readonly deferred: ShardCall[] = [];
   /** The first guessed `SCAN` after which the leader reads ahead, or null. */
   scanAhead: RequestedCall | null = null;
   /** The memory that the writes need. */
@@ -57,8 +58,10 @@ export class ShardRun {
   /** The version index that a reply has promised for the writes, or 0. */
   reservedVersion = 0;
   #evaluator: Evaluator | null = null;
-  /** The copies on which the evaluator is open, if it is not on a replica. */
-  #copies: ValueCopies | undefined;
+  /** What the evaluator has of the copies, or null if it is not open on them. */
+  #loaded: { stores: number; keys: number; isComplete: boolean } | null = null;
+  /** The writes whose keys were to be copied. */
+  readonly #copiedWrites = new Set<ShardCall>();
   /** The calls whose writes the evaluator has, besides all those up to a position. */
   readonly #covered = new Set<ShardCall>();
   #coveredUpTo = -1;
@@ -81,24 +84,68 @@ export class ShardRun {
 
   /** Evaluates a call on local data. Returns null if that is impossible. */
   evaluate(call: ShardCall): Evaluation | null {
-    const evaluator = (this.#evaluator ??= this.#open());
-    if (evaluator === null || this.#copies?.covers(call) === false) return null;
+    const copies = this.#copies;
+    if (copies?.covers(call) === false) return null;
+    const evaluator = copies ? this.#openOnCopies(copies) : (this.#evaluator ??= this.#open());
+    if (evaluator === null) return null;
     const calls = withDependencies([call], this.#covered, this.#coveredUpTo);
+    if (copies && calls.length > 1)
+      this.#loaded!.isComplete &&= calls.every((needed) => copies.covers(needed));
     if (this.#excessRepeats <= EXCESS_REPEATS_MAX) this.#excessRepeats += calls.length - 2;
     let result: Evaluation | null = null;
     for (const needed of calls) {
       result = evaluator.run(needed);
       if (result.status === EvaluationStatus.done) continue;
       this.#hasFailed = true;
-      this.close();
+      this.#discard();
       return null;
     }
     return result;
   }
 
+  evaluateOnCopies(call: ShardCall): Evaluation | null {
+    return this.#copies && this.evaluate(call);
+  }
+
+  /** Whether the last guess came from copies of all values that the writes before it have used. */
+  get hasCompleteCopies(): boolean {
+    return this.#loaded?.isComplete === true;
+  }
+
+  /** Whether pauses have made the local replica repeat many writes. */
+  get hasRepeatedMuch(): boolean {
+    return this.#excessRepeats > EXCESS_REPEATS_MAX;
+  }
+
+  /** Returns some calls, and the writes before them whose keys have not been requested yet. */
+  callsToCopy(calls: readonly ShardCall[]): ShardCall[] {
+    return withDependencies(calls, this.#copiedWrites);
+  }
+
+  get #copies(): ValueCopies | null {
+    const copies = this.isLocal ? undefined : this.terms.copies();
+    return copies !== undefined && copies.keyCount > 0 ? copies : null;
+  }
+
+  #openOnCopies(copies: ValueCopies): Evaluator | null {
+    if (this.#hasFailed) return null;
+    const { stores, keyCount } = copies;
+    // Writes that have run without their values must run again, because those may have arrived.
+    if (this.#loaded === null || (!this.#loaded.isComplete && this.#loaded.keys < keyCount)) {
+      this.#discard();
+      this.#evaluator = copies.open(this.terms.pinned);
+      this.#evaluator.onCommand = this.terms.onEvaluated;
+      this.#loaded = { stores: 0, keys: 0, isComplete: true };
+    }
+    this.#hasFailed = !this.#evaluator!.repeat(stores.slice(this.#loaded.stores));
+    [this.#loaded.stores, this.#loaded.keys] = [stores.length, keyCount];
+    return this.#hasFailed ? null : this.#evaluator;
+  }
+
   /** Undoes writes that have been removed from the graph. */
   undo(writes: readonly ShardCall[]): void {
-    if (injectedBugs.rollbackRepeatsWrites || this.#evaluator?.undo(writes) === false) this.close();
+    if (injectedBugs.rollbackRepeatsWrites || this.#evaluator?.undo(writes) === false)
+      this.#discard();
   }
 
   /** Returns a reply of `KV.RECORD` with the version that the key will have after the commit. */
@@ -114,7 +161,7 @@ export class ShardRun {
 
   /** Repeats all writes on the local replica, if calls have needed many of them before. */
   reopen(): void {
-    if (this.#excessRepeats <= EXCESS_REPEATS_MAX || this.#evaluator !== null) return;
+    if (!this.hasRepeatedMuch || this.#evaluator !== null || this.#copies !== null) return;
     this.#evaluator = this.#open();
     if (this.#evaluator?.repeat(this.graph.writes) === true)
       this.#coveredUpTo = this.graph.writes.at(-1)?.position ?? -1;
@@ -123,21 +170,22 @@ export class ShardRun {
 
   #open(): Evaluator | null {
     if (this.#hasFailed) return null;
-    const { pinned, localReplica, copies, onEvaluated } = this.terms;
+    const { pinned, localReplica, onEvaluated } = this.terms;
     const replica = localReplica();
     if (this.isLocal && (replica === null || !this.#isCurrent(replica))) return null;
-    this.#copies = this.isLocal || copies()?.isEmpty === true ? undefined : copies();
-    const evaluator = this.#copies
-      ? new Evaluator(this.#copies.keyspace, pinned, Infinity)
-      : replica && Evaluator.on(replica, pinned);
+    const evaluator = replica && Evaluator.on(replica, pinned);
     if (evaluator !== null) evaluator.onCommand = onEvaluated;
     return evaluator;
   }
 
-  /** Rolls back the tentative writes. Later calls repeat those on which they depend. */
+  /** Rolls back the writes on the local replica. Later calls repeat those on which they depend. */
   close(): void {
-    this.#evaluator?.close();
-    this.#evaluator = null;
+    if (this.#loaded === null) this.#discard();
+  }
+
+  #discard(): void {
+    if (this.#loaded === null) this.#evaluator?.close();
+    this.#evaluator = this.#loaded = null;
     this.#covered.clear();
     this.#coveredUpTo = -1;
   }
@@ -184,7 +232,8 @@ export class ShardRun {
     const { lock, pinned } = this.terms;
     invariant(lock !== null, "only a locked shard has a part");
     strict.invariant?.(pinned.timeMs >= lock.timeMs, "a part's time is not before its lock");
-    strict.invariant?.(this.#evaluator === null, "evaluated writes end before the commit");
+    const isOpenOnReplica = this.#evaluator !== null && this.#loaded === null;
+    strict.invariant?.(!isOpenOnReplica, "evaluated writes end before the commit");
     const { writes } = this.graph;
     const checksum = writes.reduce(
       (sum, { result }) => crc32(result!.reply, 0, result!.reply.length, sum),

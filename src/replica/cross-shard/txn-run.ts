@@ -14,7 +14,7 @@ import {
 } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import { LongWorkNotice } from "../../commands/work.ts";
-import { type ShardCall, withTokenSlot } from "./call-graph.ts";
+import { byPosition, type ShardCall, withTokenSlot } from "./call-graph.ts";
 import type { EmptyShard } from "./empty-shard.ts";
 import type { EvaluationReply } from "./evaluation-format.ts";
 import { type EvaluatingReplica, type Evaluation, EvaluationStatus } from "./evaluator.ts";
@@ -92,6 +92,8 @@ export class TxnRun implements ShardedData {
   scannedPages = 0;
   /** The number of random numbers that the run has drawn. */
   draws = 0;
+  /** If true, a guess from complete copies is verified only after {@link endDeferrals}. */
+  defersGuesses = false;
   /** The `writer` of the next calls. */
   writer = 0;
   /** The reads whose hits and misses are reported after the commit. Null if they are not. */
@@ -133,19 +135,27 @@ export class TxnRun implements ShardedData {
     return this.#local.empty.hashSeed;
   }
 
+  get shards(): ShardRun[] {
+    return [...this.#shards.values()];
+  }
+
   /** The shards whose leaders must verify guesses. */
   get guessedShards(): ShardRun[] {
-    return [...this.#shards.values()].filter(({ guessed }) => guessed.length > 0);
+    return this.shards.filter(({ guessed }) => guessed.length > 0);
   }
 
   /** Whether the run may have seen data that never existed together. */
   get isDoubtful(): boolean {
-    return this.isStopped || this.unlocked.size > 0 || this.guessedShards.length > 0;
+    return this.isStopped || this.unlocked.size > 0 || this.#hasGuesses;
+  }
+
+  get #hasGuesses(): boolean {
+    return this.shards.some(({ guessed, deferred }) => guessed.length + deferred.length > 0);
   }
 
   /** Whether a reply contains the version of this run's writes. */
   get hasReservedVersion(): boolean {
-    return [...this.#shards.values()].some(({ reservedVersion }) => reservedVersion > 0);
+    return this.shards.some(({ reservedVersion }) => reservedVersion > 0);
   }
 
   get isStopped(): boolean {
@@ -233,7 +243,7 @@ export class TxnRun implements ShardedData {
   /** Encodes the parts of the shards that have writes. */
   parts(): TxnOutcome[] {
     invariant(this.unlocked.size === 0, "a committed run has used only locked slots");
-    strict.invariant?.(this.guessedShards.length === 0, "a committed run has no guessed replies");
+    strict.invariant?.(!this.#hasGuesses, "a committed run has no guessed replies");
     strict.invariant?.(!this.isIncomplete, "a committed run has skipped no calls");
     const shards = [...new Set(this.#written)];
     const isRanked = shards.length > 1 && (this.nextRank ?? Infinity) <= limits.txnEventRanksMax;
@@ -241,6 +251,18 @@ export class TxnRun implements ShardedData {
       shard: shard.terms.shard,
       changes: shard.part(isRanked ? shards.length : 0),
     }));
+  }
+
+  /** Forgets the guesses of a call that has been undone, and will be repeated. */
+  dropUndoneGuesses(): void {
+    for (const shard of this.#shards.values()) [shard.guessed, shard.scanAhead] = [[], null];
+    this.undoneFrom = Infinity;
+  }
+
+  /** Includes the deferred guesses in the next verification. */
+  endDeferrals(): void {
+    for (const shard of this.#shards.values())
+      shard.guessed = [...shard.deferred.splice(0), ...shard.guessed].sort(byPosition);
   }
 
   /**
@@ -306,7 +328,8 @@ export class TxnRun implements ShardedData {
     }
     call.result = result;
     if (this.logsMisses) this.lastMissed = unpackNames(result.missed);
-    if (shard.guessed.at(-1) !== call) this.#replies.offer(call.operation, result);
+    if (shard.guessed.at(-1) !== call && shard.deferred.at(-1) !== call)
+      this.#replies.offer(call.operation, result);
     if (client.isLogged === true) shard.graph.addLoggedRead(call);
     else shard.graph.add(call);
     if (call.isWrite) {
@@ -371,8 +394,9 @@ export class TxnRun implements ShardedData {
     const { operation, remembered } = call;
     const { result } = remembered!;
     if (this.#replies.isValid(remembered!)) return result!;
-    shard.guessed.push(call);
-    let guess = result?.status === EvaluationStatus.done ? result : shard.evaluate(call);
+    let guess = this.defersGuesses ? shard.evaluateOnCopies(call) : null;
+    (guess !== null && shard.hasCompleteCopies ? shard.deferred : shard.guessed).push(call);
+    guess ??= result?.status === EvaluationStatus.done ? result : shard.evaluate(call);
     if (guess === null && command.id === CommandId.scan) guess = this.#pageOf(shard, call);
     if (guess === null) {
       this.blindGuesses++;

@@ -174,6 +174,7 @@ export class TxnScripts {
         // because each can repeat all earlier work.
         const probeMsMax = Math.max(limits.txnProbeMsMax, certainAtMs - startMs);
         const isOverdue = run.isDoubtful && clock.monotonicMs() - certainAtMs > probeMsMax;
+        if (isOverdue) run.endDeferrals();
         if (isOverdue && run.unlocked.size > 0) run.isIncomplete = true;
         else if (!isOverdue && !script.mustRepeatCall)
           yield engine.hasWork ? yieldToLoop(this.#scheduler) : nextCall();

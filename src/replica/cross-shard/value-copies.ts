@@ -1,17 +1,14 @@
-// Copies of the values in a shard of which the coordinator has no current replica. Guesses come
-// from them if a transaction keeps reading what it has written, and are verified afterward.
+// Copies of a shard's values, on which a transaction evaluates the calls that depend on its own
+// writes. Unlike a replica, copies can keep those writes while the transaction waits.
 import { latin1 } from "../../base/bytes.ts";
-import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
 import type { SeededOperation } from "../../commands/internal/txn-part.ts";
-import { exportValuesCommand } from "../../commands/internal/value-transfer.ts";
+import { exportValuesCommand, storeValueCommand } from "../../commands/internal/value-transfer.ts";
 import { visitKeys } from "../../commands/table.ts";
 import { argsOf } from "../../resp/args-builder.ts";
-import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
-import type { ShardCall } from "./call-graph.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { RequestedCall } from "./evaluation-format.ts";
-import { type Evaluation, EvaluationStatus } from "./evaluator.ts";
-import { Scratch } from "./rules/scratch.ts";
+import { type Evaluation, EvaluationStatus, Evaluator } from "./evaluator.ts";
 import { ALL_TYPES, fetchedValuesOf, isOmitted } from "./rules/values.ts";
 import { decodeCall, encodeCall } from "./sharded-data.ts";
 
@@ -21,23 +18,27 @@ interface Key {
 }
 
 export class ValueCopies {
-  readonly #scratch: Scratch;
+  /** The commands that store the copied values in an empty keyspace. */
+  readonly stores: SeededOperation[] = [];
+  readonly #hashSeed: readonly [number, number];
   /** The keys whose value or absence has been copied. */
   readonly #copied = new Set<string>();
-  /** The sizes of the values that were too large. */
-  readonly #omitted = new Map<string, number>();
+  /** The keys that are still wanted. The size is known if a value was too large. */
+  readonly #wanted = new Map<string, Key & { readonly bytes: number }>();
   #bytes = 0;
 
   constructor(hashSeed: readonly [number, number]) {
-    this.#scratch = new Scratch(hashSeed);
+    this.#hashSeed = hashSeed;
   }
 
-  get keyspace(): ShardKeyspace {
-    return this.#scratch.context.keyspace;
+  get keyCount(): number {
+    return this.#copied.size;
   }
 
-  get isEmpty(): boolean {
-    return this.#copied.size === 0;
+  /** Opens an empty keyspace for {@link stores}. The evaluator need not be closed. */
+  open(pinned: PinnedValues): Evaluator {
+    const [seed0, seed1] = this.#hashSeed;
+    return new Evaluator(new ShardKeyspace({ seed0, seed1 }), pinned, Infinity);
   }
 
   /** Whether all keys of a call have been copied. */
@@ -46,13 +47,26 @@ export class ValueCopies {
     return keys.length > 0 && keys.every((key) => this.#copied.has(nameOf(key)));
   }
 
-  /** Returns the commands that export the keys of some calls, up to a size for each database. */
-  exportsFor(calls: readonly ShardCall[], wantedBytes: number): RequestedCall[] {
-    const bytesMax = Math.min(wantedBytes, limits.txnPrepareBytesMax - this.#bytes);
-    const keys = new Map(calls.flatMap(keysOf).map((key) => [nameOf(key), key]));
+  /**
+   * Returns the commands that export the keys of some calls, and those that were too large before.
+   *
+   * @param wantedBytes The size to export now, for each database.
+   * @param totalBytesMax The limit on the size of all copies.
+   */
+  exportsFor(
+    calls: readonly SeededOperation[],
+    wantedBytes: number,
+    totalBytesMax: number,
+  ): RequestedCall[] {
+    const bytesMax = Math.floor(Math.min(wantedBytes, totalBytesMax - this.#bytes));
+    for (const key of calls.flatMap(keysOf)) {
+      const name = nameOf(key);
+      if (!this.#copied.has(name) && !this.#wanted.has(name))
+        this.#wanted.set(name, { ...key, bytes: 0 });
+    }
     const byDatabase = new Map<number, Uint8Array[]>();
-    for (const [name, { database, key }] of keys) {
-      if (this.#copied.has(name) || (this.#omitted.get(name) ?? 0) >= bytesMax) continue;
+    for (const { database, key, bytes } of this.#wanted.values()) {
+      if (bytes >= bytesMax) continue;
       if (!byDatabase.has(database)) byDatabase.set(database, []);
       byDatabase.get(database)!.push(key);
     }
@@ -63,27 +77,31 @@ export class ValueCopies {
     });
   }
 
-  /** Stores the results of {@link exportsFor}. Returns whether it has copied any key. */
-  load(
-    exports: readonly RequestedCall[],
-    results: readonly Evaluation[],
-    pinned: PinnedValues,
-  ): boolean {
+  /** Keeps the results of {@link exportsFor}. Returns whether it has copied any key. */
+  load(exports: readonly RequestedCall[], results: readonly Evaluation[]): boolean {
     const before = this.#copied.size;
     for (const [nth, { status, reply }] of results.entries()) {
       if (status !== EvaluationStatus.done) break;
       const keys = keysOf(exports[nth]!);
       const names = keys.map(({ key }) => key);
       for (const [at, value] of fetchedValuesOf(reply, names).entries()) {
-        const [name, { record }] = [nameOf(keys[at]!), value];
-        if (isOmitted(value)) this.#omitted.set(name, value.bytes);
-        else this.#copied.add(name);
-        if (record === null) continue;
-        this.#bytes += record.length;
-        this.#scratch.context.runPinned(pinned, () => this.#scratch.load(record));
+        const key = keys[at]!;
+        if (isOmitted(value)) this.#wanted.set(nameOf(key), { ...key, bytes: value.bytes });
+        else this.#add(key, value.record);
       }
     }
     return this.#copied.size > before;
+  }
+
+  #add({ database, key }: Key, record: Uint8Array | null): void {
+    const name = nameOf({ database, key });
+    this.#wanted.delete(name);
+    this.#copied.add(name);
+    if (record === null) return;
+    this.#bytes += record.length;
+    const args = argsOf(["", key, "", "", "", record]);
+    const operation = encodeCall({ command: storeValueCommand, args, database, protocol: 2 });
+    this.stores.push({ operation, seed: 0 });
   }
 }
 

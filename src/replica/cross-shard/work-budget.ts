@@ -62,10 +62,15 @@ export class WorkBudget {
     this.spend(1);
   }
 
-  /** Returns the size of the values that cost about as much to copy as all work so far. */
+  /** The size of the values that cost about as much to copy as all work so far. */
+  get copiedBytesMax(): number {
+    return this.#spent * ELEMENT_BYTES;
+  }
+
+  /** Returns {@link copiedBytesMax}, and postpones the next copies. */
   beginCopy(): number {
     this.#spentAtCopy = this.#spent;
-    return this.#spent * ELEMENT_BYTES;
+    return this.copiedBytesMax;
   }
 
   /** Leaves room for the runs that try new copies. */
