@@ -9,6 +9,8 @@ const HOSTS = "needs other hosts";
 const OTHER_PROGRAM = "configures another program";
 const NOT_CODE = "is a synopsis or a formula";
 const FRESH_CLONE = "runs in a fresh clone in test/cluster/quick-start.timed.test.ts";
+const OTHER_LANGUAGE = "runs in test/docs/languages.release.test.ts";
+const NO_CLIENT = "needs a client that neither Debian nor conda-forge has";
 
 export const EXCLUSIONS: BlockTable<string> = {
   "README.md": { "npm start": FRESH_CLONE, "bin/kvorum dev": FRESH_CLONE },
@@ -24,6 +26,14 @@ export const EXCLUSIONS: BlockTable<string> = {
   "docs/guides/nodejs-library.md": {
     'from "unstorage"': "needs unstorage, which is not a development dependency",
     "--banner:js": OTHER_PROGRAM,
+  },
+  "docs/guides/other-languages.md": {
+    "redis.exceptions": OTHER_LANGUAGE,
+    "package main": OTHER_LANGUAGE,
+    'require "redis"': OTHER_LANGUAGE,
+    "<?php": OTHER_LANGUAGE,
+    "redis.clients.jedis": NO_CLIENT,
+    "StackExchange.Redis": NO_CLIENT,
   },
   "docs/guides/pubsub.md": { proxy_pass: OTHER_PROGRAM },
   "docs/operations/backup-and-restore.md": { "sudo mkdir": ROOT, "sudo systemctl": ROOT },

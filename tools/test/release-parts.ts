@@ -124,7 +124,7 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
   },
   {
     name: "job-queues",
-    summary: "job queues with a backlog in a growing cluster; needs .ci/install --release",
+    summary: "job queues in a growing cluster, and other languages; needs .ci/install --release",
     run: (steps) =>
       steps.test("job queues", { projects: ["release"], args: ["--exclude=test/runtimes/**"] }),
   },
