@@ -1,5 +1,5 @@
 // Tests cross-shard scripts that run in real threads.
-import { afterAll, beforeAll, beforeEach, expect, test } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { scriptThreads } from "../../bootstrap/script-threads.ts";
 import { loadScripts } from "../../lua/loaded-engine.ts";
@@ -7,6 +7,7 @@ import { nodeClock } from "../../platform/system/node-clock.ts";
 import { nodeScheduler } from "../../platform/system/node-scheduler.ts";
 import type { TxnScripts } from "../../replica/cross-shard/txn-scripts.ts";
 import { ALL_LOCKED_TOO_LONG } from "../../replica/cross-shard/txn-scripts.ts";
+import { ValueCopies } from "../../replica/cross-shard/value-copies.ts";
 import { noServices } from "../../replica/scripts/script-services.ts";
 import { GroupHarness } from "./testing/group-harness.ts";
 import { script } from "./testing/group-mix.ts";
@@ -15,14 +16,15 @@ const KEYS = ["far", "own"];
 const WRITE = "redis.call('incr', 'far') redis.call('incr', 'own')";
 /** Loops while `isHeld` is true. On the reference shard, it ends immediately. */
 const LOOP = "while redis.acl_check_cmd('get', 'gate') == false do end";
+/** Only a test that skips time may reach this limit, however slowly a thread starts. */
+const LIMITS = { txnAllLockedMsMax: 600_000 };
 
 let harness: GroupHarness;
 let isHeld = false;
 let polls = 0;
 
 beforeAll(async () => {
-  // Only a test that skips time may reach this limit, however slowly a thread starts.
-  changeLimits({ txnAllLockedMsMax: 600_000 });
+  changeLimits(LIMITS);
   await loadScripts();
   harness = new GroupHarness(1, {
     clock: nodeClock,
@@ -167,6 +169,70 @@ test("a waiting script gets the replies of one shard from copies", async () => {
     harness.check();
   }
 }, 120_000);
+
+/** Lowers limits until the test ends, and removes its spies then. */
+function lowerLimits(lowered: Parameters<typeof changeLimits>[0]): void {
+  changeLimits({ ...LIMITS, ...lowered });
+  onTestFinished(() => {
+    changeLimits(LIMITS);
+    vi.restoreAllMocks();
+  });
+}
+
+/** Runs a chain of remote reads, with more calls before it, after each read, and after it. */
+function completeChain(links: number, before: string, each: string, after = ""): Promise<string> {
+  for (let link = 0; link < links; link++) harness.runLocally(["set", `{far}${link}`, link + 1]);
+  const chain = `local at = 0 ${before}
+    for i = 1, ${links} do at = redis.call('get', '{far}' .. at) ${each} end
+    ${after} return at`;
+  harness.counts.work = 0;
+  return harness.complete(script(chain, KEYS));
+}
+
+test("a value that is too large to copy does not reload the others for each new key", async () => {
+  lowerLimits({ txnPrepareBytesMax: 32_768, txnCopiedBytesMax: 32_768 });
+  harness.runLocally(["set", "{far}large", "x".repeat(50_000)]);
+  const open = vi.spyOn(ValueCopies.prototype, "open");
+  const before = "redis.call('append', '{far}large', 'x')";
+  expect(await completeChain(150, before, "redis.call('set', '{far}new' .. i, at)")).toMatch(
+    /150/u,
+  );
+  expect(open.mock.calls.length).toBeLessThan(40);
+  harness.check();
+}, 60_000);
+
+test("copies stay in use if their verification needs several replies", async () => {
+  lowerLimits({ txnEvaluationBytesMax: 1_024 });
+  expect(await completeChain(600, "", "redis.call('rpush', '{far}cut', at)")).toMatch(/600/u);
+  expect(harness.counts.work / 600).toBeLessThan(200);
+  harness.check();
+}, 60_000);
+
+test("writes on copies stop near the memory budget of their shard", async () => {
+  lowerLimits({ txnPrepareBytesMax: 32_768 });
+  [harness.budgetBytes, harness.expectsAborts, polls] = [1_000_000, true, 0];
+  onTestFinished(() => void (harness.budgetBytes = Infinity));
+  const grow = `if at == '150' then for i = 1, 100 do
+    redis.call('setrange', '{far}grown' .. i, 500000, 'x') redis.acl_check_cmd('get', 'gate')
+  end end`;
+  const reply = await completeChain(150, "", "redis.call('incr', '{far}steps')", grow);
+  expect(reply).toMatch(/^-TOO_LARGE/u);
+  expect(polls).toBeLessThan(25);
+  harness.check();
+}, 60_000);
+
+test("copies take at most half of the memory of a transaction", async () => {
+  lowerLimits({ txnRememberedBytesMax: 1_000_000 });
+  for (let nth = 1; nth <= 300; nth++)
+    harness.runLocally(["set", `{far}value${nth}`, "x".repeat(10_000)]);
+  const open = vi.spyOn(ValueCopies.prototype, "open");
+  const each = "redis.call('incr', '{far}reads') redis.call('strlen', '{far}value' .. i)";
+  expect(await completeChain(300, "", each)).toMatch(/300/u);
+  const { stores } = open.mock.contexts.at(-1) as ValueCopies;
+  const bytes = stores.reduce((sum, { operation }) => sum + operation.length, 0);
+  expect(bytes).toBeLessThan(550_000);
+  harness.check();
+}, 60_000);
 
 test("a killed script has no effect", async () => {
   harness.expectsAborts = true;

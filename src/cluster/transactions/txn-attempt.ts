@@ -181,11 +181,17 @@ export class TxnAttempt {
     const shards = run.guessedShards;
     if (shards.some(({ guessed }) => guessed[0]!.position < run.undoneFrom)) return false;
     const deep = shards.filter(({ guessed }) => guessed.some(({ depth }) => depth > DEPTH_MAX));
-    const bytes = this.#budget.copiedBytesMax;
+    const bytes = Math.min(this.#budget.copiedBytesMax, this.#roomForCopies / deep.length);
     const copied = await Promise.all(deep.map((shard) => this.#copy(shard, shard.guessed, bytes)));
     if (!copied.includes(true)) return false;
     run.dropUndoneGuesses();
     return true;
+  }
+
+  /** The size that the copies of all shards may still grow by. Each is stored twice. */
+  get #roomForCopies(): number {
+    const copies = [...this.#plan.replies.copies.values()];
+    return copies.reduce((room, { bytes }) => room - bytes, limits.txnRememberedBytesMax / 2);
   }
 
   /** Has the leaders evaluate the guessed calls. Returns whether all guesses were right. */
@@ -202,9 +208,9 @@ export class TxnAttempt {
     this.#expectWork(run);
     if (!this.#mayContinue()) return false;
     const areRight = run.verify(replies.flat());
-    if (!areRight && hasDeferred) this.#trustsCopies = false;
+    if (run.hasGuessedWrong && hasDeferred) this.#trustsCopies = false;
     if (!areRight && this.#budget.wantsCopies) {
-      const bytes = this.#budget.beginCopy();
+      const bytes = Math.min(this.#budget.beginCopy(), this.#roomForCopies / guesses.length);
       const copied = guesses.map(({ shard, calls }) => this.#copy(shard, calls, bytes));
       if ((await Promise.all(copied)).includes(true)) this.#budget.onCopied();
     }

@@ -1,8 +1,9 @@
 // Tests that the counted work of a cross-shard request grows linearly with its commands. The keys
 // of a shard share one slot, which is the worst case, because each call depends on all writes.
 // `TXN_COST_SIZES=100,1000,10000` selects other numbers of commands, and prints the results.
-import { beforeAll, describe, expect, onTestFinished, test } from "vitest";
+import { beforeAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
+import { storeValueCommand } from "../../commands/internal/value-transfer.ts";
 import { dataCommands } from "../../commands/table.ts";
 import { encodeStep } from "../../commands/testing/command-tester.ts";
 import { loadScripts } from "../../lua/loaded-engine.ts";
@@ -214,3 +215,21 @@ test.each(["leader", "absent"] as const)(
     expect(workAtNotices[1]).toBeLessThanOrEqual(200);
   },
 );
+
+test("each run announces long work before it loads a large copy", async () => {
+  changeLimits({ longWorkBytes: 1_024 });
+  onTestFinished(() => changeLimits({}));
+  const harness = newHarness("absent");
+  await harness.complete(exec(250, (nth) => stepsOf("zadd <due # job#", nth, ["far", "own"])));
+  let workAtNotice = -1;
+  harness.shards[2]!.leader.context.onLongWork = () => (workAtNotice = harness.counts.work);
+  const { apply } = storeValueCommand;
+  const workSinceNotice: number[] = [];
+  const store = vi.spyOn(storeValueCommand, "apply").mockImplementation((...given) => {
+    workSinceNotice.push(harness.counts.work - workAtNotice);
+    apply(...given);
+  });
+  onTestFinished(() => store.mockRestore());
+  await workOf(harness, script(MOVE_JOBS, ["{far}due", "{own}ready"]));
+  expect(new Set(workSinceNotice)).toEqual(new Set([0]));
+});

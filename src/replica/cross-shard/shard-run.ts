@@ -39,7 +39,9 @@ export interface ShardTerms {
   readonly pinned: PinnedValues;
   readonly localReplica: () => EvaluatingReplica | null;
   readonly copies: () => ValueCopies | undefined;
+  readonly budgetBytes: () => number;
   readonly onEvaluated: (elements: number) => void;
+  readonly onLongWork: () => void;
 }
 
 export class ShardRun {
@@ -58,8 +60,11 @@ export class ShardRun {
   /** The version index that a reply has promised for the writes, or 0. */
   reservedVersion = 0;
   #evaluator: Evaluator | null = null;
-  /** What the evaluator has of the copies, or null if it is not open on them. */
-  #loaded: { stores: number; keys: number; isComplete: boolean } | null = null;
+  /**
+   * How many copies the evaluator has, and the first write that has run without its values. It is
+   * null if the evaluator is not open on copies.
+   */
+  #loaded: { stores: number; uncovered: ShardCall | undefined } | null = null;
   /** The writes whose keys were to be copied. */
   readonly #copiedWrites = new Set<ShardCall>();
   /** The calls whose writes the evaluator has, besides all those up to a position. */
@@ -90,7 +95,7 @@ export class ShardRun {
     if (evaluator === null) return null;
     const calls = withDependencies([call], this.#covered, this.#coveredUpTo);
     if (copies && calls.length > 1)
-      this.#loaded!.isComplete &&= calls.every((needed) => copies.covers(needed));
+      this.#loaded!.uncovered ??= calls.find((needed) => !copies.covers(needed));
     if (this.#excessRepeats <= EXCESS_REPEATS_MAX) this.#excessRepeats += calls.length - 2;
     let result: Evaluation | null = null;
     for (const needed of calls) {
@@ -109,7 +114,7 @@ export class ShardRun {
 
   /** Whether the last guess came from copies of all values that the writes before it have used. */
   get hasCompleteCopies(): boolean {
-    return this.#loaded?.isComplete === true;
+    return this.#loaded !== null && this.#loaded.uncovered === undefined;
   }
 
   /** Whether pauses have made the local replica repeat many writes. */
@@ -129,16 +134,17 @@ export class ShardRun {
 
   #openOnCopies(copies: ValueCopies): Evaluator | null {
     if (this.#hasFailed) return null;
-    const { stores, keyCount } = copies;
-    // Writes that have run without their values must run again, because those may have arrived.
-    if (this.#loaded === null || (!this.#loaded.isComplete && this.#loaded.keys < keyCount)) {
+    const [{ stores }, uncovered] = [copies, this.#loaded?.uncovered];
+    // Writes that have run without their values must run again once those have arrived.
+    if (this.#loaded === null || (uncovered !== undefined && copies.covers(uncovered))) {
       this.#discard();
-      this.#evaluator = copies.open(this.terms.pinned);
+      this.#evaluator = copies.open(this.terms.pinned, this.terms.budgetBytes());
+      this.#evaluator.context.onLongWork = this.terms.onLongWork;
       this.#evaluator.onCommand = this.terms.onEvaluated;
-      this.#loaded = { stores: 0, keys: 0, isComplete: true };
+      this.#loaded = { stores: 0, uncovered: undefined };
     }
     this.#hasFailed = !this.#evaluator!.repeat(stores.slice(this.#loaded.stores));
-    [this.#loaded.stores, this.#loaded.keys] = [stores.length, keyCount];
+    this.#loaded.stores = stores.length;
     return this.#hasFailed ? null : this.#evaluator;
   }
 

@@ -94,6 +94,8 @@ export class TxnRun implements ShardedData {
   draws = 0;
   /** If true, a guess from complete copies is verified only after {@link endDeferrals}. */
   defersGuesses = false;
+  /** Whether a real reply has differed from a guess that the run has used. */
+  hasGuessedWrong = false;
   /** The `writer` of the next calls. */
   writer = 0;
   /** The reads whose hits and misses are reported after the commit. Null if they are not. */
@@ -296,6 +298,7 @@ export class TxnRun implements ShardedData {
       if (real !== undefined && (isDone || areAllRight)) remembered.store(call.remembered!, real);
       areAllRight &&= isDone && this.#isSame(real, call.result!);
       if (call.position >= undoneFrom) continue;
+      this.hasGuessedWrong ||= real !== undefined && !(isDone && this.#isSame(real, call.result!));
       isValid &&= areAllRight && this.#adopt(shard, call, real!);
     }
     return isValid || injectedBugs.guessedRepliesCommitted;
@@ -437,8 +440,10 @@ export class TxnRun implements ShardedData {
       this.#budget.spend(1);
       this.#notice.add(elements);
     };
-    const made = new ShardRun(
-      { shard, txn, lock, pinned, localReplica, copies, onEvaluated },
+    const budgetBytes = (): number => this.#budgetOf(made);
+    const onLongWork = (): void => this.announceLongWork();
+    const made: ShardRun = new ShardRun(
+      { shard, txn, lock, pinned, localReplica, copies, budgetBytes, onEvaluated, onLongWork },
       this.#replies.distrusted.has(shard),
     );
     if (made.isLocal) this.#replies.budgets.set(shard, localReplica()!.budgetBytes);

@@ -1,6 +1,7 @@
 // Copies of a shard's values, on which a transaction evaluates the calls that depend on its own
 // writes. Unlike a replica, copies can keep those writes while the transaction waits.
 import { latin1 } from "../../base/bytes.ts";
+import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
 import type { SeededOperation } from "../../commands/internal/txn-part.ts";
 import { exportValuesCommand, storeValueCommand } from "../../commands/internal/value-transfer.ts";
@@ -11,6 +12,9 @@ import type { RequestedCall } from "./evaluation-format.ts";
 import { type Evaluation, EvaluationStatus, Evaluator } from "./evaluator.ts";
 import { ALL_TYPES, fetchedValuesOf, isOmitted } from "./rules/values.ts";
 import { decodeCall, encodeCall } from "./sharded-data.ts";
+
+/** Storing a record can need this many times its size. */
+const STORE_FACTOR = 4;
 
 interface Key {
   readonly database: number;
@@ -35,10 +39,19 @@ export class ValueCopies {
     return this.#copied.size;
   }
 
-  /** Opens an empty keyspace for {@link stores}. The evaluator need not be closed. */
-  open(pinned: PinnedValues): Evaluator {
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /**
+   * Opens an empty keyspace for {@link stores}. The evaluator need not be closed.
+   *
+   * @param budgetBytes The memory that the shard's own writes may need.
+   */
+  open(pinned: PinnedValues, budgetBytes: number): Evaluator {
     const [seed0, seed1] = this.#hashSeed;
-    return new Evaluator(new ShardKeyspace({ seed0, seed1 }), pinned, Infinity);
+    const storedBytesMax = STORE_FACTOR * Math.max(budgetBytes, limits.txnPrepareBytesMax);
+    return new Evaluator(new ShardKeyspace({ seed0, seed1 }), pinned, budgetBytes + storedBytesMax);
   }
 
   /** Whether all keys of a call have been copied. */

@@ -92,6 +92,8 @@ export class GroupHarness extends ShardNetwork {
   expectsAborts = false;
   /** If false, requests to evaluate commands are those for the leaders of 0.5.0. */
   supportsUndo = true;
+  /** The memory that one entry of a shard may need. */
+  budgetBytes: number = Infinity;
   /** The number of requests to evaluate commands, and the size of the steps of transactions. */
   evaluations = 0;
   loggedBytes = 0;
@@ -240,7 +242,7 @@ export class GroupHarness extends ShardNetwork {
   #replicaOf(shard: number, placement: Placement): EvaluatingReplica | null {
     if (placement === "absent") return null;
     const state = this.shards[shard - 1]![placement];
-    return { state, isLeader: placement === "leader", budgetBytes: Infinity };
+    return { state, isLeader: placement === "leader", budgetBytes: this.budgetBytes };
   }
 
   protected override async runRequest(
