@@ -15,3 +15,9 @@ test("every published scenario has results", () => {
 test.each([...generatedFiles(results)])("%s is current", (path, text) => {
   expect(readFileSync(path, "utf8")).toBe(text);
 });
+
+test("the README's performance table has no empty cells", () => {
+  const readme = readFileSync(new URL("../../README.md", import.meta.url), "utf8");
+  const table = /^\| Workload \|.*?\n\n/ms.exec(readme)![0];
+  expect(table).not.toMatch(/\| +\|/);
+});

@@ -158,25 +158,31 @@ function summaryOf({ scenarios, environment }: Results): string {
   };
   const [always, wait, none] = [
     "`appendfsync always`",
-    "also two replicas and `WAIT 1`",
+    "`appendfsync always`, two replicas, `WAIT 1`",
     "no persistence",
   ];
+  const unmeasured = "not measured";
   const ratios = markdown(
-    ["Workload", `Redis ${environment["Redis"]} has`, "Fast local disk", "Disk with 2 ms syncs"],
+    [
+      "Workload",
+      `Setup of Redis ${environment["Redis"]}`,
+      "Fast local disk",
+      "Disk with 2 ms syncs",
+    ],
     [
       ["Durable `SET`, 8 clients", always, ratio("durable-set-8"), ratio("slow-set-8")],
       ["Durable `SET`, 50 clients", always, ratio("durable-set"), ratio("slow-set")],
       ["Durable `SET`, pipelined", always, ratio("durable-set-p16"), ratio("slow-set-p16")],
-      ["`GET` beside durable writes", always, "", ratio("slow-get")],
+      ["`GET` beside durable writes", always, unmeasured, ratio("slow-get")],
       ["BullMQ jobs", always, ratio("bullmq"), ratio("slow-bullmq")],
       ["Three nodes, `SET`, 64 clients", wait, ratio("three-set"), ratio("slow-three-set")],
       ["Three nodes, `SET`, pipelined", wait, ratio("three-set-p16"), ratio("slow-three-set-p16")],
-      ["`GET`, with or without pipelining", none, range("get", "get-p16"), ""],
+      ["`GET`, with or without pipelining", none, range("get", "get-p16"), unmeasured],
       [
         "Pipelined `SET`, `INCR`, `HSET`, `ZADD` and `XADD` without syncing",
         none,
         range("set-p16", "incr", "hset", "zadd", "xadd"),
-        "",
+        unmeasured,
       ],
     ],
   );
