@@ -235,8 +235,10 @@ class DevCluster {
     const kept =
       this.#options.data === undefined ? "data is deleted on exit" : `data in ${this.#directory}`;
     process.stdout.write(`kvorum dev ready: ${ports.join(", ")}; ${kept}\n`);
-    const httpPort = derivedPort(this.#options.port, HTTP_PORT_OFFSET);
-    process.stdout.write(`dashboard: http://127.0.0.1:${httpPort}/\n`);
+    const urls = inOrder.map(
+      ({ port }) => `http://127.0.0.1:${derivedPort(port, HTTP_PORT_OFFSET)}/`,
+    );
+    process.stdout.write(`dashboard: ${urls.join(" or ")}\n`);
     const sentinels = inOrder.map(({ port }) => `127.0.0.1:${sentinelPortOf(port)}`).join(", ");
     // The nodes inherit this process's environment.
     const name = process.env["KVORUM_SENTINEL_NAME"] || "mymaster";

@@ -59,10 +59,15 @@ test("a fresh clone serves a first SET and a three-node dashboard in time", asyn
 
   const first = await freePort([0, 2_000, 7_000, 10_000].flatMap((by) => [by, by + 1, by + 2]));
   const cluster = lab.start("sh", inClone(`exec ${dev!} --port ${first}`));
-  const [, dashboard] = await cluster.waitFor(/dashboard: (\S+)/, timeLimit(DASHBOARD_MS_MAX));
-  const page = await fetch(dashboard!);
-  expect(page.status).toBe(200);
-  expect(page.headers.get("content-type")).toContain("text/html");
+  const [, ...dashboards] = await cluster.waitFor(
+    /dashboard: (\S+) or (\S+) or (\S+)/,
+    timeLimit(DASHBOARD_MS_MAX),
+  );
+  expect(new Set(dashboards).size).toBe(3);
+  for (const page of await Promise.all(dashboards.map((url) => fetch(url)))) {
+    expect(page.status).toBe(200);
+    expect(page.headers.get("content-type")).toContain("text/html");
+  }
   const dashboardMs = performance.now() - startedMs;
   await cluster.terminate();
   process.stdout.write(`first SET ${firstSetMs | 0} ms, dashboard ${dashboardMs | 0} ms\n`);
