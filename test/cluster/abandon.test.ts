@@ -44,6 +44,6 @@ test("the slots of a lost shard come back empty, and the lost node can be remove
   expect((await unconfirmed()).output).toContain("shard 2 is already abandoned");
   expect(await resultOf(lab, "node", "remove", lostId, "--yes", ...at)).toMatchObject({
     done: true,
-    effect: expect.stringMatching(/is offline, so make sure that its service does not restart$/),
+    effect: expect.stringMatching(/is down, so make sure that its service does not restart$/),
   });
 });

@@ -42,7 +42,9 @@ function sampleOf(down: readonly number[], shardCount: number): TopSample {
     appliedIndex: 500,
     snapshotIndex: 0,
   }));
-  const nodes = [node(1, ["a"]), node(2, []), node(3, [])];
+  const nodes = [node(1, ["a"]), node(2, []), node(3, [])].map((each) =>
+    Object.assign(each, { isOnline: !down.includes(each.id) }),
+  );
   const cluster = { id: "c", self: 1, version: "0.1.0", nodes, shards };
   const figures = { cluster, keys: 17, clients: 2, commandsPerSecond: 100, loopBusyRatio: 0.25 };
   const up = nodes.filter(({ id }) => !down.includes(id));
@@ -87,7 +89,7 @@ test("escapes terminal control characters in keys", () => {
 
 test("lists unresponsive nodes first, and truncates a long list of shards", () => {
   const lines = topScreen(sampleOf([1], 9), FRESH, SIZE);
-  expect(lines[0]).toContain("no reply from node 1; 9 shards without a leader");
+  expect(lines[0]).toContain("node 1 is down; 9 shards without a leader");
   expect(lines).toContain("and 5 more shards");
   expect(lines.some((line) => line.includes("HOT KEY"))).toBe(true);
 });
@@ -96,11 +98,16 @@ test("shows a hung node, a starting node and the age of a stale sample", () => {
   const starts = new Map([[2, "reading the log: 41 %"]]);
   const old = { ...FRESH, ageMs: 12_345, problem: "no node responds" };
   const lines = topScreen({ ...sampleOf([1, 2], 1), starts }, old, { columns: 200, rows: 24 });
-  expect(lines[0]).toMatch(
-    /^kvorum 0.1.0, 12 s ago: 3 nodes, no node responds; no reply from node 1; /,
-  );
+  expect(lines[0]).toMatch(/^kvorum 0.1.0, 12 s ago: 3 nodes, no node responds; node 1 is down; /);
   expect(lines[0]).toContain("; node 2 is starting (reading the log: 41 %)");
-  expect(lines.join("\n")).toMatch(/127.0.0.1:7001 {2}no reply .*\n.*127.0.0.1:7002 {2}starting /);
+  expect(lines.join("\n")).toMatch(/127.0.0.1:7001 {2}down .*\n.*127.0.0.1:7002 {2}starting /);
+});
+
+test("a node that does not reply is not down while its peers can reach it", () => {
+  const sample = { ...sampleOf([2, 3], 1), cluster: sampleOf([], 1).cluster };
+  const lines = topScreen(sample, FRESH, SIZE);
+  expect(lines[0]).toContain("nodes 2, 3 are unreachable");
+  expect(lines.join("\n")).not.toContain("down");
 });
 
 test("shows shards with several slot ranges or with none", () => {

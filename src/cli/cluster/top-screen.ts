@@ -2,6 +2,7 @@
 import { quoted } from "../../terminal/reply-format.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { lagText } from "../../base/durations.ts";
+import { listText } from "../../server/report/health/problem-text.ts";
 import { type Column, textTable } from "../../terminal/text-table.ts";
 import { type TopCluster, type TopSample, writeLatencyQuantile } from "./top-reader.ts";
 import { transferLines } from "./transfer-text.ts";
@@ -75,13 +76,17 @@ export function topScreen(
 function headline({ cluster, stats, starts }: TopSample, { ageMs, problem }: TopHistory): string {
   const { nodes, shards, version } = cluster;
   const missing = nodes.filter(({ id }) => !stats.has(id) && !starts.has(id));
-  const down = missing.map(({ id }) => id);
+  const absent = (["down", "unreachable"] as const).flatMap((absence) => {
+    const ids = missing.filter((node) => absenceOf(node) === absence).map(({ id }) => id);
+    if (ids.length === 0) return [];
+    return `${listText("node", ids)} ${ids.length === 1 ? "is" : "are"} ${absence}`;
+  });
   const rejecting = [...stats].filter(([, { writeRefusal }]) => writeRefusal).map(([id]) => id);
   const behind = nodes.filter(({ isBehind }) => isBehind === true).map(({ id }) => id);
   const leaderless = shards.filter(({ leader }) => leader === null).length;
   const warnings = [
     ...(problem === "" ? [] : [problem]),
-    ...(down.length > 0 ? [`no reply from node ${down.join(", ")}`] : []),
+    ...absent,
     ...[...starts].map(([id, progress]) => `node ${id} is starting (${progress})`),
     ...(rejecting.length > 0 ? [`writes rejected by node ${rejecting.join(", ")}`] : []),
     ...(leaderless > 0
@@ -93,6 +98,11 @@ function headline({ cluster, stats, starts }: TopSample, { ageMs, problem }: Top
   const age = `${Math.floor(ageMs / 1000)} s ago`;
   const count = `${nodes.length} ${nodes.length === 1 ? "node" : "nodes"}`;
   return `kvorum ${version}, ${age}: ${count}, ${state}   (q to quit)`;
+}
+
+/** Describes a node that did not reply. It is not down if its peers can reach it. */
+function absenceOf({ isOnline, downMs }: TopCluster["nodes"][number]): "down" | "unreachable" {
+  return !isOnline || typeof downMs === "number" ? "down" : "unreachable";
 }
 
 function latency({ writes }: TopSample, history: TopHistory): string {
@@ -123,11 +133,12 @@ function sparkline(values: readonly number[], count: number): string {
 }
 
 function nodeRows({ cluster, stats, starts }: TopSample): string[][] {
-  return cluster.nodes.map(({ id, host, port, isVoter, leads, lagBytes, lagMs }) => {
+  return cluster.nodes.map((node) => {
+    const { id, host, port, isVoter, leads, lagBytes, lagMs } = node;
     const found = stats.get(id);
     const address = `${host}:${port}`;
     if (found === undefined) {
-      const absence = starts.has(id) ? "starting" : "no reply";
+      const absence = starts.has(id) ? "starting" : absenceOf(node);
       return [String(id), address, absence, "-", "-", "-", "-", "-", "-"];
     }
     const shardCount = cluster.shards.length;

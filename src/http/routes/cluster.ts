@@ -200,7 +200,7 @@ const remove = route({
     const isUp = nodes.some((node) => node.id === id && node.isOnline);
     const next = isUp
       ? "now stop its service"
-      : "the node is offline, so make sure that its service does not restart";
+      : "the node is down, so make sure that its service does not restart";
     return { done: true, isPossible: true, effect: `${effect}; ${next}` };
   },
 });
@@ -235,7 +235,7 @@ const transfer = route({
       const why =
         to === 0
           ? "no other voter is online"
-          : `${nameOf(to)} cannot take over because it is already the leader, is offline, or ` +
+          : `${nameOf(to)} cannot take over because it is already the leader, is down, or ` +
             "is not a voter";
       if (!dryRun) throw new Problem("ERR", why);
       return { done: false, isPossible: false, effect: why };

@@ -51,12 +51,17 @@ test("reports no events without changes", () => expect(textsAfter({})).toEqual([
 test("reports changes in membership and node status", () => {
   const nodes = [node(1), node(2, false), node(4, true, false)];
   expect(textsAfter({ nodes }, { nodes: [node(1), node(2), node(4)] })).toEqual([
-    "Node 2 is offline",
+    "Node 2 is down",
     "Node 4 joined",
     "Node 3 was removed",
-    "Node 2 is back online",
+    "Node 2 is up again",
     "Node 4 caught up and is now a voter",
   ]);
+});
+
+test("a node that joins before it has connected was never down", () => {
+  const joined = (isOnline: boolean) => ({ nodes: [...healthy.nodes, node(4, isOnline, false)] });
+  expect(textsAfter(joined(false), joined(true))).toEqual(["Node 4 joined", "Node 4 is up"]);
 });
 
 test("gives a leader change a cause only when a node reports one", () => {

@@ -45,6 +45,7 @@ export class EventLog {
   /** Each kind has its own limit, so that a frequent kind cannot displace the others. */
   readonly #changes = new Map<EventKind, LoggedChange[]>();
   readonly #shards = new ShardChanges();
+  readonly #down = new Set<number>();
   readonly #sick = new Map<number, string>();
   #sequence = 0;
   #last: Observation | null = null;
@@ -95,7 +96,7 @@ export class EventLog {
     const [atMs, now] = [this.#source.nowMs(), this.#source.observe()];
     const before = this.#last ?? now;
     this.#last = now;
-    this.#add(atMs, memberChanges(before, now));
+    this.#add(atMs, memberChanges(this.#down, before, now));
     this.#add(atMs, sicknessChanges(this.#sick, now));
     this.#add(atMs, storageChanges(before, now));
     this.#add(atMs, this.#shards.detect(now));

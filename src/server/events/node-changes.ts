@@ -6,15 +6,28 @@ function nodeChange(level: ObservedChange["level"], id: number, text: string): O
   return { kind: "node", level, text: `Node ${id} ${text}` };
 }
 
-/** Yields the changes of the member list, and of the status of each member. */
-export function* memberChanges(before: Observation, now: Observation): Generator<ObservedChange> {
+/**
+ * Yields the changes of the member list, and of the status of each member.
+ *
+ * @param down The nodes that were seen going down, which this function updates. Any other node that
+ *   comes up has just connected for the first time.
+ */
+export function* memberChanges(
+  down: Set<number>,
+  before: Observation,
+  now: Observation,
+): Generator<ObservedChange> {
   const known = new Map(before.nodes.map((node) => [node.id, node]));
   for (const { id, isOnline, isVoter } of now.nodes) {
     const old = known.get(id);
     known.delete(id);
     if (old === undefined) yield nodeChange("info", id, "joined");
-    else if (old.isOnline && !isOnline) yield nodeChange("warn", id, "is offline");
-    else if (!old.isOnline && isOnline) yield nodeChange("info", id, "is back online");
+    else if (old.isOnline && !isOnline) {
+      down.add(id);
+      yield nodeChange("warn", id, "is down");
+    } else if (!old.isOnline && isOnline) {
+      yield nodeChange("info", id, down.delete(id) ? "is up again" : "is up");
+    }
     if (isVoter && old?.isVoter === false)
       yield nodeChange("info", id, "caught up and is now a voter");
     const [wasDrained, isDrained] = [before, now].map(({ plan }) => plan.drained?.includes(id));
@@ -25,7 +38,10 @@ export function* memberChanges(before: Observation, now: Observation): Generator
       yield { ...nodeChange("warn", id, "counts as lost"), kind: "repair", cause: "lost", reason };
     }
   }
-  for (const id of known.keys()) yield nodeChange("warn", id, "was removed");
+  for (const id of known.keys()) {
+    down.delete(id);
+    yield nodeChange("warn", id, "was removed");
+  }
 }
 
 /**
