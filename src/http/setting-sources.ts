@@ -49,7 +49,7 @@ export class SettingSources {
           summary,
           source: this.#sourceOf(name, value),
           scope: parameter.isShared === true ? "cluster" : "node",
-          isLive: prepare !== null && !isForeign,
+          isLive: prepare !== null && parameter.ignoresChanges !== true,
           isSecret,
           isForeign,
           choices: parameter.choices ?? [],

@@ -139,7 +139,7 @@ function SettingRow({
       ) : (
         <span class="fixed">
           <span class="code">{value || "–"}</span>
-          <span class="note">{isForeign ? "No effect in Kvorum" : "Fixed at startup"}</span>
+          <span class="note">{isForeign ? "No effect in Kvorum" : "Read-only"}</span>
         </span>
       )}
     </li>

@@ -138,6 +138,7 @@ export const ignoredParameters: readonly Parameter[] = groups.flatMap(({ summary
     live({
       name,
       summary,
+      ignoresChanges: true,
       get: (server) => valuesByServer.get(server)?.get(keyOf(name)) ?? defaultValue,
       read: (text) => readTuningValue(name, defaultValue, text),
       set: (server, value) => {

@@ -18,6 +18,8 @@ export interface Parameter {
    * Null if the parameter cannot change at runtime.
    */
   readonly prepare: ((server: RespServer, text: string) => ApplyParameter | string) | null;
+  /** True if CONFIG SET accepts values only for compatibility, and the server behaves as before. */
+  readonly ignoresChanges?: boolean;
   /** The allowed values, if there is a fixed list of them. */
   readonly choices?: readonly string[];
   /** True for a cluster-wide parameter, whose value applies to all nodes and survives restarts. */
@@ -70,7 +72,7 @@ export function fixed(
  */
 interface LiveParameterSpec<T> extends Pick<
   Parameter,
-  "name" | "summary" | "get" | "show" | "choices"
+  "name" | "summary" | "get" | "show" | "choices" | "ignoresChanges"
 > {
   readonly read: (text: string, server: RespServer) => ParsedValue<T>;
   /** Returns the reason for a failure, if applying the value can fail. */
@@ -79,13 +81,14 @@ interface LiveParameterSpec<T> extends Pick<
 
 /** Creates a parameter that can be changed at runtime. */
 export function live<T>(spec: LiveParameterSpec<T>): Parameter {
-  const { name, summary, get, show, choices, read, set } = spec;
+  const { name, summary, get, show, choices, ignoresChanges, read, set } = spec;
   return {
     name,
     summary,
     get,
     ...(show && { show }),
     ...(choices && { choices }),
+    ...(ignoresChanges && { ignoresChanges }),
     prepare: (server, text) => {
       const result = read(text, server);
       if ("error" in result) return result.error;
@@ -148,6 +151,7 @@ export function singleValued(name: string, summary: string, value: string, why: 
     name,
     summary,
     get: () => value,
+    ignoresChanges: true,
     prepare: (_server, text) => (text.toLowerCase() === value ? () => null : why),
   };
 }

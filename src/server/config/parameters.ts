@@ -256,6 +256,7 @@ const dataParameters: readonly Parameter[] = [
     get: ({ node }) => node.settings.fsync,
     read: (text) => readWord(text, FSYNC),
     choices: FSYNC,
+    ignoresChanges: true,
     set: ({ node }, value) => node.change("fsync", value),
   }),
   singleValued(

@@ -32,6 +32,7 @@ function derived(name: string, summary: string, get: Parameter["get"]): Paramete
     name,
     summary,
     get,
+    ignoresChanges: true,
     prepare: (server, text) => (text.toLowerCase() === get(server) ? () => null : why),
   };
 }
