@@ -1,7 +1,7 @@
 // Turns the problems that the server reports into the dashboard's banners.
 import { capitalized } from "./format.ts";
-import { groupProblems } from "../../src/server/report/health/problem-text.ts";
-import type { StateReport } from "../../src/server/report/types.ts";
+import { groupProblems, summaryWithPrefixes } from "../../src/server/report/health/problem-text.ts";
+import type { CrossShardPrefix, StateReport } from "../../src/server/report/types.ts";
 
 /** A problem, as a banner shows it. */
 export interface Alert {
@@ -9,11 +9,18 @@ export interface Alert {
   readonly level: "bad" | "warning" | "hint";
   readonly title: string;
   readonly advice: string;
+  /** How many more failures the cluster tolerates. Only the first alert can have this. */
+  readonly tolerance: string | null;
 }
 
 /** Returns all alerts, the most severe first. */
-export function alertsOf({ problems, cluster }: StateReport): Alert[] {
-  return groupProblems(problems).map(({ code, severity, nodes, summary, remedy }) => {
+export function alertsOf(
+  { problems, tolerance, cluster }: StateReport,
+  prefixes: readonly CrossShardPrefix[] | null,
+): Alert[] {
+  return groupProblems(problems).map((problem, at) => {
+    const { code, severity, nodes, remedy } = problem;
+    const summary = summaryWithPrefixes(problem, prefixes);
     const node = cluster.nodes.find(({ id }) => id === nodes[0]);
     const title = node?.host
       ? summary.replace(`node ${node.id}`, (name) => `${name} (${node.host}:${node.port})`)
@@ -21,6 +28,12 @@ export function alertsOf({ problems, cluster }: StateReport): Alert[] {
     // A single node is often intended.
     const mild = code === "no-failover" ? "hint" : "warning";
     const level = severity === "critical" ? "bad" : mild;
-    return { code, level, title: capitalized(title), advice: `${remedy}.` };
+    return {
+      code,
+      level,
+      title: capitalized(title),
+      advice: `${remedy}.`,
+      tolerance: at === 0 && severity !== "warning" ? tolerance : null,
+    };
   });
 }

@@ -1,5 +1,5 @@
-// The layout around all pages: the menu, the header with the connected node, and the banner for a
-// lost connection.
+// The layout around all pages: the menu, the header with the connected node, and the banners for
+// problems and for a lost connection.
 import { effect, signal } from "@preact/signals";
 import { useEffect } from "preact/hooks";
 import { dashboardUrlOf } from "./dashboard-url.ts";
@@ -15,6 +15,7 @@ import {
 } from "./live.ts";
 import { Login } from "./login.tsx";
 import { pages } from "./pages.ts";
+import { AlertList } from "./components/alert-list.tsx";
 import { Icon } from "./components/icon.tsx";
 import { Loading } from "./components/states.tsx";
 import { Toasts } from "./components/toast.tsx";
@@ -79,6 +80,7 @@ export function Shell() {
         class={connectionStatus.value === "lost" ? "old" : ""}
       >
         <ConnectionLostBanner />
+        <AlertList page={open.name} />
         <View />
       </main>
       <Shortcuts />

@@ -443,13 +443,25 @@ test.each(ROWS)("$code appears in every view, and clears", async (row) => {
 test.each([
   { nodes: 4, prefix: "bull:mail", usage: 0.4, when: "at about" },
   { nodes: 3, prefix: "bull:mail", usage: 0.75, when: "as soon as a host is added" },
-])("the warning of a split $when names its keys only in the text", async (row) => {
+])("the warning of a split $when names its keys only to operators", async (row) => {
   const scene = await start(row.nodes);
   await runJobs(scene, row.prefix, row.usage);
-  const { text, metrics } = viewsOf(scene.site.fleet, scene.observer);
-  expect(text).toContain(`warning: the cluster will split ${row.when}`);
+  const { text, metrics, banners } = viewsOf(scene.site.fleet, scene.observer);
+  expect(text).toContain(`warning: [costly-split-ahead] the cluster will split ${row.when}`);
   expect(text).toContain("This affects the keys bull:mail:*.");
+  expect(banners.join()).toContain("This affects the keys bull:mail:*");
+  expect(text).not.toContain("shard-split-size");
   expect(metrics + JSON.stringify(problemsAt(scene.observer))).not.toContain("bull");
+});
+
+test("the remedy for a split names shard-split-size if that setting causes it", async () => {
+  const scene = await start(3);
+  await runJobs(scene, "bull:mail", 0.01);
+  await scene.site.command("CONFIG SET shard-split-size 2mb");
+  await scene.site.advance(2_000);
+  expect(problemsAt(scene.observer)).toMatchObject([
+    { code: "costly-split-ahead", remedy: expect.stringContaining("shard-split-size") },
+  ]);
 });
 
 test.each([

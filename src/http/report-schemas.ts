@@ -147,6 +147,7 @@ export const stateSchema: z.ZodType<StateReport> = z
     cluster: clusterSchema,
     totals,
     problems: z.array(healthProblem).describe("The cluster's problems, the most severe first"),
+    tolerance: z.string().nullable().describe("How many more failures are tolerated, as text"),
     uptimeSeconds: z.number(),
     keys: z.number(),
     clients: z.number(),

@@ -1,5 +1,6 @@
 // The server's interface to sharding. Reports the state of each shard, and turns operator requests
 // into changes of the placement plan, the desired layout that all nodes work toward.
+import type { SplitOutlook } from "../cluster/rebalance/planner/growth-policy.ts";
 import { DbError } from "../base/errors.ts";
 import { SLOT_COUNT } from "../base/slot.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
@@ -218,7 +219,7 @@ export class ClusterSharding {
   }
 
   /** See `CrossShardPolicy.costlySplit`. */
-  get costlySplit(): string | null {
+  get costlySplit(): SplitOutlook | null {
     return this.#cluster.node.crossShard.costlySplit;
   }
 

@@ -11,7 +11,11 @@ test("banners have a level and an address, and combine nodes with the same probl
     ["no-failover", "degraded", [], "no failover"],
   ].map(([code, severity, nodes, summary]) => ({ code, severity, nodes, summary, remedy: "Act" }));
   const nodes = [1, 2, 3].map((id) => ({ id, host: "db", port: 7000 + id }));
-  const alerts = alertsOf({ problems, cluster: { nodes } } as unknown as StateReport);
+  const alerts = alertsOf(
+    { problems, tolerance: "1 down", cluster: { nodes } } as unknown as StateReport,
+    null,
+  );
+  expect(alerts.map(({ tolerance }) => tolerance)).toEqual(["1 down", null, null]);
   expect(alerts.map(({ level, title, advice }) => `${level}: ${title}. ${advice}`)).toEqual([
     "bad: The disk of node 1 (db:7001) is full (also reported for node 2). Act.",
     "warning: Node 3 (db:7003) is down. Act.",

@@ -71,6 +71,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
 
   test("opens without a login and reports a healthy cluster", async () => {
     await seen("The cluster is healthy.");
+    await seen("3 voters, tolerates 1 failure.");
     await seen(/^Leader$/);
     await expect.poll(() => tab.page.locator("canvas").count(), POLL_OPTIONS).toBe(7);
     // Nodes without a zone or host label are not grouped.
@@ -340,6 +341,12 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     expect(await scopeOf(page.getByLabel("maxclients"))).toBe("This node, until it restarts");
     expect(await cluster.send(leader, "CONFIG", "GET", "balance")).toContain("advise");
     expect(await page.locator(".settings").innerText()).not.toContain("`");
+    await page.getByLabel("Show compatibility settings").check();
+    for (const name of ["appendfsync", "appendonly", "activedefrag", "hz", "tls-cluster"]) {
+      const row = page.getByRole("listitem").filter({ has: page.getByText(name, { exact: true }) });
+      expect(await row.innerText()).toMatch(/Read-only|No effect in Kvorum/);
+      expect(await row.getByRole("button").count()).toBe(0);
+    }
     await open("Users");
     await button("New user").click();
     await page.getByLabel("Name").fill("ada");
@@ -452,6 +459,10 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the dashboard", () =
     await seen("Under-replicated");
     await open("Overview");
     await seen(/summed over 2 of 3 nodes \(no data from node \d\)/);
+    for (const name of ["Events", "Users", "Console"]) {
+      await open(name);
+      await seen("3 voters, 1 down: one more failure will block writes.");
+    }
     await open("Cluster");
     // The page's node is a follower at this point, so it has the leader perform the removal.
     await row.getByRole("button", { name: "Remove…" }).click();

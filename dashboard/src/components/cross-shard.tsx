@@ -40,15 +40,17 @@ export function SplitPrefixes() {
   );
 }
 
+/** Requests the key prefixes of cross-shard operations, which need a further permission. */
+export async function loadPrefixes(): Promise<CrossShardPrefix[]> {
+  const path = "/v1/cluster/shards/prefixes";
+  return (await requestJson<{ prefixes: CrossShardPrefix[] }>("GET", path)).prefixes;
+}
+
 function Prefixes() {
-  const loaded = useLoaded(
-    () => requestJson<{ prefixes: CrossShardPrefix[] }>("GET", "/v1/cluster/shards/prefixes"),
-    [],
-    POLL_MS,
-  );
+  const loaded = useLoaded(loadPrefixes, [], POLL_MS);
   return (
     <LoadedView loaded={loaded}>
-      {({ prefixes }) => (
+      {(prefixes) => (
         <Table
           columns={["Key prefix", "Share of cross-shard operations"]}
           rows={prefixes.map(({ prefix, permille }) => [prefix, formatPercent(permille / 1000)])}

@@ -5,10 +5,8 @@ import type {
   StandbyReport,
   RedisReplicaReport,
 } from "../../../src/server/report/types.ts";
-import { alertsOf } from "../alerts.ts";
 import { formatTime, formatCount, formatSize, formatDuration } from "../format.ts";
 import { connectionStatus, self, state } from "../live.ts";
-import { AlertList } from "../components/alert-list.tsx";
 import { BackupTable } from "../components/backups.tsx";
 import { Icon } from "../components/icon.tsx";
 import { NoState } from "../components/no-state.tsx";
@@ -33,9 +31,6 @@ export function Backups() {
   const isLive = connectionStatus.value === "live";
   return (
     <div class="stack">
-      {isLive && (
-        <AlertList alerts={alertsOf(now).filter(({ code }) => /^(backup|standby)-/.test(code))} />
-      )}
       {isLive && newest?.isOld === false && <NewestBackup backup={newest} />}
       <BackupLocations backups={backups} />
       {following !== null && <PrimaryCluster following={following} />}

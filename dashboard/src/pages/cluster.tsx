@@ -1,7 +1,6 @@
 // The Cluster page: nodes, replica placement, shards and the balancer. Each admin operation shows a
 // dry run before it is confirmed.
 import { useState } from "preact/hooks";
-import { alertsOf } from "../alerts.ts";
 import { requestJson } from "../api.ts";
 import type {
   ClusterReport,
@@ -9,8 +8,7 @@ import type {
   NodeReport,
 } from "../../../src/server/report/types.ts";
 import { COSTLY_SPLIT } from "../../../src/server/report/health/problem.ts";
-import { connectionStatus, state } from "../live.ts";
-import { AlertList } from "../components/alert-list.tsx";
+import { state } from "../live.ts";
 import { Balance } from "../components/balance.tsx";
 import { NodeTable } from "../components/cluster-tables.tsx";
 import { SplitPrefixes } from "../components/cross-shard.tsx";
@@ -76,7 +74,6 @@ export function Cluster() {
   const isSharded = cluster.shards.length > 1;
   return (
     <div class="stack">
-      {connectionStatus.value === "live" && <AlertList alerts={alertsOf(now)} />}
       {now.problems.some(({ code }) => code === COSTLY_SPLIT) && <SplitPrefixes />}
       <section class="panel">
         <header>

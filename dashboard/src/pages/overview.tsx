@@ -1,6 +1,6 @@
 // The Overview page: cluster health, key metrics, charts, nodes, shards and backups.
-import { alertsOf } from "../alerts.ts";
 import {
+  capitalized,
   formatCount,
   pluralize,
   formatPercent,
@@ -10,7 +10,6 @@ import {
 } from "../format.ts";
 import type { StateReport, ClusterTotals } from "../../../src/server/report/types.ts";
 import { connectionStatus, state } from "../live.ts";
-import { AlertList } from "../components/alert-list.tsx";
 import { BackupTable } from "../components/backups.tsx";
 import { Chart } from "../components/chart.tsx";
 import { ChartGroup, useCharts } from "../components/chart-group.tsx";
@@ -58,22 +57,20 @@ export function Overview() {
   );
 }
 
-function Health({ state: now }: { state: StateReport }) {
-  const alerts = alertsOf(now);
-  const { nodes, shards } = now.cluster;
-  if (alerts.length === 0) {
-    return (
-      <p class="health good">
-        <Icon name="check" />
-        <span>
-          <strong>The cluster is healthy.</strong> All {pluralize(nodes.length, "node")} are up, and{" "}
-          {shards.length === 1 ? "the shard has" : `all ${formatCount(shards.length)} shards have`}{" "}
-          a leader.
-        </span>
-      </p>
-    );
-  }
-  return <AlertList alerts={alerts} />;
+/** As in `kvorum status`, a cluster that has only warnings is healthy. */
+function Health({ state: { problems, tolerance, cluster } }: { state: StateReport }) {
+  if (problems.some(({ severity }) => severity !== "warning")) return null;
+  const { nodes, shards } = cluster;
+  return (
+    <p class="health good">
+      <Icon name="check" />
+      <span>
+        <strong>The cluster is healthy.</strong> All {pluralize(nodes.length, "node")} are up, and{" "}
+        {shards.length === 1 ? "the shard has" : `all ${formatCount(shards.length)} shards have`} a
+        leader. {tolerance !== null && `${capitalized(tolerance)}.`}
+      </span>
+    </p>
+  );
 }
 
 function Metrics({ state: now }: { state: StateReport }) {

@@ -40,10 +40,11 @@ export function viewsOf({ machines }: Fleet, observer: Machine): HealthViews {
     };
   });
   const { nodeId, problems } = statusReport(resp);
+  const prefixes = resp.node.sharding.crossShardPrefixes();
   return {
-    text: statusText(nodes, Infinity, resp.node.sharding.crossShardPrefixes()),
+    text: statusText(nodes, Infinity, prefixes),
     json: JSON.parse(statusJson(nodes)) as HealthViews["json"],
-    banners: alertsOf(state).map(({ title }) => title),
+    banners: alertsOf(state, prefixes).map(({ title }) => title),
     metrics: serverMetricsText(resp),
     holdsPod: problems.some(({ neededNodes }) => neededNodes.includes(nodeId)),
   };

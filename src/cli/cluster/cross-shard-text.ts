@@ -3,10 +3,8 @@
 import { fieldsOf, numberOf } from "../../client/replies.ts";
 import { type ClientAddress, withAddress } from "../../client/resp-client.ts";
 import { itemsOf, textOf } from "../../resp/reply-reader.ts";
-import { COSTLY_SPLIT, type Problem } from "../../server/report/health/problem.ts";
+import { PREFIXES_SHOWN } from "../../server/report/health/problem-text.ts";
 import type { CrossShardPrefix, CrossShardReport } from "../../server/report/types.ts";
-
-const PREFIXES_SHOWN = 3;
 
 /** Returns the key prefixes of cross-shard operations, or null if the node does not reveal them. */
 export async function readPrefixes(seed: ClientAddress): Promise<CrossShardPrefix[] | null> {
@@ -15,16 +13,6 @@ export async function readPrefixes(seed: ClientAddress): Promise<CrossShardPrefi
   return itemsOf(reply)
     .map(fieldsOf)
     .map((row) => ({ prefix: textOf(row.get("prefix")), permille: numberOf(row.get("permille")) }));
-}
-
-/** Returns the summary of a problem, with the key prefixes if it concerns them. */
-export function summaryWithPrefixes(
-  { code, summary }: Problem,
-  prefixes: readonly CrossShardPrefix[] | null,
-): string {
-  const shown = (prefixes ?? []).slice(0, PREFIXES_SHOWN).map(({ prefix }) => prefix);
-  if (code !== COSTLY_SPLIT || shown.length === 0) return summary;
-  return `${summary}. This affects the keys ${shown.join(", ")}`;
 }
 
 /** Returns no lines if no operations cross shards. */

@@ -103,32 +103,32 @@ test.each([
     name: "one node",
     status: cluster(node(1, "leader", { voters: 1 })),
     says: [
-      "degraded: single node: no replication and no failover. Add two nodes with kvorum " +
-        "server --join [no-failover]",
+      "degraded: [no-failover] single node: no replication and no failover. Add two nodes " +
+        "with kvorum server --join",
     ],
   },
   {
     name: "two nodes",
     status: cluster(node(1, "leader", { voters: 1 }), node(2, "learner")),
     says: [
-      "degraded: no failover yet: 2 nodes, one voter and one learner. Add a third node " +
-        "[no-failover]",
+      "degraded: [no-failover] no failover yet: 2 nodes, one voter and one learner. Add a " +
+        "third node",
     ],
   },
   {
     name: "three nodes, two of them new",
     status: cluster(node(1, "leader", { voters: 1 }), node(2, "learner"), node(3, "learner")),
     says: [
-      "degraded: no failover yet: 3 nodes, and only one of them votes. Wait until the " +
-        "learners have caught up [no-failover]",
+      "degraded: [no-failover] no failover yet: 3 nodes, and only one of them votes. Wait " +
+        "until the learners have caught up",
     ],
   },
   {
     name: "two workers on one host",
     status: cluster(node(1, "leader", { voters: 1, hosts: 1 }), node(2, "learner")),
     says: [
-      "degraded: single host: no replicas on other hosts and no failover. Add two hosts " +
-        "with kvorum server --join [no-failover]",
+      "degraded: [no-failover] single host: no replicas on other hosts and no failover. Add " +
+        "two hosts with kvorum server --join",
     ],
   },
   {
@@ -138,8 +138,8 @@ test.each([
       ...[2, 3, 4].map((id) => node(id, "learner")),
     ),
     says: [
-      "degraded: no failover yet: 2 hosts, and only one of them votes. Add a third host " +
-        "[no-failover]",
+      "degraded: [no-failover] no failover yet: 2 hosts, and only one of them votes. Add a " +
+        "third host",
     ],
   },
   {
@@ -151,8 +151,8 @@ test.each([
     name: "one of three down",
     status: cluster(LEADER, node(2, "follower"), down(3)),
     says: [
-      "degraded: node 3 is down. Start it, or check its network. If it will not return, " +
-        "run kvorum node remove [node-down]",
+      "degraded: [node-down] node 3 is down. Start it, or check its network. If it will not " +
+        "return, run kvorum node remove",
       "3 voters, 1 down: one more failure will block writes",
       "127.0.0.1:7003 is unreachable: connect ECONNREFUSED",
     ],
@@ -165,8 +165,8 @@ test.each([
       down(5),
     ),
     says: [
-      "degraded: node 5 is down. Start it, or check its network. If it will not return, " +
-        "run kvorum node remove [node-down]",
+      "degraded: [node-down] node 5 is down. Start it, or check its network. If it will not " +
+        "return, run kvorum node remove",
       "5 voters, 1 down: tolerates 1 more failure",
       "127.0.0.1:7005 is unreachable: connect ECONNREFUSED",
     ],
@@ -175,8 +175,8 @@ test.each([
     name: "a learner down",
     status: cluster(LEADER, node(2, "follower"), node(3, "follower"), down(4)),
     says: [
-      "degraded: node 4 is down. Start it, or check its network. If it will not return, " +
-        "run kvorum node remove [node-down]",
+      "degraded: [node-down] node 4 is down. Start it, or check its network. If it will not " +
+        "return, run kvorum node remove",
       "3 voters, tolerates 1 failure",
       "127.0.0.1:7004 is unreachable: connect ECONNREFUSED",
     ],
@@ -185,11 +185,11 @@ test.each([
     name: "no leader",
     status: cluster(node(2, "candidate", { leaderId: 0 }), down(1), down(3)),
     says: [
-      "critical: no leader: reads and writes fail with CLUSTERDOWN. 1 of 3 voters " +
-        "reachable, but a quorum requires 2. Start the other voters; if their data is " +
-        "lost, see docs/operations/disaster-recovery.md [no-leader]",
-      "degraded: node 1 is down (also reported for node 3). Start it, or check its " +
-        "network [node-down]",
+      "critical: [no-leader] no leader: reads and writes fail with CLUSTERDOWN. 1 of 3 " +
+        "voters reachable, but a quorum requires 2. Start the other voters; if their data is " +
+        "lost, see docs/operations/disaster-recovery.md",
+      "degraded: [node-down] node 1 is down (also reported for node 3). Start it, or check " +
+        "its network",
       "127.0.0.1:7001 is unreachable: connect ECONNREFUSED",
       "127.0.0.1:7003 is unreachable: connect ECONNREFUSED",
     ],
@@ -203,11 +203,11 @@ test.each([
       ),
     ),
     says: [
-      "critical: no leader: reads and writes fail with CLUSTERDOWN. 1 of 3 voters " +
-        "reachable, but a quorum requires 2. The quorum is lost, because nodes without " +
-        "data cannot vote: see docs/operations/disaster-recovery.md [no-leader]",
-      "degraded: node 1 is down (also reported for node 3). Start it, or check its " +
-        "network [node-down]",
+      "critical: [no-leader] no leader: reads and writes fail with CLUSTERDOWN. 1 of 3 " +
+        "voters reachable, but a quorum requires 2. The quorum is lost, because nodes without " +
+        "data cannot vote: see docs/operations/disaster-recovery.md",
+      "degraded: [node-down] node 1 is down (also reported for node 3). Start it, or check " +
+        "its network",
       "node 1 has no data, and cannot join until the cluster has a leader",
       "node 3 has no data, and cannot join until the cluster has a leader",
     ],
@@ -216,11 +216,11 @@ test.each([
     name: "an election",
     status: cluster(node(1, "follower", { leaderId: 0 }), node(2, "candidate"), down(3)),
     says: [
-      "critical: no leader: reads and writes fail with CLUSTERDOWN. An election is in " +
-        "progress, or the nodes cannot reach each other. If this persists, see " +
-        "docs/operations/disaster-recovery.md [no-leader]",
-      "degraded: node 3 is down. Start it, or check its network. If it will not return, " +
-        "run kvorum node remove [node-down]",
+      "critical: [no-leader] no leader: reads and writes fail with CLUSTERDOWN. An election " +
+        "is in progress, or the nodes cannot reach each other. If this persists, see " +
+        "docs/operations/disaster-recovery.md",
+      "degraded: [node-down] node 3 is down. Start it, or check its network. If it will not " +
+        "return, run kvorum node remove",
       "127.0.0.1:7003 is unreachable: connect ECONNREFUSED",
     ],
   },
@@ -232,8 +232,8 @@ test.each([
       node(3, "follower"),
     ),
     says: [
-      "critical: node 1 rejects writes: MISCONF the disk is full. Writes resume when you " +
-        "delete keys, or add memory or disk space [writes-rejected]",
+      "critical: [writes-rejected] node 1 rejects writes: MISCONF the disk is full. Writes " +
+        "resume when you delete keys, or add memory or disk space",
       "3 voters, tolerates 1 failure",
     ],
   },
@@ -258,11 +258,11 @@ test.each([
       node(3, "follower", { scrub: { ...SCRUB, mendedEntries: 1, damagedEntries: 2 } }),
     ),
     says: [
-      "critical: node 3 has 2 corrupt entries on its disk, and commands that need the " +
-        "data fail. Start any nodes that are down. If no replica is intact, restore a " +
-        "backup [data-corrupt]",
-      "warning: node 2 has repaired 1 corrupt entry on its disk (also reported for node " +
-        "3). Check the disk, and replace the node if it happens again [data-repaired]",
+      "critical: [data-corrupt] node 3 has 2 corrupt entries on its disk, and commands that " +
+        "need the data fail. Start any nodes that are down. If no replica is intact, restore a " +
+        "backup",
+      "warning: [data-repaired] node 2 has repaired 1 corrupt entry on its disk (also " +
+        "reported for node 3). Check the disk, and replace the node if it happens again",
       "3 voters, tolerates 1 failure",
     ],
   },
@@ -286,8 +286,8 @@ test.each([
     name: "a follower with a full disk",
     status: cluster(LEADER, node(2, "follower", { isLogFull: true }), node(3, "follower")),
     says: [
-      "critical: the disk of node 2 is full. Delete keys or free disk space, but do not " +
-        "delete files in the data directory [log-full]",
+      "critical: [log-full] the disk of node 2 is full. Delete keys or free disk space, but " +
+        "do not delete files in the data directory",
       "3 voters, 1 behind: one more failure will block writes",
     ],
   },
@@ -299,13 +299,12 @@ test.each([
       node(3, "follower", { room: { ...ROOM, freeBytes: 2 ** 29, isFull: true } }),
     ),
     says: [
-      "critical: the disk of node 3 is too full for new data (512.0 MiB free, 1.0 GiB " +
-        "needed for maintenance). Delete keys or free disk space [disk-full]",
-      "warning: the disk of node 1 will be full in 3.0 h at the current rate (9.0 GiB " +
-        "free, 1.0 GiB needed for maintenance). Free disk space or enlarge the disk " +
-        "[disk-low]",
-      "warning: the disk of node 2 is low on space (1.5 GiB free, 1.0 GiB needed for " +
-        "maintenance). Free disk space or enlarge the disk [disk-low]",
+      "critical: [disk-full] the disk of node 3 is too full for new data (512.0 MiB free, " +
+        "1.0 GiB needed for maintenance). Delete keys or free disk space",
+      "warning: [disk-low] the disk of node 1 will be full in 3.0 h at the current rate (9.0 " +
+        "GiB free, 1.0 GiB needed for maintenance). Free disk space or enlarge the disk",
+      "warning: [disk-low] the disk of node 2 is low on space (1.5 GiB free, 1.0 GiB needed " +
+        "for maintenance). Free disk space or enlarge the disk",
       "3 voters, tolerates 1 failure",
     ],
   },
@@ -317,9 +316,9 @@ test.each([
       node(3, "follower"),
     ),
     says: [
-      "critical: node 1 rejects writes: OOM node 3 is at its maxmemory (also reported " +
-        "for node 2). Writes resume when you delete keys, or add memory or disk space " +
-        "[writes-rejected]",
+      "critical: [writes-rejected] node 1 rejects writes: OOM node 3 is at its maxmemory " +
+        "(also reported for node 2). Writes resume when you delete keys, or add memory or disk " +
+        "space",
       "3 voters, tolerates 1 failure",
     ],
   },
@@ -331,8 +330,8 @@ test.each([
       node(3, "follower"),
     ),
     says: [
-      "degraded: node 2 is behind (5.3 MiB, 12 s). If it does not catch up and is not " +
-        "receiving a snapshot, check its disk and network [node-lagging]",
+      "degraded: [node-lagging] node 2 is behind (5.3 MiB, 12 s). If it does not catch up " +
+        "and is not receiving a snapshot, check its disk and network",
       "3 voters, 1 behind: one more failure will block writes",
     ],
   },
@@ -349,8 +348,8 @@ test.each([
       node(4, "follower", { transfers: [transfer] }),
     ),
     says: [
-      "degraded: node 4 is behind (8.4 GiB, 90 s). If it does not catch up and is not " +
-        "receiving a snapshot, check its disk and network [node-lagging]",
+      "degraded: [node-lagging] node 4 is behind (8.4 GiB, 90 s). If it does not catch up " +
+        "and is not receiving a snapshot, check its disk and network",
       "3 voters, tolerates 1 failure",
       "node 4 is receiving a snapshot from node 1: 1.0 GiB of 4.0 GiB, 32.0 MiB/s, 96 s " +
         "left (attempt 2)",
@@ -381,8 +380,8 @@ test.each([
     name: "a new node that does not know the members yet",
     status: cluster(node(4, "follower", { voters: 0, leaderId: 0, transfers: [transfer] })),
     says: [
-      "critical: this node is still joining. For the whole cluster, connect to another " +
-        "member [no-leader]",
+      "critical: [no-leader] this node is still joining. For the whole cluster, connect to " +
+        "another member",
       "node 4 is receiving a snapshot from node 1: 1.0 GiB of 4.0 GiB, 32.0 MiB/s, 96 s left",
     ],
   },
@@ -394,8 +393,8 @@ test.each([
       start: { percent: 41.7, leftMs: 12_000 },
     }),
     says: [
-      "degraded: node 3 is down. Start it, or check its network. If it will not return, " +
-        "run kvorum node remove [node-down]",
+      "degraded: [node-down] node 3 is down. Start it, or check its network. If it will not " +
+        "return, run kvorum node remove",
       "3 voters, 1 down: one more failure will block writes",
       "node 3 is starting: 41% of its data loaded, 12 s left",
     ],
@@ -408,8 +407,8 @@ test.each([
       node(3, "follower"),
     ),
     says: [
-      "degraded: node 2 has not responded to the leader yet. If it does not catch up and " +
-        "is not receiving a snapshot, check its disk and network [node-lagging]",
+      "degraded: [node-lagging] node 2 has not responded to the leader yet. If it does not " +
+        "catch up and is not receiving a snapshot, check its disk and network",
       "3 voters, 1 behind: one more failure will block writes",
     ],
   },
@@ -432,10 +431,10 @@ test.each([
       down(5),
     ),
     says: [
-      "degraded: node 5 is down. Start it, or check its network. If it will not return, " +
-        "run kvorum node remove [node-down]",
-      "degraded: node 4 is behind (9 B, 3 s). If it does not catch up and is not " +
-        "receiving a snapshot, check its disk and network [node-lagging]",
+      "degraded: [node-down] node 5 is down. Start it, or check its network. If it will not " +
+        "return, run kvorum node remove",
+      "degraded: [node-lagging] node 4 is behind (9 B, 3 s). If it does not catch up and is " +
+        "not receiving a snapshot, check its disk and network",
       "5 voters, 1 down, 1 behind: one more failure will block writes",
       "127.0.0.1:7005 is unreachable: connect ECONNREFUSED",
     ],
@@ -448,8 +447,8 @@ test.each([
       node(3, "follower", { appliedIndex: 5_000 }),
     ),
     says: [
-      "degraded: node 2 is behind (4990 entries). If it does not catch up and is not " +
-        "receiving a snapshot, check its disk and network [node-lagging]",
+      "degraded: [node-lagging] node 2 is behind (4990 entries). If it does not catch up and " +
+        "is not receiving a snapshot, check its disk and network",
       "3 voters, 1 behind: one more failure will block writes",
     ],
   },
@@ -468,9 +467,9 @@ test.each([
       ),
     ),
     says: [
-      "critical: no leader for shard 2: commands on its keys wait, then fail. Start the " +
-        "nodes that are down; if their data is lost, see kvorum shard abandon in " +
-        "docs/operations/disaster-recovery.md [shard-unavailable]",
+      "critical: [shard-unavailable] no leader for shard 2: commands on its keys wait, then " +
+        "fail. Start the nodes that are down; if their data is lost, see kvorum shard abandon " +
+        "in docs/operations/disaster-recovery.md",
       "3 voters, tolerates 1 failure",
     ],
   },
@@ -489,8 +488,12 @@ test("warns about certificates that expire soon or have expired", () => {
   );
   const lines = adviceOn(status).filter((sentence) => sentence.includes("certificate"));
   expect(lines).toEqual([
-    expect.stringMatching(/^critical: a certificate of node 2 expired on 20/),
-    expect.stringMatching(/^warning: a certificate of node 1 expires in 9 days, on 20/),
+    expect.stringMatching(
+      /^critical: \[certificate-expired] a certificate of node 2 expired on 20/,
+    ),
+    expect.stringMatching(
+      /^warning: \[certificate-expiring] a certificate of node 1 expires in 9 days, on 20/,
+    ),
   ]);
 });
 
@@ -631,7 +634,7 @@ test.each([
   const shards = [1, 2, 3, 4].map((id) => ({ id, slots: 4096, leader: id < 3 ? 1 : 0 }));
   const leader = node(1, "leader", { voters: 5, hosts: 5, sharing, shards });
   expect(adviceOn(cluster(leader, ...MEMBERS.slice(1), down(4), down(5)))[0]).toContain(
-    `critical: no leader for ${subject}:`,
+    `critical: [shard-unavailable] no leader for ${subject}:`,
   );
 });
 
@@ -658,9 +661,9 @@ test("with several shards, the table shows how many of them each node leads", ()
 test("long lines wrap between words at the width of the terminal", () => {
   const status = cluster(node(1, "leader", { voters: 1 }));
   expect(statusText(status, 50).split("\n").slice(3)).toEqual([
-    "  degraded: single node: no replication and no",
-    "    failover. Add two nodes with kvorum server",
-    "    --join [no-failover]",
+    "  degraded: [no-failover] single node: no",
+    "    replication and no failover. Add two nodes",
+    "    with kvorum server --join",
   ]);
 });
 

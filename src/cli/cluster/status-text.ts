@@ -8,7 +8,7 @@ import type {
   StatusReport,
 } from "../../server/report/types.ts";
 import { type QueriedNode, startupText } from "./cluster-status.ts";
-import { crossShardLines, summaryWithPrefixes } from "./cross-shard-text.ts";
+import { crossShardLines } from "./cross-shard-text.ts";
 import { standbyText } from "./standby-text.ts";
 import { busyValueLines, scrubLines } from "./scrub-text.ts";
 import { placementLines } from "./placement-text.ts";
@@ -24,7 +24,7 @@ import {
 } from "./status-health.ts";
 import { hasDifferentShards, nodeTable } from "./status-table.ts";
 import type { Problem } from "../../server/report/health/problem.ts";
-import { groupProblems } from "../../server/report/health/problem-text.ts";
+import { groupProblems, summaryWithPrefixes } from "../../server/report/health/problem-text.ts";
 import { wrapIndented } from "../../terminal/text-table.ts";
 
 type QueriedNodes = readonly QueriedNode[];
@@ -82,7 +82,8 @@ function adviceOnMembers(nodes: QueriedNodes, prefixes: Prefixes): string[] {
   return [
     ...groupProblems(problems).map((problem) => {
       const { severity, remedy, code } = problem;
-      return `${severity}: ${summaryWithPrefixes(problem, prefixes)}. ${remedy} [${code}]`;
+      // A remedy can end with a command, after which the code would look like an argument.
+      return `${severity}: [${code}] ${summaryWithPrefixes(problem, prefixes)}. ${remedy}`;
     }),
     ...(tolerance === null ? [] : [isHealthy ? `healthy: ${tolerance}` : tolerance]),
     ...(leader === null ? [] : placementLines(placementOf(problems, leader), leader.hosts)),

@@ -16,7 +16,7 @@ import type { RespServer } from "../core/resp-server.ts";
 import type { TrafficRates } from "../core/cron.ts";
 import { peerTlsOf } from "../join-command.ts";
 import { backupReports } from "./backup-report.ts";
-import { nodeHealthOf, problemsOf } from "./health/server-health.ts";
+import { clusterHealthOf, nodeHealthOf } from "./health/server-health.ts";
 import { migratingSlotCount, splittingShardsOf } from "./pending-splits.ts";
 import { slotCount } from "./shard-sums.ts";
 import { STAGES } from "../../replica/operations/stage-histograms.ts";
@@ -43,7 +43,7 @@ export function clusterReport({ identity, report }: NodeView): ClusterReport {
 /** Returns this node's status and the problems of the cluster, for `kvorum status`. */
 export function statusReport(server: RespServer): StatusReport & Pick<StateReport, "problems"> {
   const status = nodeStatus(server);
-  return { ...status, problems: problemsOf(server, status) };
+  return { ...status, problems: clusterHealthOf(server, status).problems };
 }
 
 /** Returns this node's status without the problems. */
@@ -166,7 +166,7 @@ export function stateReport(server: RespServer): StateReport {
     atMs: server.nowMs(),
     cluster: clusterReport(node),
     totals: clusterTotals(server),
-    problems: statusReport(server).problems,
+    ...clusterHealthOf(server, nodeStatus(server)),
     uptimeSeconds: Math.floor((server.clock.monotonicMs() - server.startedMs) / 1000),
     keys: keyCount(keyspace),
     clients: server.sessions.counted,

@@ -430,6 +430,8 @@ export interface StateReport extends Pick<
   readonly cluster: ClusterReport;
   readonly totals: ClusterTotals;
   readonly problems: readonly Problem[];
+  /** How many more failures the cluster tolerates. Null without a leader or a second voter. */
+  readonly tolerance: string | null;
   readonly uptimeSeconds: number;
   /** The number of keys in the whole cluster, counting each key once. */
   readonly keys: number;

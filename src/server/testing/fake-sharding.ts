@@ -56,7 +56,7 @@ export class FakeSharding implements ShardingView {
   capacityBytes = 0;
   shortage = null;
   unshardedReason: string | null = null;
-  costlySplit: string | null = null;
+  costlySplit = null;
   transferRateMax = 0;
   splitBytes: number = 32 * 1024 ** 3;
   crossShard: CrossShardReport | null = null;

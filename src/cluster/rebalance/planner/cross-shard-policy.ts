@@ -7,7 +7,7 @@ import { withPairs } from "../colocation/slot-sets.ts";
 import { countHosts } from "../placement/failure-domains.ts";
 import type { ShardPlan } from "../shard-plan.ts";
 import { slotOwnersIn } from "./choose-splits.ts";
-import { capacitySplitOutlook } from "./growth-policy.ts";
+import { capacitySplitOutlook, type SplitOutlook } from "./growth-policy.ts";
 import {
   hasUnknownOrigin,
   type PlanRecommendation,
@@ -91,8 +91,8 @@ export class CrossShardPolicy {
     return result;
   }
 
-  /** Says when a split for capacity will slow down the clients, as a clause, if that is near. */
-  get costlySplit(): string | null {
+  /** Says when a split for capacity will slow down the clients, if that is near. */
+  get costlySplit(): SplitOutlook | null {
     const { shards, policy, guard, loadStats } = this.#deps;
     const { replicationFactor } = policy;
     if (policy.mode !== "on" || !policy.isUnsharded || replicationFactor === null) return null;

@@ -73,17 +73,27 @@ function needsCapacity(view: SizeView): boolean {
   );
 }
 
+/** A coming split of the only shard. */
+export interface SplitOutlook {
+  /** When it will happen, as a clause. */
+  readonly when: string;
+  /** Whether a higher `shard-split-size` would postpone it. */
+  readonly isDueToSetting: boolean;
+}
+
 /**
- * Says, as a clause, when the only shard will be split for capacity. Returns null if its data could
- * still double before that.
+ * Says when the only shard will be split for capacity. Returns null if its data could still double
+ * before that.
  *
  * @param expectsHost True if one more host would let the data be spread, and may soon be added.
  */
-export function capacitySplitOutlook(view: SizeView, expectsHost: boolean): string | null {
-  if (expectsHost && needsCapacity(view)) return "as soon as a host is added";
+export function capacitySplitOutlook(view: SizeView, expectsHost: boolean): SplitOutlook | null {
+  if (expectsHost && needsCapacity(view))
+    return { when: "as soon as a host is added", isDueToSetting: false };
   const nodes = hasSpareHosts(view) ? [...view.capacities.values()] : [];
   const sizes = nodes.map((each) => (each === undefined ? Infinity : capacitySplitBytesOf(each)));
   const [bytes, splitBytes] = [totalBytesOf(view), Math.min(splitSizeOf(view), ...sizes)];
   if (bytes * 2 <= splitBytes) return null;
-  return `at about ${bytesText(Math.round(splitBytes))} of data (now ${bytesText(bytes)})`;
+  const when = `at about ${bytesText(Math.round(splitBytes))} of data (now ${bytesText(bytes)})`;
+  return { when, isDueToSetting: splitBytes === view.splitBytes };
 }

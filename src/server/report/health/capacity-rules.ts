@@ -5,6 +5,8 @@ import { listText } from "./problem-text.ts";
 import type { ClusterFacts, Rule } from "./rule.ts";
 
 const ADD_CAPACITY = "Add a host, raise the memory or disk limit, or delete data";
+const USE_HASH_TAGS =
+  "Give each group of related keys a hash tag, such as the prefix {mail} for a BullMQ queue";
 
 export const capacityRules: readonly Rule<ClusterFacts>[] = [
   {
@@ -58,16 +60,16 @@ export const capacityRules: readonly Rule<ClusterFacts>[] = [
     code: COSTLY_SPLIT,
     severity: "warning",
     meaning: "A split for capacity is near, and would slow down scripts or transactions.",
-    remedy:
-      "Give each group of related keys a hash tag, such as the prefix {mail} for a BullMQ " +
-      "queue, or delete data",
+    remedy: `${USE_HASH_TAGS}, or delete data`,
     find({ server }) {
-      const when = server?.node.sharding.costlySplit ?? null;
-      if (when === null) return null;
+      const outlook = server?.node.sharding.costlySplit ?? null;
+      if (outlook === null) return null;
+      const { when, isDueToSetting } = outlook;
       const summary =
         `the cluster will split ${when}. Scripts and transactions that use several hash slots ` +
         "will then take several times as long, and a job queue can lose most of its throughput";
-      return { summary };
+      const remedy = `${USE_HASH_TAGS}, raise the setting shard-split-size, or delete data`;
+      return { summary, ...(isDueToSetting && { remedy }) };
     },
   },
 ];

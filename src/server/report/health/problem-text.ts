@@ -1,7 +1,9 @@
-// Formats problems for display. The dashboard also uses this file, so it imports only types.
-import type { Problem } from "./problem.ts";
+// Formats problems for display. The dashboard also uses this file, so it imports no server code.
+import type { CrossShardPrefix } from "../types.ts";
+import { COSTLY_SPLIT, type Problem } from "./problem.ts";
 
 const IDS_SHOWN = 16;
+export const PREFIXES_SHOWN = 3;
 
 /** Returns text such as `shard 2` or `nodes 1, 3`. */
 export function listText(noun: string, ids: readonly number[]): string {
@@ -22,4 +24,14 @@ export function groupProblems(problems: readonly Problem[]): Problem[] {
     const summary = `${first!.summary} (also reported for ${listText("node", others)})`;
     return Object.assign({}, first, { summary, nodes: first!.nodes.concat(others) });
   });
+}
+
+/** Returns the summary of a problem, with the key prefixes if it concerns them. */
+export function summaryWithPrefixes(
+  { code, summary }: Problem,
+  prefixes: readonly CrossShardPrefix[] | null,
+): string {
+  const shown = (prefixes ?? []).slice(0, PREFIXES_SHOWN).map(({ prefix }) => prefix);
+  if (code !== COSTLY_SPLIT || shown.length === 0) return summary;
+  return `${summary}. This affects the keys ${shown.join(", ")}`;
 }

@@ -3,9 +3,10 @@
 import { lagText } from "../../../base/durations.ts";
 import type { NodeHealth, NodeProblem } from "../../../transport/generated/messages.ts";
 import type { RespServer } from "../../core/resp-server.ts";
-import type { StatusReport } from "../types.ts";
+import type { StateReport, StatusReport } from "../types.ts";
 import { type Problem, SEVERITIES } from "./problem.ts";
-import { clusterProblems, nodeProblems } from "./problems.ts";
+import { clusterProblems, impairedNodes, nodeProblems } from "./problems.ts";
+import { toleranceText } from "./quorums.ts";
 import type { MemberFacts } from "./rule.ts";
 
 function ownProblems(server: RespServer): Problem[] {
@@ -37,8 +38,11 @@ export function nodeHealthOf(server: RespServer): NodeHealth {
   };
 }
 
-/** Returns the problems of the whole cluster, as this node sees them. */
-export function problemsOf(server: RespServer, report: StatusReport): Problem[] {
+/** Returns the health of the whole cluster, as this node sees it. */
+export function clusterHealthOf(
+  server: RespServer,
+  report: StatusReport,
+): Pick<StateReport, "problems" | "tolerance"> {
   const nodes = server.node.report.nodes();
   const members = nodes.map(
     ({ id, isOnline, isVoter, downMs, isBehind, lagBytes, lagMs }): MemberFacts => {
@@ -58,7 +62,10 @@ export function problemsOf(server: RespServer, report: StatusReport): Problem[] 
       ? sent.concat(nodeProblems({ nodeId: id, nowMs: server.clock.wallMs(), isLogFull }))
       : sent;
   });
-  return clusterProblems({ report, members, server }, reported);
+  const facts = { report, members, server };
+  const problems = clusterProblems(facts, reported);
+  const hasLeader = members.some(({ id, isUp }) => isUp && id === report.leaderId);
+  return { problems, tolerance: hasLeader ? toleranceText(facts, impairedNodes(problems)) : null };
 }
 
 function received(nodeId: number, problem: NodeProblem): Problem {
