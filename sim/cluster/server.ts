@@ -281,6 +281,7 @@ function identityOf(host: SimHost, cluster: ClusterNode): NodeIdentity {
     httpPort: 0,
     loopbackOnly: true,
     announcesCluster: false,
+    isStandalone: false,
     clientsUseTls: false,
     tlsSettings: {},
     debugAllowed: false,

@@ -124,6 +124,7 @@ export const LOG_MESSAGES = [
   "Redis replica needs a full resync",
   "protocol error from client",
   "cross-protocol request from client",
+  "client may have chosen cluster mode",
   "command failed after its reply",
   "script log message",
   "cluster setting applied",

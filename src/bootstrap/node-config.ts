@@ -17,6 +17,8 @@ export interface NodeConfig {
   readonly clusterPort: number;
   /** True if the main port presents the node as a Redis Cluster. */
   readonly announcesCluster: boolean;
+  /** True with `cluster-enabled no`: the main port rejects the commands of Redis Cluster. */
+  readonly isStandalone: boolean;
   /** True if the client ports accept only TLS. */
   readonly clientsUseTls: boolean;
   /** The `tls-*` settings that the node was started with, by name. */

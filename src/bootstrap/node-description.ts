@@ -42,6 +42,7 @@ export function describeNode(
     announced: { host: config.announce, ...config.mappedPorts },
     loopbackOnly: config.loopbackOnly,
     announcesCluster: config.announcesCluster,
+    isStandalone: config.isStandalone,
     clientsUseTls: config.clientsUseTls,
     tlsSettings: config.tlsSettings,
     joinSettings: config.joinSettings ?? {},

@@ -526,7 +526,7 @@ export function introducedBy(command: {
   readonly name?: string;
   readonly since: string;
 }): "Kvorum" | "Redis" | "Valkey" {
-  if (command.name === "delifeq") return "Valkey";
+  if (command.name === "delifeq" || command.name === "client|capa") return "Valkey";
   return command.since.startsWith("0.") ? "Kvorum" : "Redis";
 }
 

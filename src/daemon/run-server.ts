@@ -71,6 +71,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const state = (): string => (isStopping ? "stopping" : progress.toString());
   const http = given.servesHttp ? await openHttp(given, networks, state) : null;
   const startupPort = new StartupPort(networks.clients, () => progress.read(), Date.now);
+  startupPort.isStandalone = given.isStandalone;
   const port = await listen(startupPort, given);
   const sentinel = await openSentinel(given, host, networks.clients);
   const config = { ...given, port, httpPort: http?.port ?? 0 };

@@ -18,6 +18,7 @@ const listenChecks: OptionChecks<ListenOptions> = {
   password: typed("string", "a string"),
   clusterSecret: typed("string", "a string"),
   peerPort: wholeNumber(PORT_MAX),
+  standalone: typed("boolean", "true or false"),
 };
 
 const retention = setting(

@@ -215,6 +215,7 @@ function configOf(data: string, options: OpenOptions): NodeConfig {
     peerPort: listen?.peerPort ?? derivedPort(port, PEER_PORT_OFFSET),
     clusterPort: 0,
     announcesCluster: false,
+    isStandalone: listen?.standalone === true,
     clientsUseTls: false,
     tlsSettings: {},
     workers: 1,

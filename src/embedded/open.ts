@@ -17,6 +17,11 @@ export interface ListenOptions {
   readonly clusterSecret?: string;
   /** The port for other nodes. Default: `port` + 10,000, or `port` - 10,000 if that is too high. */
   readonly peerPort?: number;
+  /**
+   * Whether the port rejects `CLUSTER` as a standalone Redis does, like a server with
+   * `--cluster-enabled no`. Default: false.
+   */
+  readonly standalone?: boolean;
 }
 
 /** Options of {@link open}. */

@@ -14,6 +14,7 @@ export const JOIN_SETTINGS: readonly string[] = [
   "http",
   "compression",
   "redirect",
+  "cluster-enabled",
   "down-after",
   "replace-after",
   "rejoin",

@@ -48,6 +48,8 @@ export interface NodeIdentity {
   readonly loopbackOnly: boolean;
   /** True if clients see `cluster_enabled:1` and `mode: cluster`. */
   readonly announcesCluster: boolean;
+  /** True with `cluster-enabled no`: the main port rejects the commands of Redis Cluster. */
+  readonly isStandalone: boolean;
   /** True if the client ports accept only TLS. */
   readonly clientsUseTls: boolean;
   /** The `tls-*` settings that the node was started with, by name. */

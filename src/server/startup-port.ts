@@ -10,6 +10,7 @@ import { CommandParser, INCOMPLETE, unauthenticatedLimits } from "../resp/parser
 import { type LoadingProgress, loadingFields } from "./info/loading.ts";
 import type { RespServer } from "./core/resp-server.ts";
 import { SETUP_COMMANDS } from "./core/setup-commands.ts";
+import { CLUSTER_DISABLED } from "./core/standalone.ts";
 
 /** The amount of buffered input above which a connection is paused. */
 const WAITING_BYTES_MAX = 64 * 1024;
@@ -23,6 +24,8 @@ export class StartupPort {
   readonly parser: CommandParser = new CommandParser(unauthenticatedLimits);
   readonly args: Args = new Args();
   readonly connections: Set<EarlyConnection> = new Set();
+  /** True with `cluster-enabled no`. Set it before listening. */
+  isStandalone = false;
   readonly #network: Network;
   readonly #info: () => string;
   readonly #readProgress: () => LoadingProgress;
@@ -82,8 +85,10 @@ export class StartupPort {
   }
 
   /** Returns the encoded reply to the command in `args`. */
-  reply(): string {
+  reply(isClusterPort: boolean): string {
     if (this.args.is(0, "QUIT")) return "+OK\r\n";
+    if (this.isStandalone && !isClusterPort && this.args.is(0, "CLUSTER"))
+      return `-${CLUSTER_DISABLED}\r\n`;
     if (!this.args.is(0, "INFO"))
       return `-${this.#readProgress().totalBytes > 0 ? LOADING : JOINING}\r\n`;
     const text = this.#info();
@@ -159,7 +164,7 @@ class EarlyConnection implements ConnectionHandler {
         break;
       }
       ends = args.count > 0 && this.#port.endsConnection;
-      if (args.count > 0) replies.push(this.#port.reply());
+      if (args.count > 0) replies.push(this.#port.reply(this.#isClusterPort));
       at = next;
     }
     if (replies.length > 0) this.#connection.write(Buffer.from(replies.join("")));

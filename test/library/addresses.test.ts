@@ -5,6 +5,7 @@ import { afterAll, expect, test } from "vitest";
 import { connect, open } from "../../src/index.ts";
 import { CORRUPT_VALUE_ERROR } from "../../src/storage/disk/value-log.ts";
 import { ReplyReader } from "../support/reply.ts";
+import { withConnection } from "../support/resp-connection.ts";
 
 const REPLIES: Readonly<Record<string, string>> = {
   CLIENT: "+OK",
@@ -110,4 +111,10 @@ test("if no node is reachable, the error lists the addresses and reasons", async
   const text = String(failure).replaceAll(/:\d+/g, "");
   const reasons = "127.0.0.1 (ECONNREFUSED), 127.0.0.1 (no answer within 100 ms)";
   expect(text).toContain(`: ${reasons}`);
+});
+
+test("an embedded database can listen as a standalone server", async () => {
+  await using db = await open(":memory:", { listen: { port: 0, standalone: true } });
+  const reply = await withConnection(db.port!, (client) => client.send("CLUSTER", "SLOTS"));
+  expect(reply).toBe("-ERR This instance has cluster support disabled");
 });

@@ -172,8 +172,17 @@ function resultOf(status: StatusReport | StartupStatus): NodeQueryOutcome {
   return { report: status, failure: "", start: null, isUnreachable: false };
 }
 
+/**
+ * Makes a node with `cluster-enabled no` answer CLUSTER on this connection. A client name would not
+ * do, because a starting node delays the commands that set one.
+ */
+export async function enableClusterCommands(client: RespClient): Promise<void> {
+  await client.call("INFO", "report");
+}
+
 /** Returns the client address of each node, without duplicates. */
 export async function listNodes(client: RespClient): Promise<ListedNode[]> {
+  await enableClusterCommands(client);
   const shards = itemsOf(await client.call("CLUSTER", "SHARDS")).map(fieldsOf);
   const listed = new Map<string, ListedNode>();
   for (const node of shards.flatMap((shard) => itemsOf(shard.get("nodes"))).map(fieldsOf)) {

@@ -4,7 +4,7 @@ import { bytesText } from "../../base/sizes.ts";
 import { type ClientAddress, type RespClient, withAddress } from "../../client/resp-client.ts";
 import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import { numberOf } from "../../client/replies.ts";
-import type { QueriedNode } from "./cluster-status.ts";
+import { enableClusterCommands, type QueriedNode } from "./cluster-status.ts";
 
 const SLOTS_SHOWN = 5;
 /** The maximum number of keys that are measured per slot. */
@@ -35,6 +35,7 @@ export async function largeKeyLines(
 
 /** Returns a line suffix that names the slot's largest key, or "" if this node has no key there. */
 async function largestIn(client: RespClient, slot: number): Promise<string> {
+  await enableClusterCommands(client);
   const listed = await client.call("CLUSTER", "GETKEYSINSLOT", `${slot}`, `${KEYS_MAX}`);
   if (listed.kind === "error") return `; could not list its keys: ${listed.text}`;
   const keys = itemsOf(listed);

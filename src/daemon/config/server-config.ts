@@ -119,6 +119,7 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     workers,
     worker: 0,
     announcesCluster: clusterPort !== 0 || textOf(values, "redirect") === "always",
+    isStandalone: textOf(values, "cluster-enabled") === "no",
     stopWithStdin: textOf(values, "stop-with-stdin") === "yes",
     shutdownDelayMs: numberOf(values, "shutdown-delay-ms"),
     diskStallExitMs: numberOf(values, "disk-stall-exit-ms"),

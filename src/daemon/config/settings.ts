@@ -101,6 +101,14 @@ export const serverSettings: readonly ServerSetting[] = [
     parse: choice("auto", "always", "never"),
   },
   {
+    name: "cluster-enabled",
+    value: "auto|no",
+    text: "with no, the main port rejects CLUSTER and never redirects, like a standalone Redis",
+    group: "Network",
+    defaultValue: "auto",
+    parse: choice("auto", "no"),
+  },
+  {
     name: "io-threads",
     value: "n",
     text:

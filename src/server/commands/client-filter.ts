@@ -209,8 +209,8 @@ function flagFilter(args: Args, index: number): ClientFilter | string {
   };
 }
 
-/** Valkey's only capability is `r`, to follow redirects from a replica. No Kvorum client has it. */
+/** Valkey's only capability is `r`, to follow redirects from a replica. */
 function capabilityFilter(args: Args, index: number): ClientFilter | string {
-  if (argumentText(args, index) === "r") return () => false;
+  if (argumentText(args, index) === "r") return ({ state }) => state.hasRedirectCapability;
   return `ERR Unknown capa found in the provided filter: ${echoed(args, index)}`;
 }

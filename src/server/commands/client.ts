@@ -170,6 +170,12 @@ function noTouch(session: Session, args: Args, reply: ReplyWriter): void {
   reply.ok();
 }
 
+/** As in Valkey, unknown capabilities are ignored, so that newer clients can connect. */
+function declareCapabilities({ state }: Session, args: Args, reply: ReplyWriter): void {
+  for (let at = 2; at < args.count; at++) state.hasRedirectCapability ||= args.is(at, "REDIRECT");
+  reply.ok();
+}
+
 const commands = container(
   {
     name: "client",
@@ -178,6 +184,16 @@ const commands = container(
     since: "2.4.0",
   },
   [
+    {
+      name: "capa",
+      flags: ["noscript", "loading", "stale"],
+      summary:
+        "Declares the client's capabilities, as in Valkey. Kvorum never sends REDIRECT, because " +
+        "every node accepts writes.",
+      syntax: "capability [capability ...]",
+      since: "8.0.0",
+      run: declareCapabilities,
+    },
     {
       name: "getname",
       flags: ["noscript", "loading", "stale"],

@@ -2,12 +2,14 @@
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { Session } from "../core/session.ts";
 import { type Master, mastersOf } from "../core/cluster-masters.ts";
+import { noteModeProbe } from "../core/standalone.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
 import { type ReplyFields, writeMap } from "./family.ts";
 
 /** Returns the topology, and marks the session as a cluster client, which may receive redirects. */
 function topologyFor(session: Session): readonly Master[] {
   session.state.hasRequestedTopology = true;
+  noteModeProbe(session);
   // Tools such as `kvorum status` send CLUSTER SHARDS too, but without a library name.
   if (session.lastEntry?.name !== "cluster|shards" || session.state.libraryName !== "")
     session.server.services.keyCounts?.onSlotMapRequest(session);

@@ -10,6 +10,7 @@ import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import type { NodeView } from "../node-view.ts";
 import type { Session } from "../core/session.ts";
+import { noteModeProbe } from "../core/standalone.ts";
 import { slotCount } from "../report/shard-sums.ts";
 import {
   nodesText,
@@ -19,7 +20,7 @@ import {
   writeSlots,
 } from "./cluster-topology.ts";
 import { clusterAdminRows } from "./cluster-admin.ts";
-import { container, type SessionCommandRow, writeMap } from "./family.ts";
+import { container, type SessionCommandRow, unlessStandalone, writeMap } from "./family.ts";
 
 const BAD_SLOT = "ERR Invalid slot";
 const BAD_SLOT_OR_COUNT = "ERR Invalid slot or number of keys";
@@ -28,6 +29,7 @@ const SLOT_KEYS_MAX = 100_000;
 
 function info(session: Session, _args: Args, reply: ReplyWriter): void {
   session.state.hasRequestedClusterInfo = true;
+  noteModeProbe(session);
   const { node } = session.server;
   const members = node.report.nodes();
   const shards = node.report.shards();
@@ -339,4 +341,4 @@ export const clusterCommands: readonly SessionCommand[] = container(
   [...rows, ...clusterAdminRows, ...unsupportedRows].toSorted((left, right) =>
     left.name < right.name ? -1 : 1,
   ),
-);
+).map(unlessStandalone);

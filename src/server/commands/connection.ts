@@ -13,8 +13,9 @@ import { isMaster } from "../core/redirection.ts";
 import { USERS_NOT_LOADED } from "../core/system-data.ts";
 import type { Session } from "../core/session.ts";
 import { endAfterFailedSetup } from "../core/setup-commands.ts";
+import { modeOf } from "../core/standalone.ts";
 import { clientNameError } from "./client.ts";
-import { echoed, family, writeMap } from "./family.ts";
+import { echoed, family, unlessStandalone, writeMap } from "./family.ts";
 import { areUsersLoaded } from "../core/users.ts";
 
 const NO_PROTOCOL = "NOPROTO unsupported protocol version";
@@ -128,7 +129,7 @@ function writeHello(session: Session, reply: ReplyWriter): void {
     version: REDIS_VERSION,
     proto: session.protocol,
     id: session.id,
-    mode: node.identity.announcesCluster ? "cluster" : "standalone",
+    mode: modeOf(session),
     role: isMaster(session) ? "master" : "replica",
     modules: [JSON_MODULE],
     kvorum_version: node.identity.version,
@@ -252,7 +253,7 @@ const cluster = family("cluster", [
     since: "3.0.0",
     run: (_session, _args, reply) => reply.ok(),
   },
-]);
+]).map(unlessStandalone);
 
 /** The commands that act on the connection itself. */
 export const connectionCommands: readonly SessionCommand[] = [...connection, ...cluster];

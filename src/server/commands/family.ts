@@ -10,6 +10,7 @@ import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
 import type { RespServer } from "../core/resp-server.ts";
+import { CLUSTER_DISABLED, rejectsClusterCommands } from "../core/standalone.ts";
 
 /** The definition of one command. Its family supplies the group. */
 export type SessionCommandRow = Omit<RowOf<SessionCommand>, "group">;
@@ -21,6 +22,17 @@ export function family(group: string, rows: readonly SessionCommandRow[]): Sessi
 
 function commandOf(row: SessionCommandRow, group: string, name: string): SessionCommand {
   return { ...row, ...derivedFrom({ ...row, name }), name, group };
+}
+
+/** Makes a command of Redis Cluster fail for clients that see a standalone server. */
+export function unlessStandalone(command: SessionCommand): SessionCommand {
+  return {
+    ...command,
+    run: (session, args, reply) => {
+      if (rejectsClusterCommands(session)) reply.error(CLUSTER_DISABLED);
+      else command.run(session, args, reply);
+    },
+  };
 }
 
 /** Describes a container command, which is a command that has subcommands. */

@@ -289,7 +289,7 @@ const nodeParameters: readonly Parameter[] = [
   fixed(
     "cluster-enabled",
     "Whether the node presents itself to clients as a Redis Cluster.",
-    ({ node }) => (node.identity.announcesCluster ? "yes" : "no"),
+    ({ node }) => (node.identity.announcesCluster && !node.identity.isStandalone ? "yes" : "no"),
   ),
   fixed(
     "cluster-announce-port",

@@ -5,6 +5,7 @@ import type { Args } from "../../resp/args.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { Session } from "./session.ts";
 import { isKvorumLibrary } from "./session-state.ts";
+import { isStandalone } from "./standalone.ts";
 import type { NodeDetail } from "../report/cluster-report.ts";
 
 /**
@@ -12,7 +13,8 @@ import type { NodeDetail } from "../report/cluster-report.ts";
  * forwarded.
  *
  * Clients on the cluster port follow redirections. On the main port, `--redirect` decides. With
- * `auto`, a connection follows them only if it has requested the topology.
+ * `auto`, a connection follows them only if it has requested the topology. With
+ * `cluster-enabled no`, only the Kvorum library does.
  *
  * Even those clients are not redirected in these cases:
  * - The client is the Kvorum library, and has not requested the topology on this connection. Its
@@ -87,5 +89,6 @@ export function followsRedirects(session: Session): boolean {
   if (isKvorumLibrary(state) && !state.hasRequestedTopology) return false;
   if (state.onClusterPort) return true;
   const { redirect } = server.node.settings;
-  return redirect === "always" || (redirect === "auto" && state.hasRequestedTopology);
+  if (redirect === "never" || (redirect === "auto" && !state.hasRequestedTopology)) return false;
+  return !isStandalone(session) || isKvorumLibrary(state);
 }

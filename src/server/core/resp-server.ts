@@ -53,6 +53,8 @@ export class RespServer {
   readonly replies: ReplyBatcher;
   readonly writer: RespWriter;
   readonly sessions: SessionList = new SessionList();
+  /** See `noteModeProbe`. */
+  hasLoggedModeProbe = false;
   /** The users and settings that all nodes share. */
   readonly systemData: SystemData;
   /** Null in a server without a cluster node. */

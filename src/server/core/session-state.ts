@@ -30,6 +30,8 @@ export class SessionState {
    * Whether the client is in this process, as for an HTTP request, and has no socket of its own.
    */
   isInProcess = false;
+  /** Whether the session runs a server command for a script, and has no client. */
+  isScript = false;
   /** Whether the keys of commands count for the balancer and the hot keys. */
   isLoad = true;
   /** For an in-process client, the causes of error replies by sequence number. Otherwise null. */
@@ -80,6 +82,10 @@ export class SessionState {
   hasRequestedTopology = false;
   /** Whether the connection has sent `CLUSTER INFO`, as some cluster clients do on connecting. */
   hasRequestedClusterInfo = false;
+  /** Whether the connection has sent `INFO REPORT`, which identifies Kvorum's CLI. */
+  hasRequestedReport = false;
+  /** `CLIENT CAPA redirect`. It has no effect, because every node accepts writes. */
+  hasRedirectCapability = false;
   /** `READONLY`: reads are not redirected, whichever node is the leader. */
   isReadOnlyMode = false;
   readonly redirectedReads: RedirectedReads = new RedirectedReads();

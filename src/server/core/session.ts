@@ -199,6 +199,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     state.isAtomic = false;
     state.hasRequestedTopology = false;
     state.hasRequestedClusterInfo = false;
+    state.hasRequestedReport = false;
     state.isReadOnlyMode = false;
     this.setReadConsistency(DEFAULT_READ_CONSISTENCY);
     this.setProtocol(2);

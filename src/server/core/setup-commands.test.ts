@@ -19,6 +19,7 @@ const SETUPS: readonly (readonly [string, string, string])[] = [
   ["AUTH app pw", "ACL WHOAMI", "app"],
   ["CLIENT SETNAME early", "CLIENT GETNAME", "early"],
   ["client setinfo lib-name mine", "CLIENT INFO", "lib-name=mine"],
+  ["CLIENT CAPA redirect", "CLIENT LIST CAPA r", "id="],
   ["CLIENT TRACKING ON", "CLIENT GETREDIR", ":0"],
   ["CLIENT NO-EVICT ON", "CLIENT INFO", "flags=e"],
   ["CLIENT NO-TOUCH ON", "CLIENT INFO", "flags=T"],

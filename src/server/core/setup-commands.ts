@@ -11,7 +11,7 @@ export const SETUP_COMMANDS: ReadonlySet<string> = new Set([
   ...["auth", "hello", "reset", "select", "readonly", "readwrite", "kv.consistency", "kv.trace"],
   ...["multi", "watch", "subscribe", "psubscribe", "ssubscribe", "monitor", "replconf"],
   ...["client|atomic", "client|caching", "client|no-evict", "client|no-touch", "client|reply"],
-  ...["client|setinfo", "client|setname", "client|tracking"],
+  ...["client|capa", "client|setinfo", "client|setname", "client|tracking"],
 ]);
 
 /**

@@ -4,6 +4,7 @@ import type { CertificateView, NodeView } from "../node-view.ts";
 import { isMaster, portFor } from "../core/redirection.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
+import { isStandalone } from "../core/standalone.ts";
 import {
   comparableShards,
   slotCount,
@@ -230,11 +231,11 @@ function followerFields(session: Session): InfoField[] {
 /**
  * Cluster tools check `cluster_enabled` before they send CLUSTER SLOTS, so it is 1 whenever there
  * are several nodes. `redis_mode` and HELLO keep the announced mode, because standalone clients
- * depend on them.
+ * depend on them. With `cluster-enabled no`, it is always 0 on the main port.
  */
-function clusterFields({ node }: RespServer): InfoField[] {
+function clusterFields({ node }: RespServer, session: Session): InfoField[] {
   const isEnabled = node.identity.announcesCluster || node.report.nodes().length > 1;
-  return [["cluster_enabled", flag(isEnabled)]];
+  return [["cluster_enabled", flag(isEnabled && !isStandalone(session))]];
 }
 
 function keyspaceFields({ node }: RespServer): InfoField[] {

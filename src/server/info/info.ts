@@ -86,9 +86,11 @@ function wantedSections(args: Args): InfoSection[] {
 export function info(session: Session, args: Args, reply: ReplyWriter): void {
   const { server } = session;
   const { isLoaded } = server.systemData;
+  const isReport = args.count === 2 && args.is(1, "REPORT");
+  if (isReport) session.state.hasRequestedReport = true;
   // The JSON reports are not regular sections and are not included in ALL, because tools that parse
   // INFO lines do not expect JSON.
-  if (isLoaded && args.count === 2 && args.is(1, "REPORT")) {
+  if (isLoaded && isReport) {
     reply.verbatim("txt", reportText(statusReport(server)));
     return;
   }

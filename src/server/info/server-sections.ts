@@ -3,6 +3,8 @@ import { REDIS_VERSION } from "../../base/redis-version.ts";
 import { JSON_MODULE } from "../../commands/json/module.ts";
 import type { NodeIdentity } from "../node-view.ts";
 import type { RespServer } from "../core/resp-server.ts";
+import type { Session } from "../core/session.ts";
+import { modeOf } from "../core/standalone.ts";
 import {
   summedSection,
   humanBytes,
@@ -28,7 +30,7 @@ const SCRIPT_MEMORY_FIELDS = [
 /** The LRU clock of Redis has 24 bits and counts seconds. */
 const LRU_CLOCK_END = 2 ** 24;
 
-function serverFields(server: RespServer): InfoField[] {
+function serverFields(server: RespServer, session: Session): InfoField[] {
   const { identity } = server.node;
   const wallMs = server.nowMs();
   const uptime = Math.floor((server.clock.monotonicMs() - server.startedMs) / 1000);
@@ -37,7 +39,7 @@ function serverFields(server: RespServer): InfoField[] {
     ["redis_git_sha1", "00000000"],
     ["redis_git_dirty", 0],
     ["redis_build_id", "0"],
-    ["redis_mode", identity.announcesCluster ? "cluster" : "standalone"],
+    ["redis_mode", modeOf(session)],
     ["server_name", "kvorum"],
     ["kvorum_version", identity.version],
     ["os", identity.os],

@@ -105,6 +105,7 @@ const identity: NodeIdentity = {
   httpPort: 0,
   loopbackOnly: true,
   announcesCluster: false,
+  isStandalone: false,
   clientsUseTls: false,
   tlsSettings: {},
   debugAllowed: false,

@@ -227,9 +227,11 @@ export const directiveRules: readonly DirectiveRule[] = [
   {
     names: "cluster-enabled",
     text:
-      "Form a cluster with `--join` and `--bootstrap-expect`. For Redis Cluster clients, add " +
-      "`--redirect always`.",
-    rejectedUnless: /^no$/i,
+      "`no` selects standalone mode. Instead of `yes`, form a cluster with `--join` and " +
+      "`--bootstrap-expect`. For Redis Cluster clients, add `--redirect always`.",
+    redisOnly: /^yes$/i,
+    rejectedUnless: /^(no|auto)$/i,
+    translate: copy,
   },
   {
     names: "sentinel",

@@ -56,7 +56,7 @@ ${table("Effect", (rule) => rule.translate !== undefined)}
 ## Rejected directives
 
 The node does not start, unless the value asks for nothing that Kvorum lacks, as in
-\`cluster-enabled no\` or \`databases 16\`.
+\`import-mode no\` or \`databases 16\`.
 
 ${table("Replacement", (rule) => rule.rejectedUnless !== undefined)}
 

@@ -4,7 +4,7 @@
 const NAMES: ReadonlySet<string> = new Set(
   `@array @bloom @cms @cuckoo @search @tdigest @timeseries @topk
   arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset
-  arnext arop arring arscan arseek arset client|capa client|import-source clusterscan
+  arnext arop arring arscan arseek arset client|import-source clusterscan
   cluster|cancelslotmigrations cluster|count-failure-reports cluster|flushslot
   cluster|getslotmigrations cluster|migrateslots cluster|migration cluster|syncslots commandlog
   commandlog|get commandlog|help commandlog|len commandlog|reset hotkeys|start hotkeys|stop migrate

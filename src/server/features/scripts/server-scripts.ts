@@ -103,6 +103,7 @@ export class ServerScripts implements ScriptServices {
     const { arity } = command;
     // The command runs in a detached session that belongs to no client and is not listed.
     const detached = new Session(this.#server, NO_CONNECTION, 0, 0);
+    detached.state.isScript = true;
     return { arity, run: (given, reply) => command.run(detached, given, reply) };
   }
 
