@@ -134,6 +134,8 @@ export const LOG_MESSAGES = [
   'a secret still has the example value "change me"',
   "Redis directives ignored",
   "behavior differs from Redis",
+  "check the configuration",
+  "Redis's data imported",
   "configured users stored",
   "configured users not stored yet",
 

@@ -145,7 +145,7 @@ export async function openCluster(
     },
     {
       node: { ...defaultNodeOptions, ...platform.nodeOptions, ...own },
-      bind,
+      bind: config.peerBind ?? bind,
       listenPort: peerPort,
       address: { host: announce, ...ports, ...failureDomain },
       secret,

@@ -12,6 +12,8 @@ export interface NodeConfig {
   readonly port: number;
   /** The addresses to listen on for clients and peers. If empty, no sockets are opened. */
   readonly bind: readonly string[];
+  /** The addresses of the peer port, if they differ from `bind`. */
+  readonly peerBind?: readonly string[];
   readonly peerPort: number;
   /** A separate port for cluster clients, or 0 for none. */
   readonly clusterPort: number;
@@ -38,6 +40,8 @@ export interface NodeConfig {
   /** True for a read replica, which never votes. */
   readonly isReplica: boolean;
   readonly loopbackOnly: boolean;
+  /** True if Redis clients of other hosts are served even without a password. */
+  readonly isUnprotected?: boolean;
   readonly data: string;
   /** Null selects the engine of the existing data, or the memory engine for an empty directory. */
   readonly engine: Engine | null;

@@ -41,6 +41,7 @@ export function describeNode(
     httpPort: config.httpPort,
     announced: { host: config.announce, ...config.mappedPorts },
     loopbackOnly: config.loopbackOnly,
+    isUnprotected: config.isUnprotected === true,
     announcesCluster: config.announcesCluster,
     isStandalone: config.isStandalone,
     clientsUseTls: config.clientsUseTls,

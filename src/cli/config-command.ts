@@ -50,12 +50,13 @@ export function addConfigCommand(program: Command): void {
     .option("--json", "print the result as JSON", false)
     .addHelpText("after", PRINT_EXAMPLES)
     .action(async (flags: JsonFlag & Record<string, unknown>) => {
-      const { values, configFile, redis } = await gatherSettings(flags, process.env);
+      const { values, configFile, redis, warnings } = await gatherSettings(flags, process.env);
       const lines = explainSettings(values);
       printResult(flags, withFormerNames(lines), settingsText(lines));
       reportRedisConfig(redis, (_level, message, fields) => {
         process.stderr.write(`${message}: ${Object.values(fields).join(" ")}\n`);
       });
+      for (const warning of warnings) process.stderr.write(`warning: ${warning}\n`);
       for (const name of exampleSecrets(resolveServerConfig(plainValues(values), configFile))) {
         process.stderr.write(`warning: ${EXAMPLE_SECRET}: ${name}\n`);
       }

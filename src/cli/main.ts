@@ -12,7 +12,7 @@ program.addHelpText("afterAll", `\nThe documentation (docs/ in messages) is in:\
 
 // On a closed pipe, as in `kvorum status | head`, exit silently. A server keeps running.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
-  if (name === "server" || name === "dev") return;
+  if (["server", "redis-server", "dev"].includes(name)) return;
   if (error.code !== "EPIPE") throw error;
   process.exit(0);
 });

@@ -13,6 +13,7 @@ Examples:
 /** The loader of each subcommand. Imports are lazy, so a subcommand loads only its own modules. */
 const subcommands = new Map<string, () => Promise<(program: Command) => void>>([
   ["server", async () => (await import("./server-command.ts")).addServerCommand],
+  ["redis-server", async () => (await import("./server-command.ts")).addRedisServerCommand],
   ["backup", async () => (await import("./data-commands.ts")).dataSubcommands.backup],
   ["restore", async () => (await import("./data-commands.ts")).dataSubcommands.restore],
   ["check", async () => (await import("./data-commands.ts")).dataSubcommands.check],

@@ -1,5 +1,6 @@
 // `kvorum server`: runs a node, with settings from flags, the environment and a configuration file.
 import cluster from "node:cluster";
+import { writeFileSync } from "node:fs";
 import type { Command } from "commander";
 import { runServer } from "../daemon/run-server.ts";
 import { resolveServerConfig } from "../daemon/config/server-config.ts";
@@ -8,12 +9,17 @@ import {
   addServerFlags,
   gatherSettings,
   type GivenSettings,
+  HEALTH_VARIABLE,
   plainValues,
 } from "../daemon/config/setting-sources.ts";
 import { requestWorkerConfig, WorkerSupervisor } from "../daemon/workers/worker-supervisor.ts";
 import { withUsableBind } from "../daemon/config/addresses.ts";
 import { workerConfigs } from "../daemon/workers/worker-configs.ts";
-import { rejectRedisData } from "../daemon/config/redis/data-files.ts";
+import { prepareDataDirectory } from "../daemon/data-directory.ts";
+import { openLog, reportTo } from "../daemon/node-log.ts";
+import { reportRedisConfig } from "../daemon/startup-messages.ts";
+import { release } from "../base/release.ts";
+import { REDIS_VERSION } from "../base/redis-version.ts";
 
 const EXAMPLES = `
 Settings:
@@ -40,6 +46,17 @@ Examples:
   Open a port on which Redis Cluster clients are redirected to the leader:
     kvorum server --cluster-port 7379`;
 
+const REDIS_USAGE = `Usage: redis-server [/path/to/redis.conf] [options] [-]
+       redis-server -v or --version
+       redis-server -h or --help
+
+Runs Kvorum with the configuration of Redis. With -, it reads directives from
+standard input. The options are those of Redis and of kvorum server --help.
+`;
+
+/** The flags whose values can contain a password. */
+const SECRET_FLAG = /^--([\w-]*(pass|password|secret)|masterauth|primaryauth|user)($|[= ])/i;
+
 /** Adds `kvorum server` to the program. */
 export function addServerCommand(program: Command): void {
   const command = program
@@ -55,6 +72,22 @@ export function addServerCommand(program: Command): void {
   addServerFlags(command);
 }
 
+/** Adds `kvorum redis-server`, which the container image runs under the names of Redis's server. */
+export function addRedisServerCommand(program: Command): void {
+  const command = program
+    .command("redis-server", { hidden: true })
+    .helpOption(false)
+    .action((flags: Record<string, unknown>) => serve(flags, undefined, true));
+  addServerFlags(command);
+  const version = `Redis server v=${REDIS_VERSION} sha=00000000:0 malloc=libc bits=64 build=kvorum-${release}`;
+  command.version(version, "-v, --version");
+  // As in Redis, the usage goes to standard error, and the exit code is 1.
+  command.option("-h, --help").on("option:help", () => {
+    process.stderr.write(REDIS_USAGE);
+    process.exit(1);
+  });
+}
+
 /**
  * Runs a node in this process or, with `--workers`, supervises the worker processes.
  *
@@ -64,18 +97,40 @@ export function addServerCommand(program: Command): void {
 export async function serve(
   flags: Readonly<Record<string, unknown>>,
   complete?: (given: GivenSettings["values"]) => Promise<GivenSettings["values"]>,
+  isRedisServer = false,
 ): Promise<void> {
   if (cluster.isWorker) {
     const { config, sources } = await requestWorkerConfig();
     await runServer(config, sources);
     return;
   }
-  const { values: given, configFile, redis } = await gatherSettings(flags, process.env);
+  // Setting the title overwrites the arguments in the process list.
+  if (process.argv.some((word) => SECRET_FLAG.test(word))) process.title = "kvorum server";
+  const gathered = await gatherSettings(flags, process.env, isRedisServer);
+  const { values: given, configFile, redis, warnings } = gathered;
   const values = (await complete?.(given)) ?? given;
   const sources = sourcesByParameter(values);
   const config = { ...resolveServerConfig(plainValues(values), configFile), redis };
-  rejectRedisData(config);
+  const report = reportTo(openLog(config));
+  for (const detail of [...warnings, ...writeHealthFile(config.data)]) {
+    report("warn", "check the configuration", { detail });
+  }
+  reportRedisConfig(redis, report);
   const configs = workerConfigs(await withUsableBind(config));
+  await prepareDataDirectory(config, report);
   if (configs.length === 1) await runServer(configs[0]!, sources);
   else process.exit(await new WorkerSupervisor(configs, sources).run());
+}
+
+/** Tells the health check of a container where the data directory is. Returns any warning. */
+function writeHealthFile(data: string): string[] {
+  const path = process.env[HEALTH_VARIABLE] ?? "";
+  try {
+    if (path !== "") writeFileSync(path, data);
+    return [];
+  } catch (error) {
+    return [
+      `the health check may fail, because ${HEALTH_VARIABLE} cannot be written: ${String(error)}`,
+    ];
+  }
 }

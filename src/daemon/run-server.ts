@@ -27,7 +27,13 @@ import { openTracer } from "./open-tracer.ts";
 import { StartProgress } from "./start-progress.ts";
 import { ShutdownRequest } from "./signals.ts";
 import { joinWorkers } from "./workers/worker-queries.ts";
-import { announceReady, checkMemory, notifyParent, reportRedisConfig } from "./startup-messages.ts";
+import {
+  announceReady,
+  checkMemory,
+  notifyParent,
+  reportAccess,
+  STAYS_ALONE,
+} from "./startup-messages.ts";
 
 /** The exit code of a node that stopped because it could not continue safely. */
 const EXIT_FATAL = 70;
@@ -62,7 +68,6 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const stop = new ShutdownRequest(given.stopWithStdin);
   const report = reportTo(logger);
   for (const setting of exampleSecrets(given)) report("warn", EXAMPLE_SECRET, { setting });
-  if (given.worker <= 1) reportRedisConfig(given.redis, report);
   const httpDelayMs = await preloadIfNeeded(given);
   const networks = openNetworks(given, report, onFatal);
   const host = { ...hostPlatformOf(report), nodeOptions: nodeOptionsOf(given) };
@@ -86,6 +91,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
       logger.level = level;
     },
   });
+  if (config.peerBind !== undefined) cluster.membership.joinRejection = () => STAYS_ALONE;
   openTracer(server, config, report);
   setAtStart(server, config.parameters);
   checkMemory(cluster, config, report);
@@ -103,6 +109,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
     // own.
     removal.onMarkerWritten = () => {};
     const held = isStopping ? undefined : http?.holdRequests();
+    if (config.worker <= 1) reportAccess(config, server.users.isOpen, report);
     announceReady(cluster, config, port);
     return held;
   });

@@ -5,6 +5,7 @@ import { memoryShortageOf } from "../bootstrap/process-meter.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { clusterName } from "../cluster/names.ts";
 import { release } from "../base/release.ts";
+import { PROTECTED_MODE } from "../server/loopback.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 
 /**
@@ -63,6 +64,24 @@ export function checkMemory(
       : memoryShortageOf(cache.limitBytes, config.workers);
   if (shortage === null) return;
   report("warn", "cache may not fit into memory: lower --maxmemory or add memory", shortage);
+}
+
+/** Why a node whose peer port is closed to other hosts rejects a request to join. */
+export const STAYS_ALONE: string =
+  "this node accepts no other nodes, because it lacks a password or a cluster secret. To form a " +
+  "cluster, restart it with KVORUM_REQUIREPASS and KVORUM_CLUSTER_SECRET, and give all nodes the " +
+  "same values";
+
+/** Warns if other hosts can connect to a node that has no password. */
+export function reportAccess(
+  { isAlone, isUnprotected }: ServerConfig,
+  isPasswordless: boolean,
+  report: NodeLogReporter,
+): void {
+  if (!isAlone || !isPasswordless) return;
+  const open = "everyone who can reach the client port can read and change all data";
+  const detail = isUnprotected === true ? `${open} (see --requirepass)` : PROTECTED_MODE;
+  report("warn", "check the configuration", { detail });
 }
 
 /** Reports the ignored Redis directives in one line, and the resulting differences in another. */

@@ -1,7 +1,8 @@
 // Rejects unsafe HTTP requests (cross-site writes, DNS rebinding and compressed bodies), and
 // defines the security headers for browsers.
 import type { IncomingHttpHeaders } from "node:http";
-import { isIP } from "node:net";
+import { isIP, type Socket } from "node:net";
+import { isLoopback } from "../server/loopback.ts";
 import { Problem } from "./problem.ts";
 
 /** Headers of every API response. They keep browsers from rendering stored data as a page. */
@@ -48,6 +49,18 @@ export function guard(method: string, headers: IncomingHttpHeaders, isPasswordle
     );
   }
   if (method !== "GET" && method !== "HEAD") requireSameSite(headers);
+}
+
+/**
+ * Checks a request to a node without a password. `protected-mode no` does not apply here, because
+ * an operator who has only the Redis port in mind may not have put a firewall in front of this one.
+ *
+ * @throws Problem if the request comes from another host.
+ */
+export function requireSameHost({ remoteAddress = "", localAddress }: Socket): void {
+  if (remoteAddress === localAddress || isLoopback(remoteAddress)) return;
+  const detail = "other hosts can use HTTP only if the node has a password: set --requirepass";
+  throw new Problem("DENIED", detail);
 }
 
 /**

@@ -7,7 +7,7 @@ import { ChangeStreams } from "./change-streams.ts";
 import { ChartRecorder } from "./chart-recorder.ts";
 import { HttpSessionPool, type RequestUser } from "./http-session-pool.ts";
 import { beginEvents, isEventSource, problemEvent } from "./event-streams.ts";
-import { apiHeaders, guard } from "./guard.ts";
+import { apiHeaders, guard, requireSameHost } from "./guard.ts";
 import type { HttpPort } from "./http-port.ts";
 import { parseJson, validate } from "./json-body.ts";
 import { Logins, type CertificateNameOf } from "./logins.ts";
@@ -143,7 +143,11 @@ export class HttpServer {
     });
     app.addHook("onRequest", (request, reply, done) => {
       reply.headers(apiHeaders);
-      guard(request.method, request.headers, this.#context.server.users.isOpen);
+      const { users, node } = this.#context.server;
+      if (users.isOpen && !node.identity.loopbackOnly && !this.#isProbe(request)) {
+        requireSameHost(request.raw.socket);
+      }
+      guard(request.method, request.headers, users.isOpen);
       done();
     });
     app.setErrorHandler((error, _request, reply) => this.#fail(error, reply));
@@ -202,6 +206,12 @@ export class HttpServer {
 
   #isOpen({ isOpen, path }: HttpRoute): boolean {
     return isOpen === true || (path === "/metrics" && this.#options.metricsOpen);
+  }
+
+  #isProbe({ routeOptions: { url } }: FastifyRequest): boolean {
+    return (
+      url === "/livez" || url === "/readyz" || (url === "/metrics" && this.#options.metricsOpen)
+    );
   }
 
   #fail(error: unknown, reply: FastifyReply): void {

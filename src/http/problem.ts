@@ -15,6 +15,7 @@ const STATUSES: ReadonlyMap<string, number> = new Map([
   ["WRONGPASS", 401],
   ["NOPERM", 403],
   ["CROSS_SITE", 403],
+  ["DENIED", 403],
   ["NOT_FOUND", 404],
   ["METHOD_NOT_ALLOWED", 405],
   ["TOO_SLOW", 408],

@@ -22,6 +22,8 @@ export interface TargetPlan {
   /** Whether to delete the keys in Kvorum that the source does not have. */
   readonly deletes: boolean;
   readonly onlyCompares: boolean;
+  /** Whether a file without keys is accepted. Otherwise it counts as the wrong file. */
+  readonly allowsEmpty?: boolean;
   /** Collects what the command's final summary must mention. */
   readonly omissions: Omissions;
   /** Aborted when the import is interrupted. */

@@ -5,6 +5,13 @@ import { BlockList, isIP } from "node:net";
 export const MUST_HAVE_PASSWORD =
   "a server that listens on a non-loopback address must have a password";
 
+/** Tells clients and the operator what protected mode does, and how to leave it. */
+export const PROTECTED_MODE: string =
+  "Kvorum is running in protected mode: it has no password, so it serves only clients on the " +
+  "loopback address. To serve other hosts and containers, restart it with --requirepass PASSWORD " +
+  "(or KVORUM_REQUIREPASS). If everyone who can reach the port may read and change all data, " +
+  "restart it with --protected-mode no (or KVORUM_PROTECTED_MODE=no) instead";
+
 const loopback = new BlockList();
 loopback.addSubnet("127.0.0.0", 8, "ipv4");
 loopback.addAddress("::1", "ipv6");

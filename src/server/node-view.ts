@@ -46,6 +46,8 @@ export interface NodeIdentity {
   readonly announced?: MappedPorts & { readonly host: string };
   /** True if only this host can connect, in which case no password is required. */
   readonly loopbackOnly: boolean;
+  /** True if Redis clients of other hosts are served even without a password. */
+  readonly isUnprotected?: boolean;
   /** True if clients see `cluster_enabled:1` and `mode: cluster`. */
   readonly announcesCluster: boolean;
   /** True with `cluster-enabled no`: the main port rejects the commands of Redis Cluster. */

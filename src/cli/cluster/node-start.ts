@@ -11,7 +11,7 @@ import type { JoinSettings } from "../../server/report/types.ts";
 import { isLoopback } from "../../server/loopback.ts";
 import { type ConnectFlags, withClient } from "../connect-flags.ts";
 import { serve } from "../server-command.ts";
-import type { SettingValue } from "../../daemon/config/setting.ts";
+import type { GivenValue, SettingValue } from "../../daemon/config/setting.ts";
 import { addServerFlags, type GivenSettings } from "../../daemon/config/setting-sources.ts";
 import { readPeers, readRunningStatus } from "./cluster-status.ts";
 import { readMemberSettings } from "./member-settings.ts";
@@ -62,7 +62,7 @@ async function fillInSettings(
       `to run this node as a service, also pass these flags to kvorum server: ${flagsText}\n`,
     );
   if (flags.user === "" && flags.pass !== "") missing.push(["requirepass", flags.pass]);
-  return new Map([
+  return new Map<string, GivenValue>([
     ...missing.map(([name, value]) => [name, { value, source: SOURCE }] as const),
     ...given,
   ]);

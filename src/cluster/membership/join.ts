@@ -1,6 +1,6 @@
 // The client side of the join protocol. A node uses it to become a member, or to announce a new
 // address. It tries one address after another and follows redirects until it reaches the leader.
-import { DbError } from "../../base/errors.ts";
+import { codeOf, DbError } from "../../base/errors.ts";
 import { type Scheduler, sleep } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import { JoinOutcome } from "../../transport/generated/messages.ts";
@@ -23,6 +23,9 @@ const HANDSHAKE_ERRORS: ReadonlyMap<string, string> = new Map([
   ["version", "its release uses an incompatible protocol version"],
   ["node", "it is this node itself, or has the same node ID"],
 ]);
+
+const PORT_CLOSED =
+  "If that node is running, it needs a password and a cluster secret to accept other hosts";
 
 /**
  * The fields of a peer message that give a node's address, failure domain and role. `isReplica`
@@ -140,6 +143,7 @@ async function sendJoinRequest(
     return reply.kind === "joinReply" ? reply : "unexpected reply";
   } catch (error) {
     if (!(error instanceof DbError) || error.code === "PEER_CLOSED") throw error;
+    if (codeOf(error.cause) === "ECONNREFUSED") return `${error.message}. ${PORT_CLOSED}`;
     return HANDSHAKE_ERRORS.get(String(error.facts["refusal"])) ?? error.message;
   }
 }

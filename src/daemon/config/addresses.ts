@@ -47,8 +47,9 @@ export function splitAddress(text: string): { host: string; port: number | undef
 export function announcementOf(
   values: ReadonlyMap<string, SettingValue>,
   bind: readonly string[],
+  isAlone = false,
 ): Pick<NodeConfig, "announce" | "mappedPorts"> {
-  const text = String(values.get("announce") ?? defaultHost(bind));
+  const text = String(values.get("announce") ?? defaultHost(bind, networkInterfaces, isAlone));
   const address = isIPv6(text) ? { host: text, port: undefined } : splitAddress(text);
   if (address === null) {
     throw badConfig(
@@ -67,10 +68,13 @@ export function announcementOf(
 /**
  * Returns the host to announce if none is set: the bind address or, for a wildcard, this host's
  * only address. IPv6 addresses count only if the node listens on no IPv4 address.
+ *
+ * @param isAlone Whether no other node depends on the address, so that any of them will do.
  */
 export function defaultHost(
   bind: readonly string[],
   readInterfaces: () => NodeJS.Dict<HostAddress[]> = networkInterfaces,
+  isAlone = false,
 ): string {
   const open = bind.filter((host) => !isLoopback(host));
   const reachable = open[0] ?? bind[0] ?? "127.0.0.1";
@@ -82,7 +86,7 @@ export function defaultHost(
     all.filter((each) => each.family === family).map(({ address }) => address);
   const ipv4 = isIpv6Only(bind) && open.length === 1 ? [] : of("IPv4");
   const addresses = ipv4.length === 0 && bind.includes("::") ? of("IPv6") : ipv4;
-  if (addresses.length === 1) return addresses[0]!;
+  if (addresses.length === 1 || isAlone) return addresses[0] ?? "127.0.0.1";
   const found = addresses.length === 0 ? "none" : addresses.join(", ");
   throw badConfig(
     `--bind ${reachable} listens on all addresses of this host (found: ${found}). Use ` +

@@ -4,6 +4,7 @@ import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { DbError } from "../../base/errors.ts";
 import { defaultNodeOptions, type Engine } from "../../cluster/node-environment.ts";
+import { decodeCacheFile, MEMBER_CACHE_FILE } from "../../cluster/membership/member-list-cache.ts";
 import { defaultCacheBytes } from "../../bootstrap/process-meter.ts";
 import { runtimeName } from "../../platform/system/runtime.ts";
 import type { EvictionPolicy } from "../../replica/expiry/eviction-policy.ts";
@@ -42,6 +43,9 @@ export interface ServerConfig extends NodeConfig {
   readonly servesHttp: boolean;
   /** Whether `/metrics` is served without authentication. */
   readonly metricsOpen: boolean;
+  /** True for a node that other hosts can reach, but that lacks the secrets of a cluster. */
+  readonly isAlone: boolean;
+  readonly importsRedisData: boolean;
   readonly stopWithStdin: boolean;
   readonly logFormat: "text" | "json";
   /** How long the node keeps serving clients after a shutdown request. */
@@ -81,8 +85,12 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
   const loopbackOnly = bind.every(isLoopback);
   const password = textOf(values, "requirepass");
   const secret = readSecret(values);
-  if (!loopbackOnly) requireSafe(bind, password, secret);
   const workers = numberOf(values, "workers");
+  const data = resolve(textOf(values, "data"));
+  const isAlone = !loopbackOnly && (password === "" || secret.length === 0);
+  if (isAlone && (membership.join.length > 0 || countMembers(data) > workers)) {
+    throw unsafeBind(bind, password, secret);
+  }
   const tls = resolveTls(values, membership.join.length > 0);
   return Object.freeze({
     port,
@@ -94,12 +102,17 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     sentinel: sentinelOf(values),
     joinSettings: joinSettingsOf(values),
     redirect: textOf(values, "redirect") as ServerConfig["redirect"],
-    ...announcementOf(values, bind),
+    ...announcementOf(values, bind, isAlone),
     zone: textOf(values, "zone"),
     hostLabel: textOf(values, "host-label"),
     isReplica: textOf(values, "replica") === "yes",
     loopbackOnly,
-    data: resolve(textOf(values, "data")),
+    isAlone,
+    // Workers reach each other at the announced address, with a secret that is generated for them.
+    ...(isAlone && workers === 1 && { peerBind: [bind.find(isLoopback) ?? "127.0.0.1"] }),
+    isUnprotected: isAlone && textOf(values, "protected-mode") === "no",
+    data,
+    importsRedisData: textOf(values, "import-redis-data") === "yes",
     engine: (textOf(values, "engine") || null) as Engine | null,
     compression: textOf(values, "compression") as ServerConfig["compression"],
     fsync: textOf(values, "fsync") as WalSync,
@@ -180,17 +193,28 @@ export function parseAddress(text: string, defaultPort: number): PeerAddress {
   return { host, port };
 }
 
-function requireSafe(bind: readonly string[], password: string, secret: Uint8Array): void {
+/**
+ * Returns the size of the cluster at the node's last run, or 0 if it is unknown. A member that is
+ * mistaken for a single node stays safe, because its peer port is then closed to other hosts.
+ */
+function countMembers(data: string): number {
+  try {
+    return decodeCacheFile(readFileSync(resolve(data, MEMBER_CACHE_FILE))).members.length;
+  } catch {
+    return 0;
+  }
+}
+
+function unsafeBind(bind: readonly string[], password: string, secret: Uint8Array): DbError {
   const missing: string[] = [];
   if (password === "") missing.push("a client password (--requirepass or KVORUM_REQUIREPASS)");
   if (secret.length === 0) {
     missing.push("a cluster secret (--cluster-secret-file or KVORUM_CLUSTER_SECRET)");
   }
-  if (missing.length === 0) return;
   const open = bind.filter((host) => !isLoopback(host));
-  throw new DbError(
+  return new DbError(
     "UNSAFE_BIND",
-    `other hosts can connect to ${open.join(", ")}, so Kvorum requires ` +
+    `other hosts can connect to ${open.join(", ")}, so a node of a cluster requires ` +
       `${missing.join(" and ")}. You can generate a value with \`openssl rand -hex 32\`. To ` +
       "accept only local connections, use --bind 127.0.0.1",
   );

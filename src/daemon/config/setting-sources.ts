@@ -1,5 +1,6 @@
 // Collects a node's settings from all sources. Flags override the environment, which overrides the
-// configuration file.
+// configuration file, which overrides the defaults.
+import { buffer } from "node:stream/consumers";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { helpLayout } from "../../terminal/help-layout.ts";
@@ -14,6 +15,7 @@ import {
   badConfig,
 } from "./setting.ts";
 import { serverSettings } from "./settings.ts";
+import { reconcileDefaults } from "./defaults.ts";
 import { separateRedisFlags } from "./redis/flags.ts";
 import type { RedisConfig } from "./redis/setup.ts";
 import { type Directive, isRedisFormat } from "./redis/syntax.ts";
@@ -21,7 +23,15 @@ import { type Directive, isRedisFormat } from "./redis/syntax.ts";
 const PREFIX = "KVORUM_";
 /** The option under which the flags of `redis-server` are stored. */
 const REDIS_FLAGS = "redisFlags";
+/** The option that is set by the argument `-`. */
+const READS_STDIN = "readsStdin";
 const FILE_VARIABLE = "KVORUM_CONFIG";
+/** Names a file into which the server writes the path of its data directory. */
+export const HEALTH_VARIABLE = "KVORUM_HEALTH_FILE";
+/** The prefix of the variables with which a container image replaces the built-in defaults. */
+const DEFAULT_PREFIX = "KVORUM_DEFAULT_";
+/** The defaults of `kvorum redis-server`, by setting name. */
+const REDIS_SERVER_DEFAULTS: Readonly<Record<string, string>> = { "cluster-enabled": "no" };
 /** Variables of the client tools, which a node ignores. */
 const CLIENT_VARIABLE = /^KVORUM_(CLI_|S3_|SOURCE_AUTH$)/;
 /** Variables that Kubernetes and Docker set for a service whose name starts with `kvorum`. */
@@ -35,6 +45,8 @@ export interface GivenSettings {
   readonly configFile: string;
   /** Null without a file or flags of Redis. */
   readonly redis: RedisConfig | null;
+  /** What the operator should know about how the sources were combined. */
+  readonly warnings: readonly string[];
 }
 
 /** Adds a flag for each setting, `--config`, and the arguments of `redis-server`. */
@@ -67,7 +79,8 @@ function acceptRedisArguments(command: Command): void {
   const parseOptions = command.parseOptions.bind(command);
   command.usage("[file] [options]");
   command.parseOptions = (args) => {
-    const { directives, rest } = separateRedisFlags(args, ownFlags);
+    const { directives, rest, readsStdin } = separateRedisFlags(args, ownFlags);
+    if (readsStdin) command.setOptionValue(READS_STDIN, true);
     if (directives.length > 0) command.setOptionValue(REDIS_FLAGS, directives);
     const parsed = parseOptions(rest);
     if (parsed.operands.length === 1 && command.getOptionValue("config") === undefined) {
@@ -81,23 +94,48 @@ function acceptRedisArguments(command: Command): void {
  * Merges the settings of all sources.
  *
  * @param flags The options as parsed by commander.
+ * @param isRedisServer Whether the command stands in for `redis-server`.
  * @throws DbError `BAD_CONFIG` with the source of the invalid value and a hint.
  */
 export async function gatherSettings(
   flags: Readonly<Record<string, unknown>>,
   environment: Readonly<Record<string, string | undefined>>,
+  isRedisServer = false,
 ): Promise<GivenSettings> {
   const configFile = textOf(flags["config"]) || (environment[FILE_VARIABLE] ?? "");
   const directives = (flags[REDIS_FLAGS] ?? []) as readonly Directive[];
   const file = configFile === "" ? null : await readConfigFile(configFile);
+  const input = flags[READS_STDIN] === true ? await readStandardInput() : null;
   const values = new Map(typeof file === "string" ? [] : file);
-  const usesRedis = typeof file === "string" || directives.length > 0;
+  const usesRedis =
+    isRedisServer || typeof file === "string" || input !== null || directives.length > 0;
   const setup = usesRedis ? new (await import("./redis/setup.ts")).RedisSetup(values) : null;
   if (typeof file === "string") setup?.applyFile(file, configFile);
-  for (const [name, given] of environmentValues(environment)) values.set(name, given);
+  if (input !== null) setup?.applyFile(input, "standard input");
+  const fromFiles = new Map(values);
+  for (const [name, given] of environmentValues(environment, PREFIX)) values.set(name, given);
   for (const directive of directives) setup?.apply(directive);
   for (const [name, given] of flagValues(flags)) values.set(name, given);
-  return { values, configFile, redis: setup?.finish() ?? null };
+  const warnings = reconcileDefaults(values, fromFiles, defaultValues(environment, isRedisServer));
+  return { values, configFile, redis: setup?.finish() ?? null, warnings };
+}
+
+function defaultValues(
+  environment: Readonly<Record<string, string | undefined>>,
+  isRedisServer: boolean,
+): Map<string, GivenValue> {
+  const values = environmentValues(environment, DEFAULT_PREFIX);
+  for (const { name, parse } of isRedisServer ? serverSettings : []) {
+    const text = REDIS_SERVER_DEFAULTS[name];
+    if (text === undefined || values.has(name)) continue;
+    values.set(name, { value: parse(text), source: "default of redis-server" });
+  }
+  return values;
+}
+
+async function readStandardInput(): Promise<string> {
+  const { textFrom } = await import("./config-file.ts");
+  return textFrom(await buffer(process.stdin));
 }
 
 /** Returns the values without their sources. */
@@ -126,14 +164,18 @@ function flagValues(flags: Readonly<Record<string, unknown>>): Map<string, Given
 
 function environmentValues(
   environment: Readonly<Record<string, string | undefined>>,
+  prefix: typeof PREFIX | typeof DEFAULT_PREFIX,
 ): Map<string, GivenValue> {
   const values = new Map<string, GivenValue>();
   for (const [variable, text] of Object.entries(environment)) {
-    if (text === undefined || !variable.startsWith(PREFIX) || variable === FILE_VARIABLE) continue;
+    if (text === undefined || !variable.startsWith(prefix)) continue;
+    if (prefix === PREFIX && variable.startsWith(DEFAULT_PREFIX)) continue;
+    if (variable === FILE_VARIABLE || variable === HEALTH_VARIABLE) continue;
     if (CLIENT_VARIABLE.test(variable) || SERVICE_NAME.test(variable) || SERVICE_VALUE.test(text))
       continue;
-    const setting = serverSettings.find((each) => namesOf(each).map(variableOf).includes(variable));
-    if (setting === undefined) throw unknownVariable(variable);
+    const plain = PREFIX + variable.slice(prefix.length);
+    const setting = serverSettings.find((each) => namesOf(each).map(variableOf).includes(plain));
+    if (setting === undefined) throw unknownVariable(variable, prefix);
     addValue(values, setting, { value: readVariable(setting, variable, text), source: variable });
   }
   return values;
@@ -149,12 +191,12 @@ function readVariable(setting: ServerSetting, variable: string, text: string): S
   }
 }
 
-function unknownVariable(variable: string): DbError {
-  const near = closestName(variable.slice(PREFIX.length), serverSettings);
+function unknownVariable(variable: string, prefix: string): DbError {
+  const near = closestName(variable.slice(prefix.length), serverSettings);
   const hint =
     near === ""
       ? "`kvorum server --help` lists the settings. For example, --peer-port is KVORUM_PEER_PORT"
-      : `did you mean ${variableOf(near)}?`;
+      : `did you mean ${variableOf(near).replace(PREFIX, prefix)}?`;
   return badConfig(`the environment variable ${variable} does not match any setting: ${hint}`);
 }
 

@@ -57,6 +57,8 @@ export interface GivenValue {
   readonly value: SettingValue;
   /** Where the value was set, such as `--port`, `KVORUM_PORT` or `kvorum.toml:3`. */
   readonly source: string;
+  /** True for a value that only replaces the built-in default, and yields to every other source. */
+  readonly isDefault?: true;
 }
 
 /** All names that a setting accepts, starting with the current one. */

@@ -136,6 +136,12 @@ export const serverSettings: readonly ServerSetting[] = [
     parse: parseText,
   },
   {
+    name: "import-redis-data",
+    text: "at the first start, import Redis's RDB or AOF files from the data directory",
+    group: "Data",
+    ...yesOrNo("no"),
+  },
+  {
     name: "engine",
     value: "memory|disk",
     text:
@@ -295,6 +301,12 @@ export const serverSettings: readonly ServerSetting[] = [
     parameter: "requirepass",
     isSecret: true,
     parse: parseText,
+  },
+  {
+    name: "protected-mode",
+    text: "without a password, refuse Redis clients of other hosts; only a single node can use no",
+    group: "Security",
+    ...yesOrNo("yes"),
   },
   {
     name: "sentinel-password",

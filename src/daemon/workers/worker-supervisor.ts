@@ -85,7 +85,8 @@ export class WorkerSupervisor {
     if (this.#config.secret.length === 0)
       this.#logger.warn({}, "worker processes have no cluster secret");
     // Advanced serialization preserves maps and byte arrays.
-    cluster.setupPrimary({ serialization: "advanced", silent: true });
+    // The workers do not inherit the arguments, which may contain a password.
+    cluster.setupPrimary({ serialization: "advanced", silent: true, args: ["server"] });
     const requestShutdown = handleSignals(() => this.#stop());
     if (this.#config.stopWithStdin) process.stdin.resume().on("close", requestShutdown);
     for (const state of this.#states) this.#start(state);

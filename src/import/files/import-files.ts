@@ -118,7 +118,8 @@ class FileImport {
       const where = plan.database === null ? "" : ` in database ${plan.database}`;
       const isEmpty =
         contents.keys + contents.commands + (plan.database === null ? contents.libraries : 0) === 0;
-      if (isEmpty) throw new DbError("BAD_FILE", `${this.#name} has no keys${where}`);
+      if (isEmpty && plan.allowsEmpty !== true)
+        throw new DbError("BAD_FILE", `${this.#name} has no keys${where}`);
     }
     const input = this.#open(0);
     if (this.#bytes === null && !(await input.ensure(1))) throw input.badFileError("is empty");

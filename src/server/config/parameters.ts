@@ -283,8 +283,8 @@ const nodeParameters: readonly Parameter[] = [
   fixed("bind", "Addresses that this node listens on.", ({ node }) => node.identity.bind.join(" ")),
   fixed(
     "protected-mode",
-    "Always yes: a node that listens on a non-loopback address requires a password.",
-    "yes",
+    "Whether clients of other hosts are refused while no password is set.",
+    ({ node }) => (node.identity.isUnprotected === true ? "no" : "yes"),
   ),
   fixed(
     "cluster-enabled",

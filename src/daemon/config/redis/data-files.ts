@@ -1,5 +1,5 @@
-// Keeps a new node from starting empty next to the data files of Redis, which would look like a
-// loss of all data. The files are never opened.
+// Finds the data files of Redis. A new node must not start empty next to them, because that would
+// look like a loss of all data.
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { DbError } from "../../../base/errors.ts";
@@ -15,36 +15,54 @@ export interface RedisFiles {
   readonly aofDirectory: string;
   /** Whether Redis would load the AOF if both kinds of file exist. */
   readonly prefersAof: boolean;
-  /** Redis's default directory, which is not Kvorum's. Null if a directory was specified. */
-  readonly workingDirectory: string | null;
+  /** Redis's `dir`, which defaults to the working directory. Null without settings of Redis. */
+  readonly directory: string | null;
+  /** Whether the operator chose Kvorum's data directory, which may then differ from `directory`. */
+  readonly isOverridden: boolean;
 }
 
 export const DEFAULT_REDIS_FILES: RedisFiles = {
   rdb: "dump.rdb",
   aof: "appendonly.aof",
   aofDirectory: "appendonlydir",
-  prefersAof: true,
-  workingDirectory: null,
+  prefersAof: false,
+  directory: null,
+  isOverridden: false,
 };
 
-/** @throws DbError `REDIS_DATA`, with the import command, if the node would start a new cluster. */
-export function rejectRedisData(config: ServerConfig): void {
-  const { data, announce, port, tls } = config;
+/**
+ * Returns the files of Redis that a new cluster lacks, starting with the one that Redis would load.
+ * Returns none if the node has data or will receive it.
+ */
+export function findRedisData(config: ServerConfig): string[] {
+  const { data, importsRedisData } = config;
   const joinsCluster = config.join.length > 0 && config.bootstrapExpect === 0;
   const hasRun = [IDENTITY_FILE, REMOVED_DIRECTORY].some((name) => existsSync(join(data, name)));
-  if (joinsCluster || hasRun) return;
+  if (joinsCluster || hasRun) return [];
   const files = config.redis?.files ?? DEFAULT_REDIS_FILES;
   const logs = [join(files.aofDirectory, `${files.aof}.manifest`), files.aof];
   const names = files.prefersAof ? [...logs, files.rdb] : [files.rdb, ...logs];
-  const file = [files.workingDirectory ?? data, data]
+  // A separate data directory is how an operator starts empty, to run `kvorum import` afterward.
+  const other = files.isOverridden && !importsRedisData ? null : files.directory;
+  return [...new Set([data, other ?? data])]
     .flatMap((directory) => names.map((name) => join(directory, name)))
-    .find((path) => existsSync(path));
+    .filter((path) => existsSync(path));
+}
+
+/** @throws DbError `REDIS_DATA`, with the ways to import, if the node would start a new cluster. */
+export function rejectRedisData(config: ServerConfig): void {
+  const { data, announce, port, tls, bootstrapExpect } = config;
+  const [file] = findRedisData(config);
   if (file === undefined) return;
   const address = `-h ${shellQuote(announce)} -p ${port || "PORT"}${tls === null ? "" : " --tls"}`;
+  const atStart =
+    bootstrapExpect > 1
+      ? "--import-redis-data cannot be combined with --bootstrap-expect, so"
+      : "To import it now, add --import-redis-data yes (or KVORUM_IMPORT_REDIS_DATA=yes). Or";
   throw new DbError(
     "REDIS_DATA",
-    `${file} contains Redis's data, which Kvorum does not load at startup. Stop Redis, and from ` +
-      `now on start this node with --data ${shellQuote(join(data, "kvorum"))}. Then run:\n` +
+    `${file} contains Redis's data. Stop Redis first. ${atStart} start this node from now on ` +
+      `with --data ${shellQuote(join(data, "kvorum"))}, and then run:\n` +
       `  kvorum import ${shellQuote(file)} ${address}\n` +
       "If the node has a password, set KVORUM_CLI_AUTH. Redis's files stay unchanged",
     { file },

@@ -9,6 +9,7 @@ import {
   translateFsync,
   translateLogLevel,
   translateOutputLimit,
+  translateTuning,
 } from "./translations.ts";
 
 /** Applies a directive. `text` is its value, with spaces between the words. */
@@ -46,7 +47,7 @@ const copy: Translation = (setup, directive, text) => setup.set(directive.name, 
 /** In Redis, an empty value removes the value of an earlier line. */
 const copyOrClear: Translation = (setup, directive, text) => {
   if (text === "") setup.values.delete(directive.name);
-  else copy(setup, directive, text);
+  else translateTuning(setup, directive, text);
 };
 /** Leaves a directive to `RedisSetup.finish`, because it depends on later ones. */
 const later: Translation = () => {};
@@ -68,9 +69,11 @@ export const directiveRules: readonly DirectiveRule[] = [
     names: `acllog-max-len busy-reply-threshold client-query-buffer-limit
       latency-monitor-threshold lfu-decay-time lfu-log-factor maxclients maxmemory
       maxmemory-clients maxmemory-policy maxmemory-samples notify-keyspace-events
-      slowlog-log-slower-than slowlog-max-len timeout`,
-    text: "Sets the setting of the same name.",
-    translate: copy,
+      protected-mode slowlog-log-slower-than slowlog-max-len timeout`,
+    text:
+      "Sets the setting of the same name. A log length, sample count or threshold that is too " +
+      "large is lowered with a warning. `busy-reply-threshold 0` selects the largest value.",
+    translate: translateTuning,
   },
   {
     names: "include",
@@ -100,7 +103,7 @@ export const directiveRules: readonly DirectiveRule[] = [
       "Sets `bind` for all ports. An address with a leading `-` is skipped if the host does " +
       "not have it. The default is 127.0.0.1.",
     isList: true,
-    redisOnly: /^(-[\d:*]|::\*$|[^\s,]+\s+[^\s,])/,
+    redisOnly: /^(-[\d:*]|(::)?\*$|[^\s,]+\s+[^\s,])/,
     translate: translateBind,
   },
   {
@@ -110,7 +113,8 @@ export const directiveRules: readonly DirectiveRule[] = [
   },
   {
     names: "requirepass",
-    text: "Sets `requirepass`, which also protects HTTP.",
+    text: "Sets `requirepass`, which also protects HTTP. An empty value means no password.",
+    redisOnly: /^$/,
     translate: copyOrClear,
   },
   {
@@ -146,6 +150,7 @@ export const directiveRules: readonly DirectiveRule[] = [
   {
     names: "tls-cert-file tls-key-file tls-ca-cert-file",
     text: "Sets the setting of the same name. In a file, a certificate requires `tls-port`.",
+    redisOnly: /^$/,
     translate: copyOrClear,
   },
   {
@@ -256,11 +261,6 @@ export const directiveRules: readonly DirectiveRule[] = [
     rejectedUnless: /^(\S*[/\\])?(librejson|rejson|libjson)\.so( |$)/,
   },
   {
-    names: "databases",
-    text: "Kvorum always has 16 databases. If you need more, use key prefixes.",
-    rejectedUnless: /^([1-9]|1[0-6])$/,
-  },
-  {
     names: "import-mode",
     text: "Use `kvorum import`.",
     rejectedUnless: /^no$/i,
@@ -302,11 +302,15 @@ export const directiveRules: readonly DirectiveRule[] = [
     rejectedUnless: /^$/,
   },
   {
-    names: `protected-mode enable-module-command enable-protected-configs
-      hide-user-data-from-log`,
+    names: "enable-module-command enable-protected-configs hide-user-data-from-log",
     text:
-      "The protection is always on: other hosts need a password, clients cannot load modules " +
-      "or change paths, and the server log has no user data.",
+      "The protection is always on: clients cannot load modules or change paths, and the " +
+      "server log has no user data.",
+  },
+  {
+    names: "databases",
+    text: "Kvorum always has 16 databases. If you need more, use key prefixes.",
+    format: /^[1-9]\d*$/,
   },
   {
     names: "save",

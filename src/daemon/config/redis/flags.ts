@@ -2,19 +2,23 @@
 // their values have several words that can start with a dash, as in `--user app on -@all`.
 import { ruleOf } from "./directives.ts";
 import { type Directive, unquote } from "./syntax.ts";
+import { isOutOfRange } from "./translations.ts";
+
+const INCLUDE = /^--include($|[= ])/i;
 
 /**
- * Returns Redis's flags as directives, and the remaining arguments. A flag that both servers have
- * keeps Kvorum's meaning, unless its value has a form that only Redis accepts.
+ * Returns Redis's flags as directives, the remaining arguments, and whether one of them was `-`. A
+ * flag that both servers have keeps Kvorum's meaning, unless only Redis accepts its value.
  *
  * @param ownFlags The command's own flags that have a value, without their dashes.
  */
 export function separateRedisFlags(
   args: readonly string[],
   ownFlags: ReadonlySet<string>,
-): { readonly directives: Directive[]; readonly rest: string[] } {
+): { readonly directives: Directive[]; readonly rest: string[]; readonly readsStdin: boolean } {
   const directives: Directive[] = [];
-  const rest: string[] = [];
+  let rest: string[][] = [];
+  let readsStdin = false;
   const left = [...args];
   while (left.length > 0 && left[0] !== "--") {
     const arg = left.shift()!;
@@ -23,21 +27,32 @@ export function separateRedisFlags(
     const source = `--${name}`;
     const rule = ruleOf(name);
     if (rule === undefined && !ownFlags.has(name)) {
-      rest.push(arg);
+      if (arg === "-") readsStdin = true;
+      else rest.push([arg]);
       continue;
     }
     if (separator === "=") left.unshift(attached);
     else if (separator === " ") left.unshift(...unquote(attached, source));
-    const next = left.findIndex((each) => /^--|^-h$/.test(each));
-    const words = next < 0 ? [...left] : left.slice(0, next);
-    const hasRedisForm =
-      (rule?.isList === true && words.length > 1) || rule?.redisOnly?.test(words[0] ?? "") === true;
-    if (ownFlags.has(name) && !hasRedisForm) {
-      rest.push(source, ...left.splice(0, 1));
+    const next = left.findIndex((each) => /^--|^-h?$/.test(each));
+    // As in Redis, a single value can start with dashes.
+    const words =
+      rule?.isList === true ? left.slice(0, next < 0 ? undefined : next) : left.slice(0, 1);
+    // Commander does not keep the order of flags, and a later file must override this one.
+    const isBeforeFile = rule?.translate !== undefined && left.some((each) => INCLUDE.test(each));
+    const isOwn = !hasRedisForm(name, words) && !(isBeforeFile && words.length > 0);
+    if (ownFlags.has(name) && isOwn) {
+      rest.push([source, ...left.splice(0, 1)]);
     } else {
-      const count = rule?.isList === true ? words.length : Math.min(words.length, 1);
-      directives.push({ name, words: left.splice(0, count), source, isFlag: true });
+      rest = rest.filter(([earlier]) => earlier !== source);
+      directives.push({ name, words: left.splice(0, words.length), source, isFlag: true });
     }
   }
-  return { directives, rest: [...rest, ...left] };
+  return { directives, rest: [...rest.flat(), ...left], readsStdin };
+}
+
+function hasRedisForm(name: string, [first, ...more]: readonly string[]): boolean {
+  if (first === undefined) return false;
+  return (
+    more.length > 0 || ruleOf(name)?.redisOnly?.test(first) === true || isOutOfRange(name, first)
+  );
 }

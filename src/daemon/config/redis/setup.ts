@@ -79,8 +79,9 @@ export class RedisSetup {
       rdb: this.#textOf("dbfilename") || DEFAULT_REDIS_FILES.rdb,
       aof: this.#textOf("appendfilename") || DEFAULT_REDIS_FILES.aof,
       aofDirectory: this.#textOf("appenddirname") || DEFAULT_REDIS_FILES.aofDirectory,
-      prefersAof: !this.#has("appendonly", "no"),
-      workingDirectory: this.values.has("data") ? null : this.#directory,
+      prefersAof: this.#has("appendonly", "yes"),
+      directory: this.#directory,
+      isOverridden: this.#isGiven("data"),
     };
     return { users, files, ignored: [...this.#ignored], differences: [...this.differences] };
   }
@@ -150,7 +151,8 @@ export class RedisSetup {
       this.#reject(line, "Kvorum cannot run without a TCP port. Set `port` or `tls-port`.");
       return;
     }
-    const isOverridden = !tls.isFlag && line === undefined && (port?.value ?? 0) !== 0;
+    const isOverridden =
+      !tls.isFlag && line === undefined && this.#isGiven("port") && port?.value !== 0;
     if (!isOverridden) this.values.set("port", tls);
     if (port?.value !== 0) this.differences.add("clients cannot connect without TLS");
   }
@@ -185,7 +187,7 @@ export class RedisSetup {
     for (const [setting, names] of Object.entries(ANNOUNCE_DIRECTIVES)) {
       const lines = names.split(" ").flatMap((name) => this.#last.get(name) ?? []);
       for (const line of lines.toSorted((a, b) => Number(b.isFlag) - Number(a.isFlag))) {
-        const isSet = this.values.has(setting) || (setting === "announce-port" && hasPort);
+        const isSet = this.#isGiven(setting) || (setting === "announce-port" && hasPort);
         const lacksTls = line.name === "cluster-announce-tls-port" && !hasTls;
         if (isSet || lacksTls || /^0?$/.test(this.#textOf(line.name))) this.ignore(line);
         else this.apply({ ...line, name: setting });
@@ -219,6 +221,10 @@ export class RedisSetup {
     } else if (fsync?.source === "--appendfsync" && fsync.value !== "always") {
       note("a crash can lose acknowledged writes, because --appendfsync sets --fsync");
     }
+    if (this.#last.has("save") && this.#textOf("save") === "" && !this.#has("appendonly", "yes")) {
+      note("all data is stored on disk and survives a restart");
+    }
+    if (!/^(16)?$/.test(this.#textOf("databases"))) note("there are always 16 databases");
     if (this.#has("daemonize", "yes")) note("the node stays in the foreground");
     if (this.#has("supervised", "systemd")) note("the systemd unit must not have Type=notify");
     if (this.#textOf("logfile") !== "") note("the server log goes to standard error");
@@ -235,6 +241,10 @@ export class RedisSetup {
     return last?.isFlag === false && last.source === this.values.get(name)?.source
       ? last
       : undefined;
+  }
+
+  #isGiven(name: string): boolean {
+    return this.values.has(name) && this.values.get(name)!.isDefault !== true;
   }
 
   #textOf(name: string): string {

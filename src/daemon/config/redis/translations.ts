@@ -5,6 +5,7 @@ import { networkInterfaces } from "node:os";
 import { InvalidArgumentError } from "commander";
 import { limits } from "../../../base/limits/limits.ts";
 import { choice, parseBytes } from "../setting.ts";
+import { serverSettings } from "../settings.ts";
 import type { RedisSetup } from "./setup.ts";
 import type { Directive } from "./syntax.ts";
 
@@ -19,6 +20,41 @@ const LOG_LEVELS: Readonly<Record<string, string>> = {
   warning: "warn",
   nothing: "error",
 };
+
+/** The settings for diagnostics and tuning in which Redis accepts larger values than Kvorum. */
+const ADJUSTABLE = new Set([
+  "acllog-max-len",
+  "busy-reply-threshold",
+  "maxmemory-samples",
+  "slowlog-max-len",
+]);
+
+/** Whether the value is outside the range of a setting that {@link translateTuning} adjusts. */
+export function isOutOfRange(name: string, text: string): boolean {
+  // In Redis, a threshold of 0 means no limit.
+  const form = name === "busy-reply-threshold" ? /^\d+$/ : /^[1-9]\d*$/;
+  if (!ADJUSTABLE.has(name) || !form.test(text)) return false;
+  try {
+    serverSettings.find((setting) => setting.name === name)!.parse(text);
+    return false;
+  } catch (error) {
+    if (error instanceof InvalidArgumentError) return true;
+    throw error;
+  }
+}
+
+/** Copies a value, or uses the largest one that the setting accepts if it is out of range. */
+export function translateTuning(setup: RedisSetup, directive: Directive, text: string): void {
+  const { name } = directive;
+  if (!isOutOfRange(name, text)) return setup.set(name, text, directive);
+  // Only the setting's parser knows its range, so search for the upper end.
+  let largest = 0;
+  for (let step = 2 ** 31; step >= 1; step /= 2) {
+    if (!isOutOfRange(name, String(largest + step))) largest += step;
+  }
+  setup.differences.add(`${name} is ${largest} instead of ${text}`);
+  setup.set(name, String(largest), directive);
+}
 
 /** Translates `bind`, in which a leading dash marks an address that the host may not have. */
 export function translateBind(setup: RedisSetup, directive: Directive, text: string): void {

@@ -284,7 +284,7 @@ export class AccessControl implements FeaturePart, Users {
       if (isConfigured && name === DEFAULT_USER && user.needsNoPassword)
         this.#applyNodePassword(user);
       removesPassword = !isConfigured && name === DEFAULT_USER && user.isOn && user.needsNoPassword;
-      if (removesPassword && this.#isReachable())
+      if (removesPassword && this.#needsPassword())
         throw new DbError("BAD_RULE", `ERR ${MUST_HAVE_PASSWORD}`);
       const isNew = present === null && name !== DEFAULT_USER;
       if (isNew || (wasOn && !user.isOn))
@@ -302,10 +302,11 @@ export class AccessControl implements FeaturePart, Users {
     if (removesPassword) this.setPassword("");
   }
 
-  /** Whether this node listens on a non-loopback address, or another member has such an address. */
-  #isReachable(): boolean {
+  /** Whether this node or another member has a non-loopback address, and protected mode is on. */
+  #needsPassword(): boolean {
     const { node } = this.#server;
     const isRemote = ({ isSelf, host }: NodeDetail): boolean => !isSelf && !isLoopback(host);
+    if (node.identity.isUnprotected === true) return false;
     return !node.identity.loopbackOnly || node.report.nodes().some(isRemote);
   }
 

@@ -357,7 +357,8 @@ const password = live({
           `'${HIDDEN}' is the placeholder that CONFIG GET ` +
           "shows and cannot be used as a password",
       };
-    return text === "" && !server.node.identity.loopbackOnly
+    const { loopbackOnly, isUnprotected } = server.node.identity;
+    return text === "" && !loopbackOnly && isUnprotected !== true
       ? { error: MUST_HAVE_PASSWORD }
       : { value: text };
   },

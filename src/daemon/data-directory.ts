@@ -1,0 +1,97 @@
+// Prepares the data directory before a node opens it, and imports Redis's files if that is asked
+// for. The import fills a separate directory, so that an interrupted one is never served.
+import { existsSync } from "node:fs";
+import { readdir, rename, rm } from "node:fs/promises";
+import { join } from "node:path";
+import { DbError } from "../base/errors.ts";
+import { shellQuote } from "../base/shell-quote.ts";
+import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
+import { IDENTITY_FILE } from "../cluster/data-dir/identity.ts";
+import { lockDirectory } from "../cluster/data-dir/lock-directory.ts";
+import { NodeDisk } from "../platform/system/node-disk.ts";
+import { findRedisData, rejectRedisData } from "./config/redis/data-files.ts";
+import type { ServerConfig } from "./config/server-config.ts";
+import { badConfig } from "./config/setting.ts";
+
+/** Holds the imported database, first as `partial` and then as `complete`. */
+const IMPORT_DIRECTORY = "redis-import";
+const SEGMENT_NAME = /^(wal|old)-\d+\.log$/;
+
+/** @throws DbError `REDIS_DATA`, `BAD_CONFIG`, or the error of a failed import. */
+export async function prepareDataDirectory(
+  config: ServerConfig,
+  report: NodeLogReporter,
+): Promise<void> {
+  const { data, importsRedisData, bootstrapExpect } = config;
+  if (existsSync(join(data, IDENTITY_FILE))) return;
+  const work = join(data, IMPORT_DIRECTORY);
+  const [partial, complete] = [join(work, "partial"), join(work, "complete")];
+  if (!existsSync(complete)) {
+    await rejectForeignLog(data);
+    if (!importsRedisData || bootstrapExpect > 1) rejectRedisData(config);
+    if (findRedisData(config).length === 0) return;
+  }
+  const disk = new NodeDisk();
+  const lock = await lockDirectory(disk, work);
+  try {
+    // Another process may have finished the import before this one got the lock.
+    const [file, ...others] = findRedisData(config);
+    if (file !== undefined && !existsSync(complete)) {
+      await rm(partial, { recursive: true, force: true });
+      if (others.length > 0) {
+        const detail = `${file} is imported, and ${others.join(", ")} is not (see --appendonly)`;
+        report("warn", "check the configuration", { detail });
+      }
+      await importInto(partial, file, config);
+      await rename(partial, complete);
+      await disk.syncDirectory(work);
+      report("info", "Redis's data imported", { file });
+    }
+    if (existsSync(complete)) await moveDatabase(disk, complete, data);
+  } finally {
+    await lock.release();
+  }
+  await rm(work, { recursive: true, force: true });
+}
+
+async function importInto(directory: string, file: string, config: ServerConfig): Promise<void> {
+  const { importNewDatabase } = await import("../import/files/new-database.ts");
+  const { engine, compression, maxMemoryBytes } = config;
+  const options = engine === "disk" ? { engine, compression, maxMemory: maxMemoryBytes } : {};
+  // The first process of a container ignores the signals for which it has no handler.
+  const stop = (): never => process.exit(0);
+  process.on("SIGTERM", stop).on("SIGINT", stop);
+  try {
+    if (await importNewDatabase(file, directory, options)) return;
+  } finally {
+    process.off("SIGTERM", stop).off("SIGINT", stop);
+  }
+  throw new DbError(
+    "REDIS_DATA",
+    `some data of ${file} cannot be imported, so the node does not start. See the messages ` +
+      "above. To accept the loss, start the node with another --data directory and without " +
+      `--import-redis-data, and run \`kvorum import ${shellQuote(file)}\``,
+    { file },
+  );
+}
+
+/** Moves the identity file last. Until it has arrived, the next start continues the move. */
+async function moveDatabase(disk: NodeDisk, from: string, to: string): Promise<void> {
+  const names = (await readdir(from)).filter((name) => name !== IDENTITY_FILE);
+  for (const group of [names, [IDENTITY_FILE]]) {
+    for (const name of group) await rename(join(from, name), join(to, name));
+    await disk.syncDirectory(to);
+    await disk.syncDirectory(from);
+  }
+}
+
+/** A folder `log` without any WAL segment belongs to another program, not to a damaged node. */
+async function rejectForeignLog(data: string): Promise<void> {
+  // The node itself explains why a directory cannot be read.
+  const names = await readdir(join(data, "log")).catch(() => []);
+  if (names.length === 0 || names.some((name) => SEGMENT_NAME.test(name))) return;
+  throw badConfig(
+    `${data} has a folder "log" of another program, and Kvorum needs that name. Give the node ` +
+      `its own directory, for example with --data ${shellQuote(join(data, "kvorum"))}`,
+  );
+}
