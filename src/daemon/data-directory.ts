@@ -29,7 +29,12 @@ export async function prepareDataDirectory(
   if (!existsSync(complete)) {
     await rejectForeignLog(data);
     if (!importsRedisData || bootstrapExpect > 1) rejectRedisData(config);
-    if (findRedisData(config).length === 0) return;
+    const [file] = findRedisData({ ...config, importsRedisData: true });
+    if (file === undefined) return;
+    if (!importsRedisData) {
+      const detail = `the node starts empty, without Redis's data in ${file} (see kvorum import)`;
+      return report("warn", "check the configuration", { detail });
+    }
   }
   const disk = new NodeDisk();
   const lock = await lockDirectory(disk, work);

@@ -36,13 +36,13 @@ describe("fails with an actionable error for", () => {
     { name: "a bad port", args: ["--port", "x"], says: "Expected a port number from 0" },
     { name: "an unknown flag", args: ["--prot", "1"], says: "Did you mean --port?" },
     {
-      name: "an open port without secrets",
-      args: ["--bind", "0.0.0.0", "--announce", "h"],
+      name: "a joining node with an open port but no secrets",
+      args: ["--bind", "0.0.0.0", "--announce", "h", "--join", "127.0.0.1:1"],
       says: "requires a client password (--requirepass or KVORUM_REQUIREPASS) and a cluster secret",
     },
     {
-      name: "an open port without a cluster secret",
-      args: ["--bind", "0.0.0.0", "--announce", "h", "--requirepass", "x"],
+      name: "a joining node with an open port but no cluster secret",
+      args: ["--bind", "0.0.0.0", "--announce", "h", "--requirepass", "x", "--join", "127.0.0.1:1"],
       says: "requires a cluster secret (--cluster-secret-file or KVORUM_CLUSTER_SECRET)",
     },
     {

@@ -1,6 +1,6 @@
 // Starts Kvorum from the configuration, users and directories of real Redis and Valkey servers.
 import { spawnSync } from "node:child_process";
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { codeOf } from "../../src/base/errors.ts";
@@ -108,6 +108,75 @@ for (const [name, command] of [
     await node.kill();
   });
 }
+
+test.skipIf(!hasRedis)("imports the file that Redis would load, once and completely", async () => {
+  const port = (await freeServerPorts(1))[0]!;
+  const data = lab.freshDirectory("redis");
+  const place = ["--port", `${port}`, "--bind", "127.0.0.1", "--dir", data];
+  const redis = lab.start("redis-server", [...place, "--appendonly", "yes", "--save", ""]);
+  await redis.waitFor(/Ready to accept connections/);
+  await ask(port, "SAVE", "SET a logged");
+  await redis.terminate();
+  const importing = [...place, "--http", "no", "--import-redis-data", "yes"];
+
+  // The RDB file has no keys.
+  const empty = await start(...importing, "--data", lab.freshDirectory("empty"));
+  expect([await ask(port, "DBSIZE"), empty.output]).toEqual([
+    ":0",
+    expect.stringContaining("data imported"),
+  ]);
+  await empty.kill();
+
+  const log = join(data, "appendonlydir", "appendonly.aof.1.incr.aof");
+  const intact = readFileSync(log);
+  writeFileSync(log, `garbage\r\n${intact.toString()}`);
+  const args = [...importing, "--appendonly", "yes"];
+  expect(run(process.execPath, kvorumPath, "server", ...args).text).toContain("[BAD_FILE]");
+  expect(run(process.execPath, kvorumPath, "server", ...place).text).toContain(
+    "--import-redis-data yes",
+  );
+  writeFileSync(log, intact);
+  const first = await start(...args);
+  expect(await ask(port, "SET a changed GET")).toContain("logged");
+  await first.terminate();
+
+  // This is the state after a crash just before the last file of the import was moved into place.
+  const complete = join(data, "redis-import", "complete");
+  mkdirSync(complete, { recursive: true });
+  renameSync(join(data, "kvorum.json"), join(complete, "kvorum.json"));
+  const second = await start(...args);
+  expect(await ask(port, "GET a")).toContain("changed");
+  expect(readFileSync(log)).toEqual(intact);
+  await second.kill();
+});
+
+test.skipIf(process.platform !== "linux")("`kvorum redis-server` stands in for Redis", async () => {
+  const version = run(process.execPath, kvorumPath, "redis-server", "-v");
+  expect(version).toEqual({ status: 0, text: expect.stringMatching(/^Redis server v=8\./) });
+  const port = (await freeServerPorts(1, 2))[0]!;
+  const [data, health] = [lab.freshDirectory("data"), join(lab.directory, "health")];
+  const script = `exec "$0" "$1" redis-server --requirepass hush --workers 2 --save 60 1 - <<END\nport ${port}\nEND`;
+  const environment = { KVORUM_DEFAULT_DATA: data, KVORUM_HEALTH_FILE: health };
+  const node = lab.start("sh", ["-c", script, process.execPath, kvorumPath], environment);
+  await node.waitFor(READY);
+  expect(await ask(port, "AUTH hush")).toBe("+OK");
+  expect(readFileSync(health, "utf8")).toBe(data);
+  const workers = readFileSync(`/proc/${node.pid}/task/${node.pid}/children`, "utf8").match(
+    /\d+/g,
+  )!;
+  for (const pid of [node.pid, ...workers]) {
+    expect(readFileSync(`/proc/${pid}/cmdline`, "utf8")).not.toContain("hush");
+  }
+  await node.kill();
+});
+
+test("another program's log folder is not mistaken for a damaged node", () => {
+  const data = lab.freshDirectory("project");
+  mkdirSync(join(data, "log"));
+  writeFileSync(join(data, "log", "development.log"), "");
+  const { text } = run(process.execPath, kvorumPath, "server", "--dir", data);
+  expect(text).toMatch(/of another program.*--data/);
+});
 
 test("a restart applies changed users to all nodes, and keeps an ACL DELUSER", async () => {
   const [port, other] = (await freeServerPorts(2)) as [number, number];

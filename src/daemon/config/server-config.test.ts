@@ -89,13 +89,28 @@ describe("access from other hosts", () => {
   });
 
   test.each(["10.0.0.1", "example.org", "::"])(
-    "%s requires a password and a cluster secret",
+    "%s requires a password and a cluster secret in a cluster",
     (host) => {
-      expect(() => resolve({ bind: [host], announce: "h" })).toThrow("openssl rand -hex 32");
+      expect(() => resolve({ bind: [host], announce: "h", join: ["a"] })).toThrow(
+        "openssl rand -hex 32",
+      );
       const config = resolve({ bind: [host], announce: "h", ...safe });
       expect(config).toMatchObject({ loopbackOnly: false, announce: "h" });
     },
   );
+
+  test("a single node without both secrets keeps its peer port on loopback", () => {
+    const open = { bind: ["0.0.0.0"], announce: "h", "protected-mode": "no" };
+    for (const more of [{}, { requirepass: "p" }, { "cluster-secret": "s" }]) {
+      expect(resolve({ ...open, ...more })).toMatchObject({
+        peerBind: ["127.0.0.1"],
+        isUnprotected: true,
+      });
+    }
+    expect(resolve({ bind: ["0.0.0.0"] }).isUnprotected).toBe(false);
+    expect(resolve({ ...open, ...safe }).peerBind).toBeUndefined();
+    expect(resolve({ ...open, ...safe }).isUnprotected).toBe(false);
+  });
 
   test("announces the non-loopback address", () => {
     const config = resolve({ bind: ["127.0.0.1", "10.0.0.1"], ...safe });

@@ -62,7 +62,7 @@ export function rejectRedisData(config: ServerConfig): void {
   throw new DbError(
     "REDIS_DATA",
     `${file} contains Redis's data. Stop Redis first. ${atStart} start this node from now on ` +
-      `with --data ${shellQuote(join(data, "kvorum"))}, and then run:\n` +
+      `with --data ${shellQuote(join(data, "kvorum"))}. Then run:\n` +
       `  kvorum import ${shellQuote(file)} ${address}\n` +
       "If the node has a password, set KVORUM_CLI_AUTH. Redis's files stay unchanged",
     { file },

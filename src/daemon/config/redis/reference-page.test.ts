@@ -22,17 +22,38 @@ kvorum server --dir /data --appendonly yes --save 60 1
 \`\`\`
 
 The file can also have [Kvorum's settings](configuration.md), such as \`engine disk\`. An unknown
-directive is an error. Flags override the environment, which overrides the file.
+directive is an error. Flags override the environment, which overrides the file. The argument \`-\`
+reads directives from standard input, after the file. In the container image, \`redis-server\` and
+\`valkey-server\` start a node with \`cluster-enabled no\` as the default.
+
+If the command line has a password, the process list shows only \`kvorum server\` once the node has
+read it. A shell or wrapper that stays running still shows its own arguments.
+
+## Access from other hosts
 
 Unlike Redis, a node also opens a peer port and an HTTP port on the addresses of \`bind\`. HTTP has
-the same users and TLS settings as the client port, and \`http no\` turns it off. If other hosts can
-connect, the node requires \`requirepass\` and a cluster secret, even if it has other users.
+the same users and TLS settings as the client port, and \`http no\` turns it off. If \`bind\` has a
+non-loopback address, a single node serves other hosts as follows:
+
+| Settings | Redis clients | HTTP | Other nodes |
+| --- | --- | --- | --- |
+| None | Refused with \`DENIED\` | Only probes | No |
+| \`protected-mode no\` | Served without a password | Only probes | No |
+| A password for the default user | Served | Served | No |
+| \`requirepass\` and a cluster secret | Served | Served | Can join |
+
+The probes are \`/livez\`, \`/readyz\` and, with \`metrics-open yes\`, \`/metrics\`. A node that has
+\`--join\` or other members does not start without \`requirepass\` and a cluster secret.
 
 ## Data files
 
-Kvorum never loads or changes Redis's RDB and AOF files at startup. If a new cluster would start
-empty next to them, the node exits and prints the command that
-[imports them](../guides/migration.md#import-from-files).
+Kvorum never changes Redis's RDB and AOF files. If a new cluster would start empty next to them, the
+node exits and explains how to [import them](../guides/migration.md#import-from-files).
+
+With \`import-redis-data yes\`, a single node imports them at its first start, before it opens its
+ports. Stop Redis first. The node prefers the AOF with \`appendonly yes\`, and otherwise the RDB
+file. If any data cannot be imported, it does not start. An interrupted import starts again, and
+later starts ignore the files.
 
 ## Users
 
@@ -56,7 +77,7 @@ ${table("Effect", (rule) => rule.translate !== undefined)}
 ## Rejected directives
 
 The node does not start, unless the value asks for nothing that Kvorum lacks, as in
-\`import-mode no\` or \`databases 16\`.
+\`import-mode no\` or \`replicaof no one\`.
 
 ${table("Replacement", (rule) => rule.rejectedUnless !== undefined)}
 

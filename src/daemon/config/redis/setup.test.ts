@@ -4,6 +4,8 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { Command } from "commander";
 import { afterAll, expect, test } from "vitest";
+import { EMPTY_MEMBER_LIST } from "../../../cluster/membership/member-list.ts";
+import { encodeCacheFile } from "../../../cluster/membership/member-list-cache.ts";
 import { resolveServerConfig, type ServerConfig } from "../server-config.ts";
 import { addServerFlags, gatherSettings, plainValues } from "../setting-sources.ts";
 import { rejectRedisData } from "./data-files.ts";
@@ -59,6 +61,10 @@ test.each([
   ["", "--cluster-enabled no", { isStandalone: true }],
   ["cluster-enabled no", "--cluster-enabled auto", { isStandalone: false }],
   ["enable-debug-command local", "", { debugCommands: false }],
+  ["", "--masterauth --x7 --port 1", { port: 1 }],
+  ["bind *\nprotected-mode no", "", { isUnprotected: true }],
+  ["lua-time-limit 0", "", { parameters: new Map([["busy-reply-threshold", "3600000"]]) }],
+  ["", "--slowlog-max-len 1000000", { parameters: new Map([["slowlog-max-len", "100000"]]) }],
   ["hz 1\nsave 1 1\nsave 2 2", "", { redis: { ignored: ["hz", "save"] } }],
   ["", "--user a on -@all -hset", { redis: { users: [{ rules: ["on", "-@all", "-hset"] }] } }],
 ])("translates %j %s", async (text, flags, expected) => {
@@ -77,7 +83,7 @@ test.each([
   ["tls-cert-file c\ntls-key-file k", "also set `tls-port`"],
   ["tls-replication yes", "tls-ca-cert-file"],
   [`${TLS}\ntls-protocols TLSv1.3`, "TLS proxy"],
-  ["bind * -::*\nprotected-mode no", "requires a client password"],
+  ["bind * -::*\nprotected-mode no\nannounce h\njoin a", "requires a client password"],
   ["user a on -flushal", "conf:2: invalid rule '-flushal'"],
   ["user a on db=1", "cannot be limited to some databases"],
   ["user a on\nuser a off", "defined twice"],
@@ -93,6 +99,47 @@ test("includes files in place and in alphabetical order", async () => {
   write("conf.d/1.conf", "port 1\nrequirepass one");
   const config = await load("port 9\ninclude conf.*/*.conf\ninclude none/*\nmaxclients 3");
   expect(config).toMatchObject({ port: 2, password: "one", clientsMax: 3 });
+});
+
+test("an empty flag removes an earlier value", async () => {
+  const empty = ["requirepass", "tls-cert-file", "tls-key-file"].flatMap((name) => [
+    `--${name}`,
+    "",
+  ]);
+  expect(await parse(["--requirepass", "a", ...empty])).toMatchObject({ password: "", tls: null });
+});
+
+test("an included file overrides only the flags before it", async () => {
+  const file = write("limits.conf", "maxmemory 1\nmaxclients 1");
+  const config = await parse(["--maxmemory", "2", "--include", file, "--maxclients", "2"]);
+  expect(config).toMatchObject({ maxMemoryBytes: 1, clientsMax: 2 });
+});
+
+test("warns about persistence and databases", async () => {
+  const { redis } = await parse(["--save", "", "--databases", "64"]);
+  expect(redis?.differences.join()).toMatch(/survives a restart.*16 databases/);
+});
+
+test("a file overrides the defaults of an image, but does not abandon a node's data", async () => {
+  const [usual, named] = [join(root, "usual"), join(root, "named")];
+  const image = { KVORUM_DEFAULT_DATA: usual, KVORUM_DEFAULT_BIND: "0.0.0.0" };
+  const config = write("image.conf", `dir '${named}'\nbind 127.0.0.1`);
+  expect(await parse([], image)).toMatchObject({ data: usual, bind: ["0.0.0.0"] });
+  expect(await parse([config], image)).toMatchObject({ data: named, bind: ["127.0.0.1"] });
+  write("usual/kvorum.json");
+  expect((await parse([config], image)).data).toBe(usual);
+  const { warnings } = await gatherSettings({ config }, image);
+  expect(warnings.join()).toMatch(/keeps using its existing data.*only to loopback/);
+  expect((await parse([config, "--dir", named], image)).data).toBe(named);
+  write("named/kvorum.json");
+  expect((await parse([config], image)).data).toBe(named);
+});
+
+test("a member of a cluster needs its secrets even without --join", async () => {
+  const members = [1, 2].map((id) => ({ id, host: "h", peerPort: id }));
+  const list = { ...EMPTY_MEMBER_LIST, version: 1, lastId: 2, members };
+  writeFileSync(write("member/addresses.json"), encodeCacheFile(list));
+  await expect(load("dir member\nbind *\nrequirepass a")).rejects.toThrow("a cluster secret");
 });
 
 test("quotes in an ACL file are part of the password", async () => {

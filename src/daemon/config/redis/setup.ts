@@ -230,7 +230,7 @@ export class RedisSetup {
     if (this.#textOf("logfile") !== "") note("the server log goes to standard error");
     const bind = this.values.get("bind")?.value;
     if (bind === undefined) note("only this host can connect (see --bind)");
-    else if (!String(bind).split(",").every(isLoopback)) {
+    else if (this.#isGiven("bind") && !String(bind).split(",").every(isLoopback)) {
       note("your firewall must also cover --peer-port and --http-port");
     }
   }
