@@ -13,7 +13,6 @@ Examples:
 /** The loader of each subcommand. Imports are lazy, so a subcommand loads only its own modules. */
 const subcommands = new Map<string, () => Promise<(program: Command) => void>>([
   ["server", async () => (await import("./server-command.ts")).addServerCommand],
-  ["redis-server", async () => (await import("./server-command.ts")).addRedisServerCommand],
   ["backup", async () => (await import("./data-commands.ts")).dataSubcommands.backup],
   ["restore", async () => (await import("./data-commands.ts")).dataSubcommands.restore],
   ["check", async () => (await import("./data-commands.ts")).dataSubcommands.check],
@@ -49,6 +48,11 @@ export async function createProgram(name: string = ""): Promise<Command> {
     .showHelpAfterError("(run with --help for usage)")
     .addHelpText("after", EXAMPLES)
     .enablePositionalOptions();
+  // Only the container image uses this subcommand, so no list of subcommands has it.
+  if (name === "redis-server") {
+    (await import("./server-command.ts")).addRedisServerCommand(program);
+    return program;
+  }
   // The completion scripts list all subcommands.
   const requested = name === "completion" ? undefined : subcommands.get(name);
   for (const load of requested === undefined ? subcommands.values() : [requested]) {

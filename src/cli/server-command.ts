@@ -75,12 +75,12 @@ export function addServerCommand(program: Command): void {
 /** Adds `kvorum redis-server`, which the container image runs under the names of Redis's server. */
 export function addRedisServerCommand(program: Command): void {
   const command = program
-    .command("redis-server", { hidden: true })
+    .command("redis-server")
     .helpOption(false)
     .action((flags: Record<string, unknown>) => serve(flags, undefined, true));
   addServerFlags(command);
-  const version = `Redis server v=${REDIS_VERSION} sha=00000000:0 malloc=libc bits=64 build=kvorum-${release}`;
-  command.version(version, "-v, --version");
+  const build = `sha=00000000:0 malloc=libc bits=64 build=kvorum-${release}`;
+  command.version(`Redis server v=${REDIS_VERSION} ${build}`, "-v, --version");
   // As in Redis, the usage goes to standard error, and the exit code is 1.
   command.option("-h, --help").on("option:help", () => {
     process.stderr.write(REDIS_USAGE);

@@ -155,7 +155,8 @@ test.skipIf(process.platform !== "linux")("`kvorum redis-server` stands in for R
   expect(version).toEqual({ status: 0, text: expect.stringMatching(/^Redis server v=8\./) });
   const port = (await freeServerPorts(1, 2))[0]!;
   const [data, health] = [lab.freshDirectory("data"), join(lab.directory, "health")];
-  const script = `exec "$0" "$1" redis-server --requirepass hush --workers 2 --save 60 1 - <<END\nport ${port}\nEND`;
+  const flags = "--requirepass hush --workers 2 --save 60 1 -";
+  const script = `exec "$0" "$1" redis-server ${flags} <<END\nport ${port}\nEND`;
   const environment = { KVORUM_DEFAULT_DATA: data, KVORUM_HEALTH_FILE: health };
   const node = lab.start("sh", ["-c", script, process.execPath, kvorumPath], environment);
   await node.waitFor(READY);

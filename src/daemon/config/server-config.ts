@@ -82,15 +82,8 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     "sentinel-port": numberOf(values, "sentinel-port"),
   });
   const membership = membershipOf(values, peerPort);
-  const loopbackOnly = bind.every(isLoopback);
-  const password = textOf(values, "requirepass");
-  const secret = readSecret(values);
+  const access = accessOf(values, membership.join.length > 0);
   const workers = numberOf(values, "workers");
-  const data = resolve(textOf(values, "data"));
-  const isAlone = !loopbackOnly && (password === "" || secret.length === 0);
-  if (isAlone && (membership.join.length > 0 || countMembers(data) > workers)) {
-    throw unsafeBind(bind, password, secret);
-  }
   const tls = resolveTls(values, membership.join.length > 0);
   return Object.freeze({
     port,
@@ -102,16 +95,12 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     sentinel: sentinelOf(values),
     joinSettings: joinSettingsOf(values),
     redirect: textOf(values, "redirect") as ServerConfig["redirect"],
-    ...announcementOf(values, bind, isAlone),
+    ...announcementOf(values, bind, access.isAlone),
     zone: textOf(values, "zone"),
     hostLabel: textOf(values, "host-label"),
     isReplica: textOf(values, "replica") === "yes",
-    loopbackOnly,
-    isAlone,
-    // Workers reach each other at the announced address, with a secret that is generated for them.
-    ...(isAlone && workers === 1 && { peerBind: [bind.find(isLoopback) ?? "127.0.0.1"] }),
-    isUnprotected: isAlone && textOf(values, "protected-mode") === "no",
-    data,
+    ...access,
+    data: resolve(textOf(values, "data")),
     importsRedisData: textOf(values, "import-redis-data") === "yes",
     engine: (textOf(values, "engine") || null) as Engine | null,
     compression: textOf(values, "compression") as ServerConfig["compression"],
@@ -121,8 +110,6 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     cacheBytes: defaultCacheBytes(workers),
     maxMemoryPolicy: textOf(values, "maxmemory-policy") as EvictionPolicy,
     ...membership,
-    secret,
-    password,
     tls,
     ...describeTls(tls, values),
     clientsMax: numberOf(values, "maxclients"),
@@ -145,6 +132,36 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     configFile,
     parameters: parametersOf(values),
   });
+}
+
+type AccessFields =
+  | "loopbackOnly"
+  | "password"
+  | "secret"
+  | "isAlone"
+  | "isUnprotected"
+  | "peerBind";
+
+/** Decides what other hosts can reach. @throws DbError `UNSAFE_BIND`. */
+function accessOf(values: SettingValues, joins: boolean): Pick<ServerConfig, AccessFields> {
+  const bind = listOf(values, "bind");
+  const loopbackOnly = bind.every(isLoopback);
+  const password = textOf(values, "requirepass");
+  const secret = readSecret(values);
+  const workers = numberOf(values, "workers");
+  const isAlone = !loopbackOnly && (password === "" || secret.length === 0);
+  if (isAlone && (joins || countMembers(textOf(values, "data")) > workers)) {
+    throw unsafeBind(bind, password, secret);
+  }
+  return {
+    loopbackOnly,
+    password,
+    secret,
+    isAlone,
+    isUnprotected: isAlone && textOf(values, "protected-mode") === "no",
+    // Workers reach each other at the announced address, with a secret that is generated for them.
+    ...(isAlone && workers === 1 && { peerBind: [bind.find(isLoopback) ?? "127.0.0.1"] }),
+  };
 }
 
 type MembershipFields = "join" | "bootstrapExpect" | "rejoins" | "downAfterMs" | "replaceAfterMs";

@@ -152,9 +152,9 @@ A [\`redis.conf\` and the flags of \`redis-server\`](redis-conf.md) also work.
 
 Container images use two more kinds of variable:
 
-- \`KVORUM_DEFAULT_SETTING\`, such as \`KVORUM_DEFAULT_DATA\`, replaces a default and ranks below the
-  file. However, if the default data directory contains a node and the file's directory does not,
-  the node keeps its data and logs a warning.
+- \`KVORUM_DEFAULT_SETTING\`, such as \`KVORUM_DEFAULT_DATA\`, replaces a default and ranks below
+  the file. However, if the default data directory contains a node and the file's directory does
+  not, the node keeps its data and logs a warning.
 - \`KVORUM_HEALTH_FILE\` names a file into which the server writes the absolute path of its data
   directory, for a health check.
 

@@ -26,7 +26,6 @@ import { CommandEntry } from "./command-entry.ts";
 import type { NodeView } from "../node-view.ts";
 import { ServerCron } from "./cron.ts";
 import type { RespServerOptions, ServerEnvironment, ServerReport } from "./server-options.ts";
-import { refuseIfProtected } from "./protected-mode.ts";
 import { Session } from "./session.ts";
 import { SystemData } from "./system-data.ts";
 import { ReplyBatcher } from "./output.ts";
@@ -188,7 +187,7 @@ export class RespServer {
 
   /** Accepts a connection from a listener and returns its handler. */
   handleConnection(connection: Connection, isClusterPort: boolean): ConnectionHandler {
-    if (refuseIfProtected(this, connection)) return REJECTED_HANDLER;
+    if (this.users.refuses(connection)) return REJECTED_HANDLER;
     const session = this.accept(connection, isClusterPort);
     if (session !== null) session.state.onMainPort = !isClusterPort;
     session?.startMetering();

@@ -1,5 +1,6 @@
 // The interfaces through which the rest of the server accesses users, and the fallback for a server
 // without the ACL feature. Rules and passwords are in `features/acl/`.
+import type { Connection } from "../../platform/network.ts";
 import type { MissingPermission } from "../../replica/scripts/script-services.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOf } from "../../resp/args-builder.ts";
@@ -96,6 +97,8 @@ export interface Users {
    */
   configure(users: readonly ConfiguredUser[]): Promise<void>;
   find(name: string): SessionUser | undefined;
+  /** Sends an error, closes the connection and returns true if protected mode refuses it. */
+  refuses(connection: Connection): boolean;
   /** Assigns the initial user to a new session. */
   assignInitialUser(session: Session): void;
   /** Pauses the session and returns true if its setup command must wait for the users to load. */
@@ -153,6 +156,7 @@ export const NO_USERS: Users = {
   isConfiguring: false,
   configure: () => Promise.reject(new Error("this server does not support users")),
   find: (name) => (name === DEFAULT_USER ? UNRESTRICTED_USER : undefined),
+  refuses: () => false,
   assignInitialUser: ({ state }) => state.setUser(UNRESTRICTED_USER, true),
   delaysSetup: () => false,
   logIn: (_session, _args, _userAt, reply) =>

@@ -30,6 +30,7 @@ import { type AclDenial, aclDenialOf } from "./acl-denial.ts";
 import type { NodeDetail } from "../../report/cluster-report.ts";
 import { NODE_STOPPING } from "../../../resp/error-replies.ts";
 import { failUncheckedLogin, SetupGate } from "./setup-gate.ts";
+import { refuseIfProtected } from "./protected-mode.ts";
 import { storeUsers } from "./configured-users.ts";
 
 /** The prefix of user records in the system data. */
@@ -125,6 +126,8 @@ export class AccessControl implements FeaturePart, Users {
     if (proved?.isOn === true) state.setUser(proved, true);
     else state.setUser(this.defaultUser, this.isOpen);
   }
+
+  readonly refuses: Users["refuses"] = (connection) => refuseIfProtected(this.#server, connection);
 
   readonly delaysSetup: Users["delaysSetup"] = (session, entry, args) =>
     !this.#isLoaded && this.#setupGate.delays(session, entry, args);

@@ -1,11 +1,11 @@
 // Protected mode: a node without a password refuses the clients of other hosts, as Redis does.
-import type { Connection } from "../../platform/network.ts";
-import { isLoopback, PROTECTED_MODE } from "../loopback.ts";
-import type { RespServer } from "./resp-server.ts";
-import { USERS_NOT_LOADED } from "./system-data.ts";
-import { areUsersLoaded } from "./users.ts";
+import type { Connection } from "../../../platform/network.ts";
+import { isLoopback, PROTECTED_MODE } from "../../loopback.ts";
+import type { RespServer } from "../../core/resp-server.ts";
+import { USERS_NOT_LOADED } from "../../core/system-data.ts";
+import { areUsersLoaded } from "../../core/users.ts";
 
-/** Sends an error, closes the connection and returns true if the client must not be served. */
+/** Implements `Users.refuses`. */
 export function refuseIfProtected(server: RespServer, connection: Connection): boolean {
   const { loopbackOnly, isUnprotected } = server.node.identity;
   if (loopbackOnly || isUnprotected === true || !server.users.isOpen) return false;

@@ -1,9 +1,11 @@
 // Tests which clients a node on a non-loopback address serves.
 import { expect, test } from "vitest";
-import { ServerTester } from "../testing/server-tester.ts";
+import { restartWithUsers } from "../../testing/restart-with-users.ts";
+import type { ServerTester } from "../../testing/server-tester.ts";
 
 async function start(isUnprotected: boolean): Promise<ServerTester> {
-  const tester = await ServerTester.start();
+  const { tester, replayLog } = await restartWithUsers([], "", "");
+  replayLog();
   tester.node.identity = { ...tester.node.identity, loopbackOnly: false, isUnprotected };
   return tester;
 }
