@@ -4,6 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { codeOf } from "../../src/base/errors.ts";
+import { REDIS_VERSION } from "../../src/base/redis-version.ts";
 import { freeServerPorts, kvorumPath, READY } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { inheritedEnv, type Program } from "../support/program.ts";
@@ -152,7 +153,10 @@ test.skipIf(!hasRedis)("imports the file that Redis would load, once and complet
 
 test.skipIf(process.platform !== "linux")("`kvorum redis-server` stands in for Redis", async () => {
   const version = run(process.execPath, kvorumPath, "redis-server", "-v");
-  expect(version).toEqual({ status: 0, text: expect.stringMatching(/^Redis server v=8\./) });
+  expect(version).toEqual({
+    status: 0,
+    text: expect.stringContaining(`Redis server v=${REDIS_VERSION} `),
+  });
   const port = (await freeServerPorts(1, 2))[0]!;
   const [data, health] = [lab.freshDirectory("data"), join(lab.directory, "health")];
   const flags = "--requirepass hush --workers 2 --save 60 1 -";

@@ -21,7 +21,7 @@ import { entryIdGeneratorOf } from "../../core/session-list.ts";
 import { runChangeSteps } from "../../core/change-steps.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { USERS_NOT_LOADED } from "../../core/system-data.ts";
-import { isLoopback, MUST_HAVE_PASSWORD } from "../../loopback.ts";
+import { isLoopback, MUST_HAVE_PASSWORD, PROTECTED_MODE } from "../../loopback.ts";
 import type { Session } from "../../core/session.ts";
 import { AccessLog, type Denial } from "./access-log.ts";
 import { LoginGuard } from "./login-guard.ts";
@@ -30,7 +30,6 @@ import { type AclDenial, aclDenialOf } from "./acl-denial.ts";
 import type { NodeDetail } from "../../report/cluster-report.ts";
 import { NODE_STOPPING } from "../../../resp/error-replies.ts";
 import { failUncheckedLogin, SetupGate } from "./setup-gate.ts";
-import { refuseIfProtected } from "./protected-mode.ts";
 import { storeUsers } from "./configured-users.ts";
 
 /** The prefix of user records in the system data. */
@@ -127,7 +126,17 @@ export class AccessControl implements FeaturePart, Users {
     else state.setUser(this.defaultUser, this.isOpen);
   }
 
-  readonly refuses: Users["refuses"] = (connection) => refuseIfProtected(this.#server, connection);
+  readonly refuses: Users["refuses"] = (connection) => {
+    const { loopbackOnly, isUnprotected } = this.#server.node.identity;
+    if (loopbackOnly || isUnprotected === true || !this.isOpen) return false;
+    const { remote } = connection;
+    if (isLoopback(remote.slice(0, remote.lastIndexOf(":")))) return false;
+    // The stored rules of the default user may have a password.
+    const error = this.#isLoaded ? `DENIED ${PROTECTED_MODE}` : USERS_NOT_LOADED;
+    connection.write(Buffer.from(`-${error}\r\n`));
+    connection.end();
+    return true;
+  };
 
   readonly delaysSetup: Users["delaysSetup"] = (session, entry, args) =>
     !this.#isLoaded && this.#setupGate.delays(session, entry, args);
