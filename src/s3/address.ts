@@ -2,6 +2,7 @@
 // S3 and STS services. Nothing here accesses the network.
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
+import { awsHostOf, isAmazonS3Host } from "./aws-hosts.ts";
 import { choiceOf } from "./settings.ts";
 
 /** Environment variables. An empty one counts as not set. */
@@ -22,7 +23,6 @@ export interface BucketAddress {
 const BUCKET_NAME = /^[a-z\d][\w.-]{1,253}[a-z\d]$/i;
 /** Other names are not valid host names, or do not match the wildcard certificate of AWS. */
 const HOST_LABEL = /^[a-z\d-]{3,63}$/;
-const AMAZON_S3_HOST = /(^|\.)s3[.-](?!.*\belb\.)(.+\.)?amazonaws\.com(\.cn)?$/;
 
 /** Parses the URL of a backup. @throws DbError `BAD_CONFIG`. */
 export function bucketAddressOf(url: string, environment: Environment): BucketAddress {
@@ -46,7 +46,7 @@ export function bucketAddressOf(url: string, environment: Environment): BucketAd
 
 function bucketUrlOf(bucket: string, region: string, environment: Environment): string {
   const custom = endpointOf(environment, "AWS_ENDPOINT_URL_S3");
-  const endpoint = custom ?? `https://${awsHostOf("s3", region)}`;
+  const endpoint = custom ?? `https://${awsHostOf("s3", region, environment)}`;
   const style =
     choiceOf(environment, "KVORUM_S3_ADDRESSING", ["path", "virtual"]) ??
     (custom === null && HOST_LABEL.test(bucket) ? "virtual" : "path");
@@ -64,8 +64,8 @@ function bucketUrlOf(bucket: string, region: string, environment: Environment): 
 export function stsUrlOf(environment: Environment): string {
   const endpoint = endpointOf(environment, "AWS_ENDPOINT_URL_STS");
   // Unlike a compatible server, an endpoint of Amazon S3 never serves STS.
-  if (endpoint !== null && !AMAZON_S3_HOST.test(new URL(endpoint).hostname)) return `${endpoint}/`;
-  return `https://${awsHostOf("sts", regionOf(environment))}/`;
+  if (endpoint !== null && !isAmazonS3Host(new URL(endpoint).hostname)) return `${endpoint}/`;
+  return `https://${awsHostOf("sts", regionOf(environment), environment)}/`;
 }
 
 /** Returns the URL of a request for an object, or for the bucket if `name` is null. */
@@ -91,10 +91,6 @@ export function regionOf(environment: Environment): string {
   const region = environment["AWS_REGION"] || environment["AWS_DEFAULT_REGION"] || "us-east-1";
   if (/^[\w-]{1,63}$/.test(region)) return region;
   throw new DbError("BAD_CONFIG", "AWS_REGION must be the name of a region, such as eu-west-1");
-}
-
-function awsHostOf(service: string, region: string): string {
-  return `${service}.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`;
 }
 
 /**

@@ -4,6 +4,7 @@ import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import type { HttpReply } from "../platform/http-client.ts";
 import { type BucketAddress, bucketAddressOf, type Environment } from "./address.ts";
+import { ignoredVariantsOf } from "./aws-hosts.ts";
 import type { S3Host } from "./host.ts";
 import { isRejection, NOT_IMPLEMENTED } from "./replies.ts";
 import { RetriedRequests, type WriteGuard } from "./retried-requests.ts";
@@ -47,6 +48,7 @@ export class Bucket {
     this.host = host;
     this.isWriteOnce = choiceOf(environment, "KVORUM_S3_WRITE_ONCE", ["true", "false"]) === "true";
     this.encryptionHeaders = encryptionHeadersOf(environment);
+    for (const text of ignoredVariantsOf(this.address.region, environment)) host.warn(text);
   }
 
   /** Returns a random text that no other writer uses. */
