@@ -10,11 +10,15 @@ export type {
   HashShape,
   List,
   Members,
+  ScoredMember,
   SortedSet,
   Stream,
   StreamEntry,
 } from "./client/collections.ts";
 export type { ConnectionEvent } from "./client/connection-events.ts";
+export { type ErrorCode, hasErrorCode } from "./client/error-codes.ts";
+export type { Duration } from "./client/key-arguments.ts";
+export type { Command } from "./client/link.ts";
 export type { JsonSetOptions } from "./client/json-commands.ts";
 export type { RangeOptions, ScoreRange } from "./client/score-range.ts";
 export type { JsonDocument, JsonPatch } from "./client/json.ts";

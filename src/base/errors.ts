@@ -22,7 +22,10 @@ export type ErrorFacts = Readonly<Record<string, string | number | boolean | nul
 export class DbError extends Error {
   /** The name of the class, as it appears in stack traces. */
   override readonly name = "DbError";
-  /** The stable, uppercase error code. The codes are listed in docs/reference/errors.md. */
+  /**
+   * The stable, uppercase error code. The codes are listed in docs/reference/errors.md. Test it
+   * with `hasErrorCode`, so that the compiler checks the spelling.
+   */
   readonly code: string;
   /** Structured details, which depend on the code. */
   readonly facts: ErrorFacts;

@@ -22,6 +22,8 @@ export type HashShape<T> = { readonly [Field in keyof T]: CollectionItem | undef
 export type HashUpdate<T> = Readonly<string extends keyof T ? T : Partial<T>>;
 /** A value as it is read from a hash, which is always text. */
 type StoredText<Value> = Value extends string ? Value : string;
+/** A hash as it is read. Any field can be missing, and numbers are text. */
+type StoredFields<T> = { [Field in keyof T & string]?: StoredText<NonNullable<T[Field]>> };
 /** The fields that can hold a number. */
 export type NumericField<T> = string &
   { [Field in keyof T]-?: number extends T[Field] ? Field : never }[keyof T];
@@ -75,9 +77,13 @@ export class HashMap<T = HashFields> extends CollectionHandle {
     > | null;
   }
 
-  /** Sets fields, and resolves with the number of fields that were added (`HSET`). */
+  /**
+   * Sets fields, and resolves with the number of fields that were added (`HSET`). A field whose
+   * value is `undefined` is left unchanged. To remove a field, use {@link del}.
+   */
   set(fields: HashUpdate<T>): Promise<number> {
-    return this.write("HSET", Object.entries(fields).flat() as Word[]);
+    const args = fieldArguments(fields);
+    return args.length === 0 ? Promise.resolve(0) : this.write("HSET", args);
   }
 
   /** Deletes fields, and resolves with the number of fields that existed (`HDEL`). */
@@ -95,9 +101,17 @@ export class HashMap<T = HashFields> extends CollectionHandle {
     return this.write("HINCRBY", [field, by]);
   }
 
-  /** Resolves with all fields and their values (`HGETALL`). */
+  /**
+   * Resolves with all fields and their values as text (`HGETALL`). The result is a `Map`, which
+   * `JSON.stringify` turns into `{}`. For a plain object, use {@link toObject}.
+   */
   async all(): Promise<Map<keyof T & string, string>> {
     return new Map(pairsOf(await this.read<string[]>("HGETALL")) as [keyof T & string, string][]);
+  }
+
+  /** Like {@link all}, but resolves with a plain object. It is empty if the key does not exist. */
+  async toObject(): Promise<StoredFields<T>> {
+    return Object.fromEntries(await this.all()) as StoredFields<T>;
   }
 
   /** Resolves with the number of fields (`HLEN`). */
@@ -221,10 +235,16 @@ export class SortedSet extends CollectionHandle {
 
   /**
    * Resolves with the rank of a member, where 0 is the highest score, or with null if the member
-   * does not exist (`ZREVRANK`).
+   * does not exist (`ZREVRANK`). This is the order of {@link top}. For the order of {@link range}
+   * and of Redis's `ZRANK`, use {@link rankFromLowest}.
    */
   rank(item: string): Promise<number | null> {
     return this.read("ZREVRANK", [item]);
+  }
+
+  /** Like {@link rank}, but 0 is the lowest score (`ZRANK`). */
+  rankFromLowest(item: string): Promise<number | null> {
+    return this.read("ZRANK", [item]);
   }
 
   /**
@@ -271,7 +291,7 @@ export class SortedSet extends CollectionHandle {
 export interface StreamEntry {
   /** The entry ID, in the form `MILLISECONDS-SEQUENCE`. IDs increase within a stream. */
   readonly id: string;
-  /** The fields of the entry and their values. */
+  /** The fields of the entry and their values. `Object.fromEntries` makes them a plain object. */
   readonly fields: ReadonlyMap<string, string>;
 }
 
@@ -323,6 +343,12 @@ export class Stream extends CollectionHandle {
   size(): Promise<number> {
     return this.read("XLEN");
   }
+}
+
+/** Returns the arguments of `HSET` after the key, without the fields that are `undefined`. */
+export function fieldArguments(fields: object): Word[] {
+  const entries = Object.entries(fields) as [string, Word | undefined][];
+  return entries.filter(([, value]) => value !== undefined).flat() as Word[];
 }
 
 /** Returns the arguments of `XADD` after the key. */

@@ -12,6 +12,7 @@ import type {
   Stream,
 } from "./collections.ts";
 import type { JsonDocument } from "./json.ts";
+import type { Duration } from "./key-arguments.ts";
 import type { Command } from "./link.ts";
 import type { Lock, LockOptions } from "./lock.ts";
 import type { LimitVerdict, RateLimit } from "./rate-limit.ts";
@@ -44,6 +45,12 @@ export interface SetOptions {
   readonly EX?: number;
   /** The Redis spelling of `ttlMs`. */
   readonly PX?: number;
+  /** The Unix time in seconds at which the key expires. */
+  readonly EXAT?: number;
+  /** The Unix time in milliseconds at which the key expires. */
+  readonly PXAT?: number;
+  /** The Redis spelling of `keepTtl`. */
+  readonly KEEPTTL?: boolean;
 }
 
 /** Options of {@link Database.batch}. */
@@ -93,10 +100,14 @@ export interface Database extends AsyncDisposable {
     value: string | number | Uint8Array,
     options?: SetOptions,
   ): Promise<boolean>;
-  /** Deletes keys, and resolves with the number of keys that existed. */
-  del(...keys: readonly (string | Uint8Array)[]): Promise<number>;
-  /** Resolves with the number of the given keys that exist. */
-  exists(...keys: readonly (string | Uint8Array)[]): Promise<number>;
+  /** Deletes keys or arrays of keys, and resolves with the number of keys that existed. */
+  del(
+    ...keys: readonly (string | Uint8Array | readonly (string | Uint8Array)[])[]
+  ): Promise<number>;
+  /** Resolves with the number of the given keys that exist. It also accepts arrays of keys. */
+  exists(
+    ...keys: readonly (string | Uint8Array | readonly (string | Uint8Array)[])[]
+  ): Promise<number>;
   /**
    * Adds the integer `by` (default 1) to a key, and resolves with the result. A missing key counts
    * as 0.
@@ -105,10 +116,13 @@ export interface Database extends AsyncDisposable {
    */
   incr(key: string | Uint8Array, by?: number): Promise<number>;
   /**
-   * Sets the TTL of a key in milliseconds. `Infinity` removes the TTL. Resolves with false if the
-   * key does not exist.
+   * Sets the TTL of a key. A plain number means **milliseconds**, unlike in Redis's `EXPIRE`, and
+   * `Infinity` removes the TTL. Resolves with false if the key does not exist.
+   *
+   * @example
+   * await db.expire("session:7", { seconds: 60 });
    */
-  expire(key: string | Uint8Array, ttlMs: number): Promise<boolean>;
+  expire(key: string | Uint8Array, ttlMs: number | Duration): Promise<boolean>;
   /**
    * Resolves with the remaining TTL of a key in milliseconds, with `Infinity` if the key does not
    * expire, or with null if it does not exist.
@@ -211,7 +225,10 @@ export interface Database extends AsyncDisposable {
    * });
    * @throws DbError `CONFLICT` if all attempts conflicted. Nothing was written in that case.
    */
-  transaction<T>(run: (tx: Transaction) => Promise<T>, options?: TransactionOptions): Promise<T>;
+  transaction<T>(
+    run: (tx: Transaction) => Promise<T> | T,
+    options?: TransactionOptions,
+  ): Promise<T>;
   /**
    * Iterates over keys in no particular order. Each key is returned once. A key that exists during
    * the whole scan is always returned; keys that are created or deleted during the scan may or may

@@ -6,6 +6,7 @@ import { Changes, type ChangesOptions, type OpenFeeds } from "./changefeed/chang
 import { type HashFields, HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
 import { JsonDocument } from "./json.ts";
 import type { BatchOptions, Database } from "./database.ts";
+import { type Duration, keysOf, millisecondsOf } from "./key-arguments.ts";
 import { type Command, type DatabaseLink, withChannelName, RetryPolicy, latestOf } from "./link.ts";
 import { type Lock, type LockOptions, acquireLock } from "./lock.ts";
 import { Prefix } from "./prefix.ts";
@@ -85,11 +86,13 @@ export class LinkDatabase implements Database {
     return (await this.#write(setCommand(key, value, options))) !== null;
   }
 
-  async del(...keys: readonly KeyArgument[]): Promise<number> {
+  async del(...given: readonly (KeyArgument | readonly KeyArgument[])[]): Promise<number> {
+    const keys = given.flat();
     return keys.length === 0 ? 0 : this.#write(["DEL", ...keys]);
   }
 
-  async exists(...keys: readonly KeyArgument[]): Promise<number> {
+  async exists(...given: readonly (KeyArgument | readonly KeyArgument[])[]): Promise<number> {
+    const keys = given.flat();
     return keys.length === 0 ? 0 : this.#read(["EXISTS", ...keys]);
   }
 
@@ -97,7 +100,8 @@ export class LinkDatabase implements Database {
     return this.#write(["INCRBY", key, by]);
   }
 
-  async expire(key: KeyArgument, ttlMs: number): Promise<boolean> {
+  async expire(key: KeyArgument, ttl: number | Duration): Promise<boolean> {
+    const ttlMs = millisecondsOf(ttl);
     if (ttlMs === Infinity) {
       const [exists] = await this.batch(
         [
@@ -108,7 +112,7 @@ export class LinkDatabase implements Database {
       );
       return exists === 1;
     }
-    return (await this.#write(["PEXPIRE", key, Math.ceil(ttlMs)])) === 1;
+    return (await this.#write(["PEXPIRE", key, ttlMs])) === 1;
   }
 
   async ttl(key: KeyArgument): Promise<number | null> {
@@ -117,7 +121,11 @@ export class LinkDatabase implements Database {
     return ms === -1 ? Infinity : ms;
   }
 
-  async mget(keys: readonly KeyArgument[]): Promise<(string | null)[]> {
+  async mget(
+    first: readonly KeyArgument[],
+    ...more: readonly KeyArgument[]
+  ): Promise<(string | null)[]> {
+    const keys = keysOf(first, more);
     return keys.length === 0 ? [] : this.#read(["MGET", ...keys]);
   }
 
@@ -188,7 +196,7 @@ export class LinkDatabase implements Database {
   }
 
   transaction<T>(
-    run: (tx: Transaction) => Promise<T>,
+    run: (tx: Transaction) => Promise<T> | T,
     options: TransactionOptions = NO_OPTIONS,
   ): Promise<T> {
     return transact(this.link, this.#atomic, run, options);

@@ -1,10 +1,10 @@
 // The typed handles of a transaction. Their reads are those of the database's handles, sent through
 // the transaction. Their writes are buffered until the commit, so they have no result.
-import type { Word } from "../resp/values.ts";
 import type { AtomicBatches } from "./atomic-batches.ts";
 import {
   appendArguments,
   type CollectionItem,
+  fieldArguments,
   type HashFields,
   type HashUpdate,
   type NumericField,
@@ -34,9 +34,9 @@ export interface TransactionScope {
 /** A hash in a transaction. */
 export interface TransactionHash<T = HashFields> extends Pick<
   HashMap<T>,
-  "key" | "get" | "has" | "all" | "size"
+  "key" | "get" | "has" | "all" | "toObject" | "size"
 > {
-  /** Sets fields at the commit (`HSET`). */
+  /** Sets fields at the commit (`HSET`), except for those that are `undefined`. */
   set(fields: HashUpdate<T>): void;
   /** Deletes fields at the commit (`HDEL`). */
   del(...fields: readonly (keyof T & string)[]): void;
@@ -67,7 +67,7 @@ export interface TransactionMembers extends Pick<Members, "key" | "has" | "all" 
 /** A sorted set in a transaction. */
 export interface TransactionSortedSet extends Pick<
   SortedSet,
-  "key" | "score" | "rank" | "top" | "range" | "count" | "size"
+  "key" | "score" | "rank" | "rankFromLowest" | "top" | "range" | "count" | "size"
 > {
   /** Adds members or updates their scores at the commit (`ZADD`). */
   add(scores: Readonly<Record<string, number>>): void;
@@ -97,10 +97,14 @@ export interface TransactionQueue<T> {
 
 /** See `Transaction.hash`. */
 export function hashIn<T>(scope: TransactionScope, key: string): TransactionHash<T> {
+  const reads = new HashMap<T>(scope.link, key, scope.reader);
   return {
     key,
-    ...methodsOf(new HashMap<T>(scope.link, key, scope.reader), ["get", "has", "all", "size"]),
-    set: (fields) => scope.write(["HSET", key, ...(Object.entries(fields).flat() as Word[])]),
+    ...methodsOf(reads, ["get", "has", "all", "toObject", "size"]),
+    set(fields) {
+      const args = fieldArguments(fields);
+      if (args.length > 0) scope.write(["HSET", key, ...args]);
+    },
     del: (...fields) => scope.write(["HDEL", key, ...fields]),
     incr: (field, by = 1) => scope.write(["HINCRBY", key, field, by]),
   };
@@ -133,7 +137,7 @@ export function sortedSetIn(scope: TransactionScope, key: string): TransactionSo
   const reads = new SortedSet(scope.link, key, scope.reader);
   return {
     key,
-    ...methodsOf(reads, ["score", "rank", "top", "range", "count", "size"]),
+    ...methodsOf(reads, ["score", "rank", "rankFromLowest", "top", "range", "count", "size"]),
     add: (scores) => scope.write(["ZADD", key, ...scoreArguments(scores)]),
     incr: (item, by = 1) => scope.write(["ZINCRBY", key, scoreText(by), item]),
     del: (...items) => scope.write(["ZREM", key, ...items]),

@@ -12,6 +12,7 @@ import {
   RetryPolicy,
   tokenExpiryCheck,
 } from "./link.ts";
+import { type Duration, keysOf, millisecondsOf } from "./key-arguments.ts";
 import { type SetArguments, setCommand } from "./set-command.ts";
 import {
   errorFrom,
@@ -120,12 +121,15 @@ export class Transaction {
   }
 
   /** Reads and watches several keys. The result has null for each key without a string value. */
-  async mget(keys: readonly string[]): Promise<(string | null)[]> {
+  mget(keys: readonly string[]): Promise<(string | null)[]>;
+  async mget(first: readonly string[], ...more: readonly string[]): Promise<(string | null)[]> {
+    const keys = keysOf(first, more);
     return keys.length === 0 ? [] : ((await this.read(keys, "MGET", ...keys)) as (string | null)[]);
   }
 
-  /** Watches keys, and resolves with the number of them that exist. */
-  async exists(...keys: readonly string[]): Promise<number> {
+  /** Watches keys or arrays of keys, and resolves with the number of them that exist. */
+  async exists(...given: readonly (string | readonly string[])[]): Promise<number> {
+    const keys = given.flat();
     return keys.length === 0 ? 0 : ((await this.read(keys, "EXISTS", ...keys)) as number);
   }
 
@@ -163,9 +167,10 @@ export class Transaction {
     this.writes.push(setCommand(key, value, options));
   }
 
-  /** Buffers a `DEL` for the commit. */
-  del(...keys: readonly string[]): void {
-    this.writes.push(["DEL", ...keys]);
+  /** Buffers a `DEL` of keys or arrays of keys for the commit. */
+  del(...given: readonly (string | readonly string[])[]): void {
+    const keys = given.flat();
+    if (keys.length > 0) this.writes.push(["DEL", ...keys]);
   }
 
   /** Buffers an `INCRBY` for the commit. */
@@ -173,9 +178,10 @@ export class Transaction {
     this.writes.push(["INCRBY", key, by]);
   }
 
-  /** Buffers a new TTL in milliseconds for the commit. `Infinity` removes the TTL. */
-  expire(key: string, ttlMs: number): void {
-    this.writes.push(ttlMs === Infinity ? ["PERSIST", key] : ["PEXPIRE", key, Math.ceil(ttlMs)]);
+  /** Buffers a new TTL for the commit. The forms of the TTL are those of `Database.expire`. */
+  expire(key: string, ttl: number | Duration): void {
+    const ttlMs = millisecondsOf(ttl);
+    this.writes.push(ttlMs === Infinity ? ["PERSIST", key] : ["PEXPIRE", key, ttlMs]);
   }
 
   /** Buffers an `MSET` for the commit. */
@@ -235,7 +241,7 @@ export class Transaction {
 export async function transact<T>(
   link: DatabaseLink,
   atomic: AtomicBatches,
-  run: (tx: Transaction) => Promise<T>,
+  run: (tx: Transaction) => Promise<T> | T,
   options: TransactionOptions,
 ): Promise<T> {
   warnOfUnknownOptions("db.transaction", options, ["attempts", "once", "signal"]);
@@ -255,7 +261,7 @@ interface TransactionResult<T> {
 export async function runWithReplies<T>(
   link: DatabaseLink,
   atomic: AtomicBatches,
-  run: (tx: Transaction) => Promise<T>,
+  run: (tx: Transaction) => Promise<T> | T,
   { attempts = ATTEMPTS, once, signal }: TransactionOptions,
   mode: CommitMode,
 ): Promise<TransactionResult<T>> {

@@ -151,6 +151,8 @@ export const FIXTURES: BlockTable<Fixture> = {
   },
   "docs/guides/nodejs-library.md": {
     getSync: { after: prints(/^hello\nhello$/) },
+    onConnection: { after: prints(/^connected 127\.0\.0\.1:\d+ null/) },
+    rankFromLowest: { after: prints(/\d+-0 login/) },
     "db.script": {
       prologue: `${ORDER} await db.set("apples", 10);`,
       epilogue: 'assert.equal(await db.get("apples"), "4");',

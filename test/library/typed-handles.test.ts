@@ -1,6 +1,6 @@
 // Tests the typed handles of transactions, score ranges and the TTL of JSON documents.
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
-import { connect, type Database, open } from "../../src/index.ts";
+import { connect, type Database, hasErrorCode, open } from "../../src/index.ts";
 import { ensureShards } from "../support/sharded-mode.ts";
 
 describe.each([
@@ -60,6 +60,43 @@ describe.each([
     expect(await db.transaction(readAll)).toEqual(expected);
     await db.transaction(async (tx) => tx.json("j").at("cart").at(8).incr());
     expect(await db.json("j").at("cart").at(8).get()).toBe(2);
+  });
+
+  test("keys can be separate arguments or an array", async () => {
+    await db.mset({ ab: 1, cd: 2, ef: 3 });
+    const read = (on): Promise<unknown[]> =>
+      Promise.all([on.mget("ab"), on.mget("ab", "cd"), on.exists(["ab", "x"]), on.exists([])]);
+    expect(await read(db)).toEqual([["1"], ["1", "2"], 1, 0]);
+    expect(await db.transaction(read)).toEqual([["1"], ["1", "2"], 1, 0]);
+    expect([await db.del(["ab", Buffer.from("cd")]), await db.del([])]).toEqual([2, 0]);
+    await db.transaction((tx) => [[], ["ef"]].forEach((keys) => tx.del(keys)));
+    expect(await db.exists("ef")).toBe(0);
+  });
+
+  test("a TTL can name its unit", async () => {
+    await db.mset({ a: 1, b: 1, c: 1 });
+    await db.expire("a", { seconds: 3_600 });
+    await db.expire("b", 7_200_000);
+    await db.transaction((tx) => tx.expire("c", { ms: 10_800_000 }));
+    const error = await db.expire("a", { minutes: 1 } as never).catch((each: unknown) => each);
+    expect([hasErrorCode(error, "OOM", "ERR"), hasErrorCode(error, "OOM")]).toEqual([true, false]);
+    const ttls = await Promise.all(["a", "b", "c"].map((key) => db.ttl(key)));
+    expect(ttls.map((ms) => Math.round(ms! / 3_600_000))).toEqual([1, 2, 3]);
+  });
+
+  test("a hash skips undefined fields, and can be read as an object", async () => {
+    const hash = db.hash<{ a?: number; b?: string }>("h");
+    expect([await hash.set({ a: undefined }), await hash.toObject()]).toEqual([0, {}]);
+    expect(await hash.set({ a: 1, b: undefined })).toBe(1);
+    await db.transaction((tx) => tx.hash<{ a?: number }>("h").set({ a: undefined }));
+    expect(await db.transaction((tx) => tx.hash("h").toObject())).toStrictEqual({ a: "1" });
+  });
+
+  test("ranks count from either end", async () => {
+    const set = db.sortedSet("z");
+    await set.add({ a: 1, b: 2, c: 3 });
+    expect([await set.rank("a"), await set.rankFromLowest("a")]).toEqual([2, 0]);
+    expect(await db.transaction((tx) => tx.sortedSet("z").rankFromLowest("x"))).toBeNull();
   });
 
   test("score ranges", async () => {

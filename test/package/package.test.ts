@@ -16,6 +16,7 @@ import { unpackInto } from "./packed.ts";
 
 const PROGRAM = `
 import { connect, type Database, DbError, open } from "kvorum";
+import { type Command, hasErrorCode, type ScoredMember } from "kvorum";
 import { KvorumStore } from "kvorum/keyv";
 import { sessionStore } from "kvorum/express-session";
 import { kvorumDriver } from "kvorum/unstorage";
@@ -47,6 +48,15 @@ export async function typed(on: Database, field: string): Promise<unknown> {
   const plan: User["plan"] | null = await on.hash<User>("u").get("plan");
   // @ts-expect-error The field is not a number.
   await on.hash<User>("u").incr("plan");
+  const user: { plan?: User["plan"]; visits?: string } = await on.hash<User>("u").toObject();
+  const best: ScoredMember[] = await on.sortedSet("z").top(1);
+  const commands: Command[] = [["GET", "a"]];
+  const count: number = await on.transaction(() => best.length + commands.length);
+  await on.set("a", 1, { EXAT: count, PXAT: count, KEEPTTL: user.plan === "pro" });
+  const error = new DbError("OWN_CODE", "A script can return any code.");
+  if (hasErrorCode(error, "UNCERTAIN") || error.code === "OWN_CODE") return error.facts;
+  // @ts-expect-error The code is misspelled.
+  hasErrorCode(error, "UNCERTIAN");
   return on.transaction(async (tx) => {
     tx.hash<User>("u").incr("visits");
     tx.hash<User>("u").set({ visits: 1 });
