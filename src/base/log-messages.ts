@@ -7,6 +7,7 @@ export const LOG_MESSAGES = [
   "log recovered",
   "out of file descriptors: raise `ulimit -n`",
   "maxclients lowered to fit `ulimit -n` (LimitNOFILE)",
+  "Bun on macOS may not flush the drive: a power failure can lose writes",
   "stopping",
   "leadership not transferred before shutdown",
   "shutdown timed out: no acknowledged write is lost",

@@ -68,12 +68,12 @@ export type NodeLogReporter = (
 ) => void;
 
 /** Returns the platform services of the host that this process runs on. */
-export function hostPlatformOf(report: NodeLogReporter): HostPlatform {
+export function hostPlatformOf(report: NodeLogReporter, isEmbedded = false): HostPlatform {
   const onWait = (): void => report("error", "out of file descriptors: raise `ulimit -n`", {});
   return {
     clock: nodeClock,
     scheduler: nodeScheduler,
-    disk: new NodeDisk(onWait),
+    disk: new NodeDisk(onWait, { isEmbedded, report }),
     bootId: readBootId(),
     clientsPossible: countPossibleClients(),
   };

@@ -72,7 +72,10 @@ export async function openNode(path: string, options: OpenOptions): Promise<Open
   if (isInMemory && options.engine === "disk") {
     throw new DbError("BAD_OPTION", 'engine: "disk" needs a directory, not ":memory:"');
   }
-  const realPlatform = { ...hostPlatformOf(options.report ?? (() => {})), clock: embeddedClock };
+  const realPlatform = {
+    ...hostPlatformOf(options.report ?? (() => {}), true),
+    clock: embeddedClock,
+  };
   const { clock, scheduler } = time ?? realPlatform;
   const platform: HostPlatform = isInMemory
     ? { ...realPlatform, clock, scheduler, disk: new MemoryDisk(), nodeOptions: MEMORY_FILES }

@@ -63,6 +63,17 @@ export interface DiskLock {
   release(): Promise<void>;
 }
 
+/** The threads that run a disk's asynchronous calls, and also the tasks of an application. */
+export interface ThreadPool {
+  /** Whether tasks wait for a thread, although the disk is known to respond. */
+  readonly isBusy: boolean;
+  /**
+   * Calls `done` once all earlier calls have got a thread. This updates `isBusy`, for which the
+   * disk of `directory` is tested. Only one such wait may be in progress.
+   */
+  whenStarted(directory: string, done: () => void): void;
+}
+
 /**
  * A file system. Errors carry the system's `code`, such as `ENOENT`, `ENOSPC` or `EIO`. Running out
  * of file descriptors is not an error: calls wait until one is free.
@@ -70,6 +81,8 @@ export interface DiskLock {
 export interface Disk {
   /** Whether a call has recently had to wait for a file descriptor. */
   readonly lacksDescriptors?: boolean;
+  /** Present if the calls share their threads with an application. */
+  readonly sharedPool?: ThreadPool | undefined;
   open(path: string, options: OpenOptions): Promise<DiskFile>;
   /**
    * Creates one directory that only its owner can read, unless it already exists. The directory is

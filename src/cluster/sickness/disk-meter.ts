@@ -25,6 +25,8 @@ export class DiskMeter {
   silentMs = 0;
   readonly #clock: Clock;
   readonly #calls = new Set<DiskCall>();
+  /** The calls that are known to have got a thread of a shared pool. */
+  readonly #started = new WeakSet<DiskCall>();
   #busySinceMs = 0;
   #busyMs = 0;
   #ended = 0;
@@ -60,6 +62,27 @@ export class DiskMeter {
   record(ms: number, bytes: number): void {
     this.#busyMs += ms;
     this.#ended += 1 + bytes / BYTES_PER_CALL;
+  }
+
+  get isIdle(): boolean {
+    return this.#calls.size === 0;
+  }
+
+  /** Returns a function that marks the calls that are now in progress as having got a thread. */
+  startMarker(): () => void {
+    const calls = [...this.#calls];
+    return () => calls.forEach((call) => this.#started.add(call));
+  }
+
+  /** Forgets the waits of the calls that may not have a thread yet. Returns whether any exist. */
+  excuseQueued(): boolean {
+    const queued = [...this.#calls].filter((call) => !this.#started.has(call));
+    for (const call of queued) call.waitedMs = 0;
+    if (queued.length === this.#calls.size) {
+      this.silentMs = 0;
+      this.#busySinceMs = this.#clock.monotonicMs();
+    }
+    return queued.length > 0;
   }
 
   /** Ages the calls. Ticks do that instead of the clock, so that a paused process has no stall. */

@@ -151,7 +151,8 @@ export class SicknessWatch {
     const isSick = this.#diagnosis.sickness !== Sickness.notSick;
     if (isSick !== (before !== Sickness.notSick)) this.#logChange(isSick);
     replicas.electionFactor = this.#electionFactor(isSick);
-    if (!isSick || injectedBugs.sickNodeKeepsLeading) return;
+    const waitsForPool = this.#disk.walQueuedMs >= limits.diskStallMs;
+    if (!(isSick || waitsForPool) || injectedBugs.sickNodeKeepsLeading) return;
     for (const replica of replicas.all) {
       if (replica.isLeader) this.#transfer(replica, nowMs);
       else this.#transfersMs.delete(replica.options.shard);
@@ -191,7 +192,8 @@ export class SicknessWatch {
       { isBusy, isSavingSnapshot: shards.isSavingSnapshot },
       peers,
     );
-    this.#commits.check(replicas.all, runningMs, this.#deps.wal.isBlocked);
+    const commitWaitMs = this.#disk.walQueuedMs > 0 ? 0 : runningMs;
+    this.#commits.check(replicas.all, commitWaitMs, this.#deps.wal.isBlocked);
     if (peers.length > 0 && !this.#wasStalled) this.#probe([...peers, this.vitalsFor(0)]);
   }
 
@@ -259,7 +261,9 @@ export class SicknessWatch {
     const to = best[shard % best.length]?.id;
     if (to === undefined) return;
     this.#transfersMs.set(shard, nowMs);
-    const fields = { shard, to, cause: SICKNESS_NAMES[this.#diagnosis.sickness]! };
+    const { sickness } = this.#diagnosis;
+    const cause = sickness === Sickness.notSick ? "busy thread pool" : SICKNESS_NAMES[sickness]!;
+    const fields = { shard, to, cause };
     this.#deps.environment.report("warn", "node is sick: transferring leadership", fields);
     replica.transferLeadership(to, "sick");
     failpoints.reached?.("sickness.transferring");

@@ -1,14 +1,24 @@
 // Wraps the disk of a node, so that every read, write and sync is measured, and so that other
 // files cannot take the space that the write-ahead log (WAL) needs.
+import { KIB } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Clock, Scheduler } from "../../platform/clock.ts";
-import type { Disk, DiskDone, DiskFile, DiskLock, OpenOptions } from "../../platform/disk.ts";
+import type {
+  Disk,
+  DiskDone,
+  DiskFile,
+  DiskLock,
+  OpenOptions,
+  ThreadPool,
+} from "../../platform/disk.ts";
 import { DiskMeter } from "./disk-meter.ts";
 
 /** The distance between two probing reads, so that they usually miss the page cache. */
 const PROBE_STRIDE_BYTES = 1_000_003;
 /** A file may always grow to this size, so that the node can store its metadata. */
 const METADATA_BYTES = 4096;
+/** While the thread pool is busy, WAL writes up to this size block instead of waiting for it. */
+const BYPASS_BYTES_MAX = 1024 * KIB;
 
 /** Deletions are not measured, because their size is unknown. */
 export class WatchedDisk implements Disk {
@@ -20,17 +30,24 @@ export class WatchedDisk implements Disk {
   readonly files: DiskMeter;
   /** The total time for which blocking calls have held up the event loop. */
   blockedMs = 0;
+  /** Whether an application occupies the thread pool, while the disk responds. */
+  isPoolBusy = false;
+  /** How long the WAL has been waiting for that pool, or 0. */
+  walQueuedMs = 0;
   /** The open file that was read last. */
   lastRead: { probe(): Promise<unknown> } | null = null;
   /** Decides whether a file outside of the WAL may grow. If not, the write fails with `ENOSPC`. */
   mayGrow: (bytes: number) => boolean = () => true;
   readonly #disk: Disk;
+  readonly #directory: string;
   readonly #walPrefix: string;
+  #waitsForPool = false;
 
   constructor(disk: Disk, clock: Clock, scheduler: Scheduler, directory: string) {
     this.scheduler = scheduler;
     this.#disk = disk;
     this.clock = clock;
+    this.#directory = directory;
     this.#walPrefix = `${directory}/log/`;
     this.wal = new DiskMeter(clock);
     this.reads = new DiskMeter(clock);
@@ -46,9 +63,25 @@ export class WatchedDisk implements Disk {
   }
 
   tick(elapsedMs: number): void {
+    if (this.#disk.sharedPool !== undefined) this.#watchPool(this.#disk.sharedPool, elapsedMs);
     this.wal.tick(elapsedMs);
     this.reads.tick(elapsedMs);
     this.files.tick(this.#disk.lacksDescriptors === true ? 0 : elapsedMs);
+  }
+
+  /** The time for which a call waits for a thread says nothing about the disk. */
+  #watchPool(pool: ThreadPool, elapsedMs: number): void {
+    const meters = [this.wal, this.reads, this.files];
+    this.isPoolBusy = pool.isBusy;
+    const [isWalQueued] = this.isPoolBusy ? meters.map((meter) => meter.excuseQueued()) : [];
+    this.walQueuedMs = isWalQueued === true ? this.walQueuedMs + elapsedMs : 0;
+    if (this.#waitsForPool || (!this.isPoolBusy && meters.every(({ isIdle }) => isIdle))) return;
+    const markers = meters.map((meter) => meter.startMarker());
+    this.#waitsForPool = true;
+    pool.whenStarted(this.#directory, () => {
+      this.#waitsForPool = false;
+      for (const mark of markers) mark();
+    });
   }
 
   async open(path: string, options: OpenOptions): Promise<DiskFile> {
@@ -182,8 +215,23 @@ class WatchedFile implements DiskFile {
       }
       this.#writeEnd = position + length;
     }
+    if (this.#disk.isPoolBusy && this.#mayBypassPool(length)) {
+      let [failure, written]: Parameters<DiskDone> = [null, 0];
+      try {
+        written = this.writeNow!(source, offset, length, position);
+      } catch (error) {
+        failure = error as Error;
+      }
+      this.#disk.scheduler.soon(() => done(failure, written));
+      return;
+    }
     if (!this.#isDurable) this.#unsyncedBytes += length;
     this.#file.write(source, offset, length, position, this.#measured(length, done));
+  }
+
+  #mayBypassPool(length: number): boolean {
+    const isWal = this.#writes === this.#disk.wal;
+    return isWal && length <= BYPASS_BYTES_MAX && this.writeNow !== undefined;
   }
 
   sync(done: DiskDone): void {

@@ -4,13 +4,16 @@ import { performance } from "node:perf_hooks";
 import * as fs from "node:fs";
 import * as path from "node:path";
 import { codeOf } from "../../base/errors.ts";
-import type { Disk, DiskDone, DiskFile, DiskLock, OpenOptions } from "../disk.ts";
+import type { LogMessage } from "../../base/log-messages.ts";
+import type { Disk, DiskDone, DiskFile, DiskLock, OpenOptions, ThreadPool } from "../disk.ts";
 import { DiskPace, READ_LIMITS } from "../disk-pace.ts";
 import { markBlockingCall } from "./blocking-calls.ts";
 import { lacksDescriptors, withDescriptor } from "./descriptors.ts";
 import { FreeSpaceMeter } from "./file-systems.ts";
 import { lockDirectory } from "./node-lock.ts";
-import { isNodeJs } from "./runtime.ts";
+import { warnOnce } from "./process-warning.ts";
+import { hasWeakSync, isNodeJs } from "./runtime.ts";
+import { SharedPool } from "./shared-pool.ts";
 import { syncWindowsDirectory, whenUnused } from "./windows-files.ts";
 
 const isWindows = process.platform === "win32";
@@ -18,10 +21,11 @@ const DIRECTORY_MODE = 0o700;
 const FILE_MODE = 0o600;
 /**
  * 0 where `O_DSYNC` is unusable. On macOS, it does not flush the drive (`fdatasync` does, as
- * F_FULLFSYNC). Windows does not have it, and other runtimes do not promise to pass it on.
+ * F_FULLFSYNC, except under Bun). Windows lacks it, and other runtimes may not pass it on.
  */
 const DSYNC_FLAG =
   isWindows || process.platform === "darwin" || !isNodeJs ? 0 : (fs.constants.O_DSYNC ?? 0);
+const WEAK_SYNC = "Bun on macOS may not flush the drive: a power failure can lose writes";
 const retried: <T>(call: () => Promise<T>) => Promise<T> = isWindows
   ? whenUnused
   : (call) => call();
@@ -34,13 +38,26 @@ export function bytesRead(): number {
   return readBytes;
 }
 
+/** The node that keeps its data on a disk. */
+interface DiskOwner {
+  /** Whether the node runs in the process of an application. */
+  readonly isEmbedded: boolean;
+  report(level: "warn", message: LogMessage, fields: Readonly<Record<string, string>>): void;
+}
+
 /** The host's file system. Asynchronous calls run in libuv's thread pool. */
 export class NodeDisk implements Disk {
+  readonly sharedPool: ThreadPool | undefined;
   readonly #onWait: () => void;
+  readonly #owner: DiskOwner | undefined;
   readonly #freeSpace = new FreeSpaceMeter();
 
   /** @param onWait Called when a call has to wait for a free file descriptor. */
-  constructor(onWait: () => void = () => {}) {
+  constructor(onWait: () => void = () => {}, owner?: DiskOwner) {
+    const onFailed = (error: unknown): void =>
+      owner?.report("warn", "disk probe failed", { error: String(error) });
+    this.sharedPool = owner?.isEmbedded === true ? new SharedPool(onFailed) : undefined;
+    this.#owner = owner;
     this.#onWait = onWait;
   }
 
@@ -109,6 +126,11 @@ export class NodeDisk implements Disk {
   }
 
   lock(directory: string): Promise<DiskLock> {
+    if (hasWeakSync()) {
+      this.#owner?.report("warn", WEAK_SYNC, {});
+      // Most applications do not read the log of their database.
+      if (this.#owner?.isEmbedded === true) warnOnce("KVORUM_WEAK_SYNC", "sync", () => WEAK_SYNC);
+    }
     return withDescriptor(() => lockDirectory(path.resolve(directory)), this.#onWait);
   }
 }
