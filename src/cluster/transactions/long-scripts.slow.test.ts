@@ -234,6 +234,19 @@ test("copies take at most half of the memory of a transaction", async () => {
   harness.check();
 }, 60_000);
 
+test("a waiting script asks no leader for the new keys of a local replica", async () => {
+  for (let link = 0; link < 300; link++) harness.runLocally(["set", `{far}${link}`, link + 1]);
+  const chain = `local at = 0
+    for i = 1, 300 do
+      at = redis.call('get', '{far}' .. at)
+      for n = 1, 3 do redis.call('set', '{own}' .. at .. ':' .. n, n) end
+    end
+    return at`;
+  expect(await harness.complete(script(chain, KEYS))).toBe("$3\r\n300\r\n");
+  expect(harness.evaluations).toBeLessThan(330);
+  harness.check();
+}, 120_000);
+
 test("a killed script has no effect", async () => {
   harness.expectsAborts = true;
   const reply = harness.send(script(`${WRITE} ${LOOP}`, KEYS));

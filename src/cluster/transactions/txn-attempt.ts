@@ -19,7 +19,6 @@ import type { GroupRun, OperationResult } from "../../replica/cross-shard/group-
 import type { RememberedReplies } from "../../replica/cross-shard/remembered-replies.ts";
 import type { ShardRun } from "../../replica/cross-shard/shard-run.ts";
 import { TxnRun } from "../../replica/cross-shard/txn-run.ts";
-import { ValueCopies } from "../../replica/cross-shard/value-copies.ts";
 import { WorkBudget, type WorkMeter, workMeters } from "../../replica/cross-shard/work-budget.ts";
 import { bytesOf } from "./log-port.ts";
 import type { TxnCoordinator } from "./txn-coordinator.ts";
@@ -172,7 +171,7 @@ export class TxnAttempt {
    */
   async #continueOnCopies(run: TxnRun): Promise<boolean> {
     if (!run.defersGuesses) return false;
-    // A local replica repeats writes too. The next run treats it like a remote one.
+    // A local replica repeats writes too. The next run copies its values.
     for (const { isLocal, hasRepeatedMuch, terms } of this.#budget.isExhausted ? run.shards : []) {
       if (!isLocal || !hasRepeatedMuch) continue;
       this.#plan.replies.distrusted.add(terms.shard);
@@ -181,17 +180,16 @@ export class TxnAttempt {
     const shards = run.guessedShards;
     if (shards.some(({ guessed }) => guessed[0]!.position < run.undoneFrom)) return false;
     const deep = shards.filter(({ guessed }) => guessed.some(({ depth }) => depth > DEPTH_MAX));
-    const bytes = Math.min(this.#budget.copiedBytesMax, this.#roomForCopies / deep.length);
-    const copied = await Promise.all(deep.map((shard) => this.#copy(shard, shard.guessed, bytes)));
+    const bytes = Math.min(
+      this.#budget.copiedBytesMax,
+      this.#plan.replies.roomForCopies / deep.length,
+    );
+    const copied = await Promise.all(
+      deep.map((shard) => this.#copy(run, shard, shard.guessed, bytes)),
+    );
     if (!copied.includes(true)) return false;
     run.dropUndoneGuesses();
     return true;
-  }
-
-  /** The size that the copies of all shards may still grow by. Each is stored twice. */
-  get #roomForCopies(): number {
-    const copies = [...this.#plan.replies.copies.values()];
-    return copies.reduce((room, { bytes }) => room - bytes, limits.txnRememberedBytesMax / 2);
   }
 
   /** Has the leaders evaluate the guessed calls. Returns whether all guesses were right. */
@@ -210,8 +208,11 @@ export class TxnAttempt {
     const areRight = run.verify(replies.flat());
     if (run.hasGuessedWrong && hasDeferred) this.#trustsCopies = false;
     if (!areRight && this.#budget.wantsCopies) {
-      const bytes = Math.min(this.#budget.beginCopy(), this.#roomForCopies / guesses.length);
-      const copied = guesses.map(({ shard, calls }) => this.#copy(shard, calls, bytes));
+      const bytes = Math.min(
+        this.#budget.beginCopy(),
+        this.#plan.replies.roomForCopies / guesses.length,
+      );
+      const copied = guesses.map(({ shard, calls }) => this.#copy(run, shard, calls, bytes));
       if ((await Promise.all(copied)).includes(true)) this.#budget.onCopied();
     }
     return areRight && this.#mayContinue();
@@ -235,17 +236,10 @@ export class TxnAttempt {
    * would have to repeat all those writes for each further reply. Returns whether it has copied
    * any.
    */
-  async #copy(shard: ShardRun, guessed: readonly ShardCall[], bytes: number): Promise<boolean> {
-    const { copies: byShard, budgets } = this.#plan.replies;
-    const { shard: number } = shard.terms;
+  async #copy(run: TxnRun, shard: ShardRun, guessed: ShardCall[], bytes: number): Promise<boolean> {
     const dependent = guessed.filter(({ after }) => after.length > 0);
     if (dependent.length === 0) return false;
-    const copies = byShard.get(number) ?? new ValueCopies(this.#host.empty.hashSeed);
-    byShard.set(number, copies);
-    const ownBudget = this.#host.localReplica(this.#coordinator.shard)?.budgetBytes ?? 0;
-    const allowed = Math.min(limits.txnCopiedBytesMax, ownBudget, budgets.get(number) ?? Infinity);
-    const totalBytesMax = Math.max(allowed, limits.txnPrepareBytesMax);
-    const exports = copies.exportsFor(shard.callsToCopy(dependent), bytes, totalBytesMax);
+    const [copies, exports] = run.exportsFor(shard, dependent, bytes);
     const [reply] = exports.length === 0 ? [] : await this.#evaluate(shard, exports);
     if (reply === undefined) return false;
     const copiedBytes = reply.evaluations.reduce((sum, one) => sum + one.reply.length, 0);

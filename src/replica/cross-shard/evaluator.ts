@@ -3,7 +3,6 @@
 import { strict } from "../../base/invariant.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
-import { limits } from "../../base/limits/limits.ts";
 import { isBlind } from "../../commands/blind-writes.ts";
 import type { CommandObserver, DataCommand, PinnedValues } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -281,7 +280,6 @@ export class Evaluator {
     const meter = command.id === CommandId.follow ? null : this.#level.meter;
     if (context.keyspace.access !== null) context.keyspace.access.muted = true;
     context.observer = null;
-    if (write.operation.length >= limits.longWorkBytes) context.onLongWork?.();
     context.runPinned(this.#pinned, () => {
       runSeeded(
         context,

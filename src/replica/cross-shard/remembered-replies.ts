@@ -3,6 +3,7 @@
 import { viewOf } from "../../base/bytes.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
+import { limits } from "../../base/limits/limits.ts";
 import { operationArgumentCount, operationKind } from "../../commands/internal/operation.ts";
 import type { ShardCall } from "./call-graph.ts";
 import { type Evaluation, EvaluationStatus } from "./evaluator.ts";
@@ -36,6 +37,12 @@ export class RememberedReplies {
   readonly #pages = new Map<string, Evaluation>();
   #generation = 1;
   #lastId = 0;
+
+  /** The size that the copies of all shards may still grow by. Each is stored twice. */
+  get roomForCopies(): number {
+    const copies = [...this.copies.values()];
+    return copies.reduce((room, { bytes }) => room - bytes, limits.txnRememberedBytesMax / 2);
+  }
 
   beginRun(): void {
     this.#previous = this.#current;

@@ -7,7 +7,7 @@ import { limits } from "../../base/limits/limits.ts";
 import type { PinnedValues } from "../../commands/command.ts";
 import type { TxnId } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
-import { packPart } from "../../commands/internal/txn-part.ts";
+import { packPart, type SeededOperation } from "../../commands/internal/txn-part.ts";
 import { reservedVersionText } from "../../storage/reserved-versions.ts";
 import { CallGraph, type ShardCall, withDependencies } from "./call-graph.ts";
 import type { RequestedCall } from "./evaluation-format.ts";
@@ -108,8 +108,32 @@ export class ShardRun {
     return result;
   }
 
+  /** Returns null unless the copies have all values that the call depends on. */
   evaluateOnCopies(call: ShardCall): Evaluation | null {
-    return this.#copies && this.evaluate(call);
+    const copies = this.#copies;
+    if (copies === null || !copies.covers(call) || this.#openOnCopies(copies) === null) return null;
+    const result = this.hasCompleteCopies ? this.evaluate(call) : null;
+    return this.hasCompleteCopies ? result : null;
+  }
+
+  get hasCurrentReplica(): boolean {
+    const replica = this.terms.localReplica();
+    return replica !== null && this.#isCurrent(replica);
+  }
+
+  /** Evaluates reads on the current replica without the run's writes, until one fails. */
+  readLocked(reads: readonly SeededOperation[]): Evaluation[] {
+    this.close();
+    const evaluator = Evaluator.on(this.terms.localReplica()!, this.terms.pinned);
+    evaluator.onCommand = this.terms.onEvaluated;
+    const results: Evaluation[] = [];
+    for (const read of reads) {
+      const result = evaluator.run(read);
+      if (result.status !== EvaluationStatus.done) break;
+      results.push(result);
+    }
+    evaluator.close();
+    return results;
   }
 
   /** Whether the last guess came from copies of all values that the writes before it have used. */
@@ -143,7 +167,10 @@ export class ShardRun {
       this.#evaluator.onCommand = this.terms.onEvaluated;
       this.#loaded = { stores: 0, uncovered: undefined };
     }
-    this.#hasFailed = !this.#evaluator!.repeat(stores.slice(this.#loaded.stores));
+    const added = stores.slice(this.#loaded.stores);
+    const bytes = added.reduce((sum, { operation }) => sum + operation.length, 0);
+    if (bytes >= limits.longWorkBytes) this.terms.onLongWork();
+    this.#hasFailed = !this.#evaluator!.repeat(added);
     this.#loaded.stores = stores.length;
     return this.#hasFailed ? null : this.#evaluator;
   }

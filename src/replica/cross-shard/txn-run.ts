@@ -16,13 +16,14 @@ import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import { LongWorkNotice } from "../../commands/work.ts";
 import { byPosition, type ShardCall, withTokenSlot } from "./call-graph.ts";
 import type { EmptyShard } from "./empty-shard.ts";
-import type { EvaluationReply } from "./evaluation-format.ts";
+import type { EvaluationReply, RequestedCall } from "./evaluation-format.ts";
 import { type EvaluatingReplica, type Evaluation, EvaluationStatus } from "./evaluator.ts";
 import type { RememberedReplies } from "./remembered-replies.ts";
 import { integerReply } from "./rules/replies.ts";
 import { aheadBitsOf } from "./scan-ahead.ts";
 import { ShardRun, type ShardTerms } from "./shard-run.ts";
 import { type ClientCall, encodeCall, type ShardedData, takeRanks } from "./sharded-data.ts";
+import { ValueCopies } from "./value-copies.ts";
 import type { WorkBudget } from "./work-budget.ts";
 
 /** The reply to all calls of a run that cannot continue. It never reaches a client. */
@@ -255,6 +256,17 @@ export class TxnRun implements ShardedData {
     }));
   }
 
+  /** Returns a shard's copies, and the commands that add the values of some calls to them. */
+  exportsFor(shard: ShardRun, calls: ShardCall[], bytes: number): [ValueCopies, RequestedCall[]] {
+    const byShard = this.#replies.copies;
+    const copies = byShard.get(shard.terms.shard) ?? new ValueCopies(this.hashSeed);
+    byShard.set(shard.terms.shard, copies);
+    const ownBudget = this.#local.localReplica(coordinatorOf(this.#locks.txn))?.budgetBytes ?? 0;
+    const allowed = Math.min(limits.txnCopiedBytesMax, ownBudget, this.#budgetOf(shard));
+    const totalBytesMax = Math.max(allowed, limits.txnPrepareBytesMax);
+    return [copies, copies.exportsFor(shard.callsToCopy(calls), bytes, totalBytesMax)];
+  }
+
   /** Forgets the guesses of a call that has been undone, and will be repeated. */
   dropUndoneGuesses(): void {
     for (const shard of this.#shards.values()) [shard.guessed, shard.scanAhead] = [[], null];
@@ -397,9 +409,9 @@ export class TxnRun implements ShardedData {
     const { operation, remembered } = call;
     const { result } = remembered!;
     if (this.#replies.isValid(remembered!)) return result!;
-    let guess = this.defersGuesses ? shard.evaluateOnCopies(call) : null;
-    (guess !== null && shard.hasCompleteCopies ? shard.deferred : shard.guessed).push(call);
-    guess ??= result?.status === EvaluationStatus.done ? result : shard.evaluate(call);
+    const exact = this.defersGuesses ? this.#exactGuess(shard, call) : null;
+    (exact === null ? shard.guessed : shard.deferred).push(call);
+    let guess = exact ?? (result?.status === EvaluationStatus.done ? result : shard.evaluate(call));
     if (guess === null && command.id === CommandId.scan) guess = this.#pageOf(shard, call);
     if (guess === null) {
       this.blindGuesses++;
@@ -411,6 +423,17 @@ export class TxnRun implements ShardedData {
         guess = { ...guess, reply: integerReply(args.count - 1) };
     }
     return { ...guess, costBytes: 0, work: 0 };
+  }
+
+  /** Evaluates a call without keeping writes on a replica. Returns null if data is missing. */
+  #exactGuess(shard: ShardRun, call: ShardCall): Evaluation | null {
+    if (shard.hasCurrentReplica && shard.terms.copies()?.covers(call) !== true) {
+      if (!call.isWrite && call.after.length === 0) return shard.readLocked([call])[0] ?? null;
+      const bytes = Math.min(this.#budget.copiedBytesMax, this.#replies.roomForCopies);
+      const [copies, exports] = this.exportsFor(shard, [call], bytes);
+      copies.load(exports, shard.readLocked(exports));
+    }
+    return shard.evaluateOnCopies(call);
   }
 
   /** Returns a page that was read ahead. If there is none, the next request reads ahead. */
