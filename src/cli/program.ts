@@ -55,6 +55,11 @@ export async function createProgram(name: string = ""): Promise<Command> {
   }
   // The completion scripts list all subcommands.
   const requested = name === "completion" ? undefined : subcommands.get(name);
+  // The container image has this command under its own name, so no list of subcommands shows it.
+  if (name === "redis-cli") {
+    (await import("./console/redis-cli-command.ts")).addRedisCliCommand(program);
+    return program;
+  }
   for (const load of requested === undefined ? subcommands.values() : [requested]) {
     const addTo = await load();
     addTo(program);

@@ -12,7 +12,7 @@ import type { CliSession } from "./session.ts";
 const HISTORY_LINES_MAX = 1_000;
 
 /** Reads and runs lines until the user quits. */
-export async function runRepl(session: CliSession): Promise<void> {
+export async function runRepl(session: CliSession, isRaw: boolean = false): Promise<void> {
   await tryConnect(session);
   const history = new HistoryFile();
   const lines = createInterface({
@@ -40,7 +40,7 @@ export async function runRepl(session: CliSession): Promise<void> {
   for await (const line of lines) {
     isRunning = true;
     isCanceled = false;
-    const shouldContinue = await runLine(session, line);
+    const shouldContinue = await runLine(session, line, isRaw);
     isRunning = false;
     if (isCanceled) await tryConnect(session);
     if (line.trim() !== "") history.add(line);
@@ -58,7 +58,7 @@ function clearLine(lines: Interface): void {
 }
 
 /** Runs one line. Returns false if the user wants to quit. */
-async function runLine(session: CliSession, line: string): Promise<boolean> {
+async function runLine(session: CliSession, line: string, isRaw: boolean): Promise<boolean> {
   const args = splitArgs(line);
   if (args === null) {
     process.stdout.write("Invalid argument(s)\n");
@@ -79,18 +79,22 @@ async function runLine(session: CliSession, line: string): Promise<boolean> {
       process.stdout.write(`${help(rest)}\n`);
       return true;
     default:
-      await runCommand(session, args);
+      await runCommand(session, args, isRaw);
       return true;
   }
 }
 
-async function runCommand(session: CliSession, args: readonly Buffer[]): Promise<void> {
+async function runCommand(
+  session: CliSession,
+  args: readonly Buffer[],
+  isRaw: boolean,
+): Promise<void> {
   const startedMs = performance.now();
   try {
     const reply = await session.run(args);
     const seconds = (performance.now() - startedMs) / 1000;
     const took = seconds >= 0.5 ? `(${seconds.toFixed(2)}s)\n` : "";
-    await printReply(args, reply, false);
+    await printReply(args, reply, isRaw);
     process.stdout.write(took);
   } catch (error) {
     process.stdout.write(`${reasonOf(error)}\n`);
