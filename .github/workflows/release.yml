@@ -23,7 +23,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # Keep this in step with `npm run test:release -- --list`.
+        # Keep this in step with `npm run test:release -- --list`. The part `image` needs mounts, which
+        # this container does not allow, so image.yml runs the image under Docker instead.
         part:
           - full
           - simulator

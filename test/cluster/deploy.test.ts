@@ -1,7 +1,7 @@
 // Tests the files in deploy/. The image's health check must find a node from its data directory
 // alone, and the systemd units must load on the systemd version that they claim to support.
 import { spawnSync } from "node:child_process";
-import { readFileSync, unlinkSync } from "node:fs";
+import { readFileSync, unlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { KvorumServer } from "../support/kvorum-server.ts";
@@ -14,11 +14,11 @@ beforeAll(() => {
 afterAll(async () => lab.close());
 
 /** Runs the image's health check as Docker does. */
-function isHealthy(data: string): boolean {
+function isHealthy(data: string, healthFile = ""): boolean {
   const dockerfile = readFileSync(join(repository, "deploy", "Dockerfile"), "utf8");
   const check = /^HEALTHCHECK[^[]*(\[.*\])$/m.exec(dockerfile)![1]!;
   const [command, ...args] = JSON.parse(check) as string[];
-  const env = { ...process.env, KVORUM_DATA: data };
+  const env = { ...process.env, KVORUM_DATA: data, KVORUM_HEALTH_FILE: healthFile };
   return spawnSync(command!, args, { env, timeout: 3_000 }).status === 0;
 }
 
@@ -26,6 +26,16 @@ test("the health check works on a volume that does not support sockets", async (
   const server = await KvorumServer.start(lab);
   unlinkSync(join(server.data, "LOCK"));
   expect(isHealthy(server.data)).toBe(true);
+  await server.stop();
+});
+
+test("the health check prefers the directory that the health file names", async () => {
+  const server = await KvorumServer.start(lab);
+  const [other, file] = [lab.freshDirectory("other"), join(lab.directory, "health")];
+  writeFileSync(file, server.data);
+  expect(isHealthy(other, file)).toBe(true);
+  writeFileSync(file, other);
+  expect(isHealthy(server.data, file)).toBe(false);
   await server.stop();
 });
 

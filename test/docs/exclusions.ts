@@ -16,6 +16,7 @@ export const EXCLUSIONS: BlockTable<string> = {
   "README.md": { "npm start": FRESH_CLONE, "bin/kvorum dev": FRESH_CLONE },
   "docs/getting-started/docker.md": {
     "docker build": DOCKER,
+    "image: kvorum:redis": "test/image runs such services",
     "docker run": DOCKER,
     "docker compose": DOCKER,
     "s3://BUCKET/PREFIX": DOCKER,

@@ -88,11 +88,6 @@ async function runRedisSuite(steps: Steps): Promise<void> {
   await steps.with({ KVORUM_TEST_ENGINE: "disk" }).check("Redis suite, disk engine", command);
 }
 
-async function runPackage(steps: Steps): Promise<void> {
-  await steps.check("npm archive", [process.execPath, "tools/package.mjs"]);
-  await steps.check("Dockerfile", [process.execPath, "tools/dockerfile.mjs"]);
-}
-
 /** All parts, in the order in which they run. */
 export const RELEASE_PARTS: readonly ReleasePart[] = [
   {
@@ -126,7 +121,10 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
     name: "job-queues",
     summary: "job queues in a growing cluster, and other languages; needs .ci/install --release",
     run: (steps) =>
-      steps.test("job queues", { projects: ["release"], args: ["--exclude=test/runtimes/**"] }),
+      steps.test("job queues", {
+        projects: ["release"],
+        args: ["--exclude=test/{image,runtimes}/**"],
+      }),
   },
   {
     name: "wine",
@@ -142,7 +140,12 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
   },
   {
     name: "package",
-    summary: "builds and uses the npm archive, and runs the Dockerfile's steps",
-    run: runPackage,
+    summary: "builds and uses the npm archive",
+    run: (steps) => steps.check("npm archive", [process.execPath, "tools/package.mjs"]),
+  },
+  {
+    name: "image",
+    summary: "the container image in a chroot; needs root and .ci/install --release",
+    run: (steps) => steps.test("image", { projects: ["release"], args: ["test/image/"] }),
   },
 ];
