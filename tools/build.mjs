@@ -4,9 +4,9 @@
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, statSync } from "node:fs";
-import { appendFileSync, cpSync, writeFileSync } from "node:fs";
+import { cpSync, mkdirSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
-import { dirname, join, relative } from "node:path";
+import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { makeBindingsConstant } from "./constant-bindings.mjs";
 import { shortenCode } from "./shorter-code.mjs";
@@ -19,6 +19,7 @@ const stampFile = join(dist, ".stamp");
 const LUA_PACKAGE = "wasmoon-lua5.1";
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc");
 const hasSourceMaps = process.env.KVORUM_SOURCE_MAPS === "1";
+const TEST_SERVER = "embedded/test-server/start";
 /** Modules that run as worker threads. The sources locate them in dist/ by these paths. */
 const THREADS = [
   "bootstrap/script-thread",
@@ -138,7 +139,7 @@ const ES_MODULE_OPTIONS = {
  * Returns esbuild's description of the output files.
  */
 function bundleModules(manifest) {
-  const names = [...libraryEntries(manifest), ...THREADS];
+  const names = [...libraryEntries(manifest).filter((name) => name !== TEST_SERVER), ...THREADS];
   return require("esbuild").buildSync({
     ...ES_MODULE_OPTIONS,
     entryPoints: [entryPoint("cli/main", "command/main"), ...names.map((name) => entryPoint(name))],
@@ -175,43 +176,62 @@ function inlineDevDependencies({ dependencies, devDependencies }, outputs) {
   return importers;
 }
 
-/** Replaces `import.meta.url` in CommonJS bundles, so that they find the script thread. */
-const MODULE_URL =
-  'const moduleUrl = require("node:url").pathToFileURL(' +
-  'require("node:path").join(__dirname, "embedded", "index.js")).href;';
+/** Replaces `import.meta.url` in a CommonJS file, so that it finds the script thread. */
+function moduleUrlFor(file) {
+  const path = JSON.stringify(relative(dirname(file), join(dist, "embedded")).replaceAll(sep, "/"));
+  return (
+    '"use strict"; const moduleUrl = require("node:url").pathToFileURL(' +
+    `require("node:path").join(__dirname, ${path}, "index.js")).href;`
+  );
+}
 
 /**
  * Bundles the library for runtimes that cannot `require` ES modules, such as Jest. Node.js uses the
  * ES modules through the `module-sync` condition, so that no application loads the library twice.
+ * esbuild splits only ES modules into chunks, so these are converted afterward.
  */
 function bundleCommonJs(manifest) {
   const { dependencies } = manifest;
-  const { metafile } = require("esbuild").buildSync({
-    absWorkingDir: root,
+  const { buildSync, transformSync } = require("esbuild");
+  const { metafile, outputFiles } = buildSync({
+    ...ES_MODULE_OPTIONS,
     entryPoints: libraryEntries(manifest).map((name) => entryPoint(name)),
     outdir: dist,
     outExtension: { ".js": ".cjs" },
-    bundle: true,
-    format: "cjs",
-    platform: "node",
-    banner: { js: MODULE_URL },
-    define: { "import.meta.url": "moduleUrl" },
+    chunkNames: "commonjs/[name]-[hash]",
+    splitting: true,
     // Inline the dependencies that are ES modules, and Lua's loader, which contains an `import()`.
     external: Object.keys(dependencies).filter((name) => !isModule(name) && name !== LUA_PACKAGE),
-    // Jest does not support `import()`. The `require` that replaces it is just as lazy.
-    supported: { "dynamic-import": false },
-    // This is a second copy of the library, so keep it small. Names stay, for stack traces.
-    minifyWhitespace: true,
-    lineLimit: 200,
     sourcemap: false,
-    metafile: true,
-    logLevel: "warning",
+    write: false,
   });
-  for (const [file, { inputs }] of Object.entries(metafile.outputs)) {
+  for (const { path, text } of outputFiles) {
+    const { code } = transformSync(text, {
+      format: "cjs",
+      platform: "node",
+      banner: text.includes("import.meta.url") ? moduleUrlFor(path) : '"use strict";',
+      define: { "import.meta.url": "moduleUrl" },
+      // Jest does not support `import()`. The `require` that replaces it is just as lazy.
+      supported: { "dynamic-import": false },
+      // This is a second copy of the library, so keep it small. Names stay, for stack traces.
+      minifyWhitespace: true,
+      lineLimit: 200,
+    });
+    const { inputs } = metafile.outputs[relative(root, path).replaceAll(sep, "/")];
     const licenses = licensesOf(Object.keys(inputs));
-    if (licenses !== "") appendFileSync(join(root, file), `/*! Contains:\n\n${licenses}*/\n`);
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(path, licenses === "" ? code : `${code}/*! Contains:\n\n${licenses}*/\n`);
   }
+  writeFileSync(join(dist, `${TEST_SERVER}.js`), TEST_SERVER_MODULE);
 }
+
+/**
+ * Every test file loads the test server again, so its ES module uses the CommonJS files. They are
+ * fewer and smaller, and test runners do not transform them.
+ */
+const TEST_SERVER_MODULE = `import { createRequire } from "node:module";
+export const { startTestServer } = createRequire(import.meta.url)("./start.cjs");
+`;
 
 /** Copies the declaration files that the package's exports refer to, directly or indirectly. */
 function copyDeclarations(manifest) {

@@ -16,7 +16,6 @@ import { nodeAuthenticator } from "../platform/system/node-authenticator.ts";
 import { readBootId } from "../platform/system/node-boot-id.ts";
 import { nodeClock } from "../platform/system/node-clock.ts";
 import { bytesRead, NodeDisk } from "../platform/system/node-disk.ts";
-import { NodeNetwork } from "../platform/system/node-network.ts";
 import { nodeRandom } from "../platform/system/node-random.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import type { ViewOptions } from "../server/cluster-view.ts";
@@ -77,21 +76,6 @@ export function hostPlatformOf(report: NodeLogReporter, isEmbedded = false): Hos
     bootId: readBootId(),
     clientsPossible: countPossibleClients(),
   };
-}
-
-/**
- * Replaces port 0 with a free port. This must happen early, because the client port is announced to
- * other nodes before it is opened.
- */
-export async function withPort<T extends NodeConfig>(config: T): Promise<T> {
-  return config.port === 0 ? { ...config, port: await freePort(config) } : config;
-}
-
-/** Returns a port that is currently unused. */
-async function freePort({ bind }: Pick<NodeConfig, "bind">): Promise<number> {
-  const probe = await new NodeNetwork().listen(bind[0] ?? "127.0.0.1", 0, () => null);
-  await probe.close();
-  return probe.port;
 }
 
 /**

@@ -1,6 +1,7 @@
 // A virtual clock for embedded databases, which advances only when a test advances it.
-import { setImmediate, setTimeout } from "node:timers";
 import { type Clock, yieldToLoop, type Scheduler, type Timer } from "../platform/clock.ts";
+import { pause } from "../platform/system/node-scheduler.ts";
+import { setImmediate } from "../platform/system/real-timers.ts";
 
 /**
  * The most clock steps in one advance. A long advance therefore takes large steps, and timers fire
@@ -13,6 +14,15 @@ const STEPS_MAX = 500;
 const IDLE_ITERATIONS = 3;
 /** Work that is still pending after this many iterations may be waiting for the clock itself. */
 const ITERATIONS_MAX = 5_000;
+
+/** Waits, without advancing any clock, until pending work has progressed as far as it can. */
+export async function settle(scheduler: Scheduler, isQuiet: () => boolean): Promise<void> {
+  let idleIterations = 0;
+  for (let done = 0; done < ITERATIONS_MAX && idleIterations < IDLE_ITERATIONS; done++) {
+    await yieldToLoop(scheduler);
+    idleIterations = isQuiet() ? idleIterations + 1 : 0;
+  }
+}
 
 interface VirtualTimer extends Timer {
   readonly atMs: number;
@@ -52,27 +62,11 @@ export class VirtualTime {
     }
   }
 
-  /** Waits, without advancing the clock, until pending work has progressed as far as it can. */
-  async settle(isQuiet: () => boolean): Promise<void> {
-    let idleIterations = 0;
-    for (
-      let iteration = 0;
-      iteration < ITERATIONS_MAX && idleIterations < IDLE_ITERATIONS;
-      iteration++
-    ) {
-      await yieldToLoop(this.scheduler);
-      idleIterations = isQuiet() ? idleIterations + 1 : 0;
-    }
-  }
-
   /** Keeps advancing the clock until `ended` settles. */
   async advanceUntil(ended: Promise<void>): Promise<void> {
     const yes = (): boolean => true;
     const isOver = ended.then(yes, yes);
-    const isNotYet = (): Promise<boolean> =>
-      new Promise((resolve) => {
-        setTimeout(resolve, 1, false);
-      });
+    const isNotYet = (): Promise<boolean> => pause(1).then(() => false);
     while (!(await Promise.race([isOver, isNotYet()]))) await this.advance(1);
     return ended;
   }

@@ -84,6 +84,12 @@ export class ClusterClock implements Clock {
     return monotonicMs > this.#resumedAtMs || injectedBugs.suspendIgnored ? 0 : this.#suspendedMs;
   }
 
+  /** Follows a deliberate change of the system clock, which is neither a fault nor a suspend. */
+  acceptSystemTime(): void {
+    this.#checkedMs = this.system.wallMs();
+    this.#originMs = this.#checkedMs - this.system.monotonicMs();
+  }
+
   #checkForStep(systemMs: number): void {
     this.#checkedMs = systemMs;
     let nowMs = this.system.monotonicMs();

@@ -75,6 +75,8 @@ export class ShardClock {
   #isFrozen = false;
   /** The index of the last entry that sets the clock back. */
   #rewindIndex = 0;
+  /** Makes the next entry such an entry, however small the lead is. Test servers set this. */
+  mustRewind = false;
   /** Whether the cluster's feature level allows such entries. */
   mayRewind: () => boolean = () => false;
   /**
@@ -163,6 +165,7 @@ export class ShardClock {
 
   /** Whether a wrong clock has put the shard clock so far ahead that it must be set back. */
   get isFarAhead(): boolean {
+    if (this.mustRewind) return true;
     const aheadMs = Math.max(this.#seenMs, this.#state().timeMs) - this.#localMs();
     if (aheadMs <= limits.otherShardAheadMsMax || injectedBugs.clockNeverRewound) return false;
     // The time of the peers is only an estimate, which delayed heartbeats lower.
@@ -182,6 +185,7 @@ export class ShardClock {
 
   /** Reports that the last proposed entry sets the clock back to the local time. */
   onRewindProposed(): void {
+    this.mustRewind = false;
     this.#rewindIndex = this.#lastIndex;
     this.#seenMs = this.#upperBoundMs = 0;
     this.#slew = null;

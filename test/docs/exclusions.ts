@@ -8,6 +8,7 @@ const ROOT = "needs root or systemd";
 const HOSTS = "needs other hosts";
 const OTHER_PROGRAM = "configures another program";
 const NOT_CODE = "is a synopsis or a formula";
+const TEST_RUNNER = "runs in its test runner in test/package/test-runners.test.ts";
 const FRESH_CLONE = "runs in a fresh clone in test/cluster/quick-start.timed.test.ts";
 const OTHER_LANGUAGE = "runs in test/docs/languages.release.test.ts";
 const NO_CLIENT = "needs a client that neither Debian nor conda-forge has";
@@ -37,6 +38,11 @@ export const EXCLUSIONS: BlockTable<string> = {
     "StackExchange.Redis": NO_CLIENT,
   },
   "docs/guides/pubsub.md": { proxy_pass: OTHER_PROGRAM },
+  "docs/guides/testing.md": {
+    "vi.useFakeTimers": TEST_RUNNER,
+    "jest.useFakeTimers": TEST_RUNNER,
+    "mock.timers.enable": TEST_RUNNER,
+  },
   "docs/operations/backup-and-restore.md": { "sudo mkdir": ROOT, "sudo systemctl": ROOT },
   "docs/operations/deployment.md": {
     sudoedit: ROOT,

@@ -1,6 +1,6 @@
 // Tests programs that bundle the library, and checks which modules importing the library loads.
 import { execFileSync } from "node:child_process";
-import { readFileSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { buildSync } from "esbuild";
 import { afterAll, expect, test } from "vitest";
@@ -87,7 +87,10 @@ test("the chunks that the built library imports contain no part of the server", 
 });
 
 test("the CommonJS bundle does not import() ioredis, and includes license notices", () => {
-  const text = readFileSync(join(repository, "dist", "index.cjs"), "utf8");
+  const text = readdirSync(join(repository, "dist"), { recursive: true, encoding: "utf8" })
+    .filter((name) => name.endsWith(".cjs"))
+    .map((name) => readFileSync(join(repository, "dist", name), "utf8"))
+    .join("\n");
   // The exception is in a string: the code of a worker thread that runs from the sources.
   expect(text.match(/\bimport\("(?!tsx\/).*/g)).toBeNull();
   // The build would silently inline this development dependency if the library imported it.

@@ -1,8 +1,8 @@
 // An in-memory `Disk` for databases that do not outlive their process. Unlike the simulated disk,
 // it has no faults.
-import { setImmediate } from "node:timers";
 import { invariant } from "../../base/invariant.ts";
 import type { Disk, DiskDone, DiskFile, DiskLock, OpenOptions } from "../disk.ts";
+import { setImmediate } from "./real-timers.ts";
 
 const INITIAL_BYTES = 4096;
 

@@ -3,12 +3,12 @@
 import { Buffer } from "node:buffer";
 import { writeSync } from "node:fs";
 import * as net from "node:net";
-import { clearTimeout, setTimeout } from "node:timers";
 import { connect as connectTls, type SecureContextOptions, TLSSocket } from "node:tls";
 import { viewOf } from "../../base/bytes.ts";
 import type { Connection, ConnectionHandler } from "../network.ts";
 import { plainError } from "./tls-failure.ts";
 import { isNodeJs } from "./runtime.ts";
+import { clearTimeout, setTimeout } from "./real-timers.ts";
 
 /**
  * `shared` reads into one shared buffer. `events` uses 'data' events, which allocate a buffer per

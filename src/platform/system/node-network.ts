@@ -2,7 +2,6 @@
 // allocating one per read makes 'data' events slow. Those events are the fallback for sockets that
 // expose no handle.
 import * as net from "node:net";
-import { setImmediate } from "node:timers";
 import { createServer as createTlsServer, TLSSocket } from "node:tls";
 import type { Connection, ConnectionHandler, Listener, Network } from "../network.ts";
 import { reserveDescriptors } from "./descriptors.ts";
@@ -10,6 +9,7 @@ import { NodeConnection, type ReadMode } from "./node-connection.ts";
 import { noteAccepted } from "./node-scheduler.ts";
 import { silentCloseExplainer, describeRejectedClient } from "./tls-failure.ts";
 import type { Credentials } from "./tls-credentials.ts";
+import { setImmediate } from "./real-timers.ts";
 
 /** The length of the accept queue. This is the most that Linux allows by default (`somaxconn`). */
 const BACKLOG = 4096;
@@ -58,6 +58,8 @@ export interface NodeNetworkOptions {
   readonly sharesPorts?: boolean;
   /** Whether a listener on `::` accepts only IPv6, so that IPv4 addresses can share its port. */
   readonly ipv6Only?: boolean;
+  /** If true, neither listeners nor accepted connections keep the process alive. */
+  readonly isUnreferenced?: boolean;
   /** If set, all connections use TLS, and plaintext connections are rejected. */
   readonly tls?: NetworkTlsOptions | undefined;
 }
@@ -72,6 +74,7 @@ export class NodeNetwork implements Network {
   readonly #sharedPort: number | undefined;
   readonly #sharesPorts: boolean;
   readonly #ipv6Only: boolean;
+  readonly #isUnreferenced: boolean;
   #openConnections = 0;
   readonly #closed = (): void => {
     this.#openConnections--;
@@ -86,6 +89,7 @@ export class NodeNetwork implements Network {
     this.#sharedPort = options.sharedPort;
     this.#sharesPorts = options.sharesPorts ?? false;
     this.#ipv6Only = options.ipv6Only ?? false;
+    this.#isUnreferenced = options.isUnreferenced ?? false;
     this.#reservedShare = options.reservedShare ?? 1;
   }
 
@@ -116,6 +120,7 @@ export class NodeNetwork implements Network {
       server.listen({ ...options, ipv6Only: this.#ipv6Only && host === "::" }, () => {
         server.off("error", reject);
         server.on("error", this.#onAcceptError);
+        if (this.#isUnreferenced) server.unref();
         resolve(listenerOf(server));
       });
     });
@@ -167,6 +172,7 @@ export class NodeNetwork implements Network {
   }
 
   #adopt(raw: net.Socket, accept: (connection: Connection) => ConnectionHandler | null): void {
+    if (this.#isUnreferenced) raw.unref();
     const connection = NodeConnection.adopt(raw, this.#readMode);
     if (connection === null) return;
     if (this.#tls?.namesUsers === true) connection.provedName = provedName(raw);

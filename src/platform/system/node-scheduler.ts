@@ -1,15 +1,14 @@
-// Implements `Scheduler` on Node's event loop. Its timers do not keep the process alive. The timer
-// functions are imported, because the global ones may be a browser's or a test's fakes.
+// Implements `Scheduler` on Node's event loop. Its timers do not keep the process alive.
 import { performance } from "node:perf_hooks";
-import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import { Fifo } from "../../base/fifo.ts";
 import type { Scheduler, Timer } from "../clock.ts";
+import { clearTimeout, setImmediate, setTimeout, type Timeout } from "./real-timers.ts";
 
 /** The longest delay that Node accepts. A longer one would fire immediately. */
 const DELAY_MS_MAX = 0x7fffffff;
 
 class NodeTimer implements Timer {
-  readonly #timeout: NodeJS.Timeout;
+  readonly #timeout: Timeout;
 
   constructor(delayMs: number, run: () => void) {
     this.#timeout = setTimeout(run, Math.min(delayMs, DELAY_MS_MAX));

@@ -1,12 +1,12 @@
 // Keeps the process alive while an application waits for a reply from an embedded node. The reply
 // may depend on one of the node's timers, and those do not keep the process alive.
-import { setInterval } from "node:timers";
+import { setInterval, type Timeout } from "./real-timers.ts";
 
 /** The interval of a timer that exists only to keep the event loop running. */
 const LONG_MS = 0x7fffffff;
 
 let holders = 0;
-let timer: NodeJS.Timeout | null = null;
+let timer: Timeout | null = null;
 
 /** Keeps the process alive until a matching call to {@link releaseProcess}. Calls are counted. */
 export function holdProcess(): void {

@@ -24,7 +24,7 @@ export class Services {
   readonly standby: StandbyService | null = null;
   readonly blockedClients: Pick<FeaturePart, "blockedCount" | "unblockAll"> | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
-  readonly pause: { readonly holdsWrites: boolean } | null = null;
+  readonly pause: { readonly holdsWrites: boolean; end(): void } | null = null;
 }
 
 /** Delivers Pub/Sub messages to subscribers. */
