@@ -4,9 +4,13 @@ import { isBytes } from "../resp/values.ts";
 /** A TTL with an explicit unit. */
 export type Duration = { readonly seconds: number } | { readonly ms: number };
 
-/** Returns a TTL in whole milliseconds. An invalid one becomes NaN, which the server rejects. */
+/**
+ * Returns a TTL in whole milliseconds. An invalid one becomes NaN, which the server rejects. In the
+ * durations of date libraries, `seconds` is only one component, so they are converted to a number.
+ */
 export function millisecondsOf(ttl: number | Duration): number {
-  const { seconds, ms = ttl } = Object(ttl) as { seconds?: number; ms?: number };
+  const fields = Object.keys(Object(ttl) as object).length === 1 ? { ...(ttl as Duration) } : {};
+  const { seconds, ms = ttl } = fields as { seconds?: number; ms?: number };
   return Math.ceil(seconds === undefined ? (ms as number) : seconds * 1000);
 }
 

@@ -73,6 +73,14 @@ describe.each([
     expect(await db.exists("ef")).toBe(0);
   });
 
+  test("the seconds of a longer duration are not taken for the whole TTL", async () => {
+    await db.set("a", 1);
+    const hour = { hours: 1, seconds: 0 };
+    await expect(db.expire("a", hour)).rejects.toThrow("integer");
+    expect(await db.expire("a", { ...hour, valueOf: () => 3_600_000 } as never)).toBe(true);
+    expect(await db.ttl("a")).toBeGreaterThan(3_000_000);
+  });
+
   test("a TTL can name its unit", async () => {
     await db.mset({ a: 1, b: 1, c: 1 });
     await db.expire("a", { seconds: 3_600 });
