@@ -233,3 +233,28 @@ test.each([
   const response = await http.request("/v1/charts", { headers: basicAuth("ann", "pw") });
   expect(response.status).toBe(status);
 });
+
+test.each([false, true])(
+  "other hosts get only the probes until there is a password (unprotected: %s)",
+  async (isUnprotected) => {
+    const http = await start();
+    const { node } = http.tester;
+    node.identity = { ...node.identity, loopbackOnly: false, isUnprotected };
+    const statusOf = async (address: string, path: string, init?: RequestInit): Promise<number> => {
+      http.pretendClientAt(address);
+      const response = await http.request(path, init);
+      await response.text();
+      return response.status;
+    };
+    for (const path of ["/", "/metrics", "/v1/cluster/join", "/v1/keys/a", "/get/a"]) {
+      expect([path, await statusOf("10.0.0.2", path)]).toEqual([path, 403]);
+    }
+    expect(await statusOf("10.0.0.2", "/livez")).toBe(200);
+    expect(await statusOf("::ffff:127.0.0.1", "/v1/cluster/join")).toBe(200);
+
+    expect(http.tester.connect().ask("CONFIG SET requirepass a")).toBe("+OK");
+    expect(await statusOf("10.0.0.2", "/v1/cluster/join")).toBe(401);
+    const headers = basicAuth("default", "a");
+    expect(await statusOf("10.0.0.2", "/v1/cluster/join", { headers })).toBe(200);
+  },
+);

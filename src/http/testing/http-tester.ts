@@ -59,6 +59,13 @@ export class HttpTester {
     return new HttpTester(tester, http, port);
   }
 
+  /** Makes the server see the connection of the next request as coming from this address. */
+  pretendClientAt(address: string): void {
+    this.#httpPort.firstServer.prependOnceListener("request", ({ socket }) => {
+      Object.defineProperty(socket, "remoteAddress", { value: address, configurable: true });
+    });
+  }
+
   /** Creates or updates a user, like ACL SETUSER. */
   async setUser(name: string, ...rules: readonly string[]): Promise<void> {
     await this.runUntil(this.tester.server.get(AccessControl).setUser(name, rules));
