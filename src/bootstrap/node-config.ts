@@ -42,6 +42,8 @@ export interface NodeConfig {
   readonly loopbackOnly: boolean;
   /** True if Redis clients of other hosts are served even without a password. */
   readonly isUnprotected?: boolean;
+  /** True for a node that other hosts can reach, but that lacks the secrets of a cluster. */
+  readonly isAlone?: boolean;
   readonly data: string;
   /** Null selects the engine of the existing data, or the memory engine for an empty directory. */
   readonly engine: Engine | null;

@@ -42,6 +42,7 @@ export function describeNode(
     announced: { host: config.announce, ...config.mappedPorts },
     loopbackOnly: config.loopbackOnly,
     isUnprotected: config.isUnprotected === true,
+    isAlone: config.isAlone === true,
     announcesCluster: config.announcesCluster,
     isStandalone: config.isStandalone,
     clientsUseTls: config.clientsUseTls,

@@ -26,11 +26,17 @@ export async function prepareDataDirectory(
   if (existsSync(join(data, IDENTITY_FILE))) return;
   const work = join(data, IMPORT_DIRECTORY);
   const [partial, complete] = [join(work, "partial"), join(work, "complete")];
-  if (!existsSync(complete)) {
+  // A crash after the last move leaves the directory behind, but empty.
+  const isComplete = (): boolean => existsSync(join(complete, IDENTITY_FILE));
+  if (!isComplete()) {
     await rejectForeignLog(data);
     if (!importsRedisData || bootstrapExpect > 1) rejectRedisData(config);
     const [file] = findRedisData({ ...config, importsRedisData: true });
-    if (file === undefined) return;
+    if (file === undefined) {
+      if (!importsRedisData || config.join.length > 0) return;
+      const detail = `the node starts empty: it found no file of Redis to import in ${data}`;
+      return report("warn", "check the configuration", { detail });
+    }
     if (!importsRedisData) {
       const detail = `the node starts empty, without Redis's data in ${file} (see kvorum import)`;
       return report("warn", "check the configuration", { detail });
@@ -41,8 +47,8 @@ export async function prepareDataDirectory(
   try {
     // Another process may have finished the import before this one got the lock.
     const [file, ...others] = findRedisData(config);
-    if (file !== undefined && !existsSync(complete)) {
-      await rm(partial, { recursive: true, force: true });
+    if (file !== undefined && !isComplete()) {
+      for (const path of [partial, complete]) await rm(path, { recursive: true, force: true });
       if (others.length > 0) {
         const detail = `${file} is imported, and ${others.join(", ")} is not (see --appendonly)`;
         report("warn", "check the configuration", { detail });
@@ -52,7 +58,7 @@ export async function prepareDataDirectory(
       await disk.syncDirectory(work);
       report("info", "Redis's data imported", { file });
     }
-    if (existsSync(complete)) await moveDatabase(disk, complete, data);
+    if (isComplete()) await moveDatabase(disk, complete, data);
   } finally {
     await lock.release();
   }

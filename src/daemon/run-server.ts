@@ -14,6 +14,7 @@ import { hasSmallReserve, reserveDescriptors } from "../platform/system/descript
 import { provedName } from "../platform/system/node-network.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
 import { importScriptEngine } from "../lua/loaded-engine.ts";
+import { STAYS_ALONE } from "../server/loopback.ts";
 import { StartupPort } from "../server/startup-port.ts";
 import { openLog, reportTo } from "./node-log.ts";
 import { saveCompileCache, setV8Options } from "./config/v8-options.ts";
@@ -27,13 +28,7 @@ import { openTracer } from "./open-tracer.ts";
 import { StartProgress } from "./start-progress.ts";
 import { ShutdownRequest } from "./signals.ts";
 import { joinWorkers } from "./workers/worker-queries.ts";
-import {
-  announceReady,
-  checkMemory,
-  notifyParent,
-  reportAccess,
-  STAYS_ALONE,
-} from "./startup-messages.ts";
+import { announceReady, checkMemory, notifyParent, reportAccess } from "./startup-messages.ts";
 
 /** The exit code of a node that stopped because it could not continue safely. */
 const EXIT_FATAL = 70;

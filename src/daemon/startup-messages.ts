@@ -66,12 +66,6 @@ export function checkMemory(
   report("warn", "cache may not fit into memory: lower --maxmemory or add memory", shortage);
 }
 
-/** Why a node whose peer port is closed to other hosts rejects a request to join. */
-export const STAYS_ALONE: string =
-  "this node accepts no other nodes, because it lacks a password or a cluster secret. To form a " +
-  "cluster, restart it with KVORUM_REQUIREPASS and KVORUM_CLUSTER_SECRET, and give all nodes the " +
-  "same values";
-
 /** Warns if other hosts can connect to a node that has no password. */
 export function reportAccess(
   { isAlone, isUnprotected }: ServerConfig,

@@ -12,6 +12,12 @@ export const PROTECTED_MODE: string =
   "(or KVORUM_REQUIREPASS). If everyone who can reach the port may read and change all data, " +
   "restart it with --protected-mode no (or KVORUM_PROTECTED_MODE=no) instead";
 
+/** Why a node whose peer port is closed to other hosts rejects a request to join. */
+export const STAYS_ALONE: string =
+  "this node accepts no other nodes, because it lacks a password or a cluster secret. To form a " +
+  "cluster, restart it with KVORUM_REQUIREPASS and KVORUM_CLUSTER_SECRET, and give all nodes the " +
+  "same values";
+
 const loopback = new BlockList();
 loopback.addSubnet("127.0.0.0", 8, "ipv4");
 loopback.addAddress("::1", "ipv6");

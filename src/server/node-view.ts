@@ -48,6 +48,8 @@ export interface NodeIdentity {
   readonly loopbackOnly: boolean;
   /** True if Redis clients of other hosts are served even without a password. */
   readonly isUnprotected?: boolean;
+  /** True for a node that other hosts can reach, but that lacks the secrets of a cluster. */
+  readonly isAlone?: boolean;
   /** True if clients see `cluster_enabled:1` and `mode: cluster`. */
   readonly announcesCluster: boolean;
   /** True with `cluster-enabled no`: the main port rejects the commands of Redis Cluster. */

@@ -120,8 +120,10 @@ test.skipIf(!hasRedis)("imports the file that Redis would load, once and complet
   await redis.terminate();
   const importing = [...place, "--http", "no", "--import-redis-data", "yes"];
 
-  // The RDB file has no keys.
-  const empty = await start(...importing, "--data", lab.freshDirectory("empty"));
+  // The RDB file has no keys. An earlier import has left its empty directory behind.
+  const emptied = lab.freshDirectory("empty");
+  mkdirSync(join(emptied, "redis-import", "complete"), { recursive: true });
+  const empty = await start(...importing, "--data", emptied);
   expect([await ask(port, "DBSIZE"), empty.output]).toEqual([
     ":0",
     expect.stringContaining("data imported"),
@@ -171,6 +173,20 @@ test.skipIf(process.platform !== "linux")("`kvorum redis-server` stands in for R
   )!;
   for (const pid of [node.pid, ...workers]) {
     expect(readFileSync(`/proc/${pid}/cmdline`, "utf8")).not.toContain("hush");
+  }
+  await node.kill();
+});
+
+test("a single node says that it found nothing to import, and that no node can join", async () => {
+  const port = `${(await freeServerPorts(1))[0]!}`;
+  const flags = ["--bind", "0.0.0.0", "--announce", "127.0.0.1", "--import-redis-data", "yes"];
+  const node = await start("--port", port, "--dir", lab.freshDirectory("alone"), ...flags);
+  expect(node.output).toContain("found no file of Redis to import");
+  for (const more of [[], ["--start", "--", "--data", lab.freshDirectory("second")]]) {
+    expect(run(process.execPath, kvorumPath, "node", "add", "-p", port, ...more)).toEqual({
+      status: 1,
+      text: expect.stringMatching(/accepts no other nodes.*KVORUM_CLUSTER_SECRET/s),
+    });
   }
   await node.kill();
 });

@@ -43,7 +43,6 @@ export interface ServerConfig extends NodeConfig {
   readonly servesHttp: boolean;
   /** Whether `/metrics` is served without authentication. */
   readonly metricsOpen: boolean;
-  /** True for a node that other hosts can reach, but that lacks the secrets of a cluster. */
   readonly isAlone: boolean;
   readonly importsRedisData: boolean;
   readonly stopWithStdin: boolean;

@@ -82,6 +82,7 @@ export function nodeStatus(server: RespServer): StatusReport {
     certificateEndMs: expirations.length === 0 ? null : Math.min(...expirations),
     peerTls: peerTlsOf(certificates),
     joinSettings: identity.joinSettings ?? {},
+    ...(identity.isAlone === true && { isAlone: true }),
     backups: backupReports(server),
     ...(server.standby !== null && { following: server.standby.report() }),
     nodes: nodes.map(({ id, isOnline, isVoter, zone, lagBytes, lagMs, isBehind, ...rest }) => {

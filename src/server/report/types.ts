@@ -515,6 +515,8 @@ export interface StatusReport extends LogProgress {
   readonly peerTls: PeerTls | null;
   /** Absent in earlier releases. */
   readonly joinSettings?: JoinSettings;
+  /** Present if the node lacks the password or the secret that other nodes need to join it. */
+  readonly isAlone?: true;
   /** Newest first. Absent in earlier releases, which do not support backups. */
   readonly backups?: readonly BackupReport[];
   /** Present if the node has learned that it was removed from the cluster. */
