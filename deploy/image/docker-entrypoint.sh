@@ -59,7 +59,7 @@ case "${1:-}" in
   *) command -v "$1" >/dev/null || set -- kvorum "$@" ;;
 esac
 
-case "${1##*/} ${2:-}" in
-  'redis-server '* | 'valkey-server '* | 'kvorum server') exec_server "$@" ;;
+case "${1##*/}" in
+  redis-server | valkey-server) exec_server "$@" ;;
 esac
 exec "$@"
