@@ -65,6 +65,15 @@ export function requireOptions(options: OpenOptions): void {
   }
 }
 
+/**
+ * Validates options of `listen` that a call accepts directly.
+ *
+ * @throws DbError `BAD_OPTION` for an invalid value.
+ */
+export function requireListenValues(options: ListenOptions): void {
+  check("", options, listenChecks);
+}
+
 /** Returns the memory limit in bytes from validated options, or 0 if none is set. */
 export function memoryMaxOf({ maxMemory, memoryMax, maxMemoryBytes }: OpenOptions): number {
   return bytesOf(memoryMax ?? maxMemoryBytes ?? maxMemory) ?? 0;

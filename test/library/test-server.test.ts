@@ -133,6 +133,18 @@ test("a free port is bound once, and a test server opens no other", async () => 
   expect(listen.mock.calls.map(([, port]) => port)).toEqual([0, 0, 0]);
 });
 
+test("methods work without their object, as in afterEach(server.reset)", async () => {
+  await using server = await startTestServer();
+  const { advance, reset, dropConnections, restart, close } = server;
+  await Promise.all([advance(1), reset(), dropConnections(), restart(), close()]);
+  await expect(reset()).rejects.toMatchObject({ code: "CLOSED" });
+});
+
+test("an invalid option is named as the caller wrote it", async () => {
+  await expect(startTestServer({ port: -1 })).rejects.toThrow(/^port must be an integer/);
+  await expect(startTestServer({ password: 1 as never })).rejects.toThrow(/^password must be/);
+});
+
 test("disposal frees the port, and bad calls are rejected", async () => {
   await expect(startTestServer({ port: -1 })).rejects.toMatchObject({ code: "BAD_OPTION" });
   const server = await startTestServer();

@@ -6,7 +6,7 @@ import { warnOfUnknownOptions } from "../../client/known-options.ts";
 import { MemoryDisk } from "../../platform/system/memory-disk.ts";
 import { NodeNetwork } from "../../platform/system/node-network.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
-import { requireOptions } from "../check-options.ts";
+import { requireListenValues } from "../check-options.ts";
 import { HeldPort } from "../held-port.ts";
 import { configOf, MEMORY_FILES, removeExpired } from "../node-lifecycle.ts";
 import { type InitialSettings, resetState, settingsOf } from "./reset-state.ts";
@@ -44,12 +44,18 @@ export class InProcessServer implements TestServer {
     });
     const files = { disk: new MemoryDisk(), nodeOptions: MEMORY_FILES };
     this.#platform = { ...hostPlatformOf(() => {}), ...files, clock, scheduler };
+    // Test suites pass methods as hooks, as in `afterEach(server.reset)`.
+    this.reset = this.reset.bind(this);
+    this.advance = this.advance.bind(this);
+    this.dropConnections = this.dropConnections.bind(this);
+    this.restart = this.restart.bind(this);
+    this.close = this.close.bind(this);
   }
 
   static async start(options: TestServerOptions): Promise<TestServer> {
     warnOfUnknownOptions("startTestServer", options, ["port", "password"]);
     const { port = 0, password = "" } = options;
-    requireOptions({ listen: { port, password } });
+    requireListenValues({ port, password });
     const held = await HeldPort.open(new NodeNetwork({ isUnreferenced: true }), HOST, port);
     try {
       const server = new InProcessServer(held, password);
@@ -75,7 +81,8 @@ export class InProcessServer implements TestServer {
     return this.#inOrder(async () => {
       const [node, time] = [this.#node, this.#time];
       if (typeof ms !== "number" || !(ms >= 0 && time.clock.wallMs() + ms < TIME_MS_MAX)) {
-        const text = "advance() takes 0 or more milliseconds, and cannot go beyond the year 9999";
+        const text =
+          "advance() takes a number of milliseconds, from 0 up to the end of the year 9999";
         throw new DbError("BAD_CALL", text);
       }
       await node.settle();

@@ -28,7 +28,7 @@ export interface TestServer extends AsyncDisposable {
    * statistics, and returns the clock to the real time. Connections stay open and keep their state,
    * except for those of the removed users.
    */
-  reset(): Promise<void>;
+  reset(this: void): Promise<void>;
   /**
    * Moves the server's clock forward by `ms` milliseconds, from where it keeps running. Commands
    * that have already arrived run first. When it resolves, expired keys have been removed, and
@@ -36,13 +36,13 @@ export interface TestServer extends AsyncDisposable {
    *
    * @throws DbError `BAD_CALL` if `ms` is negative or not a number, or the year would exceed 9999.
    */
-  advance(ms: number): Promise<void>;
+  advance(this: void, ms: number): Promise<void>;
   /** Closes all client connections abruptly. Clients can reconnect at once. */
-  dropConnections(): Promise<void>;
+  dropConnections(this: void): Promise<void>;
   /** Drops all connections, and restarts the server with the same port, data and clock. */
-  restart(): Promise<void>;
+  restart(this: void): Promise<void>;
   /** Drops all connections, closes the port, and discards the data. It may be called again. */
-  close(): Promise<void>;
+  close(this: void): Promise<void>;
 }
 
 /**
