@@ -32,7 +32,8 @@ EXPOSE 6379 8379 16379
 # Connects to the socket that locks the data directory, so the check works with any ports and with
 # TLS. It is an abstract socket, so it also works on volumes that do not support socket files. The
 # server names its directory in the health file. Without that file, the check tries the usual places.
-HEALTHCHECK --interval=10s --timeout=3s --start-period=30s \
+# The start period allows for an import, and ends with the first success.
+HEALTHCHECK --interval=10s --timeout=3s --start-period=10m \
   CMD ["node", "-e", "const { env } = process, data = env.KVORUM_DATA || '/data', file = env.KVORUM_HEALTH_FILE; process.exitCode = 1; for (const path of fs.existsSync(file ?? '') ? [fs.readFileSync(file, 'utf8').trim()] : [data, `${data}/kvorum`].filter(fs.existsSync)) { const { dev, ino } = fs.statSync(path, { bigint: true }); net.connect(`\\0kvorum-lock-${dev}-${ino}`).on('error', (error) => console.log(path, error.code)).on('end', () => process.exit(0)).resume() }"]
 # On SIGTERM, the node transfers leadership and closes its write-ahead log cleanly.
 STOPSIGNAL SIGTERM
