@@ -136,7 +136,7 @@ export type ErrorCode =
 export function hasErrorCode<Code extends ErrorCode>(
   error: unknown,
   ...codes: readonly [Code, ...Code[]]
-): error is DbError & { readonly code: Code } {
+): error is DbError & Readonly<Record<"code", Code>> {
   // An application can load both the ES module and the CommonJS build, each with its own class.
   return codes.includes(codeOf(error) as Code) && (error as Error).name === "DbError";
 }

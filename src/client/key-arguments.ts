@@ -2,7 +2,15 @@
 import { isBytes } from "../resp/values.ts";
 
 /** A TTL with an explicit unit. */
-export type Duration = { readonly seconds: number } | { readonly ms: number };
+export type Duration =
+  | {
+      /** The TTL in seconds. */
+      readonly seconds: number;
+    }
+  | {
+      /** The TTL in milliseconds. */
+      readonly ms: number;
+    };
 
 /**
  * Returns a TTL in whole milliseconds. An invalid one becomes NaN, which the server rejects. In the
