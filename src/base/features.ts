@@ -98,6 +98,7 @@ export const LEVELS = [
       "evaluationUndo",
       "repeatedSources",
       "yieldingReads",
+      "search",
     ],
   },
 ] as const;

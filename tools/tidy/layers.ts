@@ -23,6 +23,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ["cluster"],
   ["replica"],
   ["lua"],
+  ["search"],
   ["commands"],
   ["storage"],
   ["raft"],

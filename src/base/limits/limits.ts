@@ -12,6 +12,7 @@ import { libraryLimits, type LibraryLimit } from "./library.ts";
 import type { Limit } from "./limit.ts";
 import { type RequestLimit, requestLimits } from "./requests.ts";
 import { type ScriptLimit, scriptLimits } from "./scripts.ts";
+import { type SearchLimit, searchLimits } from "./search.ts";
 import { type SentinelLimit, sentinelLimits } from "./sentinel.ts";
 import { type HealthLimit, healthLimits } from "./health.ts";
 import { type SicknessLimit, sicknessLimits } from "./sickness.ts";
@@ -32,6 +33,7 @@ export type LimitName =
   | SentinelLimit
   | HttpLimit
   | ScriptLimit
+  | SearchLimit
   | TransactionLimit
   | LibraryLimit
   | HealthLimit
@@ -51,6 +53,7 @@ export const limitDefinitions: Readonly<Record<LimitName, Limit>> = {
   ...sentinelLimits,
   ...httpLimits,
   ...scriptLimits,
+  ...searchLimits,
   ...transactionLimits,
   ...libraryLimits,
   ...sicknessLimits,

@@ -1,0 +1,51 @@
+// The limits of search indexes and queries. See docs/internals/search.md.
+import type { Limit } from "./limit.ts";
+
+/** The names of the limits in {@link searchLimits}. */
+export type SearchLimit =
+  | "searchIndexesMax"
+  | "searchFieldsMax"
+  | "searchDimensionsMax"
+  | "searchRowsMax"
+  | "searchDepthMax"
+  | "searchExpansionsMax";
+
+/** The value and documentation of each limit. */
+export const searchLimits: Record<SearchLimit, Limit> = {
+  searchIndexesMax: {
+    value: 64,
+    unit: "count",
+    description: "Search indexes in a cluster.",
+    whenExceeded: "`FT.CREATE` is rejected.",
+  },
+  searchFieldsMax: {
+    value: 128,
+    unit: "count",
+    description: "Fields of one search index.",
+    whenExceeded: "The definition is rejected.",
+  },
+  searchDimensionsMax: {
+    value: 8_192,
+    unit: "count",
+    description: "Dimensions of a vector field.",
+    whenExceeded: "The definition is rejected.",
+  },
+  searchRowsMax: {
+    value: 10_000,
+    unit: "count",
+    description: "Documents that a search returns or skips, and `k` of `KNN`.",
+    whenExceeded: "The query is rejected.",
+  },
+  searchDepthMax: {
+    value: 128,
+    unit: "count",
+    description: "Nesting depth of a search query or expression.",
+    whenExceeded: "The query is rejected.",
+  },
+  searchExpansionsMax: {
+    value: 10_000,
+    unit: "count",
+    description: "Words that the patterns of a query match, over all shards.",
+    whenExceeded: "The query fails.",
+  },
+};

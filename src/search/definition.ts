@@ -1,0 +1,66 @@
+// What `FT.CREATE` defines. A definition is plain data, which is stored and sent as JSON. Throughout
+// search, a string has one character per byte unless its comment says otherwise.
+
+export interface IndexDefinition {
+  readonly on: "HASH" | "JSON";
+  /** There is at least one. An empty prefix matches every key. */
+  readonly prefixes: readonly string[];
+  /** Null selects the default list. */
+  readonly stopWords: readonly string[] | null;
+  /** The factor of every document's score. */
+  readonly score: number;
+  readonly fields: readonly Field[];
+}
+
+interface FieldBase {
+  /** The name of a hash field, or a JSONPath. */
+  readonly path: string;
+  /** The name in queries, which is the path unless `AS` gives another. */
+  readonly name: string;
+  readonly isSortable: boolean;
+  /** `UNF`: sorting does not ignore case. */
+  readonly isUnnormalized: boolean;
+  /** False for `NOINDEX`, in which case no query matches the field. */
+  readonly isIndexed: boolean;
+  readonly indexesMissing: boolean;
+}
+
+export interface TextField extends FieldBase {
+  readonly type: "TEXT";
+  readonly weight: number;
+  readonly isStemmed: boolean;
+  readonly indexesEmpty: boolean;
+  /** It has no effect, because suffix queries scan the terms. `FT.INFO` shows it. */
+  readonly hasSuffixTrie: boolean;
+}
+
+export interface TagField extends FieldBase {
+  readonly type: "TAG";
+  /** One character, or empty if values are not divided. */
+  readonly separator: string;
+  readonly isCaseSensitive: boolean;
+  readonly indexesEmpty: boolean;
+  readonly hasSuffixTrie: boolean;
+}
+
+export interface NumericField extends FieldBase {
+  readonly type: "NUMERIC";
+}
+
+export interface GeoField extends FieldBase {
+  readonly type: "GEO";
+}
+
+export type VectorType = "FLOAT32" | "FLOAT64" | "FLOAT16" | "BFLOAT16" | "INT8" | "UINT8";
+
+export interface VectorField extends FieldBase {
+  readonly type: "VECTOR";
+  readonly vectorType: VectorType;
+  readonly dimensions: number;
+  readonly metric: "COSINE" | "IP" | "L2";
+  /** The algorithm and its tuning have no effect, because search is exact. `FT.INFO` shows them. */
+  readonly algorithm: "FLAT" | "HNSW";
+  readonly tuning: Readonly<Record<string, number>>;
+}
+
+export type Field = TextField | TagField | NumericField | GeoField | VectorField;

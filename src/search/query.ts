@@ -1,0 +1,133 @@
+// A parsed query, and what one shard is asked and answers. A field is its position in the index
+// definition. Parameters are already substituted, and escapes removed.
+
+/** The text fields that a node searches, or null for all. */
+export type TextFields = readonly number[] | null;
+
+/** How a word or tag is compared. In a wildcard pattern, `?`, `*` and `\` are special. */
+export type Match = "exact" | "prefix" | "suffix" | "infix" | "wildcard";
+
+/** The parser does not change case, and the evaluation does. */
+export type QueryNode =
+  | { readonly kind: "all" | "none" }
+  | { readonly kind: "or"; readonly children: readonly QueryNode[] }
+  | {
+      readonly kind: "and";
+      readonly children: readonly QueryNode[];
+      /** If set, the words of the children must be in one field, with at most `slop` between. */
+      readonly proximity?: { readonly slop: number; readonly isOrdered: boolean };
+    }
+  | { readonly kind: "not" | "optional"; readonly child: QueryNode }
+  | { readonly kind: "weight"; readonly child: QueryNode; readonly weight: number }
+  | {
+      readonly kind: "word";
+      readonly fields: TextFields;
+      /** An empty exact word matches an empty field. */
+      readonly text: string;
+      readonly match: Match;
+      /** Whether an exact word also matches the words with its stem. */
+      readonly isStemmed: boolean;
+    }
+  | {
+      readonly kind: "fuzzy";
+      readonly fields: TextFields;
+      readonly text: string;
+      readonly edits: number;
+    }
+  | {
+      readonly kind: "tags";
+      readonly field: number;
+      readonly tags: readonly { readonly text: string; readonly match: Match }[];
+    }
+  | {
+      readonly kind: "range";
+      readonly field: number;
+      readonly min: number;
+      readonly max: number;
+      readonly excludesMin: boolean;
+      readonly excludesMax: boolean;
+    }
+  | {
+      readonly kind: "geo";
+      readonly field: number;
+      readonly longitude: number;
+      readonly latitude: number;
+      readonly meters: number;
+    }
+  | { readonly kind: "missing"; readonly field: number }
+  /** `INKEYS`. */
+  | { readonly kind: "keys"; readonly keys: readonly string[] }
+  | ({ readonly kind: "vectorRange"; readonly radius: number } & VectorProbe);
+
+/** A query vector for a field. */
+export interface VectorProbe {
+  readonly field: number;
+  readonly vector: Float64Array;
+  /** The name under which the distance is returned and sorted, or null. */
+  readonly alias: string | null;
+}
+
+export interface Query {
+  readonly filter: QueryNode;
+  /** If set, only the `k` nearest documents that pass the filter match. */
+  readonly nearest: (VectorProbe & { readonly k: number }) | null;
+}
+
+/** An attribute of `RETURN` or `LOAD`. */
+export interface LoadedField {
+  /** The name of a hash field, or a JSONPath. The parser has resolved the names of the schema. */
+  readonly path: string;
+  readonly name: string;
+}
+
+export type SortKey = number | string | null;
+
+/** Ties are broken by key. Missing values come last in both directions. */
+export type Order =
+  | { readonly by: "score" | "key" }
+  | { readonly by: "field"; readonly field: number; readonly isDescending: boolean }
+  | { readonly by: "distance"; readonly alias: string; readonly isDescending: boolean };
+
+export type Scorer = "BM25STD" | "BM25" | "TFIDF" | "DISMAX" | "DOCSCORE";
+
+export interface ShardQuery {
+  readonly query: Query;
+  readonly order: Order;
+  /**
+   * How many of the first hits to return. With `query.nearest`, a shard returns its nearest hits
+   * instead, because only the gateway knows which of them match: `count` of them if the order is by
+   * ascending distance, and otherwise all `k`.
+   */
+  readonly count: number;
+  /** Null if no score is needed. */
+  readonly scorer: Scorer | null;
+  /** Whether hits have all fields of a hash, or `$` of a JSON document, before those of `load`. */
+  readonly loadsAll: boolean;
+  readonly load: readonly LoadedField[];
+  /** From dialect 3 on, a JSONPath returns an array of all its matches, and not the first one. */
+  readonly loadsArrays: boolean;
+}
+
+export interface Hit {
+  readonly key: string;
+  readonly score: number;
+  /** The value by which `Order` sorts, or null. */
+  readonly sortKey: SortKey;
+  /** The distances of the probes that have an alias. That of `nearest` is the first. */
+  readonly distances: readonly (readonly [alias: string, distance: number])[];
+  readonly fields: readonly (readonly [name: string, value: Uint8Array])[];
+}
+
+export interface ShardHits {
+  /** The number of matches. With `query.nearest`, it is at most `k`. */
+  readonly total: number;
+  readonly hits: readonly Hit[];
+}
+
+/** What scores and the limit on expanded terms need from all shards. It counts only live rows. */
+export interface TermCounts {
+  readonly documents: number;
+  readonly words: number;
+  /** The number of documents with each term that the query uses, under an opaque name. */
+  readonly terms: ReadonlyMap<string, number>;
+}
