@@ -1,12 +1,15 @@
 // The limits of search indexes and queries. See docs/internals/search.md.
-import type { Limit } from "./limit.ts";
+import { KIB, type Limit } from "./limit.ts";
 
 /** The names of the limits in {@link searchLimits}. */
 export type SearchLimit =
   | "searchIndexesMax"
   | "searchFieldsMax"
+  | "searchDefinitionBytesMax"
   | "searchDimensionsMax"
   | "searchRowsMax"
+  | "searchQueryBytesMax"
+  | "searchTermsMax"
   | "searchDepthMax"
   | "searchExpansionsMax";
 
@@ -24,6 +27,12 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     description: "Fields of one search index.",
     whenExceeded: "The definition is rejected.",
   },
+  searchDefinitionBytesMax: {
+    value: 64 * KIB,
+    unit: "bytes",
+    description: "Size of the definition of a search index.",
+    whenExceeded: "The definition is rejected.",
+  },
   searchDimensionsMax: {
     value: 8_192,
     unit: "count",
@@ -34,6 +43,19 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     value: 10_000,
     unit: "count",
     description: "Documents that a search returns or skips, and `k` of `KNN`.",
+    whenExceeded: "The query is rejected.",
+  },
+  searchQueryBytesMax: {
+    value: 256 * KIB,
+    unit: "bytes",
+    description: "Size of a search query, including each use of a parameter.",
+    whenExceeded: "The query is rejected.",
+  },
+  searchTermsMax: {
+    value: 4_096,
+    unit: "count",
+    description:
+      "Words, tags and conditions in a search query. A command may have twice as many arguments.",
     whenExceeded: "The query is rejected.",
   },
   searchDepthMax: {
