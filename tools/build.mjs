@@ -10,6 +10,7 @@ import { dirname, join, relative, sep } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { makeBindingsConstant } from "./constant-bindings.mjs";
 import { shortenCode } from "./shorter-code.mjs";
+import { isKernelCurrent } from "./vector-kernel.mjs";
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const require = createRequire(import.meta.url);
@@ -38,9 +39,9 @@ export function build() {
   // After an interrupted build, files that the incremental compiler recorded may be missing.
   if (!existsSync(stampFile)) rmSync(compiled, { recursive: true, force: true });
   rmSync(stampFile, { force: true });
+  if (!isKernelCurrent() && !runNode(join(root, "tools", "vector-kernel.mjs"))) return false;
   const stamp = sourceStamp();
-  const args = [compiler, "-p", join(root, "tsconfig.build.json")];
-  if (spawnSync(process.execPath, args, { cwd: root, stdio: "inherit" }).status !== 0) return false;
+  if (!runNode(compiler, "-p", join(root, "tsconfig.build.json"))) return false;
   rmSync(dist, { recursive: true, force: true });
   const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   embedLua();
@@ -271,7 +272,11 @@ function licensesOf(files) {
 /** Builds the dashboard into dist/dashboard with Vite. */
 function bundleDashboard() {
   const vite = join(root, "node_modules", "vite", "bin", "vite.js");
-  const args = [vite, "build", "dashboard", "--logLevel", "warn"];
+  return runNode(vite, "build", "dashboard", "--logLevel", "warn");
+}
+
+/** Runs a script, and returns whether it succeeded. */
+function runNode(...args) {
   return spawnSync(process.execPath, args, { cwd: root, stdio: "inherit" }).status === 0;
 }
 

@@ -7,6 +7,7 @@ export type SearchLimit =
   | "searchFieldsMax"
   | "searchDefinitionBytesMax"
   | "searchDimensionsMax"
+  | "searchVectorNumbersMax"
   | "searchRowsMax"
   | "searchQueryBytesMax"
   | "searchTermsMax"
@@ -38,6 +39,12 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "count",
     description: "Dimensions of a vector field.",
     whenExceeded: "The definition is rejected.",
+  },
+  searchVectorNumbersMax: {
+    value: 65_536,
+    unit: "number",
+    description: "Numbers in all vectors that a JSONPath selects in one document.",
+    whenExceeded: "The document is not indexed, and `FT.INFO` counts it as a failure.",
   },
   searchRowsMax: {
     value: 10_000,

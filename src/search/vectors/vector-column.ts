@@ -1,0 +1,116 @@
+// The vectors of one field in one segment, rounded to a byte per dimension. Each has the length of
+// its rounding error, from which a scan bounds its distance.
+import type { VectorField } from "../definition.ts";
+import { WINDOW_BYTES, WINDOW_VECTORS } from "./kernel.ts";
+import { largestOf } from "./vector-values.ts";
+
+export const CODE_MAX = 127;
+/** The positions of the measures of a rounded vector. Its direction is about `codes * step`. */
+export const STEP = 0;
+/** The distance between that and the true direction, whose length is 1. */
+export const ERROR = 1;
+/** The length of the original. It is NaN if its square could overflow or lose precision. */
+export const LENGTH = 2;
+export const MEASURES = 3;
+
+const LENGTH_MIN = 1e-150;
+const LENGTH_MAX = 1e150;
+const BLOCK_OVERHEAD_BYTES = 600;
+
+/** Rounds a vector to integers of at most `max`, and stores them and its measures as `entry`. */
+export function quantize(
+  vector: Float64Array,
+  max: number,
+  { codes, measures }: { readonly codes: Int8Array | Int16Array; readonly measures: Float64Array },
+  entry: number,
+): void {
+  const largest = largestOf(vector);
+  // The codes and measures of a zero vector remain 0.
+  if (largest === 0) return;
+  const start = entry * strideOf(vector.length);
+  let squares = 0;
+  let errors = 0;
+  for (let at = 0; at < vector.length; at++) {
+    const scaled = (vector[at]! / largest) * max;
+    const code = Math.floor(scaled + 0.5);
+    codes[start + at] = code;
+    squares += scaled * scaled;
+    errors += (scaled - code) * (scaled - code);
+  }
+  const length = (Math.sqrt(squares) / max) * largest;
+  measures[entry * MEASURES + STEP] = 1 / Math.sqrt(squares);
+  measures[entry * MEASURES + ERROR] = Math.sqrt(errors / squares);
+  measures[entry * MEASURES + LENGTH] = length > LENGTH_MIN && length < LENGTH_MAX ? length : NaN;
+}
+
+/** Returns the number of codes of a vector, with the zeros that the kernel needs as padding. */
+export function strideOf(dimensions: number): number {
+  return Math.ceil(dimensions / 16) * 16;
+}
+
+/** Consecutive vectors that fit into the kernel's window. */
+export interface VectorBlock {
+  count: number;
+  readonly rows: Uint32Array;
+  readonly codes: Int8Array;
+  readonly measures: Float64Array;
+}
+
+/** Only the last block ever changes, and it keeps its vectors, so a scan can pause. */
+export class VectorColumn {
+  readonly blocks: VectorBlock[] = [];
+  readonly #stride: number;
+  readonly #blockVectors: number;
+  #capacity = 0;
+
+  constructor(field: VectorField) {
+    this.#stride = strideOf(field.dimensions);
+    this.#blockVectors = Math.min(WINDOW_VECTORS, Math.floor(WINDOW_BYTES / this.#stride));
+  }
+
+  get bytes(): number {
+    const vectorBytes = this.#stride + 4 + 8 * MEASURES;
+    return this.#capacity * vectorBytes + this.blocks.length * BLOCK_OVERHEAD_BYTES;
+  }
+
+  /** Rows must not decrease. A row can have several vectors. */
+  append(row: number, vector: Float64Array): void {
+    let block = this.blocks.at(-1);
+    if (block === undefined || block.count === this.#blockVectors) {
+      block = this.#addBlock(block === undefined ? 1 : this.#blockVectors);
+    } else if (block.count === block.rows.length) {
+      block = this.#resizeLast(Math.min(2 * block.count, this.#blockVectors));
+    }
+    quantize(vector, CODE_MAX, block, block.count);
+    block.rows[block.count++] = row;
+  }
+
+  /** Frees the room for further vectors. */
+  seal(): void {
+    const last = this.blocks.at(-1);
+    if (last !== undefined && last.count < last.rows.length) this.#resizeLast(last.count);
+  }
+
+  #addBlock(capacity: number): VectorBlock {
+    const block = {
+      count: 0,
+      rows: new Uint32Array(capacity),
+      codes: new Int8Array(capacity * this.#stride),
+      measures: new Float64Array(capacity * MEASURES),
+    };
+    this.blocks.push(block);
+    this.#capacity += capacity;
+    return block;
+  }
+
+  #resizeLast(capacity: number): VectorBlock {
+    const { count, rows, codes, measures } = this.blocks.pop()!;
+    this.#capacity -= rows.length;
+    const block = this.#addBlock(capacity);
+    block.count = count;
+    block.rows.set(rows.subarray(0, count));
+    block.codes.set(codes.subarray(0, count * this.#stride));
+    block.measures.set(measures.subarray(0, count * MEASURES));
+    return block;
+  }
+}
