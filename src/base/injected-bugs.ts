@@ -55,6 +55,8 @@ export const injectedBugs = {
   snapshotIndexTooLow: false,
   /** A write with an unknown outcome is reported as not applied. */
   uncertainReportedNotApplied: false,
+  /** Each shard scores search results by its own term counts, and not by those of all shards. */
+  searchScoresPerShard: false,
   /** A read overtakes an earlier, already proposed write of the same connection. */
   localReadOutOfOrder: false,
   /** A stale read runs in the shard of its first key, whichever shards own the other keys. */

@@ -11,7 +11,10 @@ import type { AccessSync } from "../transport/peer-message.ts";
 /** The part of a grant that its holder counts on. The rest allows for clock drift. */
 const LEASE_FRACTION = 0.8;
 
-/** The two kinds of system data that have a version. Scripts include function libraries. */
+/**
+ * The two kinds of system data that have a version. Scripts include function libraries and the
+ * definitions of search indexes.
+ */
 export type AccessKind = "users" | "scripts";
 /** Counters that increase after each change. */
 export type AccessVersions = Readonly<Record<AccessKind, number>>;

@@ -25,6 +25,7 @@ export const CATEGORIES: readonly string[] = [
   "transaction",
   "scripting",
   "json",
+  "search",
 ];
 
 /** The category that each documentation group implies. Other groups imply none. */
@@ -40,6 +41,7 @@ const BY_GROUP = new Map<string, string>([
   ["geo", "geo"],
   ["stream", "stream"],
   ["json", "json"],
+  ["search", "search"],
   ["pubsub", "pubsub"],
   ["connection", "connection"],
   ["transactions", "transaction"],

@@ -79,7 +79,9 @@ export class AccessGate {
   /** Returns true if the command may proceed, false if it has to wait, or an error. */
   check(session: Session, entry: CommandEntry): boolean | string {
     const { holds, state } = session;
-    const usesScripts = entry.description.group === "scripting" && !UNSTORED.has(entry.name);
+    const { group } = entry.description;
+    // The definitions of search indexes share the version of the scripts.
+    const usesScripts = group === "search" || (group === "scripting" && !UNSTORED.has(entry.name));
     if (!usesScripts && state.user === session.server.users.owner) return true;
     const needsQuorum = needsQuorumFor(session, entry);
     if (needsQuorum && holds.accessError !== null) return holds.accessError;
@@ -208,5 +210,6 @@ function needsQuorumFor({ state }: Session, entry: CommandEntry): boolean {
   if (entry.name === "exec") return transaction !== null && (transaction.writes || !isStale);
   // The permissions for queued commands are checked again at EXEC.
   if (transaction !== null) return false;
+  if (entry.description.group === "search") return true;
   return entry.isWrite || (entry.data !== null && !isStale) || CHANGES.has(entry.name);
 }

@@ -130,7 +130,8 @@ export function permissionErrorOf(
   return null;
 }
 
-function needsCluster({ data, operation, channels, name }: CommandEntry): boolean {
+function needsCluster({ data, operation, channels, name, description }: CommandEntry): boolean {
+  if (description.group === "search") return true;
   return data !== null || operation !== null || channels !== null || NEED_CLUSTER.has(name);
 }
 

@@ -36,6 +36,8 @@ export interface SessionCommand extends CommandDescription {
     args: Args,
     isDirect?: boolean,
   ) => SessionOperation | string;
+  /** Whether the command calls `Session.recordTime` itself if it defers its reply. */
+  readonly recordsOwnTime?: boolean;
   /** Whether the command is rejected inside MULTI. */
   readonly outsideTransactions?: boolean;
   /**

@@ -5,13 +5,16 @@ import { writeAuditRecord } from "./audit.ts";
 import type { Session } from "./session.ts";
 import { invariant } from "../../base/invariant.ts";
 
+/** A callback that writes a reply, or the chunks of a large reply that is already encoded. */
+export type LateReply = ((reply: ReplyWriter) => void) | readonly Buffer[];
+
 /**
  * Defers the reply to the current command and pauses the session's input.
  *
  * @returns A function that completes the command. Call it once, with a callback that writes the
  *   reply.
  */
-export function deferReply(session: Session): (write: (reply: ReplyWriter) => void) => void {
+export function deferReply(session: Session): (write: LateReply) => void {
   const { holds, server } = session;
   invariant(!holds.deferred, "a session has at most one deferred reply");
   holds.deferred = true;
@@ -20,8 +23,10 @@ export function deferReply(session: Session): (write: (reply: ReplyWriter) => vo
   return (write) => {
     holds.deferred = false;
     if (session.closed) return;
-    write(session.openReply(sequence));
-    session.closeReply(sequence);
+    if (typeof write === "function") {
+      write(session.openReply(sequence));
+      session.closeReply(sequence);
+    } else session.longReply(sequence, write);
     // Do not resume the input here, because a batch may be in the middle of being applied. It
     // resumes at the next flush.
     server.replies.resumeSoon(session);
@@ -33,10 +38,7 @@ export function deferReply(session: Session): (write: (reply: ReplyWriter) => vo
  * Defers the reply until `work` resolves with a callback that writes it. If `work` throws a
  * `DbError`, its message is the error reply.
  */
-export function replyLater(
-  session: Session,
-  work: () => Promise<(reply: ReplyWriter) => void>,
-): void {
+export function replyLater(session: Session, work: () => Promise<LateReply>): void {
   const respond = deferReply(session);
   const finish = async (): Promise<void> => {
     try {

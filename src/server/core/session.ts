@@ -336,7 +336,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
       const usec = (clock.monotonicMs() - startMs) * 1000;
       server.batch.timedUntilMs = 0;
       server.batch.work += Math.ceil(usec);
-      this.recordTime(entry, usec, args);
+      if (!this.holds.deferred || entry.session.recordsOwnTime !== true)
+        this.recordTime(entry, usec, args);
     }
     if (!this.#closed && !this.holds.deferred) this.closeReply(sequence);
     return Dispatch.done;

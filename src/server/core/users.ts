@@ -61,6 +61,8 @@ export interface SessionUser {
   accepts(password: Uint8Array): boolean;
   /** Whether one of the user's selectors allows both the command `by` and reading all keys. */
   mayReadAll(by: CommandLine): boolean;
+  /** Like `mayReadAll`, for all keys that start with one of the prefixes (latin1 strings). */
+  mayReadPrefixes(prefixes: readonly string[], by: CommandLine): boolean;
   /**
    * Whether the user may read a key.
    *
@@ -126,6 +128,8 @@ export interface Users {
    * denial in ACL LOG. Returns null if the command is allowed.
    */
   checkInScript(user: SessionUser, args: Args): MissingPermission | null;
+  /** Records in ACL LOG that a command was denied keys that are not among its arguments. */
+  noteKeyDenial(session: Session, keys: string): void;
   /**
    * Stops serving a session because the node is shutting down. Its client must use another node.
    */
@@ -144,6 +148,7 @@ export const UNRESTRICTED_USER: SessionUser = {
   loginDigest: "",
   accepts: () => true,
   mayReadAll: () => true,
+  mayReadPrefixes: () => true,
   mayRead: () => true,
   mayAccessChannel: () => true,
 };
@@ -163,5 +168,6 @@ export const NO_USERS: Users = {
     reply.error("ERR this server does not support authentication"),
   permissionErrorFor: () => null,
   checkInScript: () => null,
+  noteKeyDenial() {},
   rejectForShutdown: ({ holds }) => holds.hold(),
 };

@@ -2,7 +2,7 @@
 // them, so that existing users load. Any other unknown name is probably a typing error.
 
 const NAMES: ReadonlySet<string> = new Set(
-  `@array @bloom @cms @cuckoo @search @tdigest @timeseries @topk
+  `@array @bloom @cms @cuckoo @tdigest @timeseries @topk
   arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen armget armset
   arnext arop arring arscan arseek arset client|import-source clusterscan
   cluster|cancelslotmigrations cluster|count-failure-reports cluster|flushslot

@@ -233,6 +233,10 @@ export class AccessControl implements FeaturePart, Users {
     return reason;
   }
 
+  noteKeyDenial(session: Session, keys: string): void {
+    this.noteDenial(session, { reason: "key", object: keys, username: session.state.user.name });
+  }
+
   /** Records a denial in ACL LOG. */
   noteDenial(
     session: Session,

@@ -26,6 +26,7 @@ const AFTER_ALL_CHANNELS =
   "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and does not " +
   "have any effect. Try 'resetchannels' to start with an empty list of channels";
 const NO_DATABASE_RULES = "A user cannot be limited to some databases. Use key patterns instead";
+const PREFIX_PATTERN = /^((?:[^\\*?[]|\\.)*)\*+$/s;
 const SPACE = /[\s\0]/;
 
 /** A set of permissions, built from `ACL SETUSER` rules. It initially allows nothing. */
@@ -81,6 +82,18 @@ export class Selector {
       this.#allKeys ||
       this.#keys.some((one) => one.text === "*" && (one.access & access) === access)
     );
+  }
+
+  /**
+   * Whether every key with a prefix may be read. Only a pattern that consists of a literal and `*`
+   * proves that.
+   */
+  mayReadPrefix(prefix: string): boolean {
+    if (this.#allKeys) return true;
+    return this.#keys.some(({ text, access }) => {
+      const literal = PREFIX_PATTERN.exec(text)?.[1]?.replaceAll(/\\(.)/gs, "$1");
+      return literal !== undefined && (access & KeyAccess.read) !== 0 && prefix.startsWith(literal);
+    });
   }
 
   /**

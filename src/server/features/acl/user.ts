@@ -93,6 +93,13 @@ export class AclUser implements SessionUser {
     );
   }
 
+  mayReadPrefixes(prefixes: readonly string[], { entry, args }: CommandLine): boolean {
+    return this.#selectors.some(
+      (selector) =>
+        selector.mayRun(entry, args) && prefixes.every((prefix) => selector.mayReadPrefix(prefix)),
+    );
+  }
+
   mayRead(key: Uint8Array, by?: CommandLine): boolean {
     return this.#selectors.some(
       (selector) =>

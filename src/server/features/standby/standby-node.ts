@@ -19,7 +19,10 @@ import { StandbyApplier } from "./standby-applier.ts";
 import { getsAllChanges } from "./primary-link.ts";
 
 /** The commands that return data although they are not data commands. */
-const READS: ReadonlySet<string> = new Set(["kv.changes", "kv.follow|part", "sync", "psync"]);
+const READS: ReadonlySet<string> = new Set([
+  ...["kv.changes", "kv.follow|part", "sync", "psync"],
+  ...["ft.search", "ft.aggregate", "ft.info"],
+]);
 const COPYING = "has not finished loading its snapshot or a large change";
 const STOPPED =
   "has stopped with incomplete data. Fix the problem that kvorum status shows and run " +

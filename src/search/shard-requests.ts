@@ -1,0 +1,61 @@
+// What a gateway asks of each shard, and how a shard answers. A request has the client's words,
+// which the shard parses again, so that no syntax tree is part of the protocol.
+import { injectedBugs } from "../base/injected-bugs.ts";
+import { parseAggregate } from "./aggregate/aggregate-syntax.ts";
+import type { IndexDefinition } from "./definition.ts";
+import type { DocumentSource, Steps } from "./documents.ts";
+import { countTerms, runQuery } from "./evaluate/run-query.ts";
+import type { IndexSnapshot } from "./index/search-index.ts";
+import type { TermCounts } from "./query.ts";
+import {
+  countsOf,
+  decodeJson,
+  encodeHits,
+  encodeJson,
+  type IndexStats,
+  type PlainCounts,
+  plainCounts,
+} from "./shard-answers.ts";
+import { parseSearch } from "./syntax/search-syntax.ts";
+
+/** The command whose syntax the words of a request have. */
+export type QueryCommand = "search" | "aggregate";
+
+interface QueryWords {
+  readonly command: QueryCommand;
+  /** The client's words from the query text on. */
+  readonly words: readonly string[];
+}
+
+/** The answers are in shard-answers.ts. Without `counts`, a shard uses its own. */
+export type ShardRequest<Counts = TermCounts> =
+  | { readonly kind: "stats" }
+  | ({ readonly kind: "counts" } & QueryWords)
+  | ({ readonly kind: "hits"; readonly counts: Counts | null } & QueryWords);
+
+/** Returns the body that {@link answerShardRequest} receives. */
+export function encodeShardRequest(request: ShardRequest): Uint8Array {
+  if (request.kind !== "hits" || request.counts === null) return encodeJson(request);
+  return encodeJson({ ...request, counts: plainCounts(request.counts) });
+}
+
+/** Answers a request from the state of a shard at one instant. */
+export function* answerShardRequest(
+  definition: IndexDefinition,
+  body: Uint8Array,
+  snapshot: IndexSnapshot,
+  source: DocumentSource,
+): Steps<Uint8Array> {
+  const request = decodeJson(body) as ShardRequest<PlainCounts>;
+  if (request.kind === "stats") {
+    const { documents, failures, lastFailure, records, terms, bytes } = snapshot;
+    const stats: IndexStats = { documents, failures, lastFailure, records, terms, bytes };
+    return encodeJson(stats);
+  }
+  const parse = request.command === "search" ? parseSearch : parseAggregate;
+  const { shardQuery } = parse(request.words, definition);
+  if (request.kind === "counts")
+    return encodeJson(plainCounts(yield* countTerms(snapshot, shardQuery.query)));
+  const counts = injectedBugs.searchScoresPerShard ? null : request.counts;
+  return yield* encodeHits(yield* runQuery(snapshot, shardQuery, counts && countsOf(counts), source));
+}

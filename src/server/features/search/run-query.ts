@@ -1,0 +1,187 @@
+// What the search commands share: finding an index, querying its shards, and replying in steps.
+import { DbError } from "../../../base/errors.ts";
+import { UPGRADE_REQUIRED } from "../../../base/features.ts";
+import { limitText } from "../../../base/limits/limit.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { yieldToLoop } from "../../../platform/clock.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { ReplyWriter } from "../../../resp/reply-writer.ts";
+import { RespWriter } from "../../../resp/writer.ts";
+import type { IndexDefinition } from "../../../search/definition.ts";
+import { SearchError, type Steps } from "../../../search/documents.ts";
+import { mergeHits } from "../../../search/evaluate/merge-hits.ts";
+import { needsTermCounts, sumTermCounts } from "../../../search/evaluate/run-query.ts";
+import type { ShardHits, ShardQuery, TermCounts } from "../../../search/query.ts";
+import { decodeCounts, decodeHits } from "../../../search/shard-answers.ts";
+import {
+  encodeShardRequest,
+  type QueryCommand,
+  type ShardRequest,
+} from "../../../search/shard-requests.ts";
+import { echoed, type SessionCommandRow } from "../../commands/family.ts";
+import type { SessionCommand } from "../../core/command-entry.ts";
+import { type LateReply, replyLater } from "../../core/deferred-replies.ts";
+import { logsReads } from "../../core/reads.ts";
+import type { Session } from "../../core/session.ts";
+import { IndexCatalog, type NamedIndex } from "./catalog.ts";
+
+/** Redis OM compares the whole text. */
+export const UNKNOWN_INDEX = "Unknown index name";
+/** How long the gateway computes before other clients run. */
+const SLICE_MS = 2;
+/** The size from which the written part of a reply is set aside as a chunk. */
+const CHUNK_BYTES = 256 * 1024;
+
+/**
+ * The row fields of a command that reads an index. As a barrier, it sees the earlier writes of its
+ * connection, and none of the later ones.
+ */
+export const READS_INDEX = {
+  flags: ["readonly", "noscript", "no_multi"],
+  barrier: true,
+  recordsOwnTime: true,
+} as const satisfies Partial<SessionCommandRow>;
+
+/**
+ * Creates the `run` function of a search command.
+ *
+ * @param work It may use `args` only until its first `await`. A `SearchError` or `DbError` becomes
+ *   the error reply.
+ */
+export function searchCommand(
+  work: (session: Session, args: Args) => Promise<LateReply>,
+): SessionCommand["run"] {
+  return (session, given, reply) => {
+    const { server } = session;
+    if (!server.level.supports("search")) return reply.error(UPGRADE_REQUIRED);
+    if (given.span > limits.searchCommandBytesMax) {
+      const most = limitText(limits.searchCommandBytesMax);
+      return reply.error(`ERR a search command is limited to ${most}`);
+    }
+    const [entry, args, startMs] = [session.lastEntry!, given.copy(), server.clock.monotonicMs()];
+    replyLater(session, async () => {
+      try {
+        return await work(session, args);
+      } catch (error) {
+        entry.failedCalls++;
+        throw error instanceof SearchError ? new DbError("REFUSED", error.message) : error;
+      } finally {
+        session.recordTime(entry, (server.clock.monotonicMs() - startMs) * 1000, args);
+      }
+    });
+  };
+}
+
+/** Returns the arguments from `from` on, with one character per byte. */
+export function wordsOf(args: Args, from: number): string[] {
+  return Array.from({ length: args.count - from }, (_, at) => args.text(from + at));
+}
+
+/**
+ * Returns the index that the argument `at` of the current command names, directly or by an alias.
+ *
+ * @param unknown The error if there is none. The default is that of Redis's queries.
+ * @throws SearchError if there is none, or if the session may not read it.
+ */
+export function findIndex(session: Session, args: Args, at = 1, unknown?: string): NamedIndex {
+  if (session.state.database !== 0) throw new SearchError("ERR search works only in database 0");
+  const index = session.server.get(IndexCatalog).find(args.text(at));
+  if (index === undefined) throw new SearchError(unknown ?? `${echoed(args, at)}: no such index`);
+  requireAccess(session, args, index.definition);
+  return index;
+}
+
+/** Whether the user may run the current command on every key that the index can contain. */
+export function mayAccess(session: Session, args: Args, { prefixes }: IndexDefinition): boolean {
+  return session.state.user.mayReadPrefixes(prefixes, { entry: session.lastEntry!, args });
+}
+
+/** @throws SearchError unless {@link mayAccess} is true. */
+export function requireAccess(session: Session, args: Args, definition: IndexDefinition): void {
+  if (mayAccess(session, args, definition)) return;
+  const patterns = definition.prefixes.map((prefix) => `${prefix}*`);
+  session.server.users.noteKeyDenial(session, patterns.join(" "));
+  throw new SearchError("NOPERM No permissions to read all keys with the prefixes of the index");
+}
+
+/** Returns one answer per shard. Together, they cover every slot once. */
+export function askShards(
+  session: Session,
+  { definition }: NamedIndex,
+  request: ShardRequest,
+): Promise<Uint8Array[]> {
+  return session.server.backend.search.queryShards(definition, encodeShardRequest(request), {
+    needsQuorum: logsReads(session),
+    isGone: () => session.isGone(),
+  });
+}
+
+/**
+ * Returns the merged hits of all shards, in their final order.
+ *
+ * @param words The client's words from the query text on, which each shard parses again.
+ * @param shardQuery What the command's parser has made of them.
+ */
+export async function fetchHits(
+  session: Session,
+  index: NamedIndex,
+  command: QueryCommand,
+  words: readonly string[],
+  shardQuery: ShardQuery,
+): Promise<ShardHits> {
+  const needsCounts = needsTermCounts(shardQuery);
+  const ask = (counts: TermCounts | null): Promise<Uint8Array[]> =>
+    askShards(session, index, { kind: "hits", command, words, counts });
+  const isAlone = session.server.backend.search.shardCount === 1;
+  let answers = !needsCounts || isAlone ? await ask(null) : null;
+  // The only shard may have split in the meantime.
+  if (answers === null || (needsCounts && answers.length > 1)) {
+    const counts = await askShards(session, index, { kind: "counts", command, words });
+    answers = await ask(sumTermCounts(counts.map(decodeCounts)));
+  }
+  return runSteps(session, mergeAnswers(shardQuery, answers));
+}
+
+function* mergeAnswers(shardQuery: ShardQuery, answers: readonly Uint8Array[]): Steps<ShardHits> {
+  const all: ShardHits[] = [];
+  for (const answer of answers) all.push(yield* decodeHits(answer));
+  return yield* mergeHits(shardQuery, all);
+}
+
+/** Runs a computation on the gateway, and lets other clients run between its slices. */
+export async function runSteps<Result>(session: Session, steps: Steps<Result>): Promise<Result> {
+  const { clock, scheduler } = session.server;
+  for (let endMs = clock.monotonicMs() + SLICE_MS; ; ) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+    if (step.value === undefined && clock.monotonicMs() < endMs) continue;
+    await (step.value ?? yieldToLoop(scheduler));
+    if (session.isGone()) throw new SearchError("ERR the client has closed its connection");
+    endMs = clock.monotonicMs() + SLICE_MS;
+  }
+}
+
+/** Encodes a reply that may be large. `write` should yield after each row. */
+export function encodeReply(
+  session: Session,
+  write: (reply: ReplyWriter) => Steps<void>,
+): Promise<LateReply> {
+  return runSteps(session, chunksOf(session, write));
+}
+
+function* chunksOf(session: Session, write: (reply: ReplyWriter) => Steps<void>): Steps<Buffer[]> {
+  const writer = new RespWriter(4096, Infinity);
+  writer.protocol = session.protocol;
+  const chunks: Buffer[] = [];
+  let bytes = 0;
+  for (const step of write(writer)) {
+    if (writer.length >= CHUNK_BYTES) {
+      bytes += writer.length;
+      const rejection = session.longReplyError(bytes);
+      if (rejection !== null) throw new SearchError(rejection);
+      chunks.push(writer.take());
+    }
+    yield step;
+  }
+  return [...chunks, writer.take()];
+}
