@@ -70,6 +70,7 @@ export const INVARIANTS = [
   "keyspace notifications match the writes",
   "connections follow the protocol",
   "connections keep the state that their clients set",
+  "searches see every acknowledged write",
   "one sick node causes no outage",
   "idle shards become quiescent and fail over",
 ] as const;

@@ -85,6 +85,7 @@ export function workloadsOf(plan: SimPlan, fleet: Fleet): Workload[] {
       ...setup,
       fleet,
       commands: plan.commands,
+      hasOneShard: !plan.reshards,
       random: new SimRandom(seed ^ hashText(row.name)),
     }),
   );

@@ -5,6 +5,7 @@ import type { Fleet } from "../cluster/fleet.ts";
 import type { ServerKnobs } from "../cluster/server.ts";
 import { CostWorkload } from "../equivalence/cost-workload.ts";
 import { FULL_MEMORY_BYTES, FullMemoryWorkload } from "../equivalence/full-memory.ts";
+import { SearchEquivalenceWorkload } from "../equivalence/search-workload.ts";
 import { SimulatedReference } from "../equivalence/simulated-reference.ts";
 import {
   type EquivalenceOptions,
@@ -37,6 +38,7 @@ import { RollbackWorkload } from "./rollback.ts";
 import { ScanWorkload } from "./scans.ts";
 import { ScriptErrorWorkload } from "./script-errors.ts";
 import { ScriptHostWorkload } from "./script-host.ts";
+import { SearchWorkload } from "./search.ts";
 import { SessionWorkload } from "./sessions.ts";
 import { SharedStateWorkload } from "./shared-state.ts";
 import { ShortConnectionWorkload } from "./short-connections.ts";
@@ -65,6 +67,8 @@ export interface WorkloadSetup {
   readonly fleet?: Fleet;
   /** The command budget of a simulated run. */
   readonly commands?: number;
+  /** Whether the cluster is known to keep a single shard. */
+  readonly hasOneShard?: boolean;
 }
 
 /** One workload. */
@@ -281,6 +285,21 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     short: 0.06,
     limits: ["queryTokenPageBytes"],
     create: () => new TokenQueryWorkload(),
+  },
+  {
+    name: "search",
+    long: 0.3,
+    short: 0.15,
+    evicts: false,
+    create: ({ random, skewMs, hasOneShard }) =>
+      new SearchWorkload(random, skewMs, hasOneShard === true),
+  },
+  {
+    name: "search equivalence",
+    long: 0.2,
+    short: 0.08,
+    evicts: false,
+    create: ({ fleet }) => new SearchEquivalenceWorkload(fleet!),
   },
 ];
 

@@ -1,0 +1,187 @@
+// The documents and queries of the search workload. All fields of a document follow from its
+// version, so a reply shows which write it has seen, and whether it mixes several.
+import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
+import type { DocumentQuery, DocumentRead, Row } from "../checkers/search-results.ts";
+
+export const INDEXED_PREFIX = "search:";
+export const KEY_TYPES = ["HASH", "JSON", "STRING"] as const;
+export type KeyType = (typeof KEY_TYPES)[number];
+
+export interface SearchIndex {
+  readonly name: string;
+  readonly on: KeyType;
+}
+
+/** A command that reads documents, and how to interpret its reply. */
+export interface Search {
+  readonly words: readonly string[];
+  readonly query: DocumentQuery;
+  /** Returns a description instead if the fields of a row belong to no single version. */
+  parse(reply: ReplyValue): Pick<DocumentRead, "total" | "rows"> | string;
+}
+
+const COLORS = ["red", "green", "blue", "black"];
+const ANIMALS = ["zebra", "otter", "camel", "heron", "tiger"];
+const PLACES = 53;
+/** More than a run has keys. */
+const ALL_ROWS = 5_000;
+
+export function typeOf(version: number): KeyType {
+  return KEY_TYPES[version % KEY_TYPES.length]!;
+}
+
+/** Returns the first version of a type after `latest`. */
+export function nextVersion(latest: number, type: KeyType): number {
+  return typeOf(latest + 1) === type ? latest + 1 : nextVersion(latest + 1, type);
+}
+
+function fieldsOf(version: number): { version: number; color: string; text: string } {
+  const text = `${ANIMALS[version % ANIMALS.length]} number${version}`;
+  return { version, color: COLORS[version % COLORS.length]!, text };
+}
+
+function placeOf(version: number): [number, number] {
+  return [(version * 17) % PLACES, version % 7];
+}
+
+function bytesOf(vector: readonly number[]): string {
+  return Buffer.from(Float32Array.from(vector).buffer).toString("latin1");
+}
+
+/** Returns a command that stores a version. It edits a key of the same type in place. */
+export function writeCommand(key: string, version: number, random: SimRandom): string[] {
+  const [fields, place] = [fieldsOf(version), placeOf(version)];
+  if (typeOf(version) === "STRING") return ["SET", key, `${version}`];
+  if (typeOf(version) === "HASH")
+    return ["HSET", key, ...Object.entries(fields).flat().map(String), "place", bytesOf(place)];
+  return [random.pick(["JSON.SET", "JSON.MERGE"]), key, "$", JSON.stringify({ ...fields, place })];
+}
+
+/** @param variant Indexes with different variants cannot share what they have built. */
+export function createCommand({ name, on }: SearchIndex, variant: number): string[] {
+  const field = (path: string, type: string): string =>
+    on === "JSON" ? `$.${path} AS ${path} ${type}` : `${path} ${type}`;
+  const schema = [
+    field("version", variant % 2 === 0 ? "NUMERIC" : "NUMERIC SORTABLE"),
+    field("color", "TAG"),
+    field("text", `TEXT WEIGHT ${1 + variant}`),
+    field("place", "VECTOR FLAT 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2"),
+  ];
+  const command = `FT.CREATE ${name} ON ${on} PREFIX 1 ${INDEXED_PREFIX} SCHEMA`;
+  return [command, ...schema].flatMap((part) => part.split(" "));
+}
+
+type Filter = readonly [text: string, passes: (version: number) => boolean];
+
+const EVERYTHING: Filter = ["*", () => true];
+
+function drawFilter(random: SimRandom, latest: number): Filter {
+  const [color, animal] = [random.pick(COLORS), random.pick(ANIMALS)];
+  const least = random.between(Math.max(0, latest - 60), latest);
+  const hasColor = (version: number): boolean => fieldsOf(version).color === color;
+  const hasAnimal = (version: number): boolean => fieldsOf(version).text.startsWith(animal);
+  return random.pick<Filter>([
+    EVERYTHING,
+    EVERYTHING,
+    EVERYTHING,
+    [`@color:{${color}}`, hasColor],
+    [`-@color:{${color}}`, (version) => !hasColor(version)],
+    [`@version:[${least} +inf]`, (version) => version >= least],
+    [animal, hasAnimal],
+    [`@text:${animal.slice(0, 3)}*`, hasAnimal],
+    [`(${animal})|(@color:{${color}})`, (version) => hasAnimal(version) || hasColor(version)],
+  ]);
+}
+
+function matcher({ on }: SearchIndex, [, passes]: Filter): DocumentQuery["matches"] {
+  return (key, version) =>
+    key.startsWith(INDEXED_PREFIX) && typeOf(version) === on && passes(version);
+}
+
+/** Returns a search for all documents of an index. */
+export function searchAll(index: SearchIndex): Search {
+  return searchOf(index, EVERYTHING, "*", ["LIMIT", "0", `${ALL_ROWS}`], { limit: ALL_ROWS });
+}
+
+/** @param latest The highest version so far. */
+export function drawSearch(random: SimRandom, index: SearchIndex, latest: number): Search {
+  const filter = drawFilter(random, latest);
+  const kind = random.pick(["all", "all", "all", "keys", "count", "info", "newest", "nearest"]);
+  const returned = random.chance(0.5) ? [] : ["RETURN", "3", "version", "color", "text"];
+  const some = random.between(1, 6);
+  const search = (limit: number, options: string[], more = {}): Search =>
+    searchOf(index, filter, filter[0], [...options, "LIMIT", "0", `${limit}`], { limit, ...more });
+  if (kind === "info") return countAll(index);
+  if (kind === "count") return search(0, []);
+  if (kind === "keys") return search(ALL_ROWS, ["NOCONTENT"]);
+  if (kind === "all") return search(ALL_ROWS, returned);
+  if (kind === "newest")
+    return search(some, [...returned, "SORTBY", "version", "DESC"], { rank: (at: number) => -at });
+  const [x, y] = [random.between(0, PLACES), random.between(0, 7)];
+  const rank = (version: number): number =>
+    (placeOf(version)[0] - x) ** 2 + (placeOf(version)[1] - y) ** 2;
+  const text = `${filter === EVERYTHING ? "*" : `(${filter[0]})`}=>[KNN ${some} @place $at AS far]`;
+  const options = ["PARAMS", "2", "at", bytesOf([x, y]), "SORTBY", "far"];
+  return searchOf(index, filter, text, options, { limit: some, rank, countsRows: true });
+}
+
+function searchOf(
+  index: SearchIndex,
+  filter: Filter,
+  text: string,
+  options: readonly string[],
+  shape: Omit<DocumentQuery, "text" | "matches">,
+): Search {
+  const words = ["FT.SEARCH", index.name, text, ...options, "DIALECT", "2"];
+  const query = { text: JSON.stringify(words), matches: matcher(index, filter), ...shape };
+  const parse: Search["parse"] = (reply) => {
+    const [count, ...items] = itemsOf(reply);
+    const total = Number(textOf(count));
+    if (options.includes("NOCONTENT"))
+      return { total, rows: items.map((key) => ({ key: textOf(key), version: null })) };
+    const rows: Row[] = [];
+    for (let at = 0; at < items.length; at += 2) {
+      const [key, fields] = [textOf(items[at]), returnedFields(items[at + 1])];
+      const version = Number(fields["version"]);
+      const expected = {
+        ...fieldsOf(version),
+        ...(shape.countsRows && { far: shape.rank!(version) }),
+      };
+      if (Object.entries(expected).some(([name, value]) => String(fields[name]) !== `${value}`))
+        return `${key} has ${JSON.stringify(fields)}`;
+      rows.push({ key, version });
+    }
+    return { total, rows };
+  };
+  return { words, query, parse };
+}
+
+/** Returns the values of a flat list of names and values. */
+export function propertiesOf(reply: ReplyValue | undefined): Record<string, string> {
+  const texts = itemsOf(reply).map(textOf);
+  return Object.fromEntries(texts.flatMap((name, at) => (at % 2 ? [] : [[name, texts[at + 1]!]])));
+}
+
+function returnedFields(reply: ReplyValue | undefined): Record<string, unknown> {
+  const fields = propertiesOf(reply);
+  return { ...fields, ...(JSON.parse(fields["$"] ?? "{}") as object) };
+}
+
+function countAll(index: SearchIndex): Search {
+  return {
+    words: ["FT.INFO", index.name],
+    query: { text: `FT.INFO ${index.name}`, matches: matcher(index, EVERYTHING), limit: 0 },
+    parse: (reply) => ({ total: Number(propertiesOf(reply)["num_docs"]), rows: [] }),
+  };
+}
+
+/** Returns an ordinary read of one key, whose result binds later searches, and vice versa. */
+export function existenceOf(key: string): Search {
+  return {
+    words: ["EXISTS", key],
+    query: { text: `EXISTS ${key}`, matches: (each) => each === key, limit: 1 },
+    parse: (reply) =>
+      textOf(reply) === "0" ? { total: 0, rows: [] } : { total: 1, rows: [{ key, version: null }] },
+  };
+}
