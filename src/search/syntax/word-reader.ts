@@ -86,7 +86,8 @@ export class WordReader {
   number(option: string, min = -Infinity, max = Infinity): number {
     const value = numberOf(this.next(option));
     if (Number.isNaN(value)) throw badArguments(option, NOT_CONVERTIBLE);
-    if (value < min || value > max) throw badArguments(option, "Value is outside acceptable bounds");
+    if (value < min || value > max)
+      throw badArguments(option, "Value is outside acceptable bounds");
     return value;
   }
 

@@ -1,0 +1,363 @@
+// Parses the text of a query by precedence climbing. Dialects 2 to 4 have the same syntax.
+import { limits } from "../../base/limits/limits.ts";
+import type { Field, IndexDefinition, VectorField } from "../definition.ts";
+import { SearchError } from "../documents.ts";
+import type { Match, Query, QueryNode, TextFields } from "../query.ts";
+import { isStopWord } from "../text/words.ts";
+import {
+  type Attributes,
+  emptyNotIndexed,
+  readAttributes,
+  readComparison,
+  readNeighborCount,
+  readNeighborOptions,
+  readRange,
+  readTags,
+  readVector,
+} from "./field-conditions.ts";
+import { fieldNamed } from "./query-options.ts";
+import { isPlainWord, QueryTokens, syntaxError, type Token, unescaped } from "./query-tokens.ts";
+import { shown } from "./word-reader.ts";
+
+/** What the command's options say about its query. */
+export interface QuerySettings {
+  readonly dialect: number;
+  readonly params: ReadonlyMap<string, string>;
+  readonly isVerbatim: boolean;
+  /** `NOSTOPWORDS`. Stop words are never indexed, so they then match nothing. */
+  readonly keepsStopWords?: boolean;
+  /** `INFIELDS`. */
+  readonly fields?: TextFields;
+  /** `SLOP`, where -1 allows any distance. */
+  readonly slop?: number;
+  /** `INORDER`. */
+  readonly isOrdered?: boolean;
+}
+
+/**
+ * An operand continues while the next token has a higher precedence than its operator. `term` is
+ * any other token that starts a clause. In dialect 1, `|` therefore binds more tightly than a field
+ * or a sequence, and `-` extends to the next `-`, `~` or phrase.
+ */
+const FIRST_DIALECT_PRECEDENCE = { "~": 1, '"': 2, "-": 3, term: 4, and: 5, "|": 6 };
+const PRECEDENCE = { "|": 1, "~": 2, '"': 2, "-": 2, term: 2, and: 2 };
+const CLAUSE_STARTS = new Set<Token["kind"]>(["word", "quoted", "parameter", "field", "(", "%"]);
+const EDITS_MAX = 3;
+/** More words than a document can have. */
+const ANY_SLOP = 2 ** 30;
+const NONE: QueryNode = { kind: "none" };
+
+/** Null is a clause that has only stop words. It is left out of the clause around it. */
+type Clause = QueryNode | null;
+
+/** Parses a query, and substitutes its parameters. */
+export function parseQuery(
+  text: string,
+  definition: IndexDefinition,
+  options: QuerySettings,
+): Query {
+  const query = new QueryParser(text, definition, options).parse();
+  const seen = new Set<string>();
+  for (const alias of distanceAliases(query)) {
+    if (fieldNamed(definition, alias) >= 0) {
+      throw new SearchError(`Property \`${shown(alias)}\` already exists in schema`);
+    }
+    if (seen.has(alias)) {
+      throw new SearchError(`Property \`${shown(alias)}\` specified more than once`);
+    }
+    seen.add(alias);
+  }
+  return query;
+}
+
+/** Returns the names under which a query yields distances. That of `KNN` is the first. */
+export function distanceAliases({ filter, nearest }: Query): string[] {
+  const aliases = nearest === null || nearest.alias === null ? [] : [nearest.alias];
+  function visit(node: QueryNode): void {
+    if ("children" in node) node.children.forEach(visit);
+    else if ("child" in node) visit(node.child);
+    else if (node.kind === "vectorRange" && node.alias !== null) aliases.push(node.alias);
+  }
+  visit(filter);
+  return aliases;
+}
+
+class QueryParser {
+  readonly #tokens: QueryTokens;
+  readonly #definition: IndexDefinition;
+  readonly #settings: QuerySettings;
+  readonly #isFirstDialect: boolean;
+  readonly #precedence: typeof PRECEDENCE;
+  /** Quoted phrases, which attributes do not loosen. */
+  readonly #phrases = new Set<QueryNode>();
+  /** The text fields that words search at this point. */
+  #fields: TextFields;
+  #isInField = false;
+  #depth = 0;
+
+  constructor(text: string, definition: IndexDefinition, settings: QuerySettings) {
+    this.#tokens = new QueryTokens(text, settings.dialect, settings.params);
+    this.#definition = definition;
+    this.#settings = settings;
+    this.#isFirstDialect = settings.dialect === 1;
+    this.#precedence = this.#isFirstDialect ? FIRST_DIALECT_PRECEDENCE : PRECEDENCE;
+    this.#fields = settings.fields ?? null;
+  }
+
+  parse(): Query {
+    const tokens = this.#tokens;
+    const filter = tokens.peek().kind === "end" ? null : this.#expression(0);
+    const nearest = tokens.accept("=>") ? this.#nearest() : null;
+    tokens.expect("end");
+    return { filter: filter ?? (nearest === null ? NONE : { kind: "all" }), nearest };
+  }
+
+  #nearest(): Query["nearest"] {
+    const tokens = this.#tokens;
+    if (this.#isFirstDialect) throw syntaxError(tokens.peek());
+    tokens.expect("[");
+    if (!tokens.acceptKeyword("knn")) throw syntaxError(tokens.peek());
+    const k = readNeighborCount(tokens);
+    const [field, definition] = this.#vectorField(tokens.expect("field"));
+    const vector = readVector(tokens, definition);
+    const named = readNeighborOptions(tokens);
+    const yielded = readAttributes(tokens, true)?.alias;
+    if (named !== undefined && yielded !== undefined) {
+      throw new SearchError("Distance field was specified twice for vector query");
+    }
+    return { k, field, vector, alias: named ?? yielded ?? `__${definition.name}_score` };
+  }
+
+  #expression(above: number): Clause {
+    const precedence = this.#precedence;
+    let clauses = [this.#clause()];
+    let isUnion = false;
+    for (;;) {
+      const { kind } = this.#tokens.peek();
+      const isOperator = kind === "|" || kind === "-" || kind === "~" || kind === '"';
+      if (!isOperator && !CLAUSE_STARTS.has(kind)) break;
+      if (precedence[isOperator ? kind : "term"] <= above) break;
+      if (isUnion !== (kind === "|")) clauses = [this.#combine(clauses, isUnion)];
+      isUnion = this.#tokens.accept("|");
+      clauses.push(this.#expression(precedence[isUnion ? "|" : "and"]));
+    }
+    return this.#combine(clauses, isUnion);
+  }
+
+  #combine(clauses: readonly Clause[], isUnion: boolean): Clause {
+    const children = clauses.filter((clause) => clause !== null);
+    if (children.length <= 1) return children[0] ?? null;
+    return isUnion ? { kind: "or", children } : this.#intersection(children, {});
+  }
+
+  #intersection(children: readonly QueryNode[], attributes: Attributes): QueryNode {
+    const slop = attributes.slop ?? this.#settings.slop ?? -1;
+    const isOrdered = attributes.isOrdered ?? this.#settings.isOrdered ?? false;
+    if (slop < 0 && !isOrdered) return { kind: "and", children };
+    const proximity = { slop: slop < 0 ? ANY_SLOP : Math.min(slop, ANY_SLOP), isOrdered };
+    return { kind: "and", children, proximity };
+  }
+
+  #clause(): Clause {
+    if (this.#depth++ > limits.searchDepthMax) {
+      throw new SearchError(`ERR the query is nested more than ${limits.searchDepthMax} deep`);
+    }
+    let node = this.#operand();
+    this.#depth--;
+    const attributes = readAttributes(this.#tokens, node?.kind === "vectorRange");
+    if (attributes === null || node === null) return node;
+    const { alias, weight, slop, isOrdered } = attributes;
+    if (node.kind === "vectorRange") node = { ...node, alias: alias ?? node.alias };
+    if (node.kind === "and" && (slop ?? isOrdered) !== undefined && !this.#phrases.has(node)) {
+      node = this.#intersection(node.children, attributes);
+    }
+    return weight === undefined ? node : { kind: "weight", child: node, weight };
+  }
+
+  #operand(): Clause {
+    const tokens = this.#tokens;
+    const token = tokens.next();
+    switch (token.kind) {
+      case "(": {
+        const inner = this.#expression(0);
+        tokens.expect(")");
+        return inner;
+      }
+      case "-":
+      case "~": {
+        tokens.countTerm();
+        const child = this.#expression(this.#precedence[token.kind]);
+        return child && { kind: token.kind === "-" ? "not" : "optional", child };
+      }
+      case "*":
+        if (this.#isInField || CLAUSE_STARTS.has(tokens.peek().kind)) throw syntaxError(token);
+        tokens.countTerm();
+        return { kind: "all" };
+      case "%":
+        return this.#fuzzy();
+      case '"':
+        return this.#firstDialectPhrase(token);
+      case "field":
+        return this.#fieldClause(token);
+      default:
+        return this.#term(token);
+    }
+  }
+
+  #term(token: Token): Clause {
+    const tokens = this.#tokens;
+    if (token.kind === "quoted" && token.match === "exact") {
+      return token.text === "" ? this.#word("", "exact") : this.#phrase(tokens.wordsOf(token));
+    }
+    if (isPlainWord(token) && !this.#isFirstDialect && token.text.toLowerCase() === "ismissing") {
+      if (tokens.peek(1).kind === "field" && tokens.accept("(")) return this.#missing();
+    }
+    if (this.#isFirstDialect && this.#isSearchedWord(token)) {
+      if (this.#isSearchedWord(tokens.peek())) {
+        const words = this.#wordList(token).filter((word) => !this.#isStopWord(word));
+        const nodes = words.map((word) => this.#word(word, "exact"));
+        return this.#combine(nodes, false);
+      }
+    }
+    const text = tokens.valueOf(token);
+    tokens.countTerm();
+    return token.match === "exact" && this.#isStopWord(text) ? null : this.#word(text, token.match);
+  }
+
+  #isStopWord(word: string): boolean {
+    return this.#settings.keepsStopWords !== true && isStopWord(this.#definition, word);
+  }
+
+  #isSearchedWord(token: Token): boolean {
+    return isPlainWord(token) && !this.#isStopWord(unescaped(token.text));
+  }
+
+  /** In dialect 1, consecutive words are one operand. */
+  #wordList(first: Token): string[] {
+    const words = [unescaped(first.text)];
+    this.#tokens.countTerm();
+    while (isPlainWord(this.#tokens.peek())) {
+      this.#tokens.countTerm();
+      words.push(this.#tokens.value());
+    }
+    return words;
+  }
+
+  #word(text: string, match: Match, isVerbatim = this.#settings.isVerbatim): QueryNode {
+    const fields = this.#fields;
+    if (text === "" && match === "exact" && fields !== null) {
+      const named = fields.map((field) => this.#definition.fields[field]!);
+      if (!named.some((field) => field.type === "TEXT" && field.indexesEmpty)) {
+        throw emptyNotIndexed();
+      }
+    }
+    if (fields?.length === 0) return NONE;
+    return { kind: "word", fields, text, match, isStemmed: match === "exact" && !isVerbatim };
+  }
+
+  #phrase(words: readonly string[]): Clause {
+    const searched = words.filter((word) => !this.#isStopWord(word));
+    const children = searched.map((word) => this.#word(word, "exact", true));
+    if (children.length <= 1) return children[0] ?? NONE;
+    const node: QueryNode = { kind: "and", children, proximity: { slop: 0, isOrdered: true } };
+    this.#phrases.add(node);
+    return node;
+  }
+
+  /** As in Redis, neither of the first two words may be a stop word. Redis OM expects the error. */
+  #firstDialectPhrase(quote: Token): Clause {
+    const tokens = this.#tokens;
+    if (!this.#isFirstDialect) throw syntaxError(quote);
+    const [first, second] = [tokens.next(), tokens.peek()];
+    if (!this.#isSearchedWord(first)) throw syntaxError(first);
+    if (second.kind !== '"' && !this.#isSearchedWord(second)) throw syntaxError(second);
+    const words = this.#wordList(first);
+    tokens.expect('"');
+    return this.#phrase(words);
+  }
+
+  #fuzzy(): QueryNode {
+    const tokens = this.#tokens;
+    let edits = 1;
+    while (edits < EDITS_MAX && tokens.accept("%")) edits++;
+    const text = tokens.value();
+    tokens.countTerm();
+    for (let closed = 0; closed < edits; closed++) tokens.expect("%");
+    return this.#fields?.length === 0 ? NONE : { kind: "fuzzy", fields: this.#fields, text, edits };
+  }
+
+  #missing(): QueryNode {
+    const field = this.#fieldOf(this.#tokens.next(), null);
+    const { name, indexesMissing } = this.#definition.fields[field]!;
+    this.#tokens.expect(")");
+    this.#tokens.countTerm();
+    if (indexesMissing) return { kind: "missing", field };
+    throw new SearchError(
+      `'ismissing' requires field '${shown(name)}' to be defined with 'INDEXMISSING'`,
+    );
+  }
+
+  /** Returns the position of a field. If it is unknown or of another type, dialect 1 returns -1. */
+  #fieldOf(token: Token, type: Field["type"] | null): number {
+    const field = fieldNamed(this.#definition, unescaped(token.text));
+    if (field >= 0 && (type === null || this.#definition.fields[field]!.type === type))
+      return field;
+    if (this.#isFirstDialect) return -1;
+    throw syntaxError(token, field < 0 ? "Unknown field" : `Expected a ${type} field`);
+  }
+
+  #vectorField(token: Token): [number, VectorField] {
+    const field = this.#fieldOf(token, "VECTOR");
+    return [field, this.#definition.fields[field] as VectorField];
+  }
+
+  #fieldClause(name: Token): Clause {
+    const tokens = this.#tokens;
+    if (this.#isInField && !this.#isFirstDialect) throw syntaxError(name);
+    if (tokens.peek().kind === "comparison") {
+      tokens.countTerm();
+      return readComparison(tokens, this.#fieldOf(name, "NUMERIC"), tokens.next().text);
+    }
+    if (tokens.accept(":", "{")) {
+      const field = this.#fieldOf(name, "TAG");
+      const definition = this.#definition.fields[field];
+      const node = readTags(tokens, field, definition?.type === "TAG" ? definition : undefined);
+      return field < 0 ? NONE : node;
+    }
+    if (!tokens.accept(":", "[")) return this.#textClause(name);
+    tokens.countTerm();
+    if (!this.#isFirstDialect && tokens.acceptKeyword("vector_range")) return this.#within(name);
+    const node = readRange(tokens, fieldNamed(this.#definition, unescaped(name.text)));
+    return this.#fieldOf(name, node.kind === "geo" ? "GEO" : "NUMERIC") < 0 ? NONE : node;
+  }
+
+  #within(name: Token): QueryNode {
+    const [field, definition] = this.#vectorField(name);
+    const radius = this.#tokens.number();
+    if (radius < 0) {
+      throw new SearchError(
+        `Error parsing vector similarity query: negative radius (${radius}) is invalid`,
+      );
+    }
+    const vector = readVector(this.#tokens, definition);
+    this.#tokens.expect("]");
+    return { kind: "vectorRange", field, vector, radius, alias: null };
+  }
+
+  #textClause(name: Token): Clause {
+    const tokens = this.#tokens;
+    const names = [name];
+    while (tokens.accept("|")) {
+      tokens.countTerm();
+      names.push(tokens.expect("word"));
+    }
+    tokens.expect(":");
+    const [outer, wasInField] = [this.#fields, this.#isInField];
+    const named = new Set(names.map((each) => this.#fieldOf(each, "TEXT")));
+    this.#fields = [...named].filter((field) => field >= 0 && (outer?.includes(field) ?? true));
+    this.#isInField = true;
+    const node = this.#expression(this.#precedence.and);
+    [this.#fields, this.#isInField] = [outer, wasInField];
+    return node;
+  }
+}
