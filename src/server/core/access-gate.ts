@@ -13,7 +13,8 @@ import {
 import type { KvorumNode } from "../../cluster/node.ts";
 import type { Scheduler, Timer } from "../../platform/clock.ts";
 import { waitFailure, type WaitReason, waitTimeoutMs } from "../../replica/outcome.ts";
-import type { CommandEntry } from "./command-entry.ts";
+import type { Args } from "../../resp/args.ts";
+import { type CommandEntry, ONCE_ARGUMENTS } from "./command-entry.ts";
 import type { ClusterLevel } from "./cluster-level.ts";
 import type { SystemData } from "./system-data.ts";
 import type { Session } from "./session.ts";
@@ -77,11 +78,9 @@ export class AccessGate {
   }
 
   /** Returns true if the command may proceed, false if it has to wait, or an error. */
-  check(session: Session, entry: CommandEntry): boolean | string {
+  check(session: Session, entry: CommandEntry, args: Args): boolean | string {
     const { holds, state } = session;
-    const { group } = entry.description;
-    // The definitions of search indexes share the version of the scripts.
-    const usesScripts = group === "search" || (group === "scripting" && !UNSTORED.has(entry.name));
+    const usesScripts = needsScripts(entry, args);
     if (!usesScripts && state.user === session.server.users.owner) return true;
     const needsQuorum = needsQuorumFor(session, entry);
     if (needsQuorum && holds.accessError !== null) return holds.accessError;
@@ -201,6 +200,13 @@ export class AccessGate {
     session.server.cron.evidence.onFailure(failure);
     session.holds.accessError = failure.error;
   }
+}
+
+/** The definitions of search indexes, which a flush drops, share the version of the scripts. */
+function needsScripts({ description, name, isFlush, isOnce }: CommandEntry, args: Args): boolean {
+  if (isOnce) return args.is(ONCE_ARGUMENTS, "FLUSHALL") || args.is(ONCE_ARGUMENTS, "FLUSHDB");
+  const { group } = description;
+  return isFlush || group === "search" || (group === "scripting" && !UNSTORED.has(name));
 }
 
 function needsQuorumFor({ state }: Session, entry: CommandEntry): boolean {

@@ -45,7 +45,7 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
     return reject(session, entry, args, server.removalError);
   }
   if (server.access?.isClosed === true) {
-    const verdict = server.access.check(session, entry);
+    const verdict = server.access.check(session, entry, args);
     if (verdict === false) return Dispatch.retry;
     if (verdict !== true) return failWaiting(session, entry, args, verdict);
   }

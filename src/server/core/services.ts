@@ -3,6 +3,7 @@ import type { ChannelScope } from "../../cluster/pubsub/channel-relay.ts";
 import type { SpanExporter } from "../../telemetry/span-exporter.ts";
 import type { Random } from "../../platform/random.ts";
 import type { FeedReport, StandbyReport, RedisReplicaReport } from "../report/types.ts";
+import type { Backend } from "./backend.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { ScriptCallObserver } from "../../commands/internal/script.ts";
 import type { Args } from "../../resp/args.ts";
@@ -22,9 +23,19 @@ export class Services {
   readonly feed: ChangeFeedService | null = null;
   readonly redisReplicas: RedisReplicaService | null = null;
   readonly standby: StandbyService | null = null;
+  readonly flushes: FlushService | null = null;
   readonly blockedClients: Pick<FeaturePart, "blockedCount" | "unblockAll"> | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
   readonly pause: { readonly holdsWrites: boolean; end(): void } | null = null;
+}
+
+/** Submits an operation to the backend. */
+export type Submitter = Pick<Backend, "submit">;
+
+/** Lets search drop its indexes after a flush has committed, and before its reply. */
+export interface FlushService {
+  /** Returns what must submit a flush or a transaction with one, or null for the backend. */
+  submitterOf(session: Session, flush: CommandEntry | OpenTransaction): Submitter | null;
 }
 
 /** Delivers Pub/Sub messages to subscribers. */

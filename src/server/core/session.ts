@@ -277,7 +277,9 @@ export class Session implements ConnectionHandler, ReplyTarget {
   submit(entry: CommandEntry, command: DataCommand, args: Args): void {
     const order = this.order;
     const sequence = order.issued++;
-    const { backend } = this.server;
+    const { server } = this;
+    const special = entry.isFlush ? server.services.flushes?.submitterOf(this, entry) : null;
+    const backend = special ?? server.backend;
     const isLogged = entry.isLogged || logsReads(this);
     if (isLogged) this.state.writtenSlots.note(command, args);
     backend.submit(command, isLogged, this.state.database, args, this, sequence);

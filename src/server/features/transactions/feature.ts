@@ -31,6 +31,7 @@ import {
 } from "./atomic.ts";
 import { onceCommands, tokenErrorOf, wrapExec, submitOnce } from "./once.ts";
 import { execArguments, withReplies, writeErrorOf } from "./queued-commands.ts";
+import type { Submitter } from "../../core/services.ts";
 import type { Session } from "../../core/session.ts";
 import { SessionRequest } from "./session-request.ts";
 import { WaitingExec } from "./waiting-exec.ts";
@@ -143,6 +144,7 @@ function runQueued(
   token: Uint8Array | null,
 ): void {
   const { entries, failed, writes } = transaction;
+  let submitter: Submitter = session.server.backend;
   if (!failed) {
     session.server.services.crossSlotUse?.checkTransaction(transaction, session.state.watched);
     session.server.services.keyCounts?.observeTransaction(transaction, session.state.watched);
@@ -159,12 +161,14 @@ function runQueued(
     }
     for (const queued of entries) {
       queued.calls++;
-      if (queued.isFlush) auditSubmitted(session, queued);
+      if (!queued.isFlush) continue;
+      auditSubmitted(session, queued);
+      submitter = server.services.flushes?.submitterOf(session, transaction) ?? submitter;
     }
   }
   entry.calls++;
   if (failed) entry.failedCalls++;
-  execute(session, transaction, token);
+  execute(session, transaction, token, submitter);
 }
 
 /** The commands that can be rolled back, but must know whether their transaction has committed. */
@@ -179,7 +183,7 @@ function needsLog(session: Session, transaction: OpenTransaction): boolean {
   return transaction.isLogged || logsReads(session);
 }
 
-function execute(session: Session, transaction: OpenTransaction, token: Uint8Array | null): void {
+function execute(session: Session, transaction: OpenTransaction, token: Uint8Array | null, submitter: Submitter): void {
   session.state.transaction = null;
   const mode = readModeOf(session);
   const watched = session.state.watched;
@@ -195,7 +199,7 @@ function execute(session: Session, transaction: OpenTransaction, token: Uint8Arr
   const keepsProtocol = token === null || session.server.level.supports("checkedTokens");
   const protocol = keepsProtocol ? session.protocol : 2;
   if (!isData && needsOutcome(transaction)) {
-    executeAndWait(session, transaction, watched, token, protocol);
+    executeAndWait(session, transaction, watched, token, protocol, submitter);
     return;
   }
   const operations =
@@ -203,12 +207,12 @@ function execute(session: Session, transaction: OpenTransaction, token: Uint8Arr
   const args = execArguments(watched, operations);
   const isLogged = needsLog(session, transaction);
   const command = execCommandOf(transaction);
-  if (token === null) submitExec(session, command, isLogged, mode, database, args);
+  if (token === null) submitExec(session, command, isLogged, mode, database, args, submitter);
   else {
     const once = wrapExec(session, token, transaction, args);
     const sequence = session.order.issued++;
     session.state.writtenSlots.note(once.command, once.args);
-    session.server.backend.submit(once.command, true, database, once.args, session, sequence);
+    submitter.submit(once.command, true, database, once.args, session, sequence);
   }
   const isRead = token === null && !transaction.isLogged;
   session.applyBackpressure(isRead ? args.count : 0, transaction.entries.length + 2, args);
@@ -221,8 +225,9 @@ function executeAndWait(
   watched: WatchedKeys | null,
   token: Uint8Array | null,
   protocol: number,
+  submitter: Submitter,
 ): void {
-  const { order, server, state } = session;
+  const { order, state } = session;
   const { database } = state;
   const mayReadNow = watched === null && order.canReplyDirectly;
   const sequence = order.issued++;
@@ -236,7 +241,7 @@ function executeAndWait(
   const context = mayReadNow && !isLogged ? readContextOf(session, command, args) : null;
   if (context === null) {
     if (isLogged) state.writtenSlots.note(command, args);
-    server.backend.submit(command, isLogged, database, args, target, sequence);
+    submitter.submit(command, isLogged, database, args, target, sequence);
   } else target.readNow(command, context, args);
 }
 
@@ -248,9 +253,9 @@ function submitExec(
   mode: ReturnType<typeof readModeOf>,
   database: number,
   args: Args,
+  submitter: Submitter,
 ): void {
   const { order, server } = session;
-  const { backend } = server;
   const readsNow = !isLogged && order.canReplyDirectly;
   const context = readsNow ? readContextOf(session, execCommand, args, mode) : null;
   const sequence = order.issued++;
@@ -267,7 +272,7 @@ function submitExec(
     session.meter?.checkReply(from);
   } else {
     if (isLogged) session.state.writtenSlots.note(command, args);
-    backend.submit(command, isLogged, database, args, session, sequence);
+    submitter.submit(command, isLogged, database, args, session, sequence);
   }
 }
 

@@ -96,7 +96,7 @@ export function submitOnce(session: Session, entry: CommandEntry, args: Args): F
   encodeOperation(operation, id, state.database, 0, converted?.args ?? inner);
   const bytes = operation.share();
   const once = wrapOnce(session, token, bytes, bytes);
-  session.submit(entry, once.command, once.args);
+  session.submit(wrapped.isFlush ? wrapped : entry, once.command, once.args);
   return Dispatch.done;
 }
 

@@ -1,0 +1,43 @@
+// Deletes the documents of an index for FT.DROPINDEX DD, in batches and with the caller's
+// permissions.
+import { DbError } from "../../../base/errors.ts";
+import { limits } from "../../../base/limits/limits.ts";
+import { yieldToLoop } from "../../../platform/clock.ts";
+import { SearchError } from "../../../search/documents.ts";
+import { parseSearch } from "../../../search/syntax/search-syntax.ts";
+import type { Session } from "../../core/session.ts";
+import { LocalClient, OWNER } from "../../local-client.ts";
+import type { NamedIndex } from "./catalog.ts";
+import { fetchHits } from "./run-query.ts";
+
+const BATCH_KEYS = 500;
+
+/** @throws DbError or SearchError with the error reply. Some documents may be deleted then. */
+export async function deleteDocuments(session: Session, index: NamedIndex): Promise<void> {
+  const { server, state, connection } = session;
+  const words = ["*", "NOCONTENT", "LIMIT", "0", `${limits.searchRowsMax}`];
+  const { shardQuery } = parseSearch(words, index.definition);
+  const user = state.user === server.users.owner ? OWNER : state.user.name;
+  const client = new LocalClient(server, { remote: connection.remote, user, isShared: true });
+  let hasDeleted = false;
+  try {
+    for (let isLast = false; !isLast; ) {
+      const { total, hits } = await fetchHits(session, index, "search", words, shardQuery);
+      isLast = hits.length === total;
+      for (let at = 0; at < hits.length; at += BATCH_KEYS) {
+        const keys = hits.slice(at, at + BATCH_KEYS).map(({ key }) => Buffer.from(key, "latin1"));
+        const replies = await client.callAll(keys.map((key) => ["DEL", key]));
+        hasDeleted ||= replies.some(({ kind }) => kind !== "error");
+        for (const reply of replies) if (reply.kind === "error") throw new SearchError(reply.text);
+        await yieldToLoop(server.scheduler);
+      }
+    }
+  } catch (error) {
+    if (!(error instanceof DbError || error instanceof SearchError)) throw error;
+    if (!hasDeleted && client.open) throw error;
+    const outcome = "the index still exists, but some of its documents may be deleted";
+    throw new DbError("UNCERTAIN", `UNCERTAIN ${outcome}: ${error.message}`);
+  } finally {
+    client.close();
+  }
+}
