@@ -1,5 +1,5 @@
 // The limits of search indexes and queries. See docs/internals/search.md.
-import { KIB, type Limit } from "./limit.ts";
+import { KIB, type Limit, MIB } from "./limit.ts";
 
 /** The names of the limits in {@link searchLimits}. */
 export type SearchLimit =
@@ -11,6 +11,13 @@ export type SearchLimit =
   | "searchRowsMax"
   | "searchQueryBytesMax"
   | "searchTermsMax"
+  | "aggregatePipelineBytesMax"
+  | "aggregateRowsMax"
+  | "aggregateBytesMax"
+  | "aggregateStringBytesMax"
+  | "searchCursorsMax"
+  | "searchCursorBytesMax"
+  | "searchCursorIdleMsMax"
   | "searchDepthMax"
   | "searchExpansionsMax";
 
@@ -64,6 +71,49 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     description:
       "Words, tags and conditions in a search query. A command may have twice as many arguments.",
     whenExceeded: "The query is rejected.",
+  },
+  aggregatePipelineBytesMax: {
+    value: 16 * KIB,
+    unit: "bytes",
+    description: "Size of the steps of `FT.AGGREGATE`, including their expressions.",
+    whenExceeded: "The query is rejected.",
+  },
+  aggregateRowsMax: {
+    value: 200_000,
+    unit: "number",
+    description:
+      "Documents that `FT.AGGREGATE` processes, its groups, and the values of one group.",
+    whenExceeded: "The query fails.",
+  },
+  aggregateBytesMax: {
+    value: 256 * MIB,
+    unit: "bytes",
+    description: "Estimated memory of the rows and values of one `FT.AGGREGATE`.",
+    whenExceeded: "The query fails.",
+  },
+  aggregateStringBytesMax: {
+    value: 128 * KIB,
+    unit: "bytes",
+    description: "Size of a string that a function in `APPLY` or `FILTER` reads or returns.",
+    whenExceeded: "The query fails.",
+  },
+  searchCursorsMax: {
+    value: 1_024,
+    unit: "number",
+    description: "Open `FT.AGGREGATE` cursors on a node.",
+    whenExceeded: "A query that needs another cursor fails.",
+  },
+  searchCursorBytesMax: {
+    value: 256 * MIB,
+    unit: "bytes",
+    description: "Estimated memory of the open cursors on a node.",
+    whenExceeded: "A query that needs another cursor fails.",
+  },
+  searchCursorIdleMsMax: {
+    value: 300_000,
+    unit: "ms",
+    description: "Time between two reads of a cursor. `MAXIDLE` can shorten it.",
+    whenExceeded: "The cursor is deleted, and `FT.CURSOR READ` fails.",
   },
   searchDepthMax: {
     value: 128,

@@ -2,6 +2,7 @@
 // recursive evaluation, the machine can pause after any operation.
 import { limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../documents.ts";
+import { shown, unsupported } from "../syntax/word-reader.ts";
 import type { Budget } from "./budget.ts";
 import { type Compute, FUNCTIONS, OPERATORS, PREFIXES } from "./functions.ts";
 import { isTrue, type Row, type Value } from "./values.ts";
@@ -133,7 +134,7 @@ class Compiler {
     else if (this.#token === "(") this.#call(token.toLowerCase());
     else if (token.toLowerCase() === "inf") this.#constant(Infinity);
     else if (token.toLowerCase() === "null") this.#constant(null);
-    else throw new SearchError(`ERR Unknown symbol ${quotedName(token)}; a property starts with @`);
+    else throw new SearchError(`ERR Unknown symbol '${shown(token)}'; a property starts with @`);
   }
 
   #property(kind: "property" | "exists"): void {
@@ -145,7 +146,7 @@ class Compiler {
 
   #parameter(name: string): void {
     const value = this.#scope.params.get(name);
-    if (value === undefined) throw new SearchError(`ERR No such parameter ${quotedName(name)}`);
+    if (value === undefined) throw new SearchError(`ERR No such parameter '${shown(name)}'`);
     this.#constant(value);
   }
 
@@ -160,7 +161,9 @@ class Compiler {
       this.#expression(0);
       this.#choice(nextArgument, nextArgument);
     } else {
-      const [min, max, compute] = FUNCTIONS.get(name) ?? unsupportedFunction(name);
+      const definition = FUNCTIONS.get(name);
+      if (definition === undefined) throw unsupported(`the function ${name}`);
+      const [min, max, compute] = definition;
       let count = this.#token === ")" ? 0 : 1;
       if (count > 0) this.#expression(0);
       for (; this.#token === ","; count++) nextArgument();
@@ -171,15 +174,6 @@ class Compiler {
     }
     this.#expect(")");
   }
-}
-
-function unsupportedFunction(name: string): never {
-  throw new SearchError(`ERR the function ${quotedName(name)} is not supported`);
-}
-
-/** Quotes a client's word for an error reply, which must be one short line. */
-export function quotedName(name: string): string {
-  return `\`${name.slice(0, 64).replaceAll(/[^ -~]/g, "?")}\``;
 }
 
 /** Compiles an expression. */
@@ -218,5 +212,5 @@ export function* evaluateAll(
 function propertyOf(row: Row, name: string): Value {
   const value = row.get(name);
   if (value !== undefined) return value;
-  throw new SearchError(`ERR a row has no value for ${quotedName(name)}; test it with exists()`);
+  throw new SearchError(`ERR a row has no value for '${shown(name)}'; test it with exists()`);
 }

@@ -1,13 +1,14 @@
 // `GROUPBY` and its reducers. Groups and lists keep the order in which their values first occur.
 import { limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../documents.ts";
+import { unsupported } from "../syntax/word-reader.ts";
 import type { Budget } from "./budget.ts";
-import { quotedName } from "./expression.ts";
 import { sorted } from "./sort.ts";
 import {
   bytesOf,
   ENTRY_BYTES,
   type Row,
+  ROW_BYTES,
   type Scalar,
   scalarsOf,
   sortOrder,
@@ -24,7 +25,6 @@ export interface Reducer {
 
 /** V8 hashes a string of more than 16,383 characters only by its length. */
 const HASHED_LENGTH_MAX = 16_000;
-const GROUP_BYTES = 256;
 
 /** Numbers the distinct values from 0, in the order of their first occurrence. */
 class Numbering {
@@ -214,7 +214,7 @@ export function parseReducer(kind: string, args: readonly string[]): Reducer {
       return firstValue(name, propertyName(args[2]!), direction === "DESC");
     }
   } else if (!Object.hasOwn(WITH_ONE_PROPERTY, kind)) {
-    throw new SearchError(`ERR the reducer ${quotedName(kind)} is not supported`);
+    throw unsupported(`the reducer ${kind}`);
   } else if (args.length === 1) return WITH_ONE_PROPERTY[kind]!(name);
   throw new SearchError(`ERR Bad arguments for ${kind}`);
 }
@@ -253,7 +253,7 @@ export function* groupRows(
       if (number === groups.length) {
         checkRowCount(groups.push(new Map(by.map((name, at) => [name, chosen[at]!]))));
         members.push([]);
-        budget.allocate(GROUP_BYTES + bytesOf(chosen));
+        budget.allocate(ROW_BYTES + bytesOf(chosen));
       }
       members[number]!.push(row);
       if (budget.endsStep()) yield;

@@ -14,7 +14,8 @@ export function* sorted<Item>(
       const middle = Math.min(start + width, items.length);
       const end = Math.min(middle + width, items.length);
       for (let at = start, left = start, right = middle; at < end; at++) {
-        const takesRight = left === middle || (right < end && compare(from[left]!, from[right]!) > 0);
+        const takesRight =
+          left === middle || (right < end && compare(from[left]!, from[right]!) > 0);
         to[at] = from[takesRight ? right++ : left++]!;
         if (budget.endsStep()) yield;
       }

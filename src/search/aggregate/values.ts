@@ -10,6 +10,8 @@ const DIGITS = 12;
 const NUMBER_BYTES_MAX = 512;
 /** The approximate memory of a value and its entry in a collection, without any text. */
 export const ENTRY_BYTES = 32;
+/** The approximate memory of a row without its values. */
+export const ROW_BYTES = 256;
 
 /** Whether a value is a list, as `split` and `TOLIST` return. */
 export function isList(value: Value | undefined): value is readonly Scalar[] {
