@@ -1,0 +1,205 @@
+// The search indexes of a node: which ones its replicas keep, how much memory they take, and when
+// they get time on the event loop. See docs/internals/search.md.
+import { limits } from "../../base/limits/limits.ts";
+import type { Clock, Scheduler, Timer } from "../../platform/clock.ts";
+import type { IndexDefinition } from "../../search/definition.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { ShardIndexes } from "./shard-indexes.ts";
+
+/** The time for indexing in one iteration of the event loop, without and with waiting queries. */
+const STEP_MS = 2;
+const URGENT_STEP_MS = 5;
+/** How often a replica with tentative writes is checked for their end. */
+const BLOCKED_MS = 1;
+/** Above this use of `maxmemory`, in thousandths, a dropped index is freed at once. */
+const PRESSURE_PERMILLE_MAX = 900;
+
+/** The node's `maxmemory`. Both figures are 0 if it does not apply to indexes. */
+export type NodeMemory = () => { readonly limitBytes: number; readonly pressurePermille: number };
+
+export class NodeSearch {
+  readonly clock: Clock;
+  readonly report: NodeEnvironment["report"];
+  readonly onFatal: NodeEnvironment["onFatal"];
+  /** The definitions for which replicas keep an index, by ID. */
+  readonly wanted: Map<string, IndexDefinition> = new Map();
+  /** The memory of all indexes, and the part of it for rows that have not been replaced. */
+  bytes = 0;
+  liveBytes = 0;
+  /** Whether writes that add data are rejected because of `search-maxmemory`. */
+  isFull = false;
+  readonly #scheduler: Scheduler;
+  readonly #memory: NodeMemory;
+  #limitBytes = Infinity;
+  readonly #ids = new WeakMap<IndexDefinition, string>();
+  #defined = new Set<string>();
+  /** The wanted indexes that are not defined: dropped ones, and those that only a query named. */
+  readonly #leaving = new Map<string, { readonly timer: Timer; readonly isDropped: boolean }>();
+  readonly #shards = new Set<ShardIndexes>();
+  /** The replicas that have work, in the order of their turns. */
+  readonly #queue = new Set<ShardIndexes>();
+  #isScheduled = false;
+  readonly #blocked = new Set<ShardIndexes>();
+
+  constructor(
+    environment: Pick<NodeEnvironment, "clock" | "scheduler" | "report" | "onFatal">,
+    memory: NodeMemory,
+  ) {
+    this.clock = environment.clock;
+    this.report = environment.report;
+    this.onFatal = environment.onFatal;
+    this.#scheduler = environment.scheduler;
+    this.#memory = memory;
+  }
+
+  /** The number of local indexes that are being built. */
+  get building(): number {
+    return [...this.#shards].reduce((sum, { building }) => sum + building, 0);
+  }
+
+  /** The number of changed keys that have yet to be indexed. */
+  get dirtyKeys(): number {
+    return [...this.#shards].reduce((sum, { dirtyKeys }) => sum + dirtyKeys, 0);
+  }
+
+  // ---- definitions
+
+  /** Sets the stored definitions. The index of a dropped one is kept for a while. */
+  setDefinitions(definitions: readonly IndexDefinition[]): void {
+    const before = this.#defined;
+    if (before.size + definitions.length === 0) return;
+    this.#defined = new Set();
+    for (const definition of definitions) {
+      const id = this.#idOf(definition);
+      this.#defined.add(id);
+      this.wanted.set(id, definition);
+      this.#leaving.get(id)?.timer.cancel();
+      this.#leaving.delete(id);
+    }
+    for (const id of before) {
+      if (this.#defined.has(id)) continue;
+      this.#keep(id, true);
+      for (const shard of this.#shards) shard.onDropped(id);
+    }
+    this.#updateShards();
+    this.#freeDroppedIfShort();
+  }
+
+  /** Returns the ID of a query's definition. A query can arrive before its definition does. */
+  use(definition: IndexDefinition): string {
+    const id = this.#idOf(definition);
+    if (this.#defined.has(id)) return id;
+    this.#keep(id, false);
+    if (this.wanted.has(id)) return id;
+    this.wanted.set(id, definition);
+    this.#updateShards();
+    return id;
+  }
+
+  /** Equal definitions have the same ID, and so share an index. */
+  #idOf(definition: IndexDefinition): string {
+    let id = this.#ids.get(definition);
+    if (id === undefined) this.#ids.set(definition, (id = JSON.stringify(definition)));
+    return id;
+  }
+
+  #keep(id: string, isDropped: boolean): void {
+    this.#leaving.get(id)?.timer.cancel();
+    this.#leaving.delete(id);
+    const timer = this.#scheduler.after(limits.searchDroppedIndexMs, () => this.#free(id));
+    this.#leaving.set(id, { timer, isDropped });
+    if (this.#leaving.size > limits.searchIndexesMax) this.#free([...this.#leaving.keys()][0]!);
+  }
+
+  #free(id: string): void {
+    this.#leaving.get(id)?.timer.cancel();
+    this.#leaving.delete(id);
+    this.wanted.delete(id);
+    this.#updateShards();
+  }
+
+  #updateShards(): void {
+    for (const shard of this.#shards) shard.update();
+  }
+
+  add(shard: ShardIndexes): void {
+    this.#shards.add(shard);
+    if (this.wanted.size > 0) shard.update();
+  }
+
+  remove(shard: ShardIndexes): void {
+    for (const shards of [this.#shards, this.#queue, this.#blocked]) shards.delete(shard);
+    if (this.#shards.size === 0) for (const { timer } of this.#leaving.values()) timer.cancel();
+  }
+
+  // ---- memory
+
+  /** Sets `search-maxmemory`, where 0 means no limit. */
+  setLimit(bytes: number): void {
+    this.#limitBytes = bytes || Infinity;
+    this.addBytes(0, 0);
+    this.#freeDroppedIfShort();
+  }
+
+  addBytes(bytes: number, liveBytes: number): void {
+    this.bytes += bytes;
+    this.liveBytes += liveBytes;
+    this.isFull = this.liveBytes > this.#limitBytes;
+  }
+
+  /** The size of all indexes above which a build is abandoned. */
+  get buildBytesMax(): number {
+    return Math.min(this.#limitBytes, this.#memory().limitBytes || Infinity);
+  }
+
+  /** Whether builds must be abandoned. Dropped indexes are freed first. */
+  get stopsBuilds(): boolean {
+    if (this.liveBytes <= this.buildBytesMax) return false;
+    return ![...this.#leaving.values()].some(({ isDropped }) => isDropped);
+  }
+
+  #freeDroppedIfShort(): void {
+    for (const [id, { isDropped }] of this.#leaving) {
+      if (!isDropped) continue;
+      const isShort = this.#memory().pressurePermille > PRESSURE_PERMILLE_MAX;
+      if (!isShort && this.liveBytes <= this.buildBytesMax) return;
+      this.#free(id);
+    }
+  }
+
+  // ---- steps
+
+  /** Gives a replica's indexes a turn soon. */
+  schedule(shard: ShardIndexes): void {
+    this.#queue.add(shard);
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#scheduler.soon(() => this.#step());
+  }
+
+  /** All replicas share one time budget, so that their number does not lengthen an iteration. */
+  #step(): void {
+    this.#isScheduled = false;
+    const shards = [...this.#queue];
+    const stepMs = shards.some(({ hasWaiters }) => hasWaiters) ? URGENT_STEP_MS : STEP_MS;
+    const untilMs = this.clock.monotonicMs() + stepMs;
+    for (const shard of shards) {
+      if (!this.#queue.delete(shard)) continue;
+      const result = shard.step(untilMs);
+      if (result === "more") this.#queue.add(shard);
+      else if (result === "blocked") this.#retryLater(shard);
+      if (this.clock.monotonicMs() >= untilMs) break;
+    }
+    this.#freeDroppedIfShort();
+    const [next] = this.#queue;
+    if (next !== undefined) this.schedule(next);
+  }
+
+  #retryLater(shard: ShardIndexes): void {
+    if (this.#blocked.has(shard)) return;
+    this.#blocked.add(shard);
+    this.#scheduler.after(BLOCKED_MS, () => {
+      if (this.#blocked.delete(shard)) this.schedule(shard);
+    });
+  }
+}

@@ -1,0 +1,335 @@
+// The search indexes of one replica. It connects their indexers to the replica's current database,
+// and tells queries whether an index is current. See docs/internals/search.md.
+import { limits } from "../../base/limits/limits.ts";
+import { SLOT_COUNT } from "../../base/slot.ts";
+import { type Failure, notExecuted } from "../../replica/outcome.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { IndexDefinition } from "../../search/definition.ts";
+import type { SearchIndex } from "../../search/index/search-index.ts";
+import type { ChangeObserver } from "../../storage/change-observer.ts";
+import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
+import type { Ref } from "../../storage/keyspace.ts";
+import type { MemoryLimit } from "../resources/memory-limit.ts";
+import { Indexer } from "./indexer.ts";
+import { KeyReader } from "./key-reader.ts";
+import type { NodeSearch } from "./node-search.ts";
+
+/** The time that a query may spend on making its index current. */
+const QUERY_STEP_MS = 1;
+/** Queries fail without another read for this long after corruption was found. */
+const UNREADABLE_MS = 250;
+/** An abandoned build starts again when the free index memory per key has grown by this factor. */
+const RETRY_GROWTH = 1.125;
+/** Nothing is indexed while a replica has more committed entries than this to apply. */
+const REPLAY_ENTRIES_MAX = 1_000;
+/** Writes are throttled once a query has waited this long, and fully after `THROTTLE_RAMP_MS`. */
+const THROTTLE_AFTER_MS = 20;
+const THROTTLE_RAMP_MS = 200;
+/** Writes are throttled between these fractions of `searchDirtyKeysMax`. */
+const BACKLOG_FROM = 1 / 16;
+const BACKLOG_TO = 1 / 2;
+
+const TOO_LARGE =
+  "OOM the search index does not fit into memory: raise 'search-maxmemory' or 'maxmemory', " +
+  "or drop an index";
+
+/** The parts of a replica that its indexes use. */
+export type IndexedReplica = Pick<
+  Replica,
+  "keyspace" | "isStateLost" | "serving" | "commitIndex" | "appliedIndex" | "throttle"
+>;
+
+export class ShardIndexes implements ChangeObserver {
+  /** Whether there is any index. Other components skip their calls if not. */
+  isActive = false;
+  readonly #search: NodeSearch;
+  readonly #replica: IndexedReplica;
+  readonly #memory: MemoryLimit["indexes"];
+  /** Null if there is no index. */
+  #reader: KeyReader | null = null;
+  /** The indexers by the ID of their definition, and in the order of their next turns. */
+  readonly #byId = new Map<string, Indexer>();
+  #indexers: Indexer[] = [];
+  /** The builds that did not fit, with the free index memory per key at that time. */
+  readonly #abandoned = new Map<string, number>();
+  /** The indexers for which queries wait, and since when. */
+  readonly #awaited = new Map<Indexer, number>();
+  readonly #callbacks: (() => void)[] = [];
+  #corruptAtMs = Number.NEGATIVE_INFINITY;
+  /** Whether the last step found the replica replaying its log, or without a state. */
+  #isPaused = false;
+  /** Whether a query has found tentative writes or no state, so that it awaits no indexer. */
+  #wasBlocked = false;
+  #isClosed = false;
+
+  constructor(search: NodeSearch, replica: IndexedReplica, memory: MemoryLimit["indexes"]) {
+    this.#search = search;
+    this.#replica = replica;
+    this.#memory = memory;
+    search.add(this);
+  }
+
+  // ---- queries
+
+  /**
+   * Returns the index if it reflects the keyspace at `nowMs` exactly. It may do a little indexing
+   * first, and starts to build an index that it does not know.
+   */
+  current(definition: IndexDefinition, nowMs: number): SearchIndex | "behind" | Failure {
+    if (this.#isClosed) return "behind";
+    const id = this.#search.use(definition);
+    if (this.#replica.keyspace.store.isTentative || this.#replica.isStateLost) {
+      this.#wasBlocked = true;
+      return "behind";
+    }
+    if (this.#freeBytesPerKey > (this.#abandoned.get(id) ?? Infinity) * RETRY_GROWTH) {
+      this.#abandoned.delete(id);
+      this.update();
+    } else this.#follow();
+    const indexer = this.#byId.get(id);
+    if (indexer === undefined) return notExecuted(TOO_LARGE);
+    const { clock } = this.#search;
+    const startMs = clock.monotonicMs();
+    indexer.setTime(nowMs);
+    if (indexer.isUnreadable && indexer.isCurrent && startMs - this.#corruptAtMs > UNREADABLE_MS)
+      indexer.retryUnreadable();
+    if (!indexer.isCurrent) {
+      this.#run(indexer, startMs + QUERY_STEP_MS, true);
+      this.#measure();
+      this.#search.schedule(this);
+    }
+    if (this.#abandoned.has(id)) return notExecuted(TOO_LARGE);
+    if (!indexer.isCurrent) {
+      if (!this.#awaited.has(indexer)) this.#awaited.set(indexer, startMs);
+      return "behind";
+    }
+    if (!indexer.isUnreadable) return indexer.index;
+    return { ...notExecuted(CORRUPT_VALUE_ERROR), isCorrupt: true };
+  }
+
+  /** Calls back once, when it is worthwhile to call {@link current} again. */
+  onProgress(callback: () => void): void {
+    if (this.#isClosed) return;
+    this.#callbacks.push(callback);
+    this.#search.schedule(this);
+  }
+
+  /** Returns how much of an index is built, from 0 to 1. */
+  progress(definition: IndexDefinition): number {
+    const id = this.#search.use(definition);
+    this.#follow();
+    return this.#byId.get(id)?.progress ?? 0;
+  }
+
+  /** The number of indexes that cannot answer until a scan has ended. */
+  get building(): number {
+    return this.#indexers.filter(({ isBuilt, isScanning }) => !isBuilt || isScanning).length;
+  }
+
+  /** The number of changed keys that have yet to be indexed. */
+  get dirtyKeys(): number {
+    return this.#indexers.reduce((sum, { dirtyCount }) => sum + dirtyCount, 0);
+  }
+
+  get hasWaiters(): boolean {
+    return this.#callbacks.length > 0;
+  }
+
+  // ---- changes
+
+  keyChanged(ref: Ref): void {
+    const { store, database } = this.#reader!;
+    if (store.isTentative || store.arena.databaseOf(ref) !== database.id) return;
+    let hasWork = false;
+    for (const indexer of this.#indexers) if (indexer.keyChanged(ref)) hasWork = true;
+    if (hasWork) this.#search.schedule(this);
+  }
+
+  slotsChanged(slots: readonly number[]): void {
+    for (const indexer of this.#indexers) indexer.slotsChanged(slots);
+    this.#search.schedule(this);
+  }
+
+  /** Called after the replica has applied entries or installed a snapshot, if it `isActive`. */
+  afterApply(): void {
+    this.#follow();
+    if (this.#isPaused) this.#search.schedule(this);
+  }
+
+  /** Takes over the rows of the slots that a split has just moved here from `source`. */
+  inherit(source: ShardIndexes): void {
+    this.#detach();
+    source.#follow();
+    if (source.#reader !== null) {
+      const reader = this.#attach();
+      const { ownership } = reader.store;
+      const slots = new Uint8Array(SLOT_COUNT).map((_, slot) => Number(ownership.has(slot)));
+      for (const [id, indexer] of source.#byId) this.#byId.set(id, indexer.splitOff(reader, slots));
+      source.#measure();
+    }
+    this.update();
+  }
+
+  /** Creates and deletes indexes, so that they are those that the node wants. */
+  update(): void {
+    const { wanted } = this.#search;
+    this.isActive = wanted.size > 0 && !this.#isClosed;
+    if (!this.isActive || this.#isReplaced) this.#detach();
+    for (const known of [this.#byId, this.#abandoned]) {
+      for (const id of known.keys()) if (!wanted.has(id)) known.delete(id);
+    }
+    // During tentative writes, database 0 may be one that a rollback discards.
+    if (this.isActive && !this.#replica.keyspace.store.isTentative) {
+      const reader = this.#reader ?? this.#attach();
+      for (const [id, definition] of wanted) {
+        if (this.#byId.has(id) || this.#abandoned.has(id)) continue;
+        this.#byId.set(id, new Indexer(reader, definition));
+      }
+    }
+    this.#indexers = [...this.#byId.values()];
+    this.#measure();
+    if (this.isActive || this.hasWaiters) this.#search.schedule(this);
+    else this.#replica.throttle.setForIndexes(0);
+  }
+
+  /** Forgets that a build was abandoned, so that creating its index again is another attempt. */
+  onDropped(id: string): void {
+    if (this.#abandoned.has(id)) this.#abandoned.set(id, Number.NEGATIVE_INFINITY);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.update();
+    this.#search.remove(this);
+    this.#notify();
+  }
+
+  /** Whether a flush, a swap or a snapshot has replaced the indexed database. */
+  get #isReplaced(): boolean {
+    const { store } = this.#replica.keyspace;
+    return !store.isTentative && this.#reader?.database !== store.databases[0];
+  }
+
+  /** Catches up with a replaced database, and with definitions that had to wait. */
+  #follow(): void {
+    if (!this.isActive) return;
+    const isComplete = this.#byId.size + this.#abandoned.size === this.#search.wanted.size;
+    if (this.#isReplaced || (!isComplete && !this.#replica.keyspace.store.isTentative))
+      this.update();
+  }
+
+  #attach(): KeyReader {
+    this.#reader = new KeyReader(this.#replica.keyspace);
+    this.#reader.store.observer = this;
+    return this.#reader;
+  }
+
+  #detach(): void {
+    if (this.#reader !== null) this.#reader.store.observer = null;
+    this.#reader = null;
+    this.#byId.clear();
+    this.#abandoned.clear();
+  }
+
+  // ---- background work
+
+  /**
+   * Works until a monotonic time. Returns "blocked" if only the end of tentative writes is awaited,
+   * which nothing reports.
+   */
+  step(untilMs: number): "more" | "blocked" | "done" {
+    const { keyspace, isStateLost, serving, commitIndex, appliedIndex } = this.#replica;
+    if (keyspace.store.isTentative) return "blocked";
+    this.#follow();
+    this.#isPaused = isStateLost || (!serving && commitIndex - appliedIndex > REPLAY_ENTRIES_MAX);
+    if (this.#isPaused && this.isActive) return "done";
+    const indexers = this.#indexers;
+    for (let turns = indexers.length; turns > 0; turns--) {
+      const indexer = indexers.shift()!;
+      indexers.push(indexer);
+      if (!this.#run(indexer, untilMs, false)) break;
+    }
+    this.#measure();
+    this.#wakeQueries();
+    this.#throttle();
+    return this.#indexers.some((it) => it.arrival === null && it.hasWork) ? "more" : "done";
+  }
+
+  /** Returns whether there is time left. */
+  #run(indexer: Indexer, untilMs: number, stopsIfCurrent: boolean): boolean {
+    const { clock, onFatal } = this.#search;
+    if (indexer.arrival !== null) return true;
+    const { corruptReads } = indexer;
+    let [left, hasTime] = [limits.searchStepsMax, true];
+    while (hasTime && indexer.arrival === null) {
+      if (stopsIfCurrent ? indexer.isCurrent : !indexer.hasWork) break;
+      indexer.step();
+      hasTime = --left > 0 && clock.monotonicMs() < untilMs;
+    }
+    if (indexer.corruptReads > corruptReads) this.#corruptAtMs = clock.monotonicMs();
+    const resume = (): void => {
+      indexer.arrival = null;
+      if (!this.#isClosed) this.#search.schedule(this);
+    };
+    (indexer.arrival as Promise<unknown> | null)?.then(resume, onFatal);
+    return hasTime;
+  }
+
+  /** Calls the waiting queries before more writes can arrive. Those that still wait ask again. */
+  #wakeQueries(): void {
+    const { size } = this.#awaited;
+    for (const indexer of this.#awaited.keys()) {
+      if (indexer.isCurrent || !this.#indexers.includes(indexer)) this.#awaited.delete(indexer);
+    }
+    if (size === 0 || this.#awaited.size < size || this.#wasBlocked) this.#notify();
+  }
+
+  #notify(): void {
+    this.#wasBlocked = false;
+    for (const callback of this.#callbacks.splice(0)) callback();
+  }
+
+  /** Slows the writers if the backlog is large, or if only their writes keep a query waiting. */
+  #throttle(): void {
+    const nowMs = this.#search.clock.monotonicMs();
+    let strength = 0;
+    for (const indexer of this.#indexers) {
+      const backlog = indexer.dirtyCount / limits.searchDirtyKeysMax;
+      strength = Math.max(strength, (backlog - BACKLOG_FROM) / (BACKLOG_TO - BACKLOG_FROM));
+      const sinceMs = this.#awaited.get(indexer);
+      if (sinceMs === undefined) continue;
+      if (indexer.isScanning || !this.hasWaiters) this.#awaited.set(indexer, nowMs);
+      else strength = Math.max(strength, (nowMs - sinceMs - THROTTLE_AFTER_MS) / THROTTLE_RAMP_MS);
+    }
+    this.#replica.throttle.setForIndexes(strength);
+  }
+
+  // ---- memory
+
+  get #freeBytesPerKey(): number {
+    if (this.#abandoned.size === 0) return 0;
+    const freeBytes = Math.max(1, this.#search.buildBytesMax - this.#search.liveBytes);
+    return freeBytes / (1 + this.#replica.keyspace.size(0));
+  }
+
+  /** Reports the memory of the indexes, and abandons a build that exceeds the limit. */
+  #measure(): void {
+    const memory = this.#memory;
+    let [bytes, liveBytes] = [0, 0];
+    for (const { index } of this.#indexers) {
+      bytes += index.bytes;
+      liveBytes += index.liveBytes;
+    }
+    this.#search.addBytes(bytes - memory.bytes, liveBytes - memory.liveBytes);
+    [memory.bytes, memory.liveBytes] = [bytes, liveBytes];
+    if (!this.#search.stopsBuilds) return;
+    for (const [id, indexer] of this.#byId) {
+      if (indexer.isBuilt || indexer.index.liveBytes === 0) continue;
+      this.#abandoned.set(id, Infinity);
+      this.#byId.delete(id);
+      this.update();
+      this.#abandoned.set(id, this.#freeBytesPerKey);
+      return this.#search.report("warn", "search index does not fit into memory", { bytes });
+    }
+  }
+}
