@@ -226,6 +226,8 @@ export const injectedBugs = {
   repairFromNewerData: false,
   /** Later commands of a session overtake a forwarded read that waits for the disk. */
   diskReadOvertaken: false,
+  /** A search does not wait until the changed keys have been indexed. */
+  searchIgnoresDirtyKeys: false,
   /** A full cache keeps loading values. */
   fullCacheKeepsLoading: false,
   /** A modified hash table leaf is offloaded without being written to disk. */

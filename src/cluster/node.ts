@@ -73,6 +73,7 @@ import { LeaderQueries } from "./routing/leader-queries.ts";
 import { ShardEndpoints } from "./routing/shard-endpoints.ts";
 import { SlotMap } from "./routing/slot-map.ts";
 import { OperationLimit, WriteRejections } from "./routing/write-rejections.ts";
+import { NodeSearch } from "./search/node-search.ts";
 import { ShardLogs } from "./transactions/shard-logs.ts";
 
 /** A database node. `ClusterNode` creates it, and attaches the membership before starting it. */
@@ -124,6 +125,7 @@ export class KvorumNode {
   readonly logSpace: LogSpace;
   readonly capacity: Capacity;
   readonly tokens: TokenMemoryLimit;
+  readonly search: NodeSearch;
   readonly localStatus: LocalStatus;
   readonly transferPacer: TransferPacer;
   readonly walRetention: WalRetention;
@@ -196,6 +198,7 @@ export class KvorumNode {
     environment.disk.mayGrow = (bytes) => logSpace.takeForOtherFile(bytes);
     const capacity = (this.capacity = new Capacity(environment, shards, cache, diskSpace));
     const tokens = (this.tokens = new TokenMemoryLimit(shards));
+    const search = (this.search = new NodeSearch(environment, () => shards.system.memory));
     const localStatus = (this.localStatus = new LocalStatus({
       nodeId, options, shards, members, cache, diskSpace, logSpace, capacity,
     }));
@@ -262,7 +265,7 @@ export class KvorumNode {
         {
           environment, identity, options, counterBase, level, wal, signals, transport, replicas,
           shards, retainedChanges, loader, cache, diskSpace, logSpace, heartbeats, sickness,
-          transferQueue: this.transferQueue,
+          transferQueue: this.transferQueue, search,
           transferPacer, corruption, splits, forwards, remoteShards, inheritedFiles, applyWaiters,
           isStandby: () => this.#server?.isStandby() ?? false,
           isExpirySuspended: () => this.#server?.isExpirySuspended() ?? false,
@@ -329,7 +332,7 @@ export class KvorumNode {
       logSpace, loadStats, leaderQueries,
     }));
     const rejections = new WriteRejections({
-      identity, wal, shards, members, removal, diskSpace, heartbeats,
+      identity, wal, shards, members, removal, diskSpace, heartbeats, search,
     });
     const router = (this.router = new Router({
       environment, level, wal, shards, removal, heartbeats, remoteShards, slotMap, keyRelay,

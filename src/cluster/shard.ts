@@ -52,6 +52,8 @@ import type { LocalSplits } from "./rebalance/split/local-splits.ts";
 import type { DiskSpace } from "./resources/disk-space.ts";
 import type { ForwardSender } from "./routing/forward-sender.ts";
 import type { RemoteShards } from "./routing/remote-shards.ts";
+import type { NodeSearch } from "./search/node-search.ts";
+import { ShardIndexes } from "./search/shard-indexes.ts";
 import type { SicknessWatch } from "./sickness/sickness-watch.ts";
 import type { LogSpace } from "./resources/log-space.ts";
 
@@ -87,6 +89,7 @@ interface ShardDeps {
   readonly forwards: ForwardSender;
   readonly remoteShards: RemoteShards;
   readonly inheritedFiles: InheritedFilesGc;
+  readonly search: NodeSearch;
   /** Whether expiration and eviction are suspended, as they are in a standby cluster. */
   readonly isExpirySuspended: () => boolean;
   readonly isStandby: () => boolean;
@@ -108,6 +111,7 @@ export class Shard implements ShardEndpoint {
   readonly #releaser: Releaser;
   readonly longReads: LongReads;
   readonly memory: MemoryLimit;
+  readonly indexes: ShardIndexes;
   readonly lags: MemberLags;
   readonly snapshots: SnapshotManager;
   readonly maintenance: ShardMaintenance;
@@ -192,6 +196,7 @@ export class Shard implements ShardEndpoint {
     replica.clock.mayRewind = () => deps.level.supports("clockRewinds");
     const limitDeps = { environment, replicas, shards, cache, heartbeats, isExpirySuspended };
     const memory = (this.memory = new MemoryLimit({ ...limitDeps, replica }));
+    this.indexes = new ShardIndexes(deps.search, replica, memory.indexes);
     this.lags = new MemberLags(replica, clock, () => memory.dataBytes, loadedAtMs);
     const [host, valuesBytesMin] = [this.#snapshotHost(), options.snapshotLogBytes / 2];
     this.snapshots = new SnapshotManager(replica, store, host, clock, file, values, valuesBytesMin);
@@ -294,6 +299,7 @@ export class Shard implements ShardEndpoint {
     this.maintenance.afterApply();
     this.skipped.afterApply();
     this.valueMaintenance?.afterApply();
+    if (this.indexes.isActive) this.indexes.afterApply();
   }
 
   /** Called on each tick of the node, unless the shard is idle. */
@@ -358,6 +364,7 @@ export class Shard implements ShardEndpoint {
 
   /** Stops the shard's background reads and writes. */
   async close(): Promise<void> {
+    this.indexes.close();
     this.#releaser.close();
     this.transfers.sender.close();
     await Promise.all([this.skipped.close(), this.valueMaintenance?.close()]);
@@ -365,6 +372,7 @@ export class Shard implements ShardEndpoint {
 
   /** Like {@link close}, but also deletes the value log. */
   async clearValues(): Promise<void> {
+    this.indexes.close();
     this.#releaser.close();
     this.transfers.sender.close();
     await this.valueMaintenance?.clear();

@@ -14,6 +14,7 @@ import { allocateRecord, Arena } from "./records/arena.ts";
 import { TreeNodes } from "./collections/tree-nodes.ts";
 import { eachRoot } from "./collections/tree-roots.ts";
 import { ElementExpiries } from "./collections/element-expiries.ts";
+import type { ChangeObserver } from "./change-observer.ts";
 import { KeySignals } from "./key-signals.ts";
 import { SYSTEM_SHARD, Ownership } from "./ownership.ts";
 import { StoredDatabase } from "./tables/database.ts";
@@ -126,6 +127,7 @@ export class KeyspaceStore {
   /** The number of versions assigned since startup. It increases with every write of a key. */
   writeCount = 0;
   listener: KeyListener | null = null;
+  observer: ChangeObserver | null = null;
   /** Whether writes are recorded so that they can be rolled back. */
   isTentative = false;
   /** Whether the open tentative writes may change locked slots. They must then be rolled back. */
@@ -337,6 +339,7 @@ export class KeyspaceStore {
     words[base] = (head & ~KIND_MASK) | kind;
     words[base + WORD_VALUE_LENGTH] = valueLength;
     this.#setVersion(words, base);
+    if (this.observer !== null) this.observer.keyChanged(ref);
   }
 
   /**
@@ -355,6 +358,7 @@ export class KeyspaceStore {
     const base = (ref & 0xffff) << 2;
     if ((words[base]! & FLAG_LOCATION) !== 0) arena.logUsage.clearLocation(arena, ref);
     this.#setVersion(words, base);
+    if (this.observer !== null) this.observer.keyChanged(ref);
   }
 
   /**
@@ -449,6 +453,7 @@ export class KeyspaceStore {
     if (!this.ownership.isAllWritable) this.#checkSlotWritable(db.id);
     if (this.signals.watchCount > 0) this.signals.signal(slot);
     this.#notifyRemoval(db, ref);
+    if (this.observer !== null) this.observer.keyChanged(ref);
     this.table.remove(db, slot);
     db.keys--;
     unlinkExpiry(this, db, ref);
@@ -496,6 +501,7 @@ export class KeyspaceStore {
   /** Makes a complete record that of the located key, replacing `old` unless it is 0. */
   installRecord(db: StoredDatabase, old: Ref, ref: Ref): void {
     if (this.signals.watchCount > 0) this.signals.signal(this.slot);
+    if (this.observer !== null) this.observer.keyChanged(ref);
     if (old === 0) {
       this.table.insert(db, this.slot, this.keyHash, ref);
       db.keys++;

@@ -4,6 +4,11 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link searchLimits}. */
 export type SearchLimit =
   | "searchIndexesMax"
+  | "searchDroppedIndexMs"
+  | "searchDirtyKeysMax"
+  | "searchRoundKeys"
+  | "searchStepsMax"
+  | "searchPathWorkMax"
   | "searchFieldsMax"
   | "searchDefinitionBytesMax"
   | "searchDimensionsMax"
@@ -28,6 +33,43 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "count",
     description: "Search indexes in a cluster.",
     whenExceeded: "`FT.CREATE` is rejected.",
+  },
+  searchDroppedIndexMs: {
+    value: 60_000,
+    unit: "ms",
+    description: "Time for which a dropped search index is kept, unless memory is short.",
+    whenExceeded: "Creating the same index again builds it anew.",
+    simulatedRange: [100, 60_000],
+  },
+  searchDirtyKeysMax: {
+    value: 262_144,
+    unit: "number",
+    description: "Changed keys that one index of a replica has yet to read.",
+    whenExceeded: "The index is built anew. A leader slows its writers long before.",
+    simulatedRange: [256, 4_096],
+    isInternal: true,
+  },
+  searchRoundKeys: {
+    value: 64,
+    unit: "number",
+    description: "Keys that an index scans, or loads from disk, at once.",
+    whenExceeded: "The other keys follow in the next round.",
+    simulatedRange: [1, 64],
+    isInternal: true,
+  },
+  searchStepsMax: {
+    value: 4_096,
+    unit: "number",
+    description: "Small steps, such as reading a key, that an index takes without a pause.",
+    whenExceeded: "The index continues after other work.",
+    simulatedRange: [2, 256],
+    isInternal: true,
+  },
+  searchPathWorkMax: {
+    value: 1_000_000,
+    unit: "number",
+    description: "Work for one JSONPath in one searched document, as for `command-work-max`.",
+    whenExceeded: "The document is not indexed, or the query that returns it fails.",
   },
   searchFieldsMax: {
     value: 128,

@@ -85,6 +85,8 @@ export class MemoryLimit {
    * set.
    */
   readonly access: AccessClocks;
+  /** The memory of the shard's search indexes, and the part of it that eviction can free. */
+  readonly indexes: { bytes: number; liveBytes: number } = { bytes: 0, liveBytes: 0 };
   readonly #deps: MemoryLimitDeps;
   readonly #replica: Replica;
   readonly #clock: Clock;
@@ -180,7 +182,7 @@ export class MemoryLimit {
     if (!this.#evicts(stats)) return;
     // Advance the access clocks here too, because ticks are late under load.
     if (this.#accessKind !== null) this.#tickAccess(stats);
-    const ownBytes = dataBytes(stats);
+    const ownBytes = dataBytes(stats) + this.indexes.liveBytes;
     const bytes = ownBytes + this.#otherBytes;
     this.#usedFraction = Math.max(bytes / limitBytes, ownBytes / shardLimitBytes);
     // Wait for memory that is already being freed. If that is not enough, a later check evicts
@@ -191,7 +193,8 @@ export class MemoryLimit {
     // Each shard evicts its proportional share of the node's excess, or its own excess if that is
     // larger.
     const most = Math.max((excessBytes * ownBytes) / bytes, shardExcess);
-    if (most > 0) this.#evictor.evict(most);
+    // The rows of the evicted keys free the rest.
+    if (most > 0) this.#evictor.evict(most * (1 - this.indexes.liveBytes / (ownBytes || 1)));
   }
 
   /**
@@ -331,14 +334,14 @@ export class MemoryLimit {
     if (this.#evicts(stats) || this.#deps.shards.hasVictimsElsewhere(this)) {
       // Ignore the memory pressure that peers have reported, because eviction may have relieved it
       // since.
-      const ownBytes = dataBytes(stats);
+      const ownBytes = dataBytes(stats) + this.indexes.liveBytes;
       const bytes = ownBytes + this.#otherBytes;
       // No amount of eviction can make space for a write that exceeds the limit.
       if (neededBytes > Math.min(limitBytes, shardLimitBytes)) return true;
       return isFarAbove(bytes, limitBytes) || isFarAbove(ownBytes, shardLimitBytes);
     }
     if (neededBytes > 0) {
-      const ownBytes = dataBytes(stats) + neededBytes;
+      const ownBytes = dataBytes(stats) + this.indexes.liveBytes + neededBytes;
       if (ownBytes + this.#otherBytes > limitBytes || ownBytes > shardLimitBytes) return true;
     }
     const { shard } = this.#replica.options;
@@ -354,9 +357,9 @@ export class MemoryLimit {
     return this.#pressurePermille(this.#stats());
   }
 
-  /** The memory that this shard's keys and values use. */
+  /** The memory of this shard's keys and values and, unless it is a cache, of its indexes. */
   get dataBytes(): number {
-    return dataBytes(this.#stats());
+    return dataBytes(this.#stats()) + (this.cache === null ? this.indexes.liveBytes : 0);
   }
 
   /** The memory that the keys and values of the node's other shards use. */
@@ -372,8 +375,8 @@ export class MemoryLimit {
     // Without eviction, operations in flight count too, because nothing will make space for them.
     const used =
       this.#evicts(stats) || this.#deps.shards.hasVictimsElsewhere(this)
-        ? dataBytes(stats)
-        : stats.liveBytes - stats.tokenBytes + this.#replica.pendingBytes;
+        ? dataBytes(stats) + this.indexes.liveBytes
+        : stats.liveBytes - stats.tokenBytes + this.indexes.bytes + this.#replica.pendingBytes;
     return Math.floor(((used + this.#otherBytes) * FULL_PERMILLE) / maxMemoryBytes);
   }
 

@@ -12,6 +12,7 @@ import type { LocalShards } from "../local-shards.ts";
 import type { MemberDirectory } from "../membership/member-directory.ts";
 import type { RemovalState } from "../membership/removal-state.ts";
 import type { DiskSpace } from "../resources/disk-space.ts";
+import type { NodeSearch } from "../search/node-search.ts";
 import type { Shard } from "../shard.ts";
 
 const LOG_FULL = "writes are rejected until disk space is freed. Reads still work";
@@ -23,6 +24,9 @@ const ADDRESS_SPACE_FULL =
 const AT_MAX_DISK =
   "OOM command not allowed when data on disk > 'maxdisk': delete keys, raise maxdisk, or set " +
   "a maxmemory-policy that evicts keys.";
+const AT_SEARCH_LIMIT =
+  "OOM command not allowed when search indexes > 'search-maxmemory': delete documents, drop an " +
+  "index, or raise search-maxmemory.";
 /**
  * A node that uses less of its memory limit than this, in thousandths, is not named as the cause.
  */
@@ -41,6 +45,7 @@ interface WriteRejectionsDeps {
   readonly removal: RemovalState;
   readonly diskSpace: DiskSpace;
   readonly heartbeats: Heartbeats;
+  readonly search: NodeSearch;
 }
 
 /** The admission checks for writes on one node. */
@@ -150,6 +155,7 @@ export class WriteRejections {
       return `${OUT_OF_MEMORY} ${residentMemoryHint(cache.stuckBytes)}`;
     }
     if (cache !== null && memory.isAtMaxDisk) return AT_MAX_DISK;
+    if (this.#deps.search.isFull) return AT_SEARCH_LIMIT;
     let bytes: number | undefined;
     for (const shard of shards.values()) {
       if (!shard.memory.isLimited) continue;

@@ -217,7 +217,9 @@ export class Indexer {
     const visit = (ref: Ref): void => {
       if (this.#hasPrefix(ref)) this.#dirty.add(keyStringOf(reader.store, ref));
     };
-    if (unlessCorrupt(() => reader.scan(at, end === -1 ? SLOT_COUNT : end, count, visit)) === null) {
+    if (
+      unlessCorrupt(() => reader.scan(at, end === -1 ? SLOT_COUNT : end, count, visit)) === null
+    ) {
       this.corruptReads++;
       this.#unreadableSlots.add(at.slot++);
       at.hash = 0;

@@ -86,7 +86,8 @@ export class KeyReader {
     const arrivals: Promise<void>[] = [];
     for (const key of keys) {
       const view = this.#hash(key);
-      if (view === null || residency.leaves.findForKey(database, view, 0, key.length) === 0) continue;
+      if (view === null || residency.leaves.findForKey(database, view, 0, key.length) === 0)
+        continue;
       const arrival = residency.leaves.fetch(database, store.slot, store.keyHash, "index");
       if (arrival !== null) arrivals.push(arrival);
       else yield;
@@ -96,7 +97,8 @@ export class KeyReader {
     for (; count < keys.length && bytes < LOAD_BYTES_MAX; count++) {
       const key = keys[count]!;
       const view = this.#hash(key);
-      if (view === null || residency.leaves.findForKey(database, view, 0, key.length) !== 0) continue;
+      if (view === null || residency.leaves.findForKey(database, view, 0, key.length) !== 0)
+        continue;
       const ref = table.find(database.roots[store.slot]!, store.keyHash, view, 0, key.length);
       if (ref === 0 || !arena.isCold(ref) || !this.#mayBeDocument(ref, on)) continue;
       cold.add(key);

@@ -4,6 +4,7 @@ import { limits } from "../../base/limits/limits.ts";
 import type { Clock, Scheduler, Timer } from "../../platform/clock.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { MemoryLimit } from "../resources/memory-limit.ts";
 import type { ShardIndexes } from "./shard-indexes.ts";
 
 /** The time for indexing in one iteration of the event loop, without and with waiting queries. */
@@ -14,8 +15,8 @@ const BLOCKED_MS = 1;
 /** Above this use of `maxmemory`, in thousandths, a dropped index is freed at once. */
 const PRESSURE_PERMILLE_MAX = 900;
 
-/** The node's `maxmemory`. Both figures are 0 if it does not apply to indexes. */
-export type NodeMemory = () => { readonly limitBytes: number; readonly pressurePermille: number };
+/** Returns the accounting for the node's `maxmemory`. */
+type NodeMemory = () => Pick<MemoryLimit, "cache" | "settings" | "pressurePermille">;
 
 export class NodeSearch {
   readonly clock: Clock;
@@ -149,12 +150,13 @@ export class NodeSearch {
 
   /** The size of all indexes above which a build is abandoned. */
   get buildBytesMax(): number {
-    return Math.min(this.#limitBytes, this.#memory().limitBytes || Infinity);
+    const { cache, settings } = this.#memory();
+    return Math.min(this.#limitBytes, (cache === null && settings.maxMemoryBytes) || Infinity);
   }
 
   /** Whether builds must be abandoned. Dropped indexes are freed first. */
   get stopsBuilds(): boolean {
-    if (this.liveBytes <= this.buildBytesMax) return false;
+    if (this.liveBytes === 0 || this.liveBytes <= this.buildBytesMax) return false;
     return ![...this.#leaving.values()].some(({ isDropped }) => isDropped);
   }
 

@@ -13,6 +13,9 @@ export class WriteThrottle {
    */
   openMax: number = Infinity;
   #delayMs = 0;
+  /** The strengths that storage and search indexes ask for. The greater one applies. */
+  #forStorage = 0;
+  #forIndexes = 0;
 
   get isOn(): boolean {
     return this.openMax !== Infinity;
@@ -23,9 +26,16 @@ export class WriteThrottle {
    *   exponential, so that some value suits any load and any disk.
    */
   set(strength: number): void {
-    const part = Math.min(1, strength);
+    this.#forStorage = strength;
+    const part = Math.min(1, Math.max(strength, this.#forIndexes));
     this.openMax = part > 0 ? Math.ceil(OPEN_MAX ** (1 - part)) : Infinity;
     this.#delayMs = part > 0 ? (limits.writeThrottleMsMax + 1) ** part - 1 : 0;
+  }
+
+  /** Like {@link set}, for the backlog of search indexes. */
+  setForIndexes(strength: number): void {
+    this.#forIndexes = strength;
+    this.set(this.#forStorage);
   }
 
   /** Returns how many more milliseconds a batch has to wait. */

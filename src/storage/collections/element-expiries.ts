@@ -55,6 +55,25 @@ export class ElementExpiries extends TreeEditor {
     return earliest;
   }
 
+  /** Like {@link earliest}, for the elements that have not expired at `nowMs`. */
+  earliestAfter(ref: Ref, nowMs: number): number {
+    if (this.arena.isTree(ref)) {
+      const expired = this.countExpired(ref, nowMs);
+      if (expired === 0) return this.earliest(ref);
+      if (expired === this.count) return NEVER;
+      this.seekIndex(expired);
+      return this.expireAt;
+    }
+    let earliest = NEVER;
+    const packed = this.#openPacked(ref);
+    for (let at = packed.from; at < packed.to; at = packed.next) {
+      packed.read(at);
+      const atMs = packed.flag === 1 ? packed.view.getFloat64(packed.valueAt) : NEVER;
+      if (atMs > nowMs && atMs < earliest) earliest = atMs;
+    }
+    return earliest;
+  }
+
   /** Returns whether the packed entries of a value from untrusted bytes are well-formed. */
   isValid(ref: Ref): boolean {
     const packed = this.#openPacked(ref);

@@ -56,6 +56,7 @@ export function discardCorruptKeys(
   bytes: Uint8Array,
 ): DiscardedKeys {
   if (repairLocally(store, corruption) !== "needed") return { count: 0, keys: [], values: [] };
+  store.observer?.slotsChanged([corruption.slot]);
   if (corruption.page !== undefined) return discardPage(store, corruption);
   const { arena, residency, table, tableGrowth } = store;
   const { db, slot } = corruption;
@@ -145,6 +146,7 @@ export function salvageKeys(
     return ref;
   });
   replaceAbsent(store, db, leaf, refs);
+  store.observer?.slotsChanged([slot]);
   db.keysWithExpiry -= expiring;
   return rows.map(({ key }) => key);
 }

@@ -43,11 +43,14 @@ export interface CacheStats {
   awaited: number;
 }
 
-/** What a leaf is loaded for: all its records, one of them, or a new image with its changes. */
-type LoadPurpose = "leaf" | "record" | "merge";
+/**
+ * What a leaf is loaded for: all its records, one of them, a new image with its changes, or a
+ * search index.
+ */
+type LoadPurpose = "leaf" | "record" | "merge" | "index";
 
 export class LeafResidency {
-  /** The number of leaves that have been loaded, and the number and size of those for merges. */
+  /** The number of leaf loads, and the number and size of the loads for merges and indexes. */
   loadCount = 0;
   mergeCount = 0;
   mergedBytes = 0;
@@ -257,7 +260,7 @@ export class LeafResidency {
     const leaf = table.makeWhole(db, cold, this.#entries, count);
     setMark(arena, leaf, purpose === "leaf" ? LeafMark.needed : LeafMark.loaded);
     if (purpose !== "leaf") this.loaded.push(leaf);
-    if (purpose === "merge") {
+    if (purpose === "merge" || purpose === "index") {
       this.mergeCount++;
       this.mergedBytes += image.length;
     }

@@ -21,6 +21,7 @@ import {
 } from "./value-log.ts";
 import { PageKind, pageKindOf } from "../tables/table-page.ts";
 import { cachedOf } from "./leaf-image.ts";
+import { positionOfLeaf } from "./leaf-walk.ts";
 import { unlinkExpiry } from "../expiry/expiry-links.ts";
 
 /**
@@ -60,6 +61,7 @@ export function markValueLost(store: KeyspaceStore, database: number, key: Uint8
 export function markLeafOutdated(store: KeyspaceStore, db: StoredDatabase): void {
   const leaf = store.residency!.leaves.find(db, store.slot, store.keyHash);
   if (leaf === 0 || store.isTentative) return;
+  store.observer?.slotsChanged([store.slot]);
   // The new version would make changes up to the end of this entry seem to be in the image.
   if (pageKindOf(store.arena.words, leaf) === PageKind.partial) store.tableGrowth.dropImage(leaf);
   setImageIndex(store.arena.words[leaf >>> 16]!, (leaf & 0xffff) << 2, store.writeIndex);
@@ -72,6 +74,7 @@ export function markLeafOutdated(store: KeyspaceStore, db: StoredDatabase): void
  */
 export function markLeafLost(store: KeyspaceStore, db: StoredDatabase, leaf: number): Buffer[] {
   const { arena, residency, tableGrowth, writeIndex } = store;
+  store.observer?.slotsChanged([positionOfLeaf(store, leaf).slot]);
   const refs = cachedOf(arena, leaf);
   const keys = refs.map((ref) => Buffer.from(keyOf(arena, ref)));
   for (const ref of refs) {

@@ -131,14 +131,14 @@ export class Residency {
       : null;
     if (pending === null) {
       const ref = this.#keep(db, view, offset, length, mayRemove);
-      return withValue ? this.#fetchValue(db, ref) : null;
+      return withValue ? this.fetchValue(db, ref) : null;
     }
     const key = Buffer.from(Buffer.from(view.buffer, view.byteOffset + offset, length));
     return pending.then(() => {
       if (!this.#store.contains(db)) return undefined;
       [this.#store.slot, this.#store.keyHash] = [slot, hash];
       const ref = this.#keep(db, viewOf(key), 0, key.length, mayRemove);
-      return (withValue ? this.#fetchValue(db, ref) : null) ?? undefined;
+      return (withValue ? this.fetchValue(db, ref) : null) ?? undefined;
     });
   }
 
@@ -200,7 +200,8 @@ export class Residency {
     throw corruption.error;
   }
 
-  #fetchValue(db: StoredDatabase, ref: Ref): Promise<void> | null {
+  /** Loads the value of the last hashed key's record, if it is cold. */
+  fetchValue(db: StoredDatabase, ref: Ref): Promise<void> | null {
     const { arena, keyHash: hash, slot } = this.#store;
     if (ref === 0 || !arena.isCold(ref)) return null;
     const location = locationOf(arena, ref);

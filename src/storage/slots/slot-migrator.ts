@@ -135,6 +135,7 @@ export class SlotMigrator {
       store.writeIndex += missing;
     }
     new RecordLoader(store).loadWhole(content);
+    store.observer?.slotsChanged(arrivals.map(({ slot }) => slot));
     store.writeCount++;
     if (signals.watchCount > 0) for (const { slot } of arrivals) signals.signal(slot);
   }
@@ -160,6 +161,7 @@ export class SlotMigrator {
       ownership.setOwner(slot, lock.to, ownerVersion ?? ownership.versionOf(slot) + 1);
       if (signals.watchCount > 0) signals.signal(slot);
     }
+    store.observer?.slotsChanged(lock.slots);
     store.writeCount++;
   }
 

@@ -53,6 +53,8 @@ export function splitKeyspace(
       for (const adoption of adoptions.splice(0)) adoption.step(Infinity);
     };
   }
+  // The observer of a target takes over the work for its slots.
+  source.observer?.slotsChanged(parts.flatMap(({ slots, target }) => (target ? [] : slots)));
   for (const slot of leaving) removals[slot] = 0;
   source.writeCount++;
   if (signals.watchCount > 0) signals.signalAll();

@@ -152,6 +152,7 @@ export class LocalSplits {
     const { replica, values, snapshots } = shard;
     const { appliedIndex: index, keyspace } = replica;
     values?.borrowWhileAdopting(source.values!, keyspace.store.adoption);
+    shard.indexes.inherit(source.indexes);
     snapshots.startAfter(index);
     // A running snapshot would keep the source from freeing the slots, which doubles their memory.
     source.snapshots.restart();
