@@ -13,6 +13,7 @@ import {
 import { maintenanceScenarios } from "./maintenance.ts";
 import { resourceScenarios, startScenarios } from "./resources.ts";
 import { scalingScenarios } from "./scaling.ts";
+import { searchScenarios } from "./search.ts";
 import { shardingScenarios } from "./sharding.ts";
 import { workerScenarios } from "./workers.ts";
 
@@ -36,6 +37,7 @@ export const GROUPS: Groups = {
   "cross-shard": shardingScenarios,
   uncached: uncachedScenarios,
   features: featureScenarios,
+  search: searchScenarios,
   maintenance: maintenanceScenarios,
   resources: resourceScenarios,
 };
