@@ -26,7 +26,7 @@ export function isKernelCurrent() {
 export async function generateKernel() {
   const { compileString } = await import("assemblyscript/asc");
   const { error, stderr, binary } = await compileString(readSource(), OPTIONS);
-  if (error) throw new Error(`The vector kernel does not compile:\n${stderr.toString()}`);
+  if (error) throw new Error(`The vector kernel does not compile:\n${stderr.join("")}`);
   const lines = Buffer.from(binary)
     .toString("base64")
     .match(/.{1,92}/g);

@@ -1,4 +1,4 @@
-// Generates the texts, vectors and queries of the search benchmarks. Each depends only on its number.
+// Generates the texts and vectors of the search benchmarks. Each depends only on its number.
 import { randomSource, SCATTER_PRIME, zipf } from "./keys.ts";
 
 export const DIMENSIONS = 384;

@@ -1,4 +1,4 @@
-// A process that indexes texts with one embedded engine, and searches for as long as its parent asks.
+// A process that indexes texts with one embedded engine, and searches when its parent asks.
 // Its arguments are "MiniSearch", "Orama" or the URL of Kvorum's library, a directory, and a JSON
 // file with the texts and queries. Each engine ranks the texts with all words, and returns ten.
 import { readFileSync } from "node:fs";

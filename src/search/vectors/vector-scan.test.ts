@@ -190,7 +190,7 @@ test("the kernel computes the same products without SIMD", () => {
     kernel.window.set(Array.from({ length: 48 * 20 }, () => dice.signed() * 127));
     kernel.query.set(Array.from({ length: 48 }, () => dice.signed() * 32_767));
     kernel.multiply(20, 48);
-    return [...kernel.products.subarray(0, 20)];
+    return Array.from(kernel.products.subarray(0, 20));
   });
   expect(simd).toEqual(plain);
   expect(simd).not.toContain(0);
