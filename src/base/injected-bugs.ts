@@ -47,6 +47,14 @@ export const injectedBugs = {
   commitBeyondMatched: false,
   /** A starting node rejects commands such as SELECT, and later serves their connections. */
   setupRejectedWhileLoading: false,
+  /** A search does not wait for the transactions and migrations that hold locks. */
+  searchIgnoresLocks: false,
+  /** A search accepts the answers of shards, whichever slots they cover. */
+  searchSlotsNotChecked: false,
+  /** A search returns documents as they are when it reads them, and not when it matched them. */
+  searchReadsLaterDocuments: false,
+  /** A leader without a lease answers a search, and no quorum confirms it. */
+  searchOnDeposedLeader: false,
   /** A forwarded write that is resent is applied again. */
   forwardedTwice: false,
   /** The Raft log is compacted when a snapshot starts, instead of when it is durable. */

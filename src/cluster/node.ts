@@ -71,6 +71,7 @@ import { TokenMemoryLimit } from "./resources/token-memory-limit.ts";
 import { ForwardSender } from "./routing/forward-sender.ts";
 import { LeaderQueries } from "./routing/leader-queries.ts";
 import { ShardEndpoints } from "./routing/shard-endpoints.ts";
+import { LeaderSearches } from "./search/leader-searches.ts";
 import { SlotMap } from "./routing/slot-map.ts";
 import { OperationLimit, WriteRejections } from "./routing/write-rejections.ts";
 import { NodeSearch } from "./search/node-search.ts";
@@ -327,16 +328,17 @@ export class KvorumNode {
     });
 
     // Operations, and the work that carries out the plan.
+    const searches = new LeaderSearches({ environment, shards, replicas, applyWaiters });
     const transactions = (this.transactions = new Transactions({
       environment, identity, level, replicas, shards, slotMap, keyRelay, logs, migrationSources,
-      logSpace, loadStats, leaderQueries,
+      logSpace, loadStats, leaderQueries, searches,
     }));
     const rejections = new WriteRejections({
       identity, wal, shards, members, removal, diskSpace, heartbeats, search,
     });
     const router = (this.router = new Router({
       environment, level, wal, shards, removal, heartbeats, remoteShards, slotMap, keyRelay,
-      operationLimit, rejections, logs, transactions, loadStats, gathers, logSpace,
+      operationLimit, rejections, logs, transactions, loadStats, gathers, logSpace, searches,
     }));
     this.sessionEnds = new SessionEnds({
       environment, level, replicas, shards, remoteShards, logs,
@@ -534,6 +536,7 @@ export class KvorumNode {
   async close(): Promise<void> {
     this.replicas.stop();
     this.transactions.commands.close();
+    this.router.search.leader.isClosed = true;
     this.changeFeed.close();
     await this.shardSet.close();
     await this.retainedChanges.close();

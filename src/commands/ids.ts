@@ -146,4 +146,6 @@ export const CommandId = {
   expireSlots: 275,
   /** Sets the shard clock back. See `rewind-clock.ts`. */
   rewindClock: 280,
+  /** A request to a leader, which queries a search index. See `leader-requests.ts`. */
+  search: 281,
 } as const;

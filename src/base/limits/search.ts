@@ -14,6 +14,12 @@ export type SearchLimit =
   | "searchDimensionsMax"
   | "searchVectorNumbersMax"
   | "searchRowsMax"
+  | "searchMsMax"
+  | "searchReplyBytesMax"
+  | "searchesRunningMax"
+  | "searchesOpenMax"
+  | "searchSliceMs"
+  | "searchSliceStepsMax"
   | "searchQueryBytesMax"
   | "searchTermsMax"
   | "aggregatePipelineBytesMax"
@@ -156,6 +162,47 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "ms",
     description: "Time between two reads of a cursor. `MAXIDLE` can shorten it.",
     whenExceeded: "The cursor is deleted, and `FT.CURSOR READ` fails.",
+  },
+  searchMsMax: {
+    value: 10_000,
+    unit: "ms",
+    description: "Time that a search may take, including waits for leaders, locks and the index.",
+    whenExceeded: "The query fails, with `TRYAGAIN` if it has mostly waited.",
+  },
+  searchReplyBytesMax: {
+    value: 128 * 1024 * 1024,
+    unit: "bytes",
+    description: "Documents that one search reads from one shard.",
+    whenExceeded: "The query fails.",
+  },
+  searchesRunningMax: {
+    value: 8,
+    unit: "number",
+    description: "Searches that a node evaluates at a time, counted once for each shard.",
+    whenExceeded: "The next one waits.",
+    simulatedRange: [1, 8],
+    isInternal: true,
+  },
+  searchesOpenMax: {
+    value: 65_536,
+    unit: "number",
+    description: "Running and waiting searches of a node, counted once for each shard.",
+    whenExceeded: "The query fails with `TRYAGAIN`.",
+  },
+  searchSliceMs: {
+    value: 2,
+    unit: "ms",
+    description: "Time for which searches run before a node does other work.",
+    whenExceeded: "They continue in the next event loop iteration.",
+    isInternal: true,
+  },
+  searchSliceStepsMax: {
+    value: 4_096,
+    unit: "number",
+    description: "Steps of a search in one event loop iteration, however fast they are.",
+    whenExceeded: "It continues in the next one.",
+    simulatedRange: [1, 8],
+    isInternal: true,
   },
   searchDepthMax: {
     value: 128,

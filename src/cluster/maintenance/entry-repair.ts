@@ -93,6 +93,8 @@ interface EntryRepairDeps {
 }
 
 export class EntryRepair {
+  /** Whether a pinned state kept the last tick from giving up corrupt data. */
+  awaitsPins = false;
   readonly #deps: EntryRepairDeps;
   readonly #resync: ResyncRepair;
   readonly #onlyReplica: OnlyReplica;
@@ -293,6 +295,7 @@ export class EntryRepair {
       if (repair.isReported) due.push(repair);
       if (repair !== this.#awaited && this.#nowMs >= repair.dueMs) this.#step(repair);
     }
+    this.awaitsPins = this.#store.pins.count > 0 && due.length + this.#unrepairable.length > 0;
     if (this.#store.pins.count === 0 && !this.#deps.snapshots.saving) {
       for (const repair of due) this.#resolvePartial(repair);
       for (const repair of this.#unrepairable) {

@@ -266,6 +266,12 @@ export class ValueLogMaintenance {
     return this.#deps.gc.spareBytes;
   }
 
+  /** Whether the handling of corrupt data waits for a moment without pinned states. */
+  get awaitsPins(): boolean {
+    const { entries } = this.#deps;
+    return this.#isWaitingForPins || (entries.awaitsPins && !entries.isIdle);
+  }
+
   get isIdle(): boolean {
     if (this.#isWaitingForPins) return false;
     return this.#deps.gc.isIdle && this.#deps.resync.isIdle && this.#deps.entries.isIdle;

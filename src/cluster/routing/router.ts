@@ -41,6 +41,8 @@ import type { KeyRelay } from "../pubsub/key-relay.ts";
 import type { LargeGathers } from "../rebalance/colocation/large-gathers.ts";
 import type { LoadStats } from "../rebalance/planner/load-stats.ts";
 import type { SlotLoads } from "../rebalance/planner/slot-loads.ts";
+import type { LeaderSearches } from "../search/leader-searches.ts";
+import { SearchGateway } from "../search/search-gateway.ts";
 import type { Shard } from "../shard.ts";
 import type { ShardLogs } from "../transactions/shard-logs.ts";
 import type { Transactions } from "../transactions/transactions.ts";
@@ -62,6 +64,7 @@ interface RouterDeps {
   readonly transactions: Transactions;
   readonly loadStats: LoadStats;
   readonly gathers: LargeGathers;
+  readonly searches: LeaderSearches;
 }
 
 export class Router {
@@ -69,6 +72,7 @@ export class Router {
   readonly operationLimit: OperationLimit;
   readonly rejections: WriteRejections;
   readonly pipelines: QueueDispatcher["pipelines"];
+  readonly search: SearchGateway;
   readonly #shards: ReadonlyMap<number, Shard>;
   readonly #remoteShards: RemoteShards;
   readonly #relay: KeyRelay;
@@ -99,6 +103,7 @@ export class Router {
     this.#heartbeats = deps.heartbeats;
     this.#relay = deps.keyRelay;
     this.map = deps.slotMap;
+    this.search = new SearchGateway({ ...deps, pauses: deps.transactions.migrationPauses });
     this.#routes = new RouteResolver(this.map);
     this.#reads = new ReadRouter(level, shards, deps.logs, this.#routes, (read, isLogged) => {
       this.submit(read.command, isLogged, read.database, read.args, read.target, read.sequence);

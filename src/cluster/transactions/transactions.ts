@@ -44,6 +44,7 @@ import type { MigrationSources } from "../rebalance/migration/migration-sources.
 import type { SlotMap } from "../routing/slot-map.ts";
 import type { LoadStats } from "../rebalance/planner/load-stats.ts";
 import type { LeaderQueries } from "../routing/leader-queries.ts";
+import type { LeaderSearches } from "../search/leader-searches.ts";
 import type { LogSpace } from "../resources/log-space.ts";
 
 const RECOVERY_SCAN_MS = 250;
@@ -61,6 +62,7 @@ interface TransactionsDeps {
   readonly migrationSources: MigrationSources;
   readonly loadStats: LoadStats;
   readonly leaderQueries: LeaderQueries;
+  readonly searches: LeaderSearches;
 }
 
 export class Transactions {
@@ -146,6 +148,8 @@ export class Transactions {
     target: ReplyTarget,
     sequence: number,
   ): void {
+    if (operationCommandId(viewOf(bytes), 0) === CommandId.search)
+      return this.#deps.searches.onRequest(replica, bytes, target, sequence);
     // Defer the request until after the current event loop iteration, which may have taken it out
     // of a batch.
     Promise.resolve()

@@ -76,17 +76,30 @@ export const evaluateCommand: DataCommand = internalCommand("server", {
   summary: "Internal: returns the replies of commands without applying them.",
 });
 
+/** Queries a shard's search index. See `search-format.ts`. */
+export const searchCommand: DataCommand = internalCommand("server", {
+  name: "kvorum.search",
+  since: "0.6.0",
+  arity: 4,
+  flags: ["readonly"],
+  summary: "Internal: runs one shard's part of a search.",
+  complexity: "That of the query",
+  // A new leader can run it among its queued reads. The sender then repeats it.
+  apply: (_context, _args, reply) => reply.nil(),
+});
+
 /** All requests to leaders. */
 export const leaderRequests: readonly DataCommand[] = [
   requestTxnCommand,
   queryStatusCommand,
   exportSlotsCommand,
   evaluateCommand,
+  searchCommand,
 ];
 
 /** Whether an operation is a request to a leader. */
 export function isLeaderRequest(commandId: number): boolean {
-  if (commandId === CommandId.evaluate) return true;
+  if (commandId === CommandId.evaluate || commandId === CommandId.search) return true;
   return commandId >= CommandId.transact && commandId <= CommandId.exportSlots;
 }
 

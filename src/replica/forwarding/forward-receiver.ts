@@ -4,6 +4,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import { CommandId } from "../../commands/ids.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { decodeOperation, operationCommandId } from "../../commands/internal/operation.ts";
 import { isForOtherShard, WRONG_SHARD_ERROR } from "../../commands/internal/operation-keys.ts";
@@ -200,6 +201,8 @@ export class ForwardReceiver {
     const id = operationCommandId(view, 0);
     const mayBeLong = isOnlyRead && appliedCommands.byId(id)?.long !== undefined;
     if (mayBeLong && this.#tryLongRead(bytes, session, request)) return;
+    // Like a long read, a search can be canceled, and is not restarted if it is resent.
+    if (id === CommandId.search) this.#longReads.set(keyOf(from, request), session);
     if (replica.serving && isLeaderRequest(id)) {
       replica.handleLeaderRequest(Buffer.from(bytes), session, request);
     } else replica.submitEncoded(epoch, isWrite, bytes, view, session, request);

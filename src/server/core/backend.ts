@@ -7,6 +7,7 @@ import type {
   KeyRequirements,
   ReadTime,
 } from "../../commands/command.ts";
+import type { SearchGateway } from "../../cluster/search/search-gateway.ts";
 import type { KeyPrefetch } from "../../storage/key-prefetch.ts";
 import type { KeySignals } from "../../storage/key-signals.ts";
 import type { Batch } from "../../replica/operations/batch.ts";
@@ -112,6 +113,8 @@ export interface Backend {
   localContext(database: number, slot?: number): CommandContext;
   /** Signals changes in the slots that blocked clients are waiting on. */
   readonly signals: KeySignals;
+  /** Queries the search indexes of all shards. */
+  readonly search: Pick<SearchGateway, "queryShards" | "shardCount" | "progress">;
   /**
    * Submits an operation that cannot be answered immediately: a write, a read that follows writes
    * of its own session, or a read without a lease. The arguments are copied. `target` receives

@@ -69,6 +69,10 @@ export class FakeBackend implements Backend {
     return this.keyspace?.signals ?? this.#signals;
   }
 
+  get search(): never {
+    throw new Error("this backend has no search indexes");
+  }
+
   readonly hasColdValues = false;
   readonly isCacheFull = false;
   readonly waitForCacheSpace = (): null => null;

@@ -285,9 +285,11 @@ export class Residency {
   }
 
   /** Like `loadValue`, for a before-image: a replaced record that is retained for a long read. */
-  loadBeforeImage(db: StoredDatabase, ref: Ref): Ref {
+  loadBeforeImage(db: StoredDatabase, ref: Ref, entry: Uint8Array = this.entryOf(ref)): Ref {
     const { arena } = this.#store;
-    const made = this.#buildRecord(db, ref, this.entryOf(ref));
+    const made = this.#buildRecord(db, ref, entry);
+    // As for any replaced record, the nodes stay only for as long as a pin holds them.
+    if (arena.isTree(made)) this.#store.freeTreesLater(made);
     arena.markBeforeImage(made);
     arena.retire(ref);
     return made;

@@ -8,6 +8,8 @@ import type { Pin } from "./pins.ts";
 import type { KeyspaceStore } from "../store.ts";
 import { TableCursor } from "../tables/table-cursor.ts";
 import { KeyReadAhead } from "../disk/read-ahead.ts";
+import { isEntryWith } from "../disk/value-log.ts";
+import { locationOf } from "../disk/value-log-usage.ts";
 
 const HASH_MAX = 0xffffffff;
 const TWO_32 = 2 ** 32;
@@ -59,6 +61,27 @@ export class PinnedDatabase {
     if (this.#isExpired(ref)) return 0;
     [store.slot, store.keyHash] = [slot, hash];
     return store.withValue(this.#database, ref);
+  }
+
+  /**
+   * Loads a key's before-image without blocking. Returns undefined if the key has none, and null if
+   * it is in memory or known to be corrupt.
+   */
+  fetchBeforeImage(key: Buffer, view: DataView): Promise<void> | null | undefined {
+    const { arena, residency } = this.#store;
+    const [slot, hash] = [slotOf(view, 0, key.length), this.#store.hashOf(view, 0, key.length)];
+    this.#indexBeforeImages();
+    const images = this.#beforeImages.get(positionOf(slot, hash)) ?? [];
+    const at = images.findIndex((image) => this.#hasKey(image, key, 0, key.length));
+    if (at === -1) return undefined;
+    const ref = images[at]!;
+    if (!arena.isCold(ref)) return null;
+    const owned = { db: this.#database, slot, hash, location: locationOf(arena, ref) };
+    const onRead = (entry: Buffer): void => {
+      if (this.#pin.isReleased || images[at] !== ref) return;
+      images[at] = residency!.loadBeforeImage(this.#database, ref, entry);
+    };
+    return residency!.reader.fetch(owned, (entry) => isEntryWith(key, entry, 0), onRead);
   }
 
   /** Loads the keys for the next steps of the scan. Returns null if they are in memory. */

@@ -1,0 +1,117 @@
+// Accepts the search requests for the shards that this node leads, and limits how many run at once.
+import { viewOf } from "../../base/bytes.ts";
+import { failpoints } from "../../base/failpoints.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { decodeOperation } from "../../commands/internal/operation.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
+import type { ReplyTarget } from "../../replica/reply-target.ts";
+import { Args } from "../../resp/args.ts";
+import type { IndexDefinition } from "../../search/definition.ts";
+import type { ApplyWaiters } from "../apply-waiters.ts";
+import type { LocalShards } from "../local-shards.ts";
+import type { NodeEnvironment } from "../node-environment.ts";
+import type { Shard } from "../shard.ts";
+import { packShardReply, readShardRequest, RETRY } from "./search-format.ts";
+import type { ShardReply, ShardRequest } from "./search-format.ts";
+import { ShardSearch } from "./shard-search.ts";
+import { TimeSlices } from "./time-slices.ts";
+
+const TOO_MANY: ShardReply = {
+  status: "failed",
+  error: "TRYAGAIN too many search queries are in progress",
+};
+
+interface LeaderSearchesDeps {
+  readonly environment: NodeEnvironment;
+  readonly shards: LocalShards;
+  readonly replicas: ReplicaSet;
+  readonly applyWaiters: ApplyWaiters;
+}
+
+export class LeaderSearches {
+  readonly deps: LeaderSearchesDeps;
+  readonly slices: TimeSlices;
+  isClosed = false;
+  /** The queries that may hold a snapshot and documents, and those that wait to become one. */
+  readonly #running = new Set<ShardSearch>();
+  readonly #queued = new Set<ShardSearch>();
+  #openCount = 0;
+  /** Recent definitions by their JSON, so that repeated queries use the same object. */
+  readonly #definitions = new Map<string, IndexDefinition>();
+
+  constructor(deps: LeaderSearchesDeps) {
+    this.deps = deps;
+    this.slices = new TimeSlices(deps.environment);
+  }
+
+  /** Answers `searchCommand`. */
+  onRequest(replica: Replica, bytes: Uint8Array, target: ReplyTarget, sequence: number): void {
+    const args = new Args(4);
+    decodeOperation(bytes, viewOf(bytes), 0, args);
+    const isGone = (): boolean => target.isGone?.(sequence) === true;
+    this.serve(replica.options.shard, readShardRequest(args), isGone)
+      .then((reply) => {
+        const parts = packShardReply(reply);
+        const head = Buffer.from(`$${parts.reduce((sum, { length }) => sum + length, 0)}\r\n`);
+        target.rawReply(sequence, Buffer.concat([head, ...parts, Buffer.from("\r\n")]), true);
+        replica.onAnswered();
+      })
+      .catch(this.deps.environment.onFatal);
+  }
+
+  /** Runs a request in a local shard. The reply is `retry` if this node does not lead it. */
+  async serve(id: number, request: ShardRequest, isGone: () => boolean): Promise<ShardReply> {
+    // The caller may be in the middle of applying an entry or of closing a batch.
+    await Promise.resolve();
+    const shard = this.deps.shards.get(id);
+    if (shard === undefined) return RETRY;
+    if (this.#openCount >= limits.searchesOpenMax) return TOO_MANY;
+    this.#openCount++;
+    return new Promise((resolve) => {
+      const search: ShardSearch = new ShardSearch(this, shard, request, isGone, (reply) => {
+        this.#openCount--;
+        this.leave(search);
+        resolve(reply);
+      });
+      this.slices.run(search.turn);
+    });
+  }
+
+  /** Whether a shard is still on this node, and the node is still running. */
+  has(shard: Shard): boolean {
+    return !this.isClosed && this.deps.shards.get(shard.id) === shard;
+  }
+
+  /** Counts a query as running and returns true, or queues it to be woken later. */
+  admit(search: ShardSearch, shard: Shard): boolean {
+    // Views that always overlap would prevent a repair. Waiting is futile if there are other pins.
+    const blocksRepair =
+      shard.valueMaintenance?.awaitsPins === true &&
+      shard.replica.keyspace.store.pins.count <= this.#running.size;
+    if (this.#running.size >= limits.searchesRunningMax || blocksRepair) {
+      failpoints.reached?.("search.queued");
+      this.#queued.add(search);
+      return false;
+    }
+    this.#queued.delete(search);
+    this.#running.add(search);
+    return true;
+  }
+
+  /** Reports that a query has ended, or waits for something else. */
+  leave(search: ShardSearch): void {
+    this.#queued.delete(search);
+    if (this.#running.delete(search)) this.#queued.values().next().value?.wake();
+  }
+
+  definitionOf(json: string): IndexDefinition {
+    let definition = this.#definitions.get(json);
+    if (definition === undefined) {
+      if (this.#definitions.size >= 2 * limits.searchIndexesMax) this.#definitions.clear();
+      definition = JSON.parse(json) as IndexDefinition;
+      this.#definitions.set(json, definition);
+    }
+    return definition;
+  }
+}

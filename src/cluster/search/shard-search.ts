@@ -1,0 +1,267 @@
+// One query on a shard's leader. It waits until the replica has every acknowledged write and the
+// index reflects it, and then evaluates the query as of that instant, in turns.
+import { failpoints } from "../../base/failpoints.ts";
+import { injectedBugs } from "../../base/injected-bugs.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { openTxns } from "../../commands/internal/txn-records.ts";
+import type { ShardState } from "../../replica/apply/applier.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { IndexDefinition } from "../../search/definition.ts";
+import { SearchError, type Steps } from "../../search/documents.ts";
+import type { SearchIndex } from "../../search/index/search-index.ts";
+import { answerShardRequest } from "../../search/shard-requests.ts";
+import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
+import { isTxnLock } from "../../storage/ownership.ts";
+import type { Shard } from "../shard.ts";
+import type { LeaderSearches } from "./leader-searches.ts";
+import { DocumentsLost, PinnedDocuments, TOO_LARGE } from "./pinned-documents.ts";
+import { rangesOf, RETRY, type ShardReply, type ShardRequest } from "./search-format.ts";
+import type { SlotRanges } from "./search-format.ts";
+
+/** No event reports that a client has left or that the leader has changed, so waits also poll. */
+const POLL_MS = 50;
+
+/** The ranges of `Ownership.slots`, which is the same array until the slots change. */
+const knownRanges = new WeakMap<Uint16Array, SlotRanges>();
+
+/** An index that reflects the keyspace at a read time. */
+interface CurrentIndex {
+  readonly index: SearchIndex;
+  readonly nowMs: number;
+}
+
+export class ShardSearch {
+  readonly #host: LeaderSearches;
+  readonly #shard: Shard;
+  readonly #replica: Replica;
+  readonly #state: ShardState;
+  readonly #term: number;
+  readonly #definition: IndexDefinition;
+  readonly #request: ShardRequest;
+  readonly #isGone: () => boolean;
+  readonly #onEnd: (reply: ShardReply) => void;
+  readonly #deadlineMs: number;
+  readonly #steps: Steps<ShardReply> = this.#serve();
+  /** What the query is waiting for, as the end of a sentence. */
+  #awaited: () => string = () => "other queries";
+  /** Null until the query has its instant. */
+  #documents: PinnedDocuments | null = null;
+  #evaluatedSinceMs = Infinity;
+  /** Ends the current wait, if there is one. */
+  wake: () => void = () => {};
+
+  constructor(
+    host: LeaderSearches,
+    shard: Shard,
+    request: ShardRequest,
+    isGone: () => boolean,
+    onEnd: (reply: ShardReply) => void,
+  ) {
+    this.#host = host;
+    this.#shard = shard;
+    this.#replica = shard.replica;
+    this.#state = shard.replica.state;
+    this.#term = shard.replica.term;
+    this.#definition = host.definitionOf(request.definition);
+    this.#request = request;
+    this.#isGone = isGone;
+    this.#onEnd = onEnd;
+    this.#deadlineMs = this.#nowMs + request.timeLeftMs;
+  }
+
+  get #nowMs(): number {
+    return this.#host.deps.environment.clock.monotonicMs();
+  }
+
+  /** Continues the query until `untilMs`, and arranges its next turn. */
+  readonly turn = (untilMs: number): void => {
+    let reply: ShardReply | null;
+    try {
+      reply = this.#interruption() ?? this.#advance(untilMs);
+    } catch (error) {
+      reply = replyToError(error);
+      if (reply === null) return this.#host.deps.environment.onFatal(error);
+    }
+    if (reply === null) return this.#documents?.beforePause();
+    this.#steps.return(reply);
+    this.#documents?.release();
+    this.#onEnd(reply);
+  };
+
+  /** Returns null if the query has paused. */
+  #advance(untilMs: number): ShardReply | null {
+    const { slices, deps } = this.#host;
+    for (let left = limits.searchSliceStepsMax; left > 0; left--) {
+      const { done, value } = this.#steps.next();
+      if (done === true) return value;
+      if (value !== undefined) {
+        value.then(() => slices.run(this.turn)).catch(deps.environment.onFatal);
+        return null;
+      }
+      if (this.#nowMs >= untilMs) break;
+    }
+    failpoints.reached?.("search.paused");
+    slices.runLater(this.turn);
+    return null;
+  }
+
+  /** Returns the reply if the query must not continue. */
+  #interruption(): ShardReply | null {
+    const replica = this.#replica;
+    if (this.#isGone()) {
+      failpoints.reached?.("search.canceled");
+      return RETRY;
+    }
+    const isHere = this.#host.has(this.#shard) && replica.state === this.#state;
+    // A query that has its instant needs only the data, and no longer the leadership.
+    const isValid = this.#documents?.isIntact ?? (replica.serving && replica.term === this.#term);
+    if (!isHere || replica.isStateLost || !isValid) {
+      failpoints.reached?.("search.interrupted");
+      return RETRY;
+    }
+    const nowMs = this.#nowMs;
+    if (nowMs <= this.#deadlineMs) return null;
+    failpoints.reached?.("search.timedOut");
+    // Repeating a query that used most of the time itself would not help.
+    if (nowMs - this.#evaluatedSinceMs > limits.searchMsMax / 2)
+      return failed(`ERR the query took longer than the limit of ${limits.searchMsMax} ms`);
+    return failed(`TRYAGAIN the query timed out after waiting for ${this.#awaited()}`);
+  }
+
+  *#serve(): Steps<ShardReply> {
+    const [shard, definition] = [this.#shard, this.#definition];
+    const { keyspace } = this.#state;
+    if (this.#request.wantsProgress) {
+      const answer = Buffer.alloc(8);
+      answer.writeDoubleLE(shard.indexes.progress(definition));
+      return { status: "answered", slots: [], answer };
+    }
+    const locks = injectedBugs.searchIgnoresLocks ? [] : locksOf(keyspace);
+    const needsQuorum = this.#request.needsQuorum || !this.#replica.readable();
+    if (needsQuorum && !injectedBugs.searchOnDeposedLeader && !(yield* this.#confirmLeader()))
+      return RETRY;
+    if (locks.length > 0) yield* this.#awaitRelease(locks);
+    const { index, nowMs } = yield* this.#awaitIndex();
+    const slots = knownRanges.get(keyspace.ownership.slots) ?? rangesOf(keyspace.ownership.slots);
+    knownRanges.set(keyspace.ownership.slots, slots);
+    this.#documents = new PinnedDocuments(shard, definition, nowMs, (read) => this.#awaitDisk(read));
+    this.#evaluatedSinceMs = this.#nowMs;
+    const { body } = this.#request;
+    const answer = yield* answerShardRequest(definition, body, index.snapshot(), this.#documents);
+    if (answer.length > limits.searchReplyBytesMax) return failed(TOO_LARGE);
+    return { status: "answered", slots, answer };
+  }
+
+  /** Proves, without a lease, that no other leader had acknowledged a write before the query. */
+  *#confirmLeader(): Steps<boolean> {
+    failpoints.reached?.("search.confirming");
+    let isConfirmed = null as boolean | null;
+    this.#replica.confirmLeader((result) => {
+      isConfirmed = result;
+      this.wake();
+    });
+    while (isConfirmed === null) yield this.#wait(() => "a quorum to confirm a shard's leader");
+    return isConfirmed;
+  }
+
+  /**
+   * A transaction is acknowledged before its parts have run, and the target of a migration accepts
+   * writes before the source has given up the slots. Later locks hide only later writes.
+   */
+  *#awaitRelease(locks: readonly string[]): Steps<void> {
+    const { keyspace } = this.#state;
+    const awaited = new Set(locks);
+    while (locksOf(keyspace).some((lock) => awaited.has(lock))) {
+      failpoints.reached?.("search.awaitsLocks");
+      const { releases } = keyspace.ownership;
+      yield this.#wait(
+        () => "a cross-shard transaction or slot migration",
+        () => keyspace.ownership.releases !== releases,
+      );
+    }
+  }
+
+  /** The caller must use the result without yielding. */
+  *#awaitIndex(): Steps<CurrentIndex> {
+    const { indexes } = this.#shard;
+    let isNotified = true;
+    for (;;) {
+      while (!this.#host.admit(this, this.#shard)) yield this.#wait(() => "other queries");
+      const nowMs = this.#readTime();
+      const index = nowMs === null ? null : indexes.current(this.#definition, nowMs);
+      if (index !== null && index !== "behind") {
+        if ("outcome" in index) throw new SearchError(index.error);
+        return { index, nowMs: nowMs! };
+      }
+      this.#host.leave(this);
+      if (index === null) {
+        failpoints.reached?.("search.awaitsClock");
+        const { appliedIndex } = this.#state;
+        const hasApplied = (): boolean => this.#state.appliedIndex > appliedIndex;
+        yield this.#wait(() => "the log, which decides whether keys have expired", hasApplied);
+        continue;
+      }
+      failpoints.reached?.("search.awaitsIndex");
+      if (isNotified) {
+        isNotified = false;
+        indexes.onProgress(() => {
+          isNotified = true;
+          this.wake();
+        });
+      }
+      const percent = (): number => Math.floor(indexes.progress(this.#definition) * 100);
+      yield this.#wait(() => `the index, which is ${percent()}% built in shard ${this.#shard.id}`);
+    }
+  }
+
+  /** Unlike a plain promise, this wait can end at the time limit, which releases the documents. */
+  *#awaitDisk(arrival: Promise<unknown>): Steps<void> {
+    failpoints.reached?.("search.awaitsDisk");
+    let hasArrived = false as boolean;
+    const onArrival = (): void => {
+      hasArrived = true;
+      this.wake();
+    };
+    arrival.then(onArrival, this.#host.deps.environment.onFatal);
+    while (!hasArrived) yield this.#wait(() => "the disk");
+  }
+
+  /** Returns the time by which keys expire for this query, or null if that is not certain yet. */
+  #readTime(): number | null {
+    const replica = this.#replica;
+    const { clock } = replica;
+    if (!this.#state.holdsExpiries) return this.#state.timeMs;
+    const nowMs = Math.max(clock.readMs(), clock.overdueMs);
+    if (clock.needsClockEntry) this.#host.deps.replicas.scheduleIteration(replica);
+    return clock.holdsReads || replica.isExpiryUncertain ? null : nowMs;
+  }
+
+  /** Resolves on `wake`, when an applied entry makes `isOver` true, or after a short time. */
+  #wait(awaited: () => string, isOver: () => boolean = () => false): Promise<void> {
+    const { done, end } = this.#host.deps.applyWaiters.wait(isOver, POLL_MS);
+    this.#awaited = awaited;
+    this.wake = end;
+    return done;
+  }
+}
+
+/** Returns a name for each lock. That of a transaction stays the same if its lock is extended. */
+function locksOf(keyspace: ShardKeyspace): string[] {
+  const { hasLocks, locks } = keyspace.ownership;
+  if (!hasLocks) return [];
+  const migrations = [...locks].flatMap(({ move }) => (isTxnLock(move) ? [] : `${move}`));
+  const txns = openTxns(keyspace).map(({ lock, lockNumber }) => `${lock}:${lockNumber}`);
+  return [...migrations, ...txns];
+}
+
+function failed(error: string): ShardReply {
+  return { status: "failed", error };
+}
+
+/** Returns null for an error that no query or stored data may cause. */
+function replyToError(error: unknown): ShardReply | null {
+  if (error instanceof SearchError) return failed(error.message);
+  if (error instanceof DocumentsLost) return RETRY;
+  return isValueCorruption(error) ? failed(CORRUPT_VALUE_ERROR) : null;
+}
