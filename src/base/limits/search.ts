@@ -9,6 +9,8 @@ export type SearchLimit =
   | "searchRoundKeys"
   | "searchStepsMax"
   | "searchPathWorkMax"
+  | "searchNameBytesMax"
+  | "searchCommandBytesMax"
   | "searchFieldsMax"
   | "searchDefinitionBytesMax"
   | "searchDimensionsMax"
@@ -76,6 +78,18 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "number",
     description: "Work for one JSONPath in one searched document, as for `command-work-max`.",
     whenExceeded: "The document is not indexed, or the query that returns it fails.",
+  },
+  searchNameBytesMax: {
+    value: 512,
+    unit: "bytes",
+    description: "Length of the name or an alias of a search index.",
+    whenExceeded: "The command is rejected.",
+  },
+  searchCommandBytesMax: {
+    value: 512 * KIB,
+    unit: "bytes",
+    description: "Size of a search command, with all its arguments.",
+    whenExceeded: "The command is rejected.",
   },
   searchFieldsMax: {
     value: 128,

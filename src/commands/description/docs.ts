@@ -17,7 +17,7 @@ import {
   keywordKeysAt,
   lastKeyIndex,
 } from "../table.ts";
-import { JSON_MODULE } from "../json/module.ts";
+import { MODULE_OF_GROUP } from "../modules.ts";
 
 /** Flags in the order in which Redis lists them. */
 const FLAG_ORDER: readonly CommandFlag[] = [
@@ -204,8 +204,8 @@ export class CommandDocs {
     } else if (args.count !== 5 || !args.is(2, "FILTERBY")) {
       reply.error(SYNTAX_ERROR);
     } else if (args.is(3, "MODULE")) {
-      const isJson = args.text(4) === JSON_MODULE.name;
-      replyNames(isJson ? this.#table.all.filter(({ group }) => group === "json") : [], reply);
+      const wanted = Object.entries(MODULE_OF_GROUP).find(([, { name }]) => name === args.text(4));
+      replyNames(this.#table.all.filter(({ group }) => group === wanted?.[0]), reply);
     } else if (args.is(3, "ACLCAT")) {
       const wanted = CATEGORIES.find((category) => args.is(4, category.toUpperCase()));
       const belongs = (command: CommandDescription): boolean => {

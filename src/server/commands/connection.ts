@@ -5,7 +5,7 @@ import { DEFAULT_READ_CONSISTENCY } from "../../replica/reads/read-consistency.t
 import { integerArgument } from "../../commands/arguments.ts";
 import { BAD_DATABASE, NOT_AN_INTEGER, wrongArity } from "../../commands/errors.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
-import { JSON_MODULE } from "../../commands/json/module.ts";
+import { MODULES } from "../../commands/modules.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { SessionCommand } from "../core/command-entry.ts";
@@ -131,7 +131,7 @@ function writeHello(session: Session, reply: ReplyWriter): void {
     id: session.id,
     mode: modeOf(session),
     role: isMaster(session) ? "master" : "replica",
-    modules: [JSON_MODULE],
+    modules: MODULES,
     kvorum_version: node.identity.version,
   });
 }

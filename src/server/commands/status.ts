@@ -1,5 +1,5 @@
 // The status commands for operators and tools: INFO, ROLE, TIME, LOLWUT and MODULE LIST.
-import { JSON_MODULE } from "../../commands/json/module.ts";
+import { MODULES } from "../../commands/modules.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { Feature } from "../core/feature.ts";
@@ -100,11 +100,11 @@ const modules = container(
     {
       name: "list",
       flags: ["admin", "noscript"],
-      summary: "Lists ReJSON, whose commands are built in. Other modules cannot be loaded.",
+      summary: "Lists ReJSON and search, which are built in. Other modules cannot be loaded.",
       since: "4.0.0",
       run: (_session, _args, reply) => {
-        reply.array(1);
-        writeMap(reply, JSON_MODULE);
+        reply.array(MODULES.length);
+        for (const each of MODULES) writeMap(reply, each);
       },
     },
   ],

@@ -1,6 +1,6 @@
 // The INFO sections about the process and its clients: server, clients, memory, cpu and modules.
 import { REDIS_VERSION } from "../../base/redis-version.ts";
-import { JSON_MODULE } from "../../commands/json/module.ts";
+import { MODULES } from "../../commands/modules.ts";
 import type { NodeIdentity } from "../node-view.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { Session } from "../core/session.ts";
@@ -176,14 +176,15 @@ export const serverSections: readonly InfoSection[] = [
   summedSection("memory", "Memory", memoryFields),
 ];
 
-const MODULE_LINE =
-  `name=${JSON_MODULE.name},ver=${JSON_MODULE.ver},` +
-  "api=1,filters=0,usedby=[],using=[],options=[]";
+const MODULE_FIELDS = MODULES.map(({ name, ver }): [string, string] => [
+  "module",
+  `name=${name},ver=${ver},api=1,filters=0,usedby=[],using=[],options=[]`,
+]);
 
 /** The sections on CPU time and modules. */
 export const cpuSections: readonly InfoSection[] = [
   summedSection("cpu", "CPU", cpuFields),
-  { name: "modules", title: "Modules", fields: () => [["module", MODULE_LINE]] },
+  { name: "modules", title: "Modules", fields: () => MODULE_FIELDS },
 ];
 
 /** Reports the outside address of a node whose client port or HTTP port is mapped. */

@@ -1,6 +1,7 @@
 // The definitions and aliases of all search indexes, which are stored in the system data. See
 // docs/internals/search.md.
 import { DbError } from "../../../base/errors.ts";
+import type { NodeSearch } from "../../../cluster/search/node-search.ts";
 import type { IndexDefinition } from "../../../search/definition.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -28,8 +29,8 @@ export interface CatalogChange {
 export class IndexCatalog implements FeaturePart {
   /** Sorted by name. */
   all: readonly NamedIndex[] = [];
-  /** Called when {@link all} has changed. */
-  onChange: () => void = () => {};
+  /** The indexes of this node's replicas. Null in a server without a cluster node. */
+  local: NodeSearch | null = null;
   readonly #server: RespServer;
   /** Settles when the most recently queued change has finished. */
   #last: Promise<unknown> = Promise.resolve();
@@ -82,6 +83,15 @@ export class IndexCatalog implements FeaturePart {
       .map(([name, text]) =>
         changed.has(name) ? (JSON.parse(text) as NamedIndex) : known.get(name)!,
       );
-    this.onChange();
+    this.#updateLocal();
+  }
+
+  attach(local: NodeSearch): void {
+    this.local = local;
+    this.#updateLocal();
+  }
+
+  #updateLocal(): void {
+    this.local?.setDefinitions(this.all.map(({ definition }) => definition));
   }
 }

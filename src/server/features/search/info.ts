@@ -138,7 +138,7 @@ function settings(): [name: string, value: string][] {
     MAXPREFIXEXPANSIONS: `${limits.searchExpansionsMax}`,
     MAXSEARCHRESULTS: `${limits.searchRowsMax}`,
     ON_TIMEOUT: "fail",
-    TIMEOUT: `${limits.searchQueryMsMax}`,
+    TIMEOUT: `${limits.searchMsMax}`,
   });
 }
 

@@ -1,0 +1,121 @@
+// FT.SEARCH and its replies in both protocols.
+import { viewOf } from "../../../base/bytes.ts";
+import { formatScore } from "../../../commands/sorted-sets/scores.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { ReplyWriter } from "../../../resp/reply-writer.ts";
+import type { Steps } from "../../../search/documents.ts";
+import type { Hit, ShardHits, SortKey } from "../../../search/query.ts";
+import { parseSearch, type SearchRequest } from "../../../search/syntax/search-syntax.ts";
+import { family, writeBytes } from "../../commands/family.ts";
+import type { SessionCommand } from "../../core/command-entry.ts";
+import type { LateReply } from "../../core/deferred-replies.ts";
+import type { Session } from "../../core/session.ts";
+import {
+  encodeReply,
+  fetchHits,
+  findIndex,
+  READS_INDEX,
+  searchCommand,
+  wordsOf,
+} from "./run-query.ts";
+
+type ReturnedField = readonly [name: string, value: Uint8Array];
+
+/** The significant digits of a distance, as in Redis. */
+const DISTANCE_DIGITS = 12;
+/** A hash can have very many fields, so a row is also written in steps. */
+const FIELDS_PER_STEP = 256;
+
+async function search(session: Session, args: Args): Promise<LateReply> {
+  const [index, words] = [findIndex(session, args), wordsOf(args, 2)];
+  const request = parseSearch(words, index.definition);
+  const found = await fetchHits(session, index, "search", words, request.shardQuery);
+  return encodeReply(session, (reply) => writeResults(request, found, reply));
+}
+
+function* writeResults(request: SearchRequest, found: ShardHits, reply: ReplyWriter): Steps<void> {
+  const { offset, limit, hasContent, withScores, withSortKeys } = request;
+  const hits = found.hits.slice(offset, offset + limit);
+  const parts = 1 + Number(withScores) + Number(withSortKeys) + Number(hasContent);
+  const isResp3 = reply.protocol === 3;
+  const label = (name: string): void => (isResp3 ? reply.simple(name) : undefined);
+  const emptyList = (name: string): void => {
+    if (!isResp3) return;
+    reply.simple(name);
+    reply.array(0);
+  };
+  if (isResp3) reply.map(5);
+  else reply.array(1 + hits.length * parts);
+  emptyList("attributes");
+  label("format");
+  label("STRING");
+  label("results");
+  if (isResp3) reply.array(hits.length);
+  else reply.integer(found.total);
+  for (const hit of hits) {
+    if (isResp3) reply.map(parts + 1);
+    label("id");
+    writeBytes(hit.key, reply);
+    if (withScores) {
+      label("score");
+      reply.double(formatScore(hit.score));
+    }
+    if (withSortKeys) {
+      label("sortkey");
+      writeSortKey(hit.sortKey, reply);
+    }
+    if (hasContent) {
+      label("extra_attributes");
+      yield* writeFields(fieldsOf(request, hit), reply);
+    }
+    emptyList("values");
+    yield;
+  }
+  label("total_results");
+  if (isResp3) reply.integer(found.total);
+  emptyList("warning");
+}
+
+function writeSortKey(sortKey: SortKey, reply: ReplyWriter): void {
+  if (sortKey === null) reply.nil();
+  else writeBytes(typeof sortKey === "number" ? `#${formatScore(sortKey)}` : `$${sortKey}`, reply);
+}
+
+/** A distance hides a stored field with the same name. */
+function fieldsOf({ returned }: SearchRequest, hit: Hit): readonly ReturnedField[] {
+  const distances = hit.distances.map(([alias, distance]): ReturnedField => {
+    return [alias, Buffer.from(formatScore(Number(distance.toPrecision(DISTANCE_DIGITS))))];
+  });
+  if (returned === null && distances.length === 0) return hit.fields;
+  const stored = hit.fields.filter(([name]) => distances.every(([alias]) => alias !== name));
+  if (returned === null) return [...distances, ...stored];
+  const values = new Map([...distances, ...stored]);
+  return returned.flatMap((name) => (values.has(name) ? [[name, values.get(name)!] as const] : []));
+}
+
+function* writeFields(fields: readonly ReturnedField[], reply: ReplyWriter): Steps<void> {
+  reply.map(fields.length);
+  let written = 0;
+  for (const [name, value] of fields) {
+    writeBytes(name, reply);
+    reply.bulk(value, viewOf(value), 0, value.length);
+    if (++written % FIELDS_PER_STEP === 0) yield;
+  }
+}
+
+export const searchCommands: readonly SessionCommand[] = family("search", [
+  {
+    ...READS_INDEX,
+    name: "ft.search",
+    summary: "Returns the number of documents that match a query, and the first of them.",
+    syntax:
+      "index query [NOCONTENT] [VERBATIM] [WITHSCORES] [WITHSORTKEYS] " +
+      "[INKEYS count:integer name [name ...]] [INFIELDS count:integer field [field ...]] " +
+      "[RETURN count:integer field [field ...]] [SLOP slop:integer] [INORDER] [SCORER scorer] " +
+      "[SORTBY field [order=ASC|DESC]] [LIMIT offset:integer count:integer] " +
+      "[PARAMS count:integer name value [name value ...]] [DIALECT dialect:integer]",
+    complexity: "O(N) where N is the number of documents in the index",
+    since: "8.0.0",
+    run: searchCommand(search),
+  },
+]);
