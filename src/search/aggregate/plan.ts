@@ -67,15 +67,17 @@ export interface AggregateRequest {
 function withSortLimits(steps: readonly Clause[]): Clause[] {
   const result: Clause[] = [];
   for (const [at, step] of steps.entries()) {
+    const last = (kind: Clause["kind"]): number =>
+      result.findLastIndex((each) => each.kind === kind);
+    if (step.kind === "sort" && last("sort") > last("group")) {
+      throw new SearchError(
+        "Multiple SORTBY steps are not allowed. Sort multiple fields in a single step",
+      );
+    }
     result.push(step);
     if (step.kind !== "sort") continue;
-    const start = result.findLastIndex(
-      ({ kind }, place) => kind === "group" || (kind === "sort" && place < result.length - 1),
-    );
-    const earlier = result.findLastIndex(({ kind }) => kind === "limit");
-    const next = steps.slice(at + 1).find(({ kind }) => kind !== "apply" && kind !== "filter");
-    if (earlier > start && result[start]?.kind !== "sort")
-      result.push(...result.splice(earlier, 1));
+    const next = steps.slice(at + 1).find(({ kind }) => kind === "group" || kind === "limit");
+    if (last("limit") > last("group")) result.push(...result.splice(last("limit"), 1));
     else if (next?.kind !== "limit") {
       result.push({ kind: "limit", offset: 0, count: step.max || SORTED_ROWS });
     }

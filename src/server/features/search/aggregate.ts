@@ -1,0 +1,199 @@
+// `FT.AGGREGATE` and `FT.CURSOR`.
+import { limits } from "../../../base/limits/limits.ts";
+import type { Args } from "../../../resp/args.ts";
+import type { ReplyWriter } from "../../../resp/reply-writer.ts";
+import { parseAggregate } from "../../../search/aggregate/aggregate-syntax.ts";
+import { detachRows, runPipeline } from "../../../search/aggregate/pipeline.ts";
+import { isList, numberText, type Row, scalarsOf } from "../../../search/aggregate/values.ts";
+import { SearchError, type Steps } from "../../../search/documents.ts";
+import { unsupported, WordReader } from "../../../search/syntax/word-reader.ts";
+import { container, family, writeBytes } from "../../commands/family.ts";
+import type { SessionCommand } from "../../core/command-entry.ts";
+import type { LateReply } from "../../core/deferred-replies.ts";
+import type { Session } from "../../core/session.ts";
+import { type Cursor, Cursors } from "./cursors.ts";
+import {
+  encodeReply,
+  fetchHits,
+  findIndex,
+  READS_INDEX,
+  runSteps,
+  searchCommand,
+  wordsOf,
+} from "./run-query.ts";
+
+const CURSOR_SCOPE = "a cursor belongs to one node, user and index, and expires when it is idle";
+
+function* writeRow(row: Row, reply: ReplyWriter): Steps<void> {
+  reply.map(row.size);
+  let count = 0;
+  for (const [name, value] of row) {
+    writeBytes(name, reply);
+    if (isList(value)) reply.array(value.length);
+    for (const each of scalarsOf(value)) {
+      if (each === null) reply.nil();
+      else writeBytes(typeof each === "number" ? numberText(each) : each, reply);
+      if (++count % 64 === 0 || (typeof each === "string" && each.length > 4096)) yield;
+    }
+  }
+}
+
+function* writeRows(total: number, rows: readonly Row[], reply: ReplyWriter): Steps<void> {
+  const isResp3 = reply.protocol === 3;
+  if (isResp3) {
+    reply.map(5);
+    reply.simple("attributes");
+    reply.array(0);
+    reply.simple("format");
+    reply.simple("STRING");
+    reply.simple("results");
+    reply.array(rows.length);
+  } else {
+    reply.array(1 + rows.length);
+    reply.integer(total);
+  }
+  for (const row of rows) {
+    if (isResp3) {
+      reply.map(2);
+      reply.simple("extra_attributes");
+    }
+    yield* writeRow(row, reply);
+    if (isResp3) {
+      reply.simple("values");
+      reply.array(0);
+    }
+    yield;
+  }
+  if (!isResp3) return;
+  reply.simple("total_results");
+  reply.integer(total);
+  reply.simple("warning");
+  reply.array(0);
+}
+
+/**
+ * Replies with the next page. As in Redis, only a page that is not full ends the cursor.
+ *
+ * @param total The count in the reply. The default is the size of the page.
+ */
+async function readPage(
+  session: Session,
+  id: number,
+  cursor: Cursor,
+  total?: number,
+): Promise<LateReply> {
+  const cursors = session.server.get(Cursors);
+  const rows = cursor.rows.slice(cursor.position, cursor.position + cursor.count);
+  const isLast = rows.length < cursor.count;
+  cursor.position += rows.length;
+  if (isLast) cursors.close(id);
+  try {
+    return await encodeReply(session, function* (reply) {
+      reply.array(2);
+      yield* writeRows(total ?? rows.length, rows, reply);
+      reply.integer(isLast ? 0 : id);
+    });
+  } catch (error) {
+    // Otherwise, the next read would skip these rows.
+    cursors.close(id);
+    throw error;
+  }
+}
+
+async function aggregate(session: Session, args: Args): Promise<LateReply> {
+  const index = findIndex(session, args);
+  const { name, incarnation } = session.state.user;
+  const words = wordsOf(args, 2);
+  const request = parseAggregate(words, index.definition);
+  const hits = await fetchHits(session, index, "aggregate", words, request.shardQuery);
+  const result = await runSteps(session, runPipeline(request, hits));
+  const { rows } = result;
+  // In RESP2, Redis writes the count as soon as it has the first row.
+  const total =
+    request.hasTotal || session.protocol === 3 ? result.total : Math.min(1, result.total);
+  if (request.cursor === null) {
+    if (rows.length > limits.searchRowsMax) {
+      const most = limits.searchRowsMax;
+      throw new SearchError(`ERR the result has more than ${most} rows; use LIMIT or WITHCURSOR`);
+    }
+    return encodeReply(session, (reply) => writeRows(total, rows, reply));
+  }
+  const fitsPage = rows.length < request.cursor.count;
+  const bytes = fitsPage ? 0 : await runSteps(session, detachRows(rows));
+  const cursor = {
+    ...request.cursor,
+    indexId: index.id,
+    user: { name, incarnation },
+    rows,
+    bytes,
+    position: 0,
+  };
+  return readPage(session, fitsPage ? 0 : session.server.get(Cursors).open(cursor), cursor, total);
+}
+
+function findCursor(session: Session, args: Args, missing: string): [id: number, cursor: Cursor] {
+  const index = findIndex(session, args, 2);
+  if (!/^\d{1,20}$/.test(args.text(3))) throw new SearchError("Bad cursor ID");
+  const id = Number(args.text(3));
+  const cursor = session.server.get(Cursors).use(id, session.state.user, index.id);
+  if (cursor === null) throw new SearchError(`${missing}, id: ${args.text(3)} (${CURSOR_SCOPE})`);
+  return [id, cursor];
+}
+
+async function readCursor(session: Session, args: Args): Promise<LateReply> {
+  const reader = new WordReader(wordsOf(args, 4));
+  const count = reader.accept("COUNT") ? reader.integer("COUNT", 0, limits.searchRowsMax) : 0;
+  if (!reader.isDone) throw unsupported(`the argument '${reader.next("READ")}' of FT.CURSOR READ`);
+  const [id, cursor] = findCursor(session, args, "Cursor not found");
+  if (count > 0) cursor.count = count;
+  return readPage(session, id, cursor);
+}
+
+async function deleteCursor(session: Session, args: Args): Promise<LateReply> {
+  const [id] = findCursor(session, args, "Cursor does not exist");
+  session.server.get(Cursors).close(id);
+  return (reply) => reply.ok();
+}
+
+const SINCE = "8.0.0";
+
+export const aggregateCommands: readonly SessionCommand[] = [
+  ...family("search", [
+    {
+      ...READS_INDEX,
+      name: "ft.aggregate",
+      summary: "Groups, transforms and sorts the documents that match a query.",
+      syntax: "index query [option ...]",
+      complexity: "O(N log N) where N is the number of matches",
+      since: SINCE,
+      run: searchCommand(aggregate),
+    },
+  ]),
+  ...container(
+    {
+      name: "ft.cursor",
+      group: "search",
+      summary: "A container for the cursors of FT.AGGREGATE.",
+      since: SINCE,
+    },
+    [
+      {
+        ...READS_INDEX,
+        name: "read",
+        summary: "Returns the next rows of a cursor.",
+        syntax: "index cursor:integer [COUNT count:integer]",
+        complexity: "O(N) where N is the number of rows returned",
+        since: SINCE,
+        run: searchCommand(readCursor),
+      },
+      {
+        ...READS_INDEX,
+        name: "del",
+        summary: "Deletes a cursor.",
+        syntax: "index cursor:integer",
+        since: SINCE,
+        run: searchCommand(deleteCursor),
+      },
+    ],
+  ),
+];
