@@ -53,6 +53,8 @@ export const injectedBugs = {
   searchSlotsNotChecked: false,
   /** A search returns documents as they are when it reads them, and not when it matched them. */
   searchReadsLaterDocuments: false,
+  /** A search is answered from an index that is still being built. */
+  searchAnswersWhileBuilding: false,
   /** A leader without a lease answers a search, and no quorum confirms it. */
   searchOnDeposedLeader: false,
   /** A forwarded write that is resent is applied again. */

@@ -1,5 +1,6 @@
 // The search indexes of one replica. It connects their indexers to the replica's current database,
 // and tells queries whether an index is current. See docs/internals/search.md.
+import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { type Failure, notExecuted } from "../../replica/outcome.ts";
@@ -99,6 +100,7 @@ export class ShardIndexes implements ChangeObserver {
       this.#search.schedule(this);
     }
     if (this.#abandoned.has(id)) return notExecuted(TOO_LARGE);
+    if (injectedBugs.searchAnswersWhileBuilding && indexer.isScanning) return indexer.index;
     if (!indexer.isCurrent) {
       if (!this.#awaited.has(indexer)) this.#awaited.set(indexer, startMs);
       return "behind";
