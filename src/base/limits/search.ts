@@ -15,6 +15,8 @@ export type SearchLimit =
   | "searchDefinitionBytesMax"
   | "searchDimensionsMax"
   | "searchVectorNumbersMax"
+  | "searchDocumentBytesMax"
+  | "searchSegmentRowsMax"
   | "searchRowsMax"
   | "searchMsMax"
   | "searchReplyBytesMax"
@@ -114,6 +116,20 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "number",
     description: "Numbers in all vectors that a JSONPath selects in one document.",
     whenExceeded: "The document is not indexed, and `FT.INFO` counts it as a failure.",
+  },
+  searchDocumentBytesMax: {
+    value: 1 * MIB,
+    unit: "bytes",
+    description: "The values of one document that a search index reads, apart from vectors.",
+    whenExceeded: "The write succeeds, but no query finds the document. `FT.INFO` counts it.",
+  },
+  searchSegmentRowsMax: {
+    value: 65_536,
+    unit: "number",
+    description: "Documents in one segment of a search index.",
+    whenExceeded: "A new segment begins.",
+    simulatedRange: [4, 256],
+    isInternal: true,
   },
   searchRowsMax: {
     value: 10_000,

@@ -1,0 +1,46 @@
+// Reads the fields that a query returns from a document.
+import { Buffer } from "node:buffer";
+import type { JsonDocument, Steps, StoredDocument } from "../documents.ts";
+import { jsonString } from "../index/field-values.ts";
+import type { Meter } from "../index/stepwise.ts";
+import type { Hit, ShardQuery } from "../query.ts";
+
+/** Returns the names and values. A field that the document lacks is left out. */
+export function* loadFields(
+  { loadsAll, load, loadsArrays }: ShardQuery,
+  document: StoredDocument,
+  meter: Meter,
+): Steps<Hit["fields"]> {
+  const isHash = document.on === "HASH";
+  const fields = loadsAll && isHash ? yield* document.entries() : [];
+  const names = new Set<string>();
+  for (const [name, value] of fields) {
+    if (load.length > 0) names.add(name);
+    if (meter.spend(20 + (value.length >> 4))) yield;
+  }
+  for (const { path, name } of loadsAll && !isHash ? [{ path: "$", name: "$" }, ...load] : load) {
+    if (names.has(name)) continue;
+    const value = isHash ? document.get(path) : jsonValue(document, path, loadsArrays);
+    if (value !== null) {
+      names.add(name);
+      fields.push([name, value]);
+    }
+    if (meter.spend(100 + ((value?.length ?? 0) >> (isHash ? 4 : 0)))) yield;
+  }
+  return fields;
+}
+
+function jsonValue(document: JsonDocument, path: string, isArray: boolean): Uint8Array | null {
+  const values = document.select(path);
+  const [first] = values;
+  if (first === undefined) return null;
+  if (isArray) {
+    const parts = values.flatMap((value, at) => [Buffer.from(at === 0 ? "[" : ","), value]);
+    return Buffer.concat([...parts, Buffer.from("]")]);
+  }
+  if (path === "$") return first;
+  // Redis returns a string without its quotes, and a Boolean as a number.
+  const letter = String.fromCharCode(first[0]!);
+  if (letter === "t" || letter === "f") return Buffer.from(letter === "t" ? "1" : "0");
+  return letter === "n" ? null : (jsonString(first) ?? first);
+}

@@ -1,0 +1,50 @@
+// Defines the order of hits, and merges the hits of all shards.
+import type { Steps } from "../documents.ts";
+import { ascending, type Compare, merged, Meter, sorted } from "../index/stepwise.ts";
+import type { Hit, Order, ShardHits, ShardQuery, SortKey } from "../query.ts";
+
+/** What decides the order of a hit. */
+export type Ranked = Pick<Hit, "key" | "score" | "sortKey">;
+
+/** Compares a score and a sort key with those of a hit. It returns 0 if the keys must decide. */
+export function compareValues(
+  order: Order,
+  score: number,
+  sortKey: SortKey,
+  other: Ranked,
+): number {
+  if (order.by === "score") return ascending(other.score, score);
+  if (!("isDescending" in order) || sortKey === other.sortKey) return 0;
+  if (sortKey === null || other.sortKey === null) return sortKey === null ? 1 : -1;
+  return order.isDescending ? ascending(other.sortKey, sortKey) : ascending(sortKey, other.sortKey);
+}
+
+/** Returns the comparison for an order. */
+export function comparing(order: Order): Compare<Ranked> {
+  return (left, right) =>
+    compareValues(order, left.score, left.sortKey, right) || ascending(left.key, right.key);
+}
+
+/** Returns the total and the first `count` hits of all shards, in their final order. */
+export function* mergeHits(
+  { query: { nearest }, order, count }: ShardQuery,
+  all: readonly ShardHits[],
+): Steps<ShardHits> {
+  const meter = new Meter();
+  const total = all.reduce((sum, shard) => sum + shard.total, 0);
+  const lists = all.map((shard) => shard.hits);
+  if (nearest === null) {
+    return { total, hits: yield* merged<Hit>(lists, comparing(order), count, meter) };
+  }
+  const byDistance: Compare<Hit> = (left, right) =>
+    ascending(left.distances[0]![1], right.distances[0]![1]) || ascending(left.key, right.key);
+  const matches = yield* merged(lists, byDistance, nearest.k, meter);
+  let hits = yield* sorted<Hit>(matches, comparing(order), count, meter);
+  // Shards send the distance even if it has no alias.
+  if (nearest.alias === null) {
+    hits = hits.map(({ key, score, sortKey, distances, fields }) => {
+      return { key, score, sortKey, distances: distances.slice(1), fields };
+    });
+  }
+  return { total: Math.min(total, nearest.k), hits };
+}

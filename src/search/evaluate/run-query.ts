@@ -1,0 +1,245 @@
+// Runs a query on the snapshot of one shard: filters, scores, selects the first hits, and loads them.
+import type { VectorField } from "../definition.ts";
+import type { DocumentSource, Steps } from "../documents.ts";
+import { firstText } from "../index/field-values.ts";
+import { addRow, countRows, nextRow, type RowSet } from "../index/row-sets.ts";
+import type { IndexSnapshot } from "../index/search-index.ts";
+import { merged, Meter, sorted } from "../index/stepwise.ts";
+import type { Hit, Query, ShardHits, ShardQuery, SortKey, TermCounts } from "../query.ts";
+import { nearest as nearestVectors, type ScanPart } from "../vectors/vector-scan.ts";
+import { loadFields } from "./load-fields.ts";
+import { compareValues, comparing, type Ranked } from "./merge-hits.ts";
+import { hasScoredWords, SegmentScores } from "./scores.ts";
+import { SegmentFilter } from "./segment-filter.ts";
+import { checkExpansions, EXPANDED, SegmentTerms } from "./segment-terms.ts";
+import { countInSegments, isPattern, termNodesOf } from "./term-counts.ts";
+
+/** The fewest candidates that are collected before they are sorted. */
+const PENDING_MIN = 32;
+const NO_COUNTS: TermCounts = { documents: 0, words: 0, terms: new Map() };
+
+interface Candidate extends Ranked {
+  readonly filter: SegmentFilter;
+  readonly row: number;
+  /** The distance from the probe of `nearest`. */
+  readonly distance: number | null;
+}
+
+/** Whether the result depends on the term counts of all shards. */
+export function needsTermCounts({ query: { filter }, scorer }: ShardQuery): boolean {
+  const usesRarity = scorer !== null && scorer !== "DISMAX" && scorer !== "DOCSCORE";
+  return (usesRarity && hasScoredWords(filter)) || termNodesOf(filter).some(isPattern);
+}
+
+/** Counts the terms of a query in one shard. */
+export function countTerms(snapshot: IndexSnapshot, query: Query): Steps<TermCounts> {
+  const meter = new Meter();
+  const segments = snapshot.views.map((view) => new SegmentTerms(view, meter));
+  return countInSegments(snapshot, segments, query.filter);
+}
+
+/** Adds the counts of all shards, and throws if patterns match too many terms. */
+export function sumTermCounts(all: readonly TermCounts[]): TermCounts {
+  const sum = { documents: 0, words: 0, terms: new Map<string, number>() };
+  let expansions = 0;
+  for (const { documents, words, terms } of all) {
+    sum.documents += documents;
+    sum.words += words;
+    for (const [name, count] of terms) {
+      const before = sum.terms.get(name);
+      if (before === undefined && name.startsWith(EXPANDED)) checkExpansions(++expansions);
+      sum.terms.set(name, (before ?? 0) + count);
+    }
+  }
+  return sum;
+}
+
+/** Returns a shard's hits, for `mergeHits`. `counts` is null if no other shard's are needed. */
+export function* runQuery(
+  snapshot: IndexSnapshot,
+  shardQuery: ShardQuery,
+  counts: TermCounts | null,
+  documents: DocumentSource,
+): Steps<ShardHits> {
+  const { filter, nearest } = shardQuery.query;
+  const meter = new Meter();
+  const segments = snapshot.views.map((view) => new SegmentTerms(view, meter));
+  const allCounts =
+    counts ??
+    (needsTermCounts(shardQuery) ? yield* countInSegments(snapshot, segments, filter) : NO_COUNTS);
+  const run = new QueryRun(snapshot, shardQuery, allCounts, documents, meter);
+  const filters = segments.map((terms) => new SegmentFilter(terms, documents));
+  const candidates =
+    nearest === null ? yield* run.findFirst(filters) : yield* run.findNearest(filters, nearest);
+  const hits: Hit[] = [];
+  for (const candidate of candidates) hits.push(yield* run.load(candidate));
+  return { total: run.total, hits };
+}
+
+class QueryRun {
+  total = 0;
+  readonly #snapshot: IndexSnapshot;
+  readonly #request: ShardQuery;
+  readonly #counts: TermCounts;
+  readonly #documents: DocumentSource;
+  readonly #meter: Meter;
+  /** Whether sort keys are only in the documents. */
+  readonly #sortsByDocument: boolean;
+  /** The first hits so far, and candidates that may displace some of them. */
+  #best: readonly Candidate[] = [];
+  #pending: Candidate[] = [];
+
+  constructor(
+    snapshot: IndexSnapshot,
+    request: ShardQuery,
+    counts: TermCounts,
+    documents: DocumentSource,
+    meter: Meter,
+  ) {
+    this.#snapshot = snapshot;
+    this.#request = request;
+    this.#counts = counts;
+    this.#documents = documents;
+    this.#meter = meter;
+    const { order } = request;
+    const field = order.by === "field" ? snapshot.definition.fields[order.field]! : null;
+    this.#sortsByDocument =
+      field !== null && !field.isSortable && !(field.type === "NUMERIC" && field.isIndexed);
+  }
+
+  *findFirst(filters: readonly SegmentFilter[]): Steps<readonly Candidate[]> {
+    const { query, count } = this.#request;
+    for (const filter of filters) {
+      const rows = yield* filter.match(query.filter, filter.terms.view.rows);
+      const matches = countRows(rows);
+      this.total += matches;
+      if (matches === 0 || count === 0) continue;
+      const scores = yield* this.#score(filter, rows);
+      for (let row = nextRow(rows, 0); row >= 0; row = nextRow(rows, row + 1)) {
+        const sortKey = this.#sortsByDocument
+          ? yield* this.#readSortKey(filter.terms.view.segment.keyOf(row))
+          : this.#sortKeyOf(filter, row, null);
+        const isKept = this.#offer(filter, row, this.#scoreOf(scores, row), sortKey);
+        if (this.#pending.length >= Math.max(PENDING_MIN, count)) yield* this.#sortPending();
+        const textCost = typeof sortKey === "string" ? 20 + (sortKey.length >> 4) : 0;
+        if (this.#meter.spend((isKept ? 40 : 6) + textCost)) yield;
+      }
+    }
+    yield* this.#sortPending();
+    return this.#best;
+  }
+
+  *findNearest(
+    filters: readonly SegmentFilter[],
+    probe: NonNullable<Query["nearest"]>,
+  ): Steps<readonly Candidate[]> {
+    const { query, order, count } = this.#request;
+    const parts: (ScanPart & { filter: SegmentFilter })[] = [];
+    for (const filter of filters) {
+      const rows = yield* filter.match(query.filter, filter.terms.view.rows);
+      const part = yield* filter.vectorPart(probe.field, rows);
+      if (part === null) continue;
+      parts.push({ ...part, filter });
+      this.total = Math.min(probe.k, this.total + countRows(part.rows));
+    }
+    const isByDistance = order.by === "distance" && order.alias === probe.alias;
+    const k = Math.min(
+      this.total,
+      count === 0 || (isByDistance && !order.isDescending) ? count : probe.k,
+    );
+    if (k === 0) return [];
+    const field = this.#snapshot.definition.fields[probe.field] as VectorField;
+    const neighbors = yield* nearestVectors(field, probe.vector, k, parts, this.#documents);
+    const chosen = new Map<number, RowSet>();
+    for (const { part, row } of neighbors) {
+      if (!chosen.has(part)) chosen.set(part, new Uint32Array(parts[part]!.rows.length));
+      addRow(chosen.get(part)!, row);
+    }
+    const scores = new Map<number, SegmentScores | null>();
+    for (const [part, rows] of chosen)
+      scores.set(part, yield* this.#score(parts[part]!.filter, rows));
+    const candidates: Candidate[] = [];
+    for (const { part, row, key, distance } of neighbors) {
+      const { filter } = parts[part]!;
+      const sortKey = this.#sortsByDocument
+        ? yield* this.#readSortKey(key)
+        : this.#sortKeyOf(filter, row, isByDistance ? distance : null);
+      const score = this.#scoreOf(scores.get(part)!, row);
+      candidates.push({ key, score, sortKey, filter, row, distance });
+      if (this.#meter.spend(60)) yield;
+    }
+    return candidates;
+  }
+
+  *load({ key, score, sortKey, filter, row, distance }: Candidate): Steps<Hit> {
+    const request = this.#request;
+    const distances: [string, number][] = [];
+    for (const [alias, byRow] of filter.distances) {
+      if (byRow.has(row)) distances.push([alias, byRow.get(row)!]);
+    }
+    distances.sort(([left], [right]) => (left < right ? -1 : 1));
+    if (distance !== null) distances.unshift([request.query.nearest!.alias ?? "", distance]);
+    const isLoaded = request.loadsAll || request.load.length > 0;
+    if (this.#meter.spend(isLoaded ? 300 : 30)) yield;
+    const fields = isLoaded
+      ? yield* loadFields(request, yield* this.#documents.load(key), this.#meter)
+      : [];
+    return { key, score, sortKey, distances, fields };
+  }
+
+  *#score(filter: SegmentFilter, rows: RowSet): Steps<SegmentScores | null> {
+    const { scorer, query } = this.#request;
+    if (scorer === null || scorer === "DOCSCORE" || !hasScoredWords(query.filter)) return null;
+    const scores = new SegmentScores(filter, scorer, this.#counts, rows);
+    yield* scores.compute(query.filter);
+    return scores;
+  }
+
+  #scoreOf(scores: SegmentScores | null, row: number): number {
+    const { scorer } = this.#request;
+    const factor = scorer === "DISMAX" ? 1 : this.#snapshot.definition.score;
+    if (scores === null) return scorer === "DOCSCORE" ? factor : 0;
+    // Extreme weights can give NaN, which has no order.
+    return scores.scoreOf(row) * factor || 0;
+  }
+
+  #sortKeyOf(filter: SegmentFilter, row: number, distance: number | null): SortKey {
+    const { order } = this.#request;
+    if (order.by === "field") return filter.terms.view.segment.sortKeyOf(row, order.field);
+    if (order.by !== "distance") return null;
+    return distance ?? filter.distances.get(order.alias)?.get(row) ?? null;
+  }
+
+  *#readSortKey(key: string): Steps<SortKey> {
+    const { order } = this.#request;
+    const field = order.by === "field" ? this.#snapshot.definition.fields[order.field]! : null;
+    if (field === null || field.type === "VECTOR") return null;
+    const text = firstText(field, yield* this.#documents.load(key));
+    if (this.#meter.spend(300)) yield;
+    if (text === null || field.type !== "NUMERIC") return text;
+    return Number.isNaN(Number(text)) ? null : Number(text);
+  }
+
+  /** Keeps a match unless enough better ones are known. Most matches need no object or string. */
+  #offer(filter: SegmentFilter, row: number, score: number, sortKey: SortKey): boolean {
+    const { order, count } = this.#request;
+    const { segment } = filter.terms.view;
+    if (this.#best.length === count) {
+      const last = this.#best[count - 1]!;
+      const sign = compareValues(order, score, sortKey, last);
+      if (sign > 0 || (sign === 0 && segment.keys.isAfter(segment.keyTermOf(row), last.key))) {
+        return false;
+      }
+    }
+    this.#pending.push({ key: segment.keyOf(row), score, sortKey, filter, row, distance: null });
+    return true;
+  }
+
+  *#sortPending(): Steps<void> {
+    const { order, count } = this.#request;
+    const compare = comparing(order);
+    const fresh = yield* sorted<Candidate>(this.#pending, compare, count, this.#meter);
+    this.#best = yield* merged<Candidate>([this.#best, fresh], compare, count, this.#meter);
+    this.#pending = [];
+  }
+}

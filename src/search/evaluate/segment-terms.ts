@@ -1,0 +1,208 @@
+// Finds the terms of one segment that the words, tags and patterns of a query stand for.
+import { Buffer } from "node:buffer";
+import { equalBytes } from "../../base/bytes.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { SearchError, type Steps } from "../documents.ts";
+import type { SegmentView } from "../index/live-rows.ts";
+import { addRow, countRows, hasRow, type RowSet } from "../index/row-sets.ts";
+import { STEM, WORD } from "../index/segment.ts";
+import { ascending, type Meter, sorted } from "../index/stepwise.ts";
+import { NO_TERM, OccurrenceReader, type TermTable } from "../index/term-table.ts";
+import type { Match, QueryNode, TextFields } from "../query.ts";
+import { isNear, matchesWildcard } from "../text/patterns.ts";
+import { foldCase, stemOf } from "../text/words.ts";
+
+export type TermNode = Extract<QueryNode, { kind: "word" | "fuzzy" | "tags" }>;
+
+/** The names of the terms that patterns match start with this. */
+export const EXPANDED = "*";
+
+/** What is scored as one term: a word, a tag, or all inflections of a stem. */
+export interface TermGroup {
+  /** The name in `TermCounts`. */
+  readonly name: string;
+  /** In the order of their texts, so that sums are rounded alike in every segment. */
+  readonly terms: readonly number[];
+  /** A flag for each field in which an occurrence counts, or null for all. */
+  readonly fields: Uint8Array | null;
+}
+
+/** Throws if the patterns of a query match too many terms. */
+export function checkExpansions(count: number): void {
+  if (count <= limits.searchExpansionsMax) return;
+  throw new SearchError(
+    `ERR the patterns of the query match more than ${limits.searchExpansionsMax} terms`,
+  );
+}
+
+export class SegmentTerms {
+  readonly view: SegmentView;
+  readonly meter: Meter;
+  readonly #table: TermTable;
+  readonly #groups = new Map<TermNode, readonly TermGroup[]>();
+
+  constructor(view: SegmentView, meter: Meter) {
+    this.view = view;
+    this.meter = meter;
+    this.#table = view.segment.terms;
+  }
+
+  find(kind: number, text: string): number {
+    return this.#table.find(kind, Buffer.from(text, "latin1"), text.length);
+  }
+
+  /** Returns the groups of a node, in an order that does not depend on the segment. */
+  *groupsOf(node: TermNode): Steps<readonly TermGroup[]> {
+    let groups = this.#groups.get(node);
+    if (groups === undefined) {
+      groups = node.kind === "tags" ? yield* this.#tagGroups(node) : yield* this.#wordGroups(node);
+      // Only a scan of the terms is worth the memory.
+      if (groups[0]?.name.startsWith(EXPANDED) ?? true) this.#groups.set(node, groups);
+    }
+    return groups;
+  }
+
+  /** Passes batches of occurrences to `visit`, in `OccurrenceReader`'s arrays. */
+  *scan(term: number, visit: (count: number) => void): Steps<void> {
+    const reader = new OccurrenceReader(this.#table, term, this.view.rowsEnd);
+    if (this.meter.spend(40)) yield;
+    for (let count = reader.read(); count > 0; count = reader.read()) {
+      visit(count);
+      if (this.meter.spend(2 * count)) yield;
+    }
+  }
+
+  /** Adds the rows of `within` that have a term of the group to `found`. */
+  *collect({ terms, fields }: Omit<TermGroup, "name">, within: RowSet, found: RowSet): Steps<void> {
+    const { rows, places } = OccurrenceReader;
+    const fieldMask = (1 << this.view.segment.fieldBits) - 1;
+    for (const term of terms) {
+      yield* this.scan(term, (count) => {
+        for (let at = 0; at < count; at++) {
+          if (fields !== null && fields[places[at]! & fieldMask] === 0) continue;
+          if (hasRow(within, rows[at]!)) addRow(found, rows[at]!);
+        }
+      });
+    }
+  }
+
+  /** Counts the live rows that have one of the terms in any field. */
+  *countRows(terms: readonly number[]): Steps<number> {
+    const { view } = this;
+    if (terms.length > 1) {
+      const found = new Uint32Array(view.rows.length);
+      yield* this.collect({ terms, fields: null }, view.rows, found);
+      if (this.meter.spend(found.length)) yield;
+      return countRows(found);
+    }
+    if (view.documents === view.segment.rowCount) return this.#table.rowsOf(terms[0]!);
+    const { rows } = OccurrenceReader;
+    let total = 0;
+    let last = -1;
+    yield* this.scan(terms[0]!, (count) => {
+      for (let at = 0; at < count; last = rows[at++]!) {
+        if (rows[at] !== last && hasRow(view.rows, rows[at]!)) total++;
+      }
+    });
+    return total;
+  }
+
+  *#tagGroups({ field, tags }: Extract<TermNode, { kind: "tags" }>): Steps<TermGroup[]> {
+    const definition = this.view.segment.definition.fields[field]!;
+    const isCaseSensitive = definition.type === "TAG" && definition.isCaseSensitive;
+    const groups = new Map<number, TermGroup>();
+    for (const tag of tags) {
+      const text = isCaseSensitive ? tag.text : foldCase(tag.text);
+      if (this.meter.spend(60 + text.length)) yield;
+      if (tag.match !== "exact") {
+        for (const group of yield* this.#expand(field, text, tag.match, null)) {
+          groups.set(group.terms[0]!, group);
+        }
+        continue;
+      }
+      const term = this.find(field, text);
+      if (term === NO_TERM || groups.has(term)) continue;
+      groups.set(term, { name: "", terms: [term], fields: null });
+    }
+    return [...groups.values()];
+  }
+
+  *#wordGroups(node: Exclude<TermNode, { kind: "tags" }>): Steps<readonly TermGroup[]> {
+    const text = foldCase(node.text);
+    const fields = this.#flagsOf(node.fields, false);
+    if (this.meter.spend(300 + text.length)) yield;
+    if (node.kind === "fuzzy") return yield* this.#expand(WORD, text, node.edits, fields);
+    if (node.match !== "exact") return yield* this.#expand(WORD, text, node.match, fields);
+    const groups = this.#exactWord(text, fields);
+    if (!node.isStemmed) return groups;
+    // As in Redis, the word, its stem and the inflections of that stem each add to the score.
+    const stem = stemOf(text);
+    const stemmed = this.#flagsOf(node.fields, true);
+    if (stem !== text) groups.push(...this.#exactWord(stem, stemmed));
+    const table = this.#table;
+    const terms: number[] = [];
+    const first = this.find(STEM, stem);
+    if (first === NO_TERM) return groups;
+    for (let term = table.linkOf(first); term !== NO_TERM; term = table.linkOf(term)) {
+      terms.push(term);
+    }
+    terms.sort((left, right) => table.compare(left, right));
+    return [...groups, { name: `+${stem}`, terms, fields: stemmed }];
+  }
+
+  #exactWord(text: string, fields: Uint8Array | null): TermGroup[] {
+    const term = this.find(WORD, text);
+    return term === NO_TERM ? [] : [{ name: `=${text}`, terms: [term], fields }];
+  }
+
+  #flagsOf(selected: TextFields, mustBeStemmed: boolean): Uint8Array | null {
+    if (selected === null && !mustBeStemmed) return null;
+    const { fields } = this.view.segment.definition;
+    const flags = new Uint8Array(fields.length);
+    for (const at of selected ?? fields.keys()) {
+      const field = fields[at]!;
+      if (field.type === "TEXT" && (field.isStemmed || !mustBeStemmed)) flags[at] = 1;
+    }
+    return flags;
+  }
+
+  /** Scans for the live terms that match a pattern, or that are within a number of edits. */
+  *#expand(
+    kind: number,
+    text: string,
+    match: Exclude<Match, "exact"> | number,
+    fields: Uint8Array | null,
+  ): Steps<readonly TermGroup[]> {
+    const table = this.#table;
+    const { meter } = this;
+    const pattern = Buffer.from(text, "latin1");
+    const { length } = pattern;
+    const cost = typeof match === "number" ? 3 ** match * 4 : match === "infix" ? 12 : 2;
+    const groups: TermGroup[] = [];
+    for (let term = 0, last = table.count * table.stride; term < last; term += table.stride) {
+      const start = table.startOf(term);
+      const end = table.endOf(term);
+      if (meter.spend(cost + ((end - start) >> 1))) yield;
+      if (table.kindOf(term) !== kind || start === end) continue;
+      const { pool } = table;
+      let isMatch: boolean;
+      if (typeof match === "number") isMatch = isNear(pattern, 0, pool, start, end, match);
+      else if (match === "wildcard") {
+        isMatch = yield* matchesWildcard(pattern, pool, start, end, meter);
+      } else if (end - start < length) isMatch = false;
+      else if (match === "infix") isMatch = table.textOf(term).includes(text);
+      else
+        isMatch = equalBytes(pool, match === "prefix" ? start : end - length, pattern, 0, length);
+      if (!isMatch || (yield* this.countRows([term])) === 0) continue;
+      groups.push({ name: `${EXPANDED}${kind} ${table.textOf(term)}`, terms: [term], fields });
+      checkExpansions(groups.length);
+      if (meter.spend(60)) yield;
+    }
+    return yield* sorted(
+      groups,
+      (left, right) => ascending(left.name, right.name),
+      Infinity,
+      meter,
+    );
+  }
+}

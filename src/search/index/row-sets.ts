@@ -1,0 +1,56 @@
+// Sets of the rows of one segment, with one bit per row.
+
+export type RowSet = Uint32Array;
+
+/** Whether a set has a row, which must be within its length. */
+export function hasRow(set: RowSet, row: number): boolean {
+  return (set[row >>> 5]! & (1 << row)) !== 0;
+}
+
+/** Adds a row, which must be within the set's length. */
+export function addRow(set: RowSet, row: number): void {
+  set[row >>> 5]! |= 1 << row;
+}
+
+/** Removes a row, which must be within the set's length. */
+export function deleteRow(set: RowSet, row: number): void {
+  set[row >>> 5]! &= ~(1 << row);
+}
+
+/** Returns the first row of a set from `start` on, or -1. */
+export function nextRow(set: RowSet, start: number): number {
+  let at = start >>> 5;
+  if (at >= set.length) return -1;
+  let bits = set[at]! & (-1 << start);
+  while (bits === 0) {
+    if (++at === set.length) return -1;
+    bits = set[at]! | 0;
+  }
+  return at * 32 + 31 - Math.clz32(bits & -bits);
+}
+
+/** Returns the number of ones in 32 bits. */
+export function countBits(bits: number): number {
+  const pairs = (bits | 0) - ((bits >>> 1) & 0x5555_5555);
+  const nibbles = (pairs & 0x3333_3333) + ((pairs >>> 2) & 0x3333_3333);
+  return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f_0f0f, 0x0101_0101) >>> 24;
+}
+
+/** Returns the size of a set. */
+export function countRows(set: RowSet): number {
+  let count = 0;
+  for (let at = 0; at < set.length; at++) count += countBits(set[at]!);
+  return count;
+}
+
+/** Adds the rows of `other` to `set`. */
+export function addAll(set: RowSet, other: RowSet): void {
+  for (let at = 0; at < set.length; at++) set[at]! |= other[at]!;
+}
+
+/** Returns a new set with the rows of `set` that `other` lacks. */
+export function without(set: RowSet, other: RowSet): RowSet {
+  const rest = new Uint32Array(set.length);
+  for (let at = 0; at < set.length; at++) rest[at] = set[at]! & ~other[at]!;
+  return rest;
+}

@@ -1,0 +1,329 @@
+// A segment holds the terms and columns of consecutive rows, and only ever grows. Which of its rows
+// are live is recorded elsewhere, so indexes and running queries can share it.
+import { Buffer } from "node:buffer";
+import { latin1 } from "../../base/bytes.ts";
+import { MIB } from "../../base/limits/limit.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { IndexDefinition, TagField, TextField } from "../definition.ts";
+import type { Steps } from "../documents.ts";
+import { foldCase, isStopWord, stemOf, type WordReader } from "../text/words.ts";
+import { VectorColumn } from "../vectors/vector-column.ts";
+import { type FieldValues, type RowValues, sortText } from "./field-values.ts";
+import { copyInto, type Meter } from "./stepwise.ts";
+import { NO_TERM, TermTable } from "./term-table.ts";
+
+// The kinds of terms. That of a tag is the number of its field.
+/** The place of an occurrence is its position and then `fieldBits` bits for its field. */
+export const WORD = -1;
+/** Its link starts the chain of the other words that have this stem. */
+export const STEM = -2;
+/** Its rows lack the field whose number is its text. */
+export const MISSING = -3;
+/** Its rows have a vector in the field whose number is its text. */
+export const HAS_VECTOR = -4;
+/** A text that a row refers to: a sort key or the reason of a failure. */
+const LABEL = -5;
+
+/** The link of a stop word. */
+const IGNORED = -2;
+/** As in Redis, this distance keeps phrases from spanning the elements of an array. */
+const VALUE_GAP = 100;
+/** A segment is full when its terms take this much, which bounds the size of an allocation. */
+const TERM_BYTES_MAX = 48 * MIB;
+const ROW_BYTES = 100;
+
+// The numbers that describe a row.
+const KEY = 0;
+export const SLOT = 1;
+export const DEADLINE = 2;
+/** An estimate of the row's bytes. */
+export const SIZE = 3;
+export const WORDS = 4;
+/** How often the most frequent word occurs. */
+export const REPEATS = 5;
+/** The number of distinct terms and numbers. */
+export const RECORDS = 6;
+const FAILURE = 7;
+const ROW_NUMBERS = 8;
+
+/** A list of numbers that grows in steps. */
+export class NumberList {
+  items: Float64Array = new Float64Array(0);
+  length = 0;
+
+  *makeRoom(count: number): Steps<void> {
+    const items = new Float64Array(this.length + count + (this.length >> 1));
+    this.items = yield* copyInto(items, this.items, this.length);
+  }
+
+  hasRoom(count: number): boolean {
+    return this.length + count <= this.items.length;
+  }
+
+  push(value: number): void {
+    this.items[this.length++] = value;
+  }
+}
+
+/** What `Segment.append` stores. A string in place of the values is the reason of a failure. */
+export interface NewRow {
+  readonly key: Uint8Array;
+  readonly slot: number;
+  readonly deadlineMs: number;
+  readonly values: RowValues | string;
+}
+
+export class Segment {
+  readonly definition: IndexDefinition;
+  readonly fieldBits: number;
+  readonly terms: TermTable = new TermTable(true);
+  /** The link of a key is its latest complete row. */
+  readonly keys: TermTable = new TermTable(false);
+  /** By field: a row and a number, or a row, a longitude and a latitude, for each value. */
+  readonly numbers: (NumberList | undefined)[] = [];
+  readonly vectors: (VectorColumn | undefined)[] = [];
+  /** It includes a row that is being appended. */
+  rowCount = 0;
+  /** The sum of the sizes of all rows, and of those that are live in any index. */
+  size = 0;
+  heldSize = 0;
+  bytes = 0;
+  isSealed = false;
+  readonly #rows = new NumberList();
+  /** By field: a row and a label. */
+  readonly #sortTexts: (NumberList | undefined)[] = [];
+
+  constructor(definition: IndexDefinition) {
+    this.definition = definition;
+    this.fieldBits = 32 - Math.clz32(Math.max(0, definition.fields.length - 1));
+  }
+
+  get isFull(): boolean {
+    return (
+      this.rowCount >= limits.searchSegmentRowsMax ||
+      this.terms.bytes + this.keys.bytes >= TERM_BYTES_MAX ||
+      this.numbers.some((list) => list !== undefined && list.items.byteLength >= TERM_BYTES_MAX)
+    );
+  }
+
+  get(row: number, what: number): number {
+    return this.#rows.items[row * ROW_NUMBERS + what]!;
+  }
+
+  keyTermOf(row: number): number {
+    return this.get(row, KEY) | 0;
+  }
+
+  keyOf(row: number): string {
+    return this.keys.textOf(this.keyTermOf(row));
+  }
+
+  isFailed(row: number): boolean {
+    return this.get(row, FAILURE) !== NO_TERM;
+  }
+
+  failureOf(row: number): string {
+    return this.terms.textOf(this.get(row, FAILURE));
+  }
+
+  /** Returns the latest row of a key, or -1. */
+  rowOf(key: Uint8Array, hash?: number): number {
+    const term = this.keys.find(0, key, key.length, hash);
+    return term === NO_TERM ? -1 : this.keys.linkOf(term);
+  }
+
+  /** Returns the first value of a numeric or sortable field. */
+  sortKeyOf(row: number, field: number): number | string | null {
+    const isNumeric = this.definition.fields[field]!.type === "NUMERIC";
+    const list = (isNumeric ? this.numbers : this.#sortTexts)[field];
+    if (list === undefined) return null;
+    const { items } = list;
+    let low = 0;
+    let high = list.length >> 1;
+    // Usually, each row has one value.
+    if (row < high && items[2 * row] === row && (row === 0 || items[2 * row - 2] !== row)) {
+      low = high = row;
+    }
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (items[2 * middle]! < row) low = middle + 1;
+      else high = middle;
+    }
+    if (2 * low === list.length || items[2 * low] !== row) return null;
+    return isNumeric ? items[2 * low + 1]! : this.terms.textOf(items[2 * low + 1]!);
+  }
+
+  /** Appends a row, and returns it. If the steps are abandoned, the row is never used. */
+  *append(
+    { key, slot, deadlineMs, values }: NewRow,
+    words: WordReader,
+    meter: Meter,
+  ): Steps<number> {
+    if (!this.keys.hasRoom(key.length)) yield* this.keys.makeRoom(key.length);
+    if (!this.#rows.hasRoom(ROW_NUMBERS)) yield* this.#rows.makeRoom(ROW_NUMBERS);
+    const row = this.rowCount++;
+    const at = row * ROW_NUMBERS;
+    const { items } = this.#rows;
+    this.#rows.length += ROW_NUMBERS;
+    items[at + KEY] = this.keys.intern(0, key, key.length);
+    items[at + SLOT] = slot;
+    items[at + DEADLINE] = deadlineMs;
+    items[at + SIZE] = ROW_BYTES + key.length + (typeof values === "string" ? 0 : values.size);
+    this.size += items[at + SIZE]!;
+    items[at + FAILURE] = typeof values === "string" ? yield* this.#intern(LABEL, values) : NO_TERM;
+    if (typeof values !== "string") {
+      for (let field = 0; field < values.fields.length; field++) {
+        yield* this.#addField(row, field, values.fields[field]!, words, meter);
+      }
+    }
+    this.#measure();
+    return row;
+  }
+
+  /** Frees the room for further rows. */
+  *trim(): Steps<void> {
+    yield* this.terms.trim();
+    yield* this.keys.trim();
+    for (const column of this.vectors) column?.seal();
+    this.#measure();
+  }
+
+  #measure(): void {
+    let bytes = this.terms.bytes + this.keys.bytes + this.#rows.items.byteLength;
+    for (const list of this.numbers) bytes += list?.items.byteLength ?? 0;
+    for (const list of this.#sortTexts) bytes += list?.items.byteLength ?? 0;
+    for (const column of this.vectors) bytes += column?.bytes ?? 0;
+    this.bytes = bytes;
+  }
+
+  *#addField(
+    row: number,
+    at: number,
+    { isMissing, texts, numbers, vectors }: FieldValues,
+    words: WordReader,
+    meter: Meter,
+  ): Steps<void> {
+    const field = this.definition.fields[at]!;
+    if (isMissing) {
+      if (field.indexesMissing) this.#occur(yield* this.#intern(MISSING, String(at)), row, 0);
+      return;
+    }
+    if (field.isSortable && texts.length > 0) {
+      const label = yield* this.#intern(LABEL, sortText(this.definition, field, texts[0]!));
+      const list = (this.#sortTexts[at] ??= new NumberList());
+      if (!list.hasRoom(2)) yield* list.makeRoom(2);
+      list.push(row);
+      list.push(label);
+      if (meter.spend(texts[0]!.length)) yield;
+    }
+    const width = field.type === "GEO" ? 2 : 1;
+    for (let next = 0; next < numbers.length; next += width) {
+      const list = (this.numbers[at] ??= new NumberList());
+      if (!list.hasRoom(1 + width)) yield* list.makeRoom(1 + width);
+      list.push(row);
+      list.push(numbers[next]!);
+      if (width === 2) list.push(numbers[next + 1]!);
+      this.#rows.items[row * ROW_NUMBERS + RECORDS]!++;
+      if (meter.spend(4)) yield;
+    }
+    if (!field.isIndexed) return;
+    if (field.type === "TEXT") yield* this.#addWords(row, at, field, texts, words, meter);
+    if (field.type === "TAG") yield* this.#addTags(row, at, field, texts, meter);
+    if (field.type !== "VECTOR") return;
+    this.#occur(yield* this.#intern(HAS_VECTOR, String(at)), row, 0);
+    for (const vector of vectors) {
+      (this.vectors[at] ??= new VectorColumn(field)).append(row, vector);
+      if (meter.spend(20 + vector.length)) yield;
+    }
+  }
+
+  *#addWords(
+    row: number,
+    at: number,
+    field: TextField,
+    texts: readonly Uint8Array[],
+    words: WordReader,
+    meter: Meter,
+  ): Steps<void> {
+    const { terms } = this;
+    const { items } = this.#rows;
+    const rowAt = row * ROW_NUMBERS;
+    let position = 0;
+    for (const text of texts) {
+      if (text.length === 0 && field.indexesEmpty) {
+        this.#occur(yield* this.#intern(WORD, ""), row, (position << this.fieldBits) | at);
+      }
+      words.start(text);
+      for (let start = 0; words.next(); start = words.at) {
+        const { word, length } = words;
+        // Folding the case of a word that is not ASCII costs about a microsecond.
+        if (meter.spend(words.at - start + (word[0]! < 0x80 ? 20 : 150))) yield;
+        if (length === 0) continue;
+        if (!terms.hasRoom(length)) yield* terms.makeRoom(length);
+        const { count } = terms;
+        const term = terms.intern(WORD, word, length);
+        const isNew = terms.count > count;
+        if (isNew) this.#classify(term);
+        if (terms.linkOf(term) !== IGNORED) {
+          const repeats = this.#occur(term, row, (position++ << this.fieldBits) | at);
+          if (repeats > items[rowAt + REPEATS]!) items[rowAt + REPEATS] = repeats;
+          items[rowAt + WORDS]!++;
+        }
+        if (isNew && meter.spend(100)) yield;
+      }
+      position += VALUE_GAP - 1;
+      if (meter.spend(10)) yield;
+    }
+  }
+
+  /** Marks a new word as a stop word, or adds it to its stem, which is never longer. */
+  #classify(term: number): void {
+    const { terms } = this;
+    const word = terms.textOf(term);
+    if (isStopWord(this.definition, word)) return terms.setLink(term, IGNORED);
+    const stem = stemOf(word);
+    if (stem === word) return;
+    const stemTerm = terms.intern(STEM, Buffer.from(stem, "latin1"), stem.length);
+    terms.setLink(term, terms.linkOf(stemTerm));
+    terms.setLink(stemTerm, term);
+  }
+
+  *#addTags(
+    row: number,
+    at: number,
+    { separator, isCaseSensitive, indexesEmpty }: TagField,
+    texts: readonly Uint8Array[],
+    meter: Meter,
+  ): Steps<void> {
+    for (const text of texts) {
+      for (let next = 0; next <= text.length;) {
+        const found = separator === "" ? -1 : text.indexOf(separator.charCodeAt(0), next);
+        let start = next;
+        let end = found < 0 ? text.length : found;
+        if (meter.spend(100 + end - start)) yield;
+        next = end + 1;
+        while (start < end && isSpace(text[start]!)) start++;
+        while (start < end && isSpace(text[end - 1]!)) end--;
+        if (start === end && !indexesEmpty) continue;
+        const tag = latin1(text.subarray(start, end));
+        this.#occur(yield* this.#intern(at, isCaseSensitive ? tag : foldCase(tag)), row, 0);
+      }
+    }
+  }
+
+  /** Returns a term, and leaves room for an occurrence. */
+  *#intern(kind: number, text: string): Steps<number> {
+    if (!this.terms.hasRoom(text.length)) yield* this.terms.makeRoom(text.length);
+    return this.terms.intern(kind, Buffer.from(text, "latin1"), text.length);
+  }
+
+  #occur(term: number, row: number, place: number): number {
+    const repeats = this.terms.addOccurrence(term, row, place);
+    if (repeats === 1) this.#rows.items[row * ROW_NUMBERS + RECORDS]!++;
+    return repeats;
+  }
+}
+
+function isSpace(byte: number): boolean {
+  return byte === 0x20 || (byte >= 0x09 && byte <= 0x0d);
+}

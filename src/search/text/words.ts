@@ -1,0 +1,109 @@
+// Divides text into words, folds their case, and finds stop words and stems.
+import { Buffer, isUtf8 } from "node:buffer";
+import { stem } from "porter2";
+import { latin1 } from "../../base/bytes.ts";
+import type { IndexDefinition } from "../definition.ts";
+
+const BACKSLASH = 0x5c;
+/** Redis does not stem shorter words, and no English word is longer. */
+const STEMMED_BYTES_MIN = 4;
+const STEMMED_BYTES_MAX = 64;
+/** After this many separators in a row, a reader returns, so that its caller can pause. */
+const SKIPPED_MAX = 4_096;
+
+const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
+  (
+    "a an and are as at be but by for if in into is it no not of on or such that the their then " +
+    "there these they this to was will with"
+  ).split(" "),
+);
+const stopWordSets = new WeakMap<readonly string[], ReadonlySet<string>>();
+
+const SEPARATORS = Uint8Array.from({ length: 256 }, (_, byte) =>
+  Number(byte < 0x80 && !/[\w\\]/.test(String.fromCharCode(byte))),
+);
+
+/** Whether a byte ends a word: any ASCII character but a letter, a digit, `_` and `\`. */
+export function isSeparator(byte: number): boolean {
+  return SEPARATORS[byte] === 1;
+}
+
+/** Converts UTF-8 text to lower case. In other bytes, only ASCII letters change. */
+export function foldCase(text: string): string {
+  if (!/[\x80-\xff]/.test(text)) return text.toLowerCase();
+  const bytes = Buffer.from(text, "latin1");
+  if (!isUtf8(bytes)) return latin1(bytes.map(foldByte));
+  // The lower case of a sigma depends on its position, which would break prefix queries.
+  return latin1(Buffer.from(bytes.toString().toLowerCase().replaceAll("ς", "σ")));
+}
+
+function foldByte(byte: number): number {
+  return byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
+}
+
+/** Whether the index ignores a word, which may be in any case. */
+export function isStopWord({ stopWords }: IndexDefinition, word: string): boolean {
+  if (stopWords === null) return DEFAULT_STOP_WORDS.has(foldCase(word));
+  let words = stopWordSets.get(stopWords);
+  if (words === undefined) stopWordSets.set(stopWords, (words = new Set(stopWords.map(foldCase))));
+  return words.has(foldCase(word));
+}
+
+/** Returns the English stem of a word in lower case. */
+export function stemOf(word: string): string {
+  return word.length < STEMMED_BYTES_MIN || word.length > STEMMED_BYTES_MAX ? word : stem(word);
+}
+
+/** Reads the words of a text, in lower case and without the backslashes of escapes. */
+export class WordReader {
+  /** The current word is the first `length` bytes. It can be empty, and must then be skipped. */
+  word: Uint8Array = new Uint8Array(64);
+  length = 0;
+  /** The number of bytes that were read. */
+  at = 0;
+  #text: Uint8Array = this.word;
+
+  start(text: Uint8Array): void {
+    this.#text = text;
+    this.at = 0;
+  }
+
+  /** Advances to the next word, or returns false at the end of the text. */
+  next(): boolean {
+    const text = this.#text;
+    let { at, word } = this;
+    if (at >= text.length) return false;
+    const skippedEnd = Math.min(text.length, at + SKIPPED_MAX);
+    while (at < skippedEnd && SEPARATORS[text[at]!] === 1) at++;
+    let length = 0;
+    let allBits = 0;
+    for (; at < text.length; at++) {
+      let byte = text[at]!;
+      if (SEPARATORS[byte] === 1) break;
+      if (byte === BACKSLASH) {
+        if (++at === text.length) break;
+        byte = text[at]!;
+      }
+      if (length === word.length) word = this.#grow();
+      word[length++] = foldByte(byte);
+      allBits |= byte;
+    }
+    this.at = at;
+    this.length = length;
+    if (allBits >= 0x80) this.#foldUnicode();
+    return true;
+  }
+
+  #grow(): Uint8Array {
+    const larger = new Uint8Array(this.word.length * 2);
+    larger.set(this.word);
+    return (this.word = larger);
+  }
+
+  #foldUnicode(): void {
+    const folded = foldCase(latin1(this.word.subarray(0, this.length)));
+    while (folded.length > this.word.length) this.#grow();
+    for (let at = 0; at < folded.length; at++) this.word[at] = folded.charCodeAt(at);
+    this.length = folded.length;
+  }
+}
