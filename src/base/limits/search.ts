@@ -102,8 +102,8 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   searchDefinitionBytesMax: {
     value: 64 * KIB,
     unit: "bytes",
-    description: "Size of the definition of a search index.",
-    whenExceeded: "The definition is rejected.",
+    description: "Size of the definition of a search index, and of the arguments of `RETURN`.",
+    whenExceeded: "The command is rejected.",
   },
   searchDimensionsMax: {
     value: 8_192,
@@ -140,7 +140,8 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   searchQueryBytesMax: {
     value: 256 * KIB,
     unit: "bytes",
-    description: "Size of a search query, including each use of a parameter.",
+    description:
+      "Size of a search query, including each use of a parameter. A command may be twice as large.",
     whenExceeded: "The query is rejected.",
   },
   searchTermsMax: {

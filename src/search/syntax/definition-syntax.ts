@@ -1,10 +1,10 @@
 // Parses the arguments of `FT.CREATE` and `FT.ALTER`.
-import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Field, IndexDefinition, VectorField, VectorType } from "../definition.ts";
 import { SearchError } from "../documents.ts";
 import {
   keywordOf,
+  requireBytes,
   requireEnglish,
   requireJsonPath,
   shown,
@@ -78,9 +78,7 @@ export function withFields(definition: IndexDefinition, words: readonly string[]
 }
 
 function requireSize(words: readonly string[]): void {
-  const max = limits.searchDefinitionBytesMax;
-  if (words.reduce((bytes, word) => bytes + word.length + 1, 0) <= max) return;
-  throw new SearchError(`ERR the index definition is larger than ${limitText(max)}`);
+  requireBytes(words, limits.searchDefinitionBytesMax, "the index definition");
 }
 
 function oneOf<const Word extends string>(

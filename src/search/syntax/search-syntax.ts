@@ -6,7 +6,14 @@ import type { LoadedField, Order, Query, QueryNode, ShardQuery } from "../query.
 import { type Bound, geoNode, rangeNode } from "./field-conditions.ts";
 import { defaultQueryOptions, fieldNamed, loadedField, readQueryOption } from "./query-options.ts";
 import { distanceAliases, parseQuery } from "./query-syntax.ts";
-import { keywordOf, numberOf, shown, unsupported, WordReader } from "./word-reader.ts";
+import {
+  keywordOf,
+  numberOf,
+  requireBytes,
+  shown,
+  unsupported,
+  WordReader,
+} from "./word-reader.ts";
 
 export interface SearchRequest {
   readonly shardQuery: ShardQuery;
@@ -175,6 +182,7 @@ function readReturned(
   aliases: readonly string[],
   definition: IndexDefinition,
 ): { names: string[]; load: LoadedField[] } {
+  requireBytes(words, limits.searchDefinitionBytesMax, "RETURN");
   const reader = new WordReader(words);
   const distances = new Set(aliases);
   const names = new Set<string>();

@@ -1,6 +1,7 @@
 // Reads the arguments of a search command one by one, and has the checks that its parsers share.
 import { JsonBudget, JsonCommandError } from "../../commands/json/budget.ts";
 import { parsePath } from "../../commands/json/path.ts";
+import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SearchError } from "../documents.ts";
 
@@ -32,6 +33,12 @@ export function numberOf(text: string): number {
   return DECIMAL.test(text) ? Number(text) : NaN;
 }
 
+/** Throws if the words have more than `max` bytes. `subject` names them in the error reply. */
+export function requireBytes(words: readonly string[], max: number, subject: string): void {
+  if (words.reduce((bytes, word) => bytes + word.length, 0) <= max) return;
+  throw new SearchError(`ERR ${subject} is larger than ${limitText(max)}`);
+}
+
 /** Throws unless the text is a JSONPath. */
 export function requireJsonPath(path: string): void {
   try {
@@ -56,6 +63,7 @@ export class WordReader {
     if (words.length > 2 * limits.searchTermsMax) {
       throw new SearchError(`ERR the command has more than ${2 * limits.searchTermsMax} arguments`);
     }
+    requireBytes(words, 2 * limits.searchQueryBytesMax, "the command");
     this.#words = words;
   }
 
