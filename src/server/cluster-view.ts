@@ -319,6 +319,7 @@ export class ClusterView {
 
   #applySettings(): void {
     this.#cluster.node.shardSet.configureMemory(this.#settings);
+    this.#cluster.node.search.setLimit(this.#settings.searchMaxMemoryBytes);
     this.#options.setLogLevel(this.#settings.logLevel);
     const { commandWorkMax } = this.#settings;
     const { level, replicas } = this.#cluster.node;

@@ -48,6 +48,8 @@ export interface EvictionSettings {
    * limit.
    */
   maxDiskBytes: number;
+  /** The limit for the memory of search indexes, at which nothing is evicted. 0 means none. */
+  searchMaxMemoryBytes: number;
   /** See `AccessClocks`. */
   lfuLogFactor: number;
   lfuDecayMinutes: number;
@@ -58,6 +60,7 @@ export const evictionDefaults: EvictionSettings = {
   maxMemoryPolicy: "noeviction",
   maxMemorySamples: 5,
   maxDiskBytes: 0,
+  searchMaxMemoryBytes: 0,
   lfuLogFactor: 10,
   lfuDecayMinutes: 1,
 };

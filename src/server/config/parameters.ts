@@ -158,6 +158,17 @@ const evictionParameters: readonly Parameter[] = [
     set: ({ node }, value) => node.change("maxDiskBytes", value),
   }),
   tunable({
+    name: "search-maxmemory",
+    value: "bytes",
+    defaultValue: "0",
+    summary:
+      "Limit for the memory of a node's search indexes, above which writes that add data are " +
+      "rejected and builds are abandoned; 0 means no limit.",
+    get: ({ node }) => String(node.settings.searchMaxMemoryBytes),
+    read: (text) => readMemory(text, 0, UNBOUNDED),
+    set: ({ node }, value) => node.change("searchMaxMemoryBytes", value),
+  }),
+  tunable({
     name: "maxmemory-samples",
     value: "n",
     defaultValue: "5",

@@ -91,7 +91,7 @@ export interface MixOperation {
 /** Generates random entries for a shard. */
 export class WriteMix {
   readonly #shard: ShardTester;
-  readonly #lines: readonly string[];
+  #lines: readonly string[];
   readonly #types: string;
   /** The IDs of the stream entries that have been added. */
   readonly #ids: string[] = ["1-0"];
@@ -103,6 +103,12 @@ export class WriteMix {
     this.#random = seed;
     this.#lines = [...linesOf(REDIS_7_COMMANDS), ...(isForRedis7 ? [] : linesOf(NEWER_COMMANDS))];
     this.#types = isForRedis7 ? "slhtz" : "slhtzx";
+  }
+
+  /** Keeps only the command templates that match. */
+  restrict(pattern: RegExp): this {
+    this.#lines = this.#lines.filter((line) => pattern.test(line));
+    return this;
   }
 
   below(limit: number): number {
