@@ -123,6 +123,7 @@ export const LOG_MESSAGES = [
   "administrative act",
   "client connection closed",
   "Redis replica needs a full resync",
+  "search indexes not sent to Redis",
   "protocol error from client",
   "cross-protocol request from client",
   "client may have chosen cluster mode",

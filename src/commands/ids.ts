@@ -148,4 +148,6 @@ export const CommandId = {
   rewindClock: 280,
   /** A request to a leader, which queries a search index. See `leader-requests.ts`. */
   search: 281,
+  /** See `once.ts`. */
+  hasToken: 282,
 } as const;

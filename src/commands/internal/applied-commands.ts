@@ -9,7 +9,7 @@ import { expiryCommands } from "./expire-slots.ts";
 import { lastNumberCommand, replicateCommand } from "./standby-changes.ts";
 import { txnCommands } from "./txn-commands.ts";
 import { CommandTable, dataCommands } from "../table.ts";
-import { findTokenCommand, onceCommand, stampedOnceCommand, storeTokenCommand } from "./once.ts";
+import { findTokenCommand, hasTokenCommand, onceCommand, stampedOnceCommand, storeTokenCommand } from "./once.ts";
 import { systemSetCommand } from "./system.ts";
 import { scripted, scriptCommand, scriptPipelineCommand } from "./script.ts";
 import { slotCommands } from "./migration-steps.ts";
@@ -59,6 +59,7 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   onceCommand,
   stampedOnceCommand,
   findTokenCommand,
+  hasTokenCommand,
   storeTokenCommand,
   effectsCommand,
   scriptCommand,

@@ -90,6 +90,20 @@ export const findTokenCommand: DataCommand = internalCommand(onceCommand.group, 
   },
 });
 
+/** Replies whether a token is used. The argument is its pointer, which routes the read. */
+export const hasTokenCommand: DataCommand = internalCommand(onceCommand.group, {
+  name: "kvorum.has-token",
+  since: "0.6.0",
+  arity: 2,
+  keys: { first: 1, last: 1, step: 1 },
+  flags: ["readonly"],
+  summary: "Internal: returns whether an idempotency token has been used.",
+  apply({ keyspace }, args, reply) {
+    const pointer = keyspace.peek(SYSTEM_DATABASE, args.view, args.offset(1), args.length(1));
+    reply.integer(pointer === 0 ? 0 : 1);
+  },
+});
+
 /** Uses up a token for a cross-shard transaction. The arguments are its name, stamp and reply. */
 export const storeTokenCommand: DataCommand = internalCommand(onceCommand.group, {
   name: "kvorum.store-token",

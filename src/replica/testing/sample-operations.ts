@@ -172,6 +172,7 @@ export class SampleClient {
       ),
       "last-followed": [0],
       "find-token": ["token", stamp],
+      "has-token": ["token"],
       "store-token": ["token", stamp, "+OK\r\n"],
       "export-values": [-1, 1e6, "l", "z"],
       "look-up": ["", "l", "z"],

@@ -92,8 +92,9 @@ describe("connection commands", () => {
 describe("HELLO", () => {
   const facts = (protocol: number, mode = "standalone", role = "master"): string =>
     `$6 server $5 redis $7 version $5 7.4.2 $5 proto :${protocol} $2 id :1 ` +
-    `$4 mode $${mode.length} ${mode} $4 role $${role.length} ${role} $7 modules *1 ` +
+    `$4 mode $${mode.length} ${mode} $4 role $${role.length} ${role} $7 modules *2 ` +
     `${protocol === 3 ? "%4" : "*8"} $4 name $6 ReJSON $3 ver :80000 $4 path $0  $4 args *0 ` +
+    `${protocol === 3 ? "%4" : "*8"} $4 name $6 search $3 ver :21020 $4 path $0  $4 args *0 ` +
     "$14 kvorum_version $5 0.1.0";
 
   test.each([

@@ -450,10 +450,12 @@ describe("WAITAOF", () => {
   });
 });
 
-test("MODULE LIST and INFO list the JSON module", async () => {
+test("MODULE LIST and INFO list the built-in modules", async () => {
   const client = (await startCluster()).connect();
   expect(client.ask("MODULE LIST")).toBe(
-    "*1 *8 $4 name $6 ReJSON $3 ver :80000 $4 path $0  $4 args *0",
+    "*2 *8 $4 name $6 ReJSON $3 ver :80000 $4 path $0  $4 args *0 " +
+      "*8 $4 name $6 search $3 ver :21020 $4 path $0  $4 args *0",
   );
   expect(client.ask("INFO modules")).toContain("module:name=ReJSON,ver=80000,api=1,");
+  expect(client.ask("INFO modules")).toContain("module:name=search,ver=21020,api=1,");
 });

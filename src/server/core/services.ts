@@ -23,6 +23,7 @@ export class Services {
   readonly feed: ChangeFeedService | null = null;
   readonly redisReplicas: RedisReplicaService | null = null;
   readonly standby: StandbyService | null = null;
+  readonly indexes: { readonly all: readonly { readonly name: string }[] } | null = null;
   readonly flushes: FlushService | null = null;
   readonly blockedClients: Pick<FeaturePart, "blockedCount" | "unblockAll"> | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */

@@ -16,6 +16,7 @@ const MAXIMUM_FIELDS: ReadonlySet<string> = new Set([
   "number_of_cached_scripts",
   "number_of_libraries",
   "number_of_functions",
+  "search_number_of_indexes",
   "rss_overhead_ratio",
   "pubsub_channels",
   "pubsub_patterns",

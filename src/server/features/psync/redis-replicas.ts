@@ -275,6 +275,9 @@ export class RedisReplicas implements FeaturePart {
       try {
         // The system data contains the function libraries.
         systemData.refresh();
+        const indexes = this.#server.services.indexes?.all.length ?? 0;
+        const fields = { client: link.session.connection.remote, indexes };
+        if (indexes > 0) this.#server.report("warn", "search indexes not sent to Redis", fields);
         return await use(cut);
       } finally {
         cut.release();

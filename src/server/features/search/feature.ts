@@ -20,7 +20,7 @@ function totalsOf(server: RespServer): Totals {
 
 export const searchFeature: Feature = {
   parts: [IndexCatalog, IndexFlushes],
-  services: { flushes: IndexFlushes },
+  services: { indexes: IndexCatalog, flushes: IndexFlushes },
   commands: [...definitionCommands, ...searchCommands, ...infoCommands],
   infoAfter: {
     used_memory_functions: (server) => {

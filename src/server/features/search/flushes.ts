@@ -4,7 +4,7 @@ import { DbError } from "../../../base/errors.ts";
 import { viewOf } from "../../../base/bytes.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import { CommandId } from "../../../commands/ids.ts";
-import { slotOfStamp } from "../../../commands/internal/once.ts";
+import { hasTokenCommand, slotOfStamp } from "../../../commands/internal/once.ts";
 import { decodeOperation } from "../../../commands/internal/operation.ts";
 import { unscripted } from "../../../commands/internal/script.ts";
 import { pointerOf } from "../../../commands/internal/slot-tokens.ts";
@@ -13,7 +13,6 @@ import type { ReplyTarget } from "../../../replica/reply-target.ts";
 import { Args } from "../../../resp/args.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
 import { ReplyReader, type ReplyValue } from "../../../resp/reply-reader.ts";
-import { SYSTEM_DATABASE } from "../../../storage/keyspace.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
@@ -109,8 +108,7 @@ class FlushRequest extends RawReplyTarget {
   /** A retry deletes no keys, so it must not drop an index that was created in the meantime. */
   async #isTokenUsed(once: Args): Promise<boolean | null> {
     const pointer = pointerOf(slotOfStamp(once.bytesAt(2))!, once.bytesAt(1));
-    const exists = this.#session.server.commands.byName("exists")!.data!;
-    const bytes = await this.#submit(exists, false, SYSTEM_DATABASE, argsOf(["", pointer]));
+    const bytes = await this.#submit(hasTokenCommand, false, 0, argsOf(["", pointer]));
     return bytes && bytes.toString() === ":1\r\n";
   }
 

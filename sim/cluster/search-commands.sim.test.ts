@@ -1,0 +1,243 @@
+// Tests the search commands on simulated clusters: their replies, order, permissions and storage.
+import { afterEach, describe, expect, test } from "vitest";
+import { injectedBugs } from "../../src/base/injected-bugs.ts";
+import { changeLimits } from "../../src/base/limits/limits.ts";
+import { serverMetricsText } from "../../src/server/metrics/metrics.ts";
+import { CLIENT_PORT } from "./server.ts";
+import { BackupFixture } from "./testing/backup-fixture.ts";
+import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
+import { plain, type PlainValue } from "./testing/cluster-fixture.ts";
+
+afterEach(() => {
+  changeLimits({});
+  injectedBugs.searchScoresPerShard = false;
+});
+
+const CREATE = "FT.CREATE books PREFIX 1 b: SCHEMA title TEXT year NUMERIC SORTABLE";
+const BOOKS = ["HSET b:1 title dune year 1965", "HSET b:2 title emma year 1815"];
+const KEYS = "FT.SEARCH books * NOCONTENT";
+const UNKNOWN = "books: no such index";
+
+/** Returns a function that sends lines as one pipeline on one connection. */
+function pipelineOf(site: ChangeFeedFixture, client = site.client()) {
+  return async (...lines: string[]): Promise<PlainValue[]> =>
+    (await site.run(client.callAll(lines.map((line) => line.split(" "))))).map(plain);
+}
+
+async function start(nodes = 1, shards = 1) {
+  const site = await ChangeFeedFixture.withRetention(nodes, shards, "10mb");
+  const send = pipelineOf(site);
+  const last = async (...lines: string[]) => (await send(...lines)).at(-1);
+  expect(await send(CREATE, ...BOOKS)).toEqual(["OK", "2", "2"]);
+  return { site, send, last };
+}
+
+function fieldOf(reply: PlainValue | undefined, name: string): PlainValue | undefined {
+  const items = reply as PlainValue[];
+  return items[items.indexOf(name) + 1];
+}
+
+describe("replies", () => {
+  test("FT.SEARCH has Redis's layout in both protocols", async () => {
+    const { last } = await start();
+    const query = "FT.SEARCH books * SORTBY year WITHSORTKEYS RETURN 1 title LIMIT 1 1";
+    expect(await last(query)).toEqual(["2", "b:1", "#1965", ["title", "dune"]]);
+    expect(await last("FT.SEARCH books * LIMIT 0 0")).toEqual(["2"]);
+    const row = ["id", "b:1", "sortkey", "#1965", "extra_attributes", ["title", "dune"]];
+    expect(await last("HELLO 3", query)).toEqual([
+      ...["attributes", [], "format", "STRING", "results", [[...row, "values", []]]],
+      ...["total_results", "2", "warning", []],
+    ]);
+  });
+
+  test("a JSON document follows its distance and its sorted field", async () => {
+    const { last } = await start();
+    const schema = "$.n AS n NUMERIC $.v AS v VECTOR FLAT 6 TYPE UINT8 DIM 2 DISTANCE_METRIC L2";
+    const text = '{"n":7,"v":[97,100]}';
+    await last(`FT.CREATE points ON JSON SCHEMA ${schema}`, `JSON.SET p $ ${text}`);
+    const near = "FT.SEARCH points @v:[VECTOR_RANGE\t9\t$q]=>{$yield_distance_as:d} PARAMS 2 q ab";
+    expect(await last(`${near} DIALECT 2`)).toEqual(["1", "p", ["d", "4", "$", text]]);
+    expect(await last(`${near} RETURN 2 n d DIALECT 2`)).toEqual(["1", "p", ["n", "7", "d", "4"]]);
+    expect(await last("FT.SEARCH points * SORTBY n")).toEqual(["1", "p", ["n", "7", "$", text]]);
+  });
+
+  test("a reply of many chunks arrives whole and in order", async () => {
+    const { send, last } = await start(3, 3);
+    const value = "x".repeat(100_000);
+    await send(...Array.from({ length: 12 }, (_, n) => `HSET b:big${n} year ${n} data ${value}`));
+    const [found, pong] = await send("FT.SEARCH books * SORTBY year RETURN 1 data", "PING");
+    const rows = Array.from({ length: 10 }, (_, n) => [`b:big${n}`, ["data", value]]);
+    expect([found, pong]).toEqual([["14", ...rows.flat()], "PONG"]);
+    changeLimits({ replyBytesMax: 200_000 });
+    expect(await last("FT.SEARCH books * LIMIT 0 20")).toMatch(/^ERR the results exceed/);
+  });
+
+  test.each([1, 3])("FT.INFO counts the documents and failures of %i shards", async (shards) => {
+    const { last } = await start(1, shards);
+    const info = await last("HSET b:3 year soon", "HSET b:4 year later", "FT.INFO books");
+    expect(fieldOf(info, "num_docs")).toBe("2");
+    expect(fieldOf(info, "hash_indexing_failures")).toBe("2");
+    expect(fieldOf(fieldOf(info, "Index Errors"), "last indexing error key")).toBe("b:4");
+    const title = ["identifier", "title", "attribute", "title", "type", "TEXT", "WEIGHT", "1"];
+    const year = ["identifier", "year", "attribute", "year", "type", "NUMERIC"];
+    expect(fieldOf(info, "attributes")).toEqual([title, [...year, "SORTABLE", "UNF"]]);
+    expect(fieldOf(await last("HELLO 3", "FT.INFO books"), "attributes")).toEqual([
+      [...title, "flags", []],
+      [...year, "flags", ["SORTABLE", "UNF"]],
+    ]);
+  });
+
+  test("scores are the same on any number of shards, unless the bug is injected", async () => {
+    const scores = async (shards: number) => {
+      const writes = Array.from({ length: 9 }, (_, n) => `HSET b:x${n} title ${"dune,".repeat(n)}`);
+      return (await start(1, shards)).last(...writes, "FT.SEARCH books dune WITHSCORES NOCONTENT");
+    };
+    const expected = await scores(1);
+    expect(await scores(3)).toEqual(expected);
+    injectedBugs.searchScoresPerShard = true;
+    expect(await scores(3)).not.toEqual(expected);
+  });
+
+  test("the indexes appear in lists, INFO, the metrics and the slow log", async () => {
+    const { site, send, last } = await start();
+    await send("CONFIG SET slowlog-log-slower-than 0", KEYS);
+    const logged = (await last("SLOWLOG GET")) as PlainValue[][];
+    expect(logged.filter((entry) => `${entry[3]}`.startsWith("FT.SEARCH,books"))).toHaveLength(1);
+    expect(await last("FT._LIST")).toEqual(["books"]);
+    const [listed] = (await last("KV.INDEXES")) as PlainValue[];
+    expect([fieldOf(listed, "name"), fieldOf(listed, "progress")]).toEqual(["books", "1"]);
+    expect(await last("INFO memory")).toMatch(/search_used_memory_indexes:[1-9]/);
+    expect(serverMetricsText(site.fleet.leader!.server!.resp)).toMatch(/search_indexes 1$/m);
+  });
+
+  test("bad commands are rejected", async () => {
+    const { send, last } = await start();
+    changeLimits({ searchIndexesMax: 1 });
+    for (const [line, error] of Object.entries({
+      [CREATE]: /^Index already exists$/,
+      "FT.CREATE other SCHEMA a TAG": /at most 1 indexes/,
+      [`FT.CREATE ${"n".repeat(513)} SCHEMA a TAG`]: /name is longer/,
+      [`FT.SEARCH books ${"a".repeat(600_000)}`]: /limited to 512 KiB/,
+      "FT.INFO other": /^Unknown index name$/,
+      "FT.DROPINDEX other": /^Unknown index name$/,
+      "FT.DROPINDEX books KEEPDOCS": /syntax error/,
+      "FT.SUGADD a b 1": /unknown command 'FT.SUGADD'/,
+      "FT.CONFIG SET DEFAULT_DIALECT 2": /DEFAULT_DIALECT is always 1/,
+      "EVAL redis.call('FT.SEARCH','books','*') 0": /not allowed from script/,
+    }))
+      expect(await last(line)).toMatch(error);
+    expect(await last("FT.CONFIG GET default*")).toEqual([["DEFAULT_DIALECT", "1"]]);
+    expect((await send("MULTI", KEYS, "EXEC"))[1]).toMatch(/not allowed inside a transaction/);
+    expect(await last("SELECT 1", CREATE)).toBe("Cannot create index on db != 0");
+    expect(await last(KEYS)).toMatch(/only in database 0/);
+  });
+});
+
+describe.each([1, 3])("with %i shards on three nodes", (shards) => {
+  test("a query sees exactly the earlier writes of its pipeline", async () => {
+    const { send } = await start(3, shards);
+    const count = "FT.SEARCH books * LIMIT 0 0";
+    const rounds = Array.from({ length: 10 }, (_, n) => n);
+    const replies = await send(...rounds.flatMap((n) => [`HSET b:x${n} year 1`, count]));
+    expect(replies).toEqual(rounds.flatMap((n) => ["1", [`${n + 3}`]]));
+  });
+
+  test("concurrent definitions have one winner, which holds on every node", async () => {
+    const { site } = await start(3, shards);
+    const clients = site.fleet.serving.map((machine) => site.clientAt(machine));
+    const all = async (line: string) =>
+      (await site.run(Promise.all(clients.map((each) => each.send(line.split(" ")))))).map(plain);
+    const exists = "Index already exists";
+    expect((await all("FT.CREATE any SCHEMA year TAG")).sort()).toEqual([exists, exists, "OK"]);
+    expect(await all("FT.SEARCH any * LIMIT 0 0")).toEqual([["2"], ["2"], ["2"]]);
+    await site.send("FT.DROPINDEX", "books");
+    expect(await all(KEYS)).toEqual([UNKNOWN, UNKNOWN, UNKNOWN]);
+  });
+
+  test("only a successful flush of database 0 drops the indexes", async () => {
+    const { send, last } = await start(3, shards);
+    for (const lines of [
+      ["FLUSHALL NOW"],
+      ["SELECT 1", "FLUSHDB", "SELECT 0"],
+      ["MULTI", "SELECT 1", "FLUSHDB", "SELECT 0", "EXEC"],
+      ["WATCH w", "SET w 1", "MULTI", "FLUSHALL", "EXEC"],
+    ])
+      expect(await last(...lines, KEYS), lines.join()).toEqual(["2", "b:1", "b:2"]);
+    for (const lines of [
+      ["FLUSHDB"],
+      ["SELECT 1", "FLUSHALL", "SELECT 0"],
+      ["MULTI", "SET a 1", "FLUSHDB", "EXEC"],
+      ["SELECT 1", "MULTI", "SELECT 0", "FLUSHDB", "EXEC"],
+      ["KV.ONCE t1 FLUSHALL"],
+      ["MULTI", "SET a 1", "FLUSHALL", "KV.ONCE t2 EXEC"],
+    ]) {
+      const replies = await send(...lines, KEYS, CREATE);
+      expect(replies.slice(-2), lines.join()).toEqual([UNKNOWN, "OK"]);
+    }
+    const retries = ["KV.ONCE t1 FLUSHALL", "MULTI", "SET a 1", "FLUSHALL", "KV.ONCE t2 EXEC"];
+    expect((await send(...retries, KEYS)).slice(-2)).toEqual([["OK", "OK"], ["0"]]);
+  });
+
+  test("DD deletes the indexed documents in several rounds, and no others", async () => {
+    const { send, last } = await start(3, shards);
+    changeLimits({ searchRowsMax: 4 });
+    await send(...Array.from({ length: 9 }, (_, n) => `HSET b:x${n} year 1`), "SET b:text 1");
+    expect(await send("FT.DROP books KEEPDOCS", CREATE, "DBSIZE")).toEqual(["OK", "OK", "12"]);
+    expect(await send("FT.DROPINDEX books DD", "KEYS *")).toEqual(["OK", ["b:text"]]);
+    expect(await last("FT._LIST")).toEqual([]);
+  });
+});
+
+test("a user needs read access to every prefix, in the selector of the command", async () => {
+  const { site, last } = await start();
+  let users = 0;
+  const as = async (rules: string, ...lines: string[]) => {
+    expect(await last(`ACL SETUSER u${++users} on nopass ${rules}`)).toBe("OK");
+    return pipelineOf(site, site.client(`u${users}`))(...lines);
+  };
+  for (const rules of ["+@search ~b:*", "+@read %R~b*", "(+ft.search ~\\b:*)"])
+    expect(await as(rules, KEYS), rules).toEqual([["2", "b:1", "b:2"]]);
+  const denied = expect.stringMatching(/^NOPERM/);
+  for (const rules of ["~b:1*", "~b:", "~b?*", "~b:*1", "%W~b:*", "~b:\\*", "(+get ~*)"]) {
+    const lines = [KEYS, "FT.INFO books", "FT.DROPINDEX books", "FT._LIST", "KV.INDEXES"];
+    expect(await as(`+@search ${rules}`, ...lines), rules).toEqual([denied, denied, denied, [], []]);
+  }
+  expect(fieldOf(((await last("ACL LOG 1")) as PlainValue[])[0], "object")).toBe("b:*");
+  const wider = "FT.CREATE wide PREFIX 2 b: c: SCHEMA a TAG";
+  expect(await as("+@all ~b:*", wider)).toEqual([denied]);
+  expect(await as("+@all -@search ~*", KEYS)).toEqual([denied]);
+  expect(await as("+@all %R~b:*", "FT.DROPINDEX books DD")).toEqual([denied]);
+  expect(await last(KEYS)).toEqual(["2", "b:1", "b:2"]);
+});
+
+test("a restored backup has the indexes", async () => {
+  const site = await BackupFixture.of(1);
+  for (const line of [CREATE, ...BOOKS]) await site.send(...line.split(" "));
+  await site.backUp();
+  await site.send("FT.DROPINDEX", "books", "DD");
+  expect(await site.queryRestored(null, ...KEYS.split(" "))).toEqual(["2", "b:1", "b:2"]);
+});
+
+test("a standby has its own definitions, which follow the primary's keys", async () => {
+  const { site, last } = await start();
+  const standby = await site.addCluster(1, 3);
+  const send = pipelineOf(standby);
+  await send(`KV.FOLLOW START n1:${CLIENT_PORT}`);
+  await standby.poll("it is copied", async () => (await standby.send("DBSIZE")) === "2");
+  expect(await send(KEYS, CREATE, KEYS)).toEqual([UNKNOWN, "OK", ["2", "b:1", "b:2"]]);
+  expect((await send("FT.DROPINDEX books DD"))[0]).toMatch(/^READONLY/);
+  await last("FLUSHALL", "HSET b:3 year 1");
+  await standby.poll("it follows", async () => (await standby.send("EXISTS", "b:3")) === "1");
+  expect(await send(KEYS)).toEqual([["1", "b:3"]]);
+});
+
+test("evicted documents leave the index", async () => {
+  const { site, send, last } = await start();
+  await send("CONFIG SET maxmemory-policy allkeys-lru maxmemory 4mb");
+  for (let n = 0; n < 200; n++) await send(`HSET b:x${n} year ${n} data ${"x".repeat(50_000)}`);
+  await site.advance(1_000);
+  const keys = ((await last("KEYS *")) as string[]).sort();
+  expect(keys.length).toBeGreaterThan(10);
+  expect(keys.length).toBeLessThan(100);
+  expect(await last(`${KEYS} LIMIT 0 200`)).toEqual([`${keys.length}`, ...keys]);
+});
