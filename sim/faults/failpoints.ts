@@ -66,8 +66,9 @@ export const FAILPOINT_FAULT = "failpoint";
 export const SPLIT_FAULT = "split step";
 
 const SPLIT_FAILPOINTS = FAILPOINTS.filter((name) => name.startsWith("split."));
-/** A standby cluster has its own faults, which crash at its failpoints. */
-const RUN_FAILPOINTS = FAILPOINTS.filter((name) => !name.startsWith("standby."));
+const SEARCH_FAILPOINTS = FAILPOINTS.filter((name) => name.startsWith("search."));
+/** Only some workloads reach the failpoints of a standby and of search, and have faults for them. */
+const RUN_FAILPOINTS = FAILPOINTS.filter((name) => !/^(standby|search)\./.test(name));
 
 /** Returns the fault that picks a random failpoint and crashes the process that reaches it. */
 export function failpointFault(names: readonly Failpoint[] = RUN_FAILPOINTS): FaultKind {
@@ -75,6 +76,12 @@ export function failpointFault(names: readonly Failpoint[] = RUN_FAILPOINTS): Fa
     crashAtOneOf(names, context, random);
   return { name: FAILPOINT_FAULT, kind: "process", weight: 8, forMs: [100, 3_000], begin };
 }
+
+/** Crashes a process while a search waits or is repeated. */
+export const SEARCH_FAULT: FaultKind = {
+  ...failpointFault(SEARCH_FAILPOINTS),
+  name: "search step",
+};
 
 /** Returns the fault that requests a shard split, and crashes a process at one of its steps. */
 export function splitFault(split: (random: SimRandom) => void): FaultKind {

@@ -5,6 +5,7 @@ import { CLOCK_FAULTS } from "./clocks.ts";
 import { COMBINED_FAULTS } from "./combined.ts";
 import { CORRUPTION_FAULTS } from "./corruption.ts";
 import { DISK_FAULTS } from "./disks.ts";
+import { SEARCH_FAULT } from "./failpoints.ts";
 import { MEMBERSHIP_FAULTS } from "./membership.ts";
 import { NETWORK_FAULTS } from "./network.ts";
 import { PROCESS_FAULTS } from "./processes.ts";
@@ -24,7 +25,11 @@ export const FAULTS: readonly FaultKind[] = [
 ];
 
 /** The kinds that occur only in runs whose plan names them. */
-export const OPTIONAL_FAULTS: readonly FaultKind[] = [...PAIR_FAULTS, ...SICKNESS_FAULTS];
+export const OPTIONAL_FAULTS: readonly FaultKind[] = [
+  ...PAIR_FAULTS,
+  ...SICKNESS_FAULTS,
+  SEARCH_FAULT,
+];
 
 /** Specifies which faults a run has, and how often. */
 export interface FaultPlan {

@@ -291,6 +291,7 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     long: 0.3,
     short: 0.15,
     evicts: false,
+    faults: ["search step"],
     create: ({ random, skewMs, hasOneShard }) =>
       new SearchWorkload(random, skewMs, hasOneShard === true),
   },
