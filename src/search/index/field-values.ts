@@ -6,7 +6,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { isOnMap } from "../../commands/geo/geohash.ts";
 import { parseDouble } from "../../commands/sorting/parse-double.ts";
 import type { Field, IndexDefinition, VectorField } from "../definition.ts";
-import type { Steps, StoredDocument } from "../documents.ts";
+import { SearchError, type Steps, type StoredDocument } from "../documents.ts";
 import { foldCase } from "../text/words.ts";
 import { vectorsOf } from "../vectors/vector-values.ts";
 import type { Meter } from "./stepwise.ts";
@@ -37,6 +37,20 @@ export interface RowValues {
 
 /** Returns the values of a document or why it is invalid. It reads it before the first yield. */
 export function* valuesOf(
+  definition: IndexDefinition,
+  document: StoredDocument,
+  meter: Meter,
+): Steps<RowValues | string> {
+  try {
+    return yield* readValues(definition, document, meter);
+  } catch (error) {
+    // A JSONPath can need too much work for one document.
+    if (!(error instanceof SearchError)) throw error;
+    return error.message;
+  }
+}
+
+function* readValues(
   { fields }: IndexDefinition,
   document: StoredDocument,
   meter: Meter,
