@@ -1,4 +1,5 @@
 // Parses the conditions on tag, numeric, geographic and vector fields, and query attributes.
+import { Buffer } from "node:buffer";
 import { limits } from "../../base/limits/limits.ts";
 import type { TagField, VectorField } from "../definition.ts";
 import { SearchError } from "../documents.ts";

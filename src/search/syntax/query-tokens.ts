@@ -87,6 +87,10 @@ function tokenize(text: string, dialect: number): Token[] {
     at = found === null ? offset + 1 : pattern.lastIndex;
     if (found === null) continue;
     const [, wildcard, before, term, after, field, mark] = found;
+    // Two apostrophes within words are not meant as a phrase.
+    if (term?.[0] === "'" && /\w/.test(text.charAt(offset - 1))) {
+      throw syntaxError(termToken("", term, "", offset));
+    }
     if (term !== undefined) tokens.push(termToken(before!, term, after!, offset));
     else if (mark !== undefined) add(mark as Mark, mark, offset);
     else if (wildcard !== undefined) {

@@ -114,7 +114,7 @@ describe("queries", () => {
     ["*", "all"],
     ["", "none"],
     ["the", "none"],
-    ["x -the (an | y)", "and(x y)"],
+    ["x (an | y) -the", "and(x y)"],
     ["x.y,z\\-q", "and(x y z-q)"],
     ["ab* *cd *ef*", "and(prefix<ab> suffix<cd> infix<ef>)"],
     ["%x% %%%y%%%", "and(x~1 y~3)"],
@@ -165,6 +165,7 @@ describe("queries", () => {
   test.each([
     ["x (y", "Syntax error at offset 3 near y"],
     ['x "y', "Syntax error"],
+    ["x'y z'q", "Syntax error"],
     ["@g:{x-y}", "Syntax error"],
     ["@t:(@u:x)", "Syntax error"],
     ["x @z:y", "Unknown field at offset 2 near z"],
