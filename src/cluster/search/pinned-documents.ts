@@ -5,7 +5,12 @@ import { injectedBugs } from "../../base/injected-bugs.ts";
 import { strict } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
-import type { DocumentSource, HashDocument, Steps, StoredDocument } from "../../search/documents.ts";
+import type {
+  DocumentSource,
+  HashDocument,
+  Steps,
+  StoredDocument,
+} from "../../search/documents.ts";
 import { SearchError } from "../../search/documents.ts";
 import { storedDocument } from "../../search/stored-documents.ts";
 import { isPaged } from "../../storage/collections/tree-roots.ts";

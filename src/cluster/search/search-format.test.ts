@@ -18,7 +18,10 @@ test.each([
 });
 
 test.each<[ShardReply, string]>([
-  [{ status: "answered", slots: [0, 5, 9, 16_384], answer: Buffer.of(7) }, "000200000005000900004007"],
+  [
+    { status: "answered", slots: [0, 5, 9, 16_384], answer: Buffer.of(7) },
+    "000200000005000900004007",
+  ],
   [{ status: "failed", error: "ERR ÿ" }, "01000045525220c3bf"],
   [RETRY, "020000"],
 ])("a reply keeps its layout: %#", (reply, bytes) => {

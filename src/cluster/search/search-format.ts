@@ -37,7 +37,8 @@ export const RETRY: ShardReply = { status: "retry" };
 /** Encodes the arguments of `searchCommand`. */
 export function searchArguments(request: ShardRequest): Args {
   const header = Buffer.alloc(HEADER_BYTES);
-  header[0] = (request.needsQuorum ? NEEDS_QUORUM : 0) | (request.wantsProgress ? WANTS_PROGRESS : 0);
+  header[0] =
+    (request.needsQuorum ? NEEDS_QUORUM : 0) | (request.wantsProgress ? WANTS_PROGRESS : 0);
   header.writeUInt32LE(Math.max(0, Math.ceil(request.timeLeftMs)), 1);
   return argsOfParts([header, Buffer.from(request.definition), request.body]);
 }

@@ -125,7 +125,9 @@ export class SearchGateway {
 
   async #coverSlots(query: OpenQuery): Promise<Answered[]> {
     for (let attempt = 0; ; attempt++) {
-      const replies = await Promise.all(this.#deps.slotMap.owners.map((id) => this.#ask(id, query)));
+      const replies = await Promise.all(
+        this.#deps.slotMap.owners.map((id) => this.#ask(id, query)),
+      );
       const answered = replies.filter((reply) => reply !== null);
       const isUnchecked = query.request.wantsProgress || injectedBugs.searchSlotsNotChecked;
       if (isUnchecked && answered.length > 0) return answered;
@@ -154,7 +156,13 @@ export class SearchGateway {
 
   async #forward(id: number, request: ShardRequest, query: OpenQuery): Promise<ShardReply> {
     const isGone = (): boolean => query.isOver() || this.#nowMs > query.deadlineMs + GRACE_MS;
-    const reply = await this.#deps.logs.read(id, searchCommand, searchArguments(request), 0, isGone);
+    const reply = await this.#deps.logs.read(
+      id,
+      searchCommand,
+      searchArguments(request),
+      0,
+      isGone,
+    );
     // A leader's own errors are inside its reply. Any other means that none has responded.
     const bytes = reply === null ? null : bulkOf(reply);
     return bytes === null ? RETRY : readShardReply(bytes);

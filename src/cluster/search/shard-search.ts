@@ -145,7 +145,9 @@ export class ShardSearch {
     const { index, nowMs } = yield* this.#awaitIndex();
     const slots = knownRanges.get(keyspace.ownership.slots) ?? rangesOf(keyspace.ownership.slots);
     knownRanges.set(keyspace.ownership.slots, slots);
-    this.#documents = new PinnedDocuments(shard, definition, nowMs, (read) => this.#awaitDisk(read));
+    this.#documents = new PinnedDocuments(shard, definition, nowMs, (read) =>
+      this.#awaitDisk(read),
+    );
     this.#evaluatedSinceMs = this.#nowMs;
     const { body } = this.#request;
     const answer = yield* answerShardRequest(definition, body, index.snapshot(), this.#documents);
