@@ -53,8 +53,10 @@ export class LeaderSearches {
     this.serve(replica.options.shard, readShardRequest(args), isGone)
       .then((reply) => {
         const parts = packShardReply(reply);
-        const head = Buffer.from(`$${parts.reduce((sum, { length }) => sum + length, 0)}\r\n`);
-        target.rawReply(sequence, Buffer.concat([head, ...parts, Buffer.from("\r\n")]), true);
+        const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+        const chunks = [Buffer.from(`$${bytes}\r\n`), ...parts, Buffer.from("\r\n")];
+        if (bytes > limits.replyChunkBytes && target.longReply) target.longReply(sequence, chunks);
+        else target.rawReply(sequence, Buffer.concat(chunks), true);
         replica.onAnswered();
       })
       .catch(this.deps.environment.onFatal);

@@ -56,14 +56,16 @@ export function readShardRequest(args: Args): ShardRequest {
 }
 
 /** Returns the parts of an encoded reply, so that a long answer need not be copied. */
-export function packShardReply(reply: ShardReply): Uint8Array[] {
+export function packShardReply(reply: ShardReply): Buffer[] {
   const slots = reply.status === "answered" ? reply.slots : [];
   const header = Buffer.alloc(REPLY_HEADER_BYTES + (slots.length / 2) * RANGE_BYTES);
   header[0] = STATUSES.indexOf(reply.status);
   header.writeUInt16LE(slots.length / 2, 1);
   slots.forEach((slot, at) => header.writeUInt16LE(slot, REPLY_HEADER_BYTES + at * 2));
   if (reply.status === "retry") return [header];
-  return [header, reply.status === "answered" ? reply.answer : Buffer.from(reply.error)];
+  if (reply.status === "failed") return [header, Buffer.from(reply.error)];
+  const { buffer, byteOffset, length } = reply.answer;
+  return [header, Buffer.from(buffer, byteOffset, length)];
 }
 
 /** Decodes the joined parts of {@link packShardReply}. */

@@ -169,7 +169,8 @@ export class ShardLogs implements LogPort {
         isGone,
         mayHaveRun: false,
       };
-      const kind = command.id === CommandId.watchVersions ? "borrower" : "allKeys";
+      const isShared = command.id === CommandId.watchVersions || command.id === CommandId.search;
+      const kind = isShared ? "borrower" : "allKeys";
       const submit = (): void => this.#sessionOf(shard, kind).submit(step);
       const arrival = this.#directory.fetchSpan?.(shard, command, database, args) ?? null;
       if (arrival === null) submit();
