@@ -76,7 +76,7 @@ export function testLibrary(runtime: Runtime): void {
     expect(await runtime.run("example.mjs")).toBe("hello\n");
   });
 
-  test("both engines, compression, scripts and connect() work", async () => {
+  test("both engines, compression, scripts, vector search and connect() work", async () => {
     expect(await runtime.run("features.mjs")).toBe("no 3\nlz4 3\nzstd 3\n");
   });
 }

@@ -1,5 +1,5 @@
 // Uses the parts of the library that depend most on the runtime: files, WebAssembly and sockets.
-import { equal } from "node:assert/strict";
+import { deepEqual, equal } from "node:assert/strict";
 import { connect, open } from "kvorum";
 
 const large = "grüße ".repeat(500_000);
@@ -22,6 +22,11 @@ for (const [engine, compression] of [
   await db.close();
   const reopened = await open(directory);
   equal(await reopened.get("large"), large);
+  const vector = ["VECTOR", "FLAT", "6", "TYPE", "INT8", "DIM", "2", "DISTANCE_METRIC", "L2"];
+  await reopened.command("FT.CREATE", "points", "SCHEMA", "at", ...vector);
+  for (const point of ["aa", "mm", "zz"]) await reopened.command("HSET", point, "at", point);
+  const query = ["*=>[KNN 1 @at $to]", "PARAMS", "2", "to", "ln", "NOCONTENT", "DIALECT", "2"];
+  deepEqual(await reopened.command("FT.SEARCH", "points", ...query), [1, "mm"]);
   console.log(compression, await reopened.get("n"));
   await reopened.close();
 }
