@@ -80,10 +80,10 @@ describe("replies", () => {
     expect(fieldOf(fieldOf(info, "Index Errors"), "last indexing error key")).toBe("b:4");
     const title = ["identifier", "title", "attribute", "title", "type", "TEXT", "WEIGHT", "1"];
     const year = ["identifier", "year", "attribute", "year", "type", "NUMERIC"];
-    expect(fieldOf(info, "attributes")).toEqual([title, [...year, "SORTABLE", "UNF"]]);
+    expect(fieldOf(info, "attributes")).toEqual([title, [...year, "SORTABLE"]]);
     expect(fieldOf(await last("HELLO 3", "FT.INFO books"), "attributes")).toEqual([
       [...title, "flags", []],
-      [...year, "flags", ["SORTABLE", "UNF"]],
+      [...year, "flags", ["SORTABLE"]],
     ]);
   });
 

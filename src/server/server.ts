@@ -24,6 +24,7 @@ import { notificationsFeature } from "./features/notifications/feature.ts";
 import { pauseFeature } from "./features/pause/feature.ts";
 import { psyncFeature } from "./features/psync/feature.ts";
 import { scriptsFeature } from "./features/scripts/feature.ts";
+import { searchFeature } from "./features/search/feature.ts";
 import { slowLogFeature } from "./features/slow-log/feature.ts";
 import { tracingFeature } from "./features/tracing/feature.ts";
 import { trackingFeature } from "./features/tracking/feature.ts";
@@ -44,6 +45,7 @@ export const features: readonly Feature[] = [
   statusFeature,
   waitFeature,
   scriptsFeature,
+  searchFeature,
   slowLogFeature,
   latencyFeature,
   monitorFeature,

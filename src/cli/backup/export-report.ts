@@ -30,7 +30,8 @@ export interface ReportFlags {
 }
 
 const ALWAYS_LEFT_OUT =
-  "never exported: ACL users, settings, cached scripts, idempotency tokens and the change feed";
+  "never exported: ACL users, settings, search indexes, cached scripts, idempotency tokens " +
+  "and the change feed";
 const MOVE_EXPIRIES = "--expiries moved gives keys the TTL that they had at the recovery point";
 
 const TEXTS: Readonly<Record<FindingKind, (count: number, flags: ReportFlags) => string>> = {

@@ -4,7 +4,9 @@ import type { NodeSearch } from "../../../cluster/search/node-search.ts";
 import type { Feature } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { unlabeledMetrics } from "../../metrics/rows.ts";
+import { aggregateCommands } from "./aggregate.ts";
 import { IndexCatalog } from "./catalog.ts";
+import { Cursors } from "./cursors.ts";
 import { definitionCommands } from "./definitions.ts";
 import { IndexFlushes } from "./flushes.ts";
 import { infoCommands } from "./info.ts";
@@ -19,9 +21,9 @@ function totalsOf(server: RespServer): Totals {
 }
 
 export const searchFeature: Feature = {
-  parts: [IndexCatalog, IndexFlushes],
+  parts: [IndexCatalog, IndexFlushes, Cursors],
   services: { indexes: IndexCatalog, flushes: IndexFlushes },
-  commands: [...definitionCommands, ...searchCommands, ...infoCommands],
+  commands: [...definitionCommands, ...searchCommands, ...aggregateCommands, ...infoCommands],
   infoAfter: {
     used_memory_functions: (server) => {
       const { indexes, bytes, building, dirtyKeys } = totalsOf(server);

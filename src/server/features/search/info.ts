@@ -59,7 +59,7 @@ function attributeOf(field: Field, { on }: IndexDefinition, protocol: number): V
   const flags = Object.entries({
     CASESENSITIVE: field.type === "TAG" && field.isCaseSensitive,
     SORTABLE: field.isSortable,
-    UNF: field.isSortable && (field.isUnnormalized || field.type === "NUMERIC" || on === "JSON"),
+    UNF: field.isSortable && (field.isUnnormalized || on === "JSON"),
     NOSTEM: field.type === "TEXT" && !field.isStemmed,
     NOINDEX: !field.isIndexed,
     WITHSUFFIXTRIE: isWords && field.hasSuffixTrie,
