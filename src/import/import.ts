@@ -14,6 +14,7 @@ import {
 import { ImportJournal } from "./replay/import-journal.ts";
 import { finishReplay } from "./replay/finish-replay.ts";
 import { ImportReport } from "./import-report.ts";
+import { copyIndexes } from "./indexes.ts";
 import { nameOf, runIdOf, type ServerSurvey, surveyBoth } from "./survey.ts";
 
 /** Runs the import and prints its results. @returns True if all keys were copied and are equal. */
@@ -35,6 +36,7 @@ export async function runImport(plan: ImportPlan): Promise<boolean> {
     (own) => transfer(own, source, target),
   );
   await reportLibraries(plan);
+  await copyIndexes(plan);
   return isSame;
 }
 

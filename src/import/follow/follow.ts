@@ -10,6 +10,7 @@ import { keysText } from "../import-progress.ts";
 import { type ReplayState, ImportJournal } from "../replay/import-journal.ts";
 import { finishReplay } from "../replay/finish-replay.ts";
 import { ImportReport } from "../import-report.ts";
+import { copyIndexes } from "../indexes.ts";
 import {
   evictedKeysOf,
   nameOf,
@@ -79,6 +80,8 @@ export async function follow(plan: ImportPlan, cutover: CutoverOptions): Promise
     if (!(await runUntilCutover(fenced, replicator, report, cutover))) return false;
     await (replicator.hasDeferredExpiries ? finishReplay(journal, plan, report) : journal.remove());
     plan.omissions.hasOthers = report.hasLeftBehind;
+    report.line.end();
+    await copyIndexes(plan);
     return true;
   } finally {
     report.line.end();
