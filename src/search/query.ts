@@ -99,6 +99,8 @@ export interface ShardQuery {
    * ascending distance, and otherwise all `k`.
    */
   readonly count: number;
+  /** Whether the query fails with more than `count` matches, so that no hits are needed then. */
+  readonly needsAll?: boolean;
   /** Null if no score is needed. */
   readonly scorer: Scorer | null;
   /** Whether hits have all fields of a hash, or `$` of a JSON document, before those of `load`. */

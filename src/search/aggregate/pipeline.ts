@@ -95,7 +95,7 @@ export function* runPipeline(
   request: AggregateRequest,
   { total, hits }: ShardHits,
 ): Steps<Aggregated> {
-  if (Math.min(total, request.hitsNeeded) > request.shardQuery.count) {
+  if (request.shardQuery.needsAll === true && total > request.shardQuery.count) {
     const most = limits.aggregateRowsMax;
     throw new SearchError(`ERR the aggregation would process more than ${most} documents`);
   }

@@ -47,8 +47,6 @@ export interface Clauses {
 export interface AggregateRequest {
   readonly shardQuery: ShardQuery;
   readonly stages: readonly Stage[];
-  /** How many hits the pipeline needs, or `Infinity` for all. */
-  readonly hitsNeeded: number;
   /** If the pipeline starts by only counting the matches, the names of that count. */
   readonly countNames: readonly string[] | null;
   /** The properties that hold the key of the document. */
@@ -191,11 +189,12 @@ export function planAggregate(
       shardOrder ??
       (alias === null ? { by: "key" } : { by: "distance", alias, isDescending: false }),
     count: Math.min(hitsNeeded, limits.aggregateRowsMax),
+    needsAll: hitsNeeded > limits.aggregateRowsMax,
     scorer: clauses.addsScores ? scorer : null,
     loadsAll: clauses.loadsAll && !isGrouped,
     load,
     loadsArrays: dialect >= 3,
   };
   const { cursor } = clauses;
-  return { shardQuery, stages, hitsNeeded, countNames, keyNames, numericNames, hasTotal, cursor };
+  return { shardQuery, stages, countNames, keyNames, numericNames, hasTotal, cursor };
 }

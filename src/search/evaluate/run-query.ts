@@ -113,6 +113,7 @@ class QueryRun {
       const rows = yield* filter.match(query.filter, filter.terms.view.rows);
       const matches = countRows(rows);
       this.total += matches;
+      if (this.#request.needsAll === true && this.total > count) return [];
       if (matches === 0 || count === 0) continue;
       const scores = yield* this.#score(filter, rows);
       for (let row = nextRow(rows, 0); row >= 0; row = nextRow(rows, row + 1)) {
