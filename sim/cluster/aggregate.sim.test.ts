@@ -1,6 +1,6 @@
 // Tests FT.AGGREGATE and its cursors on a simulated cluster with two nodes and three shards.
 import { afterEach, beforeAll, expect, test } from "vitest";
-import { changeLimits, defaultLimits } from "../../src/base/limits/limits.ts";
+import { changeLimits } from "../../src/base/limits/limits.ts";
 import type { LocalClient } from "../../src/server/local-client.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
 
@@ -25,7 +25,7 @@ beforeAll(async () => {
   for (let n = 6; n > 0; n--) await send(`HSET d:${n} n ${n} t ${n % 2 ? "é" : "x"} v ${n}`);
 });
 
-afterEach(() => changeLimits(defaultLimits));
+afterEach(() => changeLimits({}));
 
 test("aggregates over all shards in the order of keys or distances", async () => {
   expect(await send("FT.AGGREGATE idx * GROUPBY 1 @t REDUCE TOLIST 1 n AS all")).toEqual([

@@ -1,7 +1,7 @@
 // Tests the parser, the plan and the pipeline of FT.AGGREGATE on given hits.
 import * as fc from "fast-check";
 import { afterEach, describe, expect, test } from "vitest";
-import { changeLimits, defaultLimits } from "../../base/limits/limits.ts";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../documents.ts";
 import { parseDefinition } from "../syntax/definition-syntax.ts";
 import { parseAggregate } from "./aggregate-syntax.ts";
@@ -60,7 +60,7 @@ function run(line: string, documents = DOCUMENTS): string[] {
   );
 }
 
-afterEach(() => changeLimits(defaultLimits));
+afterEach(() => changeLimits({}));
 
 describe("expressions", () => {
   test.each([
@@ -176,7 +176,7 @@ describe("the query for the shards", () => {
     ["LOAD * GROUPBY 0 REDUCE COUNT 0", { count: 0, loadsAll: false }],
     ["LOAD 2 n m GROUPBY 1 @t", { load: [{ name: "t" }] }],
     ["SORTBY 2 @n DESC MAX 3", { count: 3, order: { by: "field", field: 0, isDescending: true } }],
-    ["FILTER @n LIMIT 0 1", { count: defaultLimits.aggregateRowsMax, order: { by: "key" } }],
+    ["FILTER @n LIMIT 0 1", { count: limits.aggregateRowsMax, order: { by: "key" } }],
   ])("%s", (line, expected) => {
     expect(parseAggregate(wordsOf(line), definition).shardQuery).toMatchObject(expected);
   });
