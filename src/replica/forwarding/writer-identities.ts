@@ -37,12 +37,14 @@ export type InternalWriter =
   | "evictor"
   | "embeddedProgram"
   | "systemData"
+  | "tokenLookups"
   | "waitingClientsResp3"
   | "waitingClientsResp2";
 
 /** The offset of each internal writer in a block. An offset is never reused for another writer. */
 const OFFSETS: Readonly<Record<InternalWriter, number>> = {
   expirer: 0,
+  tokenLookups: BLOCK_SIZE - 15,
   releaser: BLOCK_SIZE - 14,
   following: BLOCK_SIZE - 11,
   settler: BLOCK_SIZE - 10,

@@ -22,6 +22,7 @@ import { Session } from "../../core/session.ts";
 /** The lowest `redis.log` level that is written to the server log. */
 const LOG_LEVEL_MIN = 2;
 const LOG_LEVELS = ["debug", "verbose", "notice", "warning"];
+const NO_SEARCH = "ERR search commands are not allowed from scripts";
 
 const NO_CONNECTION: Connection = {
   remote: "",
@@ -99,6 +100,8 @@ export class ServerScripts implements ScriptServices {
   serverCommand(args: Args): ScriptServerCommand | null {
     const command = this.#server.findCommand(args)?.session ?? null;
     if (command === null || command.operation !== undefined) return null;
+    if (command.group === "search")
+      return { arity: -1, run: (_given, reply) => reply.error(NO_SEARCH) };
     if (command.flags.includes("noscript")) return null;
     const { arity } = command;
     // The command runs in a detached session that belongs to no client and is not listed.

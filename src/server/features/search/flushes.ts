@@ -4,35 +4,40 @@ import { DbError } from "../../../base/errors.ts";
 import { viewOf } from "../../../base/bytes.ts";
 import type { DataCommand } from "../../../commands/command.ts";
 import { CommandId } from "../../../commands/ids.ts";
-import { hasTokenCommand, slotOfStamp } from "../../../commands/internal/once.ts";
 import { decodeOperation } from "../../../commands/internal/operation.ts";
 import { unscripted } from "../../../commands/internal/script.ts";
-import { pointerOf } from "../../../commands/internal/slot-tokens.ts";
 import type { Failure } from "../../../replica/outcome.ts";
 import type { ReplyTarget } from "../../../replica/reply-target.ts";
 import { Args } from "../../../resp/args.ts";
-import { argsOf } from "../../../resp/args-builder.ts";
 import { ReplyReader, type ReplyValue } from "../../../resp/reply-reader.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
+import type { RespServer } from "../../core/resp-server.ts";
 import type { FlushService, Submitter } from "../../core/services.ts";
 import type { Session } from "../../core/session.ts";
 import type { OpenTransaction } from "../../core/transaction-state.ts";
 import { IndexCatalog, type NamedIndex } from "./catalog.ts";
+import { TokenLookups } from "./token-lookups.ts";
 
 const NOT_DROPPED =
   "UNCERTAIN the keys are deleted, but the search indexes may still exist. Use FT.DROPINDEX";
 
 export class IndexFlushes implements FeaturePart, FlushService {
+  readonly #lookups: TokenLookups;
+
+  constructor(server: RespServer) {
+    this.#lookups = new TokenLookups(server);
+  }
+
   submitterOf(session: Session, flush: CommandEntry | OpenTransaction): Submitter | null {
     const known = session.server.get(IndexCatalog).all;
     if (known.length === 0) return null;
     return {
-      submit(command, _isWrite, database, args, target, sequence) {
+      submit: (command, _isWrite, database, args, target, sequence) => {
         // A later FT.SEARCH or FT.CREATE of the connection must not overtake the drop.
         session.holds.awaitReplies();
-        const request = new FlushRequest(session, target, sequence);
+        const request = new FlushRequest(session, target, sequence, this.#lookups);
         void request.run(command, database, args.copy(), flush, known);
       },
     };
@@ -44,13 +49,16 @@ class FlushRequest extends RawReplyTarget {
   readonly #session: Session;
   readonly #target: ReplyTarget;
   readonly #sequence: number;
+  readonly #lookups: TokenLookups;
+  /** Receives the reply, or null if the target has received a failure. */
   #resolve: (bytes: Buffer | null) => void = () => {};
 
-  constructor(session: Session, target: ReplyTarget, sequence: number) {
+  constructor(session: Session, target: ReplyTarget, sequence: number, lookups: TokenLookups) {
     super(target.protocol, target.sessionId);
     this.#session = session;
     this.#target = target;
     this.#sequence = sequence;
+    this.#lookups = lookups;
   }
 
   get acknowledged(): number {
@@ -85,12 +93,20 @@ class FlushRequest extends RawReplyTarget {
     flush: CommandEntry | OpenTransaction,
     known: readonly NamedIndex[],
   ): Promise<void> {
-    const hasToken = unscripted(command.id) === CommandId.stampedOnce;
-    const isRetry = hasToken && (await this.#isTokenUsed(args));
-    if (isRetry === null) return;
-    let bytes = await this.#submit(command, true, database, args);
-    if (bytes === null) return;
     const { server } = this.#session;
+    // A retry deletes no keys, so it must not drop an index that was created in the meantime.
+    const hasToken = unscripted(command.id) === CommandId.stampedOnce;
+    const isRetry = hasToken && (await this.#lookups.isUsed(args));
+    if (typeof isRetry !== "boolean") {
+      this.failReply(this.#sequence, isRetry);
+      server.replies.scheduleFlush();
+      return;
+    }
+    let bytes = await new Promise<Buffer | null>((resolve) => {
+      this.#resolve = resolve;
+      server.backend.submit(command, true, database, args, this, this.#sequence);
+    });
+    if (bytes === null) return;
     if (!isRetry && hasFlushedIndexes(flush, database, replyOf(bytes))) {
       const catalog = server.get(IndexCatalog);
       const isKnown = ({ id }: NamedIndex): boolean => known.some((index) => index.id === id);
@@ -103,21 +119,6 @@ class FlushRequest extends RawReplyTarget {
     }
     this.#target.rawReply(this.#sequence, bytes);
     server.replies.scheduleFlush();
-  }
-
-  /** A retry deletes no keys, so it must not drop an index that was created in the meantime. */
-  async #isTokenUsed(once: Args): Promise<boolean | null> {
-    const pointer = pointerOf(slotOfStamp(once.bytesAt(2))!, once.bytesAt(1));
-    const bytes = await this.#submit(hasTokenCommand, false, 0, argsOf(["", pointer]));
-    return bytes && bytes.toString() === ":1\r\n";
-  }
-
-  /** Resolves with the reply, or with null if the target has received a failure. */
-  #submit(command: DataCommand, isWrite: boolean, db: number, args: Args): Promise<Buffer | null> {
-    return new Promise((resolve) => {
-      this.#resolve = resolve;
-      this.#session.server.backend.submit(command, isWrite, db, args, this, this.#sequence);
-    });
   }
 }
 

@@ -82,13 +82,16 @@ function writeSortKey(sortKey: SortKey, reply: ReplyWriter): void {
 }
 
 /** A distance hides a stored field with the same name. */
-function fieldsOf({ returned }: SearchRequest, hit: Hit): readonly ReturnedField[] {
+function fieldsOf({ returned, shardQuery }: SearchRequest, hit: Hit): readonly ReturnedField[] {
   const distances = hit.distances.map(([alias, distance]): ReturnedField => {
     return [alias, Buffer.from(formatScore(Number(distance.toPrecision(DISTANCE_DIGITS))))];
   });
-  if (returned === null && distances.length === 0) return hit.fields;
   const stored = hit.fields.filter(([name]) => distances.every(([alias]) => alias !== name));
-  if (returned === null) return [...distances, ...stored];
+  if (returned === null) {
+    // As in Redis, the sorted field comes before the document.
+    const at = stored.findIndex(([name]) => name === shardQuery.load[0]?.name);
+    return [...distances, ...(at < 0 ? [] : stored.splice(at, 1)), ...stored];
+  }
   const values = new Map([...distances, ...stored]);
   return returned.flatMap((name) => (values.has(name) ? [[name, values.get(name)!] as const] : []));
 }
