@@ -188,6 +188,37 @@ describe.each([1, 3])("with %i shards on three nodes", (shards) => {
   });
 });
 
+test("FT.ALTER indexes the new field of existing documents", async () => {
+  const { send } = await start(3, 3);
+  const [alter, query] = ["FT.ALTER books SCHEMA ADD kind TAG", "FT.SEARCH books @kind:{sf} NOCONTENT"];
+  expect(await send("HSET b:1 kind sf", alter, query, alter)).toEqual([
+    ...["1", "OK", ["1", "b:1"]],
+    "Duplicate field in schema - kind",
+  ]);
+});
+
+test("an alias moves between indexes, and ends with its index", async () => {
+  const { site, send, last } = await start();
+  const query = "FT.SEARCH live * NOCONTENT";
+  await send("FT.CREATE cars PREFIX 1 c: SCHEMA a TAG", "HSET c:1 a x");
+  expect(await last("FT.ALIASADD live books", query)).toEqual(["2", "b:1", "b:2"]);
+  await send("ACL SETUSER driver on nopass +@all ~c:*");
+  const denied = await pipelineOf(site, site.client("driver"))(query, "FT.ALIASUPDATE live cars");
+  expect(denied).toEqual(Array.from({ length: 2 }, () => expect.stringMatching(/^NOPERM/)));
+  for (const [line, error] of Object.entries({
+    "FT.ALIASADD live cars": "Alias already exists",
+    "FT.ALIASUPDATE books cars": "Alias conflicts with an existing index name",
+    "FT.ALIASADD other live": "Unknown index name (or name is an alias itself)",
+    "FT.ALIASDEL books": "Alias does not exist",
+    "FT.CREATE live SCHEMA a TAG": "Index already exists",
+  }))
+    expect(await last(line)).toBe(error);
+  expect(await last("FT.ALIASUPDATE live cars", query)).toEqual(["1", "c:1"]);
+  expect(await last("FT.ALIASDEL live", query)).toBe("live: no such index");
+  await send("FT.ALIASADD live cars", "FT.DROPINDEX live");
+  expect(await send(query, "FT._LIST")).toEqual(["live: no such index", ["books"]]);
+});
+
 test("a user needs read access to every prefix, in the selector of the command", async () => {
   const { site, last } = await start();
   let users = 0;

@@ -9,6 +9,7 @@ export type SearchLimit =
   | "searchRoundKeys"
   | "searchStepsMax"
   | "searchPathWorkMax"
+  | "searchAliasesMax"
   | "searchNameBytesMax"
   | "searchCommandBytesMax"
   | "searchFieldsMax"
@@ -80,6 +81,12 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "number",
     description: "Work for one JSONPath in one searched document, as for `command-work-max`.",
     whenExceeded: "The document is not indexed, or the query that returns it fails.",
+  },
+  searchAliasesMax: {
+    value: 16,
+    unit: "number",
+    description: "Aliases of one search index.",
+    whenExceeded: "The command is rejected.",
   },
   searchNameBytesMax: {
     value: 512,

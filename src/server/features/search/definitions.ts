@@ -4,7 +4,8 @@ import { limits } from "../../../base/limits/limits.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import { SearchError } from "../../../search/documents.ts";
-import { parseDefinition } from "../../../search/syntax/definition-syntax.ts";
+import { parseDefinition, withFields } from "../../../search/syntax/definition-syntax.ts";
+import { unsupported } from "../../../search/syntax/word-reader.ts";
 import { family, type SessionCommandRow } from "../../commands/family.ts";
 import { writeAuditRecord } from "../../core/audit.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
@@ -12,6 +13,8 @@ import type { Session } from "../../core/session.ts";
 import { IndexCatalog, type NamedIndex } from "./catalog.ts";
 import { deleteDocuments } from "./delete-documents.ts";
 import { findIndex, requireAccess, searchCommand, UNKNOWN_INDEX, wordsOf } from "./run-query.ts";
+
+const NO_ALIAS_TARGET = `${UNKNOWN_INDEX} (or name is an alias itself)`;
 
 type Change = (session: Session, args: Args, catalog: IndexCatalog) => Promise<void>;
 
@@ -78,6 +81,49 @@ function drop(keyword: "DD" | "KEEPDOCS"): Change {
   };
 }
 
+const alter: Change = async (session, args, catalog) => {
+  if (args.is(2, "SKIPINITIALSCAN")) throw unsupported("SKIPINITIALSCAN");
+  if (!args.is(2, "SCHEMA")) throw new SearchError("ALTER must be followed by SCHEMA");
+  if (!args.is(3, "ADD")) throw new SearchError("Unknown action passed to ALTER SCHEMA");
+  const [found, words] = [findIndex(session, args, 1, UNKNOWN_INDEX), wordsOf(args, 4)];
+  await catalog.change(() => {
+    const index = latest(catalog, found);
+    const definition = withFields(index.definition, words);
+    requireMemory(session);
+    return { put: [{ ...index, definition }] };
+  });
+};
+
+/**
+ * Changes an alias. The user needs access to the index that loses it, too.
+ *
+ * @param mode Whether the alias must be new, may exist, or is deleted.
+ */
+function alias(mode: "add" | "update" | "delete"): Change {
+  return async (session, args, catalog) => {
+    const name = newNameOf(args);
+    const target = mode === "delete" ? null : findIndex(session, args, 2, NO_ALIAS_TARGET);
+    if (target !== null && target.name !== args.text(2)) throw new SearchError(NO_ALIAS_TARGET);
+    await catalog.change(() => {
+      const owner = catalog.all.find(({ aliases }) => aliases.includes(name));
+      const put: NamedIndex[] = [];
+      if (owner !== undefined) {
+        if (mode === "add") throw new SearchError("Alias already exists");
+        requireAccess(session, args, owner.definition);
+        if (owner.id === target?.id) return {};
+        put.push({ ...owner, aliases: owner.aliases.filter((each) => each !== name) });
+      } else if (target === null) throw new SearchError("Alias does not exist");
+      else if (catalog.find(name) !== undefined)
+        throw new SearchError("Alias conflicts with an existing index name");
+      if (target === null) return { put };
+      const index = latest(catalog, target);
+      if (index.aliases.length >= limits.searchAliasesMax)
+        throw new SearchError(`ERR an index can have at most ${limits.searchAliasesMax} aliases`);
+      return { put: [...put, { ...index, aliases: [...index.aliases, name] }] };
+    });
+  };
+}
+
 export const definitionCommands: readonly SessionCommand[] = family("search", [
   {
     name: "ft.create",
@@ -105,5 +151,35 @@ export const definitionCommands: readonly SessionCommand[] = family("search", [
     complexity: "O(N) where N is the number of documents",
     since: "8.0.0",
     ...changing(drop("KEEPDOCS")),
+  },
+  {
+    name: "ft.alter",
+    summary: "Adds fields to a search index. Queries wait until it has been rebuilt.",
+    syntax: "index SCHEMA ADD field type [option [option ...]]",
+    arity: -5,
+    complexity: "O(1), and the index is rebuilt in the background",
+    since: "8.0.0",
+    ...changing(alter),
+  },
+  {
+    name: "ft.aliasadd",
+    summary: "Gives a search index another name.",
+    syntax: "alias index",
+    since: "8.0.0",
+    ...changing(alias("add")),
+  },
+  {
+    name: "ft.aliasupdate",
+    summary: "Adds an alias to a search index, or moves it there atomically.",
+    syntax: "alias index",
+    since: "8.0.0",
+    ...changing(alias("update")),
+  },
+  {
+    name: "ft.aliasdel",
+    summary: "Deletes an alias of a search index.",
+    syntax: "alias",
+    since: "8.0.0",
+    ...changing(alias("delete")),
   },
 ]);
