@@ -190,7 +190,10 @@ describe.each([1, 3])("with %i shards on three nodes", (shards) => {
 
 test("FT.ALTER indexes the new field of existing documents", async () => {
   const { send } = await start(3, 3);
-  const [alter, query] = ["FT.ALTER books SCHEMA ADD kind TAG", "FT.SEARCH books @kind:{sf} NOCONTENT"];
+  const [alter, query] = [
+    "FT.ALTER books SCHEMA ADD kind TAG",
+    "FT.SEARCH books @kind:{sf} NOCONTENT",
+  ];
   expect(await send("HSET b:1 kind sf", alter, query, alter)).toEqual([
     ...["1", "OK", ["1", "b:1"]],
     "Duplicate field in schema - kind",
@@ -231,7 +234,13 @@ test("a user needs read access to every prefix, in the selector of the command",
   const denied = expect.stringMatching(/^NOPERM/);
   for (const rules of ["~b:1*", "~b:", "~b?*", "~b:*1", "%W~b:*", "~b:\\*", "(+get ~*)"]) {
     const lines = [KEYS, "FT.INFO books", "FT.DROPINDEX books", "FT._LIST", "KV.INDEXES"];
-    expect(await as(`+@search ${rules}`, ...lines), rules).toEqual([denied, denied, denied, [], []]);
+    expect(await as(`+@search ${rules}`, ...lines), rules).toEqual([
+      denied,
+      denied,
+      denied,
+      [],
+      [],
+    ]);
   }
   expect(fieldOf(((await last("ACL LOG 1")) as PlainValue[])[0], "object")).toBe("b:*");
   const wider = "FT.CREATE wide PREFIX 2 b: c: SCHEMA a TAG";

@@ -57,5 +57,7 @@ export function* answerShardRequest(
   if (request.kind === "counts")
     return encodeJson(plainCounts(yield* countTerms(snapshot, shardQuery.query)));
   const counts = injectedBugs.searchScoresPerShard ? null : request.counts;
-  return yield* encodeHits(yield* runQuery(snapshot, shardQuery, counts && countsOf(counts), source));
+  return yield* encodeHits(
+    yield* runQuery(snapshot, shardQuery, counts && countsOf(counts), source),
+  );
 }

@@ -205,7 +205,10 @@ export class CommandDocs {
       reply.error(SYNTAX_ERROR);
     } else if (args.is(3, "MODULE")) {
       const wanted = Object.entries(MODULE_OF_GROUP).find(([, { name }]) => name === args.text(4));
-      replyNames(this.#table.all.filter(({ group }) => group === wanted?.[0]), reply);
+      replyNames(
+        this.#table.all.filter(({ group }) => group === wanted?.[0]),
+        reply,
+      );
     } else if (args.is(3, "ACLCAT")) {
       const wanted = CATEGORIES.find((category) => args.is(4, category.toUpperCase()));
       const belongs = (command: CommandDescription): boolean => {

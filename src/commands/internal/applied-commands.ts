@@ -9,7 +9,13 @@ import { expiryCommands } from "./expire-slots.ts";
 import { lastNumberCommand, replicateCommand } from "./standby-changes.ts";
 import { txnCommands } from "./txn-commands.ts";
 import { CommandTable, dataCommands } from "../table.ts";
-import { findTokenCommand, hasTokenCommand, onceCommand, stampedOnceCommand, storeTokenCommand } from "./once.ts";
+import {
+  findTokenCommand,
+  hasTokenCommand,
+  onceCommand,
+  stampedOnceCommand,
+  storeTokenCommand,
+} from "./once.ts";
 import { systemSetCommand } from "./system.ts";
 import { scripted, scriptCommand, scriptPipelineCommand } from "./script.ts";
 import { slotCommands } from "./migration-steps.ts";

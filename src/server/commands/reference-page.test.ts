@@ -75,6 +75,17 @@ const NOTES = new Map<string, string>([
       "can be any byte string. It is scoped to the user and expires after 15 minutes.",
   ],
   [
+    "ft.create",
+    "Works only in database 0. A flush of that database also drops the indexes, but not " +
+      "atomically, and not from a script. A standby has its own indexes.",
+  ],
+  [
+    "ft.search",
+    "Sees every acknowledged write, or fails with `TRYAGAIN`. Ties are ordered by key name. " +
+      "The user must be allowed to read every prefix of the index, by a pattern such as " +
+      "`~prefix*`. Not allowed inside MULTI or scripts.",
+  ],
+  [
     "latency|histogram",
     "Covers the same executions that INFO commandstats times, which excludes a plain GET. See " +
       "[Differences from Redis](redis-differences.md).",

@@ -21,7 +21,7 @@ export async function deleteDocuments(session: Session, index: NamedIndex): Prom
   const client = new LocalClient(server, { remote: connection.remote, user, isShared: true });
   let hasDeleted = false;
   try {
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const { total, hits } = await fetchHits(session, index, "search", words, shardQuery);
       isLast = hits.length === total;
       for (let at = 0; at < hits.length; at += BATCH_KEYS) {

@@ -154,7 +154,8 @@ function getConfig(_session: Session, args: Args, reply: ReplyWriter): void {
 
 function setConfig(_session: Session, args: Args, reply: ReplyWriter): void {
   const [name, value] = settings().find(([each]) => args.is(2, each)) ?? [];
-  if (value === undefined) reply.error(`ERR the search setting ${echoed(args, 2)} is not supported`);
+  if (value === undefined)
+    reply.error(`ERR the search setting ${echoed(args, 2)} is not supported`);
   else if (echoed(args, 3).toLowerCase() === value) reply.ok();
   else reply.error(`ERR the search setting ${name} is always ${value}`);
 }

@@ -151,7 +151,7 @@ function* mergeAnswers(shardQuery: ShardQuery, answers: readonly Uint8Array[]): 
 /** Runs a computation on the gateway, and lets other clients run between its slices. */
 export async function runSteps<Result>(session: Session, steps: Steps<Result>): Promise<Result> {
   const { clock, scheduler } = session.server;
-  for (let endMs = clock.monotonicMs() + SLICE_MS; ; ) {
+  for (let endMs = clock.monotonicMs() + SLICE_MS; ;) {
     const step = steps.next();
     if (step.done === true) return step.value;
     if (step.value === undefined && clock.monotonicMs() < endMs) continue;

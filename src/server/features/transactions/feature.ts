@@ -183,7 +183,12 @@ function needsLog(session: Session, transaction: OpenTransaction): boolean {
   return transaction.isLogged || logsReads(session);
 }
 
-function execute(session: Session, transaction: OpenTransaction, token: Uint8Array | null, submitter: Submitter): void {
+function execute(
+  session: Session,
+  transaction: OpenTransaction,
+  token: Uint8Array | null,
+  submitter: Submitter,
+): void {
   session.state.transaction = null;
   const mode = readModeOf(session);
   const watched = session.state.watched;
