@@ -145,14 +145,14 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     whenExceeded: "The query is rejected.",
   },
   searchQueryBytesMax: {
-    value: 256 * KIB,
+    value: 128 * KIB,
     unit: "bytes",
     description:
       "Size of a search query, including each use of a parameter. A command may be twice as large.",
     whenExceeded: "The query is rejected.",
   },
   searchTermsMax: {
-    value: 4_096,
+    value: 2_048,
     unit: "count",
     description:
       "Words, tags and conditions in a search query. A command may have twice as many arguments.",

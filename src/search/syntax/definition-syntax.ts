@@ -188,7 +188,8 @@ function readVectorOptions(
   if (vectorType === undefined || dimensions === undefined || metric === undefined) {
     const missing = vectorType ? (dimensions ? "DISTANCE_METRIC" : "DIM") : "TYPE";
     throw new SearchError(
-      `Missing mandatory parameter: cannot create ${algorithm} index without specifying ${missing} argument`,
+      `Missing mandatory parameter: cannot create ${algorithm} index ` +
+        `without specifying ${missing} argument`,
     );
   }
   if (dimensions > limits.searchDimensionsMax) {

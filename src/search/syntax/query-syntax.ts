@@ -177,31 +177,25 @@ class QueryParser {
   #operand(): Clause {
     const tokens = this.#tokens;
     const token = tokens.next();
-    switch (token.kind) {
-      case "(": {
-        const inner = this.#expression(0);
-        tokens.expect(")");
-        return inner;
-      }
-      case "-":
-      case "~": {
-        tokens.countTerm();
-        const child = this.#expression(this.#precedence[token.kind]);
-        return child && { kind: token.kind === "-" ? "not" : "optional", child };
-      }
-      case "*":
-        if (this.#isInField || CLAUSE_STARTS.has(tokens.peek().kind)) throw syntaxError(token);
-        tokens.countTerm();
-        return { kind: "all" };
-      case "%":
-        return this.#fuzzy();
-      case '"':
-        return this.#firstDialectPhrase(token);
-      case "field":
-        return this.#fieldClause(token);
-      default:
-        return this.#term(token);
+    const { kind } = token;
+    if (kind === "(") {
+      const inner = this.#expression(0);
+      tokens.expect(")");
+      return inner;
     }
+    if (kind === "-" || kind === "~") {
+      tokens.countTerm();
+      const child = this.#expression(this.#precedence[kind]);
+      return child && { kind: kind === "-" ? "not" : "optional", child };
+    }
+    if (kind === "*") {
+      if (this.#isInField || CLAUSE_STARTS.has(tokens.peek().kind)) throw syntaxError(token);
+      tokens.countTerm();
+      return { kind: "all" };
+    }
+    if (kind === "%") return this.#fuzzy();
+    if (kind === '"') return this.#firstDialectPhrase(token);
+    return kind === "field" ? this.#fieldClause(token) : this.#term(token);
   }
 
   #term(token: Token): Clause {

@@ -40,7 +40,7 @@ const WORD = `${NUMBER}(?!${LETTER})|${LETTER}+`;
 const QUOTED = String.raw`"(?:[^"\\]|\\[^])*"|'(?:[^'\\]|\\[^])*'`;
 /** Redis needs `.` and `-` in a name to be escaped, but some clients do not do so. */
 const FIELD = `@(${LETTER}+(?:[.-]${LETTER}+)*)`;
-const MARK = String.raw`(=>|[()[\]{}|:;\-~*%"])`;
+const MARK = String.raw`(=>|[;\-~*%"])`;
 const SPACE = /[\0-!#&,/<>?^`\x7f]*/y;
 /** The groups are a wildcard pattern, a term with its stars, a field and a mark. */
 const TOKEN = new RegExp(
@@ -83,6 +83,13 @@ function tokenize(text: string, dialect: number): Token[] {
     SPACE.test(text);
     const offset = (pattern.lastIndex = SPACE.lastIndex);
     if (offset >= text.length) break;
+    const first = text[offset]!;
+    // The most frequent tokens are several times cheaper without the regular expression.
+    if ("()[]{}|:".includes(first)) {
+      add(first as Mark, first, offset);
+      at = offset + 1;
+      continue;
+    }
     const found = pattern.exec(text);
     at = found === null ? offset + 1 : pattern.lastIndex;
     if (found === null) continue;

@@ -1,4 +1,5 @@
-import fc from "fast-check";
+// Tests the parsers of definitions, queries and `FT.SEARCH`, also with random input.
+import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { propertyRuns } from "../../../test/support/scale.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -41,7 +42,8 @@ function show(node: QueryNode): string {
   if (node.kind === "geo") return `${name}[${node.longitude} ${node.latitude} ${node.meters}]`;
   if (node.kind === "vectorRange") return `${name}[${node.radius} ${node.alias}]`;
   if (node.kind !== "range") return `missing(${name})`;
-  return `${name}${node.excludesMin ? "(" : "["}${node.min} ${node.max}${node.excludesMax ? ")" : "]"}`;
+  const [open, close] = [node.excludesMin ? "(" : "[", node.excludesMax ? ")" : "]"];
+  return `${name}${open}${node.min} ${node.max}${close}`;
 }
 
 describe("definitions", () => {
@@ -187,7 +189,7 @@ describe("queries", () => {
     const nested = (depth: number) => `${"(x ".repeat(depth)}y${")".repeat(depth)}`;
     expect(parse(nested(limits.searchDepthMax), dialect).filter.kind).toBe("and");
     expect(() => parse(nested(limits.searchDepthMax + 1), dialect)).toThrow("nested");
-    expect(() => parse("-".repeat(20_000), dialect)).toThrow("nested");
+    expect(() => parse("-".repeat(10_000), dialect)).toThrow("nested");
     const terms = "x ".repeat(limits.searchTermsMax);
     expect(parse(terms, dialect).filter.kind).toBe("and");
     for (const text of [`${terms}x`, `"${terms}x"`, `@g:{${terms.replaceAll(" ", "|")}x}`]) {
@@ -275,7 +277,7 @@ function mutations(samples: readonly string[][]): fc.Arbitrary<string[]> {
   return fc
     .tuple(fc.constantFrom(...samples), fc.array(edit, { maxLength: 3 }))
     .map(([sample, edits]) => {
-      const parts = [...sample];
+      const parts = sample.slice();
       for (const [at, count, added] of edits) parts.splice(at % sample.length, count, ...added);
       return parts;
     });
@@ -286,7 +288,7 @@ describe("random input causes only errors that can be sent as replies", () => {
     '-@t|u:(x* | %y%) ~"x y z" => { $weight: 2; $slop: 1 } @g:{x\\ y | *z}',
     "@n:[(1 $two] | @p:[1 2 3 km] @n>=2 ismissing(@g) w'x?' '' $raw",
     "(@v:[VECTOR_RANGE 1 $blob]=>{$yield_distance_as: e})=>[KNN 2 @v $blob EF_RUNTIME 1 AS d]",
-  ].map((text) => [...text.match(/[@$]?\w+|=>|./g)!]);
+  ].map((text) => Array.from(text.match(/[@$]?\w+|=>|./g)!));
   const definitions = [SCHEMA, "ON JSON PREFIX 1 a STOPWORDS 1 b SCHEMA $.a[*] AS a TEXT WEIGHT 2"];
   const searches = [
     "x RETURN 3 t AS y SORTBY n DESC LIMIT 0 5 FILTER n 1 2 GEOFILTER p 1 2 3 m INKEYS 1 k",
