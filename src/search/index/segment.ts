@@ -255,9 +255,12 @@ export class Segment {
       }
       words.start(text);
       for (let start = 0; words.next(); start = words.at) {
+        if (meter.spend(20 + words.at - start)) yield;
+        if (!words.isAscii) {
+          words.foldUnicode();
+          if (meter.spend(150 + words.length)) yield;
+        }
         const { word, length } = words;
-        // Folding the case of a word that is not ASCII costs about a microsecond.
-        if (meter.spend(words.at - start + (word[0]! < 0x80 ? 20 : 150))) yield;
         if (length === 0) continue;
         if (!terms.hasRoom(length)) yield* terms.makeRoom(length);
         const { count } = terms;
@@ -269,7 +272,7 @@ export class Segment {
           if (repeats > items[rowAt + REPEATS]!) items[rowAt + REPEATS] = repeats;
           items[rowAt + WORDS]!++;
         }
-        if (isNew && meter.spend(100)) yield;
+        if (isNew && meter.spend(100 + length)) yield;
       }
       position += VALUE_GAP - 1;
       if (meter.spend(10)) yield;

@@ -2,7 +2,7 @@
 import type { Steps } from "../documents.ts";
 
 const UNITS_PER_STEP = 40_000;
-const COPIED_PER_STEP = 256 * 1024;
+const COPIED_PER_STEP = 128 * 1024;
 /** The length of the runs that are sorted without a pause. */
 const RUN_LENGTH = 512;
 

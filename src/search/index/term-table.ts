@@ -24,6 +24,8 @@ const JUMP_BYTES = 5;
 const FIRST_SLICE_BYTES = OCCURRENCE_BYTES_MAX + JUMP_BYTES;
 const SLICE_BYTES_MAX = 512;
 const REHASHED_PER_STEP = 16_384;
+/** Up to this length, a loop copies faster than a native call. */
+const LOOP_BYTES_MAX = 64;
 
 export const NO_TERM = -1;
 
@@ -111,7 +113,8 @@ export class TermTable {
     const terms = this.#terms;
     const term = this.count++ * this.stride;
     const start = this.#poolEnd;
-    for (let at = 0; at < length; at++) pool[start + at] = text[at]!;
+    if (length > LOOP_BYTES_MAX) pool.set(text.subarray(0, length), start);
+    else for (let at = 0; at < length; at++) pool[start + at] = text[at]!;
     this.#poolEnd += length + this.#firstSliceBytes;
     terms[term + TEXT_AT] = start;
     terms[term + LENGTH] = length;

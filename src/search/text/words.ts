@@ -8,6 +8,8 @@ const BACKSLASH = 0x5c;
 /** Redis does not stem shorter words, and no English word is longer. */
 const STEMMED_BYTES_MIN = 4;
 const STEMMED_BYTES_MAX = 64;
+/** A longer word is never a stop word, which saves folding it again. */
+const STOP_WORD_BYTES_MAX = 4_096;
 /** After this many separators in a row, a reader returns, so that its caller can pause. */
 const SKIPPED_MAX = 4_096;
 
@@ -19,14 +21,10 @@ const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
 );
 const stopWordSets = new WeakMap<readonly string[], ReadonlySet<string>>();
 
+/** Any ASCII character but a letter, a digit, `_` and `\` ends a word. */
 const SEPARATORS = Uint8Array.from({ length: 256 }, (_, byte) =>
   Number(byte < 0x80 && !/[\w\\]/.test(String.fromCharCode(byte))),
 );
-
-/** Whether a byte ends a word: any ASCII character but a letter, a digit, `_` and `\`. */
-export function isSeparator(byte: number): boolean {
-  return SEPARATORS[byte] === 1;
-}
 
 /** Converts UTF-8 text to lower case. In other bytes, only ASCII letters change. */
 export function foldCase(text: string): string {
@@ -43,6 +41,7 @@ function foldByte(byte: number): number {
 
 /** Whether the index ignores a word, which may be in any case. */
 export function isStopWord({ stopWords }: IndexDefinition, word: string): boolean {
+  if (word.length > STOP_WORD_BYTES_MAX) return false;
   if (stopWords === null) return DEFAULT_STOP_WORDS.has(foldCase(word));
   let words = stopWordSets.get(stopWords);
   if (words === undefined) stopWordSets.set(stopWords, (words = new Set(stopWords.map(foldCase))));
@@ -54,11 +53,12 @@ export function stemOf(word: string): string {
   return word.length < STEMMED_BYTES_MIN || word.length > STEMMED_BYTES_MAX ? word : stem(word);
 }
 
-/** Reads the words of a text, in lower case and without the backslashes of escapes. */
+/** Reads the words of a text, without the backslashes of escapes. It folds ASCII letters. */
 export class WordReader {
   /** The current word is the first `length` bytes. It can be empty, and must then be skipped. */
   word: Uint8Array = new Uint8Array(64);
   length = 0;
+  isAscii = true;
   /** The number of bytes that were read. */
   at = 0;
   #text: Uint8Array = this.word;
@@ -90,7 +90,7 @@ export class WordReader {
     }
     this.at = at;
     this.length = length;
-    if (allBits >= 0x80) this.#foldUnicode();
+    this.isAscii = allBits < 0x80;
     return true;
   }
 
@@ -100,10 +100,11 @@ export class WordReader {
     return (this.word = larger);
   }
 
-  #foldUnicode(): void {
+  /** Folds the case of a word that is not ASCII. It is separate, because it is much slower. */
+  foldUnicode(): void {
     const folded = foldCase(latin1(this.word.subarray(0, this.length)));
     while (folded.length > this.word.length) this.#grow();
-    for (let at = 0; at < folded.length; at++) this.word[at] = folded.charCodeAt(at);
+    this.word.set(Buffer.from(folded, "latin1"));
     this.length = folded.length;
   }
 }

@@ -1,0 +1,219 @@
+// Tests how documents are indexed and returned, and how an index changes and frees memory.
+import { Buffer } from "node:buffer";
+import { afterEach, describe, expect, test } from "vitest";
+import { changeLimits } from "../../base/limits/limits.ts";
+import { SearchError, type Steps } from "../documents.ts";
+import type { ShardHits } from "../query.ts";
+import { parseDefinition } from "../syntax/definition-syntax.ts";
+import { parseSearch } from "../syntax/search-syntax.ts";
+import { SearchIndex } from "./search-index.ts";
+import { documentOf, finish, search, utf8, type Values } from "./testing/test-index.ts";
+
+class Fixture {
+  readonly index: SearchIndex;
+  readonly documents = new Map<string, Values>();
+
+  constructor(definition: string, documents: Record<string, Values> = {}) {
+    this.index = new SearchIndex(parseDefinition(definition.split(" ")));
+    for (const [key, values] of Object.entries(documents)) finish(this.put(key, values));
+  }
+
+  put(key: string, values: Values, slot = 0, deadlineMs = Infinity): Steps<void> {
+    this.documents.set(key, values);
+    return this.index.put(key, slot, deadlineMs, documentOf(this.index.definition, values));
+  }
+
+  search(query: string, options = "DIALECT 2", indexes = [this.index]): ShardHits {
+    const { shardQuery } = parseSearch([utf8(query), ...options.split(" ")], this.index.definition);
+    const snapshots = indexes.map((index) => index.snapshot());
+    return search(snapshots, this.documents, shardQuery);
+  }
+
+  keys(query: string, options?: string): string {
+    return this.search(query, options)
+      .hits.map(({ key }) => key)
+      .join(" ");
+  }
+}
+
+const flagsOf = (slot: number): Uint8Array => new Uint8Array(16_384).fill(1, slot, slot + 1);
+const distinctWords = (count: number): string =>
+  Array.from({ length: count }, (_, at) => `w${at.toString(36)}`).join(" ");
+
+afterEach(() => changeLimits({}));
+
+describe("text", () => {
+  const fixture = new Fixture("SCHEMA t TEXT INDEXEMPTY", {
+    a: { t: "ÉCOLE ΟΔΟΣΤΡΩΜΑ 東京" },
+    b: { t: "e\\-mail snake_case one\ntwo\\" },
+    c: { t: "the e-mail of Running dogs" },
+    d: { t: "" },
+    e: { t: Buffer.from("AB\xff", "latin1") },
+  });
+  test.each([
+    ["école", "a"],
+    ["ΟΔΟΣ*", "a"],
+    ["%ecole%", "a"],
+    ["w'?京'", "a"],
+    ["e\\-mail", "b"],
+    ["mail", "c"],
+    ["snake", ""],
+    ['"one two"', "b"],
+    ["runs dog", "c"],
+    ['"mail running"', "c"],
+    ['"dogs dogs"', ""],
+    ["th*", ""],
+    ['@t:""', "d"],
+    ["ab*", "e"],
+  ])("%s finds [%s]", (query, keys) => expect(fixture.keys(query)).toBe(keys));
+});
+
+test("tags are divided, trimmed and folded as their field says", () => {
+  const fixture = new Fixture("SCHEMA t TAG u TAG SEPARATOR ; CASESENSITIVE INDEXEMPTY", {
+    a: { t: " New York ,É,", u: "A,b;" },
+    b: { t: "york", u: "a" },
+  });
+  const queries = ["@t:{new york}", "@t:{é}", "@u:{a}", "@u:{A\\,b}", '@u:{""}'];
+  expect(queries.map((query) => fixture.keys(query))).toEqual(["a", "a", "b", "a", "a"]);
+});
+
+test("sorting ignores case only in sortable fields without UNF", () => {
+  const fixture = new Fixture("SCHEMA t TEXT SORTABLE u TEXT SORTABLE UNF v TAG", {
+    a: { t: "a", u: "a", v: "a" },
+    b: { t: "B", u: "B", v: "B" },
+    c: {},
+  });
+  const orders = ["t", "t DESC", "u", "v"].map((by) => fixture.keys("*", `SORTBY ${by}`));
+  expect(orders).toEqual(["a b c", "b a c", "b a c", "b a c"]);
+});
+
+test("JSON values are returned as Redis returns them", () => {
+  const fixture = new Fixture("ON JSON SCHEMA $.t AS t TAG", {
+    a: { t: ['x"],y', null, true], s: "é\n", b: false },
+  });
+  const fields = (options: string): string[] =>
+    fixture.search("@t:{true}", options).hits[0]!.fields.map(([name, bytes]) => {
+      return `${name}=${Buffer.from(bytes).toString()}`;
+    });
+  expect(fields("RETURN 4 $.t[*] $.s $.b $.none")).toEqual(['$.t[*]=x"],y', "$.s=é\n", "$.b=0"]);
+  expect(fields("RETURN 1 $.b DIALECT 3")).toEqual(["$.b=[false]"]);
+  expect(fixture.keys('@t:{x\\"\\]\\,y}')).toBe("a");
+});
+
+describe("a failed document", () => {
+  const schema = "SCHEMA $.t AS t TEXT $.n AS n NUMERIC $.g AS g GEO";
+  test.each<[string, Values, string]>([
+    ["HASH", { "$.n": "" }, "Invalid numeric value in field n"],
+    ["HASH", { "$.n": "1x" }, "Invalid numeric value in field n"],
+    ["HASH", { "$.g": "1" }, "Invalid geo value in field g"],
+    ["HASH", { "$.g": "1,89" }, "Invalid geo value in field g"],
+    ["HASH", { "$.t": "x".repeat(2 ** 20 + 1) }, "The indexed values exceed 1 MiB"],
+    ["JSON", { n: "1" }, "Invalid numeric value in field n"],
+    ["JSON", { n: [[1]] }, "Invalid numeric value in field n"],
+    ["JSON", { t: { a: "b" } }, "Invalid text value in field t"],
+  ])("matches nothing until it is replaced: %s %#", (on, values, reason) => {
+    const fixture = new Fixture(`ON ${on} ${schema}`, { a: {} });
+    finish(fixture.put("a", values));
+    expect(fixture.index.snapshot()).toMatchObject({ documents: 0, lastFailure: { reason } });
+    expect(fixture.keys("*")).toBe("");
+    finish(fixture.put("a", {}));
+    expect(fixture.index.snapshot()).toMatchObject({ documents: 1, lastFailure: null });
+  });
+
+  test("can be one that a JSONPath needs too much work for", () => {
+    const { index } = new Fixture(`ON JSON ${schema}`);
+    const select = (): never => {
+      throw new SearchError("ERR too much work");
+    };
+    finish(index.put("a", 0, Infinity, { on: "JSON", select }));
+    expect(index.snapshot().failures).toBe(1);
+  });
+});
+
+test("a large document is indexed in steps, and appears at their end", () => {
+  const fixture = new Fixture("SCHEMA t TEXT", { a: { t: "old" } });
+  const steps = fixture.put("a", { t: distinctWords(40_000) });
+  let count = 0;
+  for (; steps.next().done !== true; count++) {
+    expect([fixture.keys("old"), fixture.keys("w0")]).toEqual(["a", ""]);
+  }
+  expect(count).toBeGreaterThan(50);
+  expect([fixture.keys("old"), fixture.keys('"wuu0 wuu1"')]).toEqual(["", "a"]);
+});
+
+test("an unfinished put yields to a removal, a split and another put", () => {
+  const fixture = new Fixture("SCHEMA t TEXT", { a: { t: "old" } });
+  const begin = (key: string): Steps<void> => {
+    const steps = fixture.put(key, { t: distinctWords(5_000) });
+    for (let done = 0; done < 3; done++) expect(steps.next().done).toBe(false);
+    return steps;
+  };
+  const split = begin("a");
+  const target = fixture.index.splitOff(flagsOf(0));
+  finish(split);
+  const removed = begin("b");
+  fixture.index.remove("b");
+  finish(removed);
+  begin("c");
+  finish(fixture.put("d", { t: "w0" }));
+  expect([fixture.keys("*"), fixture.keys("w0"), fixture.keys("w1")]).toEqual(["d", "d", ""]);
+  expect(fixture.search("old", "NOCONTENT", [target]).total).toBe(1);
+  target.remove("a");
+  expect(target.bytes).toBe(0);
+});
+
+test("compaction bounds the memory of updates, and a split does not change it", () => {
+  const fixture = new Fixture("SCHEMA t TEXT");
+  const { index } = fixture;
+  const put = (key: string, t: string): void => finish(fixture.put(key, { t }, Number(key) % 2));
+  expect(index.bytes).toBe(0);
+  put("0", "small");
+  expect(index.bytes).toBeLessThan(2_000);
+  for (let at = 0; at < 5_000; at++) {
+    put(String(at % 20), `word${at}`);
+    for (const key of index.keysToCompact(5)) put(key, fixture.documents.get(key)!.t as string);
+    expect(index.bytes).toBeLessThan(50_000);
+  }
+  const { bytes, liveBytes } = index;
+  const target = index.splitOff(flagsOf(1));
+  expect(Math.abs(index.bytes + target.bytes - bytes)).toBeLessThanOrEqual(1);
+  expect(Math.abs(index.liveBytes + target.liveBytes - liveBytes)).toBeLessThanOrEqual(1);
+});
+
+test("due keys are found across blocks, and are not reported after their removal", () => {
+  const fixture = new Fixture("SCHEMA t TEXT");
+  for (let at = 0; at < 1_000; at++) finish(fixture.put(String(at), {}, 0, 1_000 + (at % 300)));
+  expect(fixture.index.dueKeys(999, 9)).toEqual([]);
+  expect(fixture.index.dueKeys(1_000, 2)).toEqual(["0", "300"]);
+  fixture.index.remove("300");
+  expect(fixture.index.dueKeys(1_000, 9)).toEqual(["0", "600", "900"]);
+});
+
+test("the limit on expansions counts the live terms of all shards", () => {
+  changeLimits({ searchExpansionsMax: 2 });
+  const fixture = new Fixture("SCHEMA t TEXT", { a: { t: "abc abd" } });
+  finish(fixture.put("b", { t: "abd abe" }, 1));
+  expect(() => fixture.keys("ab*")).toThrow(SearchError);
+  const shards = [fixture.index, fixture.index.splitOff(flagsOf(1))];
+  expect(() => fixture.search("ab*", "NOCONTENT", shards)).toThrow(SearchError);
+  expect(fixture.keys("ab*")).toBe("a");
+});
+
+test("each scorer follows its formula", () => {
+  const fixture = new Fixture("SCORE 0.5 SCHEMA t TEXT WEIGHT 2", {
+    a: { t: "cat cat dog" },
+    b: { t: "dog" },
+    c: { t: "fox fox" },
+  });
+  const expected = {
+    BM25STD: 0.5 * ((Math.log(8 / 3) * 8.8) / 5.65 + (Math.log(1.6) * 4.4) / 3.65),
+    BM25: 0.5 * ((2 * 4) / 5.8 + 2 / 3.8),
+    TFIDF: 0.5 * ((2 * 4) / 2 + 2 / 2),
+    DISMAX: 4,
+    DOCSCORE: 0.5,
+  };
+  for (const [scorer, score] of Object.entries(expected)) {
+    const { hits } = fixture.search("cat|dog", `WITHSCORES SCORER ${scorer}`);
+    expect(hits[0]!.score).toBeCloseTo(score, 12);
+  }
+});
