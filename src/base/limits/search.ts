@@ -41,7 +41,7 @@ export type SearchLimit =
 export const searchLimits: Record<SearchLimit, Limit> = {
   searchIndexesMax: {
     value: 64,
-    unit: "count",
+    unit: "number",
     description: "Search indexes in a cluster.",
     whenExceeded: "`FT.CREATE` is rejected.",
   },
@@ -102,7 +102,7 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   },
   searchFieldsMax: {
     value: 128,
-    unit: "count",
+    unit: "number",
     description: "Fields of one search index.",
     whenExceeded: "The definition is rejected.",
   },
@@ -114,7 +114,7 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   },
   searchDimensionsMax: {
     value: 8_192,
-    unit: "count",
+    unit: "number",
     description: "Dimensions of a vector field.",
     whenExceeded: "The definition is rejected.",
   },
@@ -140,7 +140,7 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   },
   searchRowsMax: {
     value: 10_000,
-    unit: "count",
+    unit: "number",
     description: "Documents that a search returns or skips, and `k` of `KNN`.",
     whenExceeded: "The query is rejected.",
   },
@@ -153,7 +153,7 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   },
   searchTermsMax: {
     value: 2_048,
-    unit: "count",
+    unit: "number",
     description:
       "Words, tags and conditions in a search query. A command may have twice as many arguments.",
     whenExceeded: "The query is rejected.",
@@ -244,13 +244,13 @@ export const searchLimits: Record<SearchLimit, Limit> = {
   },
   searchDepthMax: {
     value: 128,
-    unit: "count",
+    unit: "number",
     description: "Nesting depth of a search query or expression.",
     whenExceeded: "The query is rejected.",
   },
   searchExpansionsMax: {
     value: 10_000,
-    unit: "count",
+    unit: "number",
     description: "Words that the patterns of a query match, over all shards.",
     whenExceeded: "The query fails.",
   },
