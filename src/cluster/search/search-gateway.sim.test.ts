@@ -10,6 +10,7 @@ import type { IndexDefinition } from "../../search/definition.ts";
 import { decodeHits } from "../../search/shard-answers.ts";
 import { encodeShardRequest } from "../../search/shard-requests.ts";
 import { parseDefinition } from "../../search/syntax/definition-syntax.ts";
+import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import type { KvorumNode } from "../node.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { overrideFeatures } from "../testing/features.ts";
@@ -138,7 +139,7 @@ describe("an index that is being built", () => {
   test.each([false, true])("is awaited (bug: %s)", async (hasBug) => {
     const { cluster, expected } = await slowBuild(60_000);
     if (hasBug) injectBug("searchAnswersWhileBuilding");
-    expect((await search(cluster, 1)).length === expected.length).toBe(!hasBug);
+    expect(await search(cluster, 1)).toEqual(hasBug ? [] : expected);
   });
 
   test("fails a query only at the time limit, and reports its progress at once", async () => {
@@ -289,7 +290,8 @@ describe.each(["memory", "disk"] as const)("documents with the %s engine", (engi
     const after = await cluster.world.settle(result);
     await cluster.world.advance(2_000);
     expect([keyspace.store.pins.count, keyspace.stats().heldBytes]).toEqual([0, 0]);
-    return { before, after, reached };
+    const { liveBytes, rootBytes } = keyspace.stats();
+    return { before, after, reached, dataBytes: liveBytes - rootBytes };
   }
 
   test.each([
@@ -298,12 +300,14 @@ describe.each(["memory", "disk"] as const)("documents with the %s engine", (engi
     ["JSON", "update"],
     ["JSON", "replace"],
   ])("are those that matched: %s, %s", async (on, change) => {
-    const { before, after, reached } = await changedDuringQuery(
+    const { before, after, reached, dataBytes } = await changedDuringQuery(
       on === "HASH" ? HASHES : JSONS,
       change,
     );
     expect(after).toEqual(before);
     expect(reached.has("search.awaitsDisk")).toBe(engine === "disk");
+    // The replaced documents had more than 200 KB.
+    if (change === "replace") expect(dataBytes).toBeLessThan(20_000);
   });
 
   test("are all from before or after a flush", async () => {
@@ -363,5 +367,36 @@ test("queries beyond a limit wait or fail", async () => {
   expect(await search(cluster, 1)).toBe("ERR the query took longer than the limit of 10 ms");
   slowDown(cluster, { searchReplyBytesMax: 600 });
   expect(await search(cluster, 1)).toMatch(/^ERR the search result is too large/);
+  expect(pinsOf(cluster, 1)).toBe(0);
+});
+
+test("a query starts again if a snapshot replaces the state that it reads", async () => {
+  const cluster = await unsharded(3);
+  const [leader, expected] = [cluster.leader(), await fill(cluster)];
+  await search(cluster, leader);
+  slowDown(cluster);
+  const reached = watchFailpoints();
+  const result = start(cluster.nodeOf(leader));
+  await cluster.until("the query runs", () => pinsOf(cluster, leader) > 0);
+  const replica = cluster.replicaAt(leader, 1);
+  const state = vi.spyOn(replica, "state", "get").mockReturnValue(Object.create(replica.state));
+  await cluster.until("the query stops", () => reached.has("search.interrupted"));
+  state.mockRestore();
+  expect(await cluster.world.settle(result)).toEqual(expected);
+  expect(pinsOf(cluster, leader)).toBe(0);
+});
+
+test("a query fails if a matching document has become corrupt", async () => {
+  const cluster = await unsharded(1, "disk");
+  await forKeys(cluster, (key) => ["hset", key, "n", "1", "text", `text of ${key}`.padEnd(300)]);
+  expect(await search(cluster, 1)).toHaveLength(KEYS.length);
+  await cluster.world.advance(2_000);
+  await cluster.world.settle(cluster.nodeOf(1).saveSnapshot());
+  const { storage } = cluster.world.host("n1");
+  for (const path of storage.names.paths().filter((name) => name.endsWith(".values"))) {
+    const at = storage.contents(path).indexOf(`text of ${KEYS[7]}`);
+    if (at !== -1) storage.flipBit(path, at);
+  }
+  expect(await search(cluster, 1)).toBe(CORRUPT_VALUE_ERROR);
   expect(pinsOf(cluster, 1)).toBe(0);
 });

@@ -100,7 +100,7 @@ export class ShardIndexes implements ChangeObserver {
       this.#search.schedule(this);
     }
     if (this.#abandoned.has(id)) return notExecuted(TOO_LARGE);
-    if (injectedBugs.searchAnswersWhileBuilding && indexer.isScanning) return indexer.index;
+    if (injectedBugs.searchAnswersWhileBuilding && !indexer.isBuilt) return indexer.index;
     if (!indexer.isCurrent) {
       if (!this.#awaited.has(indexer)) this.#awaited.set(indexer, startMs);
       return "behind";
