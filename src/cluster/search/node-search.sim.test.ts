@@ -1,0 +1,258 @@
+// Tests the life of indexes in whole nodes: splits, restarts, memory limits and corruption.
+import { afterEach, describe, expect, test, vi } from "vitest";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
+import { SearchIndex } from "../../search/index/search-index.ts";
+import { parseDefinition } from "../../search/syntax/definition-syntax.ts";
+import { markValueLost } from "../../storage/disk/lost-values.ts";
+import type { KvorumNode } from "../node.ts";
+import type { Shard } from "../shard.ts";
+import { ColdNode } from "../testing/cold-node.ts";
+import { MACHINES } from "../testing/sharded-cluster.ts";
+import { SimCluster } from "../testing/sim-cluster.ts";
+import { SplitCluster } from "../testing/split-cluster.ts";
+import { ShardIndexes } from "./shard-indexes.ts";
+import { describeByScan, describeIndex } from "./testing/full-scan.ts";
+
+const definitionOf = (): ReturnType<typeof parseDefinition> =>
+  parseDefinition("PREFIX 1 doc SCHEMA a TEXT SORTABLE".split(" "));
+const DEFINITION = definitionOf();
+const realInherit: ShardIndexes["inherit"] = Reflect.get(ShardIndexes.prototype, "inherit");
+const TOO_LARGE = { error: expect.stringMatching(/^OOM/u) as string };
+
+afterEach(() => changeLimits({}));
+
+const tryNow = ({ indexes, replica }: Shard): ReturnType<Shard["indexes"]["current"]> =>
+  indexes.current(DEFINITION, replica.state.timeMs);
+
+async function current({ world }: SimCluster, shard: Shard): Promise<ReturnType<typeof tryNow>> {
+  for (;;) {
+    const found = tryNow(shard);
+    if (found !== "behind") return found;
+    await world.settle(new Promise<void>((wake) => shard.indexes.onProgress(wake)));
+  }
+}
+
+/** Compares the indexes of a node with full scans, and returns the number of their documents. */
+async function checkedDocuments(cluster: SimCluster, node: KvorumNode): Promise<number> {
+  let documents = 0;
+  for (const shard of node.shards.values()) {
+    const index = (await current(cluster, shard)) as SearchIndex;
+    const { keyspace, state } = shard.replica;
+    expect(index).toBeInstanceOf(SearchIndex);
+    expect(describeIndex(index, DEFINITION)).toBe(
+      describeByScan(keyspace, DEFINITION, state.timeMs),
+    );
+    documents += index.snapshot().documents;
+  }
+  return documents;
+}
+
+function write(cluster: SimCluster, count: number, text = "text", from = 0): Promise<string[]> {
+  const client = cluster.client(cluster.leader());
+  const writes = Array.from({ length: count }, (_, at) =>
+    client.run("HSET", `doc${from + at}`, "a", `${text} word${from + at}`),
+  );
+  return cluster.world.settle(Promise.all(writes));
+}
+
+async function single(): Promise<{ cluster: SimCluster; node: KvorumNode }> {
+  const cluster = new SimCluster(1);
+  await cluster.form(1, 1);
+  return { cluster, node: cluster.machine(1).node!.node };
+}
+
+describe.each(["memory", "disk"] as const)("with the %s engine", (engine) => {
+  test("a split shares the rows, and a restart builds them again", async () => {
+    changeLimits({ searchSegmentRows: 32 });
+    const cluster = await SplitCluster.filled(3, engine);
+    for (const number of [1, 2]) cluster.nodeOf(number).search.setDefinitions([DEFINITION]);
+    await write(cluster, 200);
+    await cluster.untilConverged();
+    await cluster.world.advance(1000);
+    const { indexes } = cluster.nodeOf(1).system;
+    const inherit = vi.spyOn(ShardIndexes.prototype, "inherit");
+    let isCurrent = true;
+    inherit.mockImplementation(function (this: ShardIndexes, source) {
+      realInherit.call(this, source);
+      if (source === indexes) isCurrent &&= this.building + this.dirtyKeys === 0;
+    });
+    await cluster.split();
+    await cluster.untilSplit();
+    expect([inherit.mock.calls.length, isCurrent]).toEqual([6, true]);
+    inherit.mockRestore();
+    await write(cluster, 50, "changed");
+    cluster.kill(3);
+    await cluster.restart(3);
+    await cluster.world.advance(3000);
+    for (const number of MACHINES)
+      expect(await checkedDocuments(cluster, cluster.nodeOf(number))).toBe(200);
+  });
+
+  test("a split divides an unfinished build", async () => {
+    changeLimits({ searchRoundKeys: 1, searchStepsMax: 2 });
+    const cluster = await SplitCluster.filled(4, engine);
+    await write(cluster, 200);
+    cluster.iterationMs = 1;
+    for (const number of MACHINES) cluster.nodeOf(number).search.setDefinitions([DEFINITION]);
+    await cluster.world.advance(100);
+    await cluster.split();
+    await cluster.until("the split", () => cluster.slotsAt(1, 3) > 0);
+    expect(cluster.nodeOf(1).search.building).toBeGreaterThan(0);
+    await cluster.untilSplit();
+    for (const number of MACHINES)
+      expect(await checkedDocuments(cluster, cluster.nodeOf(number))).toBe(200);
+  });
+
+  test("a follower builds its index again after it has received a snapshot", async () => {
+    const cluster = await SplitCluster.filled(5, engine);
+    const node = cluster.nodeOf(MACHINES.find((number) => number !== cluster.leader())!);
+    node.search.setDefinitions([DEFINITION]);
+    await write(cluster, 20);
+    await cluster.untilConverged();
+    const { keyspace } = node.system.replica;
+    node.system.replica.discardState();
+    await write(cluster, 40, "later");
+    await cluster.until("a new state", () => node.system.replica.keyspace !== keyspace);
+    await cluster.untilConverged();
+    await cluster.until("the build", () => node.search.building === 0);
+    expect(node.system.indexes.progress(DEFINITION)).toBe(1);
+    expect(await checkedDocuments(cluster, node)).toBe(40);
+  });
+});
+
+test("a dropped index is kept for an equal definition, and then leaves nothing behind", async () => {
+  const { cluster, node } = await single();
+  node.search.setDefinitions([DEFINITION]);
+  await write(cluster, 10);
+  const index = tryNow(node.system);
+  node.search.setDefinitions([]);
+  await cluster.world.advance(limits.searchDroppedIndexMs / 2);
+  await write(cluster, 20);
+  node.search.setDefinitions([definitionOf()]);
+  await cluster.world.advance(limits.searchDroppedIndexMs);
+  expect(tryNow(node.system)).toBe(index);
+  expect(await checkedDocuments(cluster, node)).toBe(20);
+  node.search.setDefinitions([]);
+  await cluster.world.advance(limits.searchDroppedIndexMs + 1);
+  expect([node.search.bytes, node.system.replica.keyspace.store.observer]).toEqual([0, null]);
+});
+
+test("compaction bounds the memory of an index whose documents keep changing", async () => {
+  changeLimits({ searchSegmentRows: 64 });
+  const { cluster, node } = await single();
+  node.search.setDefinitions([DEFINITION]);
+  await write(cluster, 200);
+  const { bytes } = node.search;
+  // Each round leaves one live row in its segment.
+  for (let round = 0; round < 50; round++) {
+    await write(cluster, 63, `round${round}`, 137);
+    await write(cluster, 1, "kept", round);
+  }
+  expect(node.search.bytes).toBeLessThan(3 * bytes);
+  expect(await checkedDocuments(cluster, node)).toBe(200);
+});
+
+test("search-maxmemory rejects growing writes, and abandons a build", async () => {
+  const { cluster, node } = await single();
+  node.search.setDefinitions([DEFINITION]);
+  await write(cluster, 2000);
+  await current(cluster, node.system);
+  node.search.setLimit(node.search.liveBytes * 0.9);
+  expect(await cluster.run(1, "HSET", "doc0", "a", "b")).toMatch(/^-OOM.*search-maxmemory/u);
+  expect(await cluster.run(1, "DEL", "doc0")).toBe(":1\r\n");
+  // Memory is short, so the dropped index is not kept.
+  node.search.setDefinitions([]);
+  expect(node.search.bytes).toBe(0);
+  node.search.setDefinitions([DEFINITION]);
+  expect(await current(cluster, node.system)).toMatchObject(TOO_LARGE);
+  expect(tryNow(node.system)).toMatchObject(TOO_LARGE);
+  expect(await cluster.run(1, "HSET", "doc0", "a", "b")).toBe(":1\r\n");
+  node.search.setLimit(0);
+  expect(await checkedDocuments(cluster, node)).toBe(2000);
+});
+
+test("indexes count toward maxmemory, and eviction frees their rows", async () => {
+  const { cluster, node } = await single();
+  const { memory, replica } = node.system;
+  await write(cluster, 4000, "many different words that the index has to store");
+  const withoutIndex = memory.dataBytes;
+  node.search.setDefinitions([DEFINITION]);
+  await current(cluster, node.system);
+  const { liveBytes } = node.search;
+  expect(memory.dataBytes).toBe(withoutIndex + liveBytes);
+  const maxMemoryBytes = withoutIndex + liveBytes / 2;
+  node.shardSet.configureMemory({ ...memory.settings, maxMemoryBytes });
+  expect(await cluster.run(1, "SET", "a", "b")).toMatch(/^-OOM/u);
+  node.shardSet.configureMemory({ ...memory.settings, maxMemoryPolicy: "allkeys-random" });
+  await cluster.world.advance(2000);
+  expect(memory.dataBytes).toBeLessThanOrEqual(maxMemoryBytes);
+  expect(memory.dataBytes).toBeGreaterThan(0.85 * maxMemoryBytes);
+  expect(await checkedDocuments(cluster, node)).toBe(replica.keyspace.size(0));
+});
+
+test("a query gets its turn although writers are faster than the indexer", async () => {
+  changeLimits({ searchStepsMax: 8 });
+  const { cluster, node } = await single();
+  cluster.iterationMs = 1;
+  node.search.setDefinitions([DEFINITION]);
+  const { throttle } = node.system.replica;
+  let [next, isWriting, wasThrottled] = [0, true, false];
+  const writers = Array.from({ length: 64 }, async () => {
+    for (const client = cluster.client(1); isWriting; wasThrottled ||= throttle.isOn)
+      await client.run("HSET", `doc${next++ % 500}`, "a", `${next}`);
+  });
+  await cluster.world.advance(200);
+  expect(tryNow(node.system)).toBe("behind");
+  let found: unknown = "behind";
+  const ask = (): void => {
+    if ((found = tryNow(node.system)) === "behind") node.system.indexes.onProgress(ask);
+  };
+  ask();
+  await cluster.until("the query runs", () => found !== "behind", 3000);
+  isWriting = false;
+  await cluster.world.settle(Promise.all(writers));
+  await cluster.world.advance(1000);
+  expect([wasThrottled, throttle.isOn]).toEqual([true, false]);
+});
+
+test("queries fail while a document is corrupt, and work after its repair", async () => {
+  const cold = new ColdNode();
+  const { cluster } = cold;
+  await cold.start();
+  await write(cluster, 30, "text".repeat(60));
+  await cold.save();
+  const { node } = cold;
+  const { keyspace } = node.system.replica;
+  node.search.setDefinitions([DEFINITION]);
+  expect(await checkedDocuments(cluster, node)).toBe(30);
+  markValueLost(keyspace.store, 0, Buffer.from("doc7"));
+  expect(await current(cluster, node.system)).toMatchObject({ isCorrupt: true });
+  await cluster.world.advance(1000);
+  expect(await current(cluster, node.system)).toMatchObject({ isCorrupt: true });
+  await cold.run("DEL", "doc7");
+  expect(await checkedDocuments(cluster, node)).toBe(29);
+});
+
+test("a build reports unreadable keys, and finds them when they can be read again", async () => {
+  const cold = new ColdNode();
+  const { cluster } = cold;
+  await cold.start();
+  await write(cluster, 30, "text".repeat(60));
+  await cold.save();
+  const { node } = cold;
+  const { reader, leaves } = node.system.replica.keyspace.store.residency!;
+  const [path] = cold.storage.names.paths().filter((each) => each.endsWith(".values"));
+  const intact = Buffer.from(cold.storage.contents(path!));
+  const flipAll = (): void => {
+    for (let at = 100; at < intact.length; at += 500) cold.storage.flipBit(path!, at, 1);
+  };
+  flipAll();
+  node.search.setDefinitions([DEFINITION]);
+  expect(await current(cluster, node.system)).toMatchObject({ isCorrupt: true });
+  // The replay cost leaves out these loads.
+  expect(leaves.mergeCount).toBeGreaterThan(0);
+  flipAll();
+  for (const { location } of Array.from(reader.corruptEntries)) reader.forget(location);
+  await cluster.world.advance(1000);
+  expect(await checkedDocuments(cluster, node)).toBe(30);
+});
