@@ -63,7 +63,7 @@ async function single(): Promise<{ cluster: SimCluster; node: KvorumNode }> {
 
 describe.each(["memory", "disk"] as const)("with the %s engine", (engine) => {
   test("a split shares the rows, and a restart builds them again", async () => {
-    changeLimits({ searchSegmentRows: 32 });
+    changeLimits({ searchSegmentRowsMax: 32 });
     const cluster = await SplitCluster.filled(3, engine);
     for (const number of [1, 2]) cluster.nodeOf(number).search.setDefinitions([DEFINITION]);
     await write(cluster, 200);
@@ -138,7 +138,7 @@ test("a dropped index is kept for an equal definition, and then leaves nothing b
 });
 
 test("compaction bounds the memory of an index whose documents keep changing", async () => {
-  changeLimits({ searchSegmentRows: 64 });
+  changeLimits({ searchSegmentRowsMax: 64 });
   const { cluster, node } = await single();
   node.search.setDefinitions([DEFINITION]);
   await write(cluster, 200);

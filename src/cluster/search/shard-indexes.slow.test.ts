@@ -34,7 +34,7 @@ const DOCUMENT_COMMANDS = /^(h|json|del |p?expire|persist|rename|copy|move|resto
 const HOOKS = ["overwrite", "updateVersion", "detachRecord", "installRecord"] as const;
 const ENGINES = { memory: ShardKeyspace, disk: ColdKeyspace, "record cache": PartialKeyspace };
 
-beforeEach(() => changeLimits({ searchSegmentRows: 4, searchRoundKeys: 2, searchStepsMax: 16 }));
+beforeEach(() => changeLimits({ searchSegmentRowsMax: 4, searchRoundKeys: 2, searchStepsMax: 16 }));
 afterEach(() => changeLimits({}));
 
 /** A shard whose leader has indexes. Its follower has the memory engine, and is what is scanned. */
@@ -193,6 +193,6 @@ test("the comparison fails without the hook for slots", async () => {
 });
 
 test("indexes stay right if the dirty keys are replaced by a scan", async () => {
-  changeLimits({ searchSegmentRows: 4, searchRoundKeys: 1, searchDirtyKeysMax: 2 });
+  changeLimits({ searchSegmentRowsMax: 4, searchRoundKeys: 1, searchDirtyKeysMax: 2 });
   expect(await new Run(ColdKeyspace, 8).firstDifference(400)).toBeNull();
 });
