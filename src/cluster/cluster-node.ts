@@ -476,6 +476,7 @@ function newMembership(node: KvorumNode, transport: PeerTransport): Membership {
     environment,
     identity,
     shards,
+    heartbeats,
     sickness,
     remoteShards,
     sharding,

@@ -22,6 +22,7 @@ const FULL: HeartbeatData = {
   isOnDisk: false,
   sentinelPort: 0,
   defersSyncs: false,
+  isIndexing: false,
 };
 
 class Owner implements HeartbeatEvents {
@@ -29,6 +30,7 @@ class Owner implements HeartbeatEvents {
   isShuttingDown = false;
   isOnDisk = false;
   defersSyncs = false;
+  isIndexing = false;
   statelessShards = (): number[] => [];
   nowMs = 1_000_000;
   /** How far the wall clock has jumped. */

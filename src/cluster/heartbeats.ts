@@ -56,6 +56,8 @@ export interface HeartbeatData {
   readonly sentinelPort: number;
   /** Whether the sender acknowledges entries before it has synced them. */
   readonly defersSyncs: boolean;
+  /** Whether the sender is building a search index. */
+  readonly isIndexing: boolean;
 }
 
 /** What {@link Heartbeats} asks the node to do. */
@@ -179,6 +181,11 @@ export class Heartbeats {
     return this.#peersOnDisk.get(id) || Infinity;
   }
 
+  /** Returns whether a peer is building a search index, so that it could not answer searches. */
+  isIndexing(id: number): boolean {
+    return this.#latest.get(id)?.isIndexing === true;
+  }
+
   /** Records a heartbeat from a peer. */
   onHeartbeat(from: number, data: HeartbeatData): void {
     const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull, lags, isShuttingDown } =
@@ -218,6 +225,7 @@ export class Heartbeats {
       usage: data.usage,
       capacity: data.capacity,
       sentinelPort: data.sentinelPort,
+      isIndexing: data.isIndexing,
     };
     this.#latest.set(from, latest);
     this.hasFullLogs ||= isLogFull;
@@ -476,6 +484,7 @@ export class Heartbeats {
       statelessShards: this.#localStatus.statelessShards(),
       isOnDisk: this.#localStatus.isOnDisk,
       defersSyncs: this.#localStatus.defersSyncs,
+      isIndexing: this.#localStatus.isIndexing,
       isBusy: this.#isBusy,
       // A node without peers skips the measurement.
       usage: this.#latest.size === 0 ? undefined : this.usage(),

@@ -8,6 +8,7 @@ import type { NodeOptions } from "./node-environment.ts";
 import type { Capacity } from "./resources/capacity.ts";
 import type { LogSpace } from "./resources/log-space.ts";
 import type { DiskSpace } from "./resources/disk-space.ts";
+import type { NodeSearch } from "./search/node-search.ts";
 
 interface LocalStatusDeps {
   readonly nodeId: number;
@@ -18,6 +19,7 @@ interface LocalStatusDeps {
   readonly diskSpace: DiskSpace;
   readonly logSpace: LogSpace;
   readonly capacity: Capacity;
+  readonly search: NodeSearch;
 }
 
 export class LocalStatus {
@@ -44,6 +46,10 @@ export class LocalStatus {
 
   maxMemoryBytes(): number {
     return this.#deps.cache?.limitBytes ?? this.#deps.shards.system.memory.settings.maxMemoryBytes;
+  }
+
+  get isIndexing(): boolean {
+    return this.#deps.search.building > 0;
   }
 
   isLogFull(): boolean {

@@ -201,7 +201,7 @@ export class KvorumNode {
     const tokens = (this.tokens = new TokenMemoryLimit(shards));
     const search = (this.search = new NodeSearch(environment, () => shards.system.memory));
     const localStatus = (this.localStatus = new LocalStatus({
-      nodeId, options, shards, members, cache, diskSpace, logSpace, capacity,
+      nodeId, options, shards, members, cache, diskSpace, logSpace, capacity, search,
     }));
     const heartbeats = (this.heartbeats = new Heartbeats(clock, members.starting, localStatus, {
       send: (fields) => this.peers.sendHeartbeat(fields),

@@ -35,6 +35,7 @@ const MESSAGES: readonly PeerMessage[] = [
     elections: [],
     sentinelPort: 0,
     defersSyncs: false,
+    isIndexing: false,
     logSpaceBytes: 0,
     isOnDisk: false,
   },

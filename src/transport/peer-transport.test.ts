@@ -103,6 +103,7 @@ describe.each<{ network: string; make: () => Harness }>([
       isUpdateMissing: false,
       sentinelPort: 26_379,
       defersSyncs: false,
+      isIndexing: false,
       logSpaceBytes: 0,
       elections: [],
     } as const;

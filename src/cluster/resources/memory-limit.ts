@@ -66,6 +66,15 @@ export interface MemorySettings extends EvictionSettings {
   maxMemoryBytes: number;
 }
 
+/** The memory of a shard's search indexes, which they keep up to date. */
+export interface IndexMemory {
+  bytes: number;
+  /** The part that eviction can free. Only compaction frees the rest. */
+  liveBytes: number;
+  /** Estimates the part of `liveBytes` for keys that have changed or been removed since. */
+  dirtyBytes: () => number;
+}
+
 interface MemoryLimitDeps {
   readonly environment: NodeEnvironment;
   readonly replicas: ReplicaSet;
@@ -85,8 +94,7 @@ export class MemoryLimit {
    * set.
    */
   readonly access: AccessClocks;
-  /** The memory of the shard's search indexes, and the part of it that eviction can free. */
-  readonly indexes: { bytes: number; liveBytes: number } = { bytes: 0, liveBytes: 0 };
+  readonly indexes: IndexMemory = { bytes: 0, liveBytes: 0, dirtyBytes: () => 0 };
   readonly #deps: MemoryLimitDeps;
   readonly #replica: Replica;
   readonly #clock: Clock;
@@ -182,7 +190,10 @@ export class MemoryLimit {
     if (!this.#evicts(stats)) return;
     // Advance the access clocks here too, because ticks are late under load.
     if (this.#accessKind !== null) this.#tickAccess(stats);
-    const ownBytes = dataBytes(stats) + this.indexes.liveBytes;
+    // The keys that were just evicted still have rows, for which no others must be evicted.
+    const { indexes } = this;
+    const indexBytes = indexes.liveBytes === 0 ? 0 : indexes.liveBytes - indexes.dirtyBytes();
+    const ownBytes = dataBytes(stats) + indexBytes;
     const bytes = ownBytes + this.#otherBytes;
     this.#usedFraction = Math.max(bytes / limitBytes, ownBytes / shardLimitBytes);
     // Wait for memory that is already being freed. If that is not enough, a later check evicts
@@ -193,8 +204,10 @@ export class MemoryLimit {
     // Each shard evicts its proportional share of the node's excess, or its own excess if that is
     // larger.
     const most = Math.max((excessBytes * ownBytes) / bytes, shardExcess);
-    // The rows of the evicted keys free the rest.
-    if (most > 0) this.#evictor.evict(most * (1 - this.indexes.liveBytes / (ownBytes || 1)));
+    // Evicted keys also free their rows, whose size is only known on average. A later check evicts
+    // more if half of the estimate is not enough.
+    const share = indexBytes === 0 ? 1 : (1 - indexBytes / ownBytes) / 2;
+    if (most > 0) this.#evictor.evict(most * share);
   }
 
   /**

@@ -78,6 +78,13 @@ export class Indexer {
     return this.#dirty.size;
   }
 
+  /** Estimates the memory of the dirty keys' rows. */
+  get dirtyBytes(): number {
+    const { size } = this.#dirty;
+    if (size === 0 || this.isScanning) return 0;
+    return this.index.liveBytes * Math.min(1, size / Math.max(1, this.index.rowCount));
+  }
+
   /** Whether documents may be missing because of corruption. */
   get isUnreadable(): boolean {
     return this.#unreadableKeys.size + this.#unreadableSlots.size > 0;

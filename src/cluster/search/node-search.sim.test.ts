@@ -7,7 +7,7 @@ import { markValueLost } from "../../storage/disk/lost-values.ts";
 import type { KvorumNode } from "../node.ts";
 import type { Shard } from "../shard.ts";
 import { ColdNode } from "../testing/cold-node.ts";
-import { MACHINES } from "../testing/sharded-cluster.ts";
+import { MACHINES, ShardedCluster } from "../testing/sharded-cluster.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 import { SplitCluster } from "../testing/split-cluster.ts";
 import { ShardIndexes } from "./shard-indexes.ts";
@@ -120,6 +120,23 @@ describe.each(["memory", "disk"] as const)("with the %s engine", (engine) => {
   });
 });
 
+test("leadership is not balanced toward a node that is building an index", async () => {
+  const cluster = await ShardedCluster.of(6, 4);
+  await write(cluster, 30);
+  const others = MACHINES.filter((number) => number !== cluster.leader());
+  const building = others.map((number) =>
+    vi.spyOn(cluster.nodeOf(number).search, "building", "get").mockReturnValue(1),
+  );
+  await cluster.world.advance(2000);
+  const leader = cluster.leader();
+  const ledCount = (): number => cluster.nodeOf(leader).shards.led().length;
+  for (const shard of [2, 3, 4]) await cluster.transferLeadership(shard, leader);
+  await cluster.world.advance(10_000);
+  expect(ledCount()).toBe(4);
+  for (const spy of building) spy.mockRestore();
+  await cluster.until("the leaders are balanced", () => ledCount() === 2);
+});
+
 test("a dropped index is kept for an equal definition, and then leaves nothing behind", async () => {
   const { cluster, node } = await single();
   node.search.setDefinitions([DEFINITION]);
@@ -142,6 +159,7 @@ test("compaction bounds the memory of an index whose documents keep changing", a
   const { cluster, node } = await single();
   node.search.setDefinitions([DEFINITION]);
   await write(cluster, 200);
+  await current(cluster, node.system);
   const { bytes } = node.search;
   // Each round leaves one live row in its segment.
   for (let round = 0; round < 50; round++) {
@@ -225,6 +243,8 @@ test("queries fail while a document is corrupt, and work after its repair", asyn
   const { keyspace } = node.system.replica;
   node.search.setDefinitions([DEFINITION]);
   expect(await checkedDocuments(cluster, node)).toBe(30);
+  // A replay marks a value as part of a write, which has a new version.
+  keyspace.writeIndex++;
   markValueLost(keyspace.store, 0, Buffer.from("doc7"));
   expect(await current(cluster, node.system)).toMatchObject({ isCorrupt: true });
   await cluster.world.advance(1000);

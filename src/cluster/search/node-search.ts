@@ -55,6 +55,7 @@ export class NodeSearch {
 
   /** The number of local indexes that are being built. */
   get building(): number {
+    if (this.wanted.size === 0) return 0;
     return [...this.#shards].reduce((sum, { building }) => sum + building, 0);
   }
 

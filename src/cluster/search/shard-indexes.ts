@@ -10,7 +10,7 @@ import type { SearchIndex } from "../../search/index/search-index.ts";
 import type { ChangeObserver } from "../../storage/change-observer.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import type { Ref } from "../../storage/keyspace.ts";
-import type { MemoryLimit } from "../resources/memory-limit.ts";
+import type { IndexMemory } from "../resources/memory-limit.ts";
 import { Indexer } from "./indexer.ts";
 import { KeyReader } from "./key-reader.ts";
 import type { NodeSearch } from "./node-search.ts";
@@ -35,7 +35,7 @@ const TOO_LARGE =
   "or drop an index";
 
 /** The parts of a replica that its indexes use. */
-export type IndexedReplica = Pick<
+type IndexedReplica = Pick<
   Replica,
   "keyspace" | "isStateLost" | "serving" | "commitIndex" | "appliedIndex" | "throttle"
 >;
@@ -45,7 +45,7 @@ export class ShardIndexes implements ChangeObserver {
   isActive = false;
   readonly #search: NodeSearch;
   readonly #replica: IndexedReplica;
-  readonly #memory: MemoryLimit["indexes"];
+  readonly #memory: IndexMemory;
   /** Null if there is no index. */
   #reader: KeyReader | null = null;
   /** The indexers by the ID of their definition, and in the order of their next turns. */
@@ -63,10 +63,11 @@ export class ShardIndexes implements ChangeObserver {
   #wasBlocked = false;
   #isClosed = false;
 
-  constructor(search: NodeSearch, replica: IndexedReplica, memory: MemoryLimit["indexes"]) {
+  constructor(search: NodeSearch, replica: IndexedReplica, memory: IndexMemory) {
     this.#search = search;
     this.#replica = replica;
     this.#memory = memory;
+    memory.dirtyBytes = () => this.#indexers.reduce((sum, { dirtyBytes }) => sum + dirtyBytes, 0);
     search.add(this);
   }
 
@@ -161,7 +162,8 @@ export class ShardIndexes implements ChangeObserver {
   /** Takes over the rows of the slots that a split has just moved here from `source`. */
   inherit(source: ShardIndexes): void {
     this.#detach();
-    source.#follow();
+    // Such indexes have missed the split, and the database could be swapped back.
+    if (source.#isReplaced) source.#detach();
     if (source.#reader !== null) {
       const reader = this.#attach();
       const { ownership } = reader.store;
@@ -230,6 +232,7 @@ export class ShardIndexes implements ChangeObserver {
     if (this.#reader !== null) this.#reader.store.observer = null;
     this.#reader = null;
     this.#byId.clear();
+    this.#indexers = [];
     this.#abandoned.clear();
   }
 

@@ -61,6 +61,11 @@ export class SearchIndex {
     return Math.round(bytes);
   }
 
+  /** The number of live rows, including failed ones. */
+  get rowCount(): number {
+    return this.#parts.reduce((sum, { documents, failures }) => sum + documents + failures, 0);
+  }
+
   get needsCompaction(): boolean {
     return this.#parts.some(isWasteful);
   }

@@ -1357,6 +1357,7 @@ export interface NodeHeartbeat {
   readonly health: NodeHealth | undefined;
   readonly defersSyncs: boolean;
   readonly logSpaceBytes: number;
+  readonly isIndexing: boolean;
   readonly elections: readonly ElectionReport[];
 }
 
@@ -1386,6 +1387,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     health: undefined,
     defersSyncs: false,
     logSpaceBytes: 0,
+    isIndexing: false,
     elections: [],
   };
   let field: number;
@@ -1413,6 +1415,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 24) obj.health = readNodeHealth(pbf, pbf.readVarint() + pbf.pos);
     else if (field === 25) obj.defersSyncs = pbf.readBoolean();
     else if (field === 26) obj.logSpaceBytes = pbf.readVarint();
+    else if (field === 27) obj.isIndexing = pbf.readBoolean();
     else if (field === 30) obj.elections.push(readElectionReport(pbf, pbf.readVarint() + pbf.pos));
   }
   return obj;
@@ -1443,6 +1446,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.health) pbf.writeMessage(24, writeNodeHealth, obj.health);
   if (obj.defersSyncs) pbf.writeBooleanField(25, obj.defersSyncs);
   if (obj.logSpaceBytes) pbf.writeVarintField(26, obj.logSpaceBytes);
+  if (obj.isIndexing) pbf.writeBooleanField(27, obj.isIndexing);
   if (obj.elections) for (const item of obj.elections) pbf.writeMessage(30, writeElectionReport, item);
 }
 

@@ -244,6 +244,7 @@ export const messagesByKind: {
     vitals: fc.option(vitals, { nil: undefined }),
     sentinelPort: fc.nat(65_535),
     defersSyncs: fc.boolean(),
+    isIndexing: fc.boolean(),
     logSpaceBytes: fc.nat(),
   }),
   joinRequest: fc.record({

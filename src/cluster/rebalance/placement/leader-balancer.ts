@@ -7,6 +7,7 @@ import { membersOf } from "../../../raft/conf-change.ts";
 import { isLagExcessive } from "../../membership/member-lags.ts";
 import { hasCaughtUp } from "../../membership/membership-rules.ts";
 import type { Identity } from "../../data-dir/identity.ts";
+import type { Heartbeats } from "../../heartbeats.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import type { LocalShards } from "../../local-shards.ts";
 import type { RemoteShards } from "../../routing/remote-shards.ts";
@@ -111,6 +112,7 @@ interface LeaderBalancerDeps {
   readonly environment: NodeEnvironment;
   readonly identity: Identity;
   readonly shards: LocalShards;
+  readonly heartbeats: Heartbeats;
   readonly sickness: SicknessWatch;
   readonly remoteShards: RemoteShards;
   readonly sharding: Sharding;
@@ -237,7 +239,7 @@ export class LeaderBalancer {
    * drained, because its leader does work for all shards.
    */
   *#candidates(): Generator<TransferCandidate<Shard>> {
-    const { shards, sickness, sharding } = this.#deps;
+    const { shards, heartbeats, sickness, sharding } = this.#deps;
     for (const shard of shards.values()) {
       const { replica, lags, id } = shard;
       if (
@@ -259,7 +261,7 @@ export class LeaderBalancer {
       const transferTargets = replica.conf.voters.filter((node) => {
         const progress = node === replica.nodeId ? null : replica.progressOf(node);
         if (!progress || late.has(node) || !hasCaughtUp(progress, replica.lastIndex)) return false;
-        return sickness.canLead(node);
+        return sickness.canLead(node) && (this.#isDrained || !heartbeats.isIndexing(node));
       });
       yield { shard, transferTargets };
     }
