@@ -68,6 +68,22 @@ function byCost(seed: number, cluster: PlanTuning): BugReproduction {
   return { seed, short: true, commands: 5, workload: "large requests", tuning, rule };
 }
 
+/** Returns a run without faults, whose shards split, and whose searches and builds are slow. */
+function bySearch(seed: number, tuning: PlanTuning = {}): BugReproduction {
+  const cluster = { nodes: 1, replicationFactor: 0, faultNames: [], workMsMax: 2_000 };
+  return {
+    seed,
+    short: true,
+    commands: 40,
+    workload: "search",
+    splits: true,
+    tuning: { ...cluster, clients: 8, thinkMs: 10, ...tuning },
+    knobs: { iterationMs: 3, sync: "always" },
+    limits: { searchRoundKeys: 1, searchStepsMax: 2, searchSliceStepsMax: 2 },
+    rule: "searches see every acknowledged write",
+  };
+}
+
 /**
  * The bugs that a simulation of a whole cluster must find. The excluded bugs are found by
  * simulations of one component, or by dedicated tests.
@@ -315,6 +331,16 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
   guessedLoopRunsOn: byCost(5, { nodes: 5, replicationFactor: 3 }),
   rollbackRepeatsWrites: byCost(2, { nodes: 1, replicationFactor: 0 }),
+  searchIgnoresLocks: {
+    ...bySearch(1, { nodes: 3, delayMs: { min: 0.05, max: 1 }, diskMs: { min: 2, max: 20 } }),
+    commands: 25,
+    knobs: { iterationMs: 0, sync: "always" },
+  },
+  searchIgnoresDirtyKeys: bySearch(1),
+  searchReadsLaterDocuments: bySearch(1),
+  searchSlotsNotChecked: bySearch(1),
+  searchAnswersWhileBuilding: bySearch(1),
+  searchScoresPerShard: { ...bySearch(1), workload: "search equivalence", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
     seed: 1,
     commands: 400,
