@@ -46,20 +46,22 @@ export class LeaderSearches {
   }
 
   /** Answers `searchCommand`. */
-  onRequest(replica: Replica, bytes: Uint8Array, target: ReplyTarget, sequence: number): void {
+  async onRequest(
+    replica: Replica,
+    operation: Uint8Array,
+    target: ReplyTarget,
+    sequence: number,
+  ): Promise<void> {
     const args = new Args(4);
-    decodeOperation(bytes, viewOf(bytes), 0, args);
+    decodeOperation(operation, viewOf(operation), 0, args);
     const isGone = (): boolean => target.isGone?.(sequence) === true;
-    this.serve(replica.options.shard, readShardRequest(args), isGone)
-      .then((reply) => {
-        const parts = packShardReply(reply);
-        const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-        const chunks = [Buffer.from(`$${bytes}\r\n`), ...parts, Buffer.from("\r\n")];
-        if (bytes > limits.replyChunkBytes && target.longReply) target.longReply(sequence, chunks);
-        else target.rawReply(sequence, Buffer.concat(chunks), true);
-        replica.onAnswered();
-      })
-      .catch(this.deps.environment.onFatal);
+    const reply = await this.serve(replica.options.shard, readShardRequest(args), isGone);
+    const parts = packShardReply(reply);
+    const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+    const chunks = [Buffer.from(`$${bytes}\r\n`), ...parts, Buffer.from("\r\n")];
+    if (bytes > limits.replyChunkBytes && target.longReply) target.longReply(sequence, chunks);
+    else target.rawReply(sequence, Buffer.concat(chunks), true);
+    replica.onAnswered();
   }
 
   /** Runs a request in a local shard. The reply is `retry` if this node does not lead it. */

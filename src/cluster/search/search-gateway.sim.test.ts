@@ -306,8 +306,8 @@ describe.each(["memory", "disk"] as const)("documents with the %s engine", (engi
     );
     expect(after).toEqual(before);
     expect(reached.has("search.awaitsDisk")).toBe(engine === "disk");
-    // The replaced documents had more than 200 KB.
-    if (change === "replace") expect(dataBytes).toBeLessThan(20_000);
+    // The documents have more than 200 KB, which must be freed after they were replaced.
+    expect(change === "replace" ? dataBytes : 0).toBeLessThan(20_000);
   });
 
   test("are all from before or after a flush", async () => {

@@ -81,7 +81,7 @@ export class ShardSearch {
       reply = this.#interruption() ?? this.#advance(untilMs);
     } catch (error) {
       reply = replyToError(error);
-      if (reply === null) return this.#host.deps.environment.onFatal(error);
+      if (reply === null) return this.#host.deps.environment.onFatal(error as Error);
     }
     if (reply === null) return this.#documents?.beforePause();
     this.#steps.return(reply);
@@ -158,13 +158,8 @@ export class ShardSearch {
   /** Proves, without a lease, that no other leader had acknowledged a write before the query. */
   *#confirmLeader(): Steps<boolean> {
     failpoints.reached?.("search.confirming");
-    let isConfirmed = null as boolean | null;
-    this.#replica.confirmLeader((result) => {
-      isConfirmed = result;
-      this.wake();
-    });
-    while (isConfirmed === null) yield this.#wait(() => "a quorum to confirm a shard's leader");
-    return isConfirmed;
+    const confirmed = new Promise<boolean>((resolve) => this.#replica.confirmLeader(resolve));
+    return yield* this.#await(confirmed, "a quorum to confirm a shard's leader");
   }
 
   /**
@@ -217,16 +212,21 @@ export class ShardSearch {
     }
   }
 
-  /** Unlike a plain promise, this wait can end at the time limit, which releases the documents. */
   *#awaitDisk(arrival: Promise<unknown>): Steps<void> {
     failpoints.reached?.("search.awaitsDisk");
-    let hasArrived = false as boolean;
-    const onArrival = (): void => {
-      hasArrived = true;
+    yield* this.#await(arrival, "the disk");
+  }
+
+  /** Unlike yielding the promise itself, this lets the query end while it waits. */
+  *#await<Value>(promise: Promise<Value>, awaited: string): Steps<Value> {
+    const values: Value[] = [];
+    const onValue = (value: Value): void => {
+      values.push(value);
       this.wake();
     };
-    arrival.then(onArrival, this.#host.deps.environment.onFatal);
-    while (!hasArrived) yield this.#wait(() => "the disk");
+    promise.then(onValue, this.#host.deps.environment.onFatal);
+    while (values.length === 0) yield this.#wait(() => awaited);
+    return values[0]!;
   }
 
   /** Returns the time by which keys expire for this query, or null if that is not certain yet. */

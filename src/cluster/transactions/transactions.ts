@@ -148,8 +148,6 @@ export class Transactions {
     target: ReplyTarget,
     sequence: number,
   ): void {
-    if (operationCommandId(viewOf(bytes), 0) === CommandId.search)
-      return this.#deps.searches.onRequest(replica, bytes, target, sequence);
     // Defer the request until after the current event loop iteration, which may have taken it out
     // of a batch.
     Promise.resolve()
@@ -164,8 +162,10 @@ export class Transactions {
     sequence: number,
   ): Promise<void> {
     const [view, args] = [viewOf(bytes), new Args(8)];
-    const coordinator = this.coordinatorOf(replica);
     const id = operationCommandId(view, 0);
+    if (id === CommandId.search)
+      return this.#deps.searches.onRequest(replica, bytes, target, sequence);
+    const coordinator = this.coordinatorOf(replica);
     decodeOperation(bytes, view, 0, args);
     if (coordinator === null) {
       // Leadership was lost, so resubmit the request to be forwarded like any other operation.
