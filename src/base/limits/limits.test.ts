@@ -19,6 +19,7 @@ import { requestLimits } from "./requests.ts";
 import { scriptLimits } from "./scripts.ts";
 import { healthLimits } from "./health.ts";
 import { sicknessLimits } from "./sickness.ts";
+import { searchLimits } from "./search.ts";
 import { sentinelLimits } from "./sentinel.ts";
 import { transactionLimits } from "./transactions.ts";
 import { waitLimits } from "./waits.ts";
@@ -47,6 +48,7 @@ const TABLES: Record<string, Readonly<Record<string, Limit>>> = {
   "Pub/Sub and notifications": channelLimits,
   "Sick nodes": sicknessLimits,
   Health: healthLimits,
+  Search: searchLimits,
   Sentinel: sentinelLimits,
   "Cross-shard transactions": transactionLimits,
   "Standby clusters and imports": standbyLimits,
