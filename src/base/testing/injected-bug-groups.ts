@@ -59,6 +59,7 @@ export type ScriptedBug =
   | "feedSnapshotOmitsDeletes"
   | "fullDiskRejectsFinalize"
   | "dataUsesDiskReserve"
+  | "searchOnDeposedLeader"
   | "writesNeverThrottled";
 
 /** Bugs in the write-ahead log (WAL), which random crashes of the WAL in isolation find. */
