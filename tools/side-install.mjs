@@ -9,9 +9,10 @@ import { root } from "./build.mjs";
  * Installs packages into `.build/NAME`, unless exactly these versions are already installed.
  *
  * @param versions The exact version of each package, by name.
+ * @param npmFlags Further flags for `npm install`.
  * @returns The path of their node_modules, or null if npm failed and printed the reason.
  */
-export function installBeside(name, versions) {
+export function installBeside(name, versions, npmFlags = []) {
   const directory = join(root, ".build", name);
   const modules = join(directory, "node_modules");
   // The stamp is written last, so that an interrupted installation is repeated.
@@ -21,7 +22,7 @@ export function installBeside(name, versions) {
   rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
   writeFileSync(join(directory, "package.json"), wanted);
-  const flags = ["--no-audit", "--no-fund", "--loglevel=error"];
+  const flags = ["--no-audit", "--no-fund", "--loglevel=error", ...npmFlags];
   const { status } = spawnSync("npm", ["install", "--prefix", directory, ...flags], {
     cwd: directory,
     stdio: "inherit",
