@@ -65,7 +65,7 @@ ${compatibilityTables(report.rows)}
 
 This section lists all commands that were added after Redis 7.2 up to Redis 8.8, some later
 commands, and frequently requested options. Of the modules that are bundled with Redis, it covers
-only JSON and vector sets. Support: ${countSupport(newerReport.rows)}.
+only JSON, search and vector sets. Support: ${countSupport(newerReport.rows)}.
 
 ${compatibilityTables(newerReport.rows)}`;
 

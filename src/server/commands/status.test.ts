@@ -57,7 +57,9 @@ describe("INFO", () => {
         .filter((text) => /^[a-z].*:/.test(text))
         .map((text) => text.split(":")[0]);
       expect(names.length).toBeGreaterThan(30);
-      expect(names.filter((name, at) => names.indexOf(name) !== at)).toEqual([]);
+      // As in Redis, each of the two modules has a line.
+      const repeated = what === "replication kvorum" ? [] : ["module"];
+      expect(names.filter((name, at) => names.indexOf(name) !== at)).toEqual(repeated);
     }
     expect(client.ask("INFO kvorum")).toContain(" role:leader ");
   });

@@ -23,8 +23,7 @@ export class Services {
   readonly feed: ChangeFeedService | null = null;
   readonly redisReplicas: RedisReplicaService | null = null;
   readonly standby: StandbyService | null = null;
-  readonly indexes: { readonly all: readonly { readonly name: string }[] } | null = null;
-  readonly flushes: FlushService | null = null;
+  readonly search: SearchService | null = null;
   readonly blockedClients: Pick<FeaturePart, "blockedCount" | "unblockAll"> | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
   readonly pause: { readonly holdsWrites: boolean; end(): void } | null = null;
@@ -33,9 +32,14 @@ export class Services {
 /** Submits an operation to the backend. */
 export type Submitter = Pick<Backend, "submit">;
 
-/** Lets search drop its indexes after a flush has committed, and before its reply. */
-export interface FlushService {
-  /** Returns what must submit a flush or a transaction with one, or null for the backend. */
+/** What other features need from search. */
+export interface SearchService {
+  /** The indexes of the cluster. */
+  readonly all: readonly { readonly name: string }[];
+  /**
+   * Returns what must submit a flush or a transaction with one, so that the indexes are dropped
+   * before its reply. Returns null if there are none.
+   */
   submitterOf(session: Session, flush: CommandEntry | OpenTransaction): Submitter | null;
 }
 

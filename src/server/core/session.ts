@@ -278,7 +278,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     const order = this.order;
     const sequence = order.issued++;
     const { server } = this;
-    const special = entry.isFlush ? server.services.flushes?.submitterOf(this, entry) : null;
+    const special = entry.isFlush ? server.services.search?.submitterOf(this, entry) : null;
     const backend = special ?? server.backend;
     const isLogged = entry.isLogged || logsReads(this);
     if (isLogged) this.state.writtenSlots.note(command, args);

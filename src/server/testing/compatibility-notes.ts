@@ -70,6 +70,7 @@ const MOVES_SLOTS = "Not planned, because the cluster migrates slots itself.";
 /** Like {@link missingGroupNotes}, for commands added after Redis 7.2. */
 export const newerMissingGroupNotes: ReadonlyMap<string, string> = new Map([
   ["array", "Kvorum does not have this data type."],
+  ["search", "Not supported."],
   ["vector-set", "Kvorum does not have this data type."],
 ]);
 
@@ -80,6 +81,9 @@ export const newerPartialNotes: ReadonlyMap<string, string> = new Map([
     "The reply has Kvorum-specific fields. Keys are ranked by access count, not by CPU time or " +
       "bytes.",
   ],
+  ["ft.create", "Only English is stemmed. Unsupported options and types are rejected by name."],
+  ["ft.search", "Highlighting, summaries and payloads are not supported."],
+  ["ft.config|set", "A setting can only be set to its current value."],
 ]);
 
 /** Like {@link missingNotes}, for commands added after Redis 7.2. */

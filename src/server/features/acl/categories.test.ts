@@ -36,10 +36,23 @@ test("JSON commands have their own category", () => {
   expect(new Set(found.map(String))).toEqual(new Set(["write,slow,json", "read,slow,json"]));
 });
 
+test("search commands, which that Redis also lacks, have their own category", () => {
+  const found = serverCommands
+    .filter(({ name, isContainer }) => name.startsWith("ft.") && !isContainer)
+    .map((one) => [one.name, categoriesOf(one).join(" ")]);
+  expect(found.filter(([, categories]) => !categories.endsWith(" search"))).toEqual([]);
+  expect(Object.fromEntries(found)).toMatchObject({
+    "ft.create": "write slow search",
+    "ft.dropindex": "write slow search",
+    "ft.search": "read slow search",
+    "ft.config|set": "admin slow dangerous search",
+  });
+});
+
 test("all commands have the same categories as in Redis", () => {
   const entries = [...dataCommands, ...serverCommands]
     .map((command, place) => new CommandEntry(command, place))
-    .filter(({ name }) => !OWN.test(name) && !OF_JSON.test(name));
+    .filter(({ name }) => !OWN.test(name) && !OF_JSON.test(name) && !name.startsWith("ft."));
   const lines = entries.map(({ description, isContainer, name }) =>
     `${name} | ${categoriesOf(description, isContainer).toSorted().join(" ")}`.trimEnd(),
   );

@@ -275,7 +275,7 @@ export class RedisReplicas implements FeaturePart {
       try {
         // The system data contains the function libraries.
         systemData.refresh();
-        const indexes = this.#server.services.indexes?.all.length ?? 0;
+        const indexes = this.#server.services.search?.all.length ?? 0;
         const fields = { client: link.session.connection.remote, indexes };
         if (indexes > 0) this.#server.report("warn", "search indexes not sent to Redis", fields);
         return await use(cut);

@@ -3,8 +3,14 @@
 import { DbError } from "../../../base/errors.ts";
 import type { NodeSearch } from "../../../cluster/search/node-search.ts";
 import type { IndexDefinition } from "../../../search/definition.ts";
+import type { CommandEntry } from "../../core/command-entry.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
+import type { SearchService, Submitter } from "../../core/services.ts";
+import type { Session } from "../../core/session.ts";
+import type { OpenTransaction } from "../../core/transaction-state.ts";
+import { flushSubmitter } from "./flushes.ts";
+import { TokenLookups } from "./token-lookups.ts";
 
 const PREFIX = "search:";
 /** A counter that each change compares and increments, so that changes are serializable. */
@@ -26,12 +32,13 @@ export interface CatalogChange {
   readonly remove?: readonly NamedIndex[];
 }
 
-export class IndexCatalog implements FeaturePart {
+export class IndexCatalog implements FeaturePart, SearchService {
   /** Sorted by name. */
   all: readonly NamedIndex[] = [];
   /** The indexes of this node's replicas. Null in a server without a cluster node. */
   local: NodeSearch | null = null;
   readonly #server: RespServer;
+  #tokens: TokenLookups | null = null;
   /** Settles when the most recently queued change has finished. */
   #last: Promise<unknown> = Promise.resolve();
 
@@ -72,6 +79,15 @@ export class IndexCatalog implements FeaturePart {
       if (await systemData.compareAndSet(VERSION, version, `${next}`, values)) return;
     }
     throw new DbError("REFUSED", "TRYAGAIN search indexes are being changed concurrently");
+  }
+
+  submitterOf(session: Session, flush: CommandEntry | OpenTransaction): Submitter | null {
+    if (this.all.length === 0) return null;
+    const known = new Set(this.all.map(({ id }) => id));
+    return flushSubmitter(session, flush, {
+      tokens: (this.#tokens ??= new TokenLookups(this.#server)),
+      run: () => this.change(() => ({ remove: this.all.filter(({ id }) => known.has(id)) })),
+    });
   }
 
   onSystemData(changed: ReadonlySet<string>): void {

@@ -8,7 +8,6 @@ import { aggregateCommands } from "./aggregate.ts";
 import { IndexCatalog } from "./catalog.ts";
 import { Cursors } from "./cursors.ts";
 import { definitionCommands } from "./definitions.ts";
-import { IndexFlushes } from "./flushes.ts";
 import { infoCommands } from "./info.ts";
 import { searchCommands } from "./search.ts";
 
@@ -21,8 +20,8 @@ function totalsOf(server: RespServer): Totals {
 }
 
 export const searchFeature: Feature = {
-  parts: [IndexCatalog, IndexFlushes, Cursors],
-  services: { indexes: IndexCatalog, flushes: IndexFlushes },
+  parts: [IndexCatalog, Cursors],
+  services: { search: IndexCatalog },
   commands: [...definitionCommands, ...searchCommands, ...aggregateCommands, ...infoCommands],
   infoAfter: {
     used_memory_functions: (server) => {

@@ -12,36 +12,35 @@ import { Args } from "../../../resp/args.ts";
 import { ReplyReader, type ReplyValue } from "../../../resp/reply-reader.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import type { FeaturePart } from "../../core/feature.ts";
-import type { RespServer } from "../../core/resp-server.ts";
-import type { FlushService, Submitter } from "../../core/services.ts";
+import type { Submitter } from "../../core/services.ts";
 import type { Session } from "../../core/session.ts";
 import type { OpenTransaction } from "../../core/transaction-state.ts";
-import { IndexCatalog, type NamedIndex } from "./catalog.ts";
-import { TokenLookups } from "./token-lookups.ts";
+import type { TokenLookups } from "./token-lookups.ts";
 
 const NOT_DROPPED =
   "UNCERTAIN the keys are deleted, but the search indexes may still exist. Use FT.DROPINDEX";
 
-export class IndexFlushes implements FeaturePart, FlushService {
-  readonly #lookups: TokenLookups;
+/** What a flush needs from the catalog. */
+interface FlushDrop {
+  readonly tokens: TokenLookups;
+  /** Drops the indexes that existed before the flush. */
+  run(): Promise<void>;
+}
 
-  constructor(server: RespServer) {
-    this.#lookups = new TokenLookups(server);
-  }
-
-  submitterOf(session: Session, flush: CommandEntry | OpenTransaction): Submitter | null {
-    const known = session.server.get(IndexCatalog).all;
-    if (known.length === 0) return null;
-    return {
-      submit: (command, _isWrite, database, args, target, sequence) => {
-        // A later FT.SEARCH or FT.CREATE of the connection must not overtake the drop.
-        session.holds.awaitReplies();
-        const request = new FlushRequest(session, target, sequence, this.#lookups);
-        void request.run(command, database, args.copy(), flush, known);
-      },
-    };
-  }
+/** Returns what submits a flush, or a transaction with one, and then drops the indexes. */
+export function flushSubmitter(
+  session: Session,
+  flush: CommandEntry | OpenTransaction,
+  drop: FlushDrop,
+): Submitter {
+  return {
+    submit(command, _isWrite, database, args, target, sequence) {
+      // A later FT.SEARCH or FT.CREATE of the connection must not overtake the drop.
+      session.holds.awaitReplies();
+      const request = new FlushRequest(session, target, sequence);
+      void request.run(command, database, args.copy(), flush, drop);
+    },
+  };
 }
 
 /** Stands between the backend and the real target of an operation that contains a flush. */
@@ -49,16 +48,14 @@ class FlushRequest extends RawReplyTarget {
   readonly #session: Session;
   readonly #target: ReplyTarget;
   readonly #sequence: number;
-  readonly #lookups: TokenLookups;
   /** Receives the reply, or null if the target has received a failure. */
   #resolve: (bytes: Buffer | null) => void = () => {};
 
-  constructor(session: Session, target: ReplyTarget, sequence: number, lookups: TokenLookups) {
+  constructor(session: Session, target: ReplyTarget, sequence: number) {
     super(target.protocol, target.sessionId);
     this.#session = session;
     this.#target = target;
     this.#sequence = sequence;
-    this.#lookups = lookups;
   }
 
   get acknowledged(): number {
@@ -91,12 +88,12 @@ class FlushRequest extends RawReplyTarget {
     database: number,
     args: Args,
     flush: CommandEntry | OpenTransaction,
-    known: readonly NamedIndex[],
+    drop: FlushDrop,
   ): Promise<void> {
     const { server } = this.#session;
     // A retry deletes no keys, so it must not drop an index that was created in the meantime.
     const hasToken = unscripted(command.id) === CommandId.stampedOnce;
-    const isRetry = hasToken && (await this.#lookups.isUsed(args));
+    const isRetry = hasToken && (await drop.tokens.isUsed(args));
     if (typeof isRetry !== "boolean") {
       this.failReply(this.#sequence, isRetry);
       server.replies.scheduleFlush();
@@ -108,10 +105,8 @@ class FlushRequest extends RawReplyTarget {
     });
     if (bytes === null) return;
     if (!isRetry && hasFlushedIndexes(flush, database, replyOf(bytes))) {
-      const catalog = server.get(IndexCatalog);
-      const isKnown = ({ id }: NamedIndex): boolean => known.some((index) => index.id === id);
       try {
-        await catalog.change(() => ({ remove: catalog.all.filter(isKnown) }));
+        await drop.run();
       } catch (error) {
         if (!(error instanceof DbError)) throw error;
         bytes = Buffer.from(`-${NOT_DROPPED}\r\n`);

@@ -163,7 +163,7 @@ function runQueued(
       queued.calls++;
       if (!queued.isFlush) continue;
       auditSubmitted(session, queued);
-      submitter = server.services.flushes?.submitterOf(session, transaction) ?? submitter;
+      submitter = server.services.search?.submitterOf(session, transaction) ?? submitter;
     }
   }
   entry.calls++;
