@@ -10,11 +10,11 @@ async function send(line: string, client: LocalClient = site.client()): Promise<
   return site.reply(client.send(line.split(" ").map((word) => Buffer.from(word))));
 }
 
-async function openCursor(options = "", client?: LocalClient): Promise<number> {
+async function openCursor(options = "", client?: LocalClient): Promise<string> {
   const line = `FT.AGGREGATE idx * LOAD 1 n WITHCURSOR COUNT 2${options}`;
   const reply = await send(line, client);
-  expect(reply).toEqual([[1, ["n", "1"], ["n", "2"]], expect.any(Number)]);
-  return (reply as number[])[1]!;
+  expect(reply).toEqual([["1", ["n", "1"], ["n", "2"]], expect.stringMatching(/^[1-9]/)]);
+  return (reply as string[])[1]!;
 }
 
 beforeAll(async () => {
@@ -29,17 +29,17 @@ afterEach(() => changeLimits({}));
 
 test("aggregates over all shards in the order of keys or distances", async () => {
   expect(await send("FT.AGGREGATE idx * GROUPBY 1 @t REDUCE TOLIST 1 n AS all")).toEqual([
-    2,
-    ["t", "é", "all", ["1", "3", "5"]],
+    "2",
+    ["t", "\xc3\xa9", "all", ["1", "3", "5"]],
     ["t", "x", "all", ["2", "4", "6"]],
   ]);
   expect(await send("FT.AGGREGATE idx * SORTBY 2 @n DESC LIMIT 1 2")).toEqual([
-    6,
+    "6",
     ["n", "5"],
     ["n", "4"],
   ]);
   expect(await send("FT.AGGREGATE idx @t:{x} GROUPBY 0 REDUCE COUNT 0 AS c")).toEqual([
-    1,
+    "1",
     ["c", "3"],
   ]);
   const nearest = [
@@ -49,12 +49,12 @@ test("aggregates over all shards in the order of keys or distances", async () =>
     ..."PARAMS 2 q 6 DIALECT 2".split(" "),
   ];
   expect(await site.send(...nearest, "LOAD", "1", "__key")).toEqual([
-    1,
+    "1",
     ["d", "0", "__key", "d:6"],
     ["d", "1", "__key", "d:5"],
   ]);
   expect(await site.send(...nearest, ..."GROUPBY 0 REDUCE COUNT 0 AS c".split(" "))).toEqual([
-    1,
+    "1",
     ["c", "2"],
   ]);
 });
@@ -63,10 +63,10 @@ test("a cursor returns the rows of its query, whatever is written later", async 
   const id = await openCursor();
   await send("HSET d:3 n 30");
   expect(await send(`FT.CURSOR READ idx ${id} COUNT 3`)).toEqual([
-    [3, ["n", "3"], ["n", "4"], ["n", "5"]],
+    ["3", ["n", "3"], ["n", "4"], ["n", "5"]],
     id,
   ]);
-  expect(await send(`FT.CURSOR READ idx ${id}`)).toEqual([[1, ["n", "6"]], 0]);
+  expect(await send(`FT.CURSOR READ idx ${id}`)).toEqual([["1", ["n", "6"]], "0"]);
   expect(await send(`FT.CURSOR READ idx ${id}`)).toMatch(/Cursor not found/);
   await send("HSET d:3 n 3");
 });
@@ -82,7 +82,7 @@ test("a cursor belongs to its node, user and index, and needs their permissions"
   await send("ACL SETUSER ann ~d:*");
   expect(await send(`FT.CURSOR DEL idx ${id}`, site.client("ann"))).toBe("OK");
   const own = await openCursor();
-  const elsewhere = await site.sendTo(site.fleet.serving[0]!, "FT.CURSOR", "READ", "idx", `${own}`);
+  const elsewhere = await site.sendTo(site.fleet.serving[0]!, "FT.CURSOR", "READ", "idx", own);
   expect(elsewhere).toMatch(/Cursor not found.*one node/);
   expect(await send(`FT.CURSOR DEL idx ${own}`)).toBe("OK");
 });
@@ -91,7 +91,7 @@ test("an idle cursor expires, and frees its place", async () => {
   changeLimits({ searchCursorsMax: 1 });
   const id = await openCursor(" MAXIDLE 1000");
   await site.advance(700);
-  expect(await send(`FT.CURSOR READ idx ${id} COUNT 1`)).toEqual([[1, ["n", "3"]], id]);
+  expect(await send(`FT.CURSOR READ idx ${id} COUNT 1`)).toEqual([["1", ["n", "3"]], id]);
   await site.advance(700);
   expect(await send("FT.AGGREGATE idx * WITHCURSOR COUNT 1")).toMatch(/already has 1 open/);
   await site.advance(700);
@@ -105,4 +105,17 @@ test("limits fail the query", async () => {
   expect(await send("FT.AGGREGATE idx *")).toMatch(/more than 5 rows/);
   changeLimits({ aggregateRowsMax: 5 });
   expect(await send("FT.AGGREGATE idx * GROUPBY 1 @t")).toMatch(/more than 5 documents/);
+});
+
+test("replies with maps in RESP3", async () => {
+  const client = site.client();
+  await send("HELLO 3", client);
+  const page = [
+    ...["attributes", [], "format", "STRING"],
+    ...["results", [["extra_attributes", ["n", "1"], "values", []]]],
+    ...["total_results", "6", "warning", []],
+  ];
+  const line = "FT.AGGREGATE idx * LOAD 1 n LIMIT 0 1";
+  expect(await send(line, client)).toEqual(page);
+  expect(await send(`${line} WITHCURSOR`, client)).toEqual([page, "0"]);
 });
