@@ -30,7 +30,7 @@ afterEach(() => changeLimits({}));
 test("aggregates over all shards in the order of keys or distances", async () => {
   expect(await send("FT.AGGREGATE idx * GROUPBY 1 @t REDUCE TOLIST 1 n AS all")).toEqual([
     "2",
-    ["t", "\xc3\xa9", "all", ["1", "3", "5"]],
+    ["t", "é", "all", ["1", "3", "5"]],
     ["t", "x", "all", ["2", "4", "6"]],
   ]);
   expect(await send("FT.AGGREGATE idx * SORTBY 2 @n DESC LIMIT 1 2")).toEqual([

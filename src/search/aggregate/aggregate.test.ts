@@ -6,6 +6,7 @@ import { SearchError, type Steps } from "../documents.ts";
 import { parseDefinition } from "../syntax/definition-syntax.ts";
 import { parseAggregate } from "./aggregate-syntax.ts";
 import { runPipeline } from "./pipeline.ts";
+import { formatTime, parseTime, utcTimeOf } from "./times.ts";
 import { isList, numberText, type Scalar } from "./values.ts";
 
 type Document = Record<string, string>;
@@ -107,6 +108,16 @@ describe("expressions", () => {
   ])("%s is %s", (expression, value) => {
     expect(run(`APPLY \`${expression}\` AS x PARAMS 2 p 21`, [{}])).toEqual([`x=${value}`]);
   });
+});
+
+test("times agree with the calendar of JavaScript", () => {
+  for (let seconds = 0; seconds < 15e9; seconds += 1_234_567) {
+    const text = new Date(1000 * seconds).toISOString().slice(0, 19);
+    expect([formatTime(utcTimeOf(seconds), "%FT%T"), parseTime(text, "%FT%T")]).toEqual([
+      text,
+      seconds,
+    ]);
+  }
 });
 
 describe("pipelines", () => {
@@ -250,8 +261,7 @@ describe("errors", () => {
         );
         results++;
       } catch (error) {
-        if (!(error instanceof SearchError)) throw error;
-        expect(error.message).not.toMatch(/[\r\n]/);
+        if (!(error instanceof SearchError) || /[\r\n]/.test(error.message)) throw error;
       }
     };
     fc.assert(fc.property(fc.array(clause, { minLength: 1, maxLength: 3 }), check), {

@@ -2,7 +2,7 @@
 import { distanceMeters } from "../../commands/geo/distance.ts";
 import { SearchError } from "../documents.ts";
 import { checkStringLength } from "./budget.ts";
-import { dayOfYear, formatTime, parseTime } from "./times.ts";
+import { DAY_SECONDS, formatTime, parseTime, type UtcTime, utcTimeOf } from "./times.ts";
 import { compareValues, isList, isTrue, numberText, toNumber, type Value } from "./values.ts";
 
 /** Computes a value from the arguments of a function or the operands of an operator. */
@@ -33,22 +33,22 @@ function numeric(compute: (value: number) => number): Definition {
   return [1, 1, ([value]) => compute(toNumber(value) ?? NaN)];
 }
 
-function dateOf(value: Value | undefined): Date | null {
+function dateOf(value: Value | undefined): UtcTime | null {
   const seconds = toNumber(value) ?? NaN;
-  return seconds >= 0 && seconds <= SECONDS_MAX ? new Date(1000 * Math.floor(seconds)) : null;
+  return seconds >= 0 && seconds <= SECONDS_MAX ? utcTimeOf(Math.floor(seconds)) : null;
 }
 
-function ofDate(compute: (date: Date) => number): Definition {
+function ofDate(compute: (date: UtcTime) => number): Definition {
   return [1, 1, ([value]) => withDate(value, compute)];
 }
 
-function withDate(value: Value | undefined, compute: (date: Date) => Value): Value {
+function withDate(value: Value | undefined, compute: (date: UtcTime) => Value): Value {
   const date = dateOf(value);
   return date === null ? null : compute(date);
 }
 
 function roundedTime(seconds: number): Definition {
-  return ofDate((date) => seconds * Math.floor(date.getTime() / 1000 / seconds));
+  return ofDate((date) => seconds * Math.floor(date.seconds / seconds));
 }
 
 /** Changes the case of the 26 ASCII letters from `first` on. */
@@ -169,13 +169,13 @@ export const FUNCTIONS: ReadonlyMap<string, Definition> = new Map(
     parsetime: [2, 2, ([a, b]) => parseTime(text(a, "parsetime"), text(b, "parsetime"))],
     minute: roundedTime(60),
     hour: roundedTime(3600),
-    day: roundedTime(86_400),
-    month: ofDate((date) => Date.UTC(date.getUTCFullYear(), date.getUTCMonth()) / 1000),
-    year: ofDate((date) => date.getUTCFullYear()),
-    dayofweek: ofDate((date) => date.getUTCDay()),
-    dayofmonth: ofDate((date) => date.getUTCDate()),
-    dayofyear: ofDate(dayOfYear),
-    monthofyear: ofDate((date) => date.getUTCMonth()),
+    day: roundedTime(DAY_SECONDS),
+    month: ofDate((date) => (Math.floor(date.seconds / DAY_SECONDS) - date.day + 1) * DAY_SECONDS),
+    year: ofDate((date) => date.year),
+    dayofweek: ofDate((date) => date.weekday),
+    dayofmonth: ofDate((date) => date.day),
+    dayofyear: ofDate((date) => date.yearDay),
+    monthofyear: ofDate((date) => date.month),
     geodistance: [2, 4, geoDistance],
   }),
 );

@@ -1,7 +1,7 @@
 // Formats and parses Unix times in UTC, like `strftime` and `strptime` in the C locale.
 import { SearchError } from "../documents.ts";
 
-const DAY_MS = 86_400_000;
+export const DAY_SECONDS = 86_400;
 const FORMAT_BYTES_MAX = 256;
 const DAYS = "Sunday Monday Tuesday Wednesday Thursday Friday Saturday".split(" ");
 const MONTHS =
@@ -24,9 +24,33 @@ const SHORTHANDS: Readonly<Record<string, string>> = {
   X: "%H:%M:%S",
 };
 
-/** Returns the day of the year, from 0. */
-export function dayOfYear(date: Date): number {
-  return Math.floor((date.getTime() - Date.UTC(date.getUTCFullYear(), 0)) / DAY_MS);
+/** A Unix time in the Gregorian calendar. All parts count from 0, except for `day`. */
+export interface UtcTime {
+  readonly seconds: number;
+  readonly year: number;
+  readonly month: number;
+  readonly day: number;
+  readonly hour: number;
+  readonly weekday: number;
+  readonly yearDay: number;
+}
+
+/** Returns the days from 1970 to the start of a month. It counts years from March. */
+function daysUntil(year: number, month: number): number {
+  const years = month < 2 ? year - 1 : year;
+  const leapDays = Math.floor(years / 4) - Math.floor(years / 100) + Math.floor(years / 400);
+  return 365 * years + leapDays + Math.floor((153 * ((month + 10) % 12) + 2) / 5) - 719_468;
+}
+
+/** Divides whole seconds into their parts. */
+export function utcTimeOf(seconds: number): UtcTime {
+  const days = Math.floor(seconds / DAY_SECONDS);
+  let [year, month] = [1971 + Math.floor(days / 365.2425), 11];
+  while (daysUntil(year, 0) > days) year--;
+  while (daysUntil(year, month) > days) month--;
+  const [day, yearDay] = [days - daysUntil(year, month) + 1, days - daysUntil(year, 0)];
+  const hour = Math.floor(seconds / 3600) % 24;
+  return { seconds, year, month, day, hour, weekday: (days + 4) % 7, yearDay };
 }
 
 function padded(value: number, width = 2, fill = "0"): string {
@@ -34,35 +58,35 @@ function padded(value: number, width = 2, fill = "0"): string {
 }
 
 /** Returns the Thursday of a date's week, which decides its year and week in ISO 8601. */
-function thursdayOf(date: Date): Date {
-  return new Date(date.getTime() + (4 - (date.getUTCDay() || 7)) * DAY_MS);
+function thursdayOf(date: UtcTime): UtcTime {
+  return utcTimeOf(date.seconds + (4 - (date.weekday || 7)) * DAY_SECONDS);
 }
 
-const WRITERS: Readonly<Record<string, (date: Date) => string>> = {
+const WRITERS: Readonly<Record<string, (date: UtcTime) => string>> = {
   "%": () => "%",
-  a: (date) => DAYS[date.getUTCDay()]!.slice(0, 3),
-  A: (date) => DAYS[date.getUTCDay()]!,
-  b: (date) => MONTHS[date.getUTCMonth()]!.slice(0, 3),
-  B: (date) => MONTHS[date.getUTCMonth()]!,
-  C: (date) => padded(date.getUTCFullYear() / 100),
-  d: (date) => padded(date.getUTCDate()),
-  e: (date) => padded(date.getUTCDate(), 2, " "),
-  G: (date) => String(thursdayOf(date).getUTCFullYear()),
-  H: (date) => padded(date.getUTCHours()),
-  I: (date) => padded(date.getUTCHours() % 12 || 12),
-  j: (date) => padded(dayOfYear(date) + 1, 3),
-  m: (date) => padded(date.getUTCMonth() + 1),
-  M: (date) => padded(date.getUTCMinutes()),
-  p: (date) => (date.getUTCHours() < 12 ? "AM" : "PM"),
-  s: (date) => String(date.getTime() / 1000),
-  S: (date) => padded(date.getUTCSeconds()),
-  u: (date) => String(date.getUTCDay() || 7),
-  U: (date) => padded((dayOfYear(date) + 7 - date.getUTCDay()) / 7),
-  V: (date) => padded(dayOfYear(thursdayOf(date)) / 7 + 1),
-  w: (date) => String(date.getUTCDay()),
-  W: (date) => padded((dayOfYear(date) + 8 - (date.getUTCDay() || 7)) / 7),
-  y: (date) => padded(date.getUTCFullYear() % 100),
-  Y: (date) => String(date.getUTCFullYear()),
+  a: (date) => DAYS[date.weekday]!.slice(0, 3),
+  A: (date) => DAYS[date.weekday]!,
+  b: (date) => MONTHS[date.month]!.slice(0, 3),
+  B: (date) => MONTHS[date.month]!,
+  C: (date) => padded(date.year / 100),
+  d: (date) => padded(date.day),
+  e: (date) => padded(date.day, 2, " "),
+  G: (date) => String(thursdayOf(date).year),
+  H: (date) => padded(date.hour),
+  I: (date) => padded(date.hour % 12 || 12),
+  j: (date) => padded(date.yearDay + 1, 3),
+  m: (date) => padded(date.month + 1),
+  M: (date) => padded((date.seconds / 60) % 60),
+  p: (date) => (date.hour < 12 ? "AM" : "PM"),
+  s: (date) => String(date.seconds),
+  S: (date) => padded(date.seconds % 60),
+  u: (date) => String(date.weekday || 7),
+  U: (date) => padded((date.yearDay + 7 - date.weekday) / 7),
+  V: (date) => padded(thursdayOf(date).yearDay / 7 + 1),
+  w: (date) => String(date.weekday),
+  W: (date) => padded((date.yearDay + 8 - (date.weekday || 7)) / 7),
+  y: (date) => padded(date.year % 100),
+  Y: (date) => String(date.year),
   z: () => "+0000",
   Z: () => "GMT",
 };
@@ -80,7 +104,7 @@ function unsupported(letter: string): never {
 }
 
 /** Formats a date. */
-export function formatTime(date: Date, format: string): string {
+export function formatTime(date: UtcTime, format: string): string {
   const write = (_all: string, letter: string): string =>
     (WRITERS[letter] ?? unsupported(letter))(date);
   return expanded(format).replaceAll(/%(.?)/gs, write);
@@ -157,7 +181,7 @@ export function parseTime(text: string, format: string): number | null {
     else if (text[at++] !== literal) return null;
   }
   const { year = 1970, month = 1, day = 1, hour = 0, half = 0, minute = 0, second = 0 } = parts;
-  const midnight = new Date(0).setUTCFullYear(year, month - 1, day) / 1000;
+  const midnight = (daysUntil(year, month - 1) + day - 1) * DAY_SECONDS;
   const hours = hour < 12 ? hour + half : hour;
   return midnight + 3600 * hours + 60 * minute + second - (parts.offset ?? 0);
 }
