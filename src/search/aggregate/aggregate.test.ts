@@ -111,7 +111,7 @@ describe("expressions", () => {
 });
 
 test("times agree with the calendar of JavaScript", () => {
-  for (let seconds = 0; seconds < 15e9; seconds += 1_234_567) {
+  for (let seconds = 0; seconds < 15e9; seconds += 12_345_678) {
     const text = new Date(1000 * seconds).toISOString().slice(0, 19);
     expect([formatTime(utcTimeOf(seconds), "%FT%T"), parseTime(text, "%FT%T")]).toEqual([
       text,

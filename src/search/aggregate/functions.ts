@@ -133,7 +133,7 @@ function split([value, separators = ",", padding = " "]: readonly Value[]): stri
 /** Each of the two positions is either two numbers, or one string such as `13.4,52.5`. */
 function geoDistance(args: readonly Value[]): number {
   const numbers = args
-    .flatMap((each) => (typeof each === "string" ? each.split(/, ?| /, 3) : [each]))
+    .flatMap<Value>((each) => (typeof each === "string" ? each.split(/, ?| /, 3) : [each]))
     .map((each) => toNumber(each) ?? NaN);
   const isValid = numbers.every((each, at) => Math.abs(each) <= (at % 2 === 0 ? 180 : 90));
   if (numbers.length !== 4 || !isValid) return NaN;

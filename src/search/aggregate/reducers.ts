@@ -225,7 +225,7 @@ function checkRowCount(count: number): void {
   throw new SearchError(`ERR the aggregation has more than ${limit} groups or values in a group`);
 }
 
-/** Returns a row for each group. A row with lists is in a group for each combination of elements. */
+/** Returns a row per group. A row with lists joins a group for each combination of elements. */
 export function* groupRows(
   rows: readonly Row[],
   by: readonly string[],
