@@ -18,7 +18,7 @@ import {
   type QueryCommand,
   type ShardRequest,
 } from "../../../search/shard-requests.ts";
-import { echoed, type SessionCommandRow } from "../../commands/family.ts";
+import { echoed } from "../../commands/family.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
 import { type LateReply, replyLater } from "../../core/deferred-replies.ts";
 import { logsReads } from "../../core/reads.ts";
@@ -36,11 +36,11 @@ const CHUNK_BYTES = 256 * 1024;
  * The row fields of a command that reads an index. As a barrier, it sees the earlier writes of its
  * connection, and none of the later ones.
  */
-export const READS_INDEX = {
+export const READS_INDEX: Pick<SessionCommand, "flags" | "barrier" | "recordsOwnTime"> = {
   flags: ["readonly", "noscript", "no_multi"],
   barrier: true,
   recordsOwnTime: true,
-} as const satisfies Partial<SessionCommandRow>;
+};
 
 /**
  * Creates the `run` function of a search command.
