@@ -1,4 +1,4 @@
-// Runs a query on the snapshot of one shard: filters, scores, selects the first hits, and loads them.
+// Runs a query on one shard's snapshot: filters, scores, selects the first hits, and loads them.
 import type { VectorField } from "../definition.ts";
 import type { DocumentSource, Steps } from "../documents.ts";
 import { firstText } from "../index/field-values.ts";

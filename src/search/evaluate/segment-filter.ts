@@ -49,7 +49,7 @@ export class SegmentFilter {
     return found;
   }
 
-  /** Returns the rows of `within` that have a vector in a field, or null if the segment has none. */
+  /** Returns the rows of `within` that have a vector in a field, or null if no row has one. */
   *vectorPart(field: number, within: RowSet): Steps<ScanPart | null> {
     const { segment } = this.terms.view;
     const column = segment.vectors[field];

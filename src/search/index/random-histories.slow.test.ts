@@ -82,7 +82,14 @@ class Dice {
         proximity: { slop: pick([0, 0, 1, 3, 100, Infinity]), isOrdered: flip() },
       }),
       () => ({ kind: "tags", field: TAGS, tags: some(2, () => this.pattern()) }),
-      () => ({ kind: "range", field: SIZE, min: below(5), max: below(9), excludesMin, excludesMax }),
+      () => ({
+        kind: "range",
+        field: SIZE,
+        min: below(5),
+        max: below(9),
+        excludesMin,
+        excludesMax,
+      }),
       () => ({ kind: "geo", field: PLACE, longitude: below(9), latitude: 0, meters: 250_000 }),
       () => ({ kind: "vectorRange", ...this.probe(), alias: null, radius: below(9) }),
       () =>
@@ -110,7 +117,12 @@ class Dice {
       nearest?.alias === "d" ? { by: "distance", alias: "d", isDescending } : { by: "key" },
     ]);
     const rest = { loadsAll: flip(), load: [], loadsArrays: false, scorer: pick(SCORERS) };
-    return { query: { filter: this.node(3), nearest }, order, count: pick([0, 3, 10, 99]), ...rest };
+    return {
+      query: { filter: this.node(3), nearest },
+      order,
+      count: pick([0, 3, 10, 99]),
+      ...rest,
+    };
   }
 }
 
@@ -188,18 +200,17 @@ test.each([4, 5, 33, 70, 65_536])("segments of %i rows answer like a full scan",
       const result = search(shards, documents, request);
       expect(result).toEqual(search([whole], documents, request));
       const expected = model.search(request);
-      const context = JSON.stringify(request);
-      expect(result.total, context).toBe(expected.length);
+      expect(result.total).toBe(expected.length);
       matches += result.total;
       const scores = new Map(expected.map(({ key, score }) => [key, score]));
       const isByScore = request.order.by === "score";
       if (isByScore) expected.sort((left, right) => right.score - left.score);
       expect(result.hits.length).toBe(Math.min(request.count, expected.length));
       for (const [at, { key, score }] of result.hits.entries()) {
-        expect(isByScore ? scores.has(key) : key === expected[at]!.key, context).toBe(true);
+        expect(isByScore ? scores.has(key) : key === expected[at]!.key).toBe(true);
         if (request.scorer !== "BM25STD") continue;
         const errors = [scores.get(key)! - score, expected[at]!.score - score];
-        expect(Math.max(...errors.map(Math.abs)), context).toBeLessThan(1e-9);
+        expect(Math.max(...errors.map(Math.abs))).toBeLessThan(1e-9);
       }
     }
   }

@@ -68,6 +68,15 @@ describe("text", () => {
   ])("%s finds [%s]", (query, keys) => expect(fixture.keys(query)).toBe(keys));
 });
 
+test("a word stays whole when reading it pauses", () => {
+  for (let spaces = 4_088; spaces <= 4_097; spaces++) {
+    const t = `${" ".repeat(spaces)}É\\-b ${"x".repeat(9_000)}y end`;
+    const fixture = new Fixture("SCHEMA t TEXT", { a: { t } });
+    expect(fixture.keys("é\\-b *xy end")).toBe("a");
+    expect(fixture.index.snapshot().words).toBe(3);
+  }
+});
+
 test("tags are divided, trimmed and folded as their field says", () => {
   const fixture = new Fixture("SCHEMA t TAG u TAG SEPARATOR ; CASESENSITIVE INDEXEMPTY", {
     a: { t: " New York ,É,", u: "A,b;" },

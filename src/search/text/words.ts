@@ -10,8 +10,8 @@ const STEMMED_BYTES_MIN = 4;
 const STEMMED_BYTES_MAX = 64;
 /** A longer word is never a stop word, which saves folding it again. */
 const STOP_WORD_BYTES_MAX = 4_096;
-/** After this many separators in a row, a reader returns, so that its caller can pause. */
-const SKIPPED_MAX = 4_096;
+/** After this many bytes, a reader returns an empty word, so that its caller can pause. */
+const READ_BYTES_MAX = 4_096;
 
 const DEFAULT_STOP_WORDS: ReadonlySet<string> = new Set(
   (
@@ -62,10 +62,13 @@ export class WordReader {
   /** The number of bytes that were read. */
   at = 0;
   #text: Uint8Array = this.word;
+  /** The length of an unfinished word, and the union of its bits. */
+  #begunLength = 0;
+  #begunBits = 0;
 
   start(text: Uint8Array): void {
     this.#text = text;
-    this.at = 0;
+    this.at = this.#begunLength = this.#begunBits = 0;
   }
 
   /** Advances to the next word, or returns false at the end of the text. */
@@ -73,11 +76,11 @@ export class WordReader {
     const text = this.#text;
     let { at, word } = this;
     if (at >= text.length) return false;
-    const skippedEnd = Math.min(text.length, at + SKIPPED_MAX);
-    while (at < skippedEnd && SEPARATORS[text[at]!] === 1) at++;
-    let length = 0;
-    let allBits = 0;
-    for (; at < text.length; at++) {
+    const end = Math.min(text.length, at + READ_BYTES_MAX);
+    let length = this.#begunLength;
+    let allBits = this.#begunBits;
+    if (length === 0) while (at < end && SEPARATORS[text[at]!] === 1) at++;
+    for (; at < end; at++) {
       let byte = text[at]!;
       if (SEPARATORS[byte] === 1) break;
       if (byte === BACKSLASH) {
@@ -89,8 +92,11 @@ export class WordReader {
       allBits |= byte;
     }
     this.at = at;
-    this.length = length;
-    this.isAscii = allBits < 0x80;
+    const isFinished = at < end || at >= text.length;
+    this.#begunLength = isFinished ? 0 : length;
+    this.#begunBits = isFinished ? 0 : allBits;
+    this.length = isFinished ? length : 0;
+    this.isAscii = !isFinished || allBits < 0x80;
     return true;
   }
 

@@ -23,7 +23,8 @@ const stemOf = (word: string): string => (word.length < 4 ? word : stem(word));
 const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0);
 
 function fits(text: string, pattern: string, match: Match): boolean {
-  const middle = match === "wildcard" ? pattern.replaceAll("?", ".").replaceAll("*", ".*") : pattern;
+  const middle =
+    match === "wildcard" ? pattern.replaceAll("?", ".").replaceAll("*", ".*") : pattern;
   const start = match === "suffix" || match === "infix" ? "" : "^";
   const end = match === "prefix" || match === "infix" ? "" : "$";
   return new RegExp(start + middle + end, "i").test(text);

@@ -10,6 +10,7 @@ import type { IndexSnapshot } from "../search-index.ts";
 /** A JSON document's values by path, or a hash. */
 export type Values = Readonly<Record<string, unknown>>;
 
+/** Runs steps that never wait. */
 export function finish<Result>(steps: Steps<Result>): Result {
   for (;;) {
     const step = steps.next();
@@ -22,6 +23,7 @@ export function utf8(text: string): string {
   return Buffer.from(text).toString("latin1");
 }
 
+/** Returns a document whose JSONPaths are `$`, `$.name` and `$.name[*]`. */
 export function documentOf({ on }: IndexDefinition, values: Values): StoredDocument {
   if (on === "JSON") {
     return {
