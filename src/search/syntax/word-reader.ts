@@ -91,7 +91,7 @@ export class WordReader {
     return word;
   }
 
-  number(option: string, min = -Infinity, max = Infinity): number {
+  number(option: string, min: number = -Infinity, max: number = Infinity): number {
     const value = numberOf(this.next(option));
     if (Number.isNaN(value)) throw badArguments(option, NOT_CONVERTIBLE);
     if (value < min || value > max)
