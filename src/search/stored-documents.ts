@@ -1,7 +1,7 @@
 // Reads hashes and JSON documents from their records, for indexing and for replies.
 import { Buffer } from "node:buffer";
 import { viewOf } from "../base/bytes.ts";
-import { invariant } from "../base/invariant.ts";
+import { InvariantError } from "../base/invariant.ts";
 import { limits } from "../base/limits/limits.ts";
 import { JsonBudget, JsonCommandError } from "../commands/json/budget.ts";
 import { OpenDocument } from "../commands/json/document.ts";
@@ -142,7 +142,9 @@ export function indexedPartOf(
     return {
       on: "HASH",
       get: (field) => values.get(field) ?? null,
-      entries: () => invariant(false, "an index reads only its own fields"),
+      entries() {
+        throw new InvariantError("an index reads only its own fields");
+      },
     };
   }
   try {

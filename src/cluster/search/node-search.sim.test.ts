@@ -222,8 +222,10 @@ test("a query gets its turn although writers are faster than the indexer", async
   await cluster.world.advance(200);
   expect(tryNow(node.system)).toBe("behind");
   let found: unknown = "behind";
+  // Like a real query, this one runs a little after it is woken.
+  const askSoon = (): void => void node.environment.scheduler.after(3, ask);
   const ask = (): void => {
-    if ((found = tryNow(node.system)) === "behind") node.system.indexes.onProgress(ask);
+    if ((found = tryNow(node.system)) === "behind") node.system.indexes.onProgress(askSoon);
   };
   ask();
   await cluster.until("the query runs", () => found !== "behind", 3000);

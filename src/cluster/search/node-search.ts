@@ -10,7 +10,7 @@ import type { ShardIndexes } from "./shard-indexes.ts";
 /** The time for indexing in one iteration of the event loop, without and with waiting queries. */
 const STEP_MS = 2;
 const URGENT_STEP_MS = 5;
-/** How often a replica with tentative writes is checked for their end. */
+/** The delay before a blocked replica gets another turn. */
 const BLOCKED_MS = 1;
 /** Above this use of `maxmemory`, in thousandths, a dropped index is freed at once. */
 const PRESSURE_PERMILLE_MAX = 900;

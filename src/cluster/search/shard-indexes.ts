@@ -26,6 +26,8 @@ const REPLAY_ENTRIES_MAX = 1_000;
 /** Writes are throttled once a query has waited this long, and fully after `THROTTLE_RAMP_MS`. */
 const THROTTLE_AFTER_MS = 20;
 const THROTTLE_RAMP_MS = 200;
+/** A query that has not asked again this long after it was woken has ended. */
+const WOKEN_MS_MAX = 100;
 /** Writes are throttled between these fractions of `searchDirtyKeysMax`. */
 const BACKLOG_FROM = 1 / 16;
 const BACKLOG_TO = 1 / 2;
@@ -53,14 +55,17 @@ export class ShardIndexes implements ChangeObserver {
   #indexers: Indexer[] = [];
   /** The builds that did not fit, with the free index memory per key at that time. */
   readonly #abandoned = new Map<string, number>();
-  /** The indexers for which queries wait, and since when. */
-  readonly #awaited = new Map<Indexer, number>();
+  /**
+   * The indexers for which queries wait. A wait ends only when a query gets the index, because
+   * writes can overtake a query that has been woken. `wokenMs` is infinite before that.
+   */
+  readonly #awaited = new Map<Indexer, { sinceMs: number; wokenMs: number }>();
   readonly #callbacks: (() => void)[] = [];
   #corruptAtMs = Number.NEGATIVE_INFINITY;
   /** Whether the last step found the replica replaying its log, or without a state. */
   #isPaused = false;
-  /** Whether a query has found tentative writes or no state, so that it awaits no indexer. */
-  #wasBlocked = false;
+  /** Whether a query may be waiting although it is not in `#awaited`. */
+  #mustWake = false;
   #isClosed = false;
 
   constructor(search: NodeSearch, replica: IndexedReplica, memory: IndexMemory) {
@@ -81,7 +86,7 @@ export class ShardIndexes implements ChangeObserver {
     if (this.#isClosed) return "behind";
     const id = this.#search.use(definition);
     if (this.#replica.keyspace.store.isTentative || this.#replica.isStateLost) {
-      this.#wasBlocked = true;
+      this.#mustWake = true;
       return "behind";
     }
     if (this.#freeBytesPerKey > (this.#abandoned.get(id) ?? Infinity) * RETRY_GROWTH) {
@@ -103,8 +108,13 @@ export class ShardIndexes implements ChangeObserver {
     if (this.#abandoned.has(id)) return notExecuted(TOO_LARGE);
     if (injectedBugs.searchAnswersWhileBuilding && !indexer.isBuilt) return indexer.index;
     if (!indexer.isCurrent) {
-      if (!this.#awaited.has(indexer)) this.#awaited.set(indexer, startMs);
+      const sinceMs = this.#awaited.get(indexer)?.sinceMs ?? startMs;
+      this.#awaited.set(indexer, { sinceMs, wokenMs: Infinity });
       return "behind";
+    }
+    if (this.#awaited.delete(indexer)) {
+      this.#mustWake = true;
+      this.#search.schedule(this);
     }
     if (!indexer.isUnreadable) return indexer.index;
     return { ...notExecuted(CORRUPT_VALUE_ERROR), isCorrupt: true };
@@ -239,8 +249,8 @@ export class ShardIndexes implements ChangeObserver {
   // ---- background work
 
   /**
-   * Works until a monotonic time. Returns "blocked" if only the end of tentative writes is awaited,
-   * which nothing reports.
+   * Works until a monotonic time. Returns "blocked" if it must be called again a little later,
+   * because nothing reports the end of tentative writes, or of a query that was woken.
    */
   step(untilMs: number): "more" | "blocked" | "done" {
     const { keyspace, isStateLost, serving, commitIndex, appliedIndex } = this.#replica;
@@ -257,7 +267,10 @@ export class ShardIndexes implements ChangeObserver {
     this.#measure();
     this.#wakeQueries();
     this.#throttle();
-    return this.#indexers.some((it) => it.arrival === null && it.hasWork) ? "more" : "done";
+    if (this.#indexers.some((it) => it.arrival === null && it.hasWork)) return "more";
+    return [...this.#awaited.values()].some(({ wokenMs }) => wokenMs < Infinity)
+      ? "blocked"
+      : "done";
   }
 
   /** Returns whether there is time left. */
@@ -282,15 +295,21 @@ export class ShardIndexes implements ChangeObserver {
 
   /** Calls the waiting queries before more writes can arrive. Those that still wait ask again. */
   #wakeQueries(): void {
-    const { size } = this.#awaited;
-    for (const indexer of this.#awaited.keys()) {
-      if (indexer.isCurrent || !this.#indexers.includes(indexer)) this.#awaited.delete(indexer);
+    const nowMs = this.#search.clock.monotonicMs();
+    let wakes = this.#mustWake;
+    for (const [indexer, wait] of this.#awaited) {
+      const isGone = !this.#indexers.includes(indexer);
+      if (wait.wokenMs === Infinity && (isGone || indexer.isCurrent)) {
+        wait.wokenMs = nowMs;
+        wakes = true;
+      }
+      if (isGone || nowMs - wait.wokenMs > WOKEN_MS_MAX) this.#awaited.delete(indexer);
     }
-    if (size === 0 || this.#awaited.size < size || this.#wasBlocked) this.#notify();
+    if (wakes || this.#awaited.size === 0) this.#notify();
   }
 
   #notify(): void {
-    this.#wasBlocked = false;
+    this.#mustWake = false;
     for (const callback of this.#callbacks.splice(0)) callback();
   }
 
@@ -301,10 +320,10 @@ export class ShardIndexes implements ChangeObserver {
     for (const indexer of this.#indexers) {
       const backlog = indexer.dirtyCount / limits.searchDirtyKeysMax;
       strength = Math.max(strength, (backlog - BACKLOG_FROM) / (BACKLOG_TO - BACKLOG_FROM));
-      const sinceMs = this.#awaited.get(indexer);
-      if (sinceMs === undefined) continue;
-      if (indexer.isScanning || !this.hasWaiters) this.#awaited.set(indexer, nowMs);
-      else strength = Math.max(strength, (nowMs - sinceMs - THROTTLE_AFTER_MS) / THROTTLE_RAMP_MS);
+      const wait = this.#awaited.get(indexer);
+      if (wait === undefined) continue;
+      if (indexer.isScanning) wait.sinceMs = nowMs;
+      strength = Math.max(strength, (nowMs - wait.sinceMs - THROTTLE_AFTER_MS) / THROTTLE_RAMP_MS);
     }
     this.#replica.throttle.setForIndexes(strength);
   }
