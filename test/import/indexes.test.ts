@@ -20,6 +20,7 @@ test.each([[[]], [["--finish"]]])(
   async (flags) => {
     const [from, to] = await Promise.all([KvorumServer.start(lab), KvorumServer.start(lab)]);
     const [source, target] = [await from.connect(), await to.connect()];
+    await source.request("CONFIG", "SET", "changefeed-retention", "1mb 1h");
     await source.request(...BOOKS.split(" "));
     await source.request(..."FT.CREATE json ON JSON SCHEMA $.t[*] AS t TAG".split(" "));
     await source.request("HSET", "b:1", "title", "Dune", "year", 1965);

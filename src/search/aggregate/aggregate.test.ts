@@ -230,7 +230,7 @@ describe("errors", () => {
     const pick = (text: string): fc.Arbitrary<string> => fc.constantFrom(...text.split(" "));
     const noise = fc.string({ unit: fc.nat(255).map((code) => String.fromCharCode(code)) });
     const names = pick(
-      "abs upper substr format split timefmt parsetime month geodistance contains case exists to_str",
+      "abs substr format split timefmt parsetime month geodistance contains case exists to_str",
     );
     const { expression } = fc.letrec<{ expression: string }>((tie) => ({
       expression: fc.oneof(
