@@ -61,6 +61,7 @@ const TABLE = {
   /** Leader kills under `retryWrites`, each during 1,000 increments. */
   retriedWriteKills: { full: 2, release: 10 },
   leaderKills: { full: 3, release: 20 },
+  searchLeaderKills: { full: 2, release: 20 },
   leaseRounds: { full: 3, release: 6 },
   realPowerCuts: { full: 5, release: 50 },
   backupsUnderFaults: { full: 2, release: 6 },
