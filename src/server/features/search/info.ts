@@ -71,6 +71,24 @@ function attributeOf(field: Field, { on }: IndexDefinition, protocol: number): V
   return protocol === 3 ? { ...pairs, flags } : [...Object.entries(pairs).flat(), ...flags];
 }
 
+/**
+ * Figures about Redis's own structures, which are always 0. Version 4 of node-redis reads the reply
+ * of FT.INFO by position, and throws unless it has the first 24 properties of RediSearch 2.4.
+ */
+const UNMEASURED = [
+  "inverted_sz_mb",
+  "vector_index_sz_mb",
+  "total_inverted_index_blocks",
+  "offset_vectors_sz_mb",
+  "doc_table_size_mb",
+  "sortable_values_size_mb",
+  "key_table_size_mb",
+  "records_per_doc_avg",
+  "bytes_per_record_avg",
+  "offsets_per_term_avg",
+  "offset_bits_per_record_avg",
+];
+
 async function info(session: Session, args: Args): Promise<LateReply> {
   const index = findIndex(session, args, 1, UNKNOWN_INDEX);
   const { definition } = index;
@@ -90,12 +108,15 @@ async function info(session: Session, args: Args): Promise<LateReply> {
     max_doc_id: sum("documents"),
     num_terms: sum("terms"),
     num_records: sum("records"),
-    total_index_memory_sz_mb: new Double(sum("bytes") / 2 ** 20),
+    ...Object.fromEntries(UNMEASURED.map((name) => [name, new Double(0)])),
     hash_indexing_failures: sum("failures"),
     // The shards have answered, so the index is complete.
     indexing: 0,
     percent_indexed: new Double(1),
+    gc_stats: {},
+    cursor_stats: {},
     ...(stopWords !== null && { stopwords_list: stopWords }),
+    total_index_memory_sz_mb: new Double(sum("bytes") / 2 ** 20),
     "Index Errors": {
       "indexing failures": sum("failures"),
       "last indexing error": lastFailure?.reason ?? "N/A",
