@@ -24,7 +24,8 @@ const LIBRARIES: Record<string, (url: string) => Promise<Scenario>> = {
 const NAMES = Object.keys(LIBRARIES);
 
 const isSkipped = !hasLibraries && process.env["REQUIRE_PEERS"] !== "1";
-if (isSkipped) process.stderr.write("Run node tools/search-clients.mjs to test search libraries.\n");
+if (isSkipped)
+  process.stderr.write("Run node tools/search-clients.mjs to test search libraries.\n");
 
 describe.skipIf(isSkipped)("libraries that use search", () => {
   const lab = new Lab();

@@ -3,7 +3,10 @@ import { expect } from "vitest";
 import { connectClient, embeddings, load, type Scenario } from "./scenario.ts";
 
 const DOCUMENTS = [
-  { pageContent: "cat", metadata: { kinds: ["pet", "small one"], age: 1, place: "13.4,52.5" } },
+  {
+    pageContent: "cat",
+    metadata: { kinds: ["pet", "very small one"], age: 1, place: "13.4,52.5" },
+  },
   { pageContent: "cat cat dog", metadata: { kinds: ["pet"], age: 5, place: "2.35,48.85" } },
   { pageContent: "cat dog dog", metadata: { kinds: ["wild"], age: 9, place: "13.1,52.4" } },
 ];
@@ -35,9 +38,10 @@ export async function langChain(url: string): Promise<Scenario> {
       const [[nearest, distance]] = await store.similaritySearchWithScore("dog", 1);
       expect(nearest).toMatchObject(DOCUMENTS[2]!);
       expect(distance).toBeCloseTo(1 - 2.01 / Math.sqrt(1.01 * 5.01), 5);
+      // The library escapes the quotes in its metadata, so they become part of the adjacent words.
       expect(await texts("dog", 3, ["small"])).toEqual([CAT]);
       expect(await withMetadata({ kinds: "pet", age: { min: 2 } })).toEqual([MOSTLY_CAT]);
-      expect(await withMetadata({ kinds: ["small one", "wild"] })).toEqual([CAT, MOSTLY_DOG]);
+      expect(await withMetadata({ kinds: ["very small one", "wild"] })).toEqual([CAT, MOSTLY_DOG]);
     },
     async write(round) {
       await store.addDocuments([{ pageContent: `fish ${round}`, metadata: {} }]);
@@ -69,7 +73,7 @@ export async function fluentLangChain(url: string): Promise<Scenario> {
     textsOf(await store.similaritySearch("cat", k, filter));
   return {
     async read() {
-      expect(await texts(Tag("kinds").eq(["small one", "wild"]))).toEqual([CAT, MOSTLY_DOG]);
+      expect(await texts(Tag("kinds").eq(["very small one", "wild"]))).toEqual([CAT, MOSTLY_DOG]);
       expect(await texts(Tag("kinds").ne("pet").and(Num("age").lt(100)))).toEqual([MOSTLY_DOG]);
       expect(await texts(Num("age").eq(1).or(Num("age").between(4, 5)))).toEqual([CAT, MOSTLY_CAT]);
       expect(await texts(Geo("place").within(13.4, 52.5, 50, "km"))).toEqual([CAT, MOSTLY_DOG]);

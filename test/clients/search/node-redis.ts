@@ -46,9 +46,13 @@ export async function nodeRedis(url: string, RESP: 2 | 3): Promise<Scenario> {
         { distance: "0", age: "2" },
         { distance: "1", age: "1" },
       ]);
-      expect(await ids("@vector:[VECTOR_RANGE 1.5 $dog]", { PARAMS, SORTBY: "age" })).toEqual([1, 2]);
+      expect(await ids("@vector:[VECTOR_RANGE 1.5 $dog]", { PARAMS, SORTBY: "age" })).toEqual([
+        1, 2,
+      ]);
       const REDUCE = { type: "SUM", property: "@age", AS: "years" } as const;
-      const sum = await ft.aggregate(index, "@tags:{calm}", { STEPS: [{ type: "GROUPBY", REDUCE }] });
+      const sum = await ft.aggregate(index, "@tags:{calm}", {
+        STEPS: [{ type: "GROUPBY", REDUCE }],
+      });
       expect(sum.results).toMatchObject([{ years: "5" }]);
     },
     async write(round) {

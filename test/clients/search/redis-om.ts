@@ -29,7 +29,10 @@ export async function redisOm(url: string, dataStructure: "HASH" | "JSON"): Prom
   const isJson = dataStructure === "JSON";
   const nested = { sizes: { type: "number[]" }, city: { type: "string", path: "$.address.city" } };
   const fields = isJson ? { ...FIELDS, ...nested } : FIELDS;
-  const shops = new Repository(new Schema(`Shop${dataStructure}`, fields, { dataStructure }), client);
+  const shops = new Repository(
+    new Schema(`Shop${dataStructure}`, fields, { dataStructure }),
+    client,
+  );
   await shops.dropIndex();
   await shops.createIndex();
   await shops.createIndex();
