@@ -102,7 +102,9 @@ describe("replies", () => {
     const { site, send, last } = await start();
     await send("CONFIG SET slowlog-log-slower-than 0", KEYS);
     const logged = (await last("SLOWLOG GET")) as PlainValue[][];
-    expect(logged.filter((entry) => `${entry[3]}`.startsWith("FT.SEARCH,books"))).toHaveLength(1);
+    expect(logged.filter((entry) => String(entry[3]).startsWith("FT.SEARCH,books"))).toHaveLength(
+      1,
+    );
     expect(await last("FT._LIST")).toEqual(["books"]);
     const [listed] = (await last("KV.INDEXES")) as PlainValue[];
     expect([fieldOf(listed, "name"), fieldOf(listed, "progress")]).toEqual(["books", "1"]);
@@ -148,7 +150,8 @@ describe.each([1, 3])("with %i shards on three nodes", (shards) => {
     const all = async (line: string) =>
       (await site.run(Promise.all(clients.map((each) => each.send(line.split(" ")))))).map(plain);
     const exists = "Index already exists";
-    expect((await all("FT.CREATE any SCHEMA year TAG")).sort()).toEqual([exists, exists, "OK"]);
+    const replies = (await all("FT.CREATE any SCHEMA year TAG")) as string[];
+    expect(replies.sort()).toEqual([exists, exists, "OK"]);
     expect(await all("FT.SEARCH any * LIMIT 0 0")).toEqual([["2"], ["2"], ["2"]]);
     await site.send("FT.DROPINDEX", "books");
     expect(await all(KEYS)).toEqual([UNKNOWN, UNKNOWN, UNKNOWN]);
@@ -162,7 +165,7 @@ describe.each([1, 3])("with %i shards on three nodes", (shards) => {
       ["MULTI", "SELECT 1", "FLUSHDB", "SELECT 0", "EXEC"],
       ["WATCH w", "SET w 1", "MULTI", "FLUSHALL", "EXEC"],
     ])
-      expect(await last(...lines, KEYS), lines.join()).toEqual(["2", "b:1", "b:2"]);
+      expect([lines, await last(...lines, KEYS)]).toEqual([lines, ["2", "b:1", "b:2"]]);
     for (const lines of [
       ["FLUSHDB"],
       ["SELECT 1", "FLUSHALL", "SELECT 0"],
@@ -172,7 +175,7 @@ describe.each([1, 3])("with %i shards on three nodes", (shards) => {
       ["MULTI", "SET a 1", "FLUSHALL", "KV.ONCE t2 EXEC"],
     ]) {
       const replies = await send(...lines, KEYS, CREATE);
-      expect(replies.slice(-2), lines.join()).toEqual([UNKNOWN, "OK"]);
+      expect([lines, ...replies.slice(-2)]).toEqual([lines, UNKNOWN, "OK"]);
     }
     const retries = ["KV.ONCE t1 FLUSHALL", "MULTI", "SET a 1", "FLUSHALL", "KV.ONCE t2 EXEC"];
     expect((await send(...retries, KEYS)).slice(-2)).toEqual([["OK", "OK"], ["0"]]);
@@ -230,17 +233,12 @@ test("a user needs read access to every prefix, in the selector of the command",
     return pipelineOf(site, site.client(`u${users}`))(...lines);
   };
   for (const rules of ["+@search ~b:*", "+@read %R~b*", "(+ft.search ~\\b:*)"])
-    expect(await as(rules, KEYS), rules).toEqual([["2", "b:1", "b:2"]]);
+    expect([rules, ...(await as(rules, KEYS))]).toEqual([rules, ["2", "b:1", "b:2"]]);
   const denied = expect.stringMatching(/^NOPERM/);
   for (const rules of ["~b:1*", "~b:", "~b?*", "~b:*1", "%W~b:*", "~b:\\*", "(+get ~*)"]) {
     const lines = [KEYS, "FT.INFO books", "FT.DROPINDEX books", "FT._LIST", "KV.INDEXES"];
-    expect(await as(`+@search ${rules}`, ...lines), rules).toEqual([
-      denied,
-      denied,
-      denied,
-      [],
-      [],
-    ]);
+    const replies = await as(`+@search ${rules}`, ...lines);
+    expect([rules, ...replies]).toEqual([rules, denied, denied, denied, [], []]);
   }
   expect(fieldOf(((await last("ACL LOG 1")) as PlainValue[])[0], "object")).toBe("b:*");
   const wider = "FT.CREATE wide PREFIX 2 b: c: SCHEMA a TAG";

@@ -58,7 +58,12 @@ export class TermTable {
     return this.pool.length + this.#terms.byteLength + this.#buckets.byteLength;
   }
 
-  find(kind: number, text: Uint8Array, length: number, hash: number = hashOf(kind, text, length)): number {
+  find(
+    kind: number,
+    text: Uint8Array,
+    length: number,
+    hash: number = hashOf(kind, text, length),
+  ): number {
     const buckets = this.#buckets;
     const terms = this.#terms;
     const mask = buckets.length - 1;
