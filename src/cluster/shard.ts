@@ -53,7 +53,7 @@ import type { DiskSpace } from "./resources/disk-space.ts";
 import type { ForwardSender } from "./routing/forward-sender.ts";
 import type { RemoteShards } from "./routing/remote-shards.ts";
 import type { NodeSearch } from "./search/node-search.ts";
-import { ShardIndexes } from "./search/shard-indexes.ts";
+import type { ShardIndexes } from "./search/shard-indexes.ts";
 import type { SicknessWatch } from "./sickness/sickness-watch.ts";
 import type { LogSpace } from "./resources/log-space.ts";
 
@@ -196,7 +196,7 @@ export class Shard implements ShardEndpoint {
     replica.clock.mayRewind = () => deps.level.supports("clockRewinds");
     const limitDeps = { environment, replicas, shards, cache, heartbeats, isExpirySuspended };
     const memory = (this.memory = new MemoryLimit({ ...limitDeps, replica }));
-    this.indexes = new ShardIndexes(deps.search, replica, memory.indexes);
+    this.indexes = deps.search.add(replica, memory.indexes);
     this.lags = new MemberLags(replica, clock, () => memory.dataBytes, loadedAtMs);
     const [host, valuesBytesMin] = [this.#snapshotHost(), options.snapshotLogBytes / 2];
     this.snapshots = new SnapshotManager(replica, store, host, clock, file, values, valuesBytesMin);

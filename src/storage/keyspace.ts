@@ -99,6 +99,17 @@ export interface KeyListener {
   fieldExpired(database: number, key: Uint8Array, field: Uint8Array, type: number): void;
 }
 
+/**
+ * Tells search indexes what to read again. It misses rollbacks, expiration, flushes and swaps.
+ * It is called in the middle of a change, so it must not access the keyspace.
+ */
+export interface ChangeObserver {
+  /** A key is written or removed. Only the record's key and database may be read. */
+  keyChanged(ref: Ref): void;
+  /** Any keys of these slots have changed, in any database. */
+  slotsChanged(slots: readonly number[]): void;
+}
+
 /** The key counts and memory use of one keyspace. */
 export interface KeyspaceStats {
   readonly keys: number;

@@ -4,6 +4,7 @@ import { copyBytes } from "../base/bytes.ts";
 import { invariant, strict } from "../base/invariant.ts";
 import { SLOT_COUNT, slotOf } from "../base/slot.ts";
 import {
+  type ChangeObserver,
   type KeyListener,
   NO_EXPIRY,
   type Ref,
@@ -14,7 +15,6 @@ import { allocateRecord, Arena } from "./records/arena.ts";
 import { TreeNodes } from "./collections/tree-nodes.ts";
 import { eachRoot } from "./collections/tree-roots.ts";
 import { ElementExpiries } from "./collections/element-expiries.ts";
-import type { ChangeObserver } from "./change-observer.ts";
 import { KeySignals } from "./key-signals.ts";
 import { SYSTEM_SHARD, Ownership } from "./ownership.ts";
 import { StoredDatabase } from "./tables/database.ts";

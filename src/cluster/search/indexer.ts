@@ -1,5 +1,5 @@
-// Keeps one index equal to one database. It collects what has changed, and reads that again in short
-// steps. See docs/internals/search.md.
+// Keeps one index equal to one database. It collects what has changed, and reads that again in
+// short steps. See docs/internals/search.md.
 import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";

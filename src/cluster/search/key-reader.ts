@@ -60,7 +60,7 @@ export class KeyReader {
     const { cursor } = store;
     let left = keys;
     for (; at.slot < endSlot && left > 0; at.slot++, at.hash = 0) {
-      // Adopting a slot copies all of its databases, so it can take long even if it has no key here.
+      // Adopting a slot copies all of its databases, which takes time even without a key here.
       if (store.adoption !== null) left--;
       const root = store.rootOf(database, at.slot);
       if (root === 0) continue;

@@ -137,7 +137,7 @@ test("leadership is not balanced toward a node that is building an index", async
   await cluster.until("the leaders are balanced", () => ledCount() === 2);
 });
 
-test("a dropped index is kept for an equal definition, and then leaves nothing behind", async () => {
+test("a dropped index is kept for an equal definition, and is then freed", async () => {
   const { cluster, node } = await single();
   node.search.setDefinitions([DEFINITION]);
   await write(cluster, 10);
@@ -214,9 +214,10 @@ test("a query gets its turn although writers are faster than the indexer", async
   cluster.iterationMs = 1;
   node.search.setDefinitions([DEFINITION]);
   const { throttle } = node.system.replica;
-  let [next, isWriting, wasThrottled] = [0, true, false];
+  let [next, wasThrottled] = [0, false];
+  const load = { isOn: true };
   const writers = Array.from({ length: 64 }, async () => {
-    for (const client = cluster.client(1); isWriting; wasThrottled ||= throttle.isOn)
+    for (const client = cluster.client(1); load.isOn; wasThrottled ||= throttle.isOn)
       await client.run("HSET", `doc${next++ % 500}`, "a", `${next}`);
   });
   await cluster.world.advance(200);
@@ -229,7 +230,7 @@ test("a query gets its turn although writers are faster than the indexer", async
   };
   ask();
   await cluster.until("the query runs", () => found !== "behind", 3000);
-  isWriting = false;
+  load.isOn = false;
   await cluster.world.settle(Promise.all(writers));
   await cluster.world.advance(1000);
   expect([wasThrottled, throttle.isOn]).toEqual([true, false]);
@@ -263,7 +264,7 @@ test("a build reports unreadable keys, and finds them when they can be read agai
   await cold.save();
   const { node } = cold;
   const { reader, leaves } = node.system.replica.keyspace.store.residency!;
-  const [path] = cold.storage.names.paths().filter((each) => each.endsWith(".values"));
+  const path = cold.storage.names.paths().find((each) => each.endsWith(".values"));
   const intact = Buffer.from(cold.storage.contents(path!));
   const flipAll = (): void => {
     for (let at = 100; at < intact.length; at += 500) cold.storage.flipBit(path!, at, 1);

@@ -4,8 +4,8 @@ import { limits } from "../../base/limits/limits.ts";
 import type { Clock, Scheduler, Timer } from "../../platform/clock.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { MemoryLimit } from "../resources/memory-limit.ts";
-import type { ShardIndexes } from "./shard-indexes.ts";
+import type { IndexMemory, MemoryLimit } from "../resources/memory-limit.ts";
+import { type IndexedReplica, ShardIndexes } from "./shard-indexes.ts";
 
 /** The time for indexing in one iteration of the event loop, without and with waiting queries. */
 const STEP_MS = 2;
@@ -124,9 +124,12 @@ export class NodeSearch {
     for (const shard of this.#shards) shard.update();
   }
 
-  add(shard: ShardIndexes): void {
+  /** Creates the indexes of a new replica. */
+  add(replica: IndexedReplica, memory: IndexMemory): ShardIndexes {
+    const shard = new ShardIndexes(this, replica, memory);
     this.#shards.add(shard);
     if (this.wanted.size > 0) shard.update();
+    return shard;
   }
 
   remove(shard: ShardIndexes): void {

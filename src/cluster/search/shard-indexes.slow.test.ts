@@ -1,4 +1,5 @@
 // Compares indexes with a full scan after each random entry, and checks that each hook is needed.
+import assert from "node:assert/strict";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { LATEST_SEMANTICS } from "../../base/features.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
@@ -22,7 +23,7 @@ import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { writeChanges } from "../../storage/slots/txn-changes.ts";
 import { ColdKeyspace, PartialKeyspace } from "../../storage/testing/cold-keyspace.ts";
 import { NodeSearch } from "./node-search.ts";
-import { ShardIndexes } from "./shard-indexes.ts";
+import type { ShardIndexes } from "./shard-indexes.ts";
 import { describeByScan, describeIndex } from "./testing/full-scan.ts";
 
 const DEFINITIONS = [
@@ -58,11 +59,11 @@ class Run {
     const search = new NodeSearch({ clock, scheduler, report() {}, onFatal }, () => memory);
     const throttle = new WriteThrottle();
     const replica = { keyspace, throttle, serving: true, isStateLost: false };
-    this.indexes = new ShardIndexes(search, replica, { bytes: 0, liveBytes: 0 });
+    this.indexes = search.add(replica, { bytes: 0, liveBytes: 0 });
     search.setDefinitions(DEFINITIONS);
   }
 
-  /** Returns the number of the first entry after which an index is wrong, or null. */
+  /** Describes the first entry after which an index is wrong, or returns null. */
   async firstDifference(entries: number): Promise<string | null> {
     for (let entry = 0; entry < entries; entry++) {
       this.#apply();
@@ -78,8 +79,8 @@ class Run {
         let index = this.indexes.current(definition, nowMs);
         for (; index === "behind"; index = this.indexes.current(definition, nowMs))
           await this.#world.settle(new Promise<void>((wake) => this.indexes.onProgress(wake)));
-        expect(index).toBeInstanceOf(SearchIndex);
-        const actual = describeIndex(index as SearchIndex, definition);
+        assert(index instanceof SearchIndex);
+        const actual = describeIndex(index, definition);
         const expected = describeByScan(this.shard.follower.keyspace, definition, nowMs);
         if (actual !== expected) return `entry ${entry}: ${actual} instead of ${expected}`;
       }
@@ -130,7 +131,7 @@ class Run {
     const part = packPart({ ...pinned, lockNumber, lockIndex: shard.index, checksum: 0 }, [
       { operation: encodedOperation(command.id, 0, args), seed: 1 },
     ]);
-    expect(shard.apply(runPartCommand, partArguments(txn, shard.timeMs, part))).not.toBe(":0\r\n");
+    assert.notEqual(shard.apply(runPartCommand, partArguments(txn, shard.timeMs, part)), ":0\r\n");
   }
 
   /** Stores the values that the coordinator of a cross-shard transaction has computed. */
@@ -145,7 +146,7 @@ class Run {
     const changes = writeChanges({ databaseChanges: [], removed, content, lost: [] });
     shard.apply(steps.prepareTxnCommand, steps.prepareArguments(txn, 2, { keys, system: [] }));
     shard.apply(steps.finalizeTxnCommand, steps.finalizeArguments(txn, shard.timeMs, changes));
-    expect(shard.run(0, "hget", keys[0], "a")).toContain(`txn${this.#txns}`);
+    assert(shard.run(0, "hget", keys[0], "a").includes(`txn${this.#txns}`));
   }
 
   #rollBack(): void {
@@ -154,8 +155,8 @@ class Run {
     keyspace.begin();
     if (this.#mix.below(2) === 0) keyspace.flush(0);
     direct.run(this.shard.timeMs, 0, "hset", this.#documentKey(), "a", "tentative");
-    expect(this.indexes.current(DEFINITIONS[0]!, this.shard.timeMs)).toBe("behind");
-    expect(this.indexes.step(Infinity)).toBe("blocked");
+    assert.equal(this.indexes.current(DEFINITIONS[0]!, this.shard.timeMs), "behind");
+    assert.equal(this.indexes.step(Infinity), "blocked");
     keyspace.rollback();
   }
 

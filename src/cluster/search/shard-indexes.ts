@@ -7,9 +7,8 @@ import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import type { SearchIndex } from "../../search/index/search-index.ts";
-import type { ChangeObserver } from "../../storage/change-observer.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
-import type { Ref } from "../../storage/keyspace.ts";
+import type { ChangeObserver, Ref } from "../../storage/keyspace.ts";
 import type { IndexMemory } from "../resources/memory-limit.ts";
 import { Indexer } from "./indexer.ts";
 import { KeyReader } from "./key-reader.ts";
@@ -37,7 +36,7 @@ const TOO_LARGE =
   "or drop an index";
 
 /** The parts of a replica that its indexes use. */
-type IndexedReplica = Pick<
+export type IndexedReplica = Pick<
   Replica,
   "keyspace" | "isStateLost" | "serving" | "commitIndex" | "appliedIndex" | "throttle"
 >;
@@ -73,7 +72,6 @@ export class ShardIndexes implements ChangeObserver {
     this.#replica = replica;
     this.#memory = memory;
     memory.dirtyBytes = () => this.#indexers.reduce((sum, { dirtyBytes }) => sum + dirtyBytes, 0);
-    search.add(this);
   }
 
   // ---- queries
