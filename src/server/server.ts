@@ -1,5 +1,6 @@
 // The list of features that make up a server (see `Feature` in core/feature.ts). To add a feature,
 // create its directory and list it here.
+import type { DataCommand } from "../commands/command.ts";
 import { recordCommand } from "../commands/keys/keys.ts";
 import { clientsFeature } from "./commands/client.ts";
 import { commandCommands } from "./commands/command.ts";
@@ -8,6 +9,7 @@ import { connectionCommands } from "./commands/connection.ts";
 import { statusFeature } from "./commands/status.ts";
 import { nodeCommands } from "./commands/table.ts";
 import type { Parameter } from "./config/parameter.ts";
+import type { SessionCommand } from "./core/command-entry.ts";
 import { commandsOf, type Feature, parametersOf } from "./core/feature.ts";
 import { backupsFeature } from "./features/backup/feature.ts";
 import { changeFeedFeature } from "./features/changefeed/feature.ts";
@@ -64,7 +66,7 @@ export const features: readonly Feature[] = [
 ];
 
 /** The commands that the server adds to the data commands. */
-export const serverCommands: Readonly<ReturnType<typeof commandsOf>> = commandsOf(features);
+export const serverCommands: readonly (DataCommand | SessionCommand)[] = commandsOf(features);
 
 /** The CONFIG parameters, for code that needs them before a server exists. */
 export const parameters: readonly Parameter[] = parametersOf(features);

@@ -31,7 +31,6 @@ import {
 } from "./atomic.ts";
 import { onceCommands, tokenErrorOf, wrapExec, submitOnce } from "./once.ts";
 import { execArguments, withReplies, writeErrorOf } from "./queued-commands.ts";
-import type { Submitter } from "../../core/services.ts";
 import type { Session } from "../../core/session.ts";
 import { SessionRequest } from "./session-request.ts";
 import { WaitingExec } from "./waiting-exec.ts";
@@ -39,6 +38,9 @@ import {
   WATCH_VERSION_BYTES,
   watchVersionsCommand,
 } from "../../../commands/internal/watch-versions.ts";
+
+/** The backend, or what stands in for it if the transaction contains a flush. */
+type Submitter = Pick<Session["server"]["backend"], "submit">;
 
 /** The queue starts small, because `maxmemory-clients` counts only its used part. */
 const QUEUE_BYTES_INITIAL = 1024;
