@@ -312,17 +312,28 @@ class QueryParser {
       tokens.countTerm();
       return readComparison(tokens, this.#fieldOf(name, "NUMERIC"), tokens.next().text);
     }
-    if (tokens.accept(":", "{")) {
-      const field = this.#fieldOf(name, "TAG");
-      const definition = this.#definition.fields[field];
-      const node = readTags(tokens, field, definition?.type === "TAG" ? definition : undefined);
-      return field < 0 ? NONE : node;
-    }
+    if (tokens.accept(":", "{")) return this.#tags(name);
+    if (tokens.accept(":", "(", "{")) return this.#tagLists(name);
     if (!tokens.accept(":", "[")) return this.#textClause(name);
     tokens.countTerm();
     if (!this.#isFirstDialect && tokens.acceptKeyword("vector_range")) return this.#within(name);
     const node = readRange(tokens, fieldNamed(this.#definition, unescaped(name.text)));
     return this.#fieldOf(name, node.kind === "geo" ? "GEO" : "NUMERIC") < 0 ? NONE : node;
+  }
+
+  #tags(name: Token): QueryNode {
+    const field = this.#fieldOf(name, "TAG");
+    const definition = this.#definition.fields[field];
+    const node = readTags(this.#tokens, field, definition?.type === "TAG" ? definition : undefined);
+    return field < 0 ? NONE : node;
+  }
+
+  /** LangChain writes a choice of tags as `@field:({a}|{b})`. */
+  #tagLists(name: Token): Clause {
+    const lists = [this.#tags(name)];
+    while (this.#tokens.accept("|", "{")) lists.push(this.#tags(name));
+    this.#tokens.expect(")");
+    return this.#combine(lists, true);
   }
 
   #within(name: Token): QueryNode {
