@@ -77,6 +77,13 @@ describe("replies", () => {
     const info = await last("HSET b:3 year soon", "HSET b:4 year later", "FT.INFO books");
     expect(fieldOf(info, "num_docs")).toBe("2");
     expect(fieldOf(info, "hash_indexing_failures")).toBe("2");
+    // Version 4 of node-redis reads these positions.
+    expect([8, 38, 42, 46].map((at) => (info as unknown[])[at])).toEqual([
+      "num_docs",
+      "hash_indexing_failures",
+      "percent_indexed",
+      "cursor_stats",
+    ]);
     expect(fieldOf(fieldOf(info, "Index Errors"), "last indexing error key")).toBe("b:4");
     const title = ["identifier", "title", "attribute", "title", "type", "TEXT", "WEIGHT", "1"];
     const year = ["identifier", "year", "attribute", "year", "type", "NUMERIC"];

@@ -74,6 +74,7 @@ export async function redisOm(url: string, dataStructure: "HASH" | "JSON"): Prom
       expect(namesOf(await first().sortDesc("price").return.page(1, 2))).toEqual([B, A]);
       expect(await first().sortAsc("about").return.allIds({ pageSize: 3 })).toEqual([C, B, A, D]);
       expect(await first().return.count()).toBe(4);
+      await expect(and("about").matchExact("the quick").return.all()).rejects.toThrow("stop word");
       expect(await first().return.max("since")).toMatchObject({
         since: newYear(2004),
         place: { longitude: -74, latitude: 40.7 },
