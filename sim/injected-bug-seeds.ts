@@ -37,6 +37,7 @@ const SERIALIZABLE = "transactions are strictly serializable";
 const EXACTLY_ONCE = "increments are applied exactly once";
 const SESSION_ORDER = "a connection's commands keep their order";
 const SINGLE_NODE = "replies match a single node";
+const COMPLETE_SEARCH = "searches see every acknowledged write";
 const NO_DISK_DATA_LOSS = "the disk engine rejects and loses no data";
 
 /** Frequent faults under a steady workload. */
@@ -69,7 +70,10 @@ function byCost(seed: number, cluster: PlanTuning): BugReproduction {
 }
 
 /** Returns a run without faults, whose shards split, and whose searches and builds are slow. */
-function bySearch(seed: number, tuning: PlanTuning = {}): BugReproduction {
+function bySearch(
+  seed: number,
+  tuning: PlanTuning = {},
+): RunSpec & { rule: typeof COMPLETE_SEARCH } {
   const cluster = { nodes: 1, replicationFactor: 0, faultNames: [], workMsMax: 2_000 };
   return {
     seed,
@@ -80,7 +84,7 @@ function bySearch(seed: number, tuning: PlanTuning = {}): BugReproduction {
     tuning: { ...cluster, clients: 8, thinkMs: 10, ...tuning },
     knobs: { iterationMs: 3, sync: "always" },
     limits: { searchRoundKeys: 1, searchStepsMax: 2, searchSliceStepsMax: 2 },
-    rule: "searches see every acknowledged write",
+    rule: COMPLETE_SEARCH,
   };
 }
 
@@ -333,7 +337,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   rollbackRepeatsWrites: byCost(2, { nodes: 1, replicationFactor: 0 }),
   searchIgnoresLocks: {
     ...bySearch(1, { nodes: 3, delayMs: { min: 0.05, max: 1 }, diskMs: { min: 2, max: 20 } }),
-    commands: 25,
+    commands: 60,
     knobs: { iterationMs: 0, sync: "always" },
   },
   searchIgnoresDirtyKeys: bySearch(1),

@@ -245,8 +245,9 @@ class Group {
   }
 
   #describeKey(at: number, read: DocumentRead): string {
-    const lines = this.#writes
-      [at]!.filter(({ invokedAt }) => invokedAt <= read.returnedAt)
+    const own = this.#writes[at]!;
+    const lines = own
+      .filter(({ invokedAt }) => invokedAt <= read.returnedAt)
       .slice(-SHOWN_WRITES)
       .map((write) => `  ${timesOf(write)} ${[...write.changes].map(describePair).join(" ")}`);
     return [`the last writes of ${this.#keys[at]}:`, ...lines].join("\n");

@@ -26,6 +26,26 @@ describe("a run", () => {
     expect(new Map(failpoints).get("release.proposed")).toBeGreaterThan(10);
   });
 
+  // Ordinary runs divide their commands among several workloads, and rarely combine all of this.
+  test.each([
+    ["search", 101],
+    ["search equivalence", 103],
+  ])("with the workload %s is right through splits and failovers", async (workload, seed) => {
+    const { findings, faults, failpoints } = await runSeed({
+      seed,
+      workload,
+      short: true,
+      commands: 40,
+      splits: true,
+      onDisk: true,
+      tuning: { faultNames: ["kill", "isolate", "split step", "pause"], thinkMs: 100 },
+      limits: { searchSegmentRowsMax: 4, searchSliceStepsMax: 2 },
+    });
+    expect(findings).toEqual([]);
+    expect(faults).not.toEqual([]);
+    expect(new Map(failpoints).get("search.paused")).toBeGreaterThan(10);
+  });
+
   test("with a different seed has a different digest", async () => {
     const first = await runSeed({ seed: 1, commands: COMMANDS });
     const second = await runSeed({ seed: 3, commands: COMMANDS });
