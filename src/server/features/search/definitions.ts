@@ -76,8 +76,9 @@ function drop(keyword: "DD" | "KEEPDOCS"): Change {
     if (args.count > 3 || (args.count === 3 && !hasOption && args.length(2) > 0))
       throw new SearchError(SYNTAX_ERROR);
     const index = findIndex(session, args, 1, UNKNOWN_INDEX);
-    if (hasOption === (keyword === "DD")) await deleteDocuments(session, index);
-    await catalog.change(() => ({ remove: [latest(catalog, index)] }));
+    const remove = (): Promise<void> =>
+      catalog.change(() => ({ remove: [latest(catalog, index)] }));
+    await (hasOption === (keyword === "DD") ? deleteDocuments(session, index, remove) : remove());
   };
 }
 

@@ -3,6 +3,7 @@
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { yieldToLoop } from "../../../platform/clock.ts";
+import { errorCodeOf } from "../../../resp/error-replies.ts";
 import { SearchError } from "../../../search/documents.ts";
 import { parseSearch } from "../../../search/syntax/search-syntax.ts";
 import type { Session } from "../../core/session.ts";
@@ -12,8 +13,15 @@ import { fetchHits } from "./run-query.ts";
 
 const BATCH_KEYS = 500;
 
-/** @throws DbError or SearchError with the error reply. Some documents may be deleted then. */
-export async function deleteDocuments(session: Session, index: NamedIndex): Promise<void> {
+/**
+ * @param drop Drops the index after its documents are deleted.
+ * @throws DbError or SearchError with the error reply, which is `UNCERTAIN` if any may be deleted.
+ */
+export async function deleteDocuments(
+  session: Session,
+  index: NamedIndex,
+  drop: () => Promise<void>,
+): Promise<void> {
   const { server, state, connection } = session;
   const words = ["*", "NOCONTENT", "LIMIT", "0", `${limits.searchRowsMax}`];
   const { shardQuery } = parseSearch(words, index.definition);
@@ -27,15 +35,18 @@ export async function deleteDocuments(session: Session, index: NamedIndex): Prom
       for (let at = 0; at < hits.length; at += BATCH_KEYS) {
         const keys = hits.slice(at, at + BATCH_KEYS).map(({ key }) => Buffer.from(key, "latin1"));
         const replies = await client.callAll(keys.map((key) => ["DEL", key]));
-        hasDeleted ||= replies.some(({ kind }) => kind !== "error");
+        hasDeleted ||= replies.some(
+          (reply) => reply.kind !== "error" || errorCodeOf(reply.text) === "UNCERTAIN",
+        );
         for (const reply of replies) if (reply.kind === "error") throw new SearchError(reply.text);
         await yieldToLoop(server.scheduler);
       }
     }
+    await drop();
   } catch (error) {
     if (!(error instanceof DbError || error instanceof SearchError)) throw error;
     if (!hasDeleted && client.open) throw error;
-    const outcome = "the index still exists, but some of its documents may be deleted";
+    const outcome = "the index may still exist, and some of its documents may be deleted";
     throw new DbError("UNCERTAIN", `UNCERTAIN ${outcome}: ${error.message}`);
   } finally {
     client.close();
