@@ -1,14 +1,25 @@
 // Tests the search commands on simulated clusters: their replies, order, permissions and storage.
-import { afterEach, describe, expect, test } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
+import { DbError } from "../../src/base/errors.ts";
 import { injectedBugs } from "../../src/base/injected-bugs.ts";
+import { strict } from "../../src/base/invariant.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
+import { SearchGateway } from "../../src/cluster/search/search-gateway.ts";
+import { INTERNAL_ERROR } from "../../src/search/faults.ts";
+import { SearchIndex } from "../../src/search/index/search-index.ts";
+import { Segment } from "../../src/search/index/segment.ts";
+import { SystemData } from "../../src/server/core/system-data.ts";
 import { serverMetricsText } from "../../src/server/metrics/metrics.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { BackupFixture } from "./testing/backup-fixture.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
 import { plain, type PlainValue } from "./testing/cluster-fixture.ts";
 
+const { invariant } = strict;
+
 afterEach(() => {
+  strict.invariant = invariant;
+  vi.restoreAllMocks();
   changeLimits({});
   injectedBugs.searchScoresPerShard = false;
 });
@@ -195,6 +206,44 @@ describe.each([1, 3])("with %i shards on three nodes", (shards) => {
     expect(await send("FT.DROP books KEEPDOCS", CREATE, "DBSIZE")).toEqual(["OK", "OK", "12"]);
     expect(await send("FT.DROPINDEX books DD", "KEYS *")).toEqual(["OK", ["b:text"]]);
     expect(await last("FT._LIST")).toEqual([]);
+  });
+});
+
+test("DD is uncertain if it has deleted documents and cannot drop the index", async () => {
+  const { send } = await start();
+  const refusal = new DbError("REFUSED", "TRYAGAIN no leader");
+  vi.spyOn(SystemData.prototype, "compareAndSet").mockRejectedValue(refusal);
+  const [drop, uncertain] = ["FT.DROPINDEX books DD", expect.stringMatching(/^UNCERTAIN/)];
+  expect(await send(drop, "DBSIZE", drop)).toEqual([uncertain, "0", refusal.message]);
+});
+
+describe("outside of tests, a bug in search stops no node", () => {
+  const fail = (): never => {
+    throw new TypeError("a bug");
+  };
+
+  test("a query fails on a shard or on the gateway", async () => {
+    const { send } = await start(3, 3);
+    strict.invariant = null;
+    vi.spyOn(SearchIndex.prototype, "snapshot").mockImplementationOnce(fail);
+    expect(await send(KEYS, KEYS)).toEqual([INTERNAL_ERROR, ["2", "b:1", "b:2"]]);
+    vi.spyOn(SearchGateway.prototype, "queryShards").mockImplementationOnce(fail);
+    expect(await send(KEYS, KEYS)).toEqual([INTERNAL_ERROR, ["2", "b:1", "b:2"]]);
+  });
+
+  test("an index fails while a document makes every replica throw", async () => {
+    const { site, send, last } = await start(3, 1);
+    strict.invariant = null;
+    const append: Segment["append"] = Reflect.get(Segment.prototype, "append");
+    vi.spyOn(Segment.prototype, "append").mockImplementation(function (this: Segment, ...args) {
+      return Buffer.from(args[0].key).toString() === "b:bad" ? fail() : append.apply(this, args);
+    });
+    const error = `${INTERNAL_ERROR}, at the key "b:bad"`;
+    expect(await send("HSET b:bad year 1", KEYS)).toEqual(["1", error]);
+    await site.advance(6_000);
+    expect(await send(KEYS, "DEL b:bad")).toEqual([error, "1"]);
+    await site.advance(6_000);
+    expect(await last(KEYS)).toEqual(["2", "b:1", "b:2"]);
   });
 });
 

@@ -99,6 +99,7 @@ export const LOG_MESSAGES = [
   "corrupt data: keys discarded so that a new node can join",
   "cache may not fit into memory: lower --maxmemory or add memory",
   "search index does not fit into memory",
+  "internal error in search",
   "cannot offload values to disk",
   "offloading to disk resumed",
   "value log garbage collection failed",

@@ -7,6 +7,7 @@ import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import type { Steps } from "../../search/documents.ts";
+import { describeFault } from "../../search/faults.ts";
 import { SearchIndex } from "../../search/index/search-index.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { keyStringOf } from "../../storage/expiry/expiry-links.ts";
@@ -24,6 +25,8 @@ export class Indexer {
   arrival: Promise<unknown> | null = null;
   /** Counts the reads that have found corruption. */
   corruptReads = 0;
+  /** An exception in a change of the index, which must then be discarded, and its document. */
+  fault: { readonly error: string; readonly key: string | null } | null = null;
   readonly #reader: KeyReader;
   #dirty = new Set<string>();
   /** Flags for the slots whose rows must be removed, or null if there are none. */
@@ -42,6 +45,7 @@ export class Indexer {
   /** The unfinished change of the index, and whether a query has to wait for it. */
   #change: Steps<void> | null = null;
   #isChangeNeeded = false;
+  #changedKey: string | null = null;
 
   constructor(reader: KeyReader, definition: IndexDefinition, index?: SearchIndex) {
     this.#reader = reader;
@@ -144,10 +148,11 @@ export class Indexer {
     this.slotsChanged([...this.#unreadableSlots]);
   }
 
-  /** Moves the rows and the pending work of some slots to the target of a split. */
-  splitOff(reader: KeyReader, slots: Uint8Array): Indexer {
+  /** Moves the rows and the pending work of some slots to a split's target, unless it has a fault. */
+  splitOff(reader: KeyReader, slots: Uint8Array): Indexer | null {
     // A change reads nothing, so it never waits.
     while (this.#change !== null) this.step();
+    if (this.fault !== null) return null;
     const target = new Indexer(reader, this.definition, this.index.splitOff(slots));
     target.#isBuilt = this.#isBuilt;
     target.#nowMs = this.#nowMs;
@@ -175,13 +180,18 @@ export class Indexer {
   }
 
   #continueChange(): void {
-    if (this.#change!.next().done !== true) return;
+    try {
+      if (this.#change!.next().done !== true) return;
+    } catch (error) {
+      this.fault = { error: describeFault(error), key: this.#changedKey };
+    }
     this.#change = null;
     this.#isChangeNeeded = false;
   }
 
   /** The round must yield after this call. It continues when the change has ended. */
-  #beginChange(change: Steps<void>, isNeeded: boolean): void {
+  #beginChange(change: Steps<void>, isNeeded: boolean, key: string | null = null): void {
+    this.#changedKey = key;
     this.#change = change;
     this.#isChangeNeeded = isNeeded;
     this.#continueChange();
@@ -264,7 +274,7 @@ export class Indexer {
     setMember(this.#unreadableKeys, key, state === null);
     setMember(this.#expired, key, hasExpired);
     if (document === null) this.index.remove(key);
-    else this.#beginChange(this.index.put(key, slot, deadlineMs, document), wasDirty);
+    else this.#beginChange(this.index.put(key, slot, deadlineMs, document), wasDirty, key);
     return null;
   }
 

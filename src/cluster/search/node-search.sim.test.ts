@@ -154,6 +154,22 @@ test("a dropped index is kept for an equal definition, and is then freed", async
   expect([node.search.bytes, node.system.replica.keyspace.store.observer]).toEqual([0, null]);
 });
 
+test("a dropped index makes way for keys without its prefix", async () => {
+  const { cluster, node } = await single();
+  const { memory } = node.system;
+  node.search.setDefinitions([DEFINITION]);
+  await write(cluster, 2000);
+  await current(cluster, node.system);
+  const maxMemoryBytes = 4 * memory.dataBytes;
+  node.shardSet.configureMemory({ ...memory.settings, maxMemoryBytes });
+  node.search.setDefinitions([]);
+  await cluster.world.advance(100);
+  expect(node.search.bytes).toBeGreaterThan(0);
+  const value = "x".repeat(maxMemoryBytes / 100);
+  for (let at = 0; (await cluster.run(1, "SET", `other${at}`, value)) === "+OK\r\n";) at++;
+  expect(node.search.bytes).toBe(0);
+});
+
 test("compaction bounds the memory of an index whose documents keep changing", async () => {
   changeLimits({ searchSegmentRowsMax: 64 });
   const { cluster, node } = await single();

@@ -84,7 +84,7 @@ export class NodeSearch {
       for (const shard of this.#shards) shard.onDropped(id);
     }
     this.#updateShards();
-    this.#freeDroppedIfShort();
+    this.freeDroppedIfShort();
   }
 
   /** Returns the ID of a query's definition. A query can arrive before its definition does. */
@@ -143,7 +143,7 @@ export class NodeSearch {
   setLimit(bytes: number): void {
     this.#limitBytes = bytes || Infinity;
     this.addBytes(0, 0);
-    this.#freeDroppedIfShort();
+    this.freeDroppedIfShort();
   }
 
   addBytes(bytes: number, liveBytes: number): void {
@@ -164,7 +164,8 @@ export class NodeSearch {
     return ![...this.#leaving.values()].some(({ isDropped }) => isDropped);
   }
 
-  #freeDroppedIfShort(): void {
+  /** Frees dropped indexes before they cause evictions or rejected writes. */
+  freeDroppedIfShort(): void {
     for (const [id, { isDropped }] of this.#leaving) {
       if (!isDropped) continue;
       const isShort = this.#memory().pressurePermille > PRESSURE_PERMILLE_MAX;
@@ -196,7 +197,7 @@ export class NodeSearch {
       else if (result === "blocked") this.#retryLater(shard);
       if (this.clock.monotonicMs() >= untilMs) break;
     }
-    this.#freeDroppedIfShort();
+    this.freeDroppedIfShort();
     const [next] = this.#queue;
     if (next !== undefined) this.schedule(next);
   }

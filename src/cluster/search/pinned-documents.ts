@@ -31,6 +31,8 @@ const PAGE_ATTEMPT = { waits: true, leavesMax: 256 };
 export class DocumentsLost extends Error {}
 
 export class PinnedDocuments implements DocumentSource {
+  /** Stays true if a read of the keyspace throws, which may leave a load unfinished. */
+  isReading = false;
   readonly #shard: Shard;
   readonly #keyspace: ShardKeyspace;
   readonly #database: StoredDatabase;
@@ -84,7 +86,9 @@ export class PinnedDocuments implements DocumentSource {
     this.#keyView = viewOf(this.#key);
     this.#ref = 0;
     yield;
+    this.isReading = true;
     if (this.#keyspace.store.residency !== null) yield* this.#fetch();
+    this.isReading = false;
     const find = (): Ref => this.#find();
     const record = { keyspace: this.#keyspace, key: this.#key, nowMs: this.#nowMs, find };
     return this.#charged(storedDocument(this.#definition.on, record));
@@ -130,21 +134,30 @@ export class PinnedDocuments implements DocumentSource {
   #charged(document: StoredDocument): StoredDocument {
     if (document.on === "JSON") {
       const select = (path: string): Uint8Array[] =>
-        document.select(path).map((value) => this.#charge(value, path));
+        this.#read(() => document.select(path)).map((value) => this.#charge(value, path));
       return { on: "JSON", select };
     }
     const get = (field: string): Uint8Array | null => {
-      const value = document.get(field);
+      const value = this.#read(() => document.get(field));
       return value && this.#charge(value, field);
     };
     return { on: "HASH", get, entries: () => this.#entriesOf(document) };
   }
 
+  #read<Value>(read: () => Value): Value {
+    this.isReading = true;
+    const value = read();
+    this.isReading = false;
+    return value;
+  }
+
   *#entriesOf(document: HashDocument): ReturnType<HashDocument["entries"]> {
+    this.isReading = true;
     // The estimate stops a huge hash before it is copied.
     if (this.#keyspace.footprintOf(this.#find()) > 2 * limits.searchReplyBytesMax)
       throw new SearchError(TOO_LARGE);
     const entries = yield* document.entries();
+    this.isReading = false;
     for (const [name, value] of entries) this.#spend(name.length + value.length);
     return entries;
   }

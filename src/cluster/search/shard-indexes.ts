@@ -6,6 +6,7 @@ import { SLOT_COUNT } from "../../base/slot.ts";
 import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
+import { INTERNAL_ERROR } from "../../search/faults.ts";
 import type { SearchIndex } from "../../search/index/search-index.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import type { ChangeObserver, Ref } from "../../storage/keyspace.ts";
@@ -20,6 +21,8 @@ const QUERY_STEP_MS = 1;
 const UNREADABLE_MS = 250;
 /** An abandoned build starts again when the free index memory per key has grown by this factor. */
 const RETRY_GROWTH = 1.125;
+/** An index that has had a fault is built again for the first query after this time. */
+const FAULT_MS = 5_000;
 /** Nothing is indexed while a replica has more committed entries than this to apply. */
 const REPLAY_ENTRIES_MAX = 1_000;
 /** Writes are throttled once a query has waited this long, and fully after `THROTTLE_RAMP_MS`. */
@@ -34,6 +37,13 @@ const BACKLOG_TO = 1 / 2;
 const TOO_LARGE =
   "OOM the search index does not fit into memory: raise 'search-maxmemory' or 'maxmemory', " +
   "or drop an index";
+
+/** An index that was given up. A query builds it again once either threshold is exceeded. */
+interface Abandoned {
+  readonly error: string;
+  retryAtMs: number;
+  retryBytesPerKey: number;
+}
 
 /** The parts of a replica that its indexes use. */
 export type IndexedReplica = Pick<
@@ -52,8 +62,8 @@ export class ShardIndexes implements ChangeObserver {
   /** The indexers by the ID of their definition, and in the order of their next turns. */
   readonly #byId = new Map<string, Indexer>();
   #indexers: Indexer[] = [];
-  /** The builds that did not fit, with the free index memory per key at that time. */
-  readonly #abandoned = new Map<string, number>();
+  /** The indexes that did not fit or have had a fault. */
+  readonly #abandoned = new Map<string, Abandoned>();
   /**
    * The indexers for which queries wait. A wait ends only when a query gets the index, because
    * writes can overtake a query that has been woken. `wokenMs` is infinite before that.
@@ -87,14 +97,15 @@ export class ShardIndexes implements ChangeObserver {
       this.#mustWake = true;
       return "behind";
     }
-    if (this.#freeBytesPerKey > (this.#abandoned.get(id) ?? Infinity) * RETRY_GROWTH) {
+    const { clock } = this.#search;
+    const startMs = clock.monotonicMs();
+    const { retryAtMs = Infinity, retryBytesPerKey = Infinity } = this.#abandoned.get(id) ?? {};
+    if (startMs > retryAtMs || this.#freeBytesPerKey > retryBytesPerKey) {
       this.#abandoned.delete(id);
       this.update();
     } else this.#follow();
     const indexer = this.#byId.get(id);
-    if (indexer === undefined) return notExecuted(TOO_LARGE);
-    const { clock } = this.#search;
-    const startMs = clock.monotonicMs();
+    if (indexer === undefined) return notExecuted(this.#abandoned.get(id)?.error ?? TOO_LARGE);
     indexer.setTime(nowMs);
     if (indexer.isUnreadable && indexer.isCurrent && startMs - this.#corruptAtMs > UNREADABLE_MS)
       indexer.retryUnreadable();
@@ -103,7 +114,7 @@ export class ShardIndexes implements ChangeObserver {
       this.#measure();
       this.#search.schedule(this);
     }
-    if (this.#abandoned.has(id)) return notExecuted(TOO_LARGE);
+    if (this.#abandoned.has(id)) return notExecuted(this.#abandoned.get(id)!.error);
     if (injectedBugs.searchAnswersWhileBuilding && !indexer.isBuilt) return indexer.index;
     if (!indexer.isCurrent) {
       const sinceMs = this.#awaited.get(indexer)?.sinceMs ?? startMs;
@@ -163,6 +174,8 @@ export class ShardIndexes implements ChangeObserver {
 
   /** Called after the replica has applied entries or installed a snapshot, if it `isActive`. */
   afterApply(): void {
+    // Keys without an indexed prefix use up memory too, and cause no step.
+    this.#search.freeDroppedIfShort();
     this.#follow();
     if (this.#isPaused) this.#search.schedule(this);
   }
@@ -176,7 +189,10 @@ export class ShardIndexes implements ChangeObserver {
       const reader = this.#attach();
       const { ownership } = reader.store;
       const slots = new Uint8Array(SLOT_COUNT).map((_, slot) => Number(ownership.has(slot)));
-      for (const [id, indexer] of source.#byId) this.#byId.set(id, indexer.splitOff(reader, slots));
+      for (const [id, indexer] of source.#byId) {
+        const part = indexer.splitOff(reader, slots);
+        if (part !== null) this.#byId.set(id, part);
+      }
       source.#measure();
     }
     this.update();
@@ -206,7 +222,8 @@ export class ShardIndexes implements ChangeObserver {
 
   /** Forgets that a build was abandoned, so that creating its index again is another attempt. */
   onDropped(id: string): void {
-    if (this.#abandoned.has(id)) this.#abandoned.set(id, Number.NEGATIVE_INFINITY);
+    const abandoned = this.#abandoned.get(id);
+    if (abandoned !== undefined) abandoned.retryAtMs = Number.NEGATIVE_INFINITY;
   }
 
   close(): void {
@@ -277,7 +294,7 @@ export class ShardIndexes implements ChangeObserver {
     if (indexer.arrival !== null) return true;
     const { corruptReads } = indexer;
     let [left, hasTime] = [limits.searchStepsMax, true];
-    while (hasTime && indexer.arrival === null) {
+    while (hasTime && indexer.arrival === null && indexer.fault === null) {
       if (stopsIfCurrent ? indexer.isCurrent : !indexer.hasWork) break;
       indexer.step();
       hasTime = --left > 0 && clock.monotonicMs() < untilMs;
@@ -334,8 +351,16 @@ export class ShardIndexes implements ChangeObserver {
     return freeBytes / (1 + this.#replica.keyspace.size(0));
   }
 
-  /** Reports the memory of the indexes, and abandons a build that exceeds the limit. */
+  /** Reports the memory of the indexes, and abandons those that are faulty or exceed the limit. */
   #measure(): void {
+    for (const [id, { fault }] of this.#byId) {
+      if (fault === null) continue;
+      this.#search.report("error", "internal error in search", { error: fault.error });
+      const where =
+        fault.key === null ? "" : `, at the key ${JSON.stringify(fault.key.slice(0, 128))}`;
+      this.#abandon(id, INTERNAL_ERROR + where, this.#search.clock.monotonicMs() + FAULT_MS);
+      return;
+    }
     const memory = this.#memory;
     let [bytes, liveBytes] = [0, 0];
     for (const { index } of this.#indexers) {
@@ -347,11 +372,18 @@ export class ShardIndexes implements ChangeObserver {
     if (!this.#search.stopsBuilds) return;
     for (const [id, indexer] of this.#byId) {
       if (indexer.isBuilt || indexer.index.liveBytes === 0) continue;
-      this.#abandoned.set(id, Infinity);
-      this.#byId.delete(id);
-      this.update();
-      this.#abandoned.set(id, this.#freeBytesPerKey);
+      const abandoned = this.#abandon(id, TOO_LARGE, Infinity);
+      abandoned.retryBytesPerKey = this.#freeBytesPerKey * RETRY_GROWTH;
       return this.#search.report("warn", "search index does not fit into memory", { bytes });
     }
+  }
+
+  /** Frees an index, and measures the others again. */
+  #abandon(id: string, error: string, retryAtMs: number): Abandoned {
+    const abandoned = { error, retryAtMs, retryBytesPerKey: Infinity };
+    this.#abandoned.set(id, abandoned);
+    this.#byId.delete(id);
+    this.update();
+    return abandoned;
   }
 }

@@ -8,6 +8,7 @@ import type { ShardState } from "../../replica/apply/applier.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import { SearchError, type Steps } from "../../search/documents.ts";
+import { describeFault, INTERNAL_ERROR } from "../../search/faults.ts";
 import type { SearchIndex } from "../../search/index/search-index.ts";
 import { answerShardRequest } from "../../search/shard-requests.ts";
 import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
@@ -78,16 +79,29 @@ export class ShardSearch {
   readonly turn = (untilMs: number): void => {
     let reply: ShardReply | null;
     try {
-      reply = this.#interruption() ?? this.#advance(untilMs);
+      reply = this.#tryTurn(untilMs);
     } catch (error) {
-      reply = replyToError(error);
-      if (reply === null) return this.#host.deps.environment.onFatal(error as Error);
+      return this.#host.deps.environment.onFatal(error as Error);
     }
     if (reply === null) return this.#documents?.beforePause();
     this.#steps.return(reply);
     this.#documents?.release();
     this.#onEnd(reply);
   };
+
+  /** Like `#advance`, but throws only if an exception may have damaged more than the query. */
+  #tryTurn(untilMs: number): ShardReply | null {
+    try {
+      return this.#interruption() ?? this.#advance(untilMs);
+    } catch (error) {
+      const reply = replyToError(error);
+      if (reply !== null) return reply;
+      if (this.#documents === null || this.#documents.isReading) throw error;
+      const fields = { shard: this.#shard.id, error: describeFault(error) };
+      this.#host.deps.environment.report("error", "internal error in search", fields);
+      return failed(INTERNAL_ERROR);
+    }
+  }
 
   /** Returns null if the query has paused. */
   #advance(untilMs: number): ShardReply | null {

@@ -17,7 +17,7 @@ const MIB = 1024 * 1024;
 
 /** Writes a message with structured fields to the server log. */
 export type ServerReport = (
-  level: "info" | "warn",
+  level: "info" | "warn" | "error",
   message: LogMessage,
   fields: Readonly<Record<string, string | number>>,
 ) => void;

@@ -1,6 +1,7 @@
 // What the search commands share: finding an index, querying its shards, and replying in steps.
 import { DbError } from "../../../base/errors.ts";
 import { UPGRADE_REQUIRED } from "../../../base/features.ts";
+import { InvariantError } from "../../../base/invariant.ts";
 import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { yieldToLoop } from "../../../platform/clock.ts";
@@ -11,6 +12,7 @@ import type { IndexDefinition } from "../../../search/definition.ts";
 import { SearchError, type Steps } from "../../../search/documents.ts";
 import { mergeHits } from "../../../search/evaluate/merge-hits.ts";
 import { needsTermCounts, sumTermCounts } from "../../../search/evaluate/run-query.ts";
+import { describeFault, INTERNAL_ERROR } from "../../../search/faults.ts";
 import type { ShardHits, ShardQuery, TermCounts } from "../../../search/query.ts";
 import { decodeCounts, decodeHits } from "../../../search/shard-answers.ts";
 import {
@@ -64,7 +66,11 @@ export function searchCommand(
         return await work(session, args);
       } catch (error) {
         entry.failedCalls++;
-        throw error instanceof SearchError ? new DbError("REFUSED", error.message) : error;
+        if (error instanceof SearchError) throw new DbError("REFUSED", error.message);
+        const isQuery = entry.description.flags.includes("readonly");
+        if (!isQuery || error instanceof DbError || error instanceof InvariantError) throw error;
+        server.report("error", "internal error in search", { error: describeFault(error) });
+        throw new DbError("REFUSED", INTERNAL_ERROR);
       } finally {
         session.recordTime(entry, (server.clock.monotonicMs() - startMs) * 1000, args);
       }
