@@ -163,7 +163,14 @@ export const aggregateCommands: readonly SessionCommand[] = [
       ...READS_INDEX,
       name: "ft.aggregate",
       summary: "Groups, transforms and sorts the documents that match a query.",
-      syntax: "index query [option ...]",
+      syntax:
+        "index query [VERBATIM] [LOAD count:integer field [field ...]] " +
+        "[GROUPBY count:integer [property [property ...]] " +
+        "[REDUCE function count:integer [argument [argument ...]] [AS name]]] " +
+        "[APPLY expression AS name] [FILTER expression] " +
+        "[SORTBY count:integer property [property ...]] [LIMIT offset:integer count:integer] " +
+        "[WITHCURSOR [COUNT count:integer] [MAXIDLE milliseconds:integer]] " +
+        "[PARAMS count:integer name value [name value ...]] [DIALECT dialect:integer]",
       complexity: "O(N log N) where N is the number of matches",
       since: SINCE,
       run: searchCommand(aggregate),
