@@ -10,6 +10,7 @@ import { Memory } from "./pages/memory.tsx";
 import { Overview } from "./pages/overview.tsx";
 import { Performance } from "./pages/performance.tsx";
 import { Queues } from "./pages/queues.tsx";
+import { Search } from "./pages/search.tsx";
 import { Settings } from "./pages/settings.tsx";
 import { Users } from "./pages/users.tsx";
 
@@ -26,6 +27,7 @@ export interface Page {
 export const pages: readonly Page[] = [
   { name: "overview", title: "Overview", icon: "overview", letter: "o", view: Overview },
   { name: "keys", title: "Keys", icon: "keys", letter: "k", view: Keys },
+  { name: "search", title: "Search", icon: "search", letter: "f", view: Search },
   { name: "queues", title: "Queues", icon: "queue", letter: "q", view: Queues },
   { name: "console", title: "Console", icon: "console", letter: "c", view: Console },
   { name: "performance", title: "Performance", icon: "pulse", letter: "p", view: Performance },

@@ -3,6 +3,7 @@
 const PATHS = {
   overview: "M3 3h6v8H3zM11 3h6v4h-6zM11 9h6v8h-6zM3 13h6v4H3z",
   keys: "M7.5 12.5a4 4 0 1 1 2.8-1.2L17 18M13.5 14.5l2-2M8 7.5v0",
+  search: "M8.5 3a5.5 5.5 0 1 1 0 11 5.5 5.5 0 0 1 0-11zM12.5 12.5L17 17",
   queue: "M3 6v8M6.5 6v8M10 6v8M13 10h4.5M15.2 7.5l2.5 2.5-2.5 2.5",
   console: "M3 4h14v12H3zM6 8l2.5 2L6 12M10.5 12.5H14",
   pulse: "M2.5 10.5h3.2L8 4.5l4 11 2.3-5h3.2",

@@ -12,7 +12,7 @@ import { navigate, route } from "../router.ts";
 const TYPES = ["string", "hash", "list", "set", "zset", "stream", JSON_TYPE];
 
 /** Returns the URL parameters that identify the selected key. */
-function parametersOf(key: Bytes): Record<string, string> {
+export function parametersOf(key: Bytes): Record<string, string> {
   return typeof key === "string" ? { key } : { bytes: key.base64 };
 }
 
