@@ -148,7 +148,7 @@ export class Indexer {
     this.slotsChanged([...this.#unreadableSlots]);
   }
 
-  /** Moves the rows and the pending work of some slots to a split's target, unless it has a fault. */
+  /** Moves the rows and pending work of some slots to a split's target. Null after a fault. */
   splitOff(reader: KeyReader, slots: Uint8Array): Indexer | null {
     // A change reads nothing, so it never waits.
     while (this.#change !== null) this.step();
