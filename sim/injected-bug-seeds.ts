@@ -336,7 +336,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   guessedLoopRunsOn: byCost(5, { nodes: 5, replicationFactor: 3 }),
   rollbackRepeatsWrites: byCost(2, { nodes: 1, replicationFactor: 0 }),
   searchIgnoresLocks: {
-    ...bySearch(1, { nodes: 3, delayMs: { min: 0.05, max: 1 }, diskMs: { min: 2, max: 20 } }),
+    ...bySearch(2, { nodes: 3, delayMs: { min: 0.05, max: 1 }, diskMs: { min: 2, max: 20 } }),
     commands: 60,
     knobs: { iterationMs: 0, sync: "always" },
   },
