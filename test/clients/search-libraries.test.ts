@@ -59,7 +59,7 @@ describe.skipIf(isSkipped)("libraries that use search", () => {
   test.each(NAMES)("%s stores and finds documents", async (name) => {
     const scenario = await LIBRARIES[name]!(`redis://127.0.0.1:${cluster.ports[gateway]}`);
     scenarios.set(name, scenario);
-    await scenario.read();
+    await expect(scenario.read()).resolves.toBeUndefined();
   });
 
   test("all keep working, without an error, while a leader is killed", async () => {

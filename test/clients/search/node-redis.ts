@@ -42,7 +42,7 @@ export async function nodeRedis(url: string, RESP: 2 | 3): Promise<Scenario> {
       expect(await ft.searchNoContent(index, "chases")).toMatchObject({ documents: [key(1)] });
       const options = { PARAMS, SORTBY: "distance", RETURN: ["distance", "age"] };
       const knn = await ft.search(index, "*=>[KNN 2 @vector $dog AS distance]", options);
-      expect(knn.documents.map(({ value }) => ({ ...value }))).toEqual([
+      expect(knn.documents.map(({ value }) => value)).toEqual([
         { distance: "0", age: "2" },
         { distance: "1", age: "1" },
       ]);
@@ -61,7 +61,7 @@ export async function nodeRedis(url: string, RESP: 2 | 3): Promise<Scenario> {
     },
     async finish(rounds) {
       const info = await ft.info(index);
-      expect([info.index_name, Number(info.num_docs)]).toEqual([index, rounds + PETS.length]);
+      expect([info.index_name, info.num_docs]).toEqual([index, rounds + PETS.length]);
       expect(info.attributes).toHaveLength(Object.keys(SCHEMA).length);
       expect([...(await ft._list())]).toContain(index);
       await ft.alter(index, { "$.color": { type: "TAG", AS: "color" } });

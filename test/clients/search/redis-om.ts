@@ -23,9 +23,8 @@ const [A, B, C, D] = SHOPS.map(([name]) => name);
 const newYear = (year: number): Date => new Date(Date.UTC(year, 0));
 const namesOf = (shops: { name: string }[]): string[] => shops.map(({ name }) => name);
 
-export async function redisOm(url: string, dataStructure: "HASH" | "JSON"): Promise<Scenario> {
-  const { Repository, Schema, Circle } = load("redis-om");
-  const client = await connectClient(url);
+async function createShops(client: unknown, dataStructure: "HASH" | "JSON") {
+  const { Repository, Schema } = load("redis-om");
   const isJson = dataStructure === "JSON";
   const nested = { sizes: { type: "number[]" }, city: { type: "string", path: "$.address.city" } };
   const fields = isJson ? { ...FIELDS, ...nested } : FIELDS;
@@ -41,11 +40,20 @@ export async function redisOm(url: string, dataStructure: "HASH" | "JSON"): Prom
     const shop = { name, code: `X${year}`, about, price, isOpen, since: newYear(year), tags };
     await shops.save(name, { ...shop, place: { longitude, latitude }, ...more });
   }
+  return shops;
+}
+
+export async function redisOm(url: string, dataStructure: "HASH" | "JSON"): Promise<Scenario> {
+  const { Circle } = load("redis-om");
+  const client = await connectClient(url);
+  const shops = await createShops(client, dataStructure);
+  const isJson = dataStructure === "JSON";
   const first = () => shops.search().where("price").lt(100);
   const and = (field: string) => first().and(field);
   const later = () => shops.search().where("price").gte(100);
   const finds = async (search: ReturnType<typeof first>, ...names: unknown[]): Promise<void> => {
-    expect(namesOf(await search.return.all()).toSorted(), search.query).toEqual(names);
+    const found = namesOf(await search.return.all()).toSorted();
+    expect([search.query, ...found]).toEqual([search.query, ...names]);
   };
   const nearBerlin = () => new Circle().origin(13.4, 52.5).radius(50).kilometers;
   return {
