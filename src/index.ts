@@ -45,6 +45,26 @@ export type {
 export type { Jobs, Worker, WorkOptions } from "./client/queue/worker.ts";
 export type { ScanOptions } from "./client/scan.ts";
 export type { Script, ScriptInput, ScriptOptions } from "./client/script.ts";
+export {
+  type SearchField,
+  type SearchFieldName,
+  type SearchFieldType,
+  type SearchIndexOptions,
+  vectorBytes,
+} from "./client/search/index-fields.ts";
+export type {
+  FoundHash,
+  SearchHit,
+  SearchIndex,
+  SearchResult,
+} from "./client/search/search-index.ts";
+export type {
+  SearchCondition,
+  SearchFilter,
+  SearchNeighbors,
+  SearchQuery,
+  SearchRange,
+} from "./client/search/search-query.ts";
 export type { Channels, SubscribeOptions, Subscription } from "./client/subscription.ts";
 export type { Transaction, TransactionOptions } from "./client/transaction.ts";
 export type {

@@ -361,8 +361,9 @@ function entryOf([id, fields]: RawEntry): StreamEntry {
   return { id, fields: new Map(pairsOf(fields)) };
 }
 
-function pairsOf(flat: readonly string[]): [string, string][] {
-  const pairs: [string, string][] = [];
+/** Groups a reply of alternating names and values. */
+export function pairsOf<Item>(flat: readonly Item[]): [Item, Item][] {
+  const pairs: [Item, Item][] = [];
   for (let at = 0; at < flat.length; at += 2) pairs.push([flat[at]!, flat[at + 1]!]);
   return pairs;
 }
@@ -371,7 +372,8 @@ function scoredOf(flat: readonly string[]): ScoredMember[] {
   return pairsOf(flat).map(([item, score]) => ({ item, score: numberOf(score) }));
 }
 
-function numberOf(text: string): number {
+/** Parses a floating-point number of a reply. */
+export function numberOf(text: string): number {
   if (text === "inf") return Infinity;
   return text === "-inf" ? -Infinity : Number(text);
 }

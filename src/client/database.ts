@@ -20,6 +20,8 @@ import type { Prefix } from "./prefix.ts";
 import type { Queue, QueueOptions } from "./queue/queue.ts";
 import type { ScanOptions } from "./scan.ts";
 import type { Script, ScriptOptions } from "./script.ts";
+import type { SearchIndexOptions } from "./search/index-fields.ts";
+import type { FoundHash, SearchIndex } from "./search/search-index.ts";
 import type { Channels, SubscribeOptions, Subscription } from "./subscription.ts";
 import type { Transaction, TransactionOptions } from "./transaction.ts";
 import type { BytesReply, Reply, Word } from "../resp/values.ts";
@@ -152,6 +154,29 @@ export interface Database extends AsyncDisposable {
   stream(key: string): Stream;
   /** Returns a handle for the JSON document at a key. `T` is not validated at run time. */
   json<T = unknown>(key: string): JsonDocument<T>;
+  /**
+   * Returns a handle for a search index over JSON documents of type `T`, which is not validated at
+   * run time. This sends no command. See docs/guides/search.md.
+   *
+   * @example
+   * const products = db.index<{ name: string; price: number }>("products", {
+   *   on: "json",
+   *   prefix: "product:",
+   *   fields: { name: "text", price: "number" },
+   * });
+   * await products.create();
+   * const { hits } = await products.search({ text: "boots", where: { price: { max: 90 } } });
+   * @throws DbError `BAD_CALL` for an invalid or unknown option.
+   */
+  index<T = Record<string, unknown>>(
+    name: string,
+    options: SearchIndexOptions<T, "json">,
+  ): SearchIndex<T>;
+  /** Returns a handle for a search index over hashes with the fields of `T`. */
+  index<T extends HashShape<T> = HashFields>(
+    name: string,
+    options: SearchIndexOptions<T, "hash">,
+  ): SearchIndex<T, FoundHash<T>>;
   /**
    * Returns a handle for a job queue with at-least-once delivery: if a worker dies, its jobs are
    * delivered again. See docs/guides/queues.md.

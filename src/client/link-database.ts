@@ -14,6 +14,8 @@ import { type LimitVerdict, type RateLimit, consumeRateLimit } from "./rate-limi
 import { Queue, type QueueContext, type QueueOptions } from "./queue/queue.ts";
 import { scan, type ScanOptions } from "./scan.ts";
 import { type Script, scriptOf, type ScriptOptions } from "./script.ts";
+import type { SearchIndexOptions } from "./search/index-fields.ts";
+import { SearchIndex } from "./search/search-index.ts";
 import { type SetArguments, setCommand } from "./set-command.ts";
 import { type Channels, type SubscribeOptions, Subscription } from "./subscription.ts";
 import { transact, type Transaction, type TransactionOptions } from "./transaction.ts";
@@ -156,6 +158,10 @@ export class LinkDatabase implements Database {
 
   json<T = unknown>(key: string): JsonDocument<T> {
     return new JsonDocument(this.link, this.#atomic, key);
+  }
+
+  index<T, Value>(name: string, options: SearchIndexOptions<T>): SearchIndex<T, Value> {
+    return new SearchIndex(latestOf(this.link), name, options);
   }
 
   queue<T>(name: string, options: QueueOptions = NO_OPTIONS): Queue<T> {

@@ -21,6 +21,8 @@ const outputs: Readonly<Record<string, string>> = {
   "leaderboard.mjs": "ben: 145\neve: 130\nann: 120\nann is number 3\n",
   "orders.mjs": "2 of 3 orders are saved\n2 shipping jobs are waiting\n",
   "rate-limit.mjs": "5 of 8 requests pass\n",
+  "search.mjs":
+    "boots by price: Rain boots, Hiking boots\nfor wet weather, up to 50: Umbrella, Rain boots\n",
   "stock.mjs": "2 of 3 orders are filled\n1 left\n",
 };
 

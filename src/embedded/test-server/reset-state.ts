@@ -1,7 +1,7 @@
 // Returns a running test server to the state of a new one. A new node would take ten times as long,
 // and could not keep the connections.
 import { DbError } from "../../base/errors.ts";
-import { valueFrom, valueOrThrow } from "../../resp/values.ts";
+import { type ReplyOrError, valueFrom, valueOrThrow } from "../../resp/values.ts";
 import { setParameters } from "../../server/config/parameters.ts";
 import type { RespServer } from "../../server/core/resp-server.ts";
 import { SETTINGS_NAME } from "../../server/core/settings-format.ts";
@@ -42,7 +42,9 @@ export async function resetState(node: TestNode, settings: InitialSettings): Pro
   const tokens = tokenKeysOf(server);
   while (tokens.length > 0)
     await node.write(SYSTEM_DATABASE, "del", ...tokens.splice(-KEYS_PER_WRITE));
+  const [indexes] = await runAsOwner(server, [["FT._LIST"]]);
   await runAsOwner(server, [
+    ...(indexes as Buffer[]).map((name) => ["FT.DROPINDEX", name]),
     ["SCRIPT", "FLUSH"],
     ["FUNCTION", "FLUSH"],
     ["ACL", "LOG", "RESET"],
@@ -76,10 +78,13 @@ async function restoreSettings(server: RespServer, initial: InitialSettings): Pr
     throw new DbError("REFUSED", `reset() cannot restore ${failure.name}: ${failure.why}`);
 }
 
-async function runAsOwner(server: RespServer, commands: readonly string[][]): Promise<void> {
+async function runAsOwner(
+  server: RespServer,
+  commands: readonly (string | Buffer)[][],
+): Promise<ReplyOrError[]> {
   const client = new LocalClient(server, { remote: "embedded", user: OWNER, isShared: true });
   try {
-    for (const reply of await client.callAll(commands)) valueOrThrow(valueFrom(reply, false));
+    return (await client.callAll(commands)).map((reply) => valueOrThrow(valueFrom(reply, true)));
   } finally {
     client.close();
   }

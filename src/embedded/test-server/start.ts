@@ -24,9 +24,9 @@ export interface TestServer extends AsyncDisposable {
   /** The port on which the server listens. */
   readonly port: number;
   /**
-   * Removes all keys, scripts, functions, users and idempotency tokens, restores all settings and
-   * statistics, and returns the clock to the real time. Connections stay open and keep their state,
-   * except for those of the removed users.
+   * Removes all keys, search indexes, scripts, functions, users and idempotency tokens, restores
+   * all settings and statistics, and returns the clock to the real time. Connections stay open and
+   * keep their state, except for those of the removed users.
    */
   reset(this: void): Promise<void>;
   /**

@@ -146,6 +146,8 @@ async function listProgress(session: Session, args: Args): Promise<LateReply> {
     prefixes: definition.prefixes,
     fields: definition.fields.map(({ name: own, path, type }) => ({ name: own, path, type })),
     progress: new Double(await search.progress(definition)),
+    attributes: definition.fields.map((field) => attributeOf(field, definition, session.protocol)),
+    ...(definition.stopWords !== null && { stopwords: definition.stopWords }),
   });
   const value = await Promise.all(visibleIndexes(session, args).map(describe));
   return (reply) => write(value, reply);
