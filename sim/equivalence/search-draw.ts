@@ -186,8 +186,10 @@ export class SearchDraw {
     const { name, type, options } = random.pick(this.#fields.filter((it) => it.type !== "VECTOR"));
     if (options.includes("INDEXMISSING") && random.chance(0.2)) return `ismissing(@${name})`;
     if (type === "GEO") return `@${name}:[13.4 52.5 ${random.between(5, 60)} km]`;
-    if (type === "NUMERIC")
-      return `@${name}:[${random.pick(["-inf", "0", "(0", "0.5"])} ${random.pick(["4", "(9", "+inf"])}]`;
+    if (type === "NUMERIC") {
+      const least = random.pick(["-inf", "0", "(0", "0.5"]);
+      return `@${name}:[${least} ${random.pick(["4", "(9", "+inf"])}]`;
+    }
     if (type === "TAG")
       return `@${name}:{${this.#some(1, 2, () => random.pick([...TAGS, "gre*"])).join("|")}}`;
     const [word, other] = [random.pick(WORDS), random.pick(WORDS)];
@@ -228,10 +230,10 @@ export class SearchDraw {
     const [first, second] = [random.pick(this.#scalars()), random.pick(this.#scalars())];
     const reducer = random.pick(["SUM", "AVG", "MAX", "TOLIST", "COUNT_DISTINCT", "FIRST_VALUE"]);
     const loaded = [...new Set([`@${first}`, `@${second}`, "@__key"])];
-    const grouping = `GROUPBY 1 @${first} REDUCE COUNT 0 AS size REDUCE ${reducer} 1 @${second} AS value`;
+    const reducers = `REDUCE COUNT 0 AS size REDUCE ${reducer} 1 @${second} AS value`;
     return [
       ...["LOAD", `${loaded.length}`, ...loaded],
-      ...this.#maybe(0.6, grouping),
+      ...this.#maybe(0.6, `GROUPBY 1 @${first} ${reducers}`),
       ...this.#maybe(0.5, `SORTBY 2 @${first} ${random.pick(["ASC", "DESC"])}`),
       ...this.#maybe(0.4, `LIMIT ${random.between(0, 2)} ${random.between(1, 20)}`),
     ];

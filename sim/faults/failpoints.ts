@@ -67,7 +67,7 @@ export const SPLIT_FAULT = "split step";
 
 const SPLIT_FAILPOINTS = FAILPOINTS.filter((name) => name.startsWith("split."));
 const SEARCH_FAILPOINTS = FAILPOINTS.filter((name) => name.startsWith("search."));
-/** Only some workloads reach the failpoints of a standby and of search, and have faults for them. */
+/** A standby and search have their own faults, because most runs never reach their failpoints. */
 const RUN_FAILPOINTS = FAILPOINTS.filter((name) => !/^(standby|search)\./.test(name));
 
 /** Returns the fault that picks a random failpoint and crashes the process that reaches it. */

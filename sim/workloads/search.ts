@@ -1,5 +1,5 @@
-// Writes hashes and JSON documents, creates and drops indexes, and searches on every node. A key has
-// one writer at a time, and is retired when a write's outcome is unknown or when it gets a TTL.
+// Writes hashes and JSON documents, creates and drops indexes, and searches on every node. A key
+// has one writer at a time, and is retired when a write's outcome is unknown or it gets a TTL.
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
 import { type CheckResult, type Finding, tookEffect } from "../checkers/history.ts";
