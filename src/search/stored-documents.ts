@@ -121,10 +121,11 @@ class StoredJson implements JsonDocument {
     map.open(0, key, viewOf(key), 0, key.length, ref);
     try {
       const { steps } = parsePath(path, budget);
-      return select(new OpenDocument(map, budget).root, steps).map((slot) => {
-        const text = slot.text();
+      const { root, pieces } = new OpenDocument(map, budget);
+      return select(root, steps).map((slot) => {
+        const text = pieces.shortElementsOf(slot.content) ?? slot.text();
         budget.chargeOutput(text.length);
-        return Buffer.from(text, "latin1");
+        return typeof text === "string" ? Buffer.from(text, "latin1") : text;
       });
     } catch (error) {
       throw error instanceof JsonCommandError ? new SearchError(error.message) : error;

@@ -1,6 +1,7 @@
 // Encodes, reads and writes the pieces of a JSON document. A piece is one entry of the key's
 // ordered map. It contains either compact JSON text, or a branch whose children are separate
 // pieces. See docs/internals/json-format.md.
+import { Buffer } from "node:buffer";
 import { limits } from "../../base/limits/limits.ts";
 import type { JsonValue } from "../../storage/values.ts";
 import { type JsonBudget, tooLarge } from "./budget.ts";
@@ -29,6 +30,9 @@ const ENTRY_HEAD_BYTES = 2;
 const SEARCH_ELEMENTS = 3;
 /** With at least this many changes, sorting them first saves time. */
 const BULK_CHANGES = 16;
+/** Up to this length, copying an element costs less than making a string of it. */
+const SHORT_ELEMENT_BYTES = 64;
+const COMMA = 0x2c;
 
 /** Encodes an integer so that byte order equals numeric order: a length byte, then the digits. */
 export function packInteger(value: number): string {
@@ -145,6 +149,32 @@ export class Pieces {
     const parts: string[] = [];
     this.#addParts(branch, parts);
     return parts.join("");
+  }
+
+  /**
+   * Like `textOf` for a long array of short elements, such as a vector, but creates no string for
+   * each. Returns null for any other content.
+   */
+  shortElementsOf(content: string): Uint8Array | null {
+    const branch = branchOf(content);
+    if (branch?.isArray !== true || branch.size === 0) return null;
+    const map = this.#map;
+    let text = Buffer.allocUnsafe(limits.jsonPieceBytesMax);
+    let end = 0;
+    map.seek(packInteger(branch.id));
+    for (let left = branch.size; left > 0; left--, map.next()) {
+      if (map.valueLength > SHORT_ELEMENT_BYTES) return null;
+      this.#budget.spend(1);
+      const needed = end + map.valueLength + 2;
+      if (needed > text.length) text = Buffer.concat([text], 2 * needed);
+      text[end++] = COMMA;
+      const start = end;
+      end = map.copyValue(text, start);
+      if (text[start]! <= ARRAY_TAG.charCodeAt(0)) return null;
+    }
+    text.write("[");
+    text.write("]", end);
+    return text.subarray(0, end + 1);
   }
 
   /** Joining the parts once copies each byte once, however deeply it is nested. */

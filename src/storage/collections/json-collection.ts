@@ -48,6 +48,17 @@ export class JsonCollection extends TypedCollection {
     return this.#text(this.entries.valueAt, this.entries.valueLength);
   }
 
+  get valueLength(): number {
+    return this.entries.valueLength;
+  }
+
+  /** Copies the value of the current entry, and returns the offset after it. */
+  copyValue(target: Uint8Array, offset: number): number {
+    const { bytes, valueAt, valueLength } = this.entries;
+    for (let at = 0; at < valueLength; at++) target[offset + at] = bytes[valueAt + at]!;
+    return offset + valueLength;
+  }
+
   /** Returns the key of the current entry, starting at byte `from`. */
   keyFrom(from: number): string {
     return this.#text(this.entries.keyAt + from, this.entries.keyLength - from);
