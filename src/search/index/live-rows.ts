@@ -1,11 +1,12 @@
 // The rows of a segment that are current in one index, with their totals and deadlines.
-import { addRow, deleteRow, hasRow, nextRow, type RowSet, without } from "./row-sets.ts";
+import { addRow, countRows, deleteRow, hasRow, nextRow, type RowSet, without } from "./row-sets.ts";
 import { DEADLINE, RECORDS, type Segment, SIZE, SLOT, WORDS } from "./segment.ts";
 
 /** Rows in a block, for which the earliest deadline is kept. */
 const BLOCK_ROWS = 256;
 const NONE = -1;
 const UNKNOWN = -2;
+const TOTALS = ["documents", "failures", "words", "records", "size"] as const;
 
 /** A segment at one instant. */
 export interface SegmentView {
@@ -72,12 +73,36 @@ export class LiveRows {
     if (row === this.#lastFailed) this.#lastFailed = UNKNOWN;
   }
 
-  /** Deletes the rows of the flagged slots, and adds them to `target`. */
-  moveSlots(slots: Uint8Array, target: LiveRows | null): void {
-    for (let row = nextRow(this.rows, 0); row >= 0; row = nextRow(this.rows, row + 1)) {
-      if (slots[this.segment.get(row, SLOT) | 0] === 0) continue;
-      this.delete(row);
-      target?.add(row);
+  /** Moves the rows of the flagged slots to a new object. A split cannot pause while this runs. */
+  takeSlots(slots: Uint8Array): LiveRows {
+    const { segment, rows } = this;
+    const taken = new LiveRows(segment);
+    taken.rows = new Uint32Array(rows.length);
+    for (let at = 0; at < rows.length; at++) taken.#takeWord(at, rows[at]!, slots);
+    this.rows = without(rows, taken.rows);
+    const failed = without(this.#failed, taken.rows);
+    [taken.#failed, this.#failed] = [without(this.#failed, failed), failed];
+    taken.failures = countRows(taken.#failed);
+    taken.documents = countRows(taken.rows) - taken.failures;
+    for (const total of TOTALS) this[total] -= taken[total];
+    if (taken.failures > 0) taken.#lastFailed = this.#lastFailed = UNKNOWN;
+    taken.#rowsEnd = this.#rowsEnd;
+    taken.#earliestMs = this.#earliestMs;
+    taken.#blockEarliestMs.push(...this.#blockEarliestMs);
+    this.#view = null;
+    return taken;
+  }
+
+  /** Adds those of 32 rows that are in the flagged slots. */
+  #takeWord(at: number, bits: number, slots: Uint8Array): void {
+    const { segment } = this;
+    for (let rest = bits | 0; rest !== 0; rest &= rest - 1) {
+      const row = at * 32 + 31 - Math.clz32(rest & -rest);
+      if (slots[segment.get(row, SLOT) | 0] === 0) continue;
+      this.rows[at]! |= rest & -rest;
+      this.words += segment.get(row, WORDS);
+      this.records += segment.get(row, RECORDS);
+      this.size += segment.get(row, SIZE);
     }
   }
 

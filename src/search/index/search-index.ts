@@ -106,7 +106,8 @@ export class SearchIndex {
     this.#cancelWriting(slots);
     const meter = new Meter();
     for (const part of [...this.#parts]) {
-      part.moveSlots(slots, null);
+      const { size } = part.takeSlots(slots);
+      part.segment.heldSize -= size;
       if (meter.spend(4 * part.segment.rowCount)) yield;
     }
     this.#dropEmptyParts();
@@ -117,8 +118,7 @@ export class SearchIndex {
     this.#cancelWriting(slots);
     const target = new SearchIndex(this.definition);
     for (const part of this.#parts) {
-      const moved = new LiveRows(part.segment);
-      part.moveSlots(slots, moved);
+      const moved = part.takeSlots(slots);
       if (moved.size === 0) continue;
       part.segment.isSealed = true;
       target.#parts.push(moved);
