@@ -39,7 +39,8 @@ export function countTerms(snapshot: IndexSnapshot, query: Query): Steps<TermCou
 }
 
 /** Adds the counts of all shards, and throws if patterns match too many terms. */
-export function sumTermCounts(all: readonly TermCounts[]): TermCounts {
+export function* sumTermCounts(all: readonly TermCounts[]): Steps<TermCounts> {
+  const meter = new Meter();
   const sum = { documents: 0, words: 0, terms: new Map<string, number>() };
   let expansions = 0;
   for (const { documents, words, terms } of all) {
@@ -49,6 +50,7 @@ export function sumTermCounts(all: readonly TermCounts[]): TermCounts {
       const before = sum.terms.get(name);
       if (before === undefined && name.startsWith(EXPANDED)) checkExpansions(++expansions);
       sum.terms.set(name, (before ?? 0) + count);
+      if (meter.spend(20)) yield;
     }
   }
   return sum;

@@ -61,7 +61,7 @@ export function search(
   };
   const counts =
     shards.length > 1 && needsTermCounts(request)
-      ? sumTermCounts(shards.map((shard) => finish(countTerms(shard, request.query))))
+      ? finish(sumTermCounts(shards.map((shard) => finish(countTerms(shard, request.query)))))
       : null;
   const answers = shards.map((shard) => finish(runQuery(shard, request, counts, source)));
   return finish(mergeHits(request, answers));

@@ -143,9 +143,18 @@ export async function fetchHits(
   // The only shard may have split in the meantime.
   if (answers === null || (needsCounts && answers.length > 1)) {
     const counts = await askShards(session, index, { kind: "counts", command, words });
-    answers = await ask(sumTermCounts(counts.map(decodeCounts)));
+    answers = await ask(await runSteps(session, sumAnswers(counts)));
   }
   return runSteps(session, mergeAnswers(shardQuery, answers));
+}
+
+function* sumAnswers(answers: readonly Uint8Array[]): Steps<TermCounts> {
+  const all: TermCounts[] = [];
+  for (const answer of answers) {
+    all.push(decodeCounts(answer));
+    yield;
+  }
+  return yield* sumTermCounts(all);
 }
 
 function* mergeAnswers(shardQuery: ShardQuery, answers: readonly Uint8Array[]): Steps<ShardHits> {
