@@ -14,6 +14,8 @@ const DOCUMENTS = 100_000;
 const K = 10;
 const QUERIES = 20;
 const WARM_UP_MS = 1_000;
+/** Most functions run once for each query, and V8 optimizes them only after many calls. */
+const WARM_UP_QUERIES = 1_000;
 const BUILD_TIMEOUT_MS = 600_000;
 const VECTOR = `VECTOR FLAT 6 TYPE FLOAT32 DIM ${DIMENSIONS} DISTANCE_METRIC COSINE`.split(" ");
 /** Embedding services send about this many decimal places. */
@@ -67,14 +69,25 @@ async function runQueries(port: number, index: string, kind: "text" | "vector"):
   });
 }
 
+/** Builds an index of the loaded hashes, and queries it until the server is warm. */
+async function warmUp({ port }: Server, run: Run, count: number): Promise<void> {
+  // Otherwise, the snapshot that the load makes due would be part of the first round.
+  await save(port);
+  await build(port, "vectors", count);
+  for (let done = 0; done < run.scaled(WARM_UP_QUERIES); done += QUERIES) {
+    await runQueries(port, "vectors", "text");
+    await runQueries(port, "vectors", "vector");
+  }
+}
+
 interface Finder extends Pick<Target, "name" | "pids"> {
   readonly find: (query: Float32Array) => Promise<number[]> | number[];
   readonly close: () => void;
 }
 
-async function openFinder(server: Server, count: number): Promise<Finder> {
+async function openFinder(server: Server, run: Run, count: number): Promise<Finder> {
   await loadHashes(server, count);
-  if (server.product === "kvorum") await build(server.port, "vectors", count);
+  if (server.product === "kvorum") await warmUp(server, run, count);
   const client = await RespConnection.open(server.port);
   const similar = async (to: Float32Array): Promise<number[]> => {
     const reply = await client.request("VSIM", "vectors", "FP32", bytesOf(to), "COUNT", K);
@@ -114,7 +127,7 @@ const nearestVectors: Scenario = {
     for (const server of await run.servers({ fsync: "no" }, ["redis"])) {
       const version = (await infoFields(server.port, "server")).get("redis_version")!;
       if (server.product === "redis" && Number.parseInt(version, 10) < 8) continue;
-      finders.push(await openFinder(server, count));
+      finders.push(await openFinder(server, run, count));
     }
     const hits = finders.map(() => 0);
     for (const query of queryVectors()) {
@@ -162,8 +175,7 @@ function hashes(count: number): Fixture {
     fsync: "no",
     async load(server, run) {
       await loadHashes(server, run.scaled(count));
-      // Otherwise, the snapshot that the load makes due would be part of the first round.
-      await save(server.port);
+      await warmUp(server, run, run.scaled(count));
     },
   };
 }
