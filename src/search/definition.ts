@@ -1,6 +1,7 @@
-// What `FT.CREATE` defines. A definition is plain data, which is stored and sent as JSON. Throughout
-// search, a string has one character per byte unless its comment says otherwise.
+// What `FT.CREATE` defines. A definition is plain data, which is stored and sent as JSON.
+// In search, a string has one character per byte unless its comment says otherwise.
 
+/** The keys that an index covers, and its schema. */
 export interface IndexDefinition {
   readonly on: "HASH" | "JSON";
   /** There is at least one. An empty prefix matches every key. */
@@ -25,6 +26,7 @@ interface FieldBase {
   readonly indexesMissing: boolean;
 }
 
+/** A field whose words are indexed with their positions. */
 export interface TextField extends FieldBase {
   readonly type: "TEXT";
   readonly weight: number;
@@ -34,6 +36,7 @@ export interface TextField extends FieldBase {
   readonly hasSuffixTrie: boolean;
 }
 
+/** A field whose values are compared as a whole. */
 export interface TagField extends FieldBase {
   readonly type: "TAG";
   /** One character, or empty if values are not divided. */
@@ -43,16 +46,19 @@ export interface TagField extends FieldBase {
   readonly hasSuffixTrie: boolean;
 }
 
+/** A field that is searched by range. */
 export interface NumericField extends FieldBase {
   readonly type: "NUMERIC";
 }
 
+/** A longitude and a latitude, which are searched by radius. */
 export interface GeoField extends FieldBase {
   readonly type: "GEO";
 }
 
 export type VectorType = "FLOAT32" | "FLOAT64" | "FLOAT16" | "BFLOAT16" | "INT8" | "UINT8";
 
+/** A field that is searched by distance. */
 export interface VectorField extends FieldBase {
   readonly type: "VECTOR";
   readonly vectorType: VectorType;

@@ -67,6 +67,7 @@ export interface VectorProbe {
   readonly alias: string | null;
 }
 
+/** What decides which documents match. */
 export interface Query {
   readonly filter: QueryNode;
   /** If set, only the `k` nearest documents that pass the filter match. */
@@ -90,6 +91,7 @@ export type Order =
 
 export type Scorer = "BM25STD" | "BM25" | "TFIDF" | "DISMAX" | "DOCSCORE";
 
+/** A query, with the order, number and contents of the hits that a shard returns. */
 export interface ShardQuery {
   readonly query: Query;
   readonly order: Order;
@@ -110,6 +112,7 @@ export interface ShardQuery {
   readonly loadsArrays: boolean;
 }
 
+/** A matching document. */
 export interface Hit {
   readonly key: string;
   readonly score: number;
@@ -120,6 +123,7 @@ export interface Hit {
   readonly fields: readonly (readonly [name: string, value: Uint8Array])[];
 }
 
+/** The first hits of one shard, or of all shards after merging. */
 export interface ShardHits {
   /** The number of matches. With `query.nearest`, it is at most `k`. */
   readonly total: number;

@@ -62,6 +62,11 @@ describe.each<{ network: string; make: () => Harness }>([
     await Promise.all([left.transport.close(), right.transport.close()]);
   });
 
+  const digest = (message: MemberMessage): string =>
+    JSON.stringify(message, (_, value: unknown) =>
+      value instanceof Uint8Array ? `${value.length} of ${value[0]}` : value,
+    );
+
   test("delivers forwards, replies, snapshot chunks and heartbeats", async () => {
     const harness = make();
     const [left, right] = await startPair(harness);
@@ -124,10 +129,6 @@ describe.each<{ network: string; make: () => Harness }>([
     ] as const;
     for (const message of sent) expect(left.transport.send(2, message)).toBe(true);
     await harness.until(() => right.messages.length === sent.length);
-    const digest = (message: MemberMessage): string =>
-      JSON.stringify(message, (_, value: unknown) =>
-        value instanceof Uint8Array ? `${value.length} of ${value[0]}` : value,
-      );
     expect(right.messages.map((each) => digest(each.message)).sort()).toEqual(
       sent.map(digest).sort(),
     );

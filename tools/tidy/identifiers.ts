@@ -17,6 +17,7 @@ const NOT_IN_CODE: ReadonlySet<string> = new Set([
   "automaticDeserialization",
   "readYourWrites",
   "local_lock",
+  "start_period",
   "rename_from",
   "SO_REUSEPORT",
 ]);
