@@ -343,7 +343,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   searchIgnoresDirtyKeys: bySearch(1),
   searchReadsLaterDocuments: bySearch(1),
   searchSlotsNotChecked: bySearch(1),
-  searchAnswersWhileBuilding: bySearch(1),
+  searchAnswersWhileBuilding: bySearch(2),
   searchScoresPerShard: { ...bySearch(1), workload: "search equivalence", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
     seed: 1,

@@ -28,7 +28,7 @@ describe("a run", () => {
 
   // Ordinary runs divide their commands among several workloads, and rarely combine all of this.
   test.each([
-    ["search", 101],
+    ["search", 102],
     ["search equivalence", 103],
   ])("with the workload %s is right through splits and failovers", async (workload, seed) => {
     const { findings, faults, failpoints } = await runSeed({
