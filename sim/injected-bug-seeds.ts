@@ -37,6 +37,7 @@ const SERIALIZABLE = "transactions are strictly serializable";
 const EXACTLY_ONCE = "increments are applied exactly once";
 const SESSION_ORDER = "a connection's commands keep their order";
 const SINGLE_NODE = "replies match a single node";
+const COMPLETE_SEARCH = "searches see every acknowledged write";
 const NO_DISK_DATA_LOSS = "the disk engine rejects and loses no data";
 
 /** Frequent faults under a steady workload. */
@@ -66,6 +67,25 @@ function byCost(seed: number, cluster: PlanTuning): BugReproduction {
   const tuning = { ...cluster, faultNames: [], workMsMax: 10_000 };
   const rule = "work grows linearly with a request";
   return { seed, short: true, commands: 5, workload: "large requests", tuning, rule };
+}
+
+/** Returns a run without faults, whose shards split, and whose searches and builds are slow. */
+function bySearch(
+  seed: number,
+  tuning: PlanTuning = {},
+): RunSpec & { rule: typeof COMPLETE_SEARCH } {
+  const cluster = { nodes: 1, replicationFactor: 0, faultNames: [], workMsMax: 2_000 };
+  return {
+    seed,
+    short: true,
+    commands: 40,
+    workload: "search",
+    splits: true,
+    tuning: { ...cluster, clients: 8, thinkMs: 10, ...tuning },
+    knobs: { iterationMs: 3, sync: "always" },
+    limits: { searchRoundKeys: 1, searchStepsMax: 2, searchSliceStepsMax: 2 },
+    rule: COMPLETE_SEARCH,
+  };
 }
 
 /**
@@ -315,6 +335,16 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
   guessedLoopRunsOn: byCost(5, { nodes: 5, replicationFactor: 3 }),
   rollbackRepeatsWrites: byCost(2, { nodes: 1, replicationFactor: 0 }),
+  searchIgnoresLocks: {
+    ...bySearch(2, { nodes: 3, delayMs: { min: 0.05, max: 1 }, diskMs: { min: 2, max: 20 } }),
+    commands: 60,
+    knobs: { iterationMs: 0, sync: "always" },
+  },
+  searchIgnoresDirtyKeys: bySearch(1),
+  searchReadsLaterDocuments: bySearch(1),
+  searchSlotsNotChecked: bySearch(1),
+  searchAnswersWhileBuilding: bySearch(2),
+  searchScoresPerShard: { ...bySearch(1), workload: "search equivalence", rule: SINGLE_NODE },
   standbyAppliesPartsSingly: {
     seed: 1,
     commands: 400,

@@ -47,6 +47,16 @@ export const injectedBugs = {
   commitBeyondMatched: false,
   /** A starting node rejects commands such as SELECT, and later serves their connections. */
   setupRejectedWhileLoading: false,
+  /** A search does not wait for the transactions and migrations that hold locks. */
+  searchIgnoresLocks: false,
+  /** A search accepts the answers of shards, whichever slots they cover. */
+  searchSlotsNotChecked: false,
+  /** A search returns documents as they are when it reads them, and not when it matched them. */
+  searchReadsLaterDocuments: false,
+  /** A search is answered from an index that is still being built. */
+  searchAnswersWhileBuilding: false,
+  /** A leader without a lease answers a search, and no quorum confirms it. */
+  searchOnDeposedLeader: false,
   /** A forwarded write that is resent is applied again. */
   forwardedTwice: false,
   /** The Raft log is compacted when a snapshot starts, instead of when it is durable. */
@@ -55,6 +65,8 @@ export const injectedBugs = {
   snapshotIndexTooLow: false,
   /** A write with an unknown outcome is reported as not applied. */
   uncertainReportedNotApplied: false,
+  /** Each shard scores search results by its own term counts, and not by those of all shards. */
+  searchScoresPerShard: false,
   /** A read overtakes an earlier, already proposed write of the same connection. */
   localReadOutOfOrder: false,
   /** A stale read runs in the shard of its first key, whichever shards own the other keys. */
@@ -224,6 +236,8 @@ export const injectedBugs = {
   repairFromNewerData: false,
   /** Later commands of a session overtake a forwarded read that waits for the disk. */
   diskReadOvertaken: false,
+  /** A search does not wait until the changed keys have been indexed. */
+  searchIgnoresDirtyKeys: false,
   /** A full cache keeps loading values. */
   fullCacheKeepsLoading: false,
   /** A modified hash table leaf is offloaded without being written to disk. */

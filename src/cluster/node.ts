@@ -71,8 +71,10 @@ import { TokenMemoryLimit } from "./resources/token-memory-limit.ts";
 import { ForwardSender } from "./routing/forward-sender.ts";
 import { LeaderQueries } from "./routing/leader-queries.ts";
 import { ShardEndpoints } from "./routing/shard-endpoints.ts";
+import { LeaderSearches } from "./search/leader-searches.ts";
 import { SlotMap } from "./routing/slot-map.ts";
 import { OperationLimit, WriteRejections } from "./routing/write-rejections.ts";
+import { NodeSearch } from "./search/node-search.ts";
 import { ShardLogs } from "./transactions/shard-logs.ts";
 
 /** A database node. `ClusterNode` creates it, and attaches the membership before starting it. */
@@ -124,6 +126,7 @@ export class KvorumNode {
   readonly logSpace: LogSpace;
   readonly capacity: Capacity;
   readonly tokens: TokenMemoryLimit;
+  readonly search: NodeSearch;
   readonly localStatus: LocalStatus;
   readonly transferPacer: TransferPacer;
   readonly walRetention: WalRetention;
@@ -196,8 +199,9 @@ export class KvorumNode {
     environment.disk.mayGrow = (bytes) => logSpace.takeForOtherFile(bytes);
     const capacity = (this.capacity = new Capacity(environment, shards, cache, diskSpace));
     const tokens = (this.tokens = new TokenMemoryLimit(shards));
+    const search = (this.search = new NodeSearch(environment, () => shards.system.memory));
     const localStatus = (this.localStatus = new LocalStatus({
-      nodeId, options, shards, members, cache, diskSpace, logSpace, capacity,
+      nodeId, options, shards, members, cache, diskSpace, logSpace, capacity, search,
     }));
     const heartbeats = (this.heartbeats = new Heartbeats(clock, members.starting, localStatus, {
       send: (fields) => this.peers.sendHeartbeat(fields),
@@ -262,7 +266,7 @@ export class KvorumNode {
         {
           environment, identity, options, counterBase, level, wal, signals, transport, replicas,
           shards, retainedChanges, loader, cache, diskSpace, logSpace, heartbeats, sickness,
-          transferQueue: this.transferQueue,
+          transferQueue: this.transferQueue, search,
           transferPacer, corruption, splits, forwards, remoteShards, inheritedFiles, applyWaiters,
           isStandby: () => this.#server?.isStandby() ?? false,
           isExpirySuspended: () => this.#server?.isExpirySuspended() ?? false,
@@ -324,16 +328,17 @@ export class KvorumNode {
     });
 
     // Operations, and the work that carries out the plan.
+    const searches = new LeaderSearches({ environment, shards, replicas, applyWaiters });
     const transactions = (this.transactions = new Transactions({
       environment, identity, level, replicas, shards, slotMap, keyRelay, logs, migrationSources,
-      logSpace, loadStats, leaderQueries,
+      logSpace, loadStats, leaderQueries, searches,
     }));
     const rejections = new WriteRejections({
-      identity, wal, shards, members, removal, diskSpace, heartbeats,
+      identity, wal, shards, members, removal, diskSpace, heartbeats, search,
     });
     const router = (this.router = new Router({
       environment, level, wal, shards, removal, heartbeats, remoteShards, slotMap, keyRelay,
-      operationLimit, rejections, logs, transactions, loadStats, gathers, logSpace,
+      operationLimit, rejections, logs, transactions, loadStats, gathers, logSpace, searches,
     }));
     this.sessionEnds = new SessionEnds({
       environment, level, replicas, shards, remoteShards, logs,
@@ -531,6 +536,7 @@ export class KvorumNode {
   async close(): Promise<void> {
     this.replicas.stop();
     this.transactions.commands.close();
+    this.router.search.leader.isClosed = true;
     this.changeFeed.close();
     await this.shardSet.close();
     await this.retainedChanges.close();

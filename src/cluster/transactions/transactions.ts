@@ -44,6 +44,7 @@ import type { MigrationSources } from "../rebalance/migration/migration-sources.
 import type { SlotMap } from "../routing/slot-map.ts";
 import type { LoadStats } from "../rebalance/planner/load-stats.ts";
 import type { LeaderQueries } from "../routing/leader-queries.ts";
+import type { LeaderSearches } from "../search/leader-searches.ts";
 import type { LogSpace } from "../resources/log-space.ts";
 
 const RECOVERY_SCAN_MS = 250;
@@ -61,6 +62,7 @@ interface TransactionsDeps {
   readonly migrationSources: MigrationSources;
   readonly loadStats: LoadStats;
   readonly leaderQueries: LeaderQueries;
+  readonly searches: LeaderSearches;
 }
 
 export class Transactions {
@@ -160,8 +162,10 @@ export class Transactions {
     sequence: number,
   ): Promise<void> {
     const [view, args] = [viewOf(bytes), new Args(8)];
-    const coordinator = this.coordinatorOf(replica);
     const id = operationCommandId(view, 0);
+    if (id === CommandId.search)
+      return this.#deps.searches.onRequest(replica, bytes, target, sequence);
+    const coordinator = this.coordinatorOf(replica);
     decodeOperation(bytes, view, 0, args);
     if (coordinator === null) {
       // Leadership was lost, so resubmit the request to be forwarded like any other operation.

@@ -13,7 +13,8 @@ import {
 import type { KvorumNode } from "../../cluster/node.ts";
 import type { Scheduler, Timer } from "../../platform/clock.ts";
 import { waitFailure, type WaitReason, waitTimeoutMs } from "../../replica/outcome.ts";
-import type { CommandEntry } from "./command-entry.ts";
+import type { Args } from "../../resp/args.ts";
+import { type CommandEntry, ONCE_ARGUMENTS } from "./command-entry.ts";
 import type { ClusterLevel } from "./cluster-level.ts";
 import type { SystemData } from "./system-data.ts";
 import type { Session } from "./session.ts";
@@ -77,9 +78,9 @@ export class AccessGate {
   }
 
   /** Returns true if the command may proceed, false if it has to wait, or an error. */
-  check(session: Session, entry: CommandEntry): boolean | string {
+  check(session: Session, entry: CommandEntry, args: Args): boolean | string {
     const { holds, state } = session;
-    const usesScripts = entry.description.group === "scripting" && !UNSTORED.has(entry.name);
+    const usesScripts = needsScripts(entry, args);
     if (!usesScripts && state.user === session.server.users.owner) return true;
     const needsQuorum = needsQuorumFor(session, entry);
     if (needsQuorum && holds.accessError !== null) return holds.accessError;
@@ -201,6 +202,13 @@ export class AccessGate {
   }
 }
 
+/** The definitions of search indexes, which a flush drops, share the version of the scripts. */
+function needsScripts({ description, name, isFlush, isOnce }: CommandEntry, args: Args): boolean {
+  if (isOnce) return args.is(ONCE_ARGUMENTS, "FLUSHALL") || args.is(ONCE_ARGUMENTS, "FLUSHDB");
+  const { group } = description;
+  return isFlush || group === "search" || (group === "scripting" && !UNSTORED.has(name));
+}
+
 function needsQuorumFor({ state }: Session, entry: CommandEntry): boolean {
   if (entry.operation !== null || entry.isOnce || entry.name === "watch") return true;
   const { transaction } = state;
@@ -208,5 +216,6 @@ function needsQuorumFor({ state }: Session, entry: CommandEntry): boolean {
   if (entry.name === "exec") return transaction !== null && (transaction.writes || !isStale);
   // The permissions for queued commands are checked again at EXEC.
   if (transaction !== null) return false;
+  if (entry.description.group === "search") return true;
   return entry.isWrite || (entry.data !== null && !isStale) || CHANGES.has(entry.name);
 }

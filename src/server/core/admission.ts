@@ -45,7 +45,7 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
     return reject(session, entry, args, server.removalError);
   }
   if (server.access?.isClosed === true) {
-    const verdict = server.access.check(session, entry);
+    const verdict = server.access.check(session, entry, args);
     if (verdict === false) return Dispatch.retry;
     if (verdict !== true) return failWaiting(session, entry, args, verdict);
   }
@@ -130,7 +130,8 @@ export function permissionErrorOf(
   return null;
 }
 
-function needsCluster({ data, operation, channels, name }: CommandEntry): boolean {
+function needsCluster({ data, operation, channels, name, description }: CommandEntry): boolean {
+  if (description.group === "search") return true;
   return data !== null || operation !== null || channels !== null || NEED_CLUSTER.has(name);
 }
 

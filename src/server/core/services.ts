@@ -3,6 +3,7 @@ import type { ChannelScope } from "../../cluster/pubsub/channel-relay.ts";
 import type { SpanExporter } from "../../telemetry/span-exporter.ts";
 import type { Random } from "../../platform/random.ts";
 import type { FeedReport, StandbyReport, RedisReplicaReport } from "../report/types.ts";
+import type { Backend } from "./backend.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import type { ScriptCallObserver } from "../../commands/internal/script.ts";
 import type { Args } from "../../resp/args.ts";
@@ -22,9 +23,24 @@ export class Services {
   readonly feed: ChangeFeedService | null = null;
   readonly redisReplicas: RedisReplicaService | null = null;
   readonly standby: StandbyService | null = null;
+  readonly search: SearchService | null = null;
   readonly blockedClients: Pick<FeaturePart, "blockedCount" | "unblockAll"> | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
   readonly pause: { readonly holdsWrites: boolean; end(): void } | null = null;
+}
+
+/** Submits an operation to the backend. */
+export type Submitter = Pick<Backend, "submit">;
+
+/** What other features need from search. */
+export interface SearchService {
+  /** The indexes of the cluster. */
+  readonly all: readonly { readonly name: string }[];
+  /**
+   * Returns what must submit a flush or a transaction with one, so that the indexes are dropped
+   * before its reply. Returns null if there are none.
+   */
+  submitterOf(session: Session, flush: CommandEntry | OpenTransaction): Submitter | null;
 }
 
 /** Delivers Pub/Sub messages to subscribers. */

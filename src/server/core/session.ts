@@ -277,7 +277,9 @@ export class Session implements ConnectionHandler, ReplyTarget {
   submit(entry: CommandEntry, command: DataCommand, args: Args): void {
     const order = this.order;
     const sequence = order.issued++;
-    const { backend } = this.server;
+    const { server } = this;
+    const special = entry.isFlush ? server.services.search?.submitterOf(this, entry) : null;
+    const backend = special ?? server.backend;
     const isLogged = entry.isLogged || logsReads(this);
     if (isLogged) this.state.writtenSlots.note(command, args);
     backend.submit(command, isLogged, this.state.database, args, this, sequence);
@@ -336,7 +338,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
       const usec = (clock.monotonicMs() - startMs) * 1000;
       server.batch.timedUntilMs = 0;
       server.batch.work += Math.ceil(usec);
-      this.recordTime(entry, usec, args);
+      if (!this.holds.deferred || entry.session.recordsOwnTime !== true)
+        this.recordTime(entry, usec, args);
     }
     if (!this.#closed && !this.holds.deferred) this.closeReply(sequence);
     return Dispatch.done;
