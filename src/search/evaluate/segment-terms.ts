@@ -4,7 +4,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SearchError, type Steps } from "../documents.ts";
 import type { SegmentView } from "../index/live-rows.ts";
-import { addRow, countRows, hasRow, type RowSet } from "../index/row-sets.ts";
+import { addAll, addRow, countRows, hasRow, type RowSet } from "../index/row-sets.ts";
 import { STEM, WORD } from "../index/segment.ts";
 import { ascending, type Meter, sorted } from "../index/stepwise.ts";
 import { NO_TERM, OccurrenceReader, type TermTable } from "../index/term-table.ts";
@@ -77,6 +77,12 @@ export class SegmentTerms {
     const { rows, places } = OccurrenceReader;
     const fieldMask = (1 << this.view.segment.fieldBits) - 1;
     for (const term of terms) {
+      // This is usual for the term that marks the rows with a vector.
+      if (fields === null && this.#table.rowsOf(term) === this.view.segment.rowCount) {
+        addAll(found, within);
+        if (this.meter.spend(found.length)) yield;
+        return;
+      }
       yield* this.scan(term, (count) => {
         for (let at = 0; at < count; at++) {
           if (fields !== null && fields[places[at]! & fieldMask] === 0) continue;
