@@ -166,6 +166,12 @@ describe("pipelines", () => {
     expect(run("GROUPBY 0 REDUCE COUNT_DISTINCT 1 t AS x", documents)).toEqual(["x=2"]);
   });
 
+  test("keeps the order of many groups", () => {
+    const documents = Array.from({ length: 10_000 }, (_, at) => ({ t: `v${at % 5_000}` }));
+    const groups = run("GROUPBY 1 @t REDUCE COUNT 0 AS c LIMIT 0 10000", documents);
+    expect(groups).toEqual(documents.slice(0, 5_000).map(({ t }) => `t=${t} c=2`));
+  });
+
   test("sorts stably, keeps ten rows by default, and pauses", () => {
     const documents = Array.from({ length: 5000 }, (_, at) => ({ t: `${(at * 7) % 13}` }));
     const expected = documents

@@ -25,17 +25,37 @@ export interface Reducer {
 
 /** V8 hashes a string of more than 16,383 characters only by its length. */
 const HASHED_LENGTH_MAX = 16_000;
+/** Up to this many distinct values share one map. */
+const FIRST_VALUES = 4_096;
+
+/** Hashes a text to a number below 64. */
+function partOf(text: string): number {
+  let hash = 0;
+  for (let at = 0; at < text.length; at++)
+    hash = Math.imul(hash ^ text.charCodeAt(at), 0x9e37_79b1);
+  return hash >>> 26;
+}
 
 /** Numbers the distinct values from 0, in the order of their first occurrence. */
 class Numbering {
-  readonly #numbers = new Map<Scalar, number>();
+  /** A map cannot pause while it grows, so the values after the first are spread over many. */
+  readonly #first = new Map<Scalar, number>();
+  readonly #later: Map<Scalar, number>[] = [];
+  #count = 0;
   #pieces: Numbering | null = null;
 
   numberOf(value: Scalar): number {
     const key = typeof value === "string" ? this.#keyOf(value) : value;
-    const known = this.#numbers.get(key);
+    const first = this.#first.get(key);
+    if (first !== undefined) return first;
+    const isLate = this.#count >= FIRST_VALUES;
+    const numbers = isLate
+      ? (this.#later[partOf(String(key))] ??= new Map<Scalar, number>())
+      : this.#first;
+    const known = numbers.get(key);
     if (known !== undefined) return known;
-    return this.#numbers.set(key, this.#numbers.size).size - 1;
+    numbers.set(key, this.#count);
+    return this.#count++;
   }
 
   /** A long string is replaced by the numbers of its pieces, after a character that is no byte. */
