@@ -29,3 +29,10 @@ test.each<[string, unknown[]]>([
   tester.run("json.arrtrim", "k", "$.list", "1", "0");
   expect(selected(tester, "$.list")).toEqual([[]]);
 });
+
+test("the work of selecting many values grows only with their number", () => {
+  const tags = Array.from({ length: 5_000 }, (_, at) => `tag${at}`);
+  const tester = new CommandTester();
+  tester.run("json.set", "k", "$", JSON.stringify({ tags }));
+  expect(selected(tester, "$.tags[*]")).toEqual(tags);
+});

@@ -101,6 +101,7 @@ class PathBudget extends JsonBudget {
   #left = limits.searchPathWorkMax;
 
   override spend(elements: number): void {
+    super.spend(elements);
     if ((this.#left -= elements) < 0)
       throw new SearchError("ERR a JSONPath needs too much work for this document");
   }

@@ -53,9 +53,9 @@ export class JsonBudget {
    */
   spend(elements: number): void {
     const context = this.#context;
+    this.#spent += elements;
     if (context === null) return;
     const wasShort = context.work < limits.longWorkElements;
-    this.#spent += elements;
     context.work += elements;
     if (context.work > context.workMax) throw new JsonCommandError(TOO_MUCH_WORK);
     if (wasShort) expectWork(context, context.work);
