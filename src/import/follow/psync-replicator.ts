@@ -301,6 +301,7 @@ export class PsyncReplicator implements SourceReplicator {
         report,
         journal.state,
       );
+      translator.copiesIndexes = true;
       this.#translator = translator;
       report.line.clearWait();
       report.status = () => ({

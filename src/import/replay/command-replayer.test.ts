@@ -1,4 +1,5 @@
-// Tests that a replay stores the scripts of EVAL commands, which a restarted node would forget.
+// Tests that a replay stores the scripts of EVAL commands, which a restarted node would forget, and
+// that it continues after search commands.
 import { afterEach, expect, test, vi } from "vitest";
 import { limits } from "../../base/limits/limits.ts";
 import { CommandBuffer } from "../command-buffer.ts";
@@ -11,7 +12,12 @@ import { CommandReplayer } from "./command-replayer.ts";
 import { CommandTranslator } from "./command-translator.ts";
 import { ImportJournal } from "./import-journal.ts";
 
-afterEach(() => vi.restoreAllMocks());
+const printed: string[] = [];
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  printed.length = 0;
+});
 
 /** Replays the commands of database 0, and returns the requests that Kvorum would receive. */
 async function replay(...commands: string[][]): Promise<string[]> {
@@ -23,7 +29,7 @@ async function replay(...commands: string[][]): Promise<string[]> {
   const report = new ImportReport(new AbortController().signal);
   const journal = new ImportJournal(plan, report);
   const sent: string[] = [];
-  vi.spyOn(report.line, "print").mockReturnValue();
+  vi.spyOn(report.line, "print").mockImplementation((line) => void printed.push(line));
   vi.spyOn(ServerLink.prototype, "send").mockImplementation(async (args) => {
     sent.push(args.join(" ").trim());
     return { kind: "simple", text: "OK" };
@@ -33,6 +39,7 @@ async function replay(...commands: string[][]): Promise<string[]> {
     return [];
   });
   const translator = new CommandTranslator(reader, journal.point, plan, report, journal.state);
+  translator.copiesIndexes = true;
   const replayer = new CommandReplayer(journal, plan, report, ({ error }) => Promise.reject(error));
   for (let batch; (batch = await translator.next()) !== null;) await replayer.apply(batch);
   return sent;
@@ -54,4 +61,20 @@ test("leaves most of the space for scripts to the application", async () => {
   const sources = [1, 2, 3].map((n) => `return ${n}`.padEnd(limits.loadedScriptsBytesMax / 8));
   const sent = await replay(...sources.map((source) => ["EVAL", source, "0"]));
   expect(sent).toEqual([LOAD, "EXEC", "SCRIPT LOAD return 2", "EXEC", "EXEC"]);
+});
+
+test.each([
+  ["FT._CREATEIFNX books SCHEMA title TEXT", "search indexes have changed"],
+  ["_FT._ALTERIFNX books SCHEMA ADD year NUMERIC", "search indexes have changed"],
+  ["FT._DROPINDEXIFX books _FORCEKEEPDOCS", "search indexes have changed"],
+  ["FT.DROP books KEEPDOCS", "search indexes have changed"],
+  ["FT._ALIASADDIFNX library books", "left behind: the effect of FT.ALIASADD"],
+  ["FT.SYNUPDATE books 1 tome volume", "left behind: the effect of FT.SYNUPDATE"],
+  ["FT._DROPINDEXIFX books DD", "not copied: the deletions of FT.DROPINDEX"],
+  ["FT._DROPIFX books", "not copied: the deletions of FT.DROP"],
+  ["FT.SUGADD titles dune 1", "not copied: the data of FT.SUGADD"],
+])("reports %s once, and continues", async (command, line) => {
+  const words = command.split(" ");
+  expect(await replay(words, words, ["SET", "a", "b"])).toContain("EXEC");
+  expect(printed).toEqual([expect.stringContaining(line)]);
 });

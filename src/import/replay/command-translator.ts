@@ -12,6 +12,7 @@ import { UNSUPPORTED_DATABASE, isDatabaseSelected, type TargetPlan } from "../co
 import type { ImportReport } from "../import-report.ts";
 import { ALL_SLOTS, ReplayBatch, type StandaloneStep, type StreamPoint } from "./replay-batch.ts";
 import type { CommandReader } from "./command-reader.ts";
+import { skipSearchCommand } from "./search-commands.ts";
 import { failingStep, longSetStep, scriptingStep } from "./standalone-steps.ts";
 import { type ExpiryFlags, expiryOfSet, isDuplicateXadd, rewrites } from "./rewrites.ts";
 
@@ -43,6 +44,8 @@ export class CommandTranslator {
   writes = 0;
   /** The name of the last such command. */
   lastWrite = "";
+  /** Whether the import ends by creating the search indexes that the source has then. */
+  copiesIndexes = false;
   readonly #reader: CommandReader;
   readonly #plan: TargetPlan;
   readonly #report: ImportReport;
@@ -114,6 +117,8 @@ export class CommandTranslator {
     }
     if (!this.#isImported(this.#database)) return null;
     if (!REMOVALS.has(name)) this.#recordWrite(name);
+    if (known === undefined && skipSearchCommand(name, args, this.#report, this.copiesIndexes))
+      return null;
     if (name === "xadd" && isDuplicateXadd(args)) return null;
     if (name === "set" && args.count > 2 && args.length(2) > defaultLimits.argumentBytesMax) {
       return longSetStep(args, expiryOfSet(args, this.#expiryFlags));
