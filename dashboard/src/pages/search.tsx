@@ -17,6 +17,8 @@ interface Index {
   readonly prefixes: readonly Bytes[];
   readonly fields: readonly { readonly name: Bytes; readonly path: Bytes; readonly type: string }[];
   readonly progress: number;
+  /** Why the build was abandoned. */
+  readonly error?: Bytes;
 }
 
 /** A part of the reply of FT.INFO. */
@@ -138,6 +140,7 @@ function IndexTable({ indexes, infos }: { indexes: readonly Index[]; infos: Info
 }
 
 function Building({ index }: { index: Index }) {
+  if (index.error !== undefined) return <span class="badge down">Build stopped</span>;
   return <span class="badge strong">Building, {progressOf(index)}</span>;
 }
 
@@ -163,7 +166,6 @@ function KeyLink({ name }: { name: Bytes }) {
 function Query({ index, info }: { index: Index; info: IndexInfo | string | undefined }) {
   const query = route.value.parameters.get("query") ?? "";
   const [round, setRound] = useState(0);
-  const [isForced, setForced] = useState(false);
   const [typed, setTyped] = useState(query);
   useEffect(() => setTyped(query), [query]);
   const submit = (event: Event): void => {
@@ -208,18 +210,23 @@ function Query({ index, info }: { index: Index; info: IndexInfo | string | undef
           Search
         </button>
       </form>
-      {isBuilt(index) || isForced ? (
+      {isBuilt(index) ? (
         <Results key={JSON.stringify([round, query, index.fields])} index={index} query={query} />
       ) : (
-        <Empty title={`The index is ${progressOf(index)} built`}>
-          The query runs when the build is complete. If the build does not advance,{" "}
-          <button type="button" class="link" onClick={() => setForced(true)}>
-            run it now
-          </button>{" "}
-          to see why.
-        </Empty>
+        <Unbuilt index={index} />
       )}
     </section>
+  );
+}
+
+function Unbuilt({ index }: { index: Index }) {
+  if (index.error !== undefined) {
+    return <Empty title="The build has stopped">{toDisplayText(index.error)}</Empty>;
+  }
+  return (
+    <Empty title={`The index is ${progressOf(index)} built`}>
+      The query runs when the build is complete.
+    </Empty>
   );
 }
 

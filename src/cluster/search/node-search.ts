@@ -32,6 +32,8 @@ export class NodeSearch {
   readonly #scheduler: Scheduler;
   readonly #memory: NodeMemory;
   #limitBytes = Infinity;
+  /** The value of `buildBytesMax` after the last change of the settings. */
+  #lastBuildBytesMax = Infinity;
   readonly #ids = new WeakMap<IndexDefinition, string>();
   #defined = new Set<string>();
   /** The wanted indexes that are not defined: dropped ones, and those that only a query named. */
@@ -139,11 +141,14 @@ export class NodeSearch {
 
   // ---- memory
 
-  /** Sets `search-maxmemory`, where 0 means no limit. */
+  /** Sets `search-maxmemory`, where 0 means no limit. It must also follow a new `maxmemory`. */
   setLimit(bytes: number): void {
     this.#limitBytes = bytes || Infinity;
     this.addBytes(0, 0);
     this.freeDroppedIfShort();
+    const isRaised = this.buildBytesMax > this.#lastBuildBytesMax;
+    this.#lastBuildBytesMax = this.buildBytesMax;
+    if (isRaised) for (const shard of this.#shards) shard.onLimitRaised();
   }
 
   addBytes(bytes: number, liveBytes: number): void {

@@ -10,6 +10,7 @@ const NEEDS_QUORUM = 1;
 const WANTS_PROGRESS = 2;
 const REPLY_HEADER_BYTES = 3;
 const RANGE_BYTES = 4;
+const FRACTION_BYTES = 8;
 const STATUSES = ["answered", "failed", "retry"] as const;
 
 /** What the gateway asks of one shard. */
@@ -18,7 +19,7 @@ export interface ShardRequest {
   readonly definition: string;
   readonly body: Uint8Array;
   readonly needsQuorum: boolean;
-  /** The answer is the progress of the index's build, as a double, and the body is ignored. */
+  /** The answer is the {@link BuildProgress} of the index, and the body is ignored. */
   readonly wantsProgress: boolean;
   readonly timeLeftMs: number;
 }
@@ -79,6 +80,25 @@ export function readShardReply(bytes: Uint8Array): ShardReply {
   const slotAt = (_: unknown, at: number): number =>
     view.getUint16(REPLY_HEADER_BYTES + at * 2, true);
   return { status, slots: Array.from({ length: ranges * 2 }, slotAt), answer: rest };
+}
+
+/** How much of an index is built, from 0 to 1, and why its build was abandoned, if it was. */
+export interface BuildProgress {
+  readonly fraction: number;
+  readonly error: string | null;
+}
+
+/** Encodes the answer to a request with `wantsProgress`. */
+export function packProgress({ fraction, error }: BuildProgress): Uint8Array {
+  const header = Buffer.alloc(FRACTION_BYTES);
+  header.writeDoubleLE(fraction);
+  return Buffer.concat([header, Buffer.from(error ?? "")]);
+}
+
+/** Decodes {@link packProgress}. */
+export function readProgress(answer: Uint8Array): BuildProgress {
+  const error = Buffer.from(answer.subarray(FRACTION_BYTES)).toString() || null;
+  return { fraction: viewOf(answer).getFloat64(0, true), error };
 }
 
 /** Converts ascending slots to ranges. */

@@ -148,7 +148,29 @@ describe("an index that is being built", () => {
     expect(await search(cluster, 1)).toMatch(/^TRYAGAIN .* index, which is \d+% built in shard 1$/);
     expect(cluster.world.nowMs - sinceMs).toBeGreaterThanOrEqual(20);
     const progress = cluster.nodeOf(1).router.search.progress(HASHES);
-    expect(await cluster.world.settle(progress)).toBeLessThan(1);
+    expect((await cluster.world.settle(progress)).fraction).toBeLessThan(1);
+  });
+
+  test("reports why it was abandoned, and starts again when the limit is raised", async () => {
+    const cluster = await unsharded(3);
+    await fill(cluster);
+    // A build that ends within one turn is never abandoned.
+    changeLimits({ searchStepsMax: 1, searchRoundKeys: 1 });
+    const nodes = MACHINES.map((number) => cluster.nodeOf(number));
+    for (const node of nodes) {
+      overrideFeatures(node.level, { search: true });
+      node.search.setLimit(1);
+      node.search.setDefinitions([HASHES]);
+    }
+    const progress = () =>
+      cluster.world.settle(Promise.all(nodes.map(({ router }) => router.search.progress(HASHES))));
+    await cluster.world.advance(1000);
+    const error = expect.stringMatching(/^OOM .*search-maxmemory/u) as string;
+    expect(await progress()).toEqual(nodes.map(() => ({ fraction: 0, error })));
+    for (const node of nodes) node.search.setLimit(0);
+    await cluster.world.advance(1000);
+    expect(nodes.map(({ system }) => system.indexes.progress(HASHES))).toEqual([1, 1, 1]);
+    expect(await progress()).toEqual(nodes.map(() => ({ fraction: 1, error: null })));
   });
 });
 

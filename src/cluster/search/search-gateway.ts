@@ -1,6 +1,5 @@
 // Sends a client's query to the leader of every shard, and repeats it until the answers cover each
 // hash slot exactly once. See docs/internals/search.md.
-import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { UPGRADE_REQUIRED } from "../../base/features.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
@@ -17,7 +16,12 @@ import { bulkOf, type LogPort } from "../transactions/log-port.ts";
 import type { MigrationPauses } from "../transactions/migration-pauses.ts";
 import type { LeaderSearches } from "./leader-searches.ts";
 import { coversEachSlotOnce, readShardReply, RETRY, searchArguments } from "./search-format.ts";
-import type { ShardReply, ShardRequest } from "./search-format.ts";
+import {
+  type BuildProgress,
+  readProgress,
+  type ShardReply,
+  type ShardRequest,
+} from "./search-format.ts";
 
 /** The pause before a request is repeated. It doubles each time, up to the maximum. */
 const RETRY_MS_MIN = 2;
@@ -84,15 +88,18 @@ export class SearchGateway {
   }
 
   /**
-   * Returns how much of an index the leaders have built, from 0 to 1. It waits for no build.
+   * Returns how much of an index the leaders have built. It waits for no build.
    *
    * @throws SearchError if a shard has no leader.
    */
-  async progress(definition: IndexDefinition): Promise<number> {
+  async progress(definition: IndexDefinition): Promise<BuildProgress> {
     const options = { needsQuorum: false, isGone: () => false };
     const replies = await this.#run(definition, NO_BYTES, options, true);
-    const sum = replies.reduce((all, { answer }) => all + viewOf(answer).getFloat64(0, true), 0);
-    return sum / replies.length;
+    const all = replies.map(({ answer }) => readProgress(answer));
+    return {
+      fraction: all.reduce((sum, { fraction }) => sum + fraction, 0) / all.length,
+      error: all.find(({ error }) => error !== null)?.error ?? null,
+    };
   }
 
   get #nowMs(): number {

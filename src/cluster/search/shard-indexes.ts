@@ -99,11 +99,7 @@ export class ShardIndexes implements ChangeObserver {
     }
     const { clock } = this.#search;
     const startMs = clock.monotonicMs();
-    const { retryAtMs = Infinity, retryBytesPerKey = Infinity } = this.#abandoned.get(id) ?? {};
-    if (startMs > retryAtMs || this.#freeBytesPerKey > retryBytesPerKey) {
-      this.#abandoned.delete(id);
-      this.update();
-    } else this.#follow();
+    this.#retryIfDue(id, startMs);
     const indexer = this.#byId.get(id);
     if (indexer === undefined) return notExecuted(this.#abandoned.get(id)?.error ?? TOO_LARGE);
     indexer.setTime(nowMs);
@@ -141,6 +137,21 @@ export class ShardIndexes implements ChangeObserver {
     const id = this.#search.use(definition);
     this.#follow();
     return this.#byId.get(id)?.progress ?? 0;
+  }
+
+  /** Returns why an index was abandoned, or null. Like a query, it may start another build. */
+  failure(definition: IndexDefinition): string | null {
+    const id = this.#search.use(definition);
+    this.#retryIfDue(id, this.#search.clock.monotonicMs());
+    return this.#abandoned.get(id)?.error ?? null;
+  }
+
+  #retryIfDue(id: string, nowMs: number): void {
+    const { retryAtMs = Infinity, retryBytesPerKey = Infinity } = this.#abandoned.get(id) ?? {};
+    if (nowMs > retryAtMs || this.#freeBytesPerKey > retryBytesPerKey) {
+      this.#abandoned.delete(id);
+      this.update();
+    } else this.#follow();
   }
 
   /** The number of indexes that cannot answer until a scan has ended. */
@@ -224,6 +235,13 @@ export class ShardIndexes implements ChangeObserver {
   onDropped(id: string): void {
     const abandoned = this.#abandoned.get(id);
     if (abandoned !== undefined) abandoned.retryAtMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Starts the abandoned builds again. No query would do that on a follower. */
+  onLimitRaised(): void {
+    if (this.#abandoned.size === 0) return;
+    this.#abandoned.clear();
+    this.update();
   }
 
   close(): void {

@@ -17,8 +17,8 @@ import { isTxnLock } from "../../storage/ownership.ts";
 import type { Shard } from "../shard.ts";
 import type { LeaderSearches } from "./leader-searches.ts";
 import { DocumentsLost, PinnedDocuments, TOO_LARGE } from "./pinned-documents.ts";
-import { rangesOf, RETRY, type ShardReply, type ShardRequest } from "./search-format.ts";
-import type { SlotRanges } from "./search-format.ts";
+import { packProgress, rangesOf, RETRY } from "./search-format.ts";
+import type { ShardReply, ShardRequest, SlotRanges } from "./search-format.ts";
 
 /** No event reports that a client has left or that the leader has changed, so waits also poll. */
 const POLL_MS = 50;
@@ -147,8 +147,8 @@ export class ShardSearch {
     const [shard, definition] = [this.#shard, this.#definition];
     const { keyspace } = this.#state;
     if (this.#request.wantsProgress) {
-      const answer = Buffer.alloc(8);
-      answer.writeDoubleLE(shard.indexes.progress(definition));
+      const error = shard.indexes.failure(definition);
+      const answer = packProgress({ fraction: shard.indexes.progress(definition), error });
       return { status: "answered", slots: [], answer };
     }
     const locks = injectedBugs.searchIgnoresLocks ? [] : locksOf(keyspace);

@@ -139,16 +139,20 @@ function list(session: Session, args: Args, reply: ReplyWriter): void {
 
 async function listProgress(session: Session, args: Args): Promise<LateReply> {
   const { search } = session.server.backend;
-  const describe = async ({ name, aliases, definition }: NamedIndex): Promise<Value> => ({
-    name,
-    aliases,
-    on: definition.on,
-    prefixes: definition.prefixes,
-    fields: definition.fields.map(({ name: own, path, type }) => ({ name: own, path, type })),
-    progress: new Double(await search.progress(definition)),
-    attributes: definition.fields.map((field) => attributeOf(field, definition, session.protocol)),
-    ...(definition.stopWords !== null && { stopwords: definition.stopWords }),
-  });
+  const describe = async ({ name, aliases, definition }: NamedIndex): Promise<Value> => {
+    const { fraction, error } = await search.progress(definition);
+    return {
+      name,
+      aliases,
+      on: definition.on,
+      prefixes: definition.prefixes,
+      fields: definition.fields.map(({ name: own, path, type }) => ({ name: own, path, type })),
+      progress: new Double(fraction),
+      ...(error !== null && { error }),
+      attributes: definition.fields.map((each) => attributeOf(each, definition, session.protocol)),
+      ...(definition.stopWords !== null && { stopwords: definition.stopWords }),
+    };
+  };
   const value = await Promise.all(visibleIndexes(session, args).map(describe));
   return (reply) => write(value, reply);
 }
@@ -205,7 +209,7 @@ export const infoCommands: readonly SessionCommand[] = [
     {
       ...LISTS,
       name: "kv.indexes",
-      summary: "Lists the indexes with their fields and their build progress, from 0 to 1.",
+      summary: "Lists the indexes with their fields, build progress from 0 to 1, and any error.",
       since: "0.6.0",
       run: searchCommand(listProgress),
     },
