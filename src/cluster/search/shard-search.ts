@@ -221,8 +221,11 @@ export class ShardSearch {
           this.wake();
         });
       }
-      const percent = (): number => Math.floor(indexes.progress(this.#definition) * 100);
-      yield this.#wait(() => `the index, which is ${percent()}% built in shard ${this.#shard.id}`);
+      yield this.#wait(() => {
+        const percent = Math.floor(indexes.progress(this.#definition) * 100);
+        const state = percent < 100 ? `${percent}% built` : "catching up with recent writes";
+        return `the index, which is ${state} in shard ${this.#shard.id}`;
+      });
     }
   }
 

@@ -189,7 +189,8 @@ function readVectorOptions(
     const missing = vectorType ? (dimensions ? "DISTANCE_METRIC" : "DIM") : "TYPE";
     throw new SearchError(
       `Missing mandatory parameter: cannot create ${algorithm} index ` +
-        `without specifying ${missing} argument`,
+        `without specifying ${missing} argument. The number after ${algorithm} counts both ` +
+        "names and values",
     );
   }
   if (dimensions > limits.searchDimensionsMax) {

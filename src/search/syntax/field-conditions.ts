@@ -14,6 +14,8 @@ const METERS = new Map([
   ["MI", 1609.34],
   ["FT", 0.3048],
 ]);
+const TAG_PARTS = new Set<Token["kind"]>(["word", "quoted", "parameter", "end"]);
+const ESCAPE = "In a tag, put a backslash before punctuation";
 const LATITUDE_MAX = 85.05112878;
 /** These trade accuracy for speed in Redis. They have no effect, because search is exact. */
 const VECTOR_TUNING = new Set([
@@ -48,6 +50,7 @@ export function readTags(tokens: QueryTokens, field: number, definition?: TagFie
     tokens.countTerm();
     // Several words are one tag, with single spaces between them.
     while (first.match === "exact" && tokens.peek().kind !== "|" && tokens.peek().kind !== "}") {
+      if (!TAG_PARTS.has(tokens.peek().kind)) throw syntaxError(tokens.peek(), undefined, ESCAPE);
       text += ` ${tokens.value()}`;
     }
     if (text === "" && first.match === "exact" && definition?.indexesEmpty === false) {
@@ -107,7 +110,7 @@ export function geoNode(
   const factor = METERS.get(keywordOf(unit));
   if (factor === undefined) throw new SearchError("Invalid GeoFilter unit");
   if (Math.abs(longitude) > 180 || Math.abs(latitude) > LATITUDE_MAX) {
-    throw new SearchError("Invalid GeoFilter lat/lon");
+    throw new SearchError("Invalid GeoFilter lat/lon. The longitude comes first");
   }
   if (radius <= 0) throw new SearchError("Invalid GeoFilter radius");
   return { kind: "geo", field, longitude, latitude, meters: radius * factor };
@@ -123,7 +126,8 @@ export function readVector(tokens: QueryTokens, field: VectorField): Float64Arra
   const problem =
     size === bytes.length
       ? "query vector contains an invalid number"
-      : `query vector blob size (${bytes.length}) does not match index's expected size (${size}).`;
+      : `query vector blob size (${bytes.length}) does not match index's expected size (${size}). ` +
+        `Pass the little-endian bytes of ${field.dimensions} ${field.vectorType} numbers`;
   throw new SearchError(`Error parsing vector similarity query: ${problem}`);
 }
 

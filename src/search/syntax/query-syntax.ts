@@ -114,7 +114,7 @@ class QueryParser {
 
   #nearest(): Query["nearest"] {
     const tokens = this.#tokens;
-    if (this.#isFirstDialect) throw syntaxError(tokens.peek());
+    if (this.#isFirstDialect) throw syntaxError(tokens.peek(), undefined, "KNN needs DIALECT 2");
     tokens.expect("[");
     if (!tokens.acceptKeyword("knn")) throw syntaxError(tokens.peek());
     const k = readNeighborCount(tokens);

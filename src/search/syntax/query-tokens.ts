@@ -218,6 +218,7 @@ export function isPlainWord(token: Token): boolean {
 }
 
 /** Returns an error in Redis's words. Redis OM recognizes its start. */
-export function syntaxError(token: Token, problem = "Syntax error"): SearchError {
-  return new SearchError(`${problem} at offset ${token.offset} near ${shown(token.text)}`);
+export function syntaxError(token: Token, problem = "Syntax error", advice = ""): SearchError {
+  const message = `${problem} at offset ${token.offset} near ${shown(token.text)}`;
+  return new SearchError(advice === "" ? message : `${message}. ${advice}`);
 }

@@ -165,6 +165,15 @@ describe("queries", () => {
     expect(() => parse('(@t:"the x")', 1)).toThrow("Syntax error at offset 5 near the");
   });
 
+  test("explains common mistakes", () => {
+    expect(() => parse("*=>[KNN 1 @v $blob]", 1)).toThrow("near [. KNN needs DIALECT 2");
+    expect(() => parse("@g:{t-shirt}")).toThrow("near -. In a tag, put a backslash");
+    expect(() => parse("@p:[35 139 1 km]")).toThrow("The longitude comes first");
+    expect(() => parse("*=>[KNN 1 @v $odd]")).toThrow("bytes of 2 FLOAT32 numbers");
+    expect(() => define("PREFIX book: SCHEMA t TEXT")).toThrow("number of arguments comes first");
+    expect(() => define(SCHEMA.replace("FLAT 6", "FLAT 4"))).toThrow("both names and values");
+  });
+
   test.each([
     ["x (y", "Syntax error at offset 3 near y"],
     ['x "y', "Syntax error"],

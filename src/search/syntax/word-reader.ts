@@ -107,6 +107,9 @@ export class WordReader {
 
   /** Reads a count, and as many words. */
   list(option: string): string[] {
+    if (!this.isDone && Number.isNaN(numberOf(this.#words[this.#at]!))) {
+      throw badArguments(option, `${NOT_CONVERTIBLE}. The number of arguments comes first`);
+    }
     const count = this.integer(option);
     if (count > this.#words.length - this.#at) {
       throw badArguments(option, "Expected an argument, but none provided");
