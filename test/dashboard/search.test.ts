@@ -69,4 +69,20 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the Search page", ()
     await page.goto(`${url}/#/search?index=users`);
     await page.getByRole("cell", { name: "red, blue" }).waitFor();
   });
+
+  test("shows why a build has stopped, until the limit is raised", async () => {
+    await db.command("FLUSHALL");
+    await Promise.all(
+      Array.from({ length: 3000 }, (_, at) => db.command("HSET", `note:${at}`, "text", `w${at}`)),
+    );
+    await db.command("CONFIG", "SET", "search-maxmemory", "20kb");
+    await db.command("FT.CREATE", "notes", "PREFIX", 1, "note:", "SCHEMA", "text", "TEXT");
+    const { page } = await openTab(browser, `${url}/#/search`);
+    await page.getByRole("cell", { name: "Build stopped" }).waitFor();
+    expect(await page.getByRole("region", { name: "Query" }).innerText()).toContain(
+      "raise 'search-maxmemory'",
+    );
+    await db.command("CONFIG", "SET", "search-maxmemory", "0");
+    await page.getByText("1 to 20 of 3,000 documents").waitFor();
+  });
 });
