@@ -126,8 +126,8 @@ export function readVector(tokens: QueryTokens, field: VectorField): Float64Arra
   const problem =
     size === bytes.length
       ? "query vector contains an invalid number"
-      : `query vector blob size (${bytes.length}) does not match index's expected size (${size}). ` +
-        `Pass the little-endian bytes of ${field.dimensions} ${field.vectorType} numbers`;
+      : `query vector blob size (${bytes.length}) does not match index's expected size ` +
+        `(${size}). Pass the little-endian bytes of ${field.dimensions} ${field.vectorType} numbers`;
   throw new SearchError(`Error parsing vector similarity query: ${problem}`);
 }
 
