@@ -127,7 +127,7 @@ export function readVector(tokens: QueryTokens, field: VectorField): Float64Arra
     size === bytes.length
       ? "query vector contains an invalid number"
       : `query vector blob size (${bytes.length}) does not match index's expected size ` +
-        `(${size}). Pass the little-endian bytes of ${field.dimensions} ${field.vectorType} numbers`;
+        `(${size}). Pass the bytes of ${field.dimensions} ${field.vectorType} numbers`;
   throw new SearchError(`Error parsing vector similarity query: ${problem}`);
 }
 
