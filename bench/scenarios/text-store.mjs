@@ -6,6 +6,7 @@ import { setTimeout } from "node:timers/promises";
 
 const [library, directory, file] = process.argv.slice(2);
 const BATCH = 1_000;
+const TRIES_MAX = 30;
 
 async function openEngine() {
   if (library === "MiniSearch") {
@@ -53,6 +54,16 @@ async function load(engine) {
 const engine = await openEngine();
 const emptyBytes = await usedBytes();
 const queries = await load(engine);
+
+// Kvorum indexes after the writes, which can take longer than one query may wait.
+for (let tries = 1; ; tries++) {
+  try {
+    await engine.search(queries[0]);
+    break;
+  } catch (error) {
+    if (error.code !== "TRYAGAIN" || tries === TRIES_MAX) throw error;
+  }
+}
 
 /** Runs every query, and repeats that until the time is over. */
 async function takeTurn(ms) {
