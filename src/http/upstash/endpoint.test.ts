@@ -236,7 +236,8 @@ describe("access", () => {
     await send("/set/k/v", undefined, admin);
     expect(await send("/get/k", undefined, ann)).toBe('200 {"result":"v"}');
     const commands = `set/k/w keys/* scan/0 scan/0/withtype randomkey kv.changes/copy psubscribe/*
-      kv.follow/part/0/k/0 eval_ro/return/0 cluster/getkeysinslot/0/1 hotkeys/get slowlog/get`;
+      kv.follow/part/0/k/0 eval_ro/return/0 cluster/getkeysinslot/0/1 hotkeys/get slowlog/get
+      ft.search/index/* ft.aggregate/index/* kv.indexes`;
     for (const path of commands.split(/\s+/))
       expect(`${path} ${await send(`/${path}`, undefined, ann)}`).toMatch(/ 403 {"error":"NOPERM /);
     const routes = `keys changes changes?copy=yes memory hotkeys slowlog clients state events
@@ -254,6 +255,7 @@ describe("access", () => {
     const infos = await send("", JSON.stringify(["COMMAND", "INFO", ...result]), admin);
     const keyless = (JSON.parse(infos.slice(4)).result as [string, ...unknown[][]][])
       .filter((info) => info[8]!.length === 0)
+      .filter((info) => !info[6]!.some((category) => rules.includes(` -${String(category)}`)))
       .map(([name]) => name.split("|")[0]!)
       .filter((name) => !rules.split(" ").includes(`-${name}`));
     expect(keyless.toSorted()).toEqual(["dbsize", "lolwut"]);
