@@ -24,7 +24,9 @@ export function isKernelCurrent() {
 
 /** Returns the text of the generated module. */
 export async function generateKernel() {
-  const { compileString } = await import("assemblyscript/asc");
+  // A literal name would make the linter load the compiler's types, which change `Array.at`.
+  const compiler = ["assemblyscript", "asc"].join("/");
+  const { compileString } = await import(compiler);
   const { error, stderr, binary } = await compileString(readSource(), OPTIONS);
   if (error) throw new Error(`The vector kernel does not compile:\n${stderr.join("")}`);
   const lines = Buffer.from(binary)
