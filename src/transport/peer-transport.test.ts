@@ -108,8 +108,8 @@ describe.each<{ network: string; make: () => Harness }>([
       isUpdateMissing: false,
       sentinelPort: 26_379,
       defersSyncs: false,
-      isIndexing: false,
       logSpaceBytes: 0,
+      isIndexing: false,
       elections: [],
     } as const;
     const sent = [

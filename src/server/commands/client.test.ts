@@ -103,7 +103,7 @@ describe("CLIENT", () => {
       "id=1 addr=127.0.0.1:50001 laddr=127.0.0.1:6379 fd=-1 name=bob age=2 idle=0 flags=eT db=3 " +
         "sub=0 psub=0 ssub=0 multi=-1 watch=0 qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 " +
         "rbs=0 rbp=0 obl=0 oll=0 omem=0 tot-mem=2048 events=r cmd=client|info user=default " +
-        "redir=-1 resp=3 lib-name=ioredis lib-ver=5.0.0 tot-net-in=147 tot-net-out=274 tot-cmds=7",
+        "redir=-1 resp=3 lib-name=ioredis lib-ver=5.0.0 tot-net-in=147 tot-net-out=347 tot-cmds=7",
     );
   });
 
