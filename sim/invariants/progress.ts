@@ -59,16 +59,18 @@ export class ProgressCheck {
   /**
    * Whether the limit applies. It does not if replication is slow by configuration: with one entry
    * for each round trip, a follower outside the quorum falls behind without bound. A follower
-   * also lags if the leader reads entries back from the smallest log files on the slowest disk.
+   * also lags if the leader reads entries back from the smallest log files, either on the slowest
+   * disk, or one by one between long entries that span dozens of files.
    */
   get #isBounded(): boolean {
     const { bytesPerMs, diskMs, hasCatchUpPhase, knobs, workloads } = this.#plan;
     const sendsSingleEntries =
       knobs.entryBytesPerMessageMax === 1 || workloads.includes("long write");
+    const readsSlowDisk = knobs.cachedLogBytes === SMALL_CACHE_BYTES && diskMs.max >= SLOW_DISK_MS;
+    const readsLongEntries =
+      knobs.entryBytesPerMessageMax === 1 && workloads.includes("long write");
     const readsLogSlowly =
-      knobs.cachedLogBytes === SMALL_CACHE_BYTES &&
-      diskMs.max >= SLOW_DISK_MS &&
-      knobs.segmentBytes <= SMALL_SEGMENT_BYTES;
+      (readsSlowDisk || readsLongEntries) && knobs.segmentBytes <= SMALL_SEGMENT_BYTES;
     const isStopAndWait = sendsSingleEntries && knobs.inflightMessagesMax === 1;
     return bytesPerMs === null && !hasCatchUpPhase && !isStopAndWait && !readsLogSlowly;
   }
