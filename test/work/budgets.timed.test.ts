@@ -24,6 +24,7 @@ const COLUMNS = [
 const BUDGETS = {
   GET: [145, 134, 2_200, 1, 1, 1, 0],
   SET: [693, 496, 13_000, 1, 2, 1, 0],
+  HSET: [737, 530, 13_000, 1, 2, 1, 0],
   EVALSHA: [1_360, 750, 20_500, 1, 2, 1, 0],
   "SET, leader": [1_140, 586, 21_500, 3.1, 4.1, 2.3, 2],
   "SET, follower": [475, 305, 12_000, 1.1, 2.1, 1.2, 1],
@@ -76,7 +77,7 @@ async function start(nodes: number): Promise<[ProcessCluster["nodes"], RespConne
   return [[leader, ...cluster.others(leader)].map((index) => cluster.nodes[index]!), client];
 }
 
-function sender(client: RespConnection, reply: string, ...words: string[]): () => Promise<void> {
+function sender(client: RespConnection, reply: unknown, ...words: string[]): () => Promise<void> {
   return async () => expect(await client.request(...words)).toBe(reply);
 }
 
@@ -116,6 +117,13 @@ describe.skipIf(!existsSync("/proc/self/io"))("the work for a lone command", () 
     const [nodes, client] = await start(1);
     const [work] = await measureWork(nodes, sender(client, "OK", "SET", "key", VALUE));
     expect(faultsOf("SET", work!)).toEqual([]);
+  });
+
+  test("HSET", async () => {
+    const [nodes, client] = await start(1);
+    await client.request("HSET", "hash", "field", VALUE);
+    const [work] = await measureWork(nodes, sender(client, 0, "HSET", "hash", "field", VALUE));
+    expect(faultsOf("HSET", work!)).toEqual([]);
   });
 
   test("EVALSHA", async () => {
