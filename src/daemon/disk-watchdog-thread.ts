@@ -58,7 +58,9 @@ async function exitIfReplaced(count: number): Promise<void> {
   const running = await Promise.all(peers.map(isRunning));
   const isReplaced = running.filter(Boolean).length > (running.length + 1) / 2;
   replacedChecks = isReplaced ? replacedChecks + 1 : 0;
-  if (replacedChecks < checksMin) return;
+  // The first check does not count, because it may have waited for a peer's disk for most of its
+  // interval.
+  if (replacedChecks <= checksMin) return;
   if (Atomics.compareExchange(counter, 0, count, ENDING) !== count) return;
   log("disk stalled for too long: the node is exiting");
   closer?.kill();
@@ -98,7 +100,7 @@ setInterval(() => {
     return;
   }
   if (stalledMs < stallMs + CHECK_MS) log("disk stalled");
-  if (stalledMs + (checksMin - 1) * CHECK_MS >= diskStallExitMs) void exitIfReplaced(count);
+  if (stalledMs + checksMin * CHECK_MS >= diskStallExitMs) void exitIfReplaced(count);
   try {
     if (stalledMs >= replyMs && closer === undefined) closeConnections(count);
   } catch (error) {
