@@ -217,6 +217,55 @@ test("DD is uncertain if it has deleted documents and cannot drop the index", as
   expect(await send(drop, "DBSIZE", drop)).toEqual([uncertain, "0", refusal.message]);
 });
 
+test.each([
+  ["HASH", "year", "HSET b:3 year 1"],
+  ["JSON", "$.year", 'JSON.SET b:3 $ {"year":1}'],
+])("DD keeps a %s document's key that has received another type", async (on, path, write) => {
+  const { site, send } = await start(3, 3);
+  await send(`FT.CREATE years ON ${on} PREFIX 1 b: SCHEMA ${path} AS year NUMERIC`, write);
+  const query: SearchGateway["queryShards"] = Reflect.get(SearchGateway.prototype, "queryShards");
+  const other = site.client();
+  vi.spyOn(SearchGateway.prototype, "queryShards").mockImplementationOnce(async function (
+    this: SearchGateway,
+    ...args
+  ) {
+    const answers = await query.apply(this, args);
+    await other.call("SET", "b:3", "kept");
+    return answers;
+  });
+  const rest = on === "HASH" ? "1" : "3";
+  expect(await send("FT.DROPINDEX years DD", "GET b:3", "DBSIZE")).toEqual(["OK", "kept", rest]);
+});
+
+test("DD needs only the permission for DEL, and works above maxmemory", async () => {
+  const { site, send } = await start();
+  await send("ACL SETUSER cleaner on nopass +@search +del ~b:*", "CONFIG SET maxmemory 1");
+  expect((await send("SET more 1"))[0]).toMatch(/^OOM/);
+  expect(await pipelineOf(site, site.client("cleaner"))("FT.DROPINDEX books DD")).toEqual(["OK"]);
+  expect(await send("DBSIZE")).toEqual(["0"]);
+});
+
+test("the retry of a flush drops the indexes that its first attempt could not", async () => {
+  const { site, send } = await start(3, 3);
+  const change: SystemData["compareAndSet"] = Reflect.get(SystemData.prototype, "compareAndSet");
+  const spy = vi.spyOn(SystemData.prototype, "compareAndSet");
+  const refusal = new DbError("REFUSED", "TRYAGAIN no leader");
+  spy.mockImplementation(function (this: SystemData, ...args) {
+    const isDrop = Object.values(args[3] ?? {}).includes("");
+    return isDrop ? Promise.reject(refusal) : change.apply(this, args);
+  });
+  const flush = "KV.ONCE t1 FLUSHALL";
+  expect(await send(flush, "DBSIZE")).toEqual([expect.stringMatching(/^UNCERTAIN/), "0"]);
+  spy.mockRestore();
+  await send("FT.CREATE later SCHEMA a TAG", "SET kept 1");
+  const retry = pipelineOf(site, site.clientAt(site.fleet.serving.at(-1)!));
+  expect(await retry(flush, "FT._LIST", "DBSIZE")).toEqual(["OK", ["later"], "1"]);
+
+  vi.spyOn(SystemData.prototype, "compareAndSet").mockRejectedValue(refusal);
+  const replies = await send("KV.ONCE t2 FLUSHALL", "DBSIZE");
+  expect(replies).toEqual([expect.stringMatching(/^TRYAGAIN/), "1"]);
+});
+
 describe("outside of tests, a bug in search stops no node", () => {
   const fail = (): never => {
     throw new TypeError("a bug");

@@ -16,6 +16,8 @@ const PREFIX = "search:";
 /** A counter that each change compares and increments, so that changes are serializable. */
 const VERSION = "search-version";
 const ATTEMPTS_MAX = 64;
+/** An index collects tokens only while flushes fail or are aborted. */
+const FLUSH_TOKENS_MAX = 64;
 
 /** An index as it is stored. Its strings have one character per byte. */
 export interface NamedIndex {
@@ -24,6 +26,8 @@ export interface NamedIndex {
   readonly id: number;
   readonly definition: IndexDefinition;
   readonly aliases: readonly string[];
+  /** The idempotency tokens, in Base64, of the latest flushes that began after its creation. */
+  readonly flushTokens?: readonly string[];
 }
 
 /** The effect of one atomic change. */
@@ -86,7 +90,18 @@ export class IndexCatalog implements FeaturePart, SearchService {
     const known = new Set(this.all.map(({ id }) => id));
     return flushSubmitter(session, flush, {
       tokens: (this.#tokens ??= new TokenLookups(this.#server)),
-      run: () => this.change(() => ({ remove: this.all.filter(({ id }) => known.has(id)) })),
+      mark: (token) =>
+        this.change(() => ({
+          put: this.all.map((index) => {
+            const others = index.flushTokens?.filter((each) => each !== token) ?? [];
+            return { ...index, flushTokens: [...others, token].slice(-FLUSH_TOKENS_MAX) };
+          }),
+        })),
+      run: async (token) => {
+        const isFlushed = ({ id, flushTokens }: NamedIndex): boolean =>
+          token === null ? known.has(id) : flushTokens?.includes(token) === true;
+        await this.change(() => ({ remove: this.all.filter(isFlushed) }));
+      },
     });
   }
 

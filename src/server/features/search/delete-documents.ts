@@ -4,6 +4,7 @@ import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { yieldToLoop } from "../../../platform/clock.ts";
 import { errorCodeOf } from "../../../resp/error-replies.ts";
+import { argsOf } from "../../../resp/args-builder.ts";
 import { SearchError } from "../../../search/documents.ts";
 import { parseSearch } from "../../../search/syntax/search-syntax.ts";
 import type { Session } from "../../core/session.ts";
@@ -25,8 +26,13 @@ export async function deleteDocuments(
   const { server, state, connection } = session;
   const words = ["*", "NOCONTENT", "LIMIT", "0", `${limits.searchRowsMax}`];
   const { shardQuery } = parseSearch(words, index.definition);
-  const user = state.user === server.users.owner ? OWNER : state.user.name;
-  const client = new LocalClient(server, { remote: connection.remote, user, isShared: true });
+  // A key can receive another type after the search. This read then rolls back its deletion.
+  const typeCheck = index.definition.on === "HASH" ? "HLEN" : "JSON.TYPE";
+  const client = new LocalClient(server, {
+    remote: connection.remote,
+    user: OWNER,
+    isShared: true,
+  });
   let hasDeleted = false;
   try {
     for (let isLast = false; !isLast;) {
@@ -34,11 +40,20 @@ export async function deleteDocuments(
       isLast = hits.length === total;
       for (let at = 0; at < hits.length; at += BATCH_KEYS) {
         const keys = hits.slice(at, at + BATCH_KEYS).map(({ key }) => Buffer.from(key, "latin1"));
-        const replies = await client.callAll(keys.map((key) => ["DEL", key]));
-        hasDeleted ||= replies.some(
-          (reply) => reply.kind !== "error" || errorCodeOf(reply.text) === "UNCERTAIN",
+        if (session.isGone()) throw new SearchError("ERR the connection was closed");
+        for (const key of keys) {
+          const denial = server.users.permissionErrorFor(state.user, argsOf(["DEL", key]));
+          if (denial !== null) throw new SearchError(denial);
+        }
+        const replies = await client.callAll(
+          keys.flatMap((key) => [["MULTI", "ATOMIC"], [typeCheck, key], ["DEL", key], ["EXEC"]]),
         );
-        for (const reply of replies) if (reply.kind === "error") throw new SearchError(reply.text);
+        const errors = replies.flatMap((reply) => (reply.kind === "error" ? reply.text : []));
+        hasDeleted ||=
+          replies.some(({ kind }) => kind === "array") ||
+          errors.some((error) => errorCodeOf(error) === "UNCERTAIN");
+        const failure = errors.find((error) => errorCodeOf(error) !== "WRONGTYPE");
+        if (failure !== undefined) throw new SearchError(failure);
         await yieldToLoop(server.scheduler);
       }
     }

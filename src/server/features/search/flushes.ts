@@ -6,7 +6,7 @@ import type { DataCommand } from "../../../commands/command.ts";
 import { CommandId } from "../../../commands/ids.ts";
 import { decodeOperation } from "../../../commands/internal/operation.ts";
 import { unscripted } from "../../../commands/internal/script.ts";
-import type { Failure } from "../../../replica/outcome.ts";
+import { type Failure, notExecuted } from "../../../replica/outcome.ts";
 import type { ReplyTarget } from "../../../replica/reply-target.ts";
 import { Args } from "../../../resp/args.ts";
 import { ReplyReader, type ReplyValue } from "../../../resp/reply-reader.ts";
@@ -19,12 +19,15 @@ import type { TokenLookups } from "./token-lookups.ts";
 
 const NOT_DROPPED =
   "UNCERTAIN the keys are deleted, but the search indexes may still exist. Use FT.DROPINDEX";
+const NOT_MARKED = "TRYAGAIN the search indexes cannot be changed now; nothing was flushed";
 
 /** What a flush needs from the catalog. */
 interface FlushDrop {
   readonly tokens: TokenLookups;
-  /** Drops the indexes that existed before the flush. */
-  run(): Promise<void>;
+  /** Records in the current indexes that the flush with this token began after their creation. */
+  mark(token: string): Promise<void>;
+  /** Drops the indexes that existed before the flush, or before its first attempt with a token. */
+  run(token: string | null): Promise<void>;
 }
 
 /** Returns what submits a flush, or a transaction with one, and then drops the indexes. */
@@ -91,11 +94,11 @@ class FlushRequest extends RawReplyTarget {
     drop: FlushDrop,
   ): Promise<void> {
     const { server } = this.#session;
-    // A retry deletes no keys, so it must not drop an index that was created in the meantime.
     const hasToken = unscripted(command.id) === CommandId.stampedOnce;
-    const isRetry = hasToken && (await drop.tokens.isUsed(args));
-    if (typeof isRetry !== "boolean") {
-      this.failReply(this.#sequence, isRetry);
+    const token = hasToken ? Buffer.from(args.bytesAt(1)).toString("base64") : null;
+    const failure = token === null ? null : await markIndexes(drop, args, token);
+    if (failure !== null) {
+      this.failReply(this.#sequence, failure);
       server.replies.scheduleFlush();
       return;
     }
@@ -104,9 +107,9 @@ class FlushRequest extends RawReplyTarget {
       server.backend.submit(command, true, database, args, this, this.#sequence);
     });
     if (bytes === null) return;
-    if (!isRetry && hasFlushedIndexes(flush, database, replyOf(bytes))) {
+    if (hasFlushedIndexes(flush, database, replyOf(bytes))) {
       try {
-        await drop.run();
+        await drop.run(token);
       } catch (error) {
         if (!(error instanceof DbError)) throw error;
         bytes = Buffer.from(`-${NOT_DROPPED}\r\n`);
@@ -114,6 +117,22 @@ class FlushRequest extends RawReplyTarget {
     }
     this.#target.rawReply(this.#sequence, bytes);
     server.replies.scheduleFlush();
+  }
+}
+
+/**
+ * Marks the indexes unless the token is used. A retry deletes no keys, so it must drop only the
+ * indexes that its first attempt has left, and none that were created in the meantime.
+ */
+async function markIndexes(drop: FlushDrop, once: Args, token: string): Promise<Failure | null> {
+  const isUsed = await drop.tokens.isUsed(once);
+  if (typeof isUsed !== "boolean") return isUsed;
+  try {
+    if (!isUsed) await drop.mark(token);
+    return null;
+  } catch (error) {
+    if (!(error instanceof DbError)) throw error;
+    return notExecuted(NOT_MARKED);
   }
 }
 
