@@ -1,5 +1,5 @@
-// The entry point of `npm test`, `npm run test:full` and `npm run test:release`. It is plain
-// JavaScript because it must install the dependencies before TypeScript can be loaded.
+// The entry point of `npm test` and the other test tiers. It is plain JavaScript because it must
+// install the dependencies before TypeScript can be loaded.
 import { ensureInstalled, isNodeNewEnough } from "./setup.mjs";
 
 if (!isNodeNewEnough() || !(await ensureInstalled())) {

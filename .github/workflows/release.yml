@@ -1,4 +1,5 @@
-# The third test tier, with one job for each part. It publishes nothing; see RELEASING.md.
+# The release tier, with one job for each part. On the schedule, each part repeats for an hour with
+# higher counts. It publishes nothing; see RELEASING.md.
 name: Release tests
 
 on:
@@ -48,9 +49,12 @@ jobs:
       - uses: mamba-org/setup-micromamba@v2
       - run: npm ci
       - run: .ci/install --release
+      - run: npm run test:nightly -- 60 ${{ matrix.part }}
+        if: ${{ github.event_name == 'schedule' }}
       - run: npm run test:release -- ${{ matrix.part }}
+        if: ${{ github.event_name != 'schedule' }}
       - name: Keep the results
-        if: ${{ !cancelled() }}
+        if: ${{ !cancelled() && github.event_name != 'schedule' }}
         uses: actions/upload-artifact@v4
         with:
           name: release-${{ matrix.part }}

@@ -14,7 +14,7 @@ import { runSeed } from "../run/run-seed.ts";
 import { generatePlan } from "../run/plan.ts";
 import { FaultContext } from "./fault-context.ts";
 import { failZone, ZONE_FAILURES } from "./zones.ts";
-import { repeats } from "../../test/support/scale.ts";
+import { moreSeeds } from "../../test/support/scale.ts";
 
 const SHARDS = [1, 2, 3, 4];
 /**
@@ -100,7 +100,7 @@ describe("a cluster of six machines in three zones", () => {
   );
 });
 
-test.each([...repeats(6), 16, 37])("seed %i has no findings with zone failures", async (seed) => {
+test.each([...moreSeeds(6), 16, 37])("seed %i has no findings with zone failures", async (seed) => {
   const { findings, faults } = await runSeed({ seed, commands: 120, fault: "zone" });
   expect(findings).toEqual([]);
   expect(faults.map(({ name }) => name)).toContain("zone");

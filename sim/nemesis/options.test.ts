@@ -7,11 +7,14 @@ function parse(line: string): NonNullable<ReturnType<typeof parseOptions>> {
   return parseOptions(line.split(" "))!;
 }
 
-test.each(Object.entries(PROFILES))("the release runs of %s are valid", (name, profile) => {
-  for (const flags of profile.release) {
-    expect(parse(`--profile ${name} ${flags}`).map((run) => run.profile)).toEqual([profile]);
-  }
-});
+test.each(Object.entries(PROFILES))(
+  "the release and nightly runs of %s are valid",
+  (name, profile) => {
+    for (const flags of [profile.release, ...profile.nightly]) {
+      expect(parse(`--profile ${name} ${flags}`).map((run) => run.profile)).toEqual([profile]);
+    }
+  },
+);
 
 test("options override the defaults of a profile, and the printed flags repeat a run", () => {
   const [, second] = parse("--profile disk --rounds 2 --seed 7 --minutes 0.5");

@@ -52,8 +52,10 @@ export interface Profile {
   readonly supportsWorkers?: boolean;
   /** Returns false, and prints why, if a program that the profile needs is missing. */
   readonly isAvailable?: () => boolean;
-  /** The flags of each run in the release tier. They suit a host with two cores. */
-  readonly release: readonly [string, ...string[]];
+  /** The flags of its run in the release tier. They suit a host with two cores. */
+  readonly release: string;
+  /** The flags of each nightly run. */
+  readonly nightly: readonly string[];
 }
 
 /** Returns the flags for a node's engine. With "mixed", only the second node uses memory. */
@@ -75,7 +77,8 @@ function standard(summary: string, faults: readonly FaultSchedule[]): Profile {
     faults,
     stallMs: 60_000,
     comparesSnapshots: true,
-    release: ["--shards 1", "--shards 4"],
+    release: "--shards 1",
+    nightly: ["--shards 1", "--shards 4"],
   };
 }
 
@@ -90,15 +93,19 @@ const STANDARD_PROFILES: Readonly<Record<string, Profile>> = {
   growth: {
     ...standard("nodes join and leave, under kills", [GROWTH, KILLS]),
     supportsWorkers: true,
+    release: "--shards 4",
   },
-  all: standard("the faults from kill to restart, concurrently", [
-    KILLS,
-    PAUSES,
-    PARTITIONS,
-    CLOCK_FAULTS,
-    CORRUPTION,
-    RESTARTS,
-  ]),
+  all: {
+    ...standard("the faults from kill to restart, concurrently", [
+      KILLS,
+      PAUSES,
+      PARTITIONS,
+      CLOCK_FAULTS,
+      CORRUPTION,
+      RESTARTS,
+    ]),
+    release: "--shards 4",
+  },
 };
 
 const scale: Profile = {
@@ -134,7 +141,8 @@ const scale: Profile = {
   operator: runScalingCycles,
   stallMs: 600_000,
   comparesSnapshots: true,
-  release: ["--minutes 15", "--minutes 3 --engine memory --megabytes 20"],
+  release: "--minutes 1 --megabytes 20",
+  nightly: ["--minutes 15", "--minutes 3 --engine memory --megabytes 20"],
 };
 
 const long: Profile = {
@@ -153,7 +161,8 @@ const long: Profile = {
   resharding: { ...RESHARDING, gapMs: [6_000, 18_000] },
   operator: runOutages,
   stallMs: 300_000,
-  release: ["--minutes 10"],
+  release: "--minutes 2",
+  nightly: ["--minutes 10"],
 };
 
 const disk: Profile = {
@@ -182,7 +191,8 @@ const disk: Profile = {
   ],
   stallMs: 180_000,
   comparesSnapshots: false,
-  release: ["--minutes 5 --megabytes 1500"],
+  release: "--minutes 2 --megabytes 600",
+  nightly: ["--minutes 5 --megabytes 1500"],
 };
 
 const redis: Profile = {
@@ -205,7 +215,8 @@ const redis: Profile = {
   stallMs: 120_000,
   comparesSnapshots: true,
   isAvailable: hasRedis,
-  release: ["--minutes 5"],
+  release: "--minutes 1",
+  nightly: ["--minutes 5"],
 };
 
 const gray: Profile = {

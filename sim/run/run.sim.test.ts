@@ -4,11 +4,11 @@ import { SimRun } from "./run.ts";
 import { NoTranscript } from "./transcript.ts";
 import { planOf, runSeed } from "./run-seed.ts";
 import { injectBug } from "./inject-bug.ts";
-import { repeats } from "../../test/support/scale.ts";
+import { moreSeeds } from "../../test/support/scale.ts";
 
 const COMMANDS = 150;
 
-const SEEDS = [3, 4, ...repeats(1, 2, 5)];
+const SEEDS = [3, 4, ...moreSeeds(1, 2, 5)];
 
 describe("a run", () => {
   test.each(SEEDS)("with seed %i gives the same digest twice", async (seed) => {

@@ -1,7 +1,7 @@
 // Tests that quiescent shards send no Raft messages, keep their leases, and fail over as fast as
 // shards with ordinary heartbeats.
 import { expect, test, vi } from "vitest";
-import { repeats } from "../../test/support/scale.ts";
+import { moreSeeds } from "../../test/support/scale.ts";
 import { internalsOf } from "../replica/testing/internals.ts";
 import { TICK_MS } from "./node-environment.ts";
 import { overrideFeatures } from "./testing/features.ts";
@@ -9,7 +9,7 @@ import { MACHINES, ShardedCluster } from "./testing/sharded-cluster.ts";
 
 const SHARDS = [2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12];
 const PROBE_INTERVAL_MS = 4_000;
-const SEEDS = [1, 2, ...repeats(3, 4, 5, 6, 7, 8)];
+const SEEDS = [1, 2, ...moreSeeds(3, 4, 5, 6, 7, 8)];
 
 /** Returns an idle cluster with a TTL in each shard, and a machine that leads some of them. */
 async function idleCluster(seed: number, isOn = true) {

@@ -32,7 +32,7 @@ import {
   MigrationScenario,
   importSlots,
 } from "./testing/migration-scenario.ts";
-import { repeats } from "../../test/support/scale.ts";
+import { moreSeeds } from "../../test/support/scale.ts";
 
 const REFUSED = ":0\r\n";
 
@@ -287,7 +287,7 @@ describe("state that migrates with the keys", () => {
   });
 });
 
-test.each([1, ...repeats(2, 3, 4)])(
+test.each([1, ...moreSeeds(2, 3, 4)])(
   "two shards that exchange slots hold the same data as a single shard, seed %i",
   (seed) => {
     const play = new MigrationScenario(seed);

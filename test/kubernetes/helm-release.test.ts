@@ -9,7 +9,7 @@ import { type RespClient, withAddress } from "../../src/client/resp-client.ts";
 import { textOf } from "../../src/resp/reply-reader.ts";
 import { deployTool } from "../support/deploy-tools.ts";
 import { Lab, repository } from "../support/lab.ts";
-import { scale } from "../support/scale.ts";
+import { counts } from "../support/scale.ts";
 import { ControlPlane } from "./control-plane.ts";
 import { CHART, DeployPrograms, NAMESPACE } from "./deploy-programs.ts";
 import { writeToEndpoints } from "./endpoint-writer.ts";
@@ -20,7 +20,7 @@ import { PodHost } from "./pod-host.ts";
 const SOON = { timeout: 180_000, interval: 250 };
 /** These writes take several times as long as a hook that does not wait. */
 const WRITES_WHILE_HELD = 25;
-const IS_LONG = scale === "release";
+const IS_LONG = counts.repeats > 0;
 const NAME = "orders-kvorum";
 const API = `/api/v1/namespaces/${NAMESPACE}`;
 const VALUES = {

@@ -10,7 +10,7 @@ import { textOf } from "../../src/resp/reply-reader.ts";
 import { deployTool } from "../support/deploy-tools.ts";
 import { KvorumServer, kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
-import { scale } from "../support/scale.ts";
+import { counts } from "../support/scale.ts";
 import { ControlPlane } from "./control-plane.ts";
 import { CHART, DeployPrograms, NAMESPACE } from "./deploy-programs.ts";
 import { FakeKubelet } from "./fake-kubelet.ts";
@@ -80,7 +80,7 @@ async function takeBackup(): Promise<void> {
   await source.stop();
 }
 
-describe.runIf(scale === "release" && deployTool("kube-apiserver") !== null)("a restore", () => {
+describe.runIf(counts.repeats > 0 && deployTool("kube-apiserver") !== null)("a restore", () => {
   beforeAll(async () => {
     lab = new Lab();
     programs = new DeployPrograms(lab);

@@ -12,7 +12,7 @@ import { deployTool } from "../support/deploy-tools.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import type { Program } from "../support/program.ts";
-import { scale } from "../support/scale.ts";
+import { counts } from "../support/scale.ts";
 import { type ComposeService, DeployPrograms } from "./deploy-programs.ts";
 import { NAMESPACE, WITHOUT_HOST_SETTINGS } from "./deploy-programs.ts";
 import { type Labels, objectOf, type PodSpec, secretOf, type StatefulSetSpec } from "./objects.ts";
@@ -178,7 +178,7 @@ describe.skipIf(deployTool("rclone") === null)("Sentinel and the backup to S3", 
     expect(restored).toEqual([...nodes.keys()]);
   });
 
-  test.runIf(scale === "release")("work as the Compose stack configures them", async () => {
+  test.runIf(counts.repeats > 0)("work as the Compose stack configures them", async () => {
     const password = "of-clients";
     const variables: Labels = {
       ...KEYS,

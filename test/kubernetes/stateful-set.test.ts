@@ -11,10 +11,10 @@ import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
 import { Lab, repository } from "../support/lab.ts";
 import { writeToEndpoints } from "./endpoint-writer.ts";
 import { FakeStatefulSet, type Pod, SECRET } from "./fake-stateful-set.ts";
-import { scale } from "../support/scale.ts";
+import { counts } from "../support/scale.ts";
 
 const SOON = { timeout: 180_000, interval: 250 };
-const IS_LONG = scale === "release";
+const IS_LONG = counts.repeats > 0;
 
 let lab: Lab;
 let set: FakeStatefulSet;

@@ -14,7 +14,7 @@ import { fuzzedCalls } from "./fuzzed-calls.ts";
 import { randomScripts } from "./random-scripts.ts";
 import { FakeScriptHost } from "../../src/lua/testing/fake-script-host.ts";
 import { scriptArgsOf } from "../../src/lua/testing/script-args.ts";
-import { repeats } from "../support/scale.ts";
+import { moreSeeds } from "../support/scale.ts";
 
 const SCRIPTS = [...languageScripts, ...libraryScripts];
 
@@ -81,7 +81,7 @@ describe.skipIf(!isInstalled("redis-server"))("the script engine matches Redis",
     expect(ours).toEqual(theirs);
   });
 
-  test.each([1, ...repeats(2, 3)])("for random and corrupted input, seed %i", async (seed) => {
+  test.each([1, ...moreSeeds(2, 3)])("for random and corrupted input, seed %i", async (seed) => {
     const [ours, theirs] = await runBoth(fuzzedCalls(seed, 2000), 2);
     expect(ours).toEqual(theirs);
   });

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { Lab, repository } from "../support/lab.ts";
-import { scale } from "../support/scale.ts";
+import { counts } from "../support/scale.ts";
 
 const UNPACKED_BYTES_MAX = 15_000_000;
 const lab = new Lab();
@@ -13,7 +13,7 @@ const lab = new Lab();
 afterAll(() => lab.close());
 
 // The other tests of the package install the same files from its archive.
-test.runIf(scale === "release")(
+test.runIf(counts.repeats > 0)(
   "installs from a git URL with --engine-strict",
   { timeout: 600_000 },
   () => {

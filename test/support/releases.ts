@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from "node:fs
 import { join } from "node:path";
 import { buildSync } from "esbuild";
 import { repository } from "./lab.ts";
-import { scale } from "./scale.ts";
+import { counts } from "./scale.ts";
 
 /** One row of releases.json. */
 export interface Release {
@@ -26,7 +26,7 @@ export const RELEASE_TABLE: readonly Release[] = JSON.parse(
 export const RELEASES: readonly string[] = RELEASE_TABLE.map(({ commit }) => commit);
 /** For costly tests: the oldest and the newest release, and in the release tier all of them. */
 export const SAMPLED_RELEASES: readonly string[] =
-  scale === "release" ? RELEASES : [RELEASES[0]!, RELEASES.at(-1)!];
+  counts.repeats > 0 ? RELEASES : [RELEASES[0]!, RELEASES.at(-1)!];
 /** The commits of the releases that have neither shards nor the disk engine. */
 export const FIRST_RELEASES: readonly string[] = RELEASES.filter(
   (commit) => releaseOf(commit).level < SHARDING_LEVEL,

@@ -1,76 +1,79 @@
 // How much work the randomized and repeated tests do. `KVORUM_TEST_SCALE` selects a column of the
 // table below, and `KVORUM_TEST_COUNTS=name=value,...` overrides single rows.
 
-const SCALES = ["quick", "full", "release"] as const;
+const SCALES = ["quick", "full", "release", "nightly"] as const;
 
 /** The amount of work that matches a test tier. */
 export type Scale = (typeof SCALES)[number];
 
-/** A row without `quick` belongs to a test that the quick tier does not run, or runs in full. */
+/** A missing `quick` or `release` means the count of the full tier. */
 interface Row {
   readonly quick?: number;
   readonly full: number;
-  readonly release: number;
+  readonly release?: number;
+  readonly nightly: number;
 }
 
 const TABLE = {
   /** Whether the cases that tests mark with `repeats` run: 1 or 0. */
-  repeats: { full: 0, release: 1 },
+  repeats: { full: 0, release: 1, nightly: 1 },
+  /** Whether the seeds that tests mark with `moreSeeds` run: 1 or 0. */
+  moreSeeds: { full: 0, nightly: 1 },
 
   // Simulated time.
   /** Long and short runs of the simulator. */
-  simulatorSeeds: { quick: 1, full: 5, release: 200 },
-  shortSimulatorSeeds: { quick: 10, full: 100, release: 5_000 },
+  simulatorSeeds: { quick: 1, full: 5, release: 20, nightly: 40 },
+  shortSimulatorSeeds: { quick: 10, full: 100, release: 500, nightly: 1_000 },
   /** Short runs that are repeated in reverse order, and must have the same digests. */
-  replayedSeeds: { quick: 0, full: 20, release: 200 },
-  raftSchedules: { quick: 30, full: 150, release: 5_000 },
-  raftScheduleSteps: { full: 8_000, release: 8_000 },
+  replayedSeeds: { quick: 0, full: 20, nightly: 40 },
+  raftSchedules: { quick: 30, full: 150, nightly: 5_000 },
+  raftScheduleSteps: { full: 8_000, nightly: 8_000 },
   /** Multiplies the seeds of the simulated cluster tests that use `seedsFrom`. */
-  clusterSeedFactor: { full: 1, release: 5 },
-  simulatedPowerCuts: { full: 100, release: 400 },
-  walCrashSeeds: { full: 150, release: 300 },
-  lockWaiters: { full: 200, release: 1_000 },
+  clusterSeedFactor: { full: 1, nightly: 5 },
+  simulatedPowerCuts: { full: 100, nightly: 400 },
+  walCrashSeeds: { full: 150, nightly: 300 },
+  lockWaiters: { full: 200, nightly: 1_000 },
   /** Runs of `npm run sim:upgrade`, each with five simulated minutes of mixed versions. */
-  mixedVersionSeeds: { full: 1, release: 3 },
+  mixedVersionSeeds: { full: 1, nightly: 3 },
 
   // Random input, in process.
   /** Multiplies the number of runs of every property test. */
-  propertyRunFactor: { full: 1, release: 10 },
-  snapshotFormatRounds: { quick: 400, full: 1_000, release: 20_000 },
+  propertyRunFactor: { full: 1, nightly: 10 },
+  snapshotFormatRounds: { quick: 400, full: 1_000, nightly: 20_000 },
   /** The distance in bytes between flipped bits, so a smaller number means more work. */
-  valueBitFlipStride: { full: 17, release: 5 },
-  walBitFlipStride: { full: 631, release: 211 },
-  lockModelCommands: { full: 1_000, release: 10_000 },
-  rateLimitModelCommands: { full: 1_000, release: 10_000 },
-  memberExpiryModelCommands: { full: 600, release: 10_000 },
-  changeFeedEntries: { full: 6_000, release: 9_000 },
-  crossShardRuleRounds: { full: 12, release: 300 },
+  valueBitFlipStride: { full: 17, nightly: 5 },
+  walBitFlipStride: { full: 631, nightly: 211 },
+  lockModelCommands: { full: 1_000, nightly: 10_000 },
+  rateLimitModelCommands: { full: 1_000, nightly: 10_000 },
+  memberExpiryModelCommands: { full: 600, nightly: 10_000 },
+  changeFeedEntries: { full: 6_000, nightly: 9_000 },
+  crossShardRuleRounds: { full: 12, nightly: 300 },
 
   // Comparisons with Redis and Kvrocks.
-  differentialCommands: { full: 10_000, release: 80_000 },
-  differentialStreamCommands: { full: 2_000, release: 10_000 },
-  differentialJsonCommands: { full: 1_500, release: 10_000 },
-  differentialMemberExpiryCommands: { full: 1_000, release: 10_000 },
-  differentialEventCommands: { full: 300, release: 3_000 },
+  differentialCommands: { full: 10_000, nightly: 80_000 },
+  differentialStreamCommands: { full: 2_000, nightly: 10_000 },
+  differentialJsonCommands: { full: 1_500, nightly: 10_000 },
+  differentialMemberExpiryCommands: { full: 1_000, nightly: 10_000 },
+  differentialEventCommands: { full: 300, nightly: 3_000 },
 
   // Real processes.
-  alignedStarts: { full: 15, release: 500 },
+  alignedStarts: { full: 15, nightly: 500 },
   /** The keys that a node loads while clients reconnect to it. */
-  restartKeys: { full: 100_000, release: 1_000_000 },
-  serverKills: { full: 5, release: 50 },
+  restartKeys: { full: 100_000, release: 1_000_000, nightly: 1_000_000 },
+  serverKills: { full: 5, nightly: 50 },
   /** Leader kills under `retryWrites`, each during 1,000 increments. */
-  retriedWriteKills: { full: 2, release: 10 },
-  leaderKills: { full: 3, release: 20 },
-  searchLeaderKills: { full: 2, release: 20 },
-  leaseRounds: { full: 3, release: 6 },
-  realPowerCuts: { full: 5, release: 50 },
-  backupsUnderFaults: { full: 2, release: 6 },
-  slowFeedReaderMib: { full: 64, release: 256 },
-  pipelineRounds: { full: 15, release: 60 },
-  randomHttpRequests: { full: 500, release: 5_000 },
-  largeReplyRounds: { full: 2, release: 4 },
-  /** The backlog of each job queue while its cluster grows. Only the release tier runs this. */
-  queueBacklogMb: { full: 100, release: 100 },
+  retriedWriteKills: { full: 2, nightly: 10 },
+  leaderKills: { full: 3, nightly: 20 },
+  searchLeaderKills: { full: 2, nightly: 20 },
+  leaseRounds: { full: 3, nightly: 6 },
+  realPowerCuts: { full: 5, nightly: 50 },
+  backupsUnderFaults: { full: 2, nightly: 6 },
+  slowFeedReaderMib: { full: 64, nightly: 256 },
+  pipelineRounds: { full: 15, nightly: 60 },
+  randomHttpRequests: { full: 500, nightly: 5_000 },
+  largeReplyRounds: { full: 2, nightly: 4 },
+  /** The backlog of each job queue while its cluster grows. The full tier does not run this. */
+  queueBacklogMb: { full: 100, nightly: 100 },
 } as const;
 
 /** The name of a row of the table. */
@@ -117,26 +120,31 @@ export const scale: Scale = scaleOf(process.env);
 export const counts: Readonly<Record<CountName, number>> = countsOf(process.env);
 
 /**
- * Returns the cases in the release tier, and none in the others. Use it for further seeds, engines,
- * layouts or releases of a scenario that every tier runs at least once.
+ * Returns the cases in the release tier and nightly runs, and none otherwise. Use it for further
+ * engines, layouts or releases of a scenario that every tier runs at least once.
  */
 export function repeats<const Cases extends unknown[]>(...cases: Cases): Cases[number][] {
   return counts.repeats > 0 ? cases : [];
+}
+
+/** Returns the seeds in nightly runs, and none otherwise. */
+export function moreSeeds(...seeds: number[]): number[] {
+  return counts.moreSeeds > 0 ? seeds : [];
 }
 
 const seedOffset = seedOffsetOf(process.env);
 
 /**
  * The seed to use in place of a test's own. It is the same in every run of the quick and full
- * tiers, so that a change fails only for its own faults. The release tier sets a random offset.
+ * tiers, so that a change fails only for its own faults. The others set a random offset.
  */
 export function seedFor(own: number): number {
   return own + seedOffset;
 }
 
-/** Consecutive seeds for a test that runs once for each. Those after `kept` are repeats. */
+/** Consecutive seeds for a test that runs once for each. Those after `kept` run nightly. */
 export function seedsFrom(first: number, count: number, kept: number = count): number[] {
-  const length = (counts.repeats > 0 ? count : kept) * counts.clusterSeedFactor;
+  const length = (counts.moreSeeds > 0 ? count : kept) * counts.clusterSeedFactor;
   return Array.from({ length }, (_, at) => seedFor(first + at));
 }
 

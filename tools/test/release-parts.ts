@@ -1,8 +1,9 @@
 // The parts of the release tier. They are independent, so they can run at different times.
 import { availableParallelism } from "node:os";
-import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
+import { countsOf, scaleOf, seedOffsetOf } from "../../test/support/scale.ts";
 import type { Variables } from "./programs.ts";
 import type { Steps } from "./steps.ts";
+import { testsWithServers } from "./server-tests.ts";
 import {
   checkSources,
   checkUnused,
@@ -21,25 +22,36 @@ export interface ReleasePart {
   readonly run: (steps: Steps) => Promise<unknown>;
 }
 
-/** Returns steps with the counts of the full tier, which also run the repeats that it omits. */
-function atFullScale(steps: Steps): Steps {
-  const overrides = steps.environment["KVORUM_TEST_COUNTS"] ?? "";
-  return steps.with({ KVORUM_TEST_SCALE: "full", KVORUM_TEST_COUNTS: `repeats=1,${overrides}` });
+function isNightly(steps: Steps): boolean {
+  return scaleOf(steps.environment) === "nightly";
 }
 
-/**
- * Returns steps that run every test server in a different configuration. They use the counts and
- * time limits of the full tier, because the documented limits apply to the default configuration.
- */
-function variant(steps: Steps, variables: Variables): Steps {
-  return atFullScale(steps).with({ STRICT_TIMES: "0", ...variables });
+/** Returns steps with the counts of the full tier. Nightly ones also run the repeats. */
+function atFullScale(steps: Steps): Steps {
+  const overrides = steps.environment["KVORUM_TEST_COUNTS"] ?? "";
+  const counts = `repeats=${Number(isNightly(steps))},${overrides}`;
+  return steps.with({ KVORUM_TEST_SCALE: "full", KVORUM_TEST_COUNTS: counts });
 }
 
 /** The suites that use Kvorum as a client would, and must pass in every configuration. */
-const CLIENT_SUITES = ["backup", "clients", "differential", "http", "import", "library", "lua"];
+const CLIENT_SUITES = "backup/ clients/ differential/ http/ import/ library/ lua/";
+const FAULT_SUITES = "durability/ faults/";
 
-function suites(...more: string[]): string[] {
-  return [...CLIENT_SUITES, ...more].map((name) => `test/${name}/`);
+/**
+ * Runs tests with every server in a different configuration. They use the counts and time limits of
+ * the full tier, because the documented limits apply to the default configuration.
+ *
+ * @param release The starts of the paths in test/ on which the configuration has the most effect.
+ * @param nightly The starts of all paths that must pass in it.
+ */
+function testVariant(
+  steps: Steps,
+  variables: Variables,
+  release: string,
+  nightly: string,
+): Promise<void> {
+  const files = testsWithServers((isNightly(steps) ? nightly : release).split(" "));
+  return testProcesses(atFullScale(steps).with({ STRICT_TIMES: "0", ...variables }), files);
 }
 
 async function runFull(steps: Steps): Promise<void> {
@@ -54,17 +66,34 @@ async function runFull(steps: Steps): Promise<void> {
 }
 
 async function runDiskEngine(steps: Steps): Promise<void> {
-  const onDisk = variant(steps, { KVORUM_TEST_ENGINE: "disk" });
-  await onDisk.test("command tests", { args: ["src/commands/"] });
-  await testProcesses(onDisk, suites("durability", "faults"));
+  const onDisk = { KVORUM_TEST_ENGINE: "disk" };
+  await atFullScale(steps)
+    .with(onDisk)
+    .test("command tests", { args: ["src/commands/"] });
+  const release = "backup/backup differential/ durability/ import/import lua/";
+  await testVariant(steps, onDisk, release, `${CLIENT_SUITES} ${FAULT_SUITES}`);
+}
+
+function runFourShards(steps: Steps): Promise<void> {
+  const release = "backup/backup clients/ faults/leader-kill http/ import/import library/ lua/";
+  const nightly = `${CLIENT_SUITES} ${FAULT_SUITES}`;
+  return testVariant(steps, { KVORUM_TEST_SHARDS: "4" }, release, nightly);
+}
+
+function runFiveNodes(steps: Steps): Promise<void> {
+  const release =
+    "clients/blocking clients/ioredis differential/differential differential/key-events " +
+    "http/changes library/locks library/search lua/atomic lua/long-scripts";
+  const variables = { KVORUM_TEST_NODES: "5", KVORUM_TEST_SHARDS: "4" };
+  return testVariant(steps, variables, release, CLIENT_SUITES);
 }
 
 async function runNemesis(steps: Steps): Promise<void> {
   // The profiles import much of the product, which the other parts need not load.
   const { PROFILES } = await import("../../sim/nemesis/profiles.ts");
   let seed = seedOffsetOf(steps.environment);
-  for (const [name, { release }] of Object.entries(PROFILES)) {
-    for (const sizes of release) {
+  for (const [name, { release, nightly }] of Object.entries(PROFILES)) {
+    for (const sizes of isNightly(steps) ? nightly : [release]) {
       const flags = `--profile ${name} ${sizes} --seed ${seed++}`;
       await steps.check(`nemesis ${flags}`, fromSource("sim/nemesis/main.ts", ...flags.split(" ")));
     }
@@ -77,7 +106,6 @@ async function runUpgrade(steps: Steps): Promise<void> {
     const command = fromSource("sim/upgrade/main.ts", "--seed", `${seed}`);
     await steps.check(`mixed versions, seed ${seed}`, command);
   }
-  await steps.test("upgrade tests", { args: ["test/upgrade/"] });
 }
 
 async function runRedisSuite(steps: Steps): Promise<void> {
@@ -92,7 +120,7 @@ async function runRedisSuite(steps: Steps): Promise<void> {
 export const RELEASE_PARTS: readonly ReleasePart[] = [
   {
     name: "full",
-    summary: "all checks and tests, with strict times and high counts",
+    summary: "all checks and tests, with strict times and all repeats",
     run: runFull,
   },
   {
@@ -105,18 +133,8 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
     summary: "the suites on the disk engine, with no cache",
     run: runDiskEngine,
   },
-  {
-    name: "four-shards",
-    summary: "the suites with four shards",
-    run: (steps) =>
-      testProcesses(variant(steps, { KVORUM_TEST_SHARDS: "4" }), suites("durability", "faults")),
-  },
-  {
-    name: "five-nodes",
-    summary: "the client suites with five nodes and four shards",
-    run: (steps) =>
-      testProcesses(variant(steps, { KVORUM_TEST_NODES: "5", KVORUM_TEST_SHARDS: "4" }), suites()),
-  },
+  { name: "four-shards", summary: "the suites with four shards", run: runFourShards },
+  { name: "five-nodes", summary: "the suites with five nodes and four shards", run: runFiveNodes },
   {
     name: "job-queues",
     summary: "job queues in a growing cluster, and other languages; needs .ci/install --release",
@@ -132,7 +150,7 @@ export const RELEASE_PARTS: readonly ReleasePart[] = [
     run: (steps) => steps.test("Wine", { projects: ["release"], args: ["test/runtimes/"] }),
   },
   { name: "nemesis", summary: "every profile of real processes under faults", run: runNemesis },
-  { name: "upgrade", summary: "clusters with mixed versions, simulated and real", run: runUpgrade },
+  { name: "upgrade", summary: "simulated clusters with mixed versions", run: runUpgrade },
   {
     name: "redis-suite",
     summary: "Redis's own tests; needs .ci/install --release",

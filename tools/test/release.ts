@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { randomInt } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { seedOffsetOf } from "../../test/support/scale.ts";
+import { type Scale, scaleOf, seedOffsetOf } from "../../test/support/scale.ts";
 import { root } from "./programs.ts";
 import { RELEASE_PARTS, type ReleasePart } from "./release-parts.ts";
 import { type PartResult, releaseTable, stateOf } from "./release-table.ts";
@@ -38,7 +38,11 @@ export async function releaseTier(args: readonly string[]): Promise<number> {
   const total = { passed: 0, failed: 0, skipped: 0 };
   for (const part of RELEASE_PARTS) {
     if (args.length > 0 && !args.includes(part.name)) continue;
-    const result = await runPart(part);
+    // An interrupted part must not keep the result of an earlier run.
+    rmSync(fileOf(part.name), { force: true });
+    const result = await runPart(part, scaleOf({ KVORUM_TEST_SCALE: "release", ...process.env }));
+    mkdirSync(RESULTS, { recursive: true });
+    writeFileSync(fileOf(part.name), JSON.stringify(result));
     for (const key of ["passed", "failed", "skipped"] as const) total[key] += result[key];
   }
   printTable();
@@ -46,33 +50,36 @@ export async function releaseTier(args: readonly string[]): Promise<number> {
   return total.failed === 0 ? 0 : 1;
 }
 
-async function runPart({ name, run }: ReleasePart): Promise<PartResult> {
+/**
+ * Runs a part with a new seed, unless `KVORUM_TEST_SEED` gives one.
+ *
+ * @param endMs The value of `performance.now()` after which no step starts.
+ */
+export async function runPart(
+  { name, run }: ReleasePart,
+  scale: Scale,
+  endMs?: number,
+): Promise<PartResult> {
   const isSeedGiven = process.env["KVORUM_TEST_SEED"] !== undefined;
   const seed = isSeedGiven ? seedOffsetOf(process.env) : randomInt(SEED_MAX);
-  console.log(
-    `part   ${name}; to repeat it: KVORUM_TEST_SEED=${seed} npm run test:release -- ${name}`,
-  );
-  // An interrupted part must not keep the result of an earlier run.
-  rmSync(fileOf(name), { force: true });
+  const settings = `KVORUM_TEST_SCALE=${scale} KVORUM_TEST_SEED=${seed}`;
+  console.log(`part   ${name}; to repeat it: ${settings} npm run test:release -- ${name}`);
   const commit = currentCommit();
   const startMs = performance.now();
   const tally = new Tally();
   if (await build(new Steps(new Tally(), {}))) {
     const variables = {
-      KVORUM_TEST_SCALE: process.env["KVORUM_TEST_SCALE"] ?? "release",
+      KVORUM_TEST_SCALE: scale,
       KVORUM_TEST_SEED: `${seed}`,
       STRICT_TIMES: "1",
       REQUIRE_PEERS: "1",
       NEWER_NODES: "1",
     };
-    await run(new Steps(tally, variables));
+    await run(new Steps(tally, variables, endMs));
   } else tally.fail("build");
   console.log(tally.summary());
   const seconds = Math.round((performance.now() - startMs) / 1000);
-  const result = { ...tally.totals, commit, seed, seconds };
-  mkdirSync(RESULTS, { recursive: true });
-  writeFileSync(fileOf(name), JSON.stringify(result));
-  return result;
+  return { ...tally.totals, commit, seed, seconds };
 }
 
 /** Prints the table, and returns whether every part has passed on this commit. */

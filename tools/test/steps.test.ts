@@ -2,7 +2,9 @@
 import { expect, test } from "vitest";
 import { countsOf, seedOffsetOf } from "../../test/support/scale.ts";
 import { releaseTable } from "./release-table.ts";
-import { mayRerun } from "./steps.ts";
+import { testsWithServers } from "./server-tests.ts";
+import { mayRerun, Steps } from "./steps.ts";
+import { Tally } from "./tally.ts";
 
 test.each([
   { project: "process", timeouts: [true, true], expected: true },
@@ -52,9 +54,22 @@ test("the release table counts only results of the current commit as passed", ()
   ]);
 });
 
+test("a variant runs only the tests that it affects", () => {
+  const files = testsWithServers(["lua/"]);
+  expect(files).toContain("test/lua/atomic.test.ts");
+  expect(files).not.toContain("test/lua/redis-comparison.test.ts");
+  expect(() => testsWithServers(["lua/renamed"])).toThrow("no test in test/lua/renamed");
+});
+
+test("a step after the end of a nightly run neither runs nor counts", async () => {
+  const tally = new Tally();
+  await new Steps(tally, {}, 0).with({}).check("late", [process.execPath, "--version"]);
+  expect(tally.totals).toMatchObject({ passed: 0, failed: 0 });
+});
+
 test("one setting scales all counts, and single counts can be overridden", () => {
   const seeds = (scale: string) => countsOf({ KVORUM_TEST_SCALE: scale }).simulatorSeeds;
-  expect(["quick", "full", "release"].map(seeds)).toEqual([1, 5, 200]);
+  expect(["quick", "full", "release", "nightly"].map(seeds)).toEqual([1, 5, 20, 40]);
   const counts = countsOf({ KVORUM_TEST_SCALE: "quick", KVORUM_TEST_COUNTS: "serverKills=7" });
   expect(counts).toMatchObject({ serverKills: 7, simulatedPowerCuts: 100 });
 });

@@ -35,10 +35,13 @@ export function mayRerun({ project, failures, isUnfinished }: FileResult): boole
 export class Steps {
   readonly tally: Tally;
   readonly #variables: Variables;
+  readonly #endMs: number;
 
-  constructor(tally: Tally, variables: Variables) {
+  /** @param endMs The value of `performance.now()` after which steps are skipped. */
+  constructor(tally: Tally, variables: Variables, endMs: number = Infinity) {
     this.tally = tally;
     this.#variables = variables;
+    this.#endMs = endMs;
   }
 
   /** The environment of the programs that these steps start. */
@@ -48,7 +51,7 @@ export class Steps {
 
   /** Steps with more variables, whose results go to the same tally. */
   with(variables: Variables): Steps {
-    return new Steps(this.tally, { ...this.#variables, ...variables });
+    return new Steps(this.tally, { ...this.#variables, ...variables }, this.#endMs);
   }
 
   /** Runs a program that must exit with 0, and returns whether it did. */
@@ -115,6 +118,10 @@ export class Steps {
 
   async #timed(name: string, step: () => Promise<boolean>): Promise<boolean> {
     const startMs = performance.now();
+    if (startMs >= this.#endMs) {
+      console.log(`no time for ${name}`);
+      return false;
+    }
     const hasPassed = await step();
     const seconds = Math.round((performance.now() - startMs) / 1000);
     console.log(`${hasPassed ? "ok    " : "FAILED"} ${name} (${seconds} s)`);

@@ -11,7 +11,7 @@ import { loadScripts } from "../../lua/loaded-engine.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { type SimClient, SimCluster } from "../testing/sim-cluster.ts";
 import { ShardLogs } from "./shard-logs.ts";
-import { repeats } from "../../../test/support/scale.ts";
+import { moreSeeds } from "../../../test/support/scale.ts";
 
 const VOTERS = [1, 2, 3];
 const TEN = ["0", "1", "2", "3", "4", "5", "6", "7", "8", "9"];
@@ -137,7 +137,7 @@ test("RANDOMKEY finds the only key while it is being renamed across shards", asy
   expect(found).toEqual(new Set(["$1\r\na\r\n", "$1\r\nb\r\n"]));
 });
 
-test.each([4, ...repeats(5, 6)])(
+test.each([4, ...moreSeeds(5, 6)])(
   "moving elements between shards is atomic while nodes crash, seed %i",
   async (seed) => {
     const cluster = await shardedCluster(seed, 3);

@@ -8,7 +8,7 @@ import { loadScripts } from "../../lua/loaded-engine.ts";
 import type { CrossShardOutcome } from "./txn-gateway.ts";
 import { OperationMix } from "./testing/operation-mix.ts";
 import { TxnHarness } from "./testing/txn-harness.ts";
-import { repeats } from "../../../test/support/scale.ts";
+import { moreSeeds } from "../../../test/support/scale.ts";
 
 function textOf(outcome: CrossShardOutcome): string {
   return "reply" in outcome ? Buffer.from(outcome.reply).toString("latin1") : outcome.outcome;
@@ -124,7 +124,7 @@ describe("cross-shard operations", () => {
     }
   });
 
-  test.each([1, ...repeats(2, 3, 4, 5), 7])(
+  test.each([1, ...moreSeeds(2, 3, 4, 5), 7])(
     "match a single shard under random operations and faults, seed %i",
     async (seed) => {
       // The last two seeds use the legacy protocol.

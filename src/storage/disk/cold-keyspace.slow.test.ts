@@ -12,7 +12,7 @@ import { SnapshotLoader } from "../snapshots/snapshot-loader.ts";
 import { ColdKeyspace, coldKeyspaceFactory, PartialKeyspace } from "../testing/cold-keyspace.ts";
 import { LeafWalk } from "./leaf-walk.ts";
 import { bytesOf, load, push, save, SEEDS } from "../testing/cold-snapshots.ts";
-import { repeats } from "../../../test/support/scale.ts";
+import { moreSeeds } from "../../../test/support/scale.ts";
 
 describeKeyspace("memory engine, values in the value log", coldKeyspaceFactory());
 describeKeyspace("the same, compressed", coldKeyspaceFactory("lz4"));
@@ -231,7 +231,7 @@ test("a later snapshot writes only what has changed", async () => {
   expect(loaded.digest(true)).toBe(keyspace.digest(true));
 });
 
-test.each([1, 2, 6, ...repeats(3, 4, 8)])(
+test.each([1, 2, 6, ...moreSeeds(3, 4, 8)])(
   "a local snapshot has the state at its start despite random changes, seed %i",
   async (seed) => {
     const random = new SimRandom(seed);

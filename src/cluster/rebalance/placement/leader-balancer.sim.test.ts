@@ -12,7 +12,7 @@ import {
 import { SimCluster } from "../../testing/sim-cluster.ts";
 import { chooseIndirectTransfer, chooseLeaderTransfer } from "./leader-balancer.ts";
 import { overrideFeatures } from "../../testing/features.ts";
-import { repeats } from "../../../../test/support/scale.ts";
+import { moreSeeds } from "../../../../test/support/scale.ts";
 import { internalsOf } from "../../../replica/testing/internals.ts";
 
 const MACHINES = [1, 2, 3];
@@ -61,7 +61,7 @@ async function gatherLeaders(cluster: SimCluster, at: number): Promise<void> {
   });
 }
 
-test.each([1, ...repeats(2, 3)])(
+test.each([1, ...moreSeeds(2, 3)])(
   "a node that leads all shards transfers until the counts are equal, seed %i",
   async (seed) => {
     const cluster = await shardedCluster(seed);
