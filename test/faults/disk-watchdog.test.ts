@@ -8,7 +8,7 @@ import { Lab } from "../support/lab.ts";
 const THREAD = new URL("../../dist/daemon/disk-watchdog-thread.js", import.meta.url);
 const CHECKS_MIN = 3;
 
-test("a check that waited for a peer's disk does not shorten the wait for this node's", async () => {
+test("a check that waited for a peer's disk does not make a node exit sooner", async () => {
   const lab = new Lab();
   onTestFinished(() => lab.close());
   const checks: Socket[] = [];
