@@ -14,7 +14,7 @@ const TEXTS = 100_000;
 const QUERIES = 16;
 const WARM_UP_MS = 1_500;
 
-type Reply = Record<"searches" | "matches" | "bytes", number>;
+type Reply = Record<"searches" | "matches" | "firstMs" | "bytes", number>;
 
 async function startEngine(
   { children }: Run,
@@ -53,8 +53,16 @@ export const textSearch: Scenario = {
     const engines = await allFinished([...peers, ...builds]);
     const counts = engines.map(({ matches }) => matches);
     if (new Set(counts).size > 1) throw new Error(`the engines found ${counts.join(", ")} matches`);
-    const samples = await interleave(run, engines);
-    for (const { name, bytes } of engines) samples[name]!["MB with documents"] = [bytes / 1e6];
+    // Orama needs up to a minute for one turn, so only its first run of the queries is measured.
+    const samples = await interleave(
+      run,
+      engines.filter(({ name }) => name !== "Orama"),
+    );
+    for (const { name, firstMs, bytes, driver } of engines) {
+      const figures = { "CPU ms per first query": [firstMs], "MB with documents": [bytes / 1e6] };
+      samples[name] = { ...samples[name], ...figures };
+      await driver.close();
+    }
     return samples;
   },
 };

@@ -76,7 +76,10 @@ async function takeTurn(ms) {
   return { searches, matches };
 }
 
-const { matches } = await takeTurn(0);
+const before = process.cpuUsage();
+const { searches, matches } = await takeTurn(0);
+const { user, system } = process.cpuUsage(before);
+const firstMs = (user + system) / 1000 / searches;
 process.on("message", (ms) => void takeTurn(ms).then((turn) => process.send(turn)));
 process.on("disconnect", () => process.exit());
-process.send({ matches, bytes: (await usedBytes()) - emptyBytes });
+process.send({ matches, firstMs, bytes: (await usedBytes()) - emptyBytes });
