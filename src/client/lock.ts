@@ -1,6 +1,5 @@
 // Distributed locks with automatically renewed leases. Each holder gets a fencing token that is
 // greater than those of all earlier holders.
-import { limits } from "../base/limits/limits.ts";
 import { DbError } from "../base/errors.ts";
 import type { Timer } from "../platform/clock.ts";
 import { warnOfUnknownOptions } from "./known-options.ts";
@@ -22,6 +21,9 @@ import {
 import { commit, randomToken } from "./transaction.ts";
 import { valueOrThrow } from "../resp/values.ts";
 import { runBlocking } from "./blocking-command.ts";
+
+/** The polling interval during an outage, or if the cluster does not support `KV.LOCK`. */
+export const LOCK_POLL_MS = 50;
 
 /** Options of `Database.lock`. */
 export interface LockOptions {
@@ -202,7 +204,7 @@ export async function acquireLock(
         throw new DbError("LOCKED", "another holder has the lock. Retry later, or increase waitMs");
       waiter ??= new LockWaiter(link, key);
       if (waiter.isFirst && hasLockCommands(link)) await waitAtNode(link, request, leftMs, signal);
-      else await waiter.wait(limits.lockPollMs, leftMs, signal);
+      else await waiter.wait(LOCK_POLL_MS, leftMs, signal);
     }
   } finally {
     waiter?.leave();
@@ -228,7 +230,7 @@ async function attempt(
     session.destroy();
     const isTransient = isTransientError(error) || isConnectionLost(error);
     if (!isTransient || link.clock.monotonicMs() >= untilMs) throw withLockKeys(error, request);
-    await link.pause(limits.lockPollMs);
+    await link.pause(LOCK_POLL_MS);
     return "changed";
   }
 }

@@ -23,6 +23,10 @@ import {
   type Word,
 } from "../resp/values.ts";
 
+/** How long a call waits for a reply before the library checks whether the node is alive. */
+export const PROBE_INTERVAL_MS_MIN: number = limits.connectMsMax;
+/** The interval between probes doubles up to this value while a call keeps waiting. */
+export const PROBE_INTERVAL_MS_MAX: number = 8 * PROBE_INTERVAL_MS_MIN;
 /** The time to wait for the node to close its side. It is short, because a dead node never does. */
 const DISCONNECT_MS_MAX = 100;
 
@@ -64,7 +68,7 @@ export class RemoteConnection {
   readonly #isAlive: () => Promise<boolean>;
   /** The number of `send` calls that are waiting for replies. */
   #inFlight = 0;
-  #silenceMs = limits.probeIntervalMsMin;
+  #silenceMs = PROBE_INTERVAL_MS_MIN;
   #livenessTimer: Timer | null = null;
   #isQuitting = false;
 
@@ -120,7 +124,7 @@ export class RemoteConnection {
       throw new ConnectionError(error, true);
     } finally {
       this.#inFlight--;
-      this.#silenceMs = limits.probeIntervalMsMin;
+      this.#silenceMs = PROBE_INTERVAL_MS_MIN;
       this.#livenessTimer?.cancel();
       this.#livenessTimer = null;
       if (this.#inFlight > 0) this.#scheduleLivenessCheck();
@@ -164,7 +168,7 @@ export class RemoteConnection {
    * Sends periodic PINGs, because a subscriber may receive nothing for hours from a healthy node.
    */
   #scheduleHeartbeat(): void {
-    nodeScheduler.after(limits.probeIntervalMsMin, () => {
+    nodeScheduler.after(PROBE_INTERVAL_MS_MIN, () => {
       if (!this.isUsable) return;
       this.send([["PING"]], false).then(
         () => this.#scheduleHeartbeat(),
@@ -188,7 +192,7 @@ export class RemoteConnection {
       this.close();
       return;
     }
-    this.#silenceMs = Math.min(this.#silenceMs * 2, limits.probeIntervalMsMax);
+    this.#silenceMs = Math.min(this.#silenceMs * 2, PROBE_INTERVAL_MS_MAX);
     this.#scheduleLivenessCheck();
   }
 

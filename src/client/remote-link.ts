@@ -31,7 +31,12 @@ import {
   rejectionCodeOf,
   type ReplyOrError,
 } from "../resp/values.ts";
-import { ConnectionError, type HostPort, RemoteConnection } from "./remote-connection.ts";
+import {
+  ConnectionError,
+  type HostPort,
+  RemoteConnection,
+  PROBE_INTERVAL_MS_MAX,
+} from "./remote-connection.ts";
 import {
   isKnownError,
   NODE_STOPPING,
@@ -242,7 +247,7 @@ export class RemoteLink implements DatabaseLink {
       connect: async () => {
         if (!isFirst) await pause(TRACKING_RECONNECT_MS);
         isFirst = false;
-        return sockets.connect(onInvalidate, limits.probeIntervalMsMax);
+        return sockets.connect(onInvalidate, PROBE_INTERVAL_MS_MAX);
       },
       retry: (read) => this.#retry(RetryPolicy.idempotent, read),
     });

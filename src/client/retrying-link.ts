@@ -29,6 +29,9 @@ import type { Message } from "./message.ts";
 import { randomToken, wasDiscarded } from "./transaction.ts";
 import { warnOnce } from "../platform/system/process-warning.ts";
 
+/** How long writes carry no idempotency tokens after the memory for tokens was full. */
+const TOKEN_PAUSE_MS = 1_000;
+
 const NO_TOKEN_WARNING =
   "The cluster had no memory for an idempotency token, so retryWrites sent a write without one. " +
   "Such a write can fail with UNCERTAIN. Check used_memory_tokens in INFO.";
@@ -57,7 +60,7 @@ export class RetryingLink implements DatabaseLink {
       retryMs,
       covers: (commands) => !this.#isPaused && commands.every((each) => kindOf(each) !== "other"),
       pauseTokens: () => {
-        this.#pausedUntilMs = this.clock.monotonicMs() + limits.tokenPauseMs;
+        this.#pausedUntilMs = this.clock.monotonicMs() + TOKEN_PAUSE_MS;
         warnOnce("KVORUM_NO_TOKEN", "retryWrites", () => NO_TOKEN_WARNING);
       },
     };

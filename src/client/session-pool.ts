@@ -1,7 +1,9 @@
 // A pool of idle sessions (dedicated connections). It keeps `limits.idleSessionPoolSize` of them,
-// and closes the others after `limits.idleSessionMsMax`, so its size follows recent demand.
+// and closes the others after `IDLE_SESSION_MS_MAX`, so its size follows recent demand.
 import { limits } from "../base/limits/limits.ts";
 import type { Clock, Scheduler, Timer } from "../platform/clock.ts";
+
+const IDLE_SESSION_MS_MAX = 5_000;
 
 interface IdleSession<T> {
   readonly session: T;
@@ -45,7 +47,7 @@ export class SessionPool<T> {
     }
     this.#idle.push({ session, sinceMs: this.#clock.monotonicMs() });
     if (this.#idle.length > limits.idleSessionPoolSize)
-      this.#timer ??= this.#scheduler.after(limits.idleSessionMsMax, this.#closeExpired);
+      this.#timer ??= this.#scheduler.after(IDLE_SESSION_MS_MAX, this.#closeExpired);
   }
 
   /** Closes all idle sessions. */
@@ -56,14 +58,14 @@ export class SessionPool<T> {
   }
 
   readonly #closeExpired = (): void => {
-    const untilMs = this.#clock.monotonicMs() - limits.idleSessionMsMax;
+    const untilMs = this.#clock.monotonicMs() - IDLE_SESSION_MS_MAX;
     const more = this.#idle.length - limits.idleSessionPoolSize;
     let old = 0;
     while (old < more && this.#idle[old]!.sinceMs <= untilMs) old++;
     for (const { session } of this.#idle.splice(0, old)) this.#close(session);
     this.#timer =
       this.#idle.length > limits.idleSessionPoolSize
-        ? this.#scheduler.after(limits.idleSessionMsMax, this.#closeExpired)
+        ? this.#scheduler.after(IDLE_SESSION_MS_MAX, this.#closeExpired)
         : null;
   };
 }

@@ -1,11 +1,12 @@
 // Tells all nodes why a shard has a new leader. A leader announces why it gave up its leadership,
 // and a node that was elected without a transfer announces that. No decision depends on this.
-import { limits } from "../base/limits/limits.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { ElectionNote } from "../raft/types.ts";
 import type { Replica } from "../replica/replica.ts";
 import type { ElectionReport } from "../transport/generated/messages.ts";
 
+/** A leader change whose cause is not reported within this time has the cause `unknown`. */
+export const ELECTION_CAUSE_MS = 15_000;
 /** Several heartbeats repeat a cause, because one may be lost. */
 const ANNOUNCE_MS = 4_000;
 
@@ -53,7 +54,7 @@ export class ElectionCauses {
     const reports: ElectionReport[] = [];
     for (const [key, { shard, term, cause, from, atMs }] of this.#known) {
       const ageMs = this.#clock.monotonicMs() - atMs;
-      if (ageMs > limits.electionCauseMs) this.#known.delete(key);
+      if (ageMs > ELECTION_CAUSE_MS) this.#known.delete(key);
       else if (from === this.#nodeId && ageMs < ANNOUNCE_MS) reports.push({ shard, term, cause });
     }
     return reports;

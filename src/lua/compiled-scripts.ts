@@ -5,6 +5,8 @@ import type { Pointer } from "./lua-module.ts";
 import { type Lua, REGISTRY } from "./lua.ts";
 import { withoutShebang } from "./shebang.ts";
 
+/** The total source size of the cached scripts. */
+const COMPILED_SCRIPTS_BYTES_MAX = 4 * 1024 * 1024;
 const COMPILE_ERROR = "ERR Error compiling script (new function): ";
 
 export class CompiledScripts {
@@ -44,7 +46,7 @@ export class CompiledScripts {
     this.#references.set(source, module._luaL_ref(state, REGISTRY));
     while (
       this.#references.size > limits.compiledScriptsMax ||
-      this.#references.bytes > limits.compiledScriptsBytesMax
+      this.#references.bytes > COMPILED_SCRIPTS_BYTES_MAX
     ) {
       module._luaL_unref(state, REGISTRY, this.#references.shift()!);
     }

@@ -13,6 +13,11 @@ import { openSpoolFile, SpooledFile } from "./spooled-file.ts";
 import { startWriting, type WriterPlan } from "./start-writing.ts";
 import type { WriterLease } from "./writer-lease.ts";
 
+/** Up to this size, `--follow` extends a file of Raft log entries by uploading it again. */
+const S3_EXTEND_BYTES_MAX = 16 * 1024 * 1024;
+/** How long a listing of several pages is reused. A new one reveals what others have deleted. */
+const S3_LISTING_MS_MAX = 600_000;
+
 /** How to use a bucket. */
 export interface BucketStoreOptions extends WriterPlan {
   readonly cipher: BackupCipher | null;
@@ -57,7 +62,7 @@ export class BucketStore implements BackupStore {
    * `rclone serve s3` deletes an object if the upload of its next version is cut short.
    */
   get extendBytesMax(): number {
-    return this.#lease?.isEnforced === true ? limits.s3ExtendBytesMax : 0;
+    return this.#lease?.isEnforced === true ? S3_EXTEND_BYTES_MAX : 0;
   }
 
   async list(directory: string): Promise<string[]> {
@@ -67,7 +72,7 @@ export class BucketStore implements BackupStore {
       const sizes = await this.#bucket.list(directory);
       // Only the holder of the lease changes subdirectories, so it need not repeat long listings.
       const isReusable = this.#lease !== null && directory !== "" && sizes.size > limits.s3PageKeys;
-      const reusableUntilMs = isReusable ? clock.monotonicMs() + limits.s3ListingMsMax : 0;
+      const reusableUntilMs = isReusable ? clock.monotonicMs() + S3_LISTING_MS_MAX : 0;
       listing = { sizes, reusableUntilMs };
       this.#listings.set(directory, listing);
     }

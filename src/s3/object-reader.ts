@@ -3,9 +3,10 @@
 import type { FileReader } from "../backup/backup-store.ts";
 import { corruptFileError } from "../backup/stored-file.ts";
 import { DbError } from "../base/errors.ts";
-import { limits } from "../base/limits/limits.ts";
 import type { Bucket } from "./bucket.ts";
 
+/** The data in one download request. */
+const S3_RANGE_BYTES = 4 * 1024 * 1024;
 const RANGES_AHEAD = 2;
 
 interface Range {
@@ -52,9 +53,9 @@ export class ObjectReader implements FileReader {
     const end = Math.min(this.#size, position + length);
     let at = position;
     while (at < end) {
-      const range = await this.#rangeAt(Math.floor(at / limits.s3RangeBytes));
+      const range = await this.#rangeAt(Math.floor(at / S3_RANGE_BYTES));
       if (range === null) throw corruptFileError(this.path, "is missing");
-      const from = at % limits.s3RangeBytes;
+      const from = at % S3_RANGE_BYTES;
       const piece = range.bytes.subarray(from, from + end - at);
       if (piece.length === 0) break;
       target.set(piece, offset + at - position);
@@ -70,7 +71,7 @@ export class ObjectReader implements FileReader {
 
   #rangeAt(index: number): Promise<Range | null> {
     for (const earlier of this.#ranges.keys()) if (earlier < index) this.#ranges.delete(earlier);
-    const last = Math.min(index + RANGES_AHEAD, Math.ceil(this.#size / limits.s3RangeBytes) - 1);
+    const last = Math.min(index + RANGES_AHEAD, Math.ceil(this.#size / S3_RANGE_BYTES) - 1);
     for (let next = index; next <= last; next++) {
       if (this.#ranges.has(next)) continue;
       const range = fetchRange(this.#bucket, this.#name, next);
@@ -83,7 +84,7 @@ export class ObjectReader implements FileReader {
 }
 
 async function fetchRange(bucket: Bucket, name: string, index: number): Promise<Range | null> {
-  const [from, to] = [index * limits.s3RangeBytes, (index + 1) * limits.s3RangeBytes];
+  const [from, to] = [index * S3_RANGE_BYTES, (index + 1) * S3_RANGE_BYTES];
   const { status, headers, body } = await bucket.requests.send({
     method: "GET",
     name,

@@ -1,5 +1,4 @@
 // The points of one time range of the charts, in a ring of fixed size.
-import { limits } from "../base/limits/limits.ts";
 import {
   CHART_METRICS,
   type ChartSample,
@@ -8,6 +7,9 @@ import {
   type ErrorKind,
   type ErrorTotal,
 } from "./charts.ts";
+
+/** The points in each time range. All ranges together take 1.2 MiB per node. */
+const CHART_POINTS_MAX = 900;
 
 const ERRORS = Object.entries(ERROR_CODES).flatMap(([kind, codes]) =>
   codes.map((code) => ({ code, kind: kind as ErrorKind })),
@@ -19,8 +21,8 @@ const ROW_LENGTH = CHART_METRICS.length + ERRORS.length;
 export class ChartHistory {
   readonly #stepMs: number;
   /** The point in each row, as its Unix time in steps. A time without a row is a gap. */
-  readonly #points = new Float64Array(limits.chartPointsMax).fill(Number.NaN);
-  readonly #rows = new Float32Array(limits.chartPointsMax * ROW_LENGTH);
+  readonly #points = new Float64Array(CHART_POINTS_MAX).fill(Number.NaN);
+  readonly #rows = new Float32Array(CHART_POINTS_MAX * ROW_LENGTH);
   #first = Infinity;
   #last = 0;
 

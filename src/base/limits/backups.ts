@@ -12,16 +12,12 @@ export type BackupLimit =
   | "backupVerifyBytesMax"
   | "backupRecordsMax"
   | "s3FollowMs"
-  | "s3ExtendBytesMax"
   | "s3PartBytes"
   | "s3PartsInFlightMax"
-  | "s3RangeBytes"
   | "s3ReplyBytesMax"
   | "s3PageKeys"
-  | "s3ListingMsMax"
   | "s3PrefixBytesMax"
   | "s3IdleMsMax"
-  | "s3BufferedBytesMax"
   | "s3DrainBytesMin"
   | "s3RetryMsMax"
   | "s3FirstRetryMsMax"
@@ -30,8 +26,6 @@ export type BackupLimit =
   | "s3LeaseMs"
   | "historyChangesMax"
   | "exportListedKeysMax"
-  | "temporaryCacheBytes"
-  | "restorePartBytes"
   | "restoredTokenMs"
   | "redisReplicaUnresponsiveMsMax"
   | "redisReplicaPauseMsMax"
@@ -120,14 +114,6 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     description: "Interval at which `--follow` uploads new writes to a bucket.",
     whenExceeded: "Writes since the last upload are not in the backup yet.",
   },
-  s3ExtendBytesMax: {
-    value: 16 * MIB,
-    unit: "bytes",
-    description:
-      "Size up to which `--follow` uploads a file of Raft log entries again to extend it.",
-    whenExceeded: "A new recovery point is started.",
-    isInternal: true,
-  },
   s3PartBytes: {
     value: 8 * MIB,
     unit: "bytes",
@@ -144,13 +130,6 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     whenExceeded: "The backup waits before it fetches more data.",
     isInternal: true,
   },
-  s3RangeBytes: {
-    value: 4 * MIB,
-    unit: "bytes",
-    description: "Data in one download request.",
-    whenExceeded: "The object is read in several ranges.",
-    isInternal: true,
-  },
   s3ReplyBytesMax: {
     value: 16 * MIB,
     unit: "bytes",
@@ -162,13 +141,6 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     unit: "number",
     description: "Objects in one page of a bucket listing.",
     whenExceeded: "The next page is requested.",
-    isInternal: true,
-  },
-  s3ListingMsMax: {
-    value: 600_000,
-    unit: "ms",
-    description: "Time for which a running backup reuses a bucket listing of more than one page.",
-    whenExceeded: "The objects are listed again, which reveals any that others have deleted.",
     isInternal: true,
   },
   s3PrefixBytesMax: {
@@ -183,17 +155,10 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     description: "Time for which a request to S3 or STS may transfer no data.",
     whenExceeded: "The connection is closed, and the request is retried.",
   },
-  s3BufferedBytesMax: {
-    value: 4 * MIB,
-    unit: "bytes",
-    description: "Sent data of one request that is assumed to wait in network buffers.",
-    whenExceeded: "Further data does not extend the request's timeout.",
-    isInternal: true,
-  },
   s3DrainBytesMin: {
     value: 32 * 1024,
     unit: "bytes",
-    description: "Data that is assumed to leave those buffers each second.",
+    description: "Data that is assumed to leave a request's network buffers each second.",
     whenExceeded: "On a slower connection, the remaining time counts towards `s3IdleMsMax`.",
     isInternal: true,
   },
@@ -241,22 +206,6 @@ export const backupLimits: Record<BackupLimit, Limit> = {
     unit: "number",
     description: "Keys that `kvorum export` lists for each warning in its report.",
     whenExceeded: "Further keys are only counted.",
-  },
-  temporaryCacheBytes: {
-    value: 32 * MIB,
-    unit: "bytes",
-    description:
-      "Cache of an export or a restore by prefix with the disk engine, in addition to the " +
-      "indexes of keys and pages.",
-    whenExceeded: "Data is offloaded to the work directory.",
-    isInternal: true,
-  },
-  restorePartBytes: {
-    value: MIB,
-    unit: "bytes",
-    description: "Part of a large list or stream that a restore by prefix sends at a time.",
-    whenExceeded: "The next part is sent when the cluster has acknowledged this one.",
-    isInternal: true,
   },
   restoredTokenMs: {
     value: HOUR_MS,

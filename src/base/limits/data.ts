@@ -25,7 +25,6 @@ export type DataLimit =
   | "writeMemoryBytesMax"
   | "replacedPagesMax"
   | "hotValuesMax"
-  | "hotValueIdleMs"
   | "valueFileBytesMax"
   | "replacedRecordBytesMax"
   | "repairBytesMax"
@@ -228,13 +227,6 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "to the cache while they are in use.",
     whenExceeded:
       "Further values are read from disk for each command, and `kvorum status` reports it.",
-  },
-  hotValueIdleMs: {
-    value: 5_000,
-    unit: "ms",
-    description: "Time for which such a value stays in memory after its last use.",
-    whenExceeded: "The value is offloaded.",
-    isInternal: true,
   },
   valueFileBytesMax: {
     // File offsets have 32 bits, and the last value in a file may have the maximum size.

@@ -6,7 +6,6 @@ export type HealthLimit =
   | "silentNodeMs"
   | "restartMsMax"
   | "failingMsMin"
-  | "failureGapMsMax"
   | "nearlyFullPercent"
   | "cacheWarningPercent"
   | "diskWarningMs"
@@ -40,13 +39,6 @@ export const healthLimits: Record<HealthLimit, Limit> = {
     unit: "ms",
     description: "Duration of a series of commands that time out on one node, or of one wait.",
     whenExceeded: "The problem `commands-failing` or `commands-waiting` is reported.",
-  },
-  failureGapMsMax: {
-    value: 15_000,
-    unit: "ms",
-    description: "Time without a command that times out.",
-    whenExceeded: "The series has ended.",
-    isInternal: true,
   },
   nearlyFullPercent: {
     value: 90,

@@ -11,8 +11,6 @@ export type HttpLimit =
   | "httpBatchResultBytesMax"
   | "httpPipelineCommandsMax"
   | "eventsPerKindMax"
-  | "eventGroupGapMs"
-  | "electionCauseMs"
   | "analysisKeysMax"
   | "analysisStepKeys"
   | "analysisMsMax"
@@ -22,8 +20,6 @@ export type HttpLimit =
   | "analysisSessions"
   | "httpSessionsMax"
   | "httpSessionIdleMs"
-  | "chartPointsMax"
-  | "timedRequestsPerSecond"
   | "httpNodeReplyMs"
   | "httpNodeReplyBytesMax"
   | "revokedLoginsMax";
@@ -84,20 +80,6 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     description: "Cluster events of one kind that a node keeps in memory.",
     whenExceeded: "The oldest event of that kind is dropped.",
   },
-  eventGroupGapMs: {
-    value: 30_000,
-    unit: "ms",
-    description: "Time between two similar cluster events that are shown as one group.",
-    whenExceeded: "The later event starts a new group.",
-    isInternal: true,
-  },
-  electionCauseMs: {
-    value: 15_000,
-    unit: "ms",
-    description: "Time between a leader change and the report of its cause.",
-    whenExceeded: "The event has the cause `unknown`.",
-    isInternal: true,
-  },
   analysisKeysMax: {
     value: 10_000,
     unit: "number",
@@ -156,20 +138,6 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     unit: "ms",
     description: "Time for which an unused session is kept in memory.",
     whenExceeded: "The session is closed.",
-    isInternal: true,
-  },
-  chartPointsMax: {
-    value: 900,
-    unit: "number",
-    description: "Points in each time range of the charts. All ranges take 1.2 MiB per node.",
-    whenExceeded: "The oldest point is dropped.",
-    isInternal: true,
-  },
-  timedRequestsPerSecond: {
-    value: 1_000,
-    unit: "number",
-    description: "Requests or pipelines per second that a node times for the latency chart.",
-    whenExceeded: "From the next second on, a sample of about this size is timed.",
     isInternal: true,
   },
   httpNodeReplyMs: {

@@ -4,14 +4,9 @@ import { type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link libraryLimits}. */
 export type LibraryLimit =
   | "connectMsMax"
-  | "probeIntervalMsMin"
-  | "probeIntervalMsMax"
   | "tokenRetryMsMax"
-  | "tokenPauseMs"
   | "retriedBatchMax"
   | "idleSessionPoolSize"
-  | "idleSessionMsMax"
-  | "lockPollMs"
   | "queueBatchMax"
   | "queueBatchBytesMax"
   | "queuePendingScanMax"
@@ -25,7 +20,6 @@ export type LibraryLimit =
   | "queueWorkerIdleMs"
   | "feedUnresponsiveMsMax"
   | "prefixStepKeys"
-  | "prefixRequestMs"
   | "consumerCheckpointMs"
   | "watchAgeMsMax";
 
@@ -39,21 +33,6 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "Time to connect and authenticate, in case a node accepts connections but does not respond.",
     whenExceeded: "The library tries the next address. `connectTimeoutMs` overrides this limit.",
   },
-  probeIntervalMsMin: {
-    value: (of) => of("connectMsMax"),
-    unit: "ms",
-    description:
-      "Time that a call waits for a reply before the library checks whether the node is alive.",
-    whenExceeded: "The library probes the node over a separate connection.",
-    isInternal: true,
-  },
-  probeIntervalMsMax: {
-    value: (of) => 8 * of("probeIntervalMsMin"),
-    unit: "ms",
-    description: "Interval between those probes, which doubles while a call keeps waiting.",
-    whenExceeded: "The interval stops growing.",
-    isInternal: true,
-  },
   tokenRetryMsMax: {
     value: (of) => (2 * of("tokenMsMax")) / 3,
     unit: "ms",
@@ -61,14 +40,6 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "Time for retrying a write with an idempotency token. A retry after `tokenMsMax` could be " +
       "applied twice.",
     whenExceeded: "The call fails with `UNCERTAIN`, regardless of `retryMs`.",
-  },
-  tokenPauseMs: {
-    value: 1_000,
-    unit: "ms",
-    description:
-      "Time for which `retryWrites` sends no idempotency tokens if their memory is full.",
-    whenExceeded: "The next write has a token again.",
-    isInternal: true,
   },
   retriedBatchMax: {
     value: 1_000,
@@ -80,22 +51,7 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     value: 8,
     unit: "number",
     description: "Idle connections that are kept for reuse by transactions and blocking calls.",
-    whenExceeded: "Further idle connections are closed after `idleSessionMsMax`.",
-    isInternal: true,
-  },
-  idleSessionMsMax: {
-    value: 5_000,
-    unit: "ms",
-    description: "Idle time of a connection in excess of `idleSessionPoolSize`.",
-    whenExceeded: "The connection is closed.",
-    isInternal: true,
-  },
-  lockPollMs: {
-    value: 50,
-    unit: "ms",
-    description:
-      "Polling interval for a lock during an outage, or if the cluster does not support `KV.LOCK`.",
-    whenExceeded: "The first waiter in the application checks the lock again.",
+    whenExceeded: "Further idle connections are closed after a few seconds.",
     isInternal: true,
   },
   queueBatchMax: {
@@ -194,15 +150,6 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
       "Keys that a bulk operation on a prefix scans in one step, so that other clients are not " +
       "delayed.",
     whenExceeded: "The keys found so far are processed, and the next step continues the scan.",
-    isInternal: true,
-  },
-  prefixRequestMs: {
-    value: 250,
-    unit: "ms",
-    description:
-      "Duration of one HTTP request of a bulk operation, so that the caller can see progress and " +
-      "cancel.",
-    whenExceeded: "The response contains a cursor, with which the next request continues.",
     isInternal: true,
   },
   consumerCheckpointMs: {

@@ -20,7 +20,6 @@ export type PeerLimit =
   | "forwardReplyMsMax"
   | "workerReplyMsMax"
   | "workerMonitorBytesMax"
-  | "oldAddressMsMax"
   | "longWorkElements"
   | "longWorkBytes"
   | "longWorkMsMax";
@@ -163,15 +162,6 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     unit: "bytes",
     description: "Memory for `MONITOR` output that is queued between `--workers` processes.",
     whenExceeded: "`MONITOR` connections that would miss lines are closed.",
-  },
-  oldAddressMsMax: {
-    value: 2_000,
-    unit: "ms",
-    description:
-      "Time that a node with a new address spends checking whether it is still running at the " +
-      "old one.",
-    whenExceeded: "The node assumes that it has moved, and starts.",
-    isInternal: true,
   },
   longWorkElements: {
     value: 32_768,

@@ -16,9 +16,6 @@ export type RequestLimit =
   | "txnPrepareBytesMax"
   | "pipelineValueBytesMax"
   | "pipelineBackoffMs"
-  | "pipelineBatchCommandsMax"
-  | "pipelineBatchBytesMax"
-  | "pipelineBatchWaitMsMax"
   | "transactionBytesMax"
   | "transactionCommandsMax"
   | "watchedBytesMax"
@@ -143,30 +140,6 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     description: "Time for which a connection's pipelines run one by one after one was too large.",
     whenExceeded: "Its next pipeline may run as a cross-shard transaction again.",
     simulatedRange: [10, 1_000],
-    isInternal: true,
-  },
-  pipelineBatchCommandsMax: {
-    value: 1024,
-    unit: "number",
-    description:
-      "Commands in a batch of cross-shard pipelines. Bounds event loop time and slot lock time.",
-    whenExceeded: "Pipelines of further connections go into the next batch.",
-    isInternal: true,
-  },
-  pipelineBatchBytesMax: {
-    value: 256 * KIB,
-    unit: "bytes",
-    description:
-      "Size of a batch of cross-shard pipelines, so that it does not delay other messages.",
-    whenExceeded: "Pipelines of further connections go into the next batch.",
-    isInternal: true,
-  },
-  pipelineBatchWaitMsMax: {
-    value: 250,
-    unit: "ms",
-    description:
-      "Time that a cross-shard write pipeline waits for the pipelines of other connections.",
-    whenExceeded: "It is sent concurrently with them.",
     isInternal: true,
   },
   transactionBytesMax: {

@@ -12,7 +12,6 @@ export type ScriptLimit =
   | "speculativeBytesMax"
   | "evalScriptsMax"
   | "compiledScriptsMax"
-  | "compiledScriptsBytesMax"
   | "compiledLibrariesMax"
   | "librariesBytesMax"
   | "userRulesBytesMax"
@@ -89,13 +88,6 @@ export const scriptLimits: Record<ScriptLimit, Limit> = {
     value: 500,
     unit: "number",
     description: "Compiled scripts that are cached in Lua memory.",
-    whenExceeded: "The oldest script is dropped, and is compiled again when it is called.",
-    isInternal: true,
-  },
-  compiledScriptsBytesMax: {
-    value: 4 * MIB,
-    unit: "bytes",
-    description: "Total source size of the compiled scripts that are cached in Lua memory.",
     whenExceeded: "The oldest script is dropped, and is compiled again when it is called.",
     isInternal: true,
   },

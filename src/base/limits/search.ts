@@ -23,7 +23,6 @@ export type SearchLimit =
   | "searchReplyBytesMax"
   | "searchesRunningMax"
   | "searchesOpenMax"
-  | "searchSliceMs"
   | "searchSliceStepsMax"
   | "searchQueryBytesMax"
   | "searchTermsMax"
@@ -226,13 +225,6 @@ export const searchLimits: Record<SearchLimit, Limit> = {
     unit: "number",
     description: "Running and waiting searches of a node, counted once for each shard.",
     whenExceeded: "The query fails with `TRYAGAIN`.",
-  },
-  searchSliceMs: {
-    value: 2,
-    unit: "ms",
-    description: "Time for which searches run before a node does other work.",
-    whenExceeded: "They continue in the next event loop iteration.",
-    isInternal: true,
   },
   searchSliceStepsMax: {
     value: 4_096,

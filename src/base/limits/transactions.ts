@@ -12,7 +12,6 @@ export type TransactionLimit =
   | "txnAllLockedMsMax"
   | "txnAllLockedTotalMsMax"
   | "txnWorkFactorMax"
-  | "txnProbeMsMax"
   | "txnScriptThreadsMax"
   | "txnEvaluationBytesMax"
   | "txnCopiedBytesMax"
@@ -90,15 +89,6 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     description: "Work of all runs of a cross-shard transaction, as a multiple of its calls.",
     whenExceeded: "It leaves its group. A script then runs in a thread that waits for each reply.",
     simulatedRange: [2, 6],
-    isInternal: true,
-  },
-  txnProbeMsMax: {
-    value: 2_000,
-    unit: "ms",
-    description:
-      "Time that a long cross-shard script continues on guessed or unlocked data, unless it " +
-      "had already run for longer.",
-    whenExceeded: "It runs again if a guess was wrong, or if it needs further locks.",
     isInternal: true,
   },
   txnScriptThreadsMax: {

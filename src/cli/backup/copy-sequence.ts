@@ -1,12 +1,14 @@
 // Copies a large list or stream from a temporary database in parts of a bounded size. A range
 // command limits only the number of elements, and the large ones may all be next to each other.
-import { limits } from "../../base/limits/limits.ts";
 import type { PagedCopy } from "../../import/pages.ts";
 import type { CommandArg } from "../../import/server-link.ts";
 import { pinCommands } from "../../replica/changefeed/value-commands.ts";
 import { findLive } from "../../replica/changefeed/whole-value.ts";
 import { RecordType } from "../../storage/keyspace.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
+
+/** How much of a large list or stream is sent before the cluster must acknowledge it. */
+const RESTORE_PART_BYTES = 1024 * 1024;
 
 /** Writes the value to the temporary key. Returns false if it is not a large list or stream. */
 export async function copySequence(
@@ -22,7 +24,7 @@ export async function copySequence(
   try {
     for (let next = value.commands.next(); next.done !== true;) {
       const part: CommandArg[][] = [];
-      for (let bytes = 0; next.done !== true && bytes < limits.restorePartBytes;) {
+      for (let bytes = 0; next.done !== true && bytes < RESTORE_PART_BYTES;) {
         const command = next.value.map((word) =>
           typeof word === "string" ? word : Buffer.from(word ?? staging.name),
         );

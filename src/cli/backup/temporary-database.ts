@@ -3,7 +3,6 @@
 import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promises";
 import type { RestoreResult } from "../../backup/restore.ts";
 import { DbError } from "../../base/errors.ts";
-import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf, slotOfKey } from "../../base/slot.ts";
 import { systemSetCommand } from "../../commands/internal/system.ts";
 import { type OpenedNode, openNode } from "../../embedded/open-node.ts";
@@ -20,6 +19,8 @@ import { isComplete, noticesOf, unfinishedImports } from "./restore-notices.ts";
 import { restoreFrom, type RestoreSource } from "./restore-source.ts";
 import { restoreHost } from "./open-store.ts";
 
+/** The cache of the disk engine, in addition to the indexes of keys and pages. */
+const TEMPORARY_CACHE_BYTES = 32 * 1024 * 1024;
 /**
  * Replaces the cluster's shared settings, so that no keys are evicted and no slots are migrated.
  */
@@ -85,7 +86,7 @@ export class TemporaryDatabase {
     use: (tempDb: TemporaryDatabase) => Promise<T>,
   ): Promise<T> {
     const imports: string[] = [];
-    let cacheBytes = limits.temporaryCacheBytes;
+    let cacheBytes = TEMPORARY_CACHE_BYTES;
     const host = {
       ...restoreHost(),
       cacheBytes,

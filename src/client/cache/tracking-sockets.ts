@@ -5,7 +5,7 @@ import type { ClientTls } from "../../platform/system/client-socket.ts";
 import { nodeScheduler } from "../../platform/system/node-scheduler.ts";
 import type { ConnectOptions, ConnectionTarget } from "../connect.ts";
 import { type ClientAddress, RespClient } from "../resp-client.ts";
-import { ConnectionError } from "../remote-connection.ts";
+import { ConnectionError, PROBE_INTERVAL_MS_MIN } from "../remote-connection.ts";
 import { type InvalidationHandler, startTracking } from "./tracked-reads.ts";
 
 export class TrackingSockets {
@@ -62,7 +62,7 @@ export class TrackingSockets {
           () => client.close(),
         );
       } else if (!(await this.#isAlive(address)) && !isAnswered) client.close();
-      nodeScheduler.after(limits.probeIntervalMsMin, () => void beat());
+      nodeScheduler.after(PROBE_INTERVAL_MS_MIN, () => void beat());
     };
     void beat();
   }

@@ -4,7 +4,7 @@ import { DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Timer } from "../../platform/clock.ts";
 import { isConnectionLost, isTransientError, type DatabaseLink, RetryPolicy } from "../link.ts";
-import { type Lock, lockKeyPrefix, acquireLock, writeIfHeld } from "../lock.ts";
+import { type Lock, lockKeyPrefix, acquireLock, writeIfHeld, LOCK_POLL_MS } from "../lock.ts";
 
 /** The prefix of the keys that store consumer positions. */
 export const CONSUMER_KEYS = "kvorum:consumer:";
@@ -68,7 +68,7 @@ export class FeedConsumer {
         return { from: this.#position, lost: this.#lock.lost };
       } catch (error) {
         if (!isTransientError(error)) throw error;
-        await this.#link.pause(limits.lockPollMs);
+        await this.#link.pause(LOCK_POLL_MS);
       }
     }
   }
@@ -98,7 +98,7 @@ export class FeedConsumer {
   async begin(position: string): Promise<void> {
     this.#position = position;
     for (await this.#store(); this.#needsStore; await this.#store()) {
-      await this.#link.pause(limits.lockPollMs);
+      await this.#link.pause(LOCK_POLL_MS);
     }
   }
 

@@ -9,6 +9,8 @@ import { footprintOf } from "../../storage/memory-usage.ts";
 import { FLAG_USED } from "../../storage/records/record.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 
+/** How long a large value stays in memory after its last use. */
+const HOT_VALUE_IDLE_MS = 5_000;
 /** The number of recent loads of large values that are remembered. */
 const LOADS_MAX = 64;
 
@@ -75,7 +77,7 @@ export class BusyValues {
         words[base]! &= ~FLAG_USED;
       }
     }
-    const isRecent = ({ usedMs }: LargeValue): boolean => nowMs - usedMs < limits.hotValueIdleMs;
+    const isRecent = ({ usedMs }: LargeValue): boolean => nowMs - usedMs < HOT_VALUE_IDLE_MS;
     this.#busy = this.#busy.filter(isRecent);
     this.#loads = this.#loads.filter(isRecent);
   }

@@ -2,10 +2,12 @@
 // being tested. Two processes with one node ID could vote twice and lose writes, so a node whose
 // address has changed first queries its old address.
 import { DbError } from "../../base/errors.ts";
-import { limits } from "../../base/limits/limits.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import { type ClusterMemberList, type MemberAddress, memberOf } from "./member-list.ts";
+
+/** If the old address does not answer in this time, the node assumes that it has moved. */
+const OLD_ADDRESS_MS_MAX = 2_000;
 
 /** Identifies one run of a node. */
 export interface NodeRunIdentity extends Pick<Identity, "clusterId" | "nodeId"> {
@@ -31,7 +33,7 @@ export async function requireNoDuplicate(
   const { host, peerPort } = old;
   if (host === address.host && peerPort === address.peerPort) return;
   const reply = await transport
-    .call(host, peerPort, { kind: "statusRequest", withShards: false }, limits.oldAddressMsMax)
+    .call(host, peerPort, { kind: "statusRequest", withShards: false }, OLD_ADDRESS_MS_MAX)
     .catch((error: unknown) => {
       // No node of this cluster is at the old address, which is expected after a real move.
       if (error instanceof DbError) return null;

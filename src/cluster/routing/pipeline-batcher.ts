@@ -11,6 +11,12 @@ import { readPipelines } from "./pipeline-reads.ts";
 import type { PipelineOutcome } from "./cross-shard-operations.ts";
 import type { FeatureSupport } from "../feature-level.ts";
 
+/** The commands in one batch. This bounds event loop time and slot lock time. */
+const PIPELINE_BATCH_COMMANDS_MAX = 1024;
+/** The size of one batch, so that it does not delay other messages. */
+const PIPELINE_BATCH_BYTES_MAX = 256 * 1024;
+/** A pipeline that has waited this long for those of other connections is sent concurrently. */
+const PIPELINE_BATCH_WAIT_MS_MAX = 250;
 /** The bytes of values that a pipeline may fetch for each byte of its commands. */
 const BUDGET_PER_BYTE = 4;
 
@@ -75,7 +81,7 @@ export class PipelineBatcher {
    */
   tick(): void {
     for (const [name, { sinceMs }] of this.#collecting) {
-      if (this.#host.now() - sinceMs > limits.pipelineBatchWaitMsMax) this.#send(name);
+      if (this.#host.now() - sinceMs > PIPELINE_BATCH_WAIT_MS_MAX) this.#send(name);
     }
   }
 
@@ -83,8 +89,8 @@ export class PipelineBatcher {
     const known = this.#collecting.get(name);
     if (known !== undefined) {
       const fits =
-        known.count + operations.length <= limits.pipelineBatchCommandsMax &&
-        known.bytes + bytes <= limits.pipelineBatchBytesMax;
+        known.count + operations.length <= PIPELINE_BATCH_COMMANDS_MAX &&
+        known.bytes + bytes <= PIPELINE_BATCH_BYTES_MAX;
       if (fits) return known;
       this.#send(name);
     }

@@ -1,7 +1,6 @@
 // The endpoint for bulk operations on all keys with a prefix. Each request does a time-limited part
 // of the work.
 import * as z from "zod";
-import { limits } from "../../base/limits/limits.ts";
 import { type PrefixProgress, prefixSteps, type SendAll } from "../../recipes/prefix-scan.ts";
 import { argOf, argSchema } from "../json-values.ts";
 import { plainReply } from "../plain-reply.ts";
@@ -10,6 +9,9 @@ import { type HttpRoute, route } from "../route.ts";
 import { requireWithinLimits } from "../run-command.ts";
 import { runSteps } from "../run-steps.ts";
 import { databaseSchema, TTL_SECONDS_MAX } from "./key-request.ts";
+
+/** A request returns a cursor after this time, so that the caller can see progress and cancel. */
+const PREFIX_REQUEST_MS = 250;
 
 /** POST /v1/prefix, which counts, measures, expires or deletes keys. */
 export const prefixRoute: HttpRoute = route({
@@ -53,7 +55,7 @@ export const prefixRoute: HttpRoute = route({
     }
     const action = name === "expire" ? { name, ttlMs: ttl! * 1000 } : { name };
     const { clock } = call.context.server;
-    const untilMs = clock.monotonicMs() + limits.prefixRequestMs;
+    const untilMs = clock.monotonicMs() + PREFIX_REQUEST_MS;
     return runSteps(call, call.query.db, async (client) => {
       const sendAll: SendAll = async (commands) => {
         for (const args of commands) requireWithinLimits(call, args);

@@ -14,6 +14,8 @@ import type { HttpClient, HttpReply, HttpRequest } from "../http-client.ts";
 import { hostOf } from "./http-environment.ts";
 import { nodeScheduler } from "./node-scheduler.ts";
 
+/** The sent data of one request that is assumed to wait in network buffers. */
+const S3_BUFFERED_BYTES_MAX = 4 * 1024 * 1024;
 /** A body is written in pieces, because progress within one write is not visible. */
 const PIECE_BYTES = 64 * 1024;
 /** The settings of the global agents. Those are not used, because they may have another proxy. */
@@ -136,7 +138,7 @@ function exchange(request: ClientRequest, body: Uint8Array, peer: string): Promi
     const onError = (error: Error): void => giveUp(error.message || String(codeOf(error)));
     const restartTimer = (writtenBytes: number): void => {
       // Written data may still be in the buffers of the kernel or a proxy, which drain invisibly.
-      const buffered = Math.min(writtenBytes, limits.s3BufferedBytesMax);
+      const buffered = Math.min(writtenBytes, S3_BUFFERED_BYTES_MAX);
       const waitMs = limits.s3IdleMsMax + (1000 * buffered) / limits.s3DrainBytesMin;
       const expire = (): void => giveUp(`no reply for ${Math.ceil(waitMs / 1000)} s`);
       timer?.cancel();

@@ -15,6 +15,8 @@ import type { TxnPacer } from "./txn-pacer.ts";
 import { mixSeed, type TxnRun } from "./txn-run.ts";
 import { type OperationEffects, SCRIPT_STOPPED, TxnScript } from "./txn-script.ts";
 
+/** How long a script continues on guessed or unlocked data, unless it had already run longer. */
+const TXN_PROBE_MS_MAX = 2_000;
 /** The interval at which the limits of a script that only computes are checked. */
 const CHECK_MS = 20;
 /** The time that a simple call of a script takes on one shard. */
@@ -172,7 +174,7 @@ export class TxnScripts {
       while (!this.#runSlice(engine, script, args, reply)) {
         // A script that has seen impossible data may never end. The interval between checks grows,
         // because each can repeat all earlier work.
-        const probeMsMax = Math.max(limits.txnProbeMsMax, certainAtMs - startMs);
+        const probeMsMax = Math.max(TXN_PROBE_MS_MAX, certainAtMs - startMs);
         const isOverdue = run.isDoubtful && clock.monotonicMs() - certainAtMs > probeMsMax;
         if (isOverdue) run.endDeferrals();
         if (isOverdue && run.unlocked.size > 0) run.isIncomplete = true;

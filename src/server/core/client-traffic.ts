@@ -1,7 +1,6 @@
 // Measures what clients experience: replies, errors, waits, and the time from request to reply.
 // It works at the connection, so it covers commands wherever they run. Counts come from the
 // sequence numbers of sessions once a second, and only a sample of the socket reads is timed.
-import { limits } from "../../base/limits/limits.ts";
 import { STAGES } from "../../replica/operations/stage-histograms.ts";
 import { errorCodeIn } from "../../resp/error-replies.ts";
 import { ERROR_CODES } from "../../telemetry/charts.ts";
@@ -11,6 +10,8 @@ import type { RespServer } from "./resp-server.ts";
 import type { Session } from "./session.ts";
 import { isWaiting } from "./stalled-sessions.ts";
 
+/** The approximate size of the sample of requests or pipelines for the latency chart. */
+const TIMED_REQUESTS_PER_SECOND = 1_000;
 const MINUS = 0x2d;
 const KNOWN_CODES: ReadonlySet<string> = new Set(Object.values(ERROR_CODES).flat());
 const TOTAL_STAGE = STAGES.indexOf("total");
@@ -70,7 +71,7 @@ export class ClientTraffic {
     this.counts = noCounts();
     this.#errors.clear();
     // An even stride would see only one kind of command if reads and writes alternate.
-    this.#stride = Math.ceil(this.#reads / limits.timedRequestsPerSecond) | 1;
+    this.#stride = Math.ceil(this.#reads / TIMED_REQUESTS_PER_SECOND) | 1;
     this.#reads = 0;
   }
 }

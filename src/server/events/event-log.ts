@@ -1,6 +1,7 @@
 // Keeps the cluster events that this node has observed, adds the reported causes to leader changes,
 // and groups similar events.
 import { limits } from "../../base/limits/limits.ts";
+import { ELECTION_CAUSE_MS } from "../../cluster/election-causes.ts";
 import type { Scheduler, Timer } from "../../platform/clock.ts";
 import type { ElectionCause } from "../../raft/types.ts";
 import type { RespServer } from "../core/resp-server.ts";
@@ -9,6 +10,8 @@ import type { Observation } from "./observation.ts";
 import { ShardChanges } from "./shard-changes.ts";
 import type { ClusterEvent, EventKind, ObservedChange } from "./types.ts";
 
+/** Similar events that are at most this far apart are shown as one group. */
+const EVENT_GROUP_GAP_MS = 30_000;
 const PERIOD_MS = 1_000;
 
 /** Describes each cause, given the former leader. */
@@ -77,7 +80,7 @@ export class EventLog {
     for (const change of all.toSorted((left, right) => right.sequence - left.sequence)) {
       const key = `${change.plural} ${change.reason}`;
       const group = isGrouped && change.plural !== undefined ? open.get(key) : undefined;
-      if (group !== undefined && group.at(-1)!.atMs - change.atMs <= limits.eventGroupGapMs) {
+      if (group !== undefined && group.at(-1)!.atMs - change.atMs <= EVENT_GROUP_GAP_MS) {
         group.push(change);
       } else {
         groups.push([change]);
@@ -117,7 +120,7 @@ export class EventLog {
     const changes = this.#changes.get("leader") ?? [];
     for (let at = changes.length - 1; at >= 0; at--) {
       const { election, atMs } = changes[at]!;
-      if (nowMs - atMs > limits.electionCauseMs) return;
+      if (nowMs - atMs > ELECTION_CAUSE_MS) return;
       const found = election && elections.find(election.shard, election.term);
       if (election === undefined || found === undefined) continue;
       // A later release may report other causes.

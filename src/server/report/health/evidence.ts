@@ -3,6 +3,9 @@ import { limits } from "../../../base/limits/limits.ts";
 import type { Clock } from "../../../platform/clock.ts";
 import type { Failure } from "../../../replica/outcome.ts";
 
+/** A series of failures ends after this time without a command that times out. */
+const FAILURE_GAP_MS_MAX = 15_000;
+
 export class Evidence {
   readonly #clock: Clock;
   /** The latest series of timeouts. A failover causes one that is too short to count. */
@@ -17,7 +20,7 @@ export class Evidence {
   onFailure({ isTimeout, error }: Failure): void {
     if (isTimeout !== true) return;
     const [failures, nowMs] = [this.#failures, this.#clock.monotonicMs()];
-    if (nowMs - failures.lastMs > limits.failureGapMsMax) failures.firstMs = nowMs;
+    if (nowMs - failures.lastMs > FAILURE_GAP_MS_MAX) failures.firstMs = nowMs;
     failures.lastMs = nowMs;
     failures.error = error;
   }
@@ -25,7 +28,7 @@ export class Evidence {
   /** The latest error if commands keep timing out, or null. */
   get persistentFailure(): string | null {
     const { firstMs, lastMs, error } = this.#failures;
-    const isRecent = this.#clock.monotonicMs() - lastMs <= limits.failureGapMsMax;
+    const isRecent = this.#clock.monotonicMs() - lastMs <= FAILURE_GAP_MS_MAX;
     return isRecent && lastMs - firstMs >= limits.failingMsMin ? error : null;
   }
 
