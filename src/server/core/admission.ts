@@ -33,6 +33,7 @@ const NEED_CLUSTER: ReadonlySet<string> = new Set(["watch", "exec", "ping"]);
  */
 export function admit(session: Session, args: Args): CommandEntry | FinalDispatch {
   const { server, state } = session;
+  server.batch.admitted = null;
   const named = server.commands.lookup(args.bytes, args.offsets[0]!, args.lengths[0]!);
   if (named === undefined) return rejectUnknown(session, args);
   const entry = named.isContainer && args.count > 1 ? subcommandOf(server, named, args) : named;
@@ -77,7 +78,21 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
     if (redirection !== null) return reject(session, entry, args, redirection);
   }
   if (parts.hasCommandHooks) for (const part of parts.active) part.beforeCommand?.(session);
+  server.batch.admitted = entry;
   return entry;
+}
+
+/**
+ * Whether the result of {@link admit} also holds for directly following commands with the same name
+ * and argument count. It does unless a check reads other arguments or must see every command.
+ */
+export function admitsRepeats({ server, state }: Session): boolean {
+  return (
+    server.access?.isClosed !== true &&
+    state.isUnlimited &&
+    !server.parts.hasCommandHooks &&
+    !server.batch.mayRedirect
+  );
 }
 
 /** Looks up the subcommand that is the first argument of a container command. */

@@ -20,6 +20,7 @@ import type { Scheduler } from "../../platform/clock.ts";
 import type { ReadTime } from "../../commands/command.ts";
 import { WriteAdmission } from "./admission.ts";
 import type { Backend } from "./backend.ts";
+import type { CommandEntry } from "./command-entry.ts";
 import { ReadAhead } from "./reads.ts";
 import { RepeatedCommands } from "./repeated-commands.ts";
 
@@ -33,6 +34,8 @@ export class InputBatch {
   readonly repeated: RepeatedCommands = new RepeatedCommands();
   /** The sessions whose input batch has yielded. */
   readonly yieldedSessions: YieldedSessions;
+  /** The latest command if it passed admission, and otherwise null. */
+  admitted: CommandEntry | null = null;
   /** The work done so far, in approximate microseconds. Each argument counts as one. */
   work = 0;
   /**
@@ -225,7 +228,7 @@ export class SessionInput {
       batch.work += args.count;
       // The fast path needs a RESP array. An inline request has its arguments in another buffer,
       // and an empty request has none.
-      if (at < end && args.count > 0 && bytes[start] === STAR && server.access?.isClosed !== true) {
+      if (at < end && args.count > 0 && bytes[start] === STAR) {
         const workMax = this.#workMax - batch.work;
         at = batch.repeated.run(session, parser, args, start, at, end, workMax);
       }

@@ -1,7 +1,9 @@
-// Tests that the fast path for repeated commands skips no check that depends on the arguments.
+// Tests that the fast path for repeated commands skips no check of the normal path.
 import { expect, test } from "vitest";
+import { UPGRADE_REQUIRED } from "../../base/features.ts";
 import { payloadOf } from "../../commands/testing/payloads.ts";
 import { encodeCommand } from "../../resp/testing/encoding.ts";
+import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { ServerTester } from "../testing/server-tester.ts";
 
 /** Pipelines a command ten times with 2,000 bytes of free memory. Counts the accepted writes. */
@@ -29,4 +31,14 @@ test("each RESTORE of a pipeline is checked against the memory that it needs", a
   const body = Buffer.from([0x00, 0xc3, packed.length, 0x43, 0x19, ...packed]);
   const payload = Buffer.from(payloadOf(body, 10)).toString("latin1");
   expect(await acceptedOf(["RESTORE", "key", "0", payload])).toEqual({ normal: 2, fast: 0 });
+});
+
+test("each read of a pipeline is rejected if it needs a higher feature level", async () => {
+  const tester = await ServerTester.start();
+  tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
+  tester.server.parts.untilSample = 1000;
+  expect(tester.server.level.supports("json")).toBe(false);
+  const client = tester.connect();
+  client.send(Buffer.concat(Array.from({ length: 3 }, () => encodeCommand(["JSON.GET", "key"]))));
+  expect(client.replies()).toBe(`-${UPGRADE_REQUIRED} `.repeat(3).trimEnd());
 });

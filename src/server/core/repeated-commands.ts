@@ -1,10 +1,11 @@
 // The fast path for pipelines. Consecutive commands with the same name and argument count reuse the
-// admission checks of the first one. Writes are then only parsed and appended to the next log
-// entry, and reads are only parsed and run.
+// admission of the first one. Writes are then only parsed and appended to the next log entry, and
+// reads are only parsed and run.
 import { equalRanges } from "../../base/bytes.ts";
 import { LOGGED } from "../../replica/operations/batch.ts";
 import { Args } from "../../resp/args.ts";
 import type { CommandParser } from "../../resp/parser.ts";
+import { admitsRepeats } from "./admission.ts";
 import type { CommandEntry } from "./command-entry.ts";
 import { isLong, readContextOf, readNow } from "./reads.ts";
 import type { Session } from "./session.ts";
@@ -53,12 +54,10 @@ export class RepeatedCommands {
   }
 
   #runRepeats(session: Session, from: number, workMax: number): number {
-    const args = this.#args;
-    if (!this.#hasSameHeader(from) || !canSkipAdmission(session)) return from;
-    // Do not use `lastEntry`, because the command may have been rejected for its name or arity.
-    const entry = session.server.commands.lookup(args.bytes, args.offset(0), args.length(0));
-    if (entry === undefined || !entry.allowsFastPath) return from;
-    if (args.count < entry.argumentsMin || args.count > entry.argumentsMax) return from;
+    const { admitted: entry, hasColdValues } = session.server.batch;
+    if (entry === null || !entry.allowsFastPath || !this.#hasSameHeader(from)) return from;
+    // The normal path loads cold values, and queues the commands of a transaction.
+    if (hasColdValues || session.state.transaction !== null || !admitsRepeats(session)) return from;
     return entry.isLogged
       ? this.#write(session, entry, from, workMax)
       : this.#read(session, entry, from, workMax);
@@ -135,17 +134,4 @@ export class RepeatedCommands {
     server.parts.untilSample -= count;
     return at;
   }
-}
-
-/** Whether the session's commands can skip the per-command admission checks. */
-function canSkipAdmission({ server, state }: Session): boolean {
-  return (
-    state.isUnlimited &&
-    state.transaction === null &&
-    server.removalError === null &&
-    (server.standby === null || server.standby.readRejection === null) &&
-    !server.batch.mayRedirect &&
-    !server.batch.hasColdValues &&
-    !server.parts.hasCommandHooks
-  );
 }
