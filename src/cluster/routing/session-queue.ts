@@ -1,6 +1,6 @@
 // The queue that preserves one session's command order across shards. A session normally has
 // operations in flight in one shard and at one epoch (a counter that increases when slots leave the
-// shard). Its other operations wait here. See docs/internals/routing.md.
+// shard). Its other operations wait here. See docs/internals/connection-order.md.
 import type { Clock } from "../../platform/clock.ts";
 import { isTooOldToResend, waitTimeoutMs, type WaitReason } from "../../replica/outcome.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";

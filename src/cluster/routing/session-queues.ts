@@ -1,6 +1,6 @@
 // Queues the operations that cannot be sent yet, because a shard has no leader or the session has
 // earlier commands in flight in another shard. A session's commands thus take effect in order,
-// unless `isRelaxed` is set. See docs/internals/routing.md.
+// unless `isRelaxed` is set. See docs/internals/connection-order.md.
 import type { Clock } from "../../platform/clock.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { failpoints } from "../../base/failpoints.ts";
