@@ -1,5 +1,6 @@
 // Tests pipelining connections while leaders are killed, paused, partitioned or transferred. The
 // commands of one connection must take effect exactly once, in the order in which they were sent.
+import assert from "node:assert/strict";
 import { describe, expect, test } from "vitest";
 import { SimCluster } from "./testing/sim-cluster.ts";
 import type { SimClient } from "./testing/sim-cluster.ts";
@@ -12,55 +13,83 @@ const READ_EVERY = 4;
 const TOKEN_CHARACTERS = 6;
 /** Every reply arrives within this time, whatever the faults. */
 const REPLY_MS_MAX = 12_000;
+/** The shortest time between faults, during which every machine has a client that sends. */
+const CALM_MS_MIN = 200;
+const SUCCESSES_MIN = (ROUNDS * CALM_MS_MIN * MACHINES.length) / SEND_EVERY_MS;
+
+interface SentCommand {
+  /** The token that the command appends, or null for a read. */
+  readonly token: string | null;
+  /** Null until the reply arrives. */
+  reply: string | null;
+  waitedMs: number;
+}
 
 /** A client that appends numbered tokens to its own key, and reads the key periodically. */
 class Streamer {
   readonly key: string;
   readonly machine: number;
-  /** The commands that were sent. `reply` is null until the reply arrives. */
-  readonly commands: { readonly isRead: boolean; reply: string | null }[] = [];
+  /** Whether its machine was killed, so that its last commands may have no reply. */
+  isKilled = false;
+  readonly #commands: SentCommand[] = [];
+  readonly #cluster: SimCluster;
   readonly #client: SimClient;
-  #tokens = 0;
 
-  constructor(key: string, machine: number, client: SimClient) {
+  constructor(key: string, machine: number, cluster: SimCluster) {
     this.key = key;
     this.machine = machine;
-    this.#client = client;
+    this.#cluster = cluster;
+    this.#client = cluster.client(machine);
   }
 
   send(): void {
-    const isRead = this.commands.length % READ_EVERY === READ_EVERY - 1;
-    const command: Streamer["commands"][number] = { isRead, reply: null };
-    this.commands.push(command);
-    const args = isRead ? ["GET", this.key] : ["APPEND", this.key, token(this.#tokens++)];
-    void this.#client.run(...args).then((reply) => (command.reply = reply));
+    const place = this.#commands.length;
+    const token = place % READ_EVERY === READ_EVERY - 1 ? null : tokenOf(place);
+    const command: SentCommand = { token, reply: null, waitedMs: 0 };
+    this.#commands.push(command);
+    const { world } = this.#cluster;
+    const sentMs = world.nowMs;
+    const args = token === null ? ["GET", this.key] : ["APPEND", this.key, token];
+    void this.#client
+      .run(...args)
+      .then((reply) => Object.assign(command, { reply, waitedMs: world.nowMs - sentMs }));
   }
 
   /**
-   * Returns the violations in the replies and the final value. The check stops at the first unknown
-   * outcome.
+   * Checks every command against the key's final value, which also shows whether a write with an
+   * unknown outcome has run. Returns the number of successful replies.
    */
-  violations(value: string): string[] {
-    let tokens = 0;
-    for (const [place, { isRead, reply }] of this.commands.entries()) {
-      // The machine was killed or the outcome is uncertain, so the later replies cannot be
-      // predicted.
-      if (reply === null || reply.startsWith("-")) return [];
-      if (!isRead) tokens++;
-      const bytes = Number(/\d+/.exec(reply)?.[0] ?? 0);
-      const expected = tokens * TOKEN_CHARACTERS;
-      if (bytes !== expected) {
-        return [`${this.key}: reply ${place} is ${reply.slice(0, 20)}, not ${expected} bytes`];
-      }
-      if (!isRead && !value.startsWith(token(tokens - 1), expected - TOKEN_CHARACTERS)) {
-        return [`${this.key}: ${value.slice(0, expected)} at the end`];
+  check(finalReply: string): number {
+    const final = finalReply.split("\r\n")[1]!;
+    let value = "";
+    let successes = 0;
+    for (const [place, { token, reply, waitedMs }] of this.#commands.entries()) {
+      const name = `${this.key}: reply ${place}`;
+      assert(reply !== null || this.isKilled, `${name} is missing`);
+      assert(waitedMs <= REPLY_MS_MAX, `${name} took ${waitedMs} ms`);
+      if (reply === null || reply.startsWith("-UNCERTAIN")) {
+        if (token !== null && final.startsWith(token, value.length)) value += token;
+      } else if (!reply.startsWith("-")) {
+        value += token ?? "";
+        const expected = token === null ? bulkOf(value) : `:${value.length}\r\n`;
+        assert.equal(
+          reply,
+          expected,
+          `${name} is ${reply.slice(0, 20)}, not ${value.length} bytes`,
+        );
+        successes++;
       }
     }
-    return [];
+    assert.equal(finalReply, bulkOf(value));
+    return successes;
   }
 }
 
-function token(number: number): string {
+function bulkOf(value: string): string {
+  return value === "" ? "$-1\r\n" : `$${value.length}\r\n${value}\r\n`;
+}
+
+function tokenOf(number: number): string {
   return `${String(number).padStart(TOKEN_CHARACTERS - 1, "0")},`;
 }
 
@@ -95,16 +124,13 @@ describe("the commands of one connection", () => {
     await cluster.form(3, 3);
     const { world } = cluster;
     const all: Streamer[] = [];
-    let open: Streamer[] = [];
     const timers = { stopped: false };
     const begin = (machine: number): void => {
-      const streamer = new Streamer(`key:${all.length}`, machine, cluster.client(machine));
-      all.push(streamer);
-      open.push(streamer);
+      all.push(new Streamer(`key:${all.length}`, machine, cluster));
     };
     const beat = (): void => {
       if (timers.stopped) return;
-      for (const streamer of open) {
+      for (const streamer of all.filter(({ isKilled }) => !isKilled)) {
         // While the machine is paused, commands wait in its socket.
         world.host(`n${streamer.machine}`).process!.deliver(() => streamer.send());
       }
@@ -114,21 +140,19 @@ describe("the commands of one connection", () => {
     beat();
     for (let round = 0; round < ROUNDS; round++) {
       const leader = await cluster.untilLeader();
-      await world.advance(200 + (world.random.uint32() % 300));
+      await world.advance(CALM_MS_MIN + (world.random.uint32() % 300));
       const kind = world.random.uint32() % 4;
-      if (kind === 3) open = open.filter(({ machine }) => machine !== leader);
+      if (kind === 3) for (const streamer of all) streamer.isKilled ||= streamer.machine === leader;
       await injectFault(cluster, leader, kind);
       if (kind === 3) begin(leader);
     }
     timers.stopped = true;
     await world.advance(REPLY_MS_MAX);
     await cluster.untilConverged();
-    const found: string[] = [];
-    for (const streamer of all) {
-      const reply = await cluster.run(cluster.leader(), "GET", streamer.key);
-      found.push(...streamer.violations(reply.slice(reply.indexOf("\n") + 1, -2)));
-    }
-    expect(found).toEqual([]);
+    let successes = 0;
+    for (const streamer of all)
+      successes += streamer.check(await cluster.run(cluster.leader(), "GET", streamer.key));
+    expect(successes).toBeGreaterThanOrEqual(SUCCESSES_MIN);
     expect(new Set(cluster.digests()).size).toBe(1);
   });
 });
