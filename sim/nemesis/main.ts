@@ -12,8 +12,8 @@ async function main(): Promise<number> {
   const failed: string[] = [];
   for (const { profile, settings, flags } of runs) {
     print(`npm run nemesis -- ${flags}`);
-    if (profile.isAvailable?.() === false) continue;
-    if ((await runProfile(profile, settings)).length > 0) failed.push(flags);
+    const isAvailable = profile.isAvailable?.() !== false;
+    if (!isAvailable || (await runProfile(profile, settings)).length > 0) failed.push(flags);
   }
   for (const flags of failed) print(`FAILED: npm run nemesis -- ${flags}`);
   return failed.length === 0 ? 0 : 1;

@@ -14,6 +14,7 @@ const OUTAGE_FAULT_MS_MAX = 1_500;
 const POLL_MS = 20;
 
 export class Nemesis {
+  injectedCount = 0;
   readonly #context: NemesisContext;
   readonly #stopping = new AbortController();
   readonly #loops: Promise<boolean>[];
@@ -70,6 +71,7 @@ export class Nemesis {
     const active = isPossible ? await fault.inject(context, indexes, random) : null;
     if (active !== null) {
       const text = [fault.name, ...indexes.map((index) => `node ${index}`)].join(", ");
+      this.injectedCount++;
       context.report.count(`faults: ${fault.name}`);
       context.report.log(`${text}: ${active.what}`);
       if (active.undo !== null) {

@@ -58,6 +58,8 @@ async function runAndCheck(profile: Profile, context: NemesisContext): Promise<v
   ]);
   await report.attempt(() => profile.operator?.(context) ?? context.wait(settings.seconds * 1000));
   await nemesis.stop();
+  if (profile.faults.length > 0 && nemesis.injectedCount === 0)
+    report.undecided("no fault was injected");
   context.heal();
   context.stop();
   report.announce("all faults have ended");
