@@ -82,6 +82,7 @@ test.each([
   site.join();
   await site.advance(12_000);
   const votes = site.shardingReport.shards.flatMap(({ voterIds }) => voterIds);
+  expect(votes).not.toEqual([]);
   expect(votes).not.toContain(id);
   expect(await site.pipeline(KEYS.slice(0, 20).map((key) => ["APPEND", key, "v"]))).toBe(20);
 });

@@ -42,6 +42,7 @@ test.each([
   });
   const rest = { voters: [1], keepsLocks: true, repair: null, unsplit: [] };
   await renew(state, { nowMs: 0, reachedMs: 0, expiryShiftMs: 5_000, ...rest });
+  expect(sizes.length).toBeGreaterThan(1);
   expect(Math.max(...sizes)).toBeLessThan(5 * MIB);
   const times = NAMES.map((_, at) => `:${at % 3 === 0 ? at + 5_001 : -1}\r\n`).join("");
   expect(run(`${type}pexpiretime`, "key", keyword, "3000", ...NAMES)).toBe(`*3000\r\n${times}`);

@@ -25,6 +25,7 @@ describe("a voter that restarts during a leader lease", () => {
     const cluster = new SimCluster(seed);
     await cluster.form(3, 3);
     const { world } = cluster;
+    let checkedSteps = 0;
     for (let round = 0; round < ROUNDS; round++) {
       const leader = await cluster.untilLeader();
       const [voter, other] = [1, 2, 3].filter((number) => number !== leader);
@@ -40,9 +41,11 @@ describe("a voter that restarts during a leader lease", () => {
         // While the old leader serves reads, no other node may acknowledge writes.
         if (cluster.machine(leader).node?.node.system.replica.readable() !== true) continue;
         expect(machines(cluster, (replica) => replica.serving)).toEqual([leader]);
+        checkedSteps++;
       }
       world.fabric.healAll();
       await cluster.untilConverged();
     }
+    expect(checkedSteps).toBeGreaterThanOrEqual(ROUNDS);
   });
 });

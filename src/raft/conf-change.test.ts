@@ -113,6 +113,7 @@ describe("nextConf", () => {
     const action = fc.constantFrom("addVoter", "addLearner", "remove" as const);
     const step = fc.record({ action, id: fc.integer({ min: 1, max: 7 }) });
     const changes = fc.array(fc.array(step, { maxLength: 4 }), { maxLength: 12 });
+    let accepted = 0;
     fc.assert(
       fc.property(changes, (list) => {
         let conf: ConfState = { ...EMPTY_CONF, voters: [1] };
@@ -127,9 +128,11 @@ describe("nextConf", () => {
           const moved = before.size + next.voters.length - 2 * kept;
           expect(moved <= 1 || next.votersOutgoing.length > 0).toBe(true);
           conf = next;
+          accepted++;
         }
       }),
     );
+    expect(accepted).toBeGreaterThan(20);
   });
 });
 

@@ -154,11 +154,14 @@ describe("the probes", () => {
   test("request encryption exactly when they start an object", async () => {
     const scene = new Scene();
     await scene.start("a", FOLLOW, { KVORUM_S3_SSE_KMS_KEY_ID: "alias/a" });
+    let starts = 0;
     for (const { method, url, headers } of scene.s3.seen) {
       const isStart = ["PUT", "POST?uploads="].includes(method + url.search);
+      if (isStart) starts++;
       const values = Object.entries(headers).filter(([name]) => name.includes("encryption"));
       expect(values.map(([, value]) => value)).toEqual(isStart ? ["aws:kms", "alias/a"] : []);
     }
+    expect(starts).toBeGreaterThan(0);
   });
 });
 

@@ -36,6 +36,7 @@ test.skipIf(library === null).each([2 * HOUR_MS, -2 * HOUR_MS])(
       for (const ttlMs of [4_000, 9_000, HOUR_MS]) await set(`${phase}:${ttlMs}`, ttlMs);
     };
     let errorMsMax = 0;
+    const replies = new Set<string>();
     const checkFor = async (ms: number) => {
       for (const endMs = Date.now() + ms; Date.now() < endMs; await pause(20)) {
         for (const [key, { fromMs, toMs }] of due) {
@@ -44,6 +45,7 @@ test.skipIf(library === null).each([2 * HOUR_MS, -2 * HOUR_MS])(
           const errorMs = reply === ":1" ? sentMs - toMs : reply === ":0" ? fromMs - Date.now() : 0;
           expect(errorMs, `${key}: ${reply}`).toBeLessThan(EXPIRY_ERROR_MS);
           errorMsMax = Math.max(errorMsMax, errorMs);
+          replies.add(reply);
         }
       }
     };
@@ -61,6 +63,7 @@ test.skipIf(library === null).each([2 * HOUR_MS, -2 * HOUR_MS])(
     await cluster.kill(leader === wrong ? cluster.others(wrong)[0]! : leader);
     await setAll("failover");
     await checkFor(9_000 + EXPIRY_ERROR_MS);
+    expect([...replies]).toEqual(expect.arrayContaining([":0", ":1"]));
     for (const key of due.keys())
       expect(await cluster.send(wrong, "EXISTS", key)).toBe(
         key.endsWith(`${HOUR_MS}`) ? ":1" : ":0",

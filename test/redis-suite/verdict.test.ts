@@ -102,5 +102,6 @@ test("expected-failures.txt lists no test twice for one mode", () => {
   const entries = [...parseExcuses(text)].flatMap(([unit, excuses]) =>
     excuses.map(({ scope, name }) => `${unit}, ${scope}: ${name}`),
   );
+  expect(entries).not.toEqual([]);
   expect(entries.filter((entry, at) => entries.indexOf(entry) !== at)).toEqual([]);
 });

@@ -139,10 +139,10 @@ describe("the removal of a node is rejected", () => {
     const cluster = await QuorumCluster.of(5);
     await cluster.placeShard([4]);
     await cluster.planShard([5]);
-    while (cluster.secondShardLeader?.conf.voters.join() !== "5") {
+    do {
       expect(cluster.systemLeader.membership.remove(5)).toMatch(/shard 2/);
       await cluster.world.advance(5);
-    }
+    } while (cluster.secondShardLeader?.conf.voters.join() !== "5");
   });
 
   test("while a shard is shrinking to that node", async () => {

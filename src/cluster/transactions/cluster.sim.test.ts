@@ -259,6 +259,7 @@ test("cross-shard commands update the access time of their keys", async () => {
         }
       }
     }
+    expect(found).toHaveLength(names.length);
     return found;
   };
   const pairs = names.flatMap((name) => [name, "1"]);

@@ -29,8 +29,7 @@ test("keeps a key that was written after the leader chose it", () => {
   tester.run("set", "k", "v");
   tester.run("append", "k", "w");
   expect(tester.apply(evictKeysCommand, ["k", version(1, 0)])).toBe(0);
-  expect(tester.run("get", "k")).toEqual(tester.run("get", "k"));
-  expect(tester.run("strlen", "k")).toBe(2);
+  expect(tester.run("get", "k")).toBe("vw");
 });
 
 test("removes an expired key without counting it as evicted", () => {

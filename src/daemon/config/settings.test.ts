@@ -81,6 +81,7 @@ test("runtime settings can be changed, and their defaults match the server's", a
   const tester = await ServerTester.start();
   tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   const session = tester.connect();
+  expect(serverSettings.some(({ parameter, group }) => parameter && group === "Tuning")).toBe(true);
   for (const { parameter, defaultValue, group } of serverSettings) {
     if (parameter === undefined) continue;
     expect(findParameter({ parameters }, parameter)?.prepare).toBeTypeOf("function");

@@ -262,13 +262,16 @@ test.each(Object.entries(INTERRUPTIONS))("no state survives %s", async (_name, i
 
 describe("after corrupt data has stopped a state machine", () => {
   test("in a step that has no dry run, other shards are unaffected", () => {
+    let interruptions = 0;
     for (const [at, { title, bytes, after }] of OF_ALICE.entries()) {
       for (let point = 0, isReached = after !== undefined; isReached; point = 8 * point + 2) {
         const stopped = new Shard(after);
         isReached = stopped.corruptAt(point, () => stopped.apply(bytes));
         assert.equal(shard.outcomeOf(OF_BOB[at]!), expected[at], title);
+        if (isReached) interruptions++;
       }
     }
+    expect(interruptions).toBeGreaterThan(0);
   });
 
   test.each([

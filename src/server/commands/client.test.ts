@@ -85,6 +85,7 @@ describe("CLIENT", () => {
     const help = clients[0]!.ask("CLIENT HELP");
     expect(help).toMatch(/^\*\d+ \+CLIENT <subcommand> \[<arg> \[value\] \[opt\] \.\.\.\]\./);
     const rows = tester.server.commands.all.filter(({ name }) => name.startsWith("client|"));
+    expect(rows.length).toBeGreaterThan(10);
     for (const { name } of rows) expect(help).toContain(`+${name.slice(7).toUpperCase()}`);
   });
 

@@ -74,6 +74,7 @@ test("a leaf that is offloaded after each insertion stays small", () => {
   new LeafWalk(store).run(Infinity, (_db, leaf) =>
     counts.push(store.residency!.leaves.keyCountOf(leaf)),
   );
+  expect(counts.reduce((sum, count) => sum + count, 0)).toBe(200);
   expect(Math.max(...counts)).toBeLessThanOrEqual(24);
 });
 

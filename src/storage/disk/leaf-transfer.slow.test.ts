@@ -101,6 +101,7 @@ test("a large list without pages is read and written in pieces", async () => {
   const write = vi.spyOn(target.log, "write");
   await transfer(cold, { target, pieceBytes: 100_000 });
   expect(Math.max(...read.mock.calls.map(([{ length }]) => length))).toBe(1024 * 1024);
+  expect(write).toHaveBeenCalled();
   expect(Math.max(...write.mock.calls.map(([{ length }]) => length))).toBeLessThan(200_000);
   expect(target.store.tableGrowth.coldLeaves).toBe(1);
   expect(target.digest(true)).toBe(source.digest(true));
