@@ -24,6 +24,7 @@ const WATCH_COMMANDS = [
     ["WATCH", WATCHED[0]!],
   ],
 ];
+const EXPIRING = "txn:expiring";
 const HIGHEST = "the highest watched value";
 
 const DECLARED = "return {redis.call('INCR', KEYS[1]), redis.call('INCR', KEYS[2])}";
@@ -50,6 +51,20 @@ export class TransactionWorkload implements Workload {
       numbersOf((await client.sendUntilOk(["MGET", ...keys])).replies![0]);
     for (const pair of PAIRS) this.#finals.set(pair[0], this.#commonValue(pair, await read(pair)));
     this.#finals.set(HIGHEST, Math.max(...(await read(WATCHED))));
+    await this.#watchExpiringKey(client);
+  }
+
+  /** Checks that EXEC notices a missing key that was created and has expired. */
+  async #watchExpiringKey(client: WorkloadClient): Promise<void> {
+    for (const written of PAIRS.flat()) {
+      await client.sendUntilOk(["UNWATCH"], ["WATCH", EXPIRING]);
+      if (!allSucceeded(await client.send(["SET", EXPIRING, "1", "PX", "1"]))) break;
+      await client.sleep(client.random.between(2, 20));
+      const { replies } = await client.send(["MULTI"], ["INCRBY", written, "0"], ["EXEC"]);
+      if (replies?.at(-1)?.kind === "array")
+        this.#findings.push({ rule: "EXEC notices a key that has expired", text: written });
+    }
+    client.disconnect();
   }
 
   check(): CheckResult[] {

@@ -91,6 +91,7 @@ export const LEVELS = [
   {
     level: 15,
     release: "0.6.0",
+    semantics: 10,
     features: [
       "clockRewinds",
       "expiryBySlot",
@@ -98,6 +99,7 @@ export const LEVELS = [
       "evaluationUndo",
       "repeatedSources",
       "yieldingReads",
+      "watchedExpiries",
       "search",
     ],
   },

@@ -195,8 +195,12 @@ export interface Keyspace {
    * dry run that has exceeded its memory budget.
    */
   reportCopy(bytes: number): void;
-  /** Like {@link peek}, but the record's value may be only on disk. */
-  peekKey(database: number, view: DataView, offset: number, length: number): Ref;
+  /**
+   * Like {@link peek}, but the record's value may be only on disk.
+   *
+   * @param expired Whether to also return a record that has expired and is not yet removed.
+   */
+  peekKey(database: number, view: DataView, offset: number, length: number, expired?: boolean): Ref;
   /** Estimates the bytes to read from disk for a key. Returns 0 if it is in memory or missing. */
   coldBytesOf(
     database: number,

@@ -280,9 +280,9 @@ export class ShardKeyspace extends ValuePools implements Keyspace {
     return residency === null ? ref : residency.use(store.databases[database]!, ref);
   }
 
-  peekKey(database: number, view: DataView, offset: number, length: number): Ref {
+  peekKey(database: number, view: DataView, offset: number, length: number, expired = false): Ref {
     const ref = this.store.prefetcher.search(database, view, offset, length);
-    return ref === 0 || this.store.isExpired(ref) ? 0 : ref;
+    return ref === 0 || (!expired && this.store.isExpired(ref)) ? 0 : ref;
   }
 
   putString(

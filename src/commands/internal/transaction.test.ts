@@ -102,7 +102,7 @@ describe("WATCH", () => {
   test.each<[string, [string, ...TestArgument[]], boolean]>([
     ["nothing", ["get", "k"], true],
     ["SET", ["set", "k", "1"], false],
-    ["SET with an expiration time in the past", ["set", "k", "1", "PXAT", "1"], true],
+    ["SET with an expiration time in the past", ["set", "k", "1", "PXAT", "1"], false],
     ["DEL of the missing key", ["del", "k"], true],
     ["COPY onto it", ["copy", "gone", "k"], false],
   ])("of a missing key, followed by %s", (_name, command, expected) => {
@@ -156,6 +156,40 @@ describe("WATCH", () => {
     run("set", "k", "1", "PX", "100");
     tester.advance(100);
     expect(survives(() => tester.advance(1))).toBe(true);
+  });
+
+  const expires = (...commands: string[]): void => {
+    for (const line of commands) run(...(line.split(" ") as [string]));
+    tester.advance(100);
+  };
+
+  test.each([[["set k 1 px 100"]], [["hset k f 1", "hpexpire k 100 fields 1 f"]]])(
+    "aborts if a missing key is created by %j and expires",
+    (commands) => {
+      expect(survives(() => expires(...commands))).toBe(false);
+      expect(survives(() => {})).toBe(true);
+      expect(survives(() => expires(...commands))).toBe(false);
+    },
+  );
+
+  test.each([true, false])("orders an expired key within the entry of WATCH: %s", (isBefore) => {
+    const set = (key: string): void => {
+      tester.applyHere(appliedCommands.byName("set")!, [key, "1", "PX", "100"]);
+    };
+    tester.nextEntry();
+    set("other");
+    set(isBefore ? "k" : "other");
+    tester.advance(100);
+    const appears = (): void => {
+      if (!isBefore) set("k");
+      tester.advance(100);
+    };
+    expect(survives(appears)).toBe(isBefore);
+  });
+
+  test("ignores a key that was created and has expired in an entry of release 0.5.0", () => {
+    tester.context.semantics = 9;
+    expect(survives(() => expires("set k 1 px 100"))).toBe(true);
   });
 
   test("distinguishes two writes in the same log entry", () => {

@@ -1,6 +1,7 @@
 // Applies MULTI/EXEC as one operation. It compares the versions of the watched keys, and then runs
 // the queued operations (steps) in order.
 import { copyBytes } from "../../base/bytes.ts";
+import { commandSupports } from "../../base/features.ts";
 import { invariant } from "../../base/invariant.ts";
 import { slotOf } from "../../base/slot.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
@@ -31,7 +32,7 @@ export interface WatchedVersion {
    * of the last applied entry. It is below 2^48.
    */
   readonly index: number;
-  /** The position of the write in its entry, below 2^16. It is 0 for a missing key. */
+  /** The position of that write, or of the last one, in its entry. It is below 2^16. */
   readonly position: number;
 }
 
@@ -211,11 +212,16 @@ function keyHasChanged(
   const ref = context.stepFilter
     ? (unlessCorrupt(peek) ?? keyspace.peekKey(database, view, keyAt, keyLength))
     : peek();
+  const position = view.getUint16(at + POSITION_AT, true);
   if (view.getUint8(at + PRESENT_AT) === 0) {
     // The only trace of a key that was created and removed again is the last removal in its slot.
-    return ref !== 0 || keyspace.lastRemovalIndex(slotOf(view, keyAt, keyLength)) > index;
+    if (ref !== 0 || keyspace.lastRemovalIndex(slotOf(view, keyAt, keyLength)) > index) return true;
+    if (!commandSupports(context, "watchedExpiries")) return false;
+    const expired = keyspace.peekKey(database, view, keyAt, keyLength, true);
+    if (expired === 0) return false;
+    const written = keyspace.versionIndexOf(expired);
+    return written === index ? keyspace.versionPositionOf(expired) > position : written > index;
   }
   if (ref === 0) return true;
-  const position = view.getUint16(at + POSITION_AT, true);
   return keyspace.versionIndexOf(ref) !== index || keyspace.versionPositionOf(ref) !== position;
 }

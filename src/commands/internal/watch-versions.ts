@@ -19,10 +19,10 @@ const POSITION_AT = 9;
 /**
  * Replies with one bulk string that contains a version for each key.
  *
- * The index of a missing key is that of the last entry that changed the data before the read, so a
- * later removal in the key's slot has a greater index. A key that is created and removed within
- * that same entry is not detected. This is harmless, because the key is missing both before and
- * after.
+ * The version of a missing key is that of the last write before the read, so a later write of the
+ * key or removal in its slot has a greater one. Removals have no position, so a key that is created
+ * and removed within that same entry is not detected. This is harmless, because the key is missing
+ * both before and after.
  */
 export const watchVersionsCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.watch-versions",
@@ -46,9 +46,10 @@ function watchVersions(context: CommandContext, args: Args, reply: ReplyWriter):
     const index = missing
       ? Math.max(keyspace.writeVersion, keyspace.lastRemovalIndex(slot))
       : keyspace.versionIndexOf(ref);
+    const position = missing ? keyspace.writePosition : keyspace.versionPositionOf(ref);
     view.setUint8(at, missing ? 0 : 1);
     view.setFloat64(at + INDEX_AT, index, true);
-    view.setUint16(at + POSITION_AT, missing ? 0 : keyspace.versionPositionOf(ref), true);
+    view.setUint16(at + POSITION_AT, position, true);
   }
   reply.bulk(bytes, view, 0, bytes.length);
 }
