@@ -1,7 +1,8 @@
-// Runs KEYS and DBSIZE concurrently with cross-shard transactions, and checks that they finish.
+// Runs KEYS and DBSIZE concurrently with cross-shard transactions, and checks that they finish, and
+// that DBSIZE sees no part of a transaction.
 import type { InvariantName } from "../invariants/names.ts";
 import type { Finding, CheckResult } from "../checkers/history.ts";
-import { type WorkloadClient, outcomeOf } from "./client.ts";
+import { outcomeOf, plainReply, type WorkloadClient } from "./client.ts";
 import type { Workload } from "./workload.ts";
 
 /** Enough keys that writers rarely wait for each other. */
@@ -12,6 +13,13 @@ const READS = [["DBSIZE"], ["KEYS", "all keys:*"]] as const;
 const READ_MS_MAX = 2_000;
 /** A read must finish within this time in every configuration. */
 const READ_TIMEOUT_MS = 30_000;
+/** No other workload uses this database. Its keys are created and deleted in groups. */
+const GROUP_DATABASE = "7";
+const GROUP_KEYS = 10;
+const GROUP_WRITERS = 3;
+/** These groups stay, so that the database has more keys than a lowered `lockedKeysMax`. */
+const FIXED_GROUPS = 11;
+const COUNTS = 5;
 
 export class AllKeysWorkload implements Workload {
   readonly name = "all keys";
@@ -53,6 +61,37 @@ export class AllKeysWorkload implements Workload {
         const text = `${read[0]} took ${Math.round(tookMs)} ms: ${what}`;
         this.#findings.push({ rule: "a read of all keys completes", text });
       }
+    }
+    reader.disconnect();
+    writing.isWanted = false;
+    await Promise.all(ends);
+    await this.#countGroups(client);
+  }
+
+  async #countGroups(client: WorkloadClient): Promise<void> {
+    const select = ["SELECT", GROUP_DATABASE];
+    const keysOf = (group: number): string[] =>
+      Array.from({ length: GROUP_KEYS }, (_, at) => `all keys:${group}:${at}`);
+    const create = (group: number): string[] => [
+      "MSET",
+      ...keysOf(group).flatMap((key) => [key, "1"]),
+    ];
+    const reader = client.createSubscriber(() => {}, READ_TIMEOUT_MS);
+    for (let group = 0; group < FIXED_GROUPS; group++)
+      if (await reader.ensureConnected()) await reader.send(select, create(group));
+    const writing = { isWanted: true };
+    const ends = Array.from({ length: GROUP_WRITERS }, async (_, at) => {
+      const [writer, group] = [client.createSubscriber(() => {}), FIXED_GROUPS + at];
+      while (writing.isWanted)
+        if (await writer.ensureConnected())
+          await writer.send(select, create(group), ["DEL", ...keysOf(group)]);
+      writer.disconnect();
+    });
+    for (let count = 0; count < COUNTS; count++) {
+      const size = Number(plainReply((await reader.sendUntilOk(select, ["DBSIZE"])).replies![1]!));
+      this.#readCount++;
+      if (size % GROUP_KEYS !== 0)
+        this.#findings.push({ rule: "DBSIZE sees no part of a transaction", text: `${size} keys` });
     }
     reader.disconnect();
     writing.isWanted = false;

@@ -324,9 +324,7 @@ export const dataLimits: Record<DataLimit, Limit> = {
   lockedKeysMax: {
     value: 50_000,
     unit: "number",
-    description:
-      "Keys that a read of the whole keyspace may lock across shards. Transactions wait for the " +
-      "locks.",
+    description: "Keys that `KEYS` may lock across shards. Other commands wait for the locks.",
     whenExceeded:
       "Each shard is read at its own point in time, so the read may see part of a transaction.",
     simulatedRange: [1, 100],

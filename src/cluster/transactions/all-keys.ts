@@ -18,6 +18,7 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Args } from "../../resp/args.ts";
 import { replyOf, waitFailure, waitTimeoutMs } from "../../replica/outcome.ts";
+import type { FeatureSupport } from "../feature-level.ts";
 import { confirmLeaders } from "./confirm-leaders.ts";
 import { bulkOf, isError, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import {
@@ -57,11 +58,18 @@ export class AllKeysReader {
   readonly #port: LogPort;
   readonly #random: Random;
   readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #level: FeatureSupport<"yieldingReads">;
   readonly #slotSets: ScanSlotSets;
   /** The reads that have needed locks, with the version of the slot map and since when it held. */
   readonly #contended = new WeakMap<Uint8Array, { version: number; sinceMs: number }>();
 
-  constructor(port: LogPort, random: Random, clock: Pick<Clock, "monotonicMs">) {
+  constructor(
+    port: LogPort,
+    random: Random,
+    clock: Pick<Clock, "monotonicMs">,
+    level: FeatureSupport<"yieldingReads">,
+  ) {
+    this.#level = level;
     this.#clock = clock;
     this.#port = port;
     this.#random = random;
@@ -138,13 +146,16 @@ export class AllKeysReader {
    * consistent in itself. Returns null if slots have migrated.
    */
   async #readConsistently(
-    { args, database, isGone }: CrossShardOperation,
+    { command, args, database, isGone }: CrossShardOperation,
     map: SlotOwners,
     read: (counts: readonly KeyCount[]) => Promise<Uint8Array | null>,
   ): Promise<Uint8Array | null> {
     const countAll = (): Promise<Buffer[] | null> =>
       this.#queryAll(CommandId.countKeys, args, database, map, isGone);
     const slowFromMs = this.#clock.monotonicMs() + SLOW_ATTEMPT_MS;
+    // The time for which a count holds its locks does not depend on the number of keys.
+    const isCount = command.id === CommandId.dbsize && this.#level.supports("yieldingReads");
+    const keysMax = isCount ? Infinity : limits.lockedKeysMax;
     let before = await countAll();
     for (let attempts = 1; ; attempts++) {
       const failed = before?.find((reply) => isError(reply));
@@ -161,7 +172,7 @@ export class AllKeysReader {
       const later = isKnown ? after.map(countOf) : [];
       if (isKnown && later.every((each, at) => isUndisturbed(counts[at]!, each))) return reply;
       const isSlow = isKnown && this.#clock.monotonicMs() >= slowFromMs;
-      if ((isSlow || attempts >= ATTEMPTS_BEFORE_LOCK) && sumOf(counts) <= limits.lockedKeysMax)
+      if ((isSlow || attempts >= ATTEMPTS_BEFORE_LOCK) && sumOf(counts) <= keysMax)
         return NEEDS_LOCKS;
       if (attempts === READ_ATTEMPTS_MAX)
         return isKnown && areSlotsStable(counts, later) ? reply : null;

@@ -23,9 +23,13 @@ afterEach(() => {
 });
 
 /** Returns three nodes with `count` shards that have equal numbers of slots. */
-async function shardedCluster(seed: number, count: number): Promise<SimCluster> {
+async function shardedCluster(
+  seed: number,
+  count: number,
+  features: SimCluster["features"] = {},
+): Promise<SimCluster> {
   const cluster = new SimCluster(seed);
-  cluster.features = { commandTxns: true };
+  cluster.features = { commandTxns: true, ...features };
   await cluster.form(3, 3);
   for (const number of VOTERS) cluster.machine(number).node!.node.policy.mayMigrate = true;
   const { sharding } = cluster.machine(cluster.leader()).node!.node;
@@ -300,6 +304,26 @@ test("reads of many keys finish in a few attempts despite concurrent writes", as
   }
   // On each of three shards: four counts for each command, and three listings for `KEYS`.
   expect(read.mock.calls.length).toBeLessThanOrEqual(VOTERS.length * 3 * (7 + 4));
+  state.ends = true;
+  await cluster.world.settle(Promise.all(clients));
+});
+
+test("DBSIZE sees no part of a transaction, however many keys there are", async () => {
+  changeLimits({ lockedKeysMax: 1 });
+  const cluster = await shardedCluster(9, 3, { yieldingReads: true });
+  await cluster.run(1, "mset", ...TEN.flatMap((key) => [key, "1"]));
+  const state = { ends: false };
+  const work = async (group: number): Promise<void> => {
+    const client = cluster.client(1 + (group % 3));
+    const keys = TEN.map((key) => `${group}:${key}`);
+    while (!state.ends) {
+      await client.run("mset", ...keys.flatMap((key) => [key, "1"]));
+      await client.run("del", ...keys);
+    }
+  };
+  const clients = [0, 1, 2, 3].map(work);
+  for (let round = 0; round < 30; round++)
+    expect(await cluster.run(1 + (round % 3), "dbsize")).toMatch(/^:\d0\r\n/);
   state.ends = true;
   await cluster.world.settle(Promise.all(clients));
 });

@@ -59,7 +59,9 @@ const WRONG_SHARD = Uint8Array.of(TxnStatus.wrongShard);
  */
 export type CrossShardOutcome = Outcome | typeof AGAIN;
 
-type GatewayFeatures = FeatureSupport<"leaderCoordination" | "commandTxns" | "repeatedSources">;
+type GatewayFeatures = FeatureSupport<
+  "leaderCoordination" | "commandTxns" | "repeatedSources" | "yieldingReads"
+>;
 
 export class TxnGateway {
   readonly ids: TxnIds;
@@ -87,7 +89,7 @@ export class TxnGateway {
     this.legacy = new LegacyTxns(port, finalizer, this.ids);
     this.#keyReads = new CrossShardReader(port, host);
     this.#admission = new RequestAdmission(host.clock);
-    this.#allKeys = new AllKeysReader(port, host.random, host.clock);
+    this.#allKeys = new AllKeysReader(port, host.random, host.clock, level);
   }
 
   /**
