@@ -3,6 +3,7 @@ import { beforeAll, describe, expect, test } from "vitest";
 import { limits } from "../../src/base/limits/limits.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { sha1Hex } from "../../src/lua/sha1.ts";
+import type { Session } from "../../src/server/core/session.ts";
 import type { Machine } from "./machine.ts";
 import { plain } from "./testing/cluster-fixture.ts";
 import { isKeyInRanges } from "./testing/disaster-fixture.ts";
@@ -165,4 +166,40 @@ test("a lagging leader does not run a forwarded script with revoked permissions"
     expect(plain(await site.run(called))).toMatch(reply);
     await site.advance(1_000);
   }
+});
+
+test("a node that knows of a change of users and cannot apply it reveals no data", async () => {
+  const site = await MonitoredFixture.of(3);
+  await site.reshard(3, 3);
+  await site.command("ACL SETUSER ann on >pw ~* &* +@all");
+  await site.advance(10_000);
+  const [origin, victim] = followersOf(site) as [Machine, Machine];
+  const { shards, shardSet } = origin.server!.cluster.node;
+  const { slots } = shardSet.plan.shards.find(({ id }) => shards.get(id)!.replica.serving)!;
+  const key = Array.from({ length: 100 }, (_, at) => `k${at}`).find((name) =>
+    isKeyInRanges(slots, name),
+  )!;
+  const [reader, subscriber] = [site.clientAt(victim), site.clientAt(victim)];
+  for (const client of [reader, subscriber]) await site.run(client.call("AUTH", "ann", "pw"));
+  await site.run(reader.call("KV.CONSISTENCY", "stale"));
+  await site.run(subscriber.call("SUBSCRIBE", "news"));
+  const sessions = (): Session[] => [...victim.server!.resp.sessions.values()];
+  const hasSubscriber = (): boolean => sessions().some(({ state }) => state.isSubscribed);
+  expect(hasSubscriber()).toBe(true);
+
+  // The node still receives the writes of the other shard, but not those of the system shard.
+  site.world.fabric.cut(site.leader.name, victim.name);
+  await site.command("ACL DELUSER ann", origin);
+  await site.command(`SET ${key} secret`, origin);
+  await site.advance(limits.leaderlessMsMax + 200);
+  expect(victim.server!.cluster.node.peers.accessLease.isBehind(false)).toBe(true);
+  for (const lines of [[`GET ${key}`], ["MULTI", `GET ${key}`, "EXEC"], ["PUBLISH news forged"]]) {
+    const replies = await site.run(reader.callAll(lines.map((line) => line.split(" "))));
+    expect(plain(replies.at(-1)!)).toMatch(/^CLUSTERDOWN/);
+  }
+  expect(hasSubscriber()).toBe(false);
+  expect(await site.sendTo(victim, "CLUSTER", "INFO")).toMatch(/cluster_state/);
+  site.world.fabric.healAll();
+  await site.advance(3_000);
+  expect(await site.sendTo(victim, "GET", key)).toBe("secret");
 });

@@ -32,6 +32,14 @@ const CHANGES: ReadonlySet<string> = new Set([
   "script|load",
   "script|flush",
 ]);
+/** The commands that send data, but are neither data commands nor have channels. */
+const DATA_SOURCES: ReadonlySet<string> = new Set([
+  "kv.changes",
+  "kv.record",
+  "monitor",
+  "psync",
+  "sync",
+]);
 const UNCONFIRMED =
   "UNCERTAIN the change is stored, but some nodes did not confirm it, and may not enforce it " +
   "until they reconnect. See kvorum status";
@@ -46,6 +54,8 @@ interface GateDependencies {
   readonly systemData: SystemData;
   readonly level: ClusterLevel;
   readonly isRemoved: () => boolean;
+  /** Closes the connections that receive data without requesting it. */
+  readonly closeReceivers: () => void;
 }
 
 interface HeldCommand {
@@ -65,6 +75,8 @@ export class AccessGate {
   #timer: Timer | null = null;
   /** How long commands have waited since this node was last current. */
   #closedMs = 0;
+  /** How long this node has known of a change of users without applying it. */
+  #behindMs = 0;
 
   constructor(dependencies: GateDependencies, node: GatedNode) {
     this.#dependencies = dependencies;
@@ -82,7 +94,9 @@ export class AccessGate {
     const { holds, state } = session;
     const usesScripts = needsScripts(entry, args);
     if (!usesScripts && state.user === session.server.users.owner) return true;
-    const needsQuorum = needsQuorumFor(session, entry);
+    // A node that has heard of a change can also receive the data that was written after it.
+    const needsQuorum =
+      needsQuorumFor(session, entry) || (this.lacksUserChange && exposesData(session, entry));
     if (needsQuorum && holds.accessError !== null) return holds.accessError;
     if (!this.#isOutdated(usesScripts) || PROBES.has(entry.name)) return true;
     if (!needsQuorum && this.#hasGivenUp) return true;
@@ -165,15 +179,26 @@ export class AccessGate {
     this.#closedMs += STEP_MS;
     // A peer that has announced long work grants the lease when it has finished.
     for (const held of this.#held.values()) held.waitedMs += isPeerBusy ? 0 : STEP_MS;
+    if (this.#countsBehind) {
+      this.#behindMs += STEP_MS;
+      if (this.#behindMs >= limits.leaderlessMsMax) this.#dependencies.closeReceivers();
+    }
     this.#release();
     this.#timer = null;
-    if (this.#held.size + this.#logins.length > 0) this.#startWaiting();
+    if (this.#held.size + this.#logins.length > 0 || this.#countsBehind) this.#startWaiting();
+  }
+
+  /** Whether this node lacks a change of users, and has not yet closed connections for that. */
+  get #countsBehind(): boolean {
+    return this.lacksUserChange && this.#behindMs < limits.leaderlessMsMax;
   }
 
   /** Resumes the sessions whose commands can run or have waited long enough. */
   #release(): void {
     const { system } = this.#node;
     if (!this.#isOutdated(true)) this.#closedMs = 0;
+    if (!this.lacksUserChange) this.#behindMs = 0;
+    else if (this.#countsBehind) this.#startWaiting();
     if (!this.#isOutdated(false) || this.#hasGivenUp) {
       for (const resolve of this.#logins.splice(0)) resolve();
     }
@@ -218,4 +243,10 @@ function needsQuorumFor({ state }: Session, entry: CommandEntry): boolean {
   if (transaction !== null) return false;
   if (entry.description.group === "search") return true;
   return entry.isWrite || (entry.data !== null && !isStale) || CHANGES.has(entry.name);
+}
+
+/** Whether a command that needs no quorum can return data, or exchange messages. */
+function exposesData({ state }: Session, { name, data, channels }: CommandEntry): boolean {
+  if (state.transaction !== null) return name === "exec";
+  return data !== null || channels !== null || DATA_SOURCES.has(name);
 }

@@ -117,8 +117,15 @@ export class RespServer {
     const onFailure = (cause: unknown) => this.reportFailure("raising the feature level", cause);
     const level = (this.level = new ClusterLevel({ ...environment, systemData, onFailure }));
     const isRemoved = (): boolean => this.removalError !== null;
+    const closeReceivers = (): void => {
+      for (const session of [...this.sessions.values()]) {
+        const { receivesPushes, user } = session.state;
+        if (receivesPushes && user !== this.users.owner) session.destroy();
+      }
+    };
     this.access =
-      gatedNode && new AccessGate({ scheduler, systemData, level, isRemoved }, gatedNode);
+      gatedNode &&
+      new AccessGate({ scheduler, systemData, level, isRemoved, closeReceivers }, gatedNode);
     this.batch = new InputBatch(backend, scheduler);
     this.keyObservers = new KeyObservers(backend);
     this.cron = new ServerCron(this.clock);
