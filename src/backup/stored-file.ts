@@ -1,6 +1,7 @@
 // Writes and reads the files of a backup in pieces, with SHA-256 verification and optional
 // encryption.
 import { createHash, type Hash } from "node:crypto";
+import { pack } from "../base/byte-cursor.ts";
 import { viewOf } from "../base/bytes.ts";
 import { DbError } from "../base/errors.ts";
 import { readAhead } from "../platform/read-ahead.ts";
@@ -196,10 +197,7 @@ function encryptPieces(bytes: Uint8Array, encrypt: EncryptPiece): Uint8Array {
 }
 
 function framed(piece: Uint8Array): Uint8Array {
-  const bytes = Buffer.allocUnsafe(LENGTH_BYTES + piece.length);
-  bytes.writeUInt32LE(piece.length, 0);
-  bytes.set(piece, LENGTH_BYTES);
-  return bytes;
+  return pack((out) => out.sized(piece));
 }
 
 /** Decrypts the pieces of a file, until they total `bytes` or the file ends. */

@@ -94,6 +94,11 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
+/** Returns a `Buffer` that shares the memory of `bytes`. */
+export function bufferOf(bytes: Uint8Array): Buffer {
+  return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
 const TWO_POW_32 = 0x1_0000_0000;
 
 /** Writes an integer from 0 to 2^53 - 1 as 64 bits, little-endian. */

@@ -1,5 +1,6 @@
 // Encodes and decodes the data of a Raft configuration entry. The format is described in
 // docs/internals/raft-config-format.md.
+import { ByteReader, type ByteWriter, pack } from "../base/byte-cursor.ts";
 import { limits } from "../base/limits/limits.ts";
 import { DbError } from "../base/errors.ts";
 import { confError } from "./conf-change.ts";
@@ -27,16 +28,14 @@ export function encodeConf(conf: ConfState, context: Uint8Array): Uint8Array {
   if (context.length > limits.confContextBytesMax) {
     throw new DbError("RAFT_CONF_INVALID", "the context is too long", { bytes: context.length });
   }
-  const head = [VERSION, conf.autoLeave ? FLAG_AUTO_LEAVE : 0];
-  putIds(head, conf.voters);
-  putIds(head, conf.votersOutgoing);
-  putIds(head, conf.learners);
-  putIds(head, conf.learnersNext);
-  putVarint(head, context.length);
-  const bytes = new Uint8Array(head.length + context.length);
-  bytes.set(head, 0);
-  bytes.set(context, head.length);
-  return bytes;
+  const bytes = pack((out) => {
+    out.u8(VERSION).u8(conf.autoLeave ? FLAG_AUTO_LEAVE : 0);
+    for (const ids of [conf.voters, conf.votersOutgoing, conf.learners, conf.learnersNext])
+      putVarint(out, ids.length).each(ids, (id) => putVarint(out, id));
+    putVarint(out, context.length).bytes(context);
+  });
+  // The entry is kept for a long time, so it must not hold on to a buffer of Node's pool.
+  return new Uint8Array(bytes);
 }
 
 /**
@@ -45,81 +44,49 @@ export function encodeConf(conf: ConfState, context: Uint8Array): Uint8Array {
  * @throws DbError RAFT_CONF_DAMAGED if `bytes` is not a valid encoding.
  */
 export function decodeConf(bytes: Uint8Array): ConfRecord {
-  const reader = new ConfReader(bytes);
-  if (reader.byte() !== VERSION) throw corrupt("unknown version", 0);
-  const flags = reader.byte();
+  const reader = new ByteReader(bytes, 0, (at) => corrupt("the entry is truncated", at));
+  if (reader.u8() !== VERSION) throw corrupt("unknown version", 0);
+  const flags = reader.u8();
   if ((flags & ~FLAG_AUTO_LEAVE) !== 0) throw corrupt("unknown flags", 1);
   const conf: ConfState = {
-    voters: reader.ids(),
-    votersOutgoing: reader.ids(),
-    learners: reader.ids(),
-    learnersNext: reader.ids(),
+    voters: readIds(reader),
+    votersOutgoing: readIds(reader),
+    learners: readIds(reader),
+    learnersNext: readIds(reader),
     autoLeave: flags === FLAG_AUTO_LEAVE,
   };
-  const length = reader.varint();
-  if (length > limits.confContextBytesMax || length !== bytes.length - reader.at) {
+  const length = readVarint(reader);
+  if (length > limits.confContextBytesMax || length !== reader.left) {
     throw corrupt("the context length does not match the entry", reader.at);
   }
   const fault = confError(conf);
   if (fault !== null) throw corrupt(fault, 0);
-  return { conf, context: bytes.subarray(reader.at) };
-}
-
-function putIds(out: number[], ids: readonly NodeId[]): void {
-  putVarint(out, ids.length);
-  for (const id of ids) putVarint(out, id);
+  return { conf, context: reader.rest() };
 }
 
 /** Appends `value` as LEB128. Uses division, because shifts would truncate it to 32 bits. */
-function putVarint(out: number[], value: number): void {
+function putVarint(out: ByteWriter, value: number): ByteWriter {
   let rest = value;
-  while (rest >= 128) {
-    out.push((rest % 128) + 128);
-    rest = Math.floor(rest / 128);
-  }
-  out.push(rest);
+  for (; rest >= 128; rest = Math.floor(rest / 128)) out.u8((rest % 128) + 128);
+  return out.u8(rest);
 }
 
-class ConfReader {
-  at = 0;
-  readonly #bytes: Uint8Array;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bytes;
+/** Reads a LEB128 number, which must have at most 8 bytes, be at most 2^53 - 1, and be minimal. */
+function readVarint(reader: ByteReader): number {
+  let value = 0;
+  for (let length = 1, scale = 1; ; length++, scale *= 128) {
+    const byte = reader.u8();
+    value += (byte & 127) * scale;
+    if (length > 8 || value > Number.MAX_SAFE_INTEGER) throw corrupt("number too large", reader.at);
+    if (byte === 0 && length > 1) throw corrupt("number not in its shortest form", reader.at);
+    if (byte < 128) return value;
   }
+}
 
-  byte(): number {
-    const byte = this.#bytes[this.at];
-    if (byte === undefined) throw corrupt("the entry is truncated", this.at);
-    this.at++;
-    return byte;
-  }
-
-  /**
-   * Reads a LEB128 number, which must have at most 8 bytes, be at most 2^53 - 1, and be minimal.
-   */
-  varint(): number {
-    let value = 0;
-    let scale = 1;
-    for (let length = 1; ; length++) {
-      const byte = this.byte();
-      value += (byte & 127) * scale;
-      if (length > 8 || value > Number.MAX_SAFE_INTEGER) throw corrupt("number too large", this.at);
-      if (byte < 128) {
-        if (byte === 0 && length > 1) throw corrupt("number not in its shortest form", this.at);
-        return value;
-      }
-      scale *= 128;
-    }
-  }
-
-  ids(): NodeId[] {
-    const count = this.varint();
-    if (count > limits.membersMax) throw corrupt("too many members", this.at);
-    const ids: NodeId[] = [];
-    for (let at = 0; at < count; at++) ids.push(this.varint());
-    return ids;
-  }
+function readIds(reader: ByteReader): NodeId[] {
+  const count = readVarint(reader);
+  if (count > limits.membersMax) throw corrupt("too many members", reader.at);
+  return reader.list(count, readVarint);
 }
 
 function corrupt(reason: string, offset: number): DbError {

@@ -1,4 +1,6 @@
 // Encodes and decodes what a shard answers to the requests of shard-requests.ts.
+import { ByteReader, ByteWriter } from "../base/byte-cursor.ts";
+import { bufferOf } from "../base/bytes.ts";
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import { SearchError, type Steps } from "./documents.ts";
@@ -47,100 +49,29 @@ export function decodeCounts(answer: Uint8Array): TermCounts {
   return countsOf(decodeJson(answer) as PlainCounts);
 }
 
-function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
-  return Buffer.from(buffer, byteOffset, length);
-}
-
-/** Writes values to a buffer. Without a buffer, it only adds up their sizes. */
-class Output {
-  at = 0;
-  readonly #bytes: Buffer | null;
-
-  constructor(bytes: Buffer | null) {
-    this.#bytes = bytes;
-  }
-
-  count(value: number): void {
-    this.#bytes?.writeUInt32LE(value, this.at);
-    this.at += 4;
-  }
-
-  number(value: number): void {
-    this.#bytes?.writeDoubleLE(value, this.at);
-    this.at += 8;
-  }
-
-  string(value: string | Uint8Array): void {
-    this.count(value.length);
-    if (typeof value === "string") this.#bytes?.write(value, this.at, "latin1");
-    else this.#bytes?.set(value, this.at);
-    this.at += value.length;
-  }
-}
-
-/** Reads what {@link Output} has written. */
-class Input {
-  #at = 0;
-  readonly #bytes: Buffer;
-
-  constructor(bytes: Uint8Array) {
-    this.#bytes = bufferOf(bytes);
-  }
-
-  count(): number {
-    return this.#bytes.readUInt32LE((this.#at += 4) - 4);
-  }
-
-  number(): number {
-    return this.#bytes.readDoubleLE((this.#at += 8) - 8);
-  }
-
-  bytes(): Buffer {
-    const length = this.count();
-    return this.#bytes.subarray(this.#at, (this.#at += length));
-  }
-
-  text(): string {
-    const length = this.count();
-    return this.#bytes.toString("latin1", this.#at, (this.#at += length));
-  }
-
-  pairs<Value>(read: () => Value): [string, Value][] {
-    const pairs: [string, Value][] = [];
-    for (let left = this.count(); left > 0; left--) pairs.push([this.text(), read()]);
-    return pairs;
-  }
-}
-
 /** @throws SearchError if the hits are larger than a reply may be. */
 export function* encodeHits(hits: ShardHits): Steps<Uint8Array> {
-  const size = yield* writeHits(hits, new Output(null));
+  const size = yield* writeHits(hits, new ByteWriter(null));
   if (size > limits.replyBytesMax) {
     const most = limitText(limits.replyBytesMax);
     throw new SearchError(`ERR the results exceed ${most}. Return fewer documents or fields`);
   }
   const bytes = Buffer.allocUnsafe(size);
-  yield* writeHits(hits, new Output(bytes));
+  yield* writeHits(hits, new ByteWriter(bytes));
   return bytes;
 }
 
-function* writeHits({ total, hits }: ShardHits, output: Output): Steps<number> {
-  output.number(total);
-  output.count(hits.length);
+function* writeHits({ total, hits }: ShardHits, output: ByteWriter): Steps<number> {
+  output.f64(total).u32(hits.length);
   let yieldAt = STEP_WORK;
   for (const { key, score, sortKey, distances, fields } of hits) {
-    output.string(key);
-    output.number(score);
+    output.sized(key).f64(score);
     writeSortKey(sortKey, output);
-    output.count(distances.length);
-    for (const [alias, distance] of distances) {
-      output.string(alias);
-      output.number(distance);
-    }
-    output.count(fields.length);
+    output.u32(distances.length);
+    for (const [alias, distance] of distances) output.sized(alias).f64(distance);
+    output.u32(fields.length);
     for (const [name, value] of fields) {
-      output.string(name);
-      output.string(value);
+      output.sized(name).sized(value);
       if (output.at < yieldAt) continue;
       yield;
       yieldAt = output.at + STEP_WORK;
@@ -152,35 +83,30 @@ function* writeHits({ total, hits }: ShardHits, output: Output): Steps<number> {
   return output.at;
 }
 
-function writeSortKey(sortKey: SortKey, output: Output): void {
-  if (sortKey === null) output.count(SortKeyType.missing);
-  else if (typeof sortKey === "number") {
-    output.count(SortKeyType.number);
-    output.number(sortKey);
-  } else {
-    output.count(SortKeyType.text);
-    output.string(sortKey);
-  }
+function writeSortKey(sortKey: SortKey, output: ByteWriter): void {
+  if (sortKey === null) output.u32(SortKeyType.missing);
+  else if (typeof sortKey === "number") output.u32(SortKeyType.number).f64(sortKey);
+  else output.u32(SortKeyType.text).sized(sortKey);
 }
 
-function readSortKey(input: Input): SortKey {
-  const type = input.count();
+function readSortKey(input: ByteReader): SortKey {
+  const type = input.u32();
   if (type === SortKeyType.missing) return null;
-  return type === SortKeyType.number ? input.number() : input.text();
+  return type === SortKeyType.number ? input.f64() : input.text();
 }
 
 /** The values of the fields share the memory of `answer`. */
 export function* decodeHits(answer: Uint8Array): Steps<ShardHits> {
-  const input = new Input(answer);
-  const total = input.number();
+  const input = new ByteReader(bufferOf(answer));
+  const total = input.f64();
   const hits: Hit[] = [];
   let values = 0;
-  for (let left = input.count(); left > 0; left--) {
-    const [key, score, sortKey] = [input.text(), input.number(), readSortKey(input)];
-    const distances = input.pairs(() => input.number());
+  for (let left = input.u32(); left > 0; left--) {
+    const [key, score, sortKey] = [input.text(), input.f64(), readSortKey(input)];
+    const distances = input.list(input.u32(), (): [string, number] => [input.text(), input.f64()]);
     const fields: [string, Uint8Array][] = [];
-    for (let fieldsLeft = input.count(); fieldsLeft > 0; fieldsLeft--) {
-      fields.push([input.text(), input.bytes()]);
+    for (let fieldsLeft = input.u32(); fieldsLeft > 0; fieldsLeft--) {
+      fields.push([input.text(), input.sized()]);
       if (++values % 1024 === 0) yield;
     }
     hits.push({ key, score, sortKey, distances, fields });

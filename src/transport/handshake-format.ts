@@ -1,7 +1,7 @@
 // Encodes and decodes the records of the peer handshake: hello, proof and rejection. The layout is
 // in docs/internals/peer-format.md, and the state machine is in handshake.ts.
+import { ByteReader, pack } from "../base/byte-cursor.ts";
 import { FIRST_LEVEL, LATEST_LEVEL } from "../base/features.ts";
-import { getUint53, setUint53, viewOf } from "../base/bytes.ts";
 import { MAC_BYTES } from "../platform/authenticator.ts";
 
 export const NONCE_BYTES = 32;
@@ -67,16 +67,6 @@ const REJECTIONS: readonly (RejectionReason | null)[] = [
 
 const PRINTABLE = /^[!-~]*$/;
 
-const VERSION_AT = 8;
-const VERSION_MIN_AT = 10;
-const ROLE_AT = 12;
-const KIND_AT = 13;
-const CLUSTER_LENGTH_AT = 14;
-const RESERVED_AT = 15;
-const NODE_AT = 16;
-const INCARNATION_AT = 24;
-const NONCE_AT = 32;
-
 /** The first record of each side. It identifies the sender, which is not authenticated yet. */
 export interface Hello {
   readonly version: number;
@@ -96,21 +86,12 @@ export interface Hello {
 
 /** Encodes a hello. Its fields were validated when the transport was created. */
 export function encodeHello(hello: Hello): Uint8Array {
-  const bytes = new Uint8Array(HELLO_HEADER_BYTES + hello.clusterId.length);
-  const view = viewOf(bytes);
-  bytes.set(MAGIC, 0);
-  view.setUint16(VERSION_AT, hello.version, true);
-  view.setUint16(VERSION_MIN_AT, hello.versionMin, true);
-  bytes[ROLE_AT] = ROLES.indexOf(hello.role);
-  bytes[KIND_AT] = KINDS.indexOf(hello.kind);
-  bytes[CLUSTER_LENGTH_AT] = hello.clusterId.length;
-  setUint53(view, NODE_AT, hello.nodeId);
-  setUint53(view, INCARNATION_AT, hello.incarnation);
-  bytes.set(hello.nonce, NONCE_AT);
-  for (let at = 0; at < hello.clusterId.length; at++) {
-    bytes[HELLO_HEADER_BYTES + at] = hello.clusterId.charCodeAt(at);
-  }
-  return bytes;
+  const { version, versionMin, role, kind, clusterId, nodeId, incarnation, nonce } = hello;
+  return pack((out) => {
+    out.bytes(MAGIC).u16(version).u16(versionMin);
+    out.u8(ROLES.indexOf(role)).u8(KINDS.indexOf(kind)).u8(clusterId.length).u8(0);
+    out.u53(nodeId).u53(incarnation).bytes(nonce).bytes(clusterId);
+  });
 }
 
 /**
@@ -120,13 +101,17 @@ export function encodeHello(hello: Hello): Uint8Array {
  * @returns The total length, or the reason to reject the hello without reading the rest.
  */
 export function helloLength(bytes: Uint8Array): number | "version" | "malformed" {
-  const view = viewOf(bytes);
-  const version = view.getUint16(VERSION_AT, true);
-  const versionMin = view.getUint16(VERSION_MIN_AT, true);
+  const { version, versionMin, idLength, reserved } = readPrefix(bytes);
   if (version < FIRST_LEVEL || versionMin > LATEST_LEVEL) return "version";
-  const idLength = bytes[CLUSTER_LENGTH_AT]!;
-  if (idLength > CLUSTER_ID_BYTES_MAX || bytes[RESERVED_AT] !== 0) return "malformed";
+  if (idLength > CLUSTER_ID_BYTES_MAX || reserved !== 0) return "malformed";
   return HELLO_HEADER_BYTES + idLength;
+}
+
+function readPrefix(bytes: Uint8Array) {
+  const input = new ByteReader(bytes, MAGIC.length);
+  const [version, versionMin] = [input.u16(), input.u16()];
+  const [role, kind] = [ROLES[input.u8()], KINDS[input.u8()]];
+  return { version, versionMin, role, kind, idLength: input.u8(), reserved: input.u8() };
 }
 
 /**
@@ -134,25 +119,15 @@ export function helloLength(bytes: Uint8Array): number | "version" | "malformed"
  * of range.
  */
 export function decodeHello(bytes: Uint8Array): Hello | null {
-  const view = viewOf(bytes);
-  const role = ROLES[bytes[ROLE_AT]!];
-  const kind = KINDS[bytes[KIND_AT]!];
-  const nodeId = getUint53(view, NODE_AT);
-  const incarnation = getUint53(view, INCARNATION_AT);
+  const { version, versionMin, role, kind } = readPrefix(bytes);
+  const input = new ByteReader(bytes, HELLO_PREFIX_BYTES);
+  const [nodeId, incarnation] = [input.u53(), input.u53()];
   if (!role || !kind) return null;
   if (nodeId > Number.MAX_SAFE_INTEGER || incarnation > Number.MAX_SAFE_INTEGER) return null;
-  const clusterId = String.fromCharCode(...bytes.subarray(HELLO_HEADER_BYTES));
+  const nonce = Uint8Array.from(input.bytes(NONCE_BYTES));
+  const clusterId = String.fromCharCode(...input.rest());
   if (!PRINTABLE.test(clusterId)) return null;
-  return {
-    version: view.getUint16(VERSION_AT, true),
-    versionMin: view.getUint16(VERSION_MIN_AT, true),
-    role,
-    kind,
-    clusterId,
-    nodeId,
-    incarnation,
-    nonce: bytes.slice(NONCE_AT, HELLO_HEADER_BYTES),
-  };
+  return { version, versionMin, role, kind, clusterId, nodeId, incarnation, nonce };
 }
 
 /** Whether `id` is printable ASCII of at most {@link CLUSTER_ID_BYTES_MAX} characters. */

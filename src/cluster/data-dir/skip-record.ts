@@ -1,6 +1,6 @@
 // Reads and writes skip records: the files that list the operations of a Raft log entry that a
 // shard's only replica did not apply. See docs/internals/corruption.md.
-import { getUint53, setUint53, viewOf } from "../../base/bytes.ts";
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { DbError } from "../../base/errors.ts";
 import type { Disk } from "../../platform/disk.ts";
@@ -8,9 +8,7 @@ import { readWholeFile, replaceFile } from "./small-file.ts";
 
 const NAME = /^(\d{16})\.skip$/;
 const FORMAT = 1;
-const FORMAT_AT = 4;
-const INDEX_AT = 8;
-const ENTRY_CHECKSUM_AT = 16;
+const CHECKSUM_BYTES = 4;
 const HEADER_BYTES = 20;
 const OFFSET_BYTES = 4;
 
@@ -33,28 +31,21 @@ export interface StoredSkips {
 
 /** Returns the contents of a record's file. */
 export function encodeSkipRecord({ index, entryChecksum, offsets }: SkipRecord): Uint8Array {
-  const bytes = new Uint8Array(HEADER_BYTES + offsets.size * OFFSET_BYTES);
-  const view = viewOf(bytes);
-  view.setUint32(FORMAT_AT, FORMAT, true);
-  setUint53(view, INDEX_AT, index);
-  view.setUint32(ENTRY_CHECKSUM_AT, entryChecksum, true);
-  for (const [place, offset] of [...offsets].entries())
-    view.setUint32(HEADER_BYTES + place * OFFSET_BYTES, offset, true);
-  view.setUint32(0, checksumOf(bytes), true);
+  const bytes = pack((out) => {
+    out.u32(0).u32(FORMAT).u53(index).u32(entryChecksum);
+    for (const offset of offsets) out.u32(offset);
+  });
+  bytes.writeUInt32LE(checksumOf(bytes));
   return bytes;
 }
 
 /** Returns null if the bytes are corrupt or have a later format. */
 export function decodeSkipRecord(bytes: Uint8Array): SkipRecord | null {
   if (bytes.length < HEADER_BYTES || bytes.length % OFFSET_BYTES !== 0) return null;
-  const view = viewOf(bytes);
-  if (view.getUint32(0, true) !== checksumOf(bytes)) return null;
-  if (view.getUint32(FORMAT_AT, true) !== FORMAT) return null;
-  const offsets = new Set<number>();
-  for (let at = HEADER_BYTES; at < bytes.length; at += OFFSET_BYTES)
-    offsets.add(view.getUint32(at, true));
-  const entryChecksum = view.getUint32(ENTRY_CHECKSUM_AT, true);
-  return { index: getUint53(view, INDEX_AT), entryChecksum, offsets };
+  const input = new ByteReader(bytes);
+  if (input.u32() !== checksumOf(bytes) || input.u32() !== FORMAT) return null;
+  const [index, entryChecksum] = [input.u53(), input.u32()];
+  return { index, entryChecksum, offsets: new Set(input.toEnd(() => input.u32())) };
 }
 
 /**
@@ -95,7 +86,7 @@ function nameOf(index: number): string {
 }
 
 function checksumOf(bytes: Uint8Array): number {
-  return crc32(bytes, FORMAT_AT, bytes.length - FORMAT_AT);
+  return crc32(bytes, CHECKSUM_BYTES, bytes.length - CHECKSUM_BYTES);
 }
 
 function corrupt(file: string): DbError {

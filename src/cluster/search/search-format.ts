@@ -1,16 +1,14 @@
 // The byte layout of a search request to a shard's leader, and of its reply. Numbers are
 // little-endian. See docs/internals/search.md.
-import { viewOf } from "../../base/bytes.ts";
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
+import { bufferOf } from "../../base/bytes.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 
-const HEADER_BYTES = 5;
 const NEEDS_QUORUM = 1;
 const WANTS_PROGRESS = 2;
-const REPLY_HEADER_BYTES = 3;
 const RANGE_BYTES = 4;
-const FRACTION_BYTES = 8;
 const STATUSES = ["answered", "failed", "retry"] as const;
 
 /** What the gateway asks of one shard. */
@@ -37,49 +35,45 @@ export const RETRY: ShardReply = { status: "retry" };
 
 /** Encodes the arguments of `searchCommand`. */
 export function searchArguments(request: ShardRequest): Args {
-  const header = Buffer.alloc(HEADER_BYTES);
-  header[0] =
+  const flags =
     (request.needsQuorum ? NEEDS_QUORUM : 0) | (request.wantsProgress ? WANTS_PROGRESS : 0);
-  header.writeUInt32LE(Math.max(0, Math.ceil(request.timeLeftMs)), 1);
+  const header = pack((out) => out.u8(flags).u32(Math.max(0, Math.ceil(request.timeLeftMs))));
   return argsOfParts([header, Buffer.from(request.definition), request.body]);
 }
 
 /** Decodes {@link searchArguments}. The body shares the memory of `args`. */
 export function readShardRequest(args: Args): ShardRequest {
-  const flags = args.bytes[args.offset(1)]!;
+  const header = new ByteReader(args.bytes, args.offset(1));
+  const flags = header.u8();
   return {
     definition: Buffer.from(args.bytesAt(2)).toString(),
     body: args.bytesAt(3),
     needsQuorum: (flags & NEEDS_QUORUM) !== 0,
     wantsProgress: (flags & WANTS_PROGRESS) !== 0,
-    timeLeftMs: args.view.getUint32(args.offset(1) + 1, true),
+    timeLeftMs: header.u32(),
   };
 }
 
 /** Returns the parts of an encoded reply, so that a long answer need not be copied. */
 export function packShardReply(reply: ShardReply): Buffer[] {
   const slots = reply.status === "answered" ? reply.slots : [];
-  const header = Buffer.alloc(REPLY_HEADER_BYTES + (slots.length / 2) * RANGE_BYTES);
-  header[0] = STATUSES.indexOf(reply.status);
-  header.writeUInt16LE(slots.length / 2, 1);
-  slots.forEach((slot, at) => header.writeUInt16LE(slot, REPLY_HEADER_BYTES + at * 2));
+  const header = pack((out) => {
+    out.u8(STATUSES.indexOf(reply.status)).u16(slots.length / 2);
+    for (const slot of slots) out.u16(slot);
+  });
   if (reply.status === "retry") return [header];
   if (reply.status === "failed") return [header, Buffer.from(reply.error)];
-  const { buffer, byteOffset, length } = reply.answer;
-  return [header, Buffer.from(buffer, byteOffset, length)];
+  return [header, bufferOf(reply.answer)];
 }
 
 /** Decodes the joined parts of {@link packShardReply}. */
 export function readShardReply(bytes: Uint8Array): ShardReply {
-  const view = viewOf(bytes);
-  const status = STATUSES[bytes[0]!]!;
-  const ranges = view.getUint16(1, true);
-  const rest = bytes.subarray(REPLY_HEADER_BYTES + ranges * RANGE_BYTES);
+  const input = new ByteReader(bytes);
+  const [status, count] = [STATUSES[input.u8()]!, input.u16()];
+  const [ranges, rest] = [new ByteReader(input.bytes(count * RANGE_BYTES)), input.rest()];
   if (status === "retry") return RETRY;
   if (status === "failed") return { status, error: Buffer.from(rest).toString() };
-  const slotAt = (_: unknown, at: number): number =>
-    view.getUint16(REPLY_HEADER_BYTES + at * 2, true);
-  return { status, slots: Array.from({ length: ranges * 2 }, slotAt), answer: rest };
+  return { status, slots: ranges.list(count * 2, () => ranges.u16()), answer: rest };
 }
 
 /** How much of an index is built, from 0 to 1, and why its build was abandoned, if it was. */
@@ -90,15 +84,13 @@ export interface BuildProgress {
 
 /** Encodes the answer to a request with `wantsProgress`. */
 export function packProgress({ fraction, error }: BuildProgress): Uint8Array {
-  const header = Buffer.alloc(FRACTION_BYTES);
-  header.writeDoubleLE(fraction);
-  return Buffer.concat([header, Buffer.from(error ?? "")]);
+  return pack((out) => out.f64(fraction).bytes(Buffer.from(error ?? "")));
 }
 
 /** Decodes {@link packProgress}. */
 export function readProgress(answer: Uint8Array): BuildProgress {
-  const error = Buffer.from(answer.subarray(FRACTION_BYTES)).toString() || null;
-  return { fraction: viewOf(answer).getFloat64(0, true), error };
+  const input = new ByteReader(answer);
+  return { fraction: input.f64(), error: Buffer.from(input.rest()).toString() || null };
 }
 
 /** Converts ascending slots to ranges. */

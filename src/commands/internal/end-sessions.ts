@@ -1,6 +1,6 @@
 // The internal write with which a node reports its ended and acknowledged sessions, so that a shard
 // can discard the replies that it stores for retries.
-import { viewOf } from "../../base/bytes.ts";
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { DataCommand } from "../command.ts";
@@ -39,20 +39,10 @@ export function endSessionsArguments(
   return argsOfParts([bytesOf(ended), bytesOf(acknowledged)]);
 }
 
-function bytesOf(pairs: readonly NumberPair[]): DataView {
-  const view = new DataView(new ArrayBuffer(pairs.length * PAIR_BYTES));
-  for (const [index, [left, right]] of pairs.entries()) {
-    view.setFloat64(index * PAIR_BYTES, left, true);
-    view.setFloat64(index * PAIR_BYTES + 8, right, true);
-  }
-  return view;
+function bytesOf(pairs: readonly NumberPair[]): Uint8Array {
+  return pack((out) => out.each(pairs, ([left, right]) => out.f64(left).f64(right)));
 }
 
 function pairsOf(bytes: Uint8Array): NumberPair[] {
-  const view = viewOf(bytes);
-  const pairs: NumberPair[] = [];
-  for (let at = 0; at + PAIR_BYTES <= bytes.length; at += PAIR_BYTES) {
-    pairs.push([view.getFloat64(at, true), view.getFloat64(at + 8, true)]);
-  }
-  return pairs;
+  return new ByteReader(bytes).toEnd<NumberPair>((pair) => [pair.f64(), pair.f64()], PAIR_BYTES);
 }

@@ -1,5 +1,6 @@
 // The internal read that checks whether an unanswered write has run. It is used before the write is
 // retried by another route.
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { NO_SLOT } from "../../base/slot.ts";
 import type { Args } from "../../resp/args.ts";
@@ -8,9 +9,6 @@ import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import type { OperationOrigin } from "./operation.ts";
-
-const QUERY_BYTES = 18;
-const SLOT_AT = 16;
 
 /** The first byte of the reply. The stored reply follows it, if there is one. */
 export const LookupStatus = { unknown: 0, known: 1, elsewhere: 2 } as const;
@@ -35,12 +33,7 @@ export const lookUpReplyCommand: DataCommand = internalCommand("transactions", {
 
 /** Encodes the arguments of {@link lookUpReplyCommand}. */
 export function replyLookupArguments({ session, sequence }: OperationOrigin, slot: number): Args {
-  const bytes = new Uint8Array(QUERY_BYTES);
-  const view = viewOf(bytes);
-  view.setFloat64(0, session, true);
-  view.setFloat64(8, sequence, true);
-  view.setUint16(SLOT_AT, slot, true);
-  return argsOfParts([bytes]);
+  return argsOfParts([pack((out) => out.f64(session).f64(sequence).u16(slot))]);
 }
 
 /** Decodes the reply of {@link lookUpReplyCommand}. */
@@ -50,16 +43,15 @@ export function readReplyLookup(bytes: Uint8Array): ReplyLookup {
 }
 
 function lookUpReply({ keyspace, state }: CommandContext, args: Args, reply: ReplyWriter): void {
-  const at = args.offset(1);
-  const slot = args.view.getUint16(at + SLOT_AT, true);
+  const query = new ByteReader(args.bytes, args.offset(1));
+  const [session, sequence, slot] = [query.f64(), query.f64(), query.u16()];
   // Stored replies migrate with their slots, so only the slot's owner has a reliable record.
   const isHere = slot === NO_SLOT || keyspace.ownership.has(slot);
   if (!isHere || !state) {
     replyStatus(reply, LookupStatus.elsewhere);
     return;
   }
-  const session = args.view.getFloat64(at, true);
-  const known = state.sessions.peekReply(session, args.view.getFloat64(at + 8, true));
+  const known = state.sessions.peekReply(session, sequence);
   if (known === null) replyStatus(reply, LookupStatus.unknown);
   else replyStatus(reply, LookupStatus.known, known);
 }
@@ -69,8 +61,6 @@ function replyStatus(
   status: number,
   known: Uint8Array = new Uint8Array(0),
 ): void {
-  const bytes = new Uint8Array(1 + known.length);
-  bytes[0] = status;
-  bytes.set(known, 1);
+  const bytes = pack((out) => out.u8(status).bytes(known));
   reply.bulk(bytes, viewOf(bytes), 0, bytes.length);
 }

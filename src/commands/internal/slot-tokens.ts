@@ -1,5 +1,6 @@
 // Makes idempotency tokens migrate with the slot of their write's first key. A token is stored
 // under its name alone, so a second, empty key in that slot (the pointer) lets a migration find it.
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -89,10 +90,8 @@ function encodedBytesOf(keyspace: Keyspace, token: Ref, pointer: Uint8Array): nu
 function encodeToken(keyspace: Keyspace, token: Ref, pointer: Uint8Array): Uint8Array[] {
   const valueAt = keyspace.valueOffsetOf(token);
   const value = keyspace.bytesOf(token).subarray(valueAt, valueAt + keyspace.valueLengthOf(token));
-  const header = Buffer.allocUnsafe(HEADER_BYTES);
-  header.writeUInt32LE(pointer.length, 0);
-  header.writeUInt32LE(value.length, 4);
-  header.writeDoubleLE(keyspace.expireAtOf(token), 8);
+  const expireAtMs = keyspace.expireAtOf(token);
+  const header = pack((out) => out.u32(pointer.length).u32(value.length).f64(expireAtMs));
   return [header, pointer, value];
 }
 
@@ -158,14 +157,11 @@ export function readTokenPage(page: Uint8Array): { tokens: Uint8Array; nextCurso
 /** Stores the tokens that arrived with migrated slots. */
 export function importTokens(keyspace: Keyspace, bytes: Uint8Array): void {
   const view = viewOf(bytes);
-  for (let at = 0; at < bytes.length;) {
-    const pointerLength = view.getUint32(at, true);
-    const valueLength = view.getUint32(at + 4, true);
-    const expireAtMs = view.getFloat64(at + 8, true);
-    const valueAt = at + HEADER_BYTES + pointerLength;
-    const pointer = bytes.subarray(at + HEADER_BYTES, valueAt);
+  for (const input = new ByteReader(bytes); input.left > 0;) {
+    const [pointerLength, valueLength, expireAtMs] = [input.u32(), input.u32(), input.f64()];
+    const [pointer, valueAt] = [input.bytes(pointerLength), input.at];
+    input.at += valueLength;
     const name = pointer.subarray(TAG_BYTES);
-    at = valueAt + valueLength;
     // The target may have seen the same query, and a later write may have reused its token.
     const known = isForEverySlot(pointer)
       ? keyspace.peek(SYSTEM_DATABASE, viewOf(name), 0, name.length)

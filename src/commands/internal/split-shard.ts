@@ -1,5 +1,6 @@
 // The operation that splits slots off a shard into new shards. It is the only operation of its Raft
 // log entry, and requires feature level 12. See docs/internals/shard-splits.md.
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { DbError } from "../../base/errors.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
@@ -81,15 +82,12 @@ export function readSplit(args: Args): ShardSplit {
 }
 
 function packNumbers(numbers: readonly number[]): Uint8Array {
-  const bytes = Buffer.alloc(numbers.length * 4);
-  for (const [at, number] of numbers.entries()) bytes.writeUInt32LE(number, at * 4);
-  return bytes;
+  return pack((out) => out.each(numbers, (number) => out.u32(number)));
 }
 
 function numbersAt(args: Args, index: number): number[] {
-  const [offset, length] = [args.offset(index), args.length(index)];
-  if (length === 0 || length % 4 !== 0) throw corruptSplit();
-  return Array.from({ length: length / 4 }, (_, at) => args.view.getUint32(offset + at * 4, true));
+  if (args.length(index) === 0) throw corruptSplit();
+  return new ByteReader(args.bytesAt(index), 0, corruptSplit).toEnd((input) => input.u32());
 }
 
 function corruptSplit(): DbError {

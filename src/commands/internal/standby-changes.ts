@@ -1,6 +1,7 @@
 // Applies changes from the primary cluster on a standby cluster. Changes are numbered, and each
 // slot stores the number of its last one, so a change is applied once however often or late it is
 // sent.
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { type Keyspace, NO_EXPIRY, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
@@ -54,20 +55,16 @@ export const replicateCommand: DataCommand = internalCommand("server", {
  * missing.
  */
 export function replicateArguments(changes: readonly NumberedChange[]): Args {
-  const heads = new DataView(new ArrayBuffer(changes.length * HEAD_BYTES));
-  for (const [position, { number, slot }] of changes.entries()) {
-    heads.setFloat64(position * HEAD_BYTES, number, true);
-    heads.setUint16(position * HEAD_BYTES + SLOT_AT, slot, true);
-  }
+  const heads = pack((out) => out.each(changes, ({ number, slot }) => out.f64(number).u16(slot)));
   return argsOfParts([heads, ...changes.map(({ operation }) => operation)]);
 }
 
 /** Decodes what {@link replicateArguments} wrote. */
 export function readNumberedChanges(args: Args): NumberedChange[] {
-  const heads = viewOf(args.bytesAt(1));
+  const heads = new ByteReader(args.bytesAt(1));
   return Array.from({ length: args.count - FIRST_STEP }, (_, position) => ({
-    number: heads.getFloat64(position * HEAD_BYTES, true),
-    slot: heads.getUint16(position * HEAD_BYTES + SLOT_AT, true),
+    number: heads.f64(),
+    slot: heads.u16(),
     operation: args.bytesAt(FIRST_STEP + position),
   }));
 }

@@ -1,5 +1,6 @@
 // Encodes and decodes the session table, which stores the replies of writes that may be retried,
 // for snapshots and slot migrations. See docs/internals/snapshot-format.md.
+import { ByteReader } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
 import { NO_SLOT } from "../../base/slot.ts";
@@ -154,17 +155,15 @@ export class SessionReader {
       return;
     }
     const all = this.#buffered.length === 0 ? bytes : Buffer.concat([...this.#buffered, bytes]);
-    const view = viewOf(all);
+    const [input, view] = [new ByteReader(all), viewOf(all)];
     this.#buffered = [];
     this.#bufferedBytes = 0;
-    let at = 0;
     for (;;) {
-      this.#wantedBytes = this.#lengthAt(view, at);
-      if (this.#wantedBytes > all.length - at) break;
-      this.#read(all, view, at, this.#wantedBytes);
-      at += this.#wantedBytes;
+      this.#wantedBytes = this.#lengthAt(view, input.at);
+      if (this.#wantedBytes > input.left) break;
+      this.#read(input, this.#wantedBytes);
     }
-    if (at < all.length) this.#buffer(all.subarray(at));
+    if (input.left > 0) this.#buffer(input.rest());
   }
 
   /**
@@ -203,38 +202,33 @@ export class SessionReader {
     return this.#rangesLeft > 0 ? ENDED_RANGE_BYTES : Infinity;
   }
 
-  #read(bytes: Uint8Array, view: DataView, at: number, length: number): void {
+  #read(input: ByteReader, length: number): void {
     if (!this.#isBegun) {
       this.#isBegun = true;
-      this.sweptAtMs = view.getFloat64(at, true);
-      this.#sessionsLeft = view.getUint32(at + 8, true);
-      this.#trailer = view.getUint32(at + TRAILER_AT, true);
+      this.sweptAtMs = input.f64();
+      this.#sessionsLeft = input.u32();
+      this.#trailer = input.u32();
     } else if (this.#repliesLeft > 0) {
+      const sequence = input.f64();
       // Copy the reply, because the input buffer is reused.
-      const copy = Uint8Array.from(bytes.subarray(at + REPLY_HEAD_BYTES, at + length));
-      const reply = { bytes: copy, slot: NO_SLOT };
-      this.#record!.replies.set(view.getFloat64(at, true), reply);
+      const reply = { bytes: Uint8Array.from(input.sized()), slot: NO_SLOT };
+      this.#record!.replies.set(sequence, reply);
       this.#replies.push(reply);
       this.#slotsLeft++;
       this.#repliesLeft--;
     } else if (this.#sessionsLeft > 0) {
-      this.#record = {
-        acknowledged: view.getFloat64(at + 8, true),
-        lastUseMs: view.getFloat64(at + 16, true),
-        sequenceMax: -1,
-        replies: new Map(),
-      };
-      this.sessions.set(view.getFloat64(at, true), this.#record);
-      this.#repliesLeft = view.getUint32(at + 24, true);
+      const [session, acknowledged, lastUseMs] = [input.f64(), input.f64(), input.f64()];
+      this.#record = { acknowledged, lastUseMs, sequenceMax: -1, replies: new Map() };
+      this.sessions.set(session, this.#record);
+      this.#repliesLeft = input.u32();
       this.#sessionsLeft--;
     } else if (length === SLOT_BYTES) {
-      this.#replies[this.#replies.length - this.#slotsLeft--]!.slot = view.getUint16(at, true);
+      this.#replies[this.#replies.length - this.#slotsLeft--]!.slot = input.u16();
     } else if (length === RANGES_HEAD_BYTES) {
-      this.#rangesLeft = view.getUint32(at, true);
+      this.#rangesLeft = input.u32();
       this.#trailer = Trailer.slots;
     } else {
-      const [first, last] = [view.getFloat64(at, true), view.getFloat64(at + 8, true)];
-      this.ended.push({ first, last, nowMs: view.getFloat64(at + 16, true) });
+      this.ended.push({ first: input.f64(), last: input.f64(), nowMs: input.f64() });
       this.#rangesLeft--;
     }
   }

@@ -1,6 +1,7 @@
 // Exports the keys of hash slots from one keyspace and imports them into another, for slot
 // migration. The order of the steps and the handling of retries are in
 // `commands/internal/migration-steps.ts`.
+import { ByteWriter } from "../../base/byte-cursor.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { DATABASE_COUNT, type Ref } from "../keyspace.ts";
@@ -29,7 +30,6 @@ import type { KeyspaceStore } from "../store.ts";
 import { PREFETCH_ENTRIES, TableCursor } from "../tables/table-cursor.ts";
 import { isWholeLeaf } from "../tables/table-page.ts";
 import { eachLeafOfSlot } from "../disk/leaf-walk.ts";
-import { setUint53 } from "../../base/bytes.ts";
 import { absentOf } from "../tables/cold-page.ts";
 
 /** Called for a record that is in its table. It must not change any table. */
@@ -92,15 +92,10 @@ export class SlotMigrator {
     const content = Buffer.allocUnsafeSlow(bytes);
     const writer = new RecordWriter(store);
     writer.begin(content);
-    const { view } = writer;
-    view.setUint16(writer.at, ChunkItem.removals, true);
-    view.setUint16(writer.at + 2, slots.length, true);
-    writer.at += REMOVALS_HEADER_BYTES;
-    for (const slot of slots) {
-      view.setUint16(writer.at, slot, true);
-      setUint53(view, writer.at + 2, Math.max(store.removals[slot]!, store.lastFlushIndex));
-      writer.at += REMOVAL_BYTES;
-    }
+    const out = new ByteWriter(content, writer.at).u16(ChunkItem.removals).u16(slots.length);
+    for (const slot of slots)
+      out.u16(slot).u53(Math.max(store.removals[slot]!, store.lastFlushIndex));
+    writer.at = out.at;
     eachRecord(store, slots, (ref, number) => {
       const outcome = writer.write(ref, number);
       const isWhole = outcome === WROTE || (outcome === STARTED && writer.writePiece(ref));
@@ -108,7 +103,7 @@ export class SlotMigrator {
     });
     invariant(writer.freeBytes === 0, "the records have the size that was measured");
     const version = store.keepsFieldOrder ? CHUNK_VERSION : CHUNK_VERSION_BY_HASH;
-    writeChunkHeader(view, 0, content.length, version);
+    writeChunkHeader(writer.view, 0, content.length, version);
     return content;
   }
 

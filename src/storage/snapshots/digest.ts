@@ -1,17 +1,11 @@
 // Computes a fingerprint of all keys and values that does not depend on their layout or history.
 import type { Ref } from "../keyspace.ts";
+import { pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { PlainReader } from "../collections/plain-reader.ts";
 import { halfSipHash13 } from "../tables/half-sip-hash.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
-import {
-  shardItemOf,
-  putShard,
-  putSlotRuns,
-  SHARD_ITEM_BYTES,
-  SLOT_RUN_BYTES,
-  SLOTS_HEADER_BYTES,
-} from "./format.ts";
+import { shardItemOf, putShard, putSlotRuns } from "./format.ts";
 import type { KeyspaceStore } from "../store.ts";
 
 const LANES = 4;
@@ -95,10 +89,7 @@ function plainView(store: KeyspaceStore, ref: Ref): DataView {
 function addSlots({ ownership }: KeyspaceStore, sums: Uint32Array): void {
   if (ownership.isInitial) return;
   const runs = ownership.runs();
-  const view = new DataView(
-    new ArrayBuffer(SHARD_ITEM_BYTES + SLOTS_HEADER_BYTES + runs.length * SLOT_RUN_BYTES),
-  );
-  putSlotRuns(view, putShard(view, 0, shardItemOf(ownership)), runs);
+  const view = viewOf(pack((out) => putSlotRuns(putShard(out, shardItemOf(ownership)), runs)));
   for (let lane = 0; lane < LANES; lane++) {
     sums[lane]! += halfSipHash13(view, 0, view.byteLength, lane, 0x736c);
   }

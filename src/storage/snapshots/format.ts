@@ -1,8 +1,8 @@
 // The encoding of snapshot chunks. The format is in docs/internals/snapshot-format.md.
 import { SYSTEM_SHARD, isTxnLock, type Ownership, type SlotRun } from "../ownership.ts";
+import type { ByteWriter } from "../../base/byte-cursor.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import type { ColdLeafInfo } from "../tables/cold-page.ts";
-import { setUint53 } from "../../base/bytes.ts";
 
 /** "KVCH" in little-endian order. */
 export const CHUNK_MAGIC = 0x4843564b;
@@ -105,31 +105,18 @@ export function shardItemOf({ shard, epoch, versionBase, lastMigration }: Owners
   return { shard, epoch, versionBase, lastMigration };
 }
 
-/** Writes a `shard` item, and returns the offset of its end. */
-export function putShard(view: DataView, at: number, info: ShardItem): number {
-  view.setUint16(at, ChunkItem.shard, true);
-  view.setUint32(at + 2, info.shard, true);
-  setUint53(view, at + 6, info.epoch);
-  setUint53(view, at + 14, info.versionBase);
-  setUint53(view, at + 22, info.lastMigration);
-  return at + SHARD_ITEM_BYTES;
+/** Writes a `shard` item. */
+export function putShard(out: ByteWriter, info: ShardItem): ByteWriter {
+  out.u16(ChunkItem.shard).u32(info.shard);
+  return out.u53(info.epoch).u53(info.versionBase).u53(info.lastMigration);
 }
 
-/** Writes a `slots` item, and returns the offset of its end. */
-export function putSlotRuns(view: DataView, at: number, runs: readonly SlotRun[]): number {
-  view.setUint16(at, ChunkItem.slots, true);
-  view.setUint16(at + 2, runs.length, true);
-  let runAt = at + SLOTS_HEADER_BYTES;
-  for (const { first, count, shard, moves, move, to } of runs) {
-    view.setUint16(runAt, first, true);
-    view.setUint16(runAt + 2, count, true);
-    view.setUint32(runAt + 4, shard, true);
-    view.setUint32(runAt + 8, moves, true);
-    view.setUint32(runAt + 12, to, true);
-    setUint53(view, runAt + 16, move);
-    runAt += SLOT_RUN_BYTES;
-  }
-  return runAt;
+/** Writes a `slots` item. */
+export function putSlotRuns(out: ByteWriter, runs: readonly SlotRun[]): ByteWriter {
+  out.u16(ChunkItem.slots).u16(runs.length);
+  for (const { first, count, shard, moves, move, to } of runs)
+    out.u16(first).u16(count).u32(shard).u32(moves).u32(to).u53(move);
+  return out;
 }
 
 /** Reads one run of slots. `move` is the lock ID at its end, which the caller has read. */

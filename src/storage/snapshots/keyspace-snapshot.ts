@@ -1,5 +1,6 @@
 // Writes a snapshot as chunks, one at a time, while the keyspace continues to change. A pin (see
 // pins.ts) keeps the state at the start of the snapshot readable.
+import { ByteWriter } from "../../base/byte-cursor.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -15,8 +16,6 @@ import {
   CHUNK_VERSION_BY_HASH,
   END_ITEM_BYTES,
   shardItemOf,
-  HEAD_ITEM_BYTES,
-  HEAD_SYSTEM_BYTES,
   ChunkItem,
   leafItemBytes,
   PART_HEADER_BYTES,
@@ -210,18 +209,13 @@ export class KeyspaceSnapshot {
   }
 
   #writeHead(): void {
-    const view = this.#out.view;
-    const at = this.#out.at;
+    const out = new ByteWriter(this.#out.target, this.#out.at);
     const hasSystem = this.#keys[SYSTEM_DATABASE]! > 0;
-    view.setUint8(at, ChunkItem.head);
-    view.setUint8(at + 1, hasSystem ? 1 : 0);
-    setUint53(view, at + 2, this.index);
-    setUint53(view, at + 10, this.#lastFlushIndex);
-    this.#out.at += HEAD_ITEM_BYTES + (hasSystem ? HEAD_SYSTEM_BYTES : 0);
-    for (let countAt = at + 18, number = 0; countAt < this.#out.at; countAt += 8) {
-      setUint53(view, countAt, this.#keys[number++]!);
-    }
-    if (this.#shard !== null) this.#out.at = putShard(view, this.#out.at, this.#shard);
+    out.u8(ChunkItem.head).u8(Number(hasSystem)).u53(this.index).u53(this.#lastFlushIndex);
+    for (let number = 0; number < SYSTEM_DATABASE; number++) out.u53(this.#keys[number]!);
+    if (hasSystem) out.u53(this.#keys[SYSTEM_DATABASE]!);
+    if (this.#shard !== null) putShard(out, this.#shard);
+    this.#out.at = out.at;
   }
 
   /** Writes the slot ownership. Returns false if the chunk is full. */
@@ -231,7 +225,7 @@ export class KeyspaceSnapshot {
     const count = Math.floor((this.#out.freeBytes - SLOTS_HEADER_BYTES) / SLOT_RUN_BYTES);
     if (count <= 0) return false;
     const some = runs.slice(this.#runAt, this.#runAt + count);
-    this.#out.at = putSlotRuns(this.#out.view, this.#out.at, some);
+    this.#out.at = putSlotRuns(new ByteWriter(this.#out.target, this.#out.at), some).at;
     this.#runAt += some.length;
     return this.#runAt === runs.length;
   }
