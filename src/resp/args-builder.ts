@@ -22,7 +22,7 @@ export function argsOf(values: readonly (string | Uint8Array)[]): Args {
 }
 
 /** Copies `parts` into `Args` as arguments 1 and up. The command name is left empty. */
-export function argsOfParts(parts: readonly (DataView | Uint8Array)[]): Args {
+export function argsOfParts(parts: readonly Uint8Array[]): Args {
   let size = 0;
   for (const { byteLength } of parts) size += byteLength;
   const bytes = Buffer.allocUnsafe(size);
@@ -33,8 +33,7 @@ export function argsOfParts(parts: readonly (DataView | Uint8Array)[]): Args {
   for (let place = 0; place < parts.length; place++) {
     const part = parts[place]!;
     const { byteLength } = part;
-    const isView = part instanceof DataView;
-    bytes.set(isView ? new Uint8Array(part.buffer, part.byteOffset, byteLength) : part, at);
+    bytes.set(part, at);
     args.offsets[place + 1] = at;
     args.lengths[place + 1] = byteLength;
     at += byteLength;

@@ -1,6 +1,7 @@
 // Requests that a shard's leader handles itself and never logs. It proposes separate log entries to
 // carry them out. The command names are fixed, and use older terms. See
 // docs/internals/cross-shard-transactions.md.
+import { pack } from "../../base/byte-cursor.ts";
 import { InvariantError } from "../../base/invariant.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
@@ -8,18 +9,18 @@ import type { DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { CommandId } from "../ids.ts";
 import {
-  TXN_HEADER_BYTES,
   afterTxnHeader,
   flagBits,
   flagsFrom,
   type TxnHeader,
   type TxnFlags,
-  allocateTxnHeader,
   type TxnId,
   type NamesToPrepare,
   packNames,
   readTxnHeader,
   unpackNames,
+  packTxnHeader,
+  putNames,
 } from "./txn-format.ts";
 import { packSlots, unpackSlots } from "./migration-steps.ts";
 import { packRepeatedSources, unpackRepeatedSources } from "./repeated-sources.ts";
@@ -152,19 +153,12 @@ export function txnRequestArguments(
 ): Args {
   const { flags, protocol, isScript, logsCommands = false, shards, operation } = transaction;
   const packed = mayPack ? packRepeatedSources(operation) : null;
-  const head = allocateTxnHeader(requestId, TRANSACTION_BYTES);
-  head.setUint8(TXN_HEADER_BYTES, flagBits(flags));
-  head.setUint8(TXN_HEADER_BYTES + 1, protocol);
-  head.setUint8(
-    TXN_HEADER_BYTES + 2,
-    (isScript ? IS_SCRIPT : 0) |
-      (logsCommands ? LOGS_COMMANDS : 0) |
-      (packed === null ? 0 : IS_PACKED),
-  );
-  const parts: (Uint8Array | DataView)[] = [head, packed ?? operation];
+  const kind =
+    (isScript ? IS_SCRIPT : 0) | (logsCommands ? LOGS_COMMANDS : 0) | (packed ? IS_PACKED : 0);
+  const head = packTxnHeader(requestId, (out) => out.u8(flagBits(flags)).u8(protocol).u8(kind));
+  const parts = [head, packed ?? operation];
   for (const { shard, names } of shards) {
-    const keys = packNames(names.keys, SHARD_BYTES);
-    keys.writeUInt32LE(shard);
+    const keys = pack((out) => putNames(out.u32(shard), names.keys));
     parts.push(keys, packNames(names.system));
   }
   if (transaction.writers !== undefined) parts.push(Buffer.from(transaction.writers.join(" ")));
@@ -217,7 +211,7 @@ export interface SlotRequest {
 
 /** Encodes the arguments of {@link exportSlotsCommand}. */
 export function exportArguments({ txn, version, slots }: SlotRequest): Args {
-  return argsOfParts([allocateTxnHeader({ ...txn, below: version }, 0), packSlots(slots)]);
+  return argsOfParts([packTxnHeader({ ...txn, below: version }), packSlots(slots)]);
 }
 
 /** Decodes what {@link exportArguments} wrote. */
@@ -234,7 +228,7 @@ export interface TokenPageRequest {
 
 /** Encodes the arguments of {@link exportSlotsCommand} for a page of tokens. */
 export function tokenPageArguments({ txn, cursor }: TokenPageRequest): Args {
-  return argsOfParts([allocateTxnHeader({ ...txn, below: cursor }, 0)]);
+  return argsOfParts([packTxnHeader({ ...txn, below: cursor })]);
 }
 
 /** Decodes what {@link tokenPageArguments} wrote. Returns null for a request for slots. */

@@ -2,6 +2,7 @@
 // may arrive twice, or after it has become obsolete. See docs/internals/slot-migration.md, and
 // feature-levels.md for the levels.
 import { argsOfParts } from "../../resp/args-builder.ts";
+import { ByteReader, type ByteWriter, pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
@@ -24,15 +25,13 @@ import {
   packOutcomes,
 } from "./txn-records.ts";
 import {
-  withLockNumber,
   TXN_ID_BYTES,
   type TxnId,
-  txnIdAt,
   TxnStatus,
-  packNames,
   putTxnId,
   type StepOffsets,
   unpackNames,
+  putNames,
 } from "./txn-format.ts";
 import { replyBytes, stateOf, slotStatusOf } from "./txn-steps.ts";
 import { importTokens } from "./slot-tokens.ts";
@@ -80,8 +79,7 @@ const LOCK_BYTES = 12;
  * follow.
  */
 const LEGACY_IMPORT_BYTES = 16;
-const SOURCE_AT = LEGACY_IMPORT_BYTES + TXN_ID_BYTES;
-const FLAGS_AT = SOURCE_AT + 12;
+const FLAGS_AT = LEGACY_IMPORT_BYTES + TXN_ID_BYTES + 12;
 const IMPORT_BYTES = FLAGS_AT + 1;
 /**
  * The header size of an adoption, which imports the slots of an abandoned shard without a source.
@@ -118,8 +116,8 @@ export const lockSlotsCommand: DataCommand = internalCommand("server", {
     const { ownership, slotMigrator } = keyspace;
     const isTargetDriven = args.length(1) > LOCK_BYTES;
     const head = fieldsOf(args, 1, LOCK_BYTES + (isTargetDriven ? TXN_ID_BYTES : 0));
-    const txn = isTargetDriven ? txnIdAt(head, LOCK_BYTES) : null;
-    const [move, to] = [head.getFloat64(0, true), head.getUint32(8, true)];
+    const [move, to] = [head.f64(), head.u32()];
+    const txn = isTargetDriven ? { owner: head.f64(), number: head.f64() } : null;
     const slots = unpackSlots(args.bytesAt(2));
     if (ownership.lockOf(move) !== undefined) return true;
     const isOpen = (slot: number, position: number): boolean =>
@@ -168,16 +166,12 @@ export const importSlotsCommand: DataCommand = internalCommand("server", {
 
 function importSlots(context: CommandContext, args: Args): Uint8Array {
   const { keyspace } = context;
-  const head = fieldsOf(args, 1, IMPORT_BYTES);
-  const txn = txnIdAt(head, LEGACY_IMPORT_BYTES);
+  const { txn, source, lock } = drivenMigrationOf(args)!;
   const arrivals = readArrivals(args);
-  const source = head.getUint32(SOURCE_AT, true);
-  const isRejected = head.getUint8(FLAGS_AT) !== 0 || isAbandoned(keyspace, source);
+  const isRejected = args.bytes[args.offset(1) + FLAGS_AT] !== 0 || isAbandoned(keyspace, source);
   if (!isRejected && mayArrive(keyspace, arrivals)) {
     arrive(context, args, arrivals);
-    const version = Buffer.alloc(4);
-    version.writeUInt32LE(arrivals[0]!.ownerVersion);
-    const changes = withLockNumber(head.getFloat64(SOURCE_AT + 4, true), version);
+    const changes = pack((out) => out.f64(lock).u32(arrivals[0]!.ownerVersion));
     const packed = packOutcomes([{ shard: source, changes }]);
     if (injectedBugs.migrationRecordDropped) return changes;
     storeOutcomes(keyspace, txn, context.nowMs, packed);
@@ -238,10 +232,11 @@ function acceptsSlots(keyspace: Keyspace): boolean {
 function arrive(context: CommandContext, args: Args, arrivals: readonly SlotArrival[]): void {
   const { keyspace } = context;
   const state = stateOf(context);
-  const head = viewOf(args.bytesAt(1));
-  state.advanceClock(head.getFloat64(8, true));
+  const head = new ByteReader(args.bytesAt(1));
+  const [version, timeMs] = [head.f64(), head.f64()];
+  state.advanceClock(timeMs);
   const { ownership } = keyspace;
-  const [version, countBefore] = [head.getFloat64(0, true), ownership.count];
+  const countBefore = ownership.count;
   invariant(
     acceptsSlots(keyspace),
     "no slots arrive at a shard that has ended or has locked all its slots",
@@ -253,18 +248,18 @@ function arrive(context: CommandContext, args: Args, arrivals: readonly SlotArri
   state.sessions.merge(args.bytesAt(5));
 }
 
-/** Returns the source shard and its lock, or null if an import step does not name them. */
-export function sourceLockOf(args: Args): Omit<TargetDrivenMigration, "txn"> | null {
+/** Returns the migration of an import step, or null if the step does not name it. */
+export function drivenMigrationOf(args: Args): TargetDrivenMigration | null {
   if (args.length(1) !== IMPORT_BYTES) return null;
-  const head = viewOf(args.bytesAt(1));
-  return { source: head.getUint32(SOURCE_AT, true), lock: head.getFloat64(SOURCE_AT + 4, true) };
+  const head = new ByteReader(args.bytesAt(1), LEGACY_IMPORT_BYTES);
+  return { txn: { owner: head.f64(), number: head.f64() }, source: head.u32(), lock: head.f64() };
 }
 
 /** Returns the offsets of the time and of the rejection flag in an import step. */
 export function importOffsets(args: Args): StepOffsets {
   if (args.length(1) === 0) return { times: [], decision: null };
   const at = args.offset(1);
-  const txn = args.length(1) === IMPORT_BYTES ? txnIdAt(args.view, at + LEGACY_IMPORT_BYTES) : null;
+  const txn = drivenMigrationOf(args)?.txn ?? null;
   return { times: [at + 8], decision: txn && { txn, flagsAt: at + FLAGS_AT } };
 }
 
@@ -279,7 +274,7 @@ export const releaseSlotsCommand: DataCommand = internalCommand("server", {
   arity: 2,
   summary: "Internal: removes migrated slots from the source shard.",
   apply: applying(({ keyspace: { ownership, slotMigrator } }, args) => {
-    const move = fieldsOf(args, 1, 8).getFloat64(0, true);
+    const move = fieldsOf(args, 1, 8).f64();
     const lock = ownership.lockOf(move);
     if (lock === undefined) return false;
     slotMigrator.dropSlots(lock);
@@ -305,7 +300,7 @@ export const abortMigrationCommand: DataCommand = internalCommand("server", {
     const { ownership, slotMigrator } = keyspace;
     const arrivals = readArrivals(args);
     if (arrivals.every(({ slot, ownerVersion }) => ownership.versionOf(slot) < ownerVersion)) {
-      slotMigrator.abort(arrivals, fieldsOf(args, 1, 4).getUint32(0, true));
+      slotMigrator.abort(arrivals, fieldsOf(args, 1, 4).u32());
     }
     return arrivals.every((arrival) => isAborted(keyspace, arrival));
   }),
@@ -322,7 +317,7 @@ export const unlockSlotsCommand: DataCommand = internalCommand("server", {
   arity: 2,
   summary: "Internal: unlocks the slots of an aborted migration.",
   apply: applying(({ keyspace: { ownership, slotMigrator } }, args) => {
-    const move = fieldsOf(args, 1, 8).getFloat64(0, true);
+    const move = fieldsOf(args, 1, 8).f64();
     const lock = ownership.lockOf(move);
     if (lock === undefined) return false;
     slotMigrator.unlock(lock);
@@ -362,10 +357,10 @@ export function lockArguments(
   slots: readonly number[],
   txn: TxnId | null = null,
 ): Args {
-  const head = new DataView(new ArrayBuffer(LOCK_BYTES + (txn === null ? 0 : TXN_ID_BYTES)));
-  head.setFloat64(0, migration, true);
-  head.setUint32(8, to, true);
-  if (txn !== null) putTxnId(head, LOCK_BYTES, txn);
+  const head = pack((out) => {
+    out.f64(migration).u32(to);
+    if (txn !== null) putTxnId(out, txn);
+  });
   return argsOfParts([head, packSlots(slots)]);
 }
 
@@ -380,15 +375,12 @@ export function isLateLock(ownership: SlotOwnership, commandId: number, args: Ar
 
 /** Encodes slot numbers, each as a u16. */
 export function packSlots(slots: readonly number[]): Uint8Array {
-  const bytes = Buffer.allocUnsafe(slots.length * 2);
-  for (const [position, slot] of slots.entries()) bytes.writeUInt16LE(slot, position * 2);
-  return bytes;
+  return pack((out) => out.each(slots, (slot) => out.u16(slot)));
 }
 
 /** Decodes what {@link packSlots} wrote. */
 export function unpackSlots(bytes: Uint8Array): number[] {
-  const view = viewOf(bytes);
-  return Array.from({ length: bytes.length / 2 }, (_, at) => view.getUint16(at * 2, true));
+  return new ByteReader(bytes).toEnd((input) => input.u16(), 2);
 }
 
 /** The reply of the source's leader to a request for slots. */
@@ -405,12 +397,8 @@ export function packExport({ lock, delivery, hasQueryTokens }: SlotExport): Uint
   const { version, timeMs, arrivals, keys, tokens, replies } = delivery;
   const slots = packSlots(arrivals.map(({ slot }) => slot));
   const marker = hasQueryTokens ? [NOTHING] : [];
-  const bytes = packNames([slots, keys, tokens, replies, ...marker], EXPORT_HEAD_BYTES);
-  const view = viewOf(bytes);
-  for (const [position, number] of [lock, version, timeMs].entries()) {
-    view.setFloat64(position * 8, number, true);
-  }
-  return bytes;
+  const parts = [slots, keys, tokens, replies, ...marker];
+  return pack((out) => putNames(out.f64(lock).f64(version).f64(timeMs), parts));
 }
 
 /**
@@ -433,13 +421,9 @@ export function importArguments(
   delivery: SlotDelivery,
   driven: TargetDrivenMigration | null = null,
 ): Args {
-  const head = new DataView(new ArrayBuffer(driven === null ? LEGACY_IMPORT_BYTES : IMPORT_BYTES));
-  if (driven !== null) {
-    putTxnId(head, LEGACY_IMPORT_BYTES, driven.txn);
-    head.setUint32(SOURCE_AT, driven.source, true);
-    head.setFloat64(SOURCE_AT + 4, driven.lock, true);
-  }
-  return deliveryArguments(head, delivery);
+  return deliveryArguments(delivery, (out) => {
+    if (driven !== null) putTxnId(out, driven.txn).u32(driven.source).f64(driven.lock).u8(0);
+  });
 }
 
 /**
@@ -447,7 +431,7 @@ export function importArguments(
  * feature level 11.
  */
 export function adoptArguments(delivery: SlotDelivery): Args {
-  return deliveryArguments(new DataView(new ArrayBuffer(ADOPT_BYTES)), delivery);
+  return deliveryArguments(delivery, (out) => out.u8(0));
 }
 
 /** Encodes the arguments of {@link importSlotsCommand} for tokens without slots. */
@@ -455,25 +439,20 @@ export function tokenImportArguments(tokens: Uint8Array): Args {
   return argsOfParts([NOTHING, NOTHING, NOTHING, tokens, NOTHING]);
 }
 
-function deliveryArguments(head: DataView, delivery: SlotDelivery): Args {
+function deliveryArguments(delivery: SlotDelivery, writeMore: (out: ByteWriter) => unknown): Args {
   const { version, timeMs, arrivals, keys, tokens, replies } = delivery;
-  head.setFloat64(0, version, true);
-  head.setFloat64(8, timeMs, true);
+  const head = pack((out) => writeMore(out.f64(version).f64(timeMs)));
   return argsOfParts([head, arrivalBytes(arrivals), keys, tokens, replies]);
 }
 
 /** Encodes the arguments of {@link abortMigrationCommand} for a migration from the shard `from`. */
 export function abortMigrationArguments(from: number, arrivals: readonly SlotArrival[]): Args {
-  const head = new DataView(new ArrayBuffer(4));
-  head.setUint32(0, from, true);
-  return argsOfParts([head, arrivalBytes(arrivals)]);
+  return argsOfParts([pack((out) => out.u32(from)), arrivalBytes(arrivals)]);
 }
 
 /** Encodes the arguments of {@link releaseSlotsCommand} and {@link unlockSlotsCommand}. */
 export function migrationArguments(migration: number): Args {
-  const head = new DataView(new ArrayBuffer(8));
-  head.setFloat64(0, migration, true);
-  return argsOfParts([head]);
+  return argsOfParts([pack((out) => out.f64(migration))]);
 }
 
 /** Whether the shard has recorded that this migration of a slot was aborted. */
@@ -481,27 +460,20 @@ function isAborted({ ownership }: Keyspace, { slot, ownerVersion }: SlotArrival)
   return ownership.versionOf(slot) === ownerVersion && !ownership.has(slot);
 }
 
-function arrivalBytes(arrivals: readonly SlotArrival[]): DataView {
-  const view = new DataView(new ArrayBuffer(arrivals.length * ARRIVAL_BYTES));
-  for (const [position, { slot, ownerVersion }] of arrivals.entries()) {
-    view.setUint16(position * ARRIVAL_BYTES, slot, true);
-    view.setUint32(position * ARRIVAL_BYTES + 2, ownerVersion, true);
-  }
-  return view;
+function arrivalBytes(arrivals: readonly SlotArrival[]): Uint8Array {
+  return pack((out) => out.each(arrivals, (one) => out.u16(one.slot).u32(one.ownerVersion)));
 }
 
 function readArrivals(args: Args): SlotArrival[] {
-  const view = viewOf(args.bytesAt(2));
-  const arrivals: SlotArrival[] = [];
-  for (let at = 0; at + ARRIVAL_BYTES <= view.byteLength; at += ARRIVAL_BYTES) {
-    arrivals.push({ slot: view.getUint16(at, true), ownerVersion: view.getUint32(at + 2, true) });
-  }
+  const input = new ByteReader(args.bytesAt(2));
+  const read = (): SlotArrival => ({ slot: input.u16(), ownerVersion: input.u32() });
+  const arrivals = input.toEnd(read, ARRIVAL_BYTES);
   const isValid = arrivals.length > 0 && arrivals.every(({ slot }) => slot < SLOT_COUNT);
   if (!isValid) throw new DbError("BAD_ENTRY", "the slots in a Raft log entry are corrupt");
   return arrivals;
 }
 
-function fieldsOf(args: Args, index: number, length: number): DataView {
-  if (args.length(index) === length) return viewOf(args.bytesAt(index));
+function fieldsOf(args: Args, index: number, length: number): ByteReader {
+  if (args.length(index) === length) return new ByteReader(args.bytesAt(index));
   throw new DbError("BAD_ENTRY", "a slot migration in a Raft log entry is corrupt");
 }

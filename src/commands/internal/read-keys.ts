@@ -2,6 +2,7 @@
 // records, and then confirms that they are unchanged. If all shards confirm, the records had those
 // values at one instant.
 import { argsOfParts } from "../../resp/args-builder.ts";
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -17,7 +18,6 @@ const FIRST_KEY = 2;
  */
 const POINT_AT = 1;
 const POINT_BYTES = 10;
-const HEAD_BYTES = 17;
 
 /** A shard's reply to the first read. */
 export interface KeysReadResult {
@@ -61,23 +61,16 @@ export function readArguments(
   readPoint: Uint8Array | null = null,
   budgetCode: number = 0,
 ): Args {
-  const head = new Uint8Array(readPoint === null ? POINT_AT : POINT_AT + POINT_BYTES);
-  head[0] = purpose | (budgetCode << BUDGET_SHIFT);
-  if (readPoint !== null) head.set(readPoint, POINT_AT);
+  const head = pack((out) => out.u8(purpose | (budgetCode << BUDGET_SHIFT)).bytes(readPoint ?? ""));
   return argsOfParts([head, ...keys]);
 }
 
 /** Decodes the reply to a request without a read point. Returns a status if the read failed. */
 export function readKeysReply(bytes: Uint8Array): KeysReadResult | number {
   if (bytes[0] !== TxnStatus.done) return bytes[0]!;
-  const view = viewOf(bytes);
-  const contentAt = HEAD_BYTES + POINT_BYTES;
-  return {
-    timeMs: view.getFloat64(1, true),
-    dueMs: view.getFloat64(9, true),
-    readPoint: bytes.subarray(HEAD_BYTES, contentAt),
-    content: bytes.subarray(contentAt),
-  };
+  const input = new ByteReader(bytes, 1);
+  const [timeMs, dueMs] = [input.f64(), input.f64()];
+  return { timeMs, dueMs, readPoint: input.bytes(POINT_BYTES), content: input.rest() };
 }
 
 /**
@@ -99,13 +92,9 @@ function readKeys({ keyspace, nowMs }: CommandContext, args: Args, reply: ReplyW
     return;
   }
   if (args.length(1) > POINT_AT) {
-    const pointAt = args.offset(1) + POINT_AT;
-    const version = args.view.getFloat64(pointAt, true);
-    const position = args.view.getUint16(pointAt + 8, true);
-    const isSame = txnKeys.areUnchanged(names, version, position);
-    const bytes = Buffer.allocUnsafe(9);
-    bytes[0] = isSame ? TxnStatus.done : TxnStatus.changed;
-    bytes.writeDoubleLE(nowMs, 1);
+    const point = new ByteReader(args.bytes, args.offset(1) + POINT_AT);
+    const isSame = txnKeys.areUnchanged(names, point.f64(), point.u16());
+    const bytes = pack((out) => out.u8(isSame ? TxnStatus.done : TxnStatus.changed).f64(nowMs));
     replyBytes(reply, bytes);
     return;
   }
@@ -121,12 +110,10 @@ function readKeys({ keyspace, nowMs }: CommandContext, args: Args, reply: ReplyW
     return;
   }
   if (purpose !== ReadPurpose.presence) txnKeys.recordAccess(names);
-  const bytes = Buffer.allocUnsafe(HEAD_BYTES + POINT_BYTES + content.length);
-  bytes[0] = TxnStatus.done;
-  bytes.writeDoubleLE(nowMs, 1);
-  bytes.writeDoubleLE(txnKeys.dueAt(names), 9);
-  bytes.writeDoubleLE(keyspace.writeVersion, HEAD_BYTES);
-  bytes.writeUInt16LE(keyspace.writePosition, HEAD_BYTES + 8);
-  bytes.set(content, HEAD_BYTES + POINT_BYTES);
+  const dueMs = txnKeys.dueAt(names);
+  const bytes = pack((out) => {
+    out.u8(TxnStatus.done).f64(nowMs).f64(dueMs);
+    out.f64(keyspace.writeVersion).u16(keyspace.writePosition).bytes(content);
+  });
   replyBytes(reply, bytes);
 }

@@ -1,5 +1,6 @@
 // Packs a pipeline of scripts for a cross-shard request, so that each source is sent only once.
 // The layout is in docs/internals/cross-shard-transactions.md.
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { Args } from "../../resp/args.ts";
 import { CommandId } from "../ids.ts";
@@ -35,22 +36,15 @@ export function packRepeatedSources(operation: Uint8Array): Uint8Array | null {
 
 /** Encodes bytes that are followed by a copy of an earlier range of the operation. */
 function pieceOf(bytes: Uint8Array, copyFrom: number, copyLength: number): Uint8Array[] {
-  const header = Buffer.allocUnsafe(PIECE_HEADER_BYTES);
-  header.writeUInt32LE(bytes.length, 0);
-  header.writeUInt32LE(copyFrom, 4);
-  header.writeUInt32LE(copyLength, 8);
-  return [header, bytes];
+  return [pack((out) => out.u32(bytes.length).u32(copyFrom).u32(copyLength)), bytes];
 }
 
 /** Restores the operation from the result of {@link packRepeatedSources}. */
 export function unpackRepeatedSources(packed: Uint8Array): Uint8Array {
-  const view = viewOf(packed);
-  const operation = Buffer.allocUnsafe(operationLength(view, PIECE_HEADER_BYTES));
-  for (let [at, to] = [0, 0]; at < packed.length;) {
-    const length = view.getUint32(at, true);
-    const [copyFrom, copyLength] = [view.getUint32(at + 4, true), view.getUint32(at + 8, true)];
-    at += PIECE_HEADER_BYTES + length;
-    operation.set(packed.subarray(at - length, at), to);
+  const operation = Buffer.allocUnsafe(operationLength(viewOf(packed), PIECE_HEADER_BYTES));
+  for (let input = new ByteReader(packed), to = 0; input.left > 0;) {
+    const [length, copyFrom, copyLength] = [input.u32(), input.u32(), input.u32()];
+    operation.set(input.bytes(length), to);
     operation.copyWithin(to + length, copyFrom, copyFrom + copyLength);
     to += length + copyLength;
   }

@@ -1,6 +1,7 @@
 // The commit step of a cross-shard transaction. The coordinator shard runs the client's operation
 // in a scratch keyspace, on its own keys and those that the participant shards have sent. See
 // docs/internals/cross-shard-transactions.md.
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import { viewOf } from "../../base/bytes.ts";
@@ -45,7 +46,6 @@ import {
   type TxnHeader,
   TXN_ID_BYTES,
   type TxnFlags,
-  allocateTxnHeader,
   type TxnId,
   txnIdAt,
   type TxnOutcome,
@@ -60,6 +60,8 @@ import {
   readTxnHeader,
   type StepOffsets,
   withAllNames,
+  packTxnHeader,
+  putNames,
 } from "./txn-format.ts";
 import {
   replyBytes,
@@ -76,7 +78,6 @@ import type { Keyspace } from "../../storage/keyspace.ts";
 import { invariant } from "../../base/invariant.ts";
 
 const PART_HEAD_BYTES = 8;
-const REPLY_HEAD_BYTES = 13;
 /** The flags and the protocol, which follow the request ID. */
 const HEAD_BYTES = 2;
 
@@ -154,14 +155,13 @@ export interface CommitReply {
 /** Encodes the arguments of {@link commitTxnCommand}. */
 export function commitArguments(commit: CommitInput, operation: Uint8Array): Args {
   const { requestId, txnId, flags, protocol, own, parts } = commit;
-  const head = allocateTxnHeader(requestId, HEAD_BYTES + (txnId === null ? 0 : TXN_ID_BYTES));
-  if (txnId !== null) putTxnId(head, TXN_HEADER_BYTES + HEAD_BYTES, txnId);
-  head.setUint8(TXN_HEADER_BYTES, flagBits(flags));
-  head.setUint8(TXN_HEADER_BYTES + 1, protocol);
+  const head = packTxnHeader(requestId, (out) => {
+    out.u8(flagBits(flags)).u8(protocol);
+    if (txnId !== null) putTxnId(out, txnId);
+  });
   const prepared = parts.flatMap(({ shard, names, timeMs, slots, content }) => {
-    const named = packNames([...names.system, ...names.keys], PART_HEAD_BYTES);
-    named.writeUInt32LE(shard);
-    named.writeUInt32LE(packNames(names.system).length, 4);
+    const system = packNames(names.system);
+    const named = pack((out) => putNames(out.u32(shard).sized(system), names.keys));
     return [named, packPrepared({ timeMs, slots, content })];
   });
   const count = Buffer.from(`${own.keys.length}`);
@@ -225,10 +225,9 @@ function readParticipant(args: Args, index: number, txnId: TxnId | null): Decode
 export function readCommitReply(bytes: Uint8Array): CommitReply {
   const status = bytes[0]!;
   if (status !== TxnStatus.done) return { status, timeMs: 0, outcomes: [], reply: bytes };
-  const view = viewOf(bytes);
-  const end = REPLY_HEAD_BYTES + view.getUint32(9, true);
-  const outcomes = unpackOutcomes(bytes.subarray(REPLY_HEAD_BYTES, end));
-  return { status, timeMs: view.getFloat64(1, true), outcomes, reply: bytes.subarray(end) };
+  const input = new ByteReader(bytes, 1);
+  const [timeMs, outcomes] = [input.f64(), unpackOutcomes(input.sized())];
+  return { status, timeMs, outcomes, reply: input.rest() };
 }
 
 /**
@@ -502,11 +501,5 @@ function replyOf(
   if (txnId === null && stored.length === 0) return Uint8Array.of(TxnStatus.finished);
   if (txnId === null && isStatus(stored)) return stored;
   const known = stored.length === 0 ? OUTCOME_UNKNOWN : stored;
-  const bytes = Buffer.allocUnsafe(REPLY_HEAD_BYTES + packed.length + known.length);
-  bytes[0] = TxnStatus.done;
-  bytes.writeDoubleLE(nowMs, 1);
-  bytes.writeUInt32LE(packed.length, 9);
-  bytes.set(packed, REPLY_HEAD_BYTES);
-  bytes.set(known, REPLY_HEAD_BYTES + packed.length);
-  return bytes;
+  return pack((out) => out.u8(TxnStatus.done).f64(nowMs).sized(packed).bytes(known));
 }

@@ -1,6 +1,6 @@
 // The commit step of a cross-shard transaction that has been evaluated under locks. It stores the
 // replies and the parts, and reads no client data. See docs/internals/cross-shard-transactions.md.
-import { viewOf } from "../../base/bytes.ts";
+import { ByteReader } from "../../base/byte-cursor.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
@@ -8,7 +8,6 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import {
   afterTxnHeader,
-  allocateTxnHeader,
   corrupt,
   readTxnHeader,
   REJECTED_BIT,
@@ -16,9 +15,9 @@ import {
   TXN_HEADER_BYTES,
   type TxnHeader,
   type TxnId,
-  txnIdAt,
   type TxnOutcome,
   TxnStatus,
+  packTxnHeader,
 } from "./txn-format.ts";
 import { hasEnded, packOutcomes, storedOutcomes, storeOutcomes } from "./txn-records.ts";
 import { replyBytes, stateOf } from "./txn-steps.ts";
@@ -55,13 +54,8 @@ export function decisionArguments(
   parts: readonly TxnOutcome[],
   requests: readonly DecidedRequest[],
 ): Args {
-  const head = allocateTxnHeader({ ...txn, below: 0 }, DECISION_BYTES);
-  head.setFloat64(TXN_HEADER_BYTES, timeMs, true);
-  head.setUint8(TXN_HEADER_BYTES + 8, 0);
-  const replies = requests.flatMap(({ requestId, reply }) => [
-    allocateTxnHeader(requestId, 0),
-    reply,
-  ]);
+  const head = packTxnHeader({ ...txn, below: 0 }, (out) => out.f64(timeMs).u8(0));
+  const replies = requests.flatMap(({ requestId, reply }) => [packTxnHeader(requestId), reply]);
   return argsOfParts([head, packOutcomes(parts), ...replies]);
 }
 
@@ -82,8 +76,8 @@ export function decidedRequestsOf(args: Args): DecidedRequest[] {
   for (let index = FIRST_REQUEST; index < args.count; index += 2) {
     if (index + 1 === args.count || args.length(index) !== TXN_HEADER_BYTES)
       throw corrupt("invalid list of requests");
-    const view = viewOf(args.bytesAt(index));
-    const requestId = { ...txnIdAt(view, 0), below: view.getFloat64(16, true) };
+    const id = new ByteReader(args.bytes, args.offset(index));
+    const requestId = { owner: id.f64(), number: id.f64(), below: id.f64() };
     requests.push({ requestId, reply: args.bytesAt(index + 1) });
   }
   return requests;

@@ -1,6 +1,6 @@
 // The types and the binary encoding of cross-shard transactions, in which participant shards send
 // their keys to a coordinator shard. The layouts are in docs/internals/cross-shard-transactions.md.
-import { viewOf } from "../../base/bytes.ts";
+import { ByteReader, type ByteWriter, pack } from "../../base/byte-cursor.ts";
 import { DbError } from "../../base/errors.ts";
 import type { TxnKeyNames, UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import { Args } from "../../resp/args.ts";
@@ -73,9 +73,8 @@ export const TXN_ID_BYTES = 16;
 export const LOCK_NUMBER_BYTES = 8;
 
 /** Encodes a {@link TxnId}. */
-export function putTxnId(view: DataView, at: number, { owner, number }: TxnId): void {
-  view.setFloat64(at, owner, true);
-  view.setFloat64(at + 8, number, true);
+export function putTxnId(out: ByteWriter, { owner, number }: TxnId): ByteWriter {
+  return out.f64(owner).f64(number);
 }
 
 /** Decodes a {@link TxnId}. */
@@ -85,10 +84,7 @@ export function txnIdAt(view: DataView, at: number): TxnId {
 
 /** Prefixes bytes with the number of the lock to which they belong. */
 export function withLockNumber(lockNumber: number, bytes: Uint8Array): Uint8Array {
-  const both = Buffer.allocUnsafe(LOCK_NUMBER_BYTES + bytes.length);
-  both.writeDoubleLE(lockNumber);
-  both.set(bytes, LOCK_NUMBER_BYTES);
-  return both;
+  return pack((out) => out.f64(lockNumber).bytes(bytes));
 }
 
 /** The byte offsets of the fields that a leader checks in a step before it proposes the step. */
@@ -128,7 +124,8 @@ export function isStatus(reply: Uint8Array): boolean {
   return reply[0]! <= STATUS_MAX;
 }
 
-const HEAD_BYTES = 24;
+/** The encoded size of a {@link TxnHeader}. */
+export const TXN_HEADER_BYTES = 24;
 const NAME_HEAD_BYTES = 4;
 /** The minimum size of a record, excluding its key. */
 const RECORD_BYTES = 32;
@@ -249,29 +246,17 @@ export const COMMIT_KEYS: KeySpecification = {
   countAt: COMMIT_KEY_COUNT_AT,
 };
 
-/**
- * Allocates an argument that starts with a transaction header. The caller must write all
- * `moreBytes` after it.
- */
-export function allocateTxnHeader(
-  { owner, number, below }: TxnHeader,
-  moreBytes: number,
-): DataView {
-  // Use Node's buffer pool, because a separate allocation would cost more than everything else
-  // here.
-  const head = viewOf(Buffer.allocUnsafe(HEAD_BYTES + moreBytes));
-  head.setFloat64(0, owner, true);
-  head.setFloat64(8, number, true);
-  head.setFloat64(16, below, true);
-  return head;
+/** Encodes an argument that starts with a transaction header. `writeMore` writes the rest. */
+export function packTxnHeader(txn: TxnHeader, writeMore?: (out: ByteWriter) => unknown): Buffer {
+  return pack((out) => {
+    putTxnId(out, txn).f64(txn.below);
+    writeMore?.(out);
+  });
 }
-
-/** The offset of the data after the transaction header, relative to the start of its argument. */
-export const TXN_HEADER_BYTES: number = HEAD_BYTES;
 
 /** Decodes the transaction header in argument 1. Exactly `moreBytes` must follow it. */
 export function readTxnHeader(args: Args, moreBytes: number): TxnHeader {
-  if (args.length(1) !== HEAD_BYTES + moreBytes) throw corrupt("invalid header");
+  if (args.length(1) !== TXN_HEADER_BYTES + moreBytes) throw corrupt("invalid header");
   const [view, at] = [args.view, args.offset(1)];
   return {
     owner: view.getFloat64(at, true),
@@ -282,38 +267,22 @@ export function readTxnHeader(args: Args, moreBytes: number): TxnHeader {
 
 /** Returns the offset in `args.bytes` of the data after the transaction header in argument 1. */
 export function afterTxnHeader(args: Args): number {
-  return args.offset(1) + HEAD_BYTES;
+  return args.offset(1) + TXN_HEADER_BYTES;
 }
 
-/**
- * Encodes names, each preceded by its length.
- *
- * @param from The number of bytes to leave free at the start.
- */
-export function packNames(names: readonly Uint8Array[], from = 0): Buffer {
-  const size = names.reduce((sum, { length }) => sum + NAME_HEAD_BYTES + length, from);
-  if (size === 0) return NO_BYTES;
-  const bytes = Buffer.allocUnsafe(size);
-  let at = from;
-  for (const name of names) {
-    bytes.writeUInt32LE(name.length, at);
-    bytes.set(name, at + NAME_HEAD_BYTES);
-    at += NAME_HEAD_BYTES + name.length;
-  }
-  return bytes;
+/** Writes names, each preceded by its length. */
+export function putNames(out: ByteWriter, names: readonly Uint8Array[]): void {
+  for (const name of names) out.sized(name);
+}
+
+/** Encodes names with {@link putNames}. */
+export function packNames(names: readonly Uint8Array[]): Buffer {
+  return names.length === 0 ? NO_BYTES : pack((out) => putNames(out, names));
 }
 
 /** Decodes what {@link packNames} wrote. */
 export function unpackNames(bytes: Uint8Array): Uint8Array[] {
-  if (bytes.length === 0) return [];
-  const view = viewOf(bytes);
-  const names: Uint8Array[] = [];
-  for (let at = 0; at < bytes.length;) {
-    const from = at + NAME_HEAD_BYTES;
-    at = from + view.getUint32(at, true);
-    names.push(bytes.subarray(from, at));
-  }
-  return names;
+  return bytes.length === 0 ? [] : new ByteReader(bytes).toEnd((input) => input.sized());
 }
 
 /** Adds a copy of a key to a map that is indexed by the key's text, unless it is already there. */
@@ -425,16 +394,11 @@ export function prependNames(
     return bytes.subarray(at, at + lengths[position]!);
   });
   const packed = packNames(names);
-  const length = Buffer.alloc(NAME_HEAD_BYTES);
-  length.writeUInt32LE(packed.length);
-  return Buffer.concat([length, packed, content]);
+  return pack((out) => out.sized(packed).bytes(content));
 }
 
 /** Splits what {@link prependNames} returned into keys and records. */
 export function splitNames(prepared: Uint8Array): { keys: Uint8Array[]; content: Uint8Array } {
-  const end = NAME_HEAD_BYTES + viewOf(prepared).getUint32(0, true);
-  return {
-    keys: unpackNames(prepared.subarray(NAME_HEAD_BYTES, end)),
-    content: prepared.subarray(end),
-  };
+  const input = new ByteReader(prepared);
+  return { keys: unpackNames(input.sized()), content: input.rest() };
 }

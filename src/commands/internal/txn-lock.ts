@@ -1,6 +1,6 @@
 // The lock step of a cross-shard transaction. It freezes slots on every replica, so that commands
 // can be evaluated there. See docs/internals/cross-shard-transactions.md.
-import { viewOf } from "../../base/bytes.ts";
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
@@ -28,8 +28,6 @@ import {
   replyBytes,
   slotStatusOf,
 } from "./txn-steps.ts";
-
-const REPLY_BYTES = 33;
 
 /** A transaction's lock in one shard, as of its latest lock step. */
 export interface HeldLock {
@@ -65,14 +63,9 @@ export function lockArguments(txn: TxnId, slots: readonly number[], flags: TxnFl
 /** Decodes the reply to a lock step: the lock, or the status with which the step failed. */
 export function readLockReply(reply: Uint8Array): HeldLock | number {
   if (reply[0] !== TxnStatus.done) return reply[0]!;
-  const view = viewOf(reply);
-  return {
-    lockNumber: view.getFloat64(1, true),
-    index: view.getFloat64(9, true),
-    timeMs: view.getFloat64(17, true),
-    version: view.getFloat64(25, true),
-    owned: unpackSlots(reply.subarray(REPLY_BYTES)),
-  };
+  const input = new ByteReader(reply, 1);
+  const [lockNumber, index, timeMs, version] = [input.f64(), input.f64(), input.f64(), input.f64()];
+  return { lockNumber, index, timeMs, version, owned: unpackSlots(input.rest()) };
 }
 
 /** Returns the slots that a lock step requests. */
@@ -128,13 +121,11 @@ function applyLock(context: CommandContext, args: Args): Uint8Array {
     }
   }
   const { lockNumber } = preparedTxn(keyspace, txn)!;
-  const reply = Buffer.allocUnsafe(REPLY_BYTES);
-  reply[0] = TxnStatus.done;
-  reply.writeDoubleLE(lockNumber, 1);
-  reply.writeDoubleLE(context.index, 9);
-  reply.writeDoubleLE(context.nowMs, 17);
-  reply.writeDoubleLE(keyspace.writeVersion, 25);
-  return allSlots ? Buffer.concat([reply, packSlots(ownLockOf(keyspace, args)!.slots)]) : reply;
+  return pack((out) => {
+    out.u8(TxnStatus.done).f64(lockNumber);
+    out.f64(context.index).f64(context.nowMs).f64(keyspace.writeVersion);
+    if (allSlots) for (const slot of ownLockOf(keyspace, args)!.slots) out.u16(slot);
+  });
 }
 
 function ascending(slots: readonly number[]): number[] {

@@ -1,6 +1,7 @@
 // A part: the write commands that a committed cross-shard transaction has for one shard, and the
 // step that unlocks the shard's slots and runs them. See
 // docs/internals/cross-shard-transactions.md.
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { crc32 } from "../../base/checksum.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
@@ -29,10 +30,10 @@ import {
   afterTxnHeader,
   corrupt,
   LOCK_NUMBER_BYTES,
-  packNames,
   readTxnHeader,
   type TxnHeader,
   unpackNames,
+  putNames,
 } from "./txn-format.ts";
 import { type PreparedTxn, preparedTxn } from "./txn-records.ts";
 import { finalizeHeader, release, stateOf } from "./txn-steps.ts";
@@ -120,26 +121,18 @@ export function packPart(
   writes: readonly SeededOperation[],
   rankedParts = 0,
 ): Uint8Array {
-  const writersAt = HEAD_BYTES + writes.length * SEED_BYTES;
+  const { lockNumber, lockIndex, timeMs, workMax, checksum, semantics } = header;
   const attributed = writes.some(({ writer = 0 }) => writer !== 0) ? writes : [];
-  const ranksAt = writersAt + attributed.length * WRITER_BYTES;
   const words = rankedParts === 0 ? [] : rankWords(rankedParts, writes);
-  const head = Buffer.allocUnsafe(ranksAt + words.length * WORD_BYTES);
-  head.writeDoubleLE(header.lockNumber, 0);
-  head.writeDoubleLE(header.lockIndex, 8);
-  head.writeDoubleLE(header.timeMs, 16);
-  head.writeDoubleLE(header.workMax, 24);
-  head.writeUInt32LE(header.checksum, 32);
-  head.writeUInt8(header.semantics | (rankedParts === 0 ? 0 : HAS_RANKS), 36);
-  head.writeDoubleLE(header.reservedVersion ?? 0, 37);
-  for (const [nth, { seed }] of writes.entries())
-    head.writeUInt32LE(seed, HEAD_BYTES + nth * SEED_BYTES);
-  for (const [nth, { writer = 0 }] of attributed.entries())
-    head.writeDoubleLE(writer, writersAt + nth * WRITER_BYTES);
-  for (const [nth, word] of words.entries()) head.writeUInt32LE(word, ranksAt + nth * WORD_BYTES);
-  const part = packNames([head, ...writes.map(({ operation }) => operation)], LOCK_NUMBER_BYTES);
-  part.writeDoubleLE(PART_MARK);
-  return part;
+  const head = pack((out) => {
+    out.f64(lockNumber).f64(lockIndex).f64(timeMs).f64(workMax).u32(checksum);
+    out.u8(semantics | (rankedParts === 0 ? 0 : HAS_RANKS)).f64(header.reservedVersion ?? 0);
+    for (const { seed } of writes) out.u32(seed);
+    for (const { writer = 0 } of attributed) out.f64(writer);
+    for (const word of words) out.u32(word);
+  });
+  const names = [head, ...writes.map(({ operation }) => operation)];
+  return pack((out) => putNames(out.f64(PART_MARK), names));
 }
 
 function rankWords(partCount: number, writes: readonly SeededOperation[]): number[] {
@@ -162,11 +155,9 @@ export function rankedPartsOf(args: Args): number {
 
 /** Returns the ranks of each write. */
 function readRanks(args: Args): number[][] {
-  let at = args.offset(2) + ranksOffset(args);
-  const next = (): number => args.view.getUint32((at += WORD_BYTES), true);
-  return Array.from({ length: args.count - FIRST_PART_WRITE }, () =>
-    Array.from({ length: next() }, next),
-  );
+  const input = new ByteReader(args.bytes, args.offset(2) + ranksOffset(args) + WORD_BYTES);
+  const next = (): number => input.u32();
+  return input.list(args.count - FIRST_PART_WRITE, () => input.list(next(), next));
 }
 
 /** Whether a shard's changes in a transaction record are a part, as opposed to values. */

@@ -1,6 +1,7 @@
 // The records of open cross-shard transactions. A participant records its locks, and a coordinator
 // keeps each participant's changes until all have confirmed them. The records are keys in the
 // system database, so snapshots include them.
+import { ByteReader, ByteWriter, pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { slotOf } from "../../base/slot.ts";
 import { type Keyspace, NO_EXPIRY, type Ref, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
@@ -15,15 +16,6 @@ import {
 } from "./txn-format.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { invariant } from "../../base/invariant.ts";
-
-const OUTCOME_HEAD_BYTES = 8;
-const TIME_BYTES = 8;
-/**
- * A participant's record has the lock, the time and the coordinator shard. From feature level 8
- * (docs/internals/feature-levels.md), it also has the unique lock number. COMPAT(data 0.2.0)
- */
-const LEGACY_PREPARED_BYTES = 20;
-const PREPARED_BYTES = 28;
 
 /**
  * The records of one kind. They share a hash tag, so scanning one slot finds them all. The tags are
@@ -47,9 +39,9 @@ class RecordSet {
     return keyspace.peek(SYSTEM_DATABASE, this.#view, 0, this.#key.length);
   }
 
-  put(keyspace: Keyspace, id: TxnId, value: Uint8Array, view: DataView): void {
+  put(keyspace: Keyspace, id: TxnId, value: Uint8Array): void {
     this.#setId(id);
-    const [key, { length }] = [this.#key, value];
+    const [key, view, { length }] = [this.#key, viewOf(value), value];
     const database = SYSTEM_DATABASE;
     keyspace.putString(database, key, this.#view, 0, key.length, value, view, 0, length, NO_EXPIRY);
   }
@@ -79,14 +71,12 @@ class RecordSet {
   }
 
   #setId(id: TxnId): void {
-    putTxnId(this.#view, this.#idAt, id);
+    putTxnId(new ByteWriter(this.#key, this.#idAt), id);
   }
 }
 
 const prepared: RecordSet = new RecordSet("{loans-given}");
 const committed: RecordSet = new RecordSet("{loans-kept}");
-const preparedValue: Uint8Array = new Uint8Array(PREPARED_BYTES);
-const preparedView: DataView = viewOf(preparedValue);
 
 /** A participant's record of a transaction that it has prepared and not yet finalized. */
 export interface PreparedTxn extends TxnId {
@@ -139,14 +129,12 @@ export function lastTxnStep(keyspace: Keyspace): number {
 /** Records that this shard has prepared a transaction. */
 export function recordPrepared(keyspace: Keyspace, txn: PreparedTxn): void {
   invariant(prepared.find(keyspace, txn) === 0, "a transaction has at most one lock in a shard");
-  preparedView.setFloat64(0, txn.lock, true);
-  preparedView.setFloat64(8, txn.sinceMs, true);
-  preparedView.setUint32(16, txn.coordinatorShard, true);
-  preparedView.setFloat64(LEGACY_PREPARED_BYTES, txn.lockNumber, true);
-  const value = isCoordinatorDriven(txn)
-    ? preparedValue
-    : preparedValue.subarray(0, LEGACY_PREPARED_BYTES);
-  prepared.put(keyspace, txn, value, preparedView);
+  const value = pack((out) => {
+    out.f64(txn.lock).f64(txn.sinceMs).u32(txn.coordinatorShard);
+    // Below feature level 8, a record has no lock number. COMPAT(data 0.2.0)
+    if (isCoordinatorDriven(txn)) out.f64(txn.lockNumber);
+  });
+  prepared.put(keyspace, txn, value);
 }
 
 /** Deletes the participant's record of a transaction that has been finalized. */
@@ -179,11 +167,8 @@ export function storeOutcomes(
   sinceMs: number,
   packed: Uint8Array,
 ): void {
-  const value = Buffer.allocUnsafe(TIME_BYTES + packed.length);
-  const view = viewOf(value);
-  view.setFloat64(0, sinceMs, true);
-  value.set(packed, TIME_BYTES);
-  committed.put(keyspace, txn, value, view);
+  const value = pack((out) => out.f64(sinceMs).bytes(packed));
+  committed.put(keyspace, txn, value);
 }
 
 /**
@@ -196,55 +181,27 @@ export function deleteCommitted(keyspace: Keyspace, txn: TxnId): boolean {
 
 /** Concatenates the participants' changes, each preceded by its shard and length. */
 export function packOutcomes(outcomes: readonly TxnOutcome[]): Uint8Array {
-  let size = 0;
-  for (const { changes } of outcomes) size += OUTCOME_HEAD_BYTES + changes.length;
-  const bytes = Buffer.allocUnsafe(size);
-  let at = 0;
-  for (const { shard, changes } of outcomes) {
-    bytes.writeUInt32LE(shard, at);
-    bytes.writeUInt32LE(changes.length, at + 4);
-    bytes.set(changes, at + OUTCOME_HEAD_BYTES);
-    at += OUTCOME_HEAD_BYTES + changes.length;
-  }
-  return bytes;
+  return pack((out) => out.each(outcomes, ({ shard, changes }) => out.u32(shard).sized(changes)));
 }
 
 /** Decodes what {@link packOutcomes} wrote. */
 export function unpackOutcomes(bytes: Uint8Array): TxnOutcome[] {
-  const view = viewOf(bytes);
-  const outcomes: TxnOutcome[] = [];
-  for (let at = 0; at < bytes.length;) {
-    const from = at + OUTCOME_HEAD_BYTES;
-    const end = from + view.getUint32(at + 4, true);
-    outcomes.push({ shard: view.getUint32(at, true), changes: bytes.subarray(from, end) });
-    at = end;
-  }
-  return outcomes;
+  return new ByteReader(bytes).toEnd((input) => ({ shard: input.u32(), changes: input.sized() }));
 }
 
 function readPreparedRecord(keyspace: Keyspace, ref: Ref, { owner, number }: TxnId): PreparedTxn {
-  const [view, at] = [keyspace.viewOf(ref), keyspace.valueOffsetOf(ref)];
-  const [lock, sinceMs] = [view.getFloat64(at, true), view.getFloat64(at + 8, true)];
-  const lockNumber = isCoordinatorDriven({ owner, number })
-    ? view.getFloat64(at + LEGACY_PREPARED_BYTES, true)
-    : 0;
-  return {
-    owner,
-    number,
-    lock,
-    lockNumber,
-    sinceMs,
-    coordinatorShard: view.getUint32(at + 16, true),
-  };
+  const input = new ByteReader(keyspace.bytesOf(ref), keyspace.valueOffsetOf(ref));
+  const [lock, sinceMs, coordinatorShard] = [input.f64(), input.f64(), input.u32()];
+  const lockNumber = isCoordinatorDriven({ owner, number }) ? input.f64() : 0;
+  return { owner, number, lock, lockNumber, sinceMs, coordinatorShard };
 }
 
 function readCommittedRecord(keyspace: Keyspace, ref: Ref, { owner, number }: TxnId): CommittedTxn {
   const at = keyspace.valueOffsetOf(ref);
-  const end = at + keyspace.valueLengthOf(ref);
   // Copy the bytes, because the record may be removed or relocated before they are read.
-  const packed = Uint8Array.from(keyspace.bytesOf(ref).subarray(at + TIME_BYTES, end));
-  const sinceMs = keyspace.viewOf(ref).getFloat64(at, true);
-  return { owner, number, sinceMs, outcomes: unpackOutcomes(packed) };
+  const value = keyspace.bytesOf(ref).subarray(at, at + keyspace.valueLengthOf(ref));
+  const input = new ByteReader(Uint8Array.from(value));
+  return { owner, number, sinceMs: input.f64(), outcomes: unpackOutcomes(input.rest()) };
 }
 
 /** The key that marks a shard as ended. Its value is empty. */
@@ -275,7 +232,7 @@ const abandoned: RecordSet = new RecordSet("{shards-abandoned}");
 
 /** Records that no slot may migrate to or from a shard any more. */
 export function recordAbandoned(keyspace: Keyspace, shard: number): void {
-  abandoned.put(keyspace, { owner: shard, number: 0 }, new Uint8Array(0), VIEW);
+  abandoned.put(keyspace, { owner: shard, number: 0 }, new Uint8Array(0));
 }
 
 /** Whether {@link recordAbandoned} was applied here for a shard. */
@@ -288,7 +245,7 @@ const splitOff: RecordSet = new RecordSet("{shards-split-off}");
 
 /** Records that a split has created a shard, so that no later split creates it again. */
 export function recordSplitOff(keyspace: Keyspace, shard: number): void {
-  splitOff.put(keyspace, { owner: shard, number: 0 }, new Uint8Array(0), VIEW);
+  splitOff.put(keyspace, { owner: shard, number: 0 }, new Uint8Array(0));
 }
 
 /** Returns the index of the entry that split a shard off this one, or 0 if there was none. */

@@ -2,6 +2,7 @@
 // operation that may arrive twice, or after it has become obsolete. The command names are fixed,
 // and use older terms. See docs/internals/cross-shard-transactions.md.
 import { argsOfParts } from "../../resp/args-builder.ts";
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
@@ -29,7 +30,6 @@ import {
   recordPrepared,
 } from "./txn-records.ts";
 import {
-  TXN_HEADER_BYTES,
   afterTxnHeader,
   withLockNumber,
   prependNames,
@@ -40,7 +40,6 @@ import {
   type PreparedKeys,
   type TxnHeader,
   type TxnFlags,
-  allocateTxnHeader,
   type TxnId,
   TxnStatus,
   LOCK_NUMBER_BYTES,
@@ -52,12 +51,14 @@ import {
   recordBytesMax,
   REJECTED_BIT,
   withAllNames,
+  packTxnHeader,
+  putTxnId,
+  TXN_ID_BYTES,
 } from "./txn-format.ts";
 import { entrySupports } from "../../base/features.ts";
 
 /** The index of the first key among the arguments of {@link prepareTxnCommand}. */
 const FIRST_KEY = 3;
-const PREPARED_HEAD_BYTES = 13;
 /** The coordinator shard and the flags, which follow the transaction header. */
 export const PREPARE_BYTES = 5;
 /** The most operations that one log entry can contain. */
@@ -122,14 +123,9 @@ export const cleanUpTxnsCommand: DataCommand = internalCommand("server", {
   summary:
     "Internal: deletes the records of cross-shard transactions that all shards have finalized.",
   apply(context, args, reply) {
-    const view = viewOf(args.bytesAt(1));
     let known = 0;
-    for (let at = 0; at + 16 <= view.byteLength; at += 16) {
-      const txn = {
-        owner: view.getFloat64(at, true),
-        number: view.getFloat64(at + 8, true),
-      };
-      if (deleteCommitted(context.keyspace, txn)) known++;
+    for (const list = new ByteReader(args.bytesAt(1)); list.left >= TXN_ID_BYTES;) {
+      if (deleteCommitted(context.keyspace, { owner: list.f64(), number: list.f64() })) known++;
     }
     reply.integer(known);
   },
@@ -147,11 +143,8 @@ export function prepareArguments(
 }
 
 /** Encodes argument 1 of a prepare or lock step. */
-export function prepareHeader(txn: TxnHeader, coordinatorShard: number, flags: TxnFlags): DataView {
-  const head = allocateTxnHeader(txn, PREPARE_BYTES);
-  head.setUint32(TXN_HEADER_BYTES, coordinatorShard, true);
-  head.setUint8(TXN_HEADER_BYTES + 4, flagBits(flags));
-  return head;
+export function prepareHeader(txn: TxnHeader, coordinatorShard: number, flags: TxnFlags): Buffer {
+  return packTxnHeader(txn, (out) => out.u32(coordinatorShard).u8(flagBits(flags)));
 }
 
 /** Encodes the arguments of {@link finalizeTxnCommand}. */
@@ -160,37 +153,23 @@ export function finalizeArguments(txn: TxnHeader, timeMs: number, changes: Uint8
 }
 
 /** Encodes argument 1 of a step that ends a transaction in a participant. */
-export function finalizeHeader(txn: TxnHeader, timeMs: number): DataView {
-  const head = allocateTxnHeader(txn, 8);
-  head.setFloat64(TXN_HEADER_BYTES, timeMs, true);
-  return head;
+export function finalizeHeader(txn: TxnHeader, timeMs: number): Buffer {
+  return packTxnHeader(txn, (out) => out.f64(timeMs));
 }
 
 /** Encodes the arguments of {@link abortTxnCommand}. */
 export function abortTxnArguments(txn: TxnId, participant: number): Args {
-  const head = allocateTxnHeader({ ...txn, below: 0 }, 4);
-  head.setUint32(TXN_HEADER_BYTES, participant, true);
-  return argsOfParts([head]);
+  return argsOfParts([packTxnHeader({ ...txn, below: 0 }, (out) => out.u32(participant))]);
 }
 
 /** Encodes the arguments of {@link cleanUpTxnsCommand}. */
 export function cleanUpArguments(txns: readonly TxnId[]): Args {
-  const list = new DataView(new ArrayBuffer(txns.length * 16));
-  for (const [nth, { owner, number }] of txns.entries()) {
-    list.setFloat64(nth * 16, owner, true);
-    list.setFloat64(nth * 16 + 8, number, true);
-  }
-  return argsOfParts([list]);
+  return argsOfParts([pack((out) => out.each(txns, (txn) => putTxnId(out, txn)))]);
 }
 
 /** Encodes the reply to a successful prepare step. */
 export function packPrepared({ timeMs, slots, content }: PreparedKeys): Uint8Array {
-  const encoded = Buffer.allocUnsafe(PREPARED_HEAD_BYTES + content.length);
-  encoded[0] = TxnStatus.done;
-  encoded.writeDoubleLE(timeMs, 1);
-  encoded.writeUInt32LE(slots, 9);
-  encoded.set(content, PREPARED_HEAD_BYTES);
-  return encoded;
+  return pack((out) => out.u8(TxnStatus.done).f64(timeMs).u32(slots).bytes(content));
 }
 
 /** Decodes the reply to a prepare step: the prepared keys, or the status with which it failed. */
@@ -201,10 +180,8 @@ export function readPrepareReply(reply: Uint8Array): PreparedKeys | number {
 
 /** Decodes what {@link packPrepared} wrote. */
 export function readPreparedKeys(reply: Uint8Array): PreparedKeys {
-  if (reply.length < PREPARED_HEAD_BYTES) throw corrupt("invalid prepared keys");
-  const view = viewOf(reply);
-  const content = reply.subarray(PREPARED_HEAD_BYTES);
-  return { timeMs: view.getFloat64(1, true), slots: view.getUint32(9, true), content };
+  const input = new ByteReader(reply, 1, () => corrupt("invalid prepared keys"));
+  return { timeMs: input.f64(), slots: input.u32(), content: input.rest() };
 }
 
 /** Decodes what {@link abortTxnArguments} wrote. */
@@ -217,10 +194,7 @@ export function readStatusQuery(args: Args): { readonly txn: TxnId; readonly par
 
 /** Encodes the coordinator's reply to an abort or a status query. */
 export function packStatusReply(timeMs: number, changes: Uint8Array): Uint8Array {
-  const bytes = new Uint8Array(8 + changes.length);
-  viewOf(bytes).setFloat64(0, timeMs, true);
-  bytes.set(changes, 8);
-  return bytes;
+  return pack((out) => out.f64(timeMs).bytes(changes));
 }
 
 /** Decodes what {@link packStatusReply} wrote. */

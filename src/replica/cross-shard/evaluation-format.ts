@@ -1,15 +1,14 @@
 // The request with which a coordinator has a shard's leader evaluate commands, and its reply. The
 // layouts are in docs/internals/cross-shard-transactions.md.
-import { viewOf } from "../../base/bytes.ts";
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import type { PinnedValues } from "../../commands/command.ts";
 import {
   afterTxnHeader,
-  allocateTxnHeader,
-  packNames,
   readTxnHeader,
-  TXN_HEADER_BYTES,
   type TxnId,
   unpackNames,
+  packTxnHeader,
+  putNames,
 } from "../../commands/internal/txn-format.ts";
 import type { HeldLock } from "../../commands/internal/txn-lock.ts";
 import type { SeededOperation } from "../../commands/internal/txn-part.ts";
@@ -18,14 +17,11 @@ import { argsOfParts } from "../../resp/args-builder.ts";
 import type { Evaluation } from "./evaluator.ts";
 
 const REQUEST_BYTES = 25;
-const CALL_BYTES = 5;
 const FIRST_CALL = 3;
 const IS_WANTED = 1;
 const STARTS_OVER = 2;
 const AHEAD_SHIFT = 2;
 const NO_OPERATION = new Uint8Array(0);
-const REPLY_HEAD_BYTES = 8;
-const EVALUATION_HEAD_BYTES = 21;
 
 /** One command of a request. */
 export interface RequestedCall extends SeededOperation {
@@ -61,34 +57,27 @@ export interface EvaluationReply {
 
 /** Encodes the arguments of `evaluateCommand`. */
 export function evaluateArguments({ txn, lock, pinned, calls }: EvaluationRequest): Args {
-  const head = allocateTxnHeader({ ...txn, below: lock?.lockNumber ?? 0 }, REQUEST_BYTES);
-  head.setFloat64(TXN_HEADER_BYTES, lock?.index ?? 0, true);
-  head.setFloat64(TXN_HEADER_BYTES + 8, pinned.timeMs, true);
-  head.setFloat64(TXN_HEADER_BYTES + 16, pinned.workMax, true);
-  head.setUint8(TXN_HEADER_BYTES + 24, pinned.semantics);
-  const heads = Buffer.allocUnsafe(2 * calls.length * CALL_BYTES);
-  const operations: Uint8Array[] = [];
-  const add = (operation: Uint8Array, number: number, flags: number): void => {
-    heads.writeUInt32LE(number, operations.length * CALL_BYTES);
-    heads[operations.length * CALL_BYTES + 4] = flags;
-    operations.push(operation);
-  };
+  const head = packTxnHeader({ ...txn, below: lock?.lockNumber ?? 0 }, (out) => {
+    out.f64(lock?.index ?? 0);
+    out.f64(pinned.timeMs).f64(pinned.workMax).u8(pinned.semantics);
+  });
+  const sent: [operation: Uint8Array, number: number, flags: number][] = [];
   for (const { operation, seed, isWanted, undoesFrom, aheadBits = 0 } of calls) {
-    if (undoesFrom !== undefined && undoesFrom > 0) add(NO_OPERATION, undoesFrom, 0);
+    if (undoesFrom !== undefined && undoesFrom > 0) sent.push([NO_OPERATION, undoesFrom, 0]);
     const flags = (isWanted ? IS_WANTED : 0) | (undoesFrom === 0 ? STARTS_OVER : 0);
-    add(operation, seed, flags | (aheadBits << AHEAD_SHIFT));
+    sent.push([operation, seed, flags | (aheadBits << AHEAD_SHIFT)]);
   }
-  return argsOfParts([head, heads.subarray(0, operations.length * CALL_BYTES), ...operations]);
+  const heads = pack((out) => out.each(sent, ([, number, flags]) => out.u32(number).u8(flags)));
+  return argsOfParts([head, heads, ...sent.map(([operation]) => operation)]);
 }
 
 /** Decodes what {@link evaluateArguments} wrote. The result points into the arguments. */
 export function readEvaluationRequest(args: Args): EvaluationRequest {
   const txn = readTxnHeader(args, REQUEST_BYTES);
-  const [view, at] = [args.view, afterTxnHeader(args)];
+  const heads = new ByteReader(args.bytes, args.offset(2));
   const calls: RequestedCall[] = [];
   for (let nth = 0, undoesFrom: number | undefined; nth < args.count - FIRST_CALL; nth++) {
-    const headAt = args.offset(2) + nth * CALL_BYTES;
-    const [number, flags] = [view.getUint32(headAt, true), view.getUint8(headAt + 4)];
+    const [number, flags] = [heads.u32(), heads.u8()];
     const operation = args.bytesAt(FIRST_CALL + nth);
     if (operation.length > 0) {
       calls.push({
@@ -101,9 +90,10 @@ export function readEvaluationRequest(args: Args): EvaluationRequest {
     }
     undoesFrom = operation.length === 0 ? number : undefined;
   }
-  const lock = txn.below === 0 ? null : { lockNumber: txn.below, index: view.getFloat64(at, true) };
-  const [timeMs, workMax] = [view.getFloat64(at + 8, true), view.getFloat64(at + 16, true)];
-  return { txn, lock, pinned: { timeMs, workMax, semantics: view.getUint8(at + 24) }, calls };
+  const head = new ByteReader(args.bytes, afterTxnHeader(args));
+  const lock = { lockNumber: txn.below, index: head.f64() };
+  const pinned = { timeMs: head.f64(), workMax: head.f64(), semantics: head.u8() };
+  return { txn, lock: txn.below === 0 ? null : lock, pinned, calls };
 }
 
 /** Encodes the reply of `evaluateCommand`. */
@@ -112,40 +102,23 @@ export function packEvaluations({
   rejection,
   evaluations,
 }: EvaluationReply): Uint8Array {
-  const packed = evaluations.map(({ status, reply, hits, missed, costBytes, work }) => {
-    const start = packNames([reply], EVALUATION_HEAD_BYTES);
-    const one = missed.length === 0 ? start : Buffer.concat([start, missed]);
-    one.writeUInt8(status);
-    one.writeUInt32LE(hits, 1);
-    one.writeDoubleLE(costBytes, 5);
-    one.writeDoubleLE(work, 13);
-    return one;
-  });
-  const bytes = packNames([Buffer.from(rejection ?? ""), ...packed], REPLY_HEAD_BYTES);
-  bytes.writeDoubleLE(budgetBytes);
-  return bytes;
+  const packed = evaluations.map(({ status, reply, hits, missed, costBytes, work }) =>
+    pack((out) => out.u8(status).u32(hits).f64(costBytes).f64(work).sized(reply).bytes(missed)),
+  );
+  const parts = [Buffer.from(rejection ?? ""), ...packed];
+  return pack((out) => putNames(out.f64(budgetBytes), parts));
 }
 
 /** Decodes what {@link packEvaluations} wrote. */
 export function readEvaluations(bytes: Uint8Array): EvaluationReply {
-  const [rejection, ...packed] = unpackNames(bytes.subarray(REPLY_HEAD_BYTES));
-  const evaluations = packed.map((one) => {
-    const view = viewOf(one);
-    const replyAt = EVALUATION_HEAD_BYTES + 4;
-    const missedAt = replyAt + view.getUint32(EVALUATION_HEAD_BYTES, true);
-    const [hits, costBytes] = [view.getUint32(1, true), view.getFloat64(5, true)];
-    return {
-      status: view.getUint8(0),
-      reply: one.subarray(replyAt, missedAt),
-      hits,
-      missed: one.subarray(missedAt),
-      costBytes,
-      work: view.getFloat64(13, true),
-    };
+  const input = new ByteReader(bytes);
+  const budgetBytes = input.f64();
+  const [text, ...packed] = unpackNames(input.rest());
+  const evaluations = packed.map((part) => {
+    const one = new ByteReader(part);
+    const [status, hits, costBytes, work] = [one.u8(), one.u32(), one.f64(), one.f64()];
+    return { status, reply: one.sized(), hits, missed: one.rest(), costBytes, work };
   });
-  return {
-    budgetBytes: viewOf(bytes).getFloat64(0, true),
-    rejection: rejection!.length === 0 ? null : Buffer.from(rejection!).toString(),
-    evaluations,
-  };
+  const rejection = text!.length === 0 ? null : Buffer.from(text!).toString();
+  return { budgetBytes, rejection, evaluations };
 }

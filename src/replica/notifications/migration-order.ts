@@ -5,7 +5,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { CommandContext, DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { sourceLockOf } from "../../commands/internal/migration-steps.ts";
+import { drivenMigrationOf } from "../../commands/internal/migration-steps.ts";
 import { maySplitOff, readSplit } from "../../commands/internal/split-shard.ts";
 import { entrySupports } from "../../base/features.ts";
 import type { Scheduler } from "../../platform/clock.ts";
@@ -54,7 +54,7 @@ export function markersOf(
   const isLeaving = id === CommandId.lockSlots;
   const migration = isLeaving
     ? { source: ownership.shard, lock: ownership.lastMigration }
-    : sourceLockOf(args);
+    : drivenMigrationOf(args);
   if (migration === null) return NO_MARKERS;
   const key = Buffer.alloc(LOCK_AT + 8);
   key.writeUInt32LE(migration.source);

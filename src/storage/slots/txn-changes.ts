@@ -1,6 +1,6 @@
 // Encodes the changes that a cross-shard transaction made to the keys of one participant shard. The
 // format is in docs/internals/cross-shard-transactions.md.
-import { viewOf } from "../../base/bytes.ts";
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { DbError } from "../../base/errors.ts";
 import { STORED_DATABASES } from "../keyspace.ts";
 
@@ -26,9 +26,6 @@ export interface TxnChanges {
   readonly lost: readonly RemovedKey[];
 }
 
-const HEAD_BYTES = 8;
-const DATABASE_CHANGE_BYTES = 2;
-const REMOVED_HEAD_BYTES = 5;
 /** As the second database, means that the first database was flushed. */
 const FLUSHED = 0xff;
 /** In the database number of a removed key, means that the key is lost (feature level 13). */
@@ -40,26 +37,12 @@ export function writeChanges(changes: TxnChanges): Uint8Array {
   const lost = changes.lost.map(({ database, key }) => ({ database: database | LOST_BIT, key }));
   const removed = lost.length === 0 ? changes.removed : [...changes.removed, ...lost];
   if (databaseChanges.length + removed.length + content.length === 0) return content;
-  let size = HEAD_BYTES + databaseChanges.length * DATABASE_CHANGE_BYTES;
-  for (const { key } of removed) size += REMOVED_HEAD_BYTES + key.length;
-  const bytes = Buffer.allocUnsafe(size + content.length);
-  const view = viewOf(bytes);
-  view.setUint32(0, databaseChanges.length, true);
-  view.setUint32(4, removed.length, true);
-  let at = HEAD_BYTES;
-  for (const { first, second } of databaseChanges) {
-    view.setUint8(at, first);
-    view.setUint8(at + 1, second ?? FLUSHED);
-    at += DATABASE_CHANGE_BYTES;
-  }
-  for (const { database, key } of removed) {
-    view.setUint8(at, database);
-    view.setUint32(at + 1, key.length, true);
-    bytes.set(key, at + REMOVED_HEAD_BYTES);
-    at += REMOVED_HEAD_BYTES + key.length;
-  }
-  bytes.set(content, at);
-  return bytes;
+  return pack((out) => {
+    out.u32(databaseChanges.length).u32(removed.length);
+    for (const { first, second } of databaseChanges) out.u8(first).u8(second ?? FLUSHED);
+    for (const { database, key } of removed) out.u8(database).sized(key);
+    out.bytes(content);
+  });
 }
 
 /**
@@ -68,32 +51,23 @@ export function writeChanges(changes: TxnChanges): Uint8Array {
  * @throws DbError `BAD_ENTRY` if the bytes are malformed.
  */
 export function readChanges(bytes: Uint8Array): TxnChanges {
-  const [databaseChanges, removed, lost]: [DatabaseChange[], RemovedKey[], RemovedKey[]] = [
-    [],
-    [],
-    [],
-  ];
-  if (bytes.length === 0) return { databaseChanges, removed, content: bytes, lost };
-  if (bytes.length < HEAD_BYTES) throw corruptChangesError();
-  const view = viewOf(bytes);
-  let at = HEAD_BYTES;
-  for (let left = view.getUint32(0, true); left > 0; left--, at += DATABASE_CHANGE_BYTES) {
-    if (at + DATABASE_CHANGE_BYTES > bytes.length) throw corruptChangesError();
-    const [first, second] = [bytes[at]!, bytes[at + 1]!];
+  const [removed, lost]: [RemovedKey[], RemovedKey[]] = [[], []];
+  if (bytes.length === 0) return { databaseChanges: [], removed, content: bytes, lost };
+  const input = new ByteReader(bytes, 0, corruptChangesError);
+  const [changeCount, removedCount] = [input.u32(), input.u32()];
+  const databaseChanges = input.list(changeCount, () => {
+    const [first, second] = [input.u8(), input.u8()];
     if (first >= STORED_DATABASES) throw corruptChangesError();
     if (second !== FLUSHED && second >= STORED_DATABASES) throw corruptChangesError();
-    databaseChanges.push({ first, second: second === FLUSHED ? null : second });
+    return { first, second: second === FLUSHED ? null : second };
+  });
+  for (let left = removedCount; left > 0; left--) {
+    const bits = input.u8();
+    const database = bits & ~LOST_BIT;
+    if (database >= STORED_DATABASES) throw corruptChangesError();
+    (database === bits ? removed : lost).push({ database, key: input.sized() });
   }
-  for (let left = view.getUint32(4, true); left > 0; left--) {
-    const keyAt = at + REMOVED_HEAD_BYTES;
-    const database = bytes[at]! & ~LOST_BIT;
-    if (keyAt > bytes.length || database >= STORED_DATABASES) throw corruptChangesError();
-    const end = keyAt + view.getUint32(at + 1, true);
-    if (end > bytes.length) throw corruptChangesError();
-    (database === bytes[at] ? removed : lost).push({ database, key: bytes.subarray(keyAt, end) });
-    at = end;
-  }
-  return { databaseChanges, removed, content: bytes.subarray(at), lost };
+  return { databaseChanges, removed, content: input.rest(), lost };
 }
 
 function corruptChangesError(): DbError {
