@@ -133,6 +133,26 @@ test("a split copies the value log files if the file system has no hard links", 
   await expectEqualReplicas(cluster);
 });
 
+test.each([
+  { lagMs: 0, waits: true },
+  { lagMs: 3_000, waits: false },
+])("adoption waits for elections $lagMs ms after a split: $waits", async ({ lagMs, waits }) => {
+  const cluster = await SplitCluster.filled(9, "memory");
+  const late = MACHINES.find((number) => number !== cluster.leader())!;
+  cluster.kill(late);
+  await cluster.split();
+  await cluster.untilSplit(MACHINES.filter((number) => number !== late));
+  await cluster.world.advance(lagMs);
+  await cluster.restart(late);
+  // The node hears from no leader of a target, as if the targets had since been moved or removed.
+  const { splits, environment } = cluster.nodeOf(late);
+  splits.waiting.tryHold = ({ id }) => id !== 1;
+  await cluster.until("the split is applied", () => !splits.areAllSaved);
+  const startedMs = environment.clock.monotonicMs();
+  await cluster.until("the next split could be applied", () => splits.isSettled(1));
+  expect(environment.clock.monotonicMs() - startedMs > 1_000).toBe(waits);
+});
+
 test("a first state from a leader commits nothing in the source's stale log", async () => {
   changeLimits({ splitSourceStallMsMax: 100 });
   const cluster = await ShardedCluster.of(1, 2);

@@ -150,7 +150,7 @@ export class LocalSplits {
   #onCreated(source: Shard, shard: Shard, { voters }: ShardSplit): void {
     const { environment, replicas, walRetention } = this.#deps;
     const { replica, values, snapshots } = shard;
-    const { appliedIndex: index, keyspace } = replica;
+    const { appliedIndex: index, keyspace, state } = replica;
     values?.borrowWhileAdopting(source.values!, keyspace.store.adoption);
     shard.indexes.inherit(source.indexes);
     snapshots.startAfter(index);
@@ -158,7 +158,10 @@ export class LocalSplits {
     source.snapshots.restart();
     walRetention.onSplit(source.id, shard.id, index);
     replica.startFromSplit({ index, term: SPLIT_TERM, conf: { ...EMPTY_CONF, voters } });
-    const fromMs = environment.clock.monotonicMs() + ELECTION_MS_MAX;
+    // The first elections after an old split are over, and its targets may no longer exist.
+    const { clock } = environment;
+    const isOld = !source.replica.isLeader && clock.wallMs() - state.timeMs > ELECTION_MS_MAX;
+    const fromMs = clock.monotonicMs() + (isOld ? 0 : ELECTION_MS_MAX);
     const adopted = this.#adoptions.then(() => this.#adopt(source, shard, fromMs));
     this.#adoptions = adopted.catch(environment.onFatal);
     const campaigns = source.replica.isLeader || replica.isSoleVoter;
