@@ -128,7 +128,7 @@ export class SegmentReader {
   }
 
   /**
-   * Returns whether a valid frame at or after offset `from` was issued when frame `sequence` was
+   * Returns whether a frame at or after offset `from` was issued when frame `sequence` was
    * already durable. If so, an invalid frame `sequence` is corruption, not a torn write.
    *
    * @param salt The random value that identifies the segment's frames. If null, frames of any
@@ -150,7 +150,10 @@ export class SegmentReader {
         readFrameHeader(view, at, frame);
         const ours = salt === null ? frame.segment > segmentNumber : frame.salt === salt;
         if (!ours || frame.sequence <= sequence || frame.durableSequence < sequence) continue;
-        if (await this.#isValid(start + at)) return true;
+        // The header of a torn frame is proof too, if its fields confirm each other.
+        const isConsistent =
+          frame.segment === segmentNumber && frame.durableSequence === frame.sequence - 1;
+        if (isConsistent || (await this.#isValid(start + at))) return true;
       }
       start += piece.length;
     }

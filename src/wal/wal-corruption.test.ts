@@ -133,6 +133,16 @@ describe("a corrupt frame", () => {
     },
   );
 
+  test("fails recovery if the frame after it is torn", async () => {
+    row("A frame that is followed by a torn frame whose header is intact");
+    const log = await makeLog(false);
+    const offset = (LAST_DATA_FRAME - 1) * SECTOR;
+    log.machine.host.storage.flipBit(log.file, offset + 100, 3);
+    zero(log, offset + SECTOR + 64, SECTOR - 64);
+    const expected = { code: "WAL_CORRUPT", file: true, offset, sequence: LAST_DATA_FRAME - 1 };
+    expect(await outcome(log)).toEqual(expected);
+  });
+
   test("is accepted if only its padding is corrupt", async () => {
     row("The padding between a frame's records and the end of its sector");
     const log = await makeLog(false);
