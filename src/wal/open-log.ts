@@ -5,6 +5,7 @@ import { failpoints } from "../base/failpoints.ts";
 import { injectedBugs } from "../base/injected-bugs.ts";
 import type { Disk } from "../platform/disk.ts";
 import { makeDirectories, syncFile } from "../platform/disk-file.ts";
+import { EndMarker } from "./end-marker.ts";
 import { FrameQueue } from "./frame-queue.ts";
 import { findRetained, RetainedSegments } from "./retained-segments.ts";
 import { LogHistory } from "./log-history.ts";
@@ -55,6 +56,7 @@ export interface OpenedLog {
   readonly queue: FrameQueue;
   readonly segments: SegmentList;
   readonly pool: SegmentPool;
+  readonly marker: EndMarker;
   readonly history: LogHistory;
   readonly tracks: Map<number, ShardTrack>;
   readonly report: WalReport;
@@ -75,7 +77,8 @@ export async function openLog(
     await makeDirectories(disk, directory);
     const found = await findLog(disk, directory);
     failpoints.reached?.("recovery.log.found");
-    if (options.mustExist && found.segments.length === 0) throw logLost(directory);
+    const mustExist = options.mustExist || found.markedFrame > 0;
+    if (mustExist && found.segments.length === 0) throw logLost(directory);
     requireFrame(found, options.lastFrame);
     const freeBytes = await disk.freeBytes(directory);
     const segmentBytes = fittingSegmentBytes(freeBytes, options.segmentBytes);
@@ -163,6 +166,9 @@ async function assemble(
     queue,
     segments,
     pool,
+    marker: new EndMarker(disk, directory, found.markedFrame, (...at) =>
+      events.onPoolFailed(...at),
+    ),
     history,
     tracks,
     report: reportOf(found),

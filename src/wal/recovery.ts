@@ -4,6 +4,7 @@
 import { DbError } from "../base/errors.ts";
 import { failpoints } from "../base/failpoints.ts";
 import type { Disk, DiskFile } from "../platform/disk.ts";
+import { markedFrameOf } from "./end-marker.ts";
 import { type FrameVisitor, type SegmentEnd, SegmentReader } from "./segment-reader.ts";
 import { isSegmentName } from "./segment-pool.ts";
 import { FORMAT_VERSION, FrameFlag, type SegmentHeader } from "./wal-format.ts";
@@ -45,6 +46,8 @@ export interface FoundLog {
   readonly frames: number;
   /** The highest segment number in any file. */
   readonly numberMax: number;
+  /** The frame that the end marker names, or 0 if there is none. See {@link requireFrame}. */
+  readonly markedFrame: number;
   readonly cleanShutdown: boolean;
   readonly relaxed: boolean;
   readonly cut: WalTruncation | null;
@@ -68,24 +71,35 @@ export async function findLog(
   keepsFrames = true,
 ): Promise<FoundLog> {
   const files: FoundFile[] = [];
+  let markedFrame = 0;
   try {
     for (const name of await disk.list(directory)) {
+      markedFrame = Math.max(markedFrame, markedFrameOf(name));
       if (!isSegmentName(name)) continue;
       const file = await disk.open(`${directory}/${name}`, { mode: "read" });
       files.push(await inspect(file));
       failpoints.reached?.("recovery.file.inspected");
     }
-    return await new LogFinder(files, keepsFrames).find();
+    return { ...(await new LogFinder(files, keepsFrames).find()), markedFrame };
   } finally {
     for (const { reader } of files) await reader.close();
   }
 }
 
-/** Throws `WAL_CORRUPT` if the WAL ends before frame `sequence`, which is known to be durable. */
-export function requireFrame({ segments, lastSequence }: FoundLog, sequence: number): void {
+/**
+ * Throws `WAL_CORRUPT` if the WAL ends before its end marker, or before frame `sequence`, which is
+ * known to be durable.
+ */
+export function requireFrame(
+  { segments, lastSequence, markedFrame }: FoundLog,
+  sequence = 0,
+): void {
   const last = segments.at(-1);
-  if (last === undefined || lastSequence >= sequence) return;
-  const what = `it is truncated; it had reached frame ${sequence} when the node shut down`;
+  if (last === undefined || lastSequence >= Math.max(sequence, markedFrame)) return;
+  const what =
+    lastSequence < markedFrame
+      ? `its newest file is missing or has been erased; that file began with frame ${markedFrame}`
+      : `it is truncated; it had reached frame ${sequence} when the node shut down`;
   throw corrupt(what, last.path, last.end, lastSequence + 1);
 }
 
@@ -179,7 +193,7 @@ class LogFinder {
     this.#keepsFrames = keepsFrames;
   }
 
-  async find(): Promise<FoundLog> {
+  async find(): Promise<Omit<FoundLog, "markedFrame">> {
     for (const { header, reader } of this.#files) {
       if (header === null) continue;
       if (this.#byNumber.has(header.number)) {

@@ -207,8 +207,8 @@ describe("a truncated, missing or corrupt file", () => {
     expect(await outcome(log)).toMatchObject({ code: "WAL_CORRUPT", file: true, offset: at });
   });
 
-  test("is treated as missing if it is the newest segment and is empty", async () => {
-    row("The newest segment file is missing or empty");
+  test("is treated as missing if it is the only segment and is empty", async () => {
+    row("All segments are missing");
     const log = await makeLog(true);
     log.machine.host.storage.putFile(log.file, Buffer.alloc(0));
     expect(await outcome(log)).toEqual({ entries: 0 });

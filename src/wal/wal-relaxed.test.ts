@@ -2,6 +2,7 @@
 // tests for failures that random runs have found.
 import { Buffer } from "node:buffer";
 import { describe, expect, test } from "vitest";
+import type { DiskFile } from "../platform/disk.ts";
 import { patternBytes, WalHarness } from "./testing/sim-log.ts";
 
 const SECTOR = 512;
@@ -84,20 +85,32 @@ describe("the WAL with relaxed syncing", () => {
 
   test("treats a segment that never reached the disk as lost, not as corrupt", async () => {
     const machine = new WalHarness(1, { sync: "no", segmentBytes: 16 * 1024 });
+    const { disk } = machine.host.start();
+    const openFile = disk.open.bind(disk);
+    const opened: DiskFile[] = [];
+    disk.open = async (...args) => {
+      const file = await openFile(...args);
+      opened.push(file);
+      return file;
+    };
     const open = await machine.open();
-    for (let index = 1; open.wal.segmentCount < 4; index++) {
-      open.wal.appendEntry(1, 1, index, 0, patternBytes(1_000, index));
+    await machine.world.advance(1_000);
+    // The spares are ready, and from now on no sync completes.
+    for (const file of opened) file.sync = () => {};
+    for (let index = 1; open.wal.segmentCount < 3; index++) {
+      open.wal.appendEntry(1, 1, index, 0, patternBytes(4_000, index));
       open.wal.flush();
       await machine.world.runUntil(() => !open.wal.writing);
     }
     machine.host.kill();
     await machine.world.runUntilIdle();
-    // Check that no segment header proves that the frames of the third segment were durable.
+    // Check that no segment header proves that the frames of the second segment were durable.
     const files = machine.files().filter((path) => numberOf(machine, path) > 0);
-    const third = files.find((path) => numberOf(machine, path) === 3)!;
-    const provable = files.some((path) => durableOf(machine, path) > 60);
+    const second = files.find((path) => numberOf(machine, path) === 2)!;
+    const firstSequence = machine.host.storage.contents(second).readUInt32LE(24);
+    const provable = files.some((path) => durableOf(machine, path) >= firstSequence);
     expect(provable).toBe(false);
-    const kept = await lastIndexAfterLosing(machine, third);
+    const kept = await lastIndexAfterLosing(machine, second);
     expect(kept).toBeGreaterThan(0);
   });
 

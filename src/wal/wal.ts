@@ -4,6 +4,7 @@
 import { DbError } from "../base/errors.ts";
 import { failpoints } from "../base/failpoints.ts";
 import { Compactor } from "./compactor.ts";
+import type { EndMarker } from "./end-marker.ts";
 import type { FrameBuffer, FrameQueue } from "./frame-queue.ts";
 import { WalFrameWriter } from "./wal-frame-writer.ts";
 import type { LogHistory } from "./log-history.ts";
@@ -63,6 +64,7 @@ export class Wal {
   readonly #queue: FrameQueue;
   readonly #segments: SegmentList;
   readonly #pool: SegmentPool;
+  readonly #marker: EndMarker;
   readonly #tracks: Map<number, ShardTrack>;
   readonly #writer: WalFrameWriter;
   readonly #compactor: Compactor;
@@ -89,7 +91,10 @@ export class Wal {
     visitor: WalVisitor,
   ): Promise<{ wal: Wal; report: WalReport }> {
     const opened = await openLog(environment, directory, resolveWalOptions(options), visitor, {
-      onSpareChanged: () => wal.#writer.onSpareChanged(),
+      onSpareChanged: () => {
+        wal.#writer.onSpareChanged();
+        wal.#marker.retry();
+      },
       onDiskFull: () => wal.history.releaseOldest(),
       onPoolFailed: (what, file, cause) =>
         wal.#writer.fail(
@@ -113,11 +118,12 @@ export class Wal {
     this.#queue = parts.queue;
     this.#segments = parts.segments;
     this.#pool = parts.pool;
+    this.#marker = parts.marker;
     this.#tracks = parts.tracks;
     this.#writer = new WalFrameWriter(environment, options, parts, parts.report.lastSequence, {
       onIssued: (frame, segment) => this.#onIssued(frame, segment),
       onWritten: (sequence) => this.#onWritten(sequence),
-      onRotated: () => this.#compactor.maybeCompact(),
+      onRotated: () => this.#onRotated(),
       onFull: (isFull) => {
         failpoints.reached?.("wal.full.changed");
         this.#isFull = isFull;
@@ -366,6 +372,9 @@ export class Wal {
   async #begin(recycleUnused: () => void): Promise<void> {
     failpoints.reached?.("recovery.log.opening");
     await this.#writer.writeControl(FrameFlag.open);
+    const { previous, firstSequence } = this.#segments.active.header;
+    // The loss of the very first segment leaves no WAL at all, which needs no marker to be noticed.
+    if (this.#failure === null && previous !== 0) await this.#marker.advanceTo(firstSequence);
     if (this.#failure !== null) throw this.#failure;
     failpoints.reached?.("recovery.log.opened");
     recycleUnused();
@@ -390,6 +399,7 @@ export class Wal {
     writer.stop();
     failpoints.reached?.("close.log.marked");
     await this.#pool.close();
+    await this.#marker.close();
     for (const segment of this.#segments.all) await segment.file?.close();
     failpoints.reached?.("close.log.closed");
     return writer.durableSequence - 1;
@@ -483,6 +493,13 @@ export class Wal {
       if (track.snapshotSequence === frame.sequence && !track.dropped)
         track.moveSnapshotMetadata(segment);
     }
+  }
+
+  /** Moves the end marker to the new segment, once a power failure can no longer undo its start. */
+  #onRotated(): void {
+    const { firstSequence } = this.#segments.active.header;
+    void this.sync().then(() => this.#marker.advanceTo(firstSequence));
+    this.#compactor.maybeCompact();
   }
 
   #onWritten(sequence: number): void {

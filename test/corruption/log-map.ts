@@ -40,7 +40,9 @@ export function mapLog(data: string): LogMap {
   const directory = join(data, "log");
   const segments: { path: string; number: number; frames: MappedFrame[] }[] = [];
   const spares: string[] = [];
-  for (const name of readdirSync(directory).sort()) {
+  for (const name of readdirSync(directory)
+    .filter((each) => each.endsWith(".log"))
+    .sort()) {
     const path = join(directory, name);
     const bytes = readFileSync(path);
     const header = readSegmentHeader(bytes, viewOf(bytes), bytes.length);

@@ -15,7 +15,7 @@ import { Applier } from "../../replica/apply/applier.ts";
 import { SnapshotStore, type SnapshotWriter } from "../../replica/snapshots/snapshot-store.ts";
 import { newChunkBuffer, ReplicaSnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
 import { SnapshotInstaller } from "../../replica/snapshots/snapshot-manager.ts";
-import { findLog } from "../../wal/recovery.ts";
+import { findLog, requireFrame } from "../../wal/recovery.ts";
 import { replay } from "../../wal/replay.ts";
 import { type Identity, IDENTITY_FILE, loadStoredIdentity, saveIdentity } from "./identity.ts";
 import { defaultNodeOptions, type Engine } from "../node-environment.ts";
@@ -111,6 +111,7 @@ export async function recoverShards(
       directory,
     });
   }
+  requireFrame(log);
   const recovery = new WalRecovery();
   await replay(log, recovery, () => null);
   const unsaved = await unsavedTargetsOf(host, data, recovery);

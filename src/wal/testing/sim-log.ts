@@ -5,6 +5,7 @@ import type { DbError } from "../../base/errors.ts";
 import type { SimHost } from "../../platform/simulated/sim-host.ts";
 import type { SimProcess } from "../../platform/simulated/sim-process.ts";
 import { SimWorld } from "../../platform/simulated/sim-world.ts";
+import { isRetainedName, isSegmentName } from "../segment-pool.ts";
 import { Wal } from "../wal.ts";
 import type { WalListener, WalOptions, WalReport, WalVisitor } from "../wal-types.ts";
 
@@ -144,9 +145,12 @@ export class WalHarness {
     this.host.kill();
   }
 
-  /** Returns the paths of all files in the WAL directory. */
+  /** Returns the paths of all segments, spares and retained segments. */
   files(): string[] {
-    return this.host.storage.names.list(WAL_DIRECTORY).map((name) => `${WAL_DIRECTORY}/${name}`);
+    return this.host.storage.names
+      .list(WAL_DIRECTORY)
+      .filter((name) => isSegmentName(name) || isRetainedName(name))
+      .map((name) => `${WAL_DIRECTORY}/${name}`);
   }
 }
 
