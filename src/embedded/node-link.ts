@@ -170,7 +170,11 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     const entry = this.#direct.get(command[0] as string);
     if (this.#closedError !== null) return Promise.reject(this.#closedError);
     const { services, standby } = this.#server;
-    if (entry === undefined || services.pause?.holdsWrites === true || standby !== null) {
+    // The gate opens shortly after the level is set, and `open` may return in between.
+    const awaitsLevel =
+      services.startGate?.isClosed === true && !this.#server.level.supports("hybridTimestamps");
+    const isHeld = awaitsLevel || services.pause?.holdsWrites === true;
+    if (entry === undefined || isHeld || standby !== null) {
       return this.#callShared(command, asBytes);
     }
     if (command.length < entry.argumentsMin || command.length > entry.argumentsMax) {

@@ -101,14 +101,15 @@ export class ClusterView {
 
   /**
    * Returns the highest feature level (see docs/internals/feature-levels.md) that all members
-   * support, or 0 while a member is unreachable.
+   * support, or 0 while a member is unreachable. With `onlyConnected`, such members are ignored.
    */
-  commonLevel(): number {
+  commonLevel(onlyConnected = false): number {
     const { node, membership, transport } = this.#cluster;
     const listedIds = membership.memberList.members.map(({ id }) => id);
     const ids = new Set([...listedIds, ...node.system.replica.members()]);
     ids.delete(node.identity.nodeId);
-    return Math.min(LATEST_LEVEL, ...[...ids].map((id) => transport.versionOf(id)));
+    const levels = [...ids].map((id) => transport.versionOf(id));
+    return Math.min(LATEST_LEVEL, ...levels.filter((level) => level > 0 || !onlyConnected));
   }
 
   /** Applies the cluster's feature level, and rejects peers that do not support it. */

@@ -145,6 +145,7 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     description:
       "Time that the first writes to a new cluster wait for its feature level to be set.",
     whenExceeded:
-      "The writes run at the current feature level, and the change feed does not record them.",
+      "They run at the current feature level. If the change feed is enabled, they fail with " +
+      "`CLUSTERDOWN` instead, because it could not record them.",
   },
 };

@@ -46,9 +46,9 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
     return reject(session, entry, args, server.removalError);
   }
   if (server.access?.isClosed === true) {
-    const verdict = server.access.check(session, entry, args);
-    if (verdict === false) return Dispatch.retry;
-    if (verdict !== true) return failWaiting(session, entry, args, verdict);
+    const access = server.access.check(session, entry, args);
+    if (access === false) return Dispatch.retry;
+    if (access !== true) return failWaiting(session, entry, args, access);
   }
   if (!state.isUnlimited) {
     if (entry.isSetup && server.users.delaysSetup(session, entry, args)) return Dispatch.retry;
@@ -68,7 +68,12 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
       return reject(session, entry, args, rejection);
     }
   }
-  if (parts.hasCommandHooks && !partsAdmit(session, entry, args)) return Dispatch.retry;
+  const verdict = !parts.hasCommandHooks || partsAdmit(session, entry, args);
+  if (verdict === false) return Dispatch.retry;
+  if (verdict !== true) {
+    noteNodeRejection(session, entry, args);
+    return reject(session, entry, args, verdict);
+  }
   if (needsHigherLevel(session, entry)) {
     return reject(session, entry, args, UPGRADE_REQUIRED);
   }
@@ -109,9 +114,10 @@ export function needsHigherLevel({ server }: Session, entry: CommandEntry): bool
   return entry.requires !== null && !server.level.supports(entry.requires);
 }
 
-function partsAdmit(session: Session, entry: CommandEntry, args: Args): boolean {
+function partsAdmit(session: Session, entry: CommandEntry, args: Args): boolean | string {
   for (const part of session.server.parts.active) {
-    if (part.admit?.(session, entry, args) === false) return false;
+    const verdict = part.admit?.(session, entry, args) ?? true;
+    if (verdict !== true) return verdict;
   }
   return true;
 }

@@ -154,9 +154,9 @@ export interface FeaturePart {
   beforeInputBatch?(session: Session): boolean;
   /**
    * Called after a command has passed the permission check. Returns false to delay the command,
-   * which is then admitted again when the session resumes.
+   * which is then admitted again when the session resumes, or an error to reject it.
    */
-  admit?(session: Session, entry: CommandEntry, args: Args): boolean;
+  admit?(session: Session, entry: CommandEntry, args: Args): boolean | string;
   /**
    * Called after a command has passed admission. If the command then has to wait, this hook is
    * called for it again.

@@ -27,6 +27,8 @@ export class Services {
   readonly blockedClients: Pick<FeaturePart, "blockedCount" | "unblockAll"> | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
   readonly pause: { readonly holdsWrites: boolean; end(): void } | null = null;
+  /** The same applies until a new cluster has set its feature level. */
+  readonly startGate: { readonly isClosed: boolean } | null = null;
 }
 
 /** Submits an operation to the backend. */

@@ -104,7 +104,7 @@ const commands = family("generic", [
 
 export const changeFeedFeature: Feature = {
   parts: [FeedRetention, FeedReaders, StartGate],
-  services: { feed: FeedRetention },
+  services: { feed: FeedRetention, startGate: StartGate },
   commands,
   parameters: [...retentionParameters, releaseParameter],
   runSpecial: runOnFeed,
