@@ -2,9 +2,11 @@
 // discards the keys whose values or hash table leaves are corrupt in the value log, so that the
 // remaining data can be scanned, copied and converted again.
 import { Buffer } from "node:buffer";
+import { viewOf } from "../../base/bytes.ts";
 import { codeOf, DbError } from "../../base/errors.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
+import type { Disk } from "../../platform/disk.ts";
 import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { CorruptEntry } from "../../storage/disk/entry-reader.ts";
 import { type DiscardedKeys, discardCorruptKeys } from "../../storage/disk/discard-corrupt.ts";
@@ -13,9 +15,12 @@ import { valueFileNameOf, ValueFiles } from "../../storage/disk/value-files.ts";
 import { membersOf } from "../../raft/conf-change.ts";
 import { EntryType } from "../../raft/types.ts";
 import { Applier } from "../../replica/apply/applier.ts";
+import { emptyHeader, readEntryHeader } from "../../replica/apply/entry-header.ts";
 import { SnapshotStore } from "../../replica/snapshots/snapshot-store.ts";
 import { ReplicaSnapshotStream } from "../../replica/snapshots/snapshot-stream.ts";
 import { SnapshotInstaller } from "../../replica/snapshots/snapshot-manager.ts";
+import { BLOCK_HEADER_BYTES, BlockFlag } from "../changefeed/change-file.ts";
+import { ChangeFiles } from "../changefeed/change-files.ts";
 import { defaultNodeOptions } from "../node-environment.ts";
 import { type ConversionHost, recoverShards, requireDataDirectory } from "./convert-directory.ts";
 import { type Identity, loadStoredIdentity } from "./identity.ts";
@@ -97,10 +102,44 @@ async function repairShard(
       const excessBytes = keyspace.stats().liveBytes - cacheBytes;
       if (excessBytes > 0) await keyspace.offloader!.offload(excessBytes);
     }
+    await restartChangeFeed(disk, `${directory}/kept`, shard, applier, recovered);
     await snapshots.save(new ReplicaSnapshotStream(applier, meta, true), () => values.sync());
   } finally {
     await values.close();
   }
+}
+
+/**
+ * Replaces a shard's retained changes with an empty stretch that starts after its whole log. The
+ * feed cannot report the discarded keys, so no reader may continue from an earlier position.
+ */
+async function restartChangeFeed(
+  disk: Disk,
+  directory: string,
+  shard: number,
+  { appliedIndex: index, hlcMs }: Applier,
+  recovered: RecoveredShard,
+): Promise<void> {
+  if (!(await disk.list(directory)).includes(`shard-${shard}`)) return;
+  const header = emptyHeader();
+  let lastMs = hlcMs;
+  for (const { type, data } of recovered.tailAfter(index)) {
+    if (type !== EntryType.normal) continue;
+    readEntryHeader(viewOf(data), header);
+    lastMs = Math.max(lastMs, header.hlcMs);
+  }
+  // A reader can be at the start of the millisecond after the last entry.
+  const after = { timeMs: lastMs + 2, count: 0 };
+  const errors: unknown[] = [];
+  const files = new ChangeFiles(disk, `${directory}/shard-${shard}`, { bytes: 0 }, (error) => {
+    errors.push(error);
+  });
+  await files.load();
+  files.drop(files.files.length);
+  const block = { after, until: after, index, flags: BlockFlag.begins };
+  files.append(Buffer.alloc(BLOCK_HEADER_BYTES), block);
+  await files.suspend();
+  if (errors.length > 0) throw errors[0];
 }
 
 async function findCorruption(

@@ -70,7 +70,7 @@ export class OnlyReplica {
    * corrupt, which must be handled first, or if a transaction has locked its slot.
    */
   discard(store: KeyspaceStore, corruptEntry: CorruptEntry): boolean {
-    const { shardId, values, snapshots, environment } = this.#deps;
+    const { shardId, replica, values, snapshots, environment } = this.#deps;
     const { db, slot, location, error } = corruptEntry;
     // A transaction's part must find the data on which it was evaluated.
     if (store.ownership.isLocked(slot) && !store.ownership.isMigrating(slot)) return false;
@@ -79,6 +79,7 @@ export class OnlyReplica {
     if (!isNeeded || isReadableAgain(store, corruptEntry)) return true;
     const bytes = unlessCorrupt(() => values!.bytesAt(location)) ?? new Uint8Array(0);
     const lost = discardCorruptKeys(store, corruptEntry, bytes);
+    replica.state.changes?.discardAll("corrupt keys were discarded");
     this.#discardedEntries++;
     this.#outdated = { snapshot: snapshots.newest };
     const what = { database: store.databases.indexOf(db), slot, count: lost.count };

@@ -43,7 +43,12 @@ export function record(shard: ShardTester, onEntry: (changes: RecordedChange[]) 
   const outs = [new ChangeWriter(), new ChangeWriter()] as const;
   const [ofLeader, ofFollower] = outs.map((out) => {
     const recorder = new ChangeRecorder(out);
-    return { makeDurable: async () => {}, beginEntry: () => recorder, endEntry() {} };
+    return {
+      makeDurable: async () => {},
+      beginEntry: () => recorder,
+      endEntry() {},
+      discardAll() {},
+    };
   });
   const applyAll = shard.applyAll.bind(shard);
   shard.applyAll = (...entry) => {
