@@ -248,9 +248,10 @@ export class WorkloadClient {
     };
     const onEach: OnReply = (reply, index) => {
       noteWait();
-      for (const error of unexpectedErrorsIn(reply, expectedErrors)) {
-        // A subscription command has several replies, so there can be more replies than commands.
-        const command = (commands[index] ?? commands.at(-1)!).join(" ").slice(0, SHOWN_LENGTH_MAX);
+      // A subscription command has several replies, so there can be more replies than commands.
+      const words = commands[index] ?? commands.at(-1)!;
+      for (const error of unexpectedErrorsIn(reply, expectedErrors, words[0] === "KV.ONCE")) {
+        const command = words.join(" ").slice(0, SHOWN_LENGTH_MAX);
         this.#environment.onUnexpectedError?.(`${command}: ${error}`);
       }
       onReply?.(reply, index);

@@ -20,12 +20,16 @@ test.each([
 
 test.each([
   "CLUSTERDOWN no leader",
-  NOT_STORED,
   "EXECABORT Transaction discarded because of previous errors.",
   "EXECABORT Transaction discarded because of: OOM command not allowed",
   "ERR no such key",
 ])("accepts %j", (text) => {
   expect(unexpectedErrorsIn(error(text), [/^ERR no such key$/])).toEqual([]);
+});
+
+test("accepts the error for a reply that was not stored only with a token", () => {
+  expect(unexpectedErrorsIn(error(NOT_STORED), [], true)).toEqual([]);
+  expect(unexpectedErrorsIn(error(NOT_STORED), [/^/])).toEqual([NOT_STORED]);
 });
 
 test.each([

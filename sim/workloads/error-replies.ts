@@ -5,7 +5,7 @@ import { REPLY_NOT_STORED } from "../../src/commands/internal/once.ts";
 import { errorCodeOf } from "../../src/resp/error-replies.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 
-/** The error for a write that was executed, but whose reply was not stored for a retry. */
+/** The error for a retry with a token if the write was executed, but its reply was not stored. */
 export const APPLIED_ERROR: string = Buffer.from(REPLY_NOT_STORED).toString("latin1").slice(1, -2);
 
 /** The error of the limit on the replies that a leader queues for one node. */
@@ -26,12 +26,20 @@ const ABORTED_BECAUSE_OF = "EXECABORT Transaction discarded because of: ";
 /** This error follows that of a queued command, which is checked by itself. */
 const ABORTED_EARLIER = "EXECABORT Transaction discarded because of previous errors.";
 
-/** Returns the errors in a reply that are not about availability and match none of `expected`. */
-export function unexpectedErrorsIn(reply: ReplyValue, expected: readonly RegExp[]): string[] {
+/**
+ * Returns the errors in a reply that are not about availability and match none of `expected`.
+ * `APPLIED_ERROR` is accepted only for a command with a token, whatever is expected.
+ */
+export function unexpectedErrorsIn(
+  reply: ReplyValue,
+  expected: readonly RegExp[],
+  hasToken = false,
+): string[] {
   if ("items" in reply) return reply.items.flatMap((item) => unexpectedErrorsIn(item, expected));
   if (reply.kind !== "error") return [];
   const { text } = reply;
-  if (text === APPLIED_ERROR || text === ABORTED_EARLIER) return [];
+  if (text === ABORTED_EARLIER) return [];
+  if (text === APPLIED_ERROR) return hasToken ? [] : [text];
   const cause = text.startsWith(ABORTED_BECAUSE_OF) ? text.slice(ABORTED_BECAUSE_OF.length) : text;
   if (AVAILABILITY_CODES.has(errorCodeOf(cause))) return [];
   return expected.some((pattern) => pattern.test(cause)) ? [] : [text];

@@ -101,6 +101,7 @@ export const LEVELS = [
       "yieldingReads",
       "watchedExpiries",
       "search",
+      "pipelineReplies",
     ],
   },
 ] as const;

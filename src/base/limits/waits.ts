@@ -258,8 +258,8 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     unit: "bytes",
     description: "Memory for the stored replies to forwarded writes of all clients of a shard.",
     whenExceeded:
-      "Only replies of up to 256 bytes are stored. If another write is resent, it does not run " +
-      "again, and an error reports that its reply was not kept.",
+      "Only replies of up to 256 bytes are stored. If a write with a longer reply is resent, it " +
+      "does not run again, and fails with `UNCERTAIN`.",
     simulatedRange: [256, 64 * KIB],
   },
 };

@@ -5,6 +5,7 @@ import { invariant } from "../../base/invariant.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { hasOrigin, operationFlags } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
+import { isLostItem } from "../../commands/internal/pipeline-reply.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import { execCommand } from "../../commands/internal/transaction.ts";
 import { readUndeclared } from "../../commands/internal/txn-format.ts";
@@ -14,9 +15,15 @@ import type { CrossShardOperation } from "../transactions/cross-shard-operation.
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { CrossShardOutcome, TxnGateway } from "../transactions/txn-gateway.ts";
 import type { MigrationPauses } from "../transactions/migration-pauses.ts";
-import { itemsOf, stringsAt } from "../../resp/reply-parts.ts";
+import { itemsOf } from "../../resp/reply-parts.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
-import { encodeScripts, runScripts, ScriptRequest } from "./script-request.ts";
+import {
+  answerScripts,
+  encodeScripts,
+  runScripts,
+  scriptRepliesIn,
+  ScriptRequest,
+} from "./script-request.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
 import { type CommandRoute, type SlotMap, slotOwnersOf } from "./slot-map.ts";
 import { isError } from "../transactions/log-port.ts";
@@ -62,6 +69,7 @@ export async function runPipeline(
   operations: readonly QueuedOperation[],
   budgetCode: number,
 ): Promise<PipelineOutcome> {
+  if (!services.gateway.acceptsPipelines) return "notDone";
   const { protocol } = operations[0]!.target;
   const args = argsOfParts([new Uint8Array(0), ...operations.map(({ bytes }) => bytes)]);
   const needsQuorum = operations.some(({ isWrite }) => isWrite);
@@ -86,12 +94,13 @@ export async function runPipeline(
     return "answered";
   }
   const reply = Buffer.from(outcome.reply);
-  // A single error means that the pipeline ran, but the coordinator shard had no space to store the
-  // replies.
+  // Below feature level 15, a single error means that the pipeline ran, but the coordinator shard
+  // had no space to store the replies.
   const items = isError(reply) ? operations.map(() => reply) : itemsOf(reply);
   invariant(items.length === operations.length, "a pipeline has one reply for each command");
-  for (const [index, { target, sequence, isWrite }] of operations.entries()) {
-    target.rawReply(sequence, items[index]!, !isWrite);
+  for (const [index, { target, sequence, isWrite, bytes }] of operations.entries()) {
+    if (isLostItem(items[index]!)) target.failReply(sequence, failureFor(REPLY_DISCARDED, bytes));
+    else target.rawReply(sequence, items[index]!, !isWrite);
   }
   return "answered";
 }
@@ -144,7 +153,7 @@ export async function runCrossShard(
     const running = gateway.run({ ...operation, isAbandoned }, owners, undeclared);
     return needsPause ? migrationPauses.during(first, owners, running) : running;
   };
-  if (operations.length > 1 && gateway.logsCommands) {
+  if (operations.length > 1 && gateway.logsCommands && gateway.acceptsPipelines) {
     const rest = await runScriptsAcrossShards(operations, attempt);
     const answered = operations.length - (rest ?? operations).length;
     if (undeclared !== null) keyUse.addCrossing(undeclared.keys, answered);
@@ -193,9 +202,8 @@ async function runScriptsAcrossShards(
     for (const { target, sequence } of scripts) target.failReply(sequence, REPLY_DISCARDED);
     return [];
   }
-  const replies = stringsAt(outcome.reply);
-  for (const [at, { content }] of replies.entries())
-    scripts[at]!.target.rawReply(scripts[at]!.sequence, content);
+  const replies = scriptRepliesIn(outcome.reply);
+  answerScripts(scripts, replies);
   if (outcome.usec !== undefined)
     scripts[0]!.target.onTimed?.(pipeline.command, outcome.usec, pipeline.args, 0);
   return scripts.slice(replies.length);

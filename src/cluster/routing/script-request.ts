@@ -4,6 +4,7 @@
 import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
 import { encodeOperation, OperationBuffer } from "../../commands/internal/operation.ts";
+import { isLostItem, unmarkPipeline } from "../../commands/internal/pipeline-reply.ts";
 import { scriptPipelineCommand } from "../../commands/internal/script.ts";
 import { readUndeclared } from "../../commands/internal/txn-format.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -13,7 +14,7 @@ import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
-import { stringsAt } from "../../resp/reply-parts.ts";
+import { itemsOf, stringAt } from "../../resp/reply-parts.ts";
 import type { ShardEndpoint } from "./shard-endpoint.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
 import type { Failure } from "../../replica/outcome.ts";
@@ -61,6 +62,27 @@ export function encodeScripts(scripts: readonly QueuedOperation[]): Uint8Array {
   const args = argsOfParts(scripts.map(({ bytes }) => bytes));
   encodeOperation(buffer, scriptPipelineCommand.id, 0, 0, args);
   return buffer.share();
+}
+
+/** The replies of the scripts that ran. One that was too long to store for a retry is null. */
+type ScriptReplies = readonly (Uint8Array | null)[];
+
+/** Decodes the reply of a pipeline of scripts. */
+export function scriptRepliesIn(reply: Uint8Array): ScriptReplies {
+  return itemsOf(reply).map((item) => (isLostItem(item) ? null : stringAt(item, 0).content));
+}
+
+/** Delivers the replies to the first scripts. */
+export function answerScripts(
+  scripts: readonly QueuedOperation[],
+  replies: ScriptReplies,
+  isRead?: boolean,
+): void {
+  for (const [index, reply] of replies.entries()) {
+    const { target, sequence } = scripts[index]!;
+    if (reply === null) target.failReply(sequence, REPLY_DISCARDED);
+    else target.rawReply(sequence, reply, isRead);
+  }
 }
 
 /** A reply target that inspects the reply for undeclared keys before passing it to the session. */
@@ -128,12 +150,10 @@ export class ScriptRequest implements ReplyTarget {
       this.failReply(first, REPLY_DISCARDED);
       return;
     }
-    const replies = this.#repliesIn(bytes);
-    const undeclared = readUndeclared(replies[0]!);
+    const replies = this.#repliesIn(unmarkPipeline(bytes));
+    const undeclared = replies[0] === null ? null : readUndeclared(replies[0]!);
     const answered = undeclared === null ? replies.length : 0;
-    for (const [index, { target, sequence }] of this.#scripts.slice(0, answered).entries()) {
-      target.rawReply(sequence, replies[index]!, isRead);
-    }
+    if (undeclared === null) answerScripts(this.#scripts, replies, isRead);
     this.#onEnd({ answered, undeclared });
   }
 
@@ -150,9 +170,9 @@ export class ScriptRequest implements ReplyTarget {
     this.#onEnd({ answered: 0, undeclared: null });
   }
 
-  #repliesIn(bytes: Uint8Array): readonly Uint8Array[] {
+  #repliesIn(bytes: Uint8Array): ScriptReplies {
     if (!this.#isPipeline) return [bytes];
-    if (bytes[0] === STAR) return stringsAt(bytes).map(({ content }) => content);
+    if (bytes[0] === STAR) return scriptRepliesIn(bytes);
     // A single error in place of the array applies to all scripts.
     return this.#scripts.map(() => bytes);
   }

@@ -1,5 +1,6 @@
 // A gateway's request while it waits for a transaction of its coordinator, or takes part in one.
 import { viewOf } from "../../base/bytes.ts";
+import { entrySupports } from "../../base/features.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -7,8 +8,12 @@ import type { TxnRequest } from "../../commands/internal/leader-requests.ts";
 import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
 import { decodeOperation, operationCommandId } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
+import {
+  markPipeline,
+  SHORT_REPLY_BYTES_MAX,
+  withoutLongReplies,
+} from "../../commands/internal/pipeline-reply.ts";
 import { TxnStatus } from "../../commands/internal/txn-format.ts";
-import { SHORT_REPLY_BYTES_MAX } from "../../replica/apply/session-table.ts";
 import type { OperationResult } from "../../replica/cross-shard/group-run.ts";
 import type { TxnOperation } from "../../replica/cross-shard/operation-run.ts";
 import type { Outcome } from "../../replica/outcome.ts";
@@ -59,14 +64,20 @@ export class GroupMember {
     ]);
     return Buffer.concat([Buffer.from(`*${results.length}\r\n`), ...strings]);
   }
-}
 
-/** Returns what a retry of a request gets. If the request had no effect, it simply runs again. */
-export function storedReplyOf(reply: Uint8Array, results: readonly OperationResult[]): Uint8Array {
-  if (results.every(({ hasEffects, isAborted }) => !hasEffects && !isAborted)) return RUN_AGAIN;
-  return reply.length > Math.max(limits.longRepliesBytesMax, SHORT_REPLY_BYTES_MAX)
-    ? REPLY_NOT_STORED
-    : reply;
+  /** Returns what a retry gets. If the request had no effect, it simply runs again. */
+  storedReplyOf(
+    reply: Uint8Array,
+    results: readonly OperationResult[],
+    semantics: number,
+  ): Uint8Array {
+    if (results.every(({ hasEffects, isAborted }) => !hasEffects && !isAborted)) return RUN_AGAIN;
+    const fits = reply.length <= Math.max(limits.longRepliesBytesMax, SHORT_REPLY_BYTES_MAX);
+    if (!entrySupports(semantics, "pipelineReplies")) return fits ? reply : REPLY_NOT_STORED;
+    const isPipeline = this.#isScriptPipeline || (this.request.flags.budgetCode ?? 0) > 0;
+    const marked = isPipeline ? markPipeline(reply) : reply;
+    return fits ? marked : withoutLongReplies(marked);
+  }
 }
 
 function argumentsOf(operation: Uint8Array): Uint8Array[] {

@@ -11,7 +11,7 @@ import { RememberedReplies } from "../../replica/cross-shard/remembered-replies.
 import { TxnScripts } from "../../replica/cross-shard/txn-scripts.ts";
 import { waitFailure } from "../../replica/outcome.ts";
 import type { GlobalLockTurns } from "./global-lock-turns.ts";
-import { type GroupMember, storedReplyOf } from "./group-member.ts";
+import type { GroupMember } from "./group-member.ts";
 import { bytesOf } from "./log-port.ts";
 import {
   type LockMode,
@@ -170,7 +170,7 @@ export class GroupTxn {
     strict.invariant?.(unassigned.length === 0, "every result belongs to a request");
     const requests = decided.map(({ member, own, reply }) => ({
       requestId: member.request.requestId,
-      reply: storedReplyOf(reply, own),
+      reply: member.storedReplyOf(reply, own, run.pinned.semantics),
     }));
     if (receiptId !== null) requests.push({ requestId: receiptId, reply: RECEIPT });
     const [{ timeMs }, outcomes] = [run.pinned, run.parts()];

@@ -13,6 +13,10 @@ import {
 import { budgetCodeOf, isStatus, TxnStatus } from "../../commands/internal/txn-format.ts";
 import { type NamedKeys, namedKeys, readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import { encodedOperation } from "../../commands/internal/operation.ts";
+import {
+  PIPELINE_REPLY_BYTES_MAX,
+  unmarkPipeline,
+} from "../../commands/internal/pipeline-reply.ts";
 import { ReadPurpose } from "../../commands/internal/read-keys.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
@@ -51,6 +55,8 @@ const NEED_NO_VALUES: ReadonlySet<number> = new Set([
 ]);
 /** The reads that usually need only a small part of their values. */
 const READ_PARTS_OF_VALUES: ReadonlySet<string> = new Set(["exec", "json.mget", "xread"]);
+/** The size of the replies that shards may keep only because an earlier request is still open. */
+const RETAINED_BYTES_MAX = 2 * 1024 * 1024;
 const AGAIN = { outcome: "again" } as const;
 const WRONG_SHARD = Uint8Array.of(TxnStatus.wrongShard);
 /**
@@ -152,6 +158,14 @@ export class TxnGateway {
     return this.#level.supports("commandTxns");
   }
 
+  /**
+   * Whether several commands may share a request. Shards always store their short replies, so this
+   * bounds the memory that those take.
+   */
+  get acceptsPipelines(): boolean {
+    return this.ids.retainedBytes <= RETAINED_BYTES_MAX;
+  }
+
   /** Tries a read without locks. Returns null if it must run as a transaction. */
   #read(operation: CrossShardOperation, routed: RoutedOperation): Promise<Outcome | null> {
     const { command, budgetCode } = operation;
@@ -197,7 +211,8 @@ export class TxnGateway {
       requestTxnCommand,
       txnRequestArguments(requestId, transaction, this.#level.supports("repeatedSources")),
     );
-    this.ids.close(requestId);
+    const replyBytes = outcome.outcome === "done" ? outcome.reply.length : 0;
+    this.ids.close(requestId, Math.min(replyBytes, PIPELINE_REPLY_BYTES_MAX));
     if (outcome === SHARD_REMOVED) return { outcome: "done", reply: WRONG_SHARD, usec: 0 };
     if (outcome.outcome !== "done") return outcome;
     const reply = bytesOf(outcome);
@@ -205,7 +220,7 @@ export class TxnGateway {
       reply !== null && reply.length > 0,
       "a coordinator's response contains a reply or a status",
     );
-    return { outcome: "done", reply, usec: outcome.usec };
+    return { outcome: "done", reply: unmarkPipeline(reply), usec: outcome.usec };
   }
 
   /**

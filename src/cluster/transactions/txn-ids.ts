@@ -5,8 +5,13 @@ import type { TxnHeader } from "../../commands/internal/txn-format.ts";
 export class TxnIds {
   readonly #identity: number;
   #lastNumber = 0;
-  /** The numbers of the requests that a shard may still receive, in ascending order. */
-  readonly #open = new Set<number>();
+  /** The total size of the replies to all closed requests. */
+  #replyBytes = 0;
+  /**
+   * The numbers of the requests that a shard may still receive, in ascending order, each with the
+   * value of `#replyBytes` when it was opened.
+   */
+  readonly #open = new Map<number, number>();
 
   constructor(identity: number) {
     this.#identity = identity;
@@ -14,13 +19,20 @@ export class TxnIds {
 
   open(): TxnHeader {
     const number = ++this.#lastNumber;
-    const [below = number] = this.#open;
+    const [below = number] = this.#open.keys();
     invariant(below <= number, "an open request is never reported as finished");
-    this.#open.add(number);
+    this.#open.set(number, this.#replyBytes);
     return { owner: this.#identity, number, below };
   }
 
-  close({ number }: TxnHeader): void {
+  /** The size of the replies since the oldest open request, which cannot be acknowledged yet. */
+  get retainedBytes(): number {
+    const [before = this.#replyBytes] = this.#open.values();
+    return this.#replyBytes - before;
+  }
+
+  close({ number }: TxnHeader, replyBytes = 0): void {
+    this.#replyBytes += replyBytes;
     invariant(this.#open.delete(number), "a request is closed only once");
   }
 }

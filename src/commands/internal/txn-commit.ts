@@ -5,6 +5,7 @@ import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
 import { viewOf } from "../../base/bytes.ts";
+import { entrySupports } from "../../base/features.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { isValueCorruption, unlessCorrupt } from "../../storage/disk/value-log.ts";
@@ -23,6 +24,7 @@ import type {
   WriteOrigin,
 } from "../command.ts";
 import { internalCommand } from "../define.ts";
+import { markPipeline } from "./pipeline-reply.ts";
 import { replicateCommand } from "./standby-changes.ts";
 import {
   hasEnded,
@@ -308,9 +310,12 @@ function applyCommit(context: CommandContext, args: Args, reply: ReplyWriter, ex
     ? { reply: known, packed: null }
     : decide(context, args, commit, execute);
   // If the attempt had no effect, store only a status that causes a retry. Its full reply might be
-  // too long to store, and would be replaced by an error that says that the operation has run.
+  // too long to store, and the retry could then not tell that the operation has not run.
   const storesRetry = commit.txnId !== null && isStatus(bytes) && bytes.length > 1;
-  if (!isKnown) sessions.store(owner, number, storesRetry ? RETRY : bytes);
+  const isPipeline =
+    (commit.flags.budgetCode ?? 0) > 0 && entrySupports(context.semantics, "pipelineReplies");
+  if (!isKnown)
+    sessions.store(owner, number, storesRetry ? RETRY : isPipeline ? markPipeline(bytes) : bytes);
   // If this step is a duplicate, its first run may have stored changes for the participants.
   const due =
     packed ?? packOutcomes(storedOutcomes(context.keyspace, commit.txnId ?? commit.requestId));

@@ -115,6 +115,8 @@ export const TxnStatus = {
   needsAllSlots: 7,
   /** The transaction has committed or was rejected, but the stored outcome has been discarded. */
   outcomeUnknown: 9,
+  /** The replies of a pipeline follow. See pipeline-reply.ts. */
+  pipeline: 10,
 } as const;
 
 const STATUS_MAX = 0x1f;

@@ -10,6 +10,7 @@ import { expectKey } from "./look-ahead.ts";
 import type { OperationRunner } from "./operation-runner.ts";
 import { NOT_TIMED, type OperationTimer, TIMED_BYTES } from "./operation-timer.ts";
 import { notExecuted, uncertainFailure } from "../outcome.ts";
+import { failureFor } from "../read-failure.ts";
 import { REPLY_DISCARDED } from "./session-table.ts";
 
 /**
@@ -186,8 +187,8 @@ export class BatchRunner {
       target.dropReply?.(sequence);
       // This attempt has not run, but an earlier one may have. If another node forwarded the write,
       // that node tracks the earlier attempts, so report only this one.
-      const isRemote = target.isRemote === true;
-      target.failReply(sequence, isRemote ? notExecuted(REPLY_DISCARDED.error) : REPLY_DISCARDED);
+      if (target.isRemote === true) target.failReply(sequence, notExecuted(REPLY_DISCARDED.error));
+      else target.failReply(sequence, failureFor(REPLY_DISCARDED, data, at));
     } else target.closeReply(sequence);
     if (startMs === NOT_TIMED) this.#timer.countUntimed(view, at, 1);
     else this.#timer.report(view, at, target, startMs, args);

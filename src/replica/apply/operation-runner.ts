@@ -31,7 +31,7 @@ import type { NullReplyWriter, ReplyWriter } from "../../resp/reply-writer.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { ApplyContext } from "./apply-context.ts";
 import { OVERTAKEN_ERROR, type SessionTable } from "./session-table.ts";
-import { entrySupports } from "../../base/features.ts";
+import { entrySupports, SEMANTICS_OF } from "../../base/features.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { EntryHeader } from "./entry-header.ts";
 
@@ -94,6 +94,8 @@ export class OperationRunner implements NonKeyspaceState {
     context.keyspace.keepsFieldOrder = entrySupports(header.semantics, "hashInsertionOrder");
     this.sessions.isStrict = entrySupports(header.semantics, "exactlyOnceRetries");
     this.sessions.keepsRejections = entrySupports(header.semantics, "orderedRetries");
+    // This runs for every entry, so it avoids another call.
+    this.sessions.keepsPipelineReplies = header.semantics >= SEMANTICS_OF.pipelineReplies;
     if (header.hlcMs > this.hlcMs) this.hlcMs = header.hlcMs;
     this.advanceClock(header.timeMs);
   }

@@ -174,6 +174,25 @@ test.each([
   expect(Buffer.from(table.peekReply(1, 0)!).toString()).toBe(stored);
 });
 
+test("keeps only the short replies of a pipeline, and no other long reply", () => {
+  const [short, long] = [`+${"s".repeat(253)}\r\n`, `+${"l".repeat(300)}\r\n`];
+  changeLimits({ longRepliesBytesMax: 100 });
+  const table = new SessionTable();
+  table.keepsRejections = table.keepsPipelineReplies = true;
+  table.checkIn(1, 0, 0, 0);
+  table.store(1, 0, Buffer.from(`\x0a*3\r\n${short}${long}${short}`));
+  table.store(1, 1, Buffer.from(`*2\r\n${short}${short}`));
+  changeLimits({});
+  const copy = new SessionTable();
+  copy.keepsPipelineReplies = true;
+  for (const part of table.encode()) copy.load(readSessions(part));
+  for (const each of [table, copy]) {
+    const stored = Buffer.from(each.peekReply(1, 0)!).toString();
+    expect(stored).toBe(`\x0a*3\r\n${short}\x09\r\n${short}`);
+    expect(each.checkIn(1, 1, 0, 0).kind).toBe("forgotten");
+  }
+});
+
 test("a stored reply does not retain the pooled buffer that it was a part of", () => {
   const table = new SessionTable();
   table.checkIn(9, 4, 4, 0);

@@ -6,6 +6,10 @@ import { limits } from "../../base/limits/limits.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { NO_SLOT, SLOT_COUNT } from "../../base/slot.ts";
 import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
+import {
+  SHORT_REPLY_BYTES_MAX,
+  withoutLongReplies,
+} from "../../commands/internal/pipeline-reply.ts";
 import { packUndeclared, TxnStatus } from "../../commands/internal/txn-format.ts";
 import { EndedSessions } from "./ended-sessions.ts";
 import {
@@ -31,11 +35,6 @@ export const REPLY_DISCARDED: Failure = uncertainFailure(
 /** The reply to a retry for which {@link SessionTable.hasLaterReply} is true. */
 export const OVERTAKEN_ERROR =
   "TRYAGAIN a later command of this connection ran first, so this command was not executed";
-/**
- * Replies up to this size are always stored. A longer one is replaced with `REPLY_NOT_STORED` if
- * the stored replies would exceed `limits.longRepliesBytesMax`.
- */
-export const SHORT_REPLY_BYTES_MAX = 256;
 
 /**
  * Whether an operation is new and must run, has a stored reply, or must not run but has no reply.
@@ -76,6 +75,8 @@ export class SessionTable {
   isStrict = false;
   /** True for entries with `orderedRetries` or later. See `#substituteFor`. */
   keepsRejections = false;
+  /** True for entries with `pipelineReplies` or later. See `#substituteFor`. */
+  keepsPipelineReplies = false;
   readonly #base: SessionTable | null;
 
   /**
@@ -136,7 +137,9 @@ export class SessionTable {
     if (injectedBugs.forwardedTwice) return NEW;
     if (sequence < record.acknowledged) return FORGOTTEN;
     const reply = record.replies.get(sequence);
-    return reply === undefined ? NEW : { kind: "duplicate", reply: reply.bytes };
+    if (reply === undefined) return NEW;
+    const isLost = reply.bytes.length === 0 && this.keepsPipelineReplies;
+    return isLost ? FORGOTTEN : { kind: "duplicate", reply: reply.bytes };
   }
 
   /** Whether a later operation of the session has run, and its reply is still stored. */
@@ -249,11 +252,12 @@ export class SessionTable {
     if (record.replies.size > limits.repliesPerSessionMax) this.#discardOldest(record);
   }
 
-  /** Shortens a reply. `REPLY_NOT_STORED` would be false for an operation that had no effect. */
+  /** Shortens a reply that does not fit. A retry still learns if the operation had no effect. */
   #substituteFor(reply: Uint8Array): Uint8Array {
     if (!this.keepsRejections) return REPLY_NOT_STORED;
     if (reply[0] === TxnStatus.undeclared) return packUndeclared({ keys: [], wantsAll: true });
-    if (reply[0] !== MINUS) return REPLY_NOT_STORED;
+    if (reply[0] !== MINUS)
+      return this.keepsPipelineReplies ? withoutLongReplies(reply) : REPLY_NOT_STORED;
     return Uint8Array.of(...reply.subarray(0, SHORT_REPLY_BYTES_MAX - 2), ...reply.subarray(-2));
   }
 

@@ -68,7 +68,7 @@ export class LoggedReadTarget implements ReplyTarget {
   }
 
   rawReply(sequence: number, bytes: Uint8Array): void {
-    // The session table stores this marker in place of a long reply. No read can produce it.
+    // Below feature level 15, this marker is stored in place of a long reply. No read produces it.
     const isLost =
       bytes.length === REPLY_NOT_STORED.length && Buffer.compare(bytes, REPLY_NOT_STORED) === 0;
     if (isLost) this.#client.failReply(sequence, REPLY_LOST);
