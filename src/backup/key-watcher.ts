@@ -18,8 +18,7 @@ import { effectsCommand } from "../commands/internal/steps.ts";
 import { execCommand, innerCommandId } from "../commands/internal/transaction.ts";
 import { storedEventOf, storeValueCommand } from "../commands/internal/value-transfer.ts";
 import type { Applier } from "../replica/apply/applier.ts";
-import { eventRules } from "../replica/notifications/event-rules.ts";
-import { ObservedKey } from "../replica/notifications/observed-key.ts";
+import { WrittenKey, writtenKeys } from "../replica/notifications/written-keys.ts";
 import type { Args } from "../resp/args.ts";
 import { argsOf } from "../resp/args-builder.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
@@ -194,7 +193,7 @@ export class KeyWatcher implements CommandObserver {
   /** Runs a command, and returns whether it changed the key. */
   #apply(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): boolean {
     const { keyspace } = context;
-    const seen = new ObservedKey(context, this.#key, 0, this.#database);
+    const seen = new WrittenKey(context, this.#key, 0, this.#database);
     const [{ version }, { writes }] = [seen, keyspace];
     // All commands of a transaction write the same version, so a second write does not change it.
     const isWriteInTransaction = this.#within !== null && this.#isWrittenBy(command, context, args);
@@ -206,8 +205,7 @@ export class KeyWatcher implements CommandObserver {
   }
 
   #isWrittenBy(command: DataCommand, context: CommandContext, args: Args): boolean {
-    const keys = eventRules.get(command.id)?.keys(context, args) ?? [];
-    return keys.some(
+    return [...writtenKeys(command, context, args).values()].some(
       ({ database, name }) =>
         database === this.#database && Buffer.compare(name, this.#key.bytesAt(0)) === 0,
     );

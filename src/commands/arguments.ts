@@ -1,7 +1,7 @@
 // Helpers that all command families share: looking up a key's record, parsing numbers, replying
 // with common errors, and notifying the observer of accesses to keys.
 import { equalBytes, viewOf } from "../base/bytes.ts";
-import { type Keyspace, RecordType, type Ref } from "../storage/keyspace.ts";
+import { type Keyspace, NO_EXPIRY, RecordType, type Ref } from "../storage/keyspace.ts";
 import type { CollectionValue } from "../storage/values.ts";
 import type { ValuePool } from "../storage/collections/value-pool.ts";
 import type { Args } from "../resp/args.ts";
@@ -89,7 +89,7 @@ export function replyValue(context: CommandContext, ref: Ref, reply: ReplyWriter
   );
 }
 
-/** Stores argument `valueIndex` as the string value of the key in argument `keyIndex`. */
+/** Sets the key in argument `keyIndex` to argument `valueIndex`, and emits the events of `SET`. */
 export function storeArgument(
   context: CommandContext,
   args: Args,
@@ -109,6 +109,7 @@ export function storeArgument(
     args.length(valueIndex),
     expireAtMs,
   );
+  context.events?.set(keyIndex, expireAtMs > NO_EXPIRY);
 }
 
 /** Stores the first `length` bytes as the string value of the key in argument `keyIndex`. */
@@ -214,6 +215,13 @@ export function removeKey(context: CommandContext, args: Args, index: number): b
     args.offset(index),
     args.length(index),
   );
+}
+
+/** Like {@link removeKey}, but also emits `del`. */
+export function deleteKey(context: CommandContext, args: Args, index: number): boolean {
+  const existed = removeKey(context, args, index);
+  context.events?.removed(index);
+  return existed;
 }
 
 /**

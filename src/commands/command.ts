@@ -7,6 +7,7 @@ import type { Keyspace, KeySpan } from "../storage/keyspace.ts";
 import type { ScratchKeyspace } from "../storage/slots/scratch-keyspace.ts";
 import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
+import type { CommandEvents } from "./events.ts";
 import type { SystemChanges } from "./internal/system.ts";
 import type { CrossShardRule, WriteRules } from "./rules.ts";
 import type { ConsumerGroup } from "./streams/consumer-group.ts";
@@ -76,6 +77,8 @@ export interface CommandContext {
   partWriter?: number;
   /** Present while key events have subscribers. It has no effect on the data. */
   readonly observer?: CommandObserver | null;
+  /** Present while a write runs and keyspace notifications are enabled. */
+  events?: CommandEvents | null;
   /** Present while the change feed retains changes. It runs each write, through the observer. */
   readonly recorder?: WriteRecorder | null;
   /** Returns the next uniformly distributed 32-bit number. All replicas get the same sequence. */

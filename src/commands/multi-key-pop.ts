@@ -6,6 +6,7 @@ import { firstExistingKey, integerArgument } from "./arguments.ts";
 import { parseTimeout, timeoutMsOf } from "./blocking-timeout.ts";
 import type { CommandContext, DataCommand, BlockingSpec } from "./command.ts";
 import { BAD_COUNT, BAD_KEY_COUNT, SYNTAX_ERROR } from "./errors.ts";
+import type { RowEvent } from "./events.ts";
 
 /** Argument indexes: the timeout of the blocking variant, and `numkeys` of both variants. */
 const TIMEOUT_AT = 1;
@@ -38,8 +39,9 @@ export function popFromFirst(
       return;
     }
     const index = firstExistingKey(context, args, 1, args.count - 2);
-    if (index === 0) reply.nilArray();
-    else pop(context, args, index, reply);
+    if (index === 0) return reply.nilArray();
+    pop(context, args, index, reply);
+    context.events?.modified(index);
   };
 }
 
@@ -61,7 +63,9 @@ export type MultiPopHandler = (
   reply: ReplyWriter,
 ) => void;
 
-type CommandFields<Keys extends keyof DataCommand> = Required<Pick<DataCommand, Keys>>;
+type CommandFields<Keys extends keyof DataCommand> = Required<Pick<DataCommand, Keys>> & {
+  readonly events: RowEvent;
+};
 
 /**
  * Builds the parts of the plain and the blocking command that follow from their syntax, `[timeout]
@@ -71,6 +75,7 @@ type CommandFields<Keys extends keyof DataCommand> = Required<Pick<DataCommand, 
  */
 export function multiPopVariants(
   ends: readonly [string, string],
+  event: { readonly class: "l" | "z"; readonly names: readonly [string, string] },
   pop: MultiPopHandler,
 ): {
   readonly plain: CommandFields<"flags" | "apply">;
@@ -96,15 +101,24 @@ export function multiPopVariants(
       return;
     }
     const index = firstExistingKey(context, args, request.firstKey, request.lastKey);
-    if (index === 0) reply.nilArray();
-    else pop(context, args, index, request, reply);
+    if (index === 0) return reply.nilArray();
+    pop(context, args, index, request, reply);
+    context.events?.modified(index);
   };
+  const eventsOf = (countAt: number): RowEvent => ({
+    class: event.class,
+    name: (args) =>
+      event.names[args.is(countAt + integerArgument(args, countAt) + 1, ends[0]) ? 0 : 1],
+    keys: "all",
+  });
   return {
     plain: {
+      events: eventsOf(COUNT_AT),
       flags: ["write", "movablekeys"],
       apply: (context, args, reply) => run(context, args, reply, parse(args, COUNT_AT)),
     },
     blocking: {
+      events: eventsOf(BLOCKING_COUNT_AT),
       flags: ["write", "blocking", "movablekeys"],
       apply: (context, args, reply) => run(context, args, reply, errorOfBlocking(context, args)),
       waits: {

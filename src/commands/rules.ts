@@ -1,5 +1,6 @@
 // The rules in a command's row that tell other features how to treat it. They are plain data, so
 // that commands do not depend on the layers that implement them.
+import type { EventSpec } from "./events.ts";
 
 /** The rules that every write must declare. */
 export interface WriteRules {
@@ -21,73 +22,6 @@ export interface TimeUnit {
   readonly ms: number;
   readonly isRelative: boolean;
 }
-
-/**
- * The keys that get events: the first (the default), all of them, or the one that an option such as
- * `STORE` names.
- */
-export type EventKeys = "first" | "all" | "destination";
-
-/** The keyspace notifications of a write. See `replica/notifications/event-rules.ts`. */
-export type EventSpec =
-  | {
-      /** "changes" modifies the first of the keys that exists. "stores" replaces or removes one. */
-      readonly kind: "changes" | "stores";
-      /** The letter of the event's class in `notify-keyspace-events`. */
-      readonly class: "g" | "$" | "l" | "s" | "z" | "t" | "d";
-      readonly name: string;
-      readonly keys?: EventKeys;
-    }
-  | {
-      /** Overwrites strings. It sets a TTL never, always, or if it has an option such as `EX`. */
-      readonly kind: "sets";
-      readonly ttl: boolean | { readonly optionsAt: number };
-      readonly keys?: EventKeys;
-    }
-  | { readonly kind: "changesField"; readonly name: string }
-  | { readonly kind: "removesFields"; readonly fieldsAt: number }
-  | { readonly kind: "expiresElements"; readonly unit: TimeUnit }
-  | NamedEventSpec;
-
-/** The notification rules without parameters. */
-export type NamedEventSpec =
-  | "none"
-  // There is no event, but client-side caches drop the first key, or all keys.
-  | "invalidatesKey"
-  | "invalidatesAll"
-  // Keys of any type.
-  | "removes"
-  | "renames"
-  | "moves"
-  | "copies"
-  | "restores"
-  | "storesValue"
-  | "expires"
-  | "evicts"
-  | "expiresOrPersists"
-  // Strings and JSON.
-  | "incrementsTimed"
-  | "locks"
-  | "setsDocuments"
-  // Lists, sets and sorted sets.
-  | "popsLeftOrRight"
-  | "popsMinOrMax"
-  | "movesElement"
-  | "movesLastElement"
-  | "movesMember"
-  | "receivesMember"
-  | "setsScores"
-  | "addsTimed"
-  | "persistsElements"
-  // Hashes.
-  | "setsPairs"
-  | "setsFields"
-  | "getsFields"
-  // Streams.
-  | "addsEntry"
-  | "deletesEntries"
-  | "readsGroup"
-  | "claims";
 
 /**
  * What a write records in the change feed. See `replica/changefeed/change-rules.ts`. A command that
@@ -214,6 +148,8 @@ export interface GatherRule {
   readonly gathers: readonly ("string" | "set" | "zset")[];
   /** The source that contains all members of the result. Larger sources are then not copied. */
   readonly subsetOf?: "smallest" | "first";
+  /** The first key is also a source, so the result modifies its value instead of replacing it. */
+  readonly merges?: boolean;
 }
 
 /** The cross-shard rules without parameters. */

@@ -27,7 +27,7 @@ export const bitFieldCommands: readonly DataCommand[] = defineCommands("bitmap",
     since: "3.2.0",
     complexity: "O(1) per operation, or O(N) if the string grows to N bytes",
     costsByValue: true,
-    events: { kind: "changes", class: "$", name: "setbit" },
+    events: { class: "$", name: "setbit" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -166,6 +166,7 @@ function bitfield(
   if (rejectWrongType(context, ref, reply)) return;
   reply.array(count);
   runOperations(context, args, reply, ref, Math.ceil(writtenBits / 8));
+  context.events?.modified(1);
 }
 
 /**

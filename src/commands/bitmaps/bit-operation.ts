@@ -21,7 +21,7 @@ export const bitOperationCommands: readonly DataCommand[] = defineCommands("bitm
     since: "2.6.0",
     complexity: "O(N) for N bytes in all source strings",
     costsByValue: true,
-    events: { kind: "stores", class: "$", name: "set" },
+    events: { class: "$", name: "set" },
     feed: "stores",
     replay: "unchanged",
     redisReplica: "send",
@@ -89,6 +89,7 @@ function bitop(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (rejectExcessiveWork(context, work, reply)) return;
   if (length === 0) removeKey(context, args, DESTINATION);
   else combine(context, args, operation, length);
+  context.events?.stored(DESTINATION);
   reply.integer(length);
 }
 

@@ -21,7 +21,7 @@ export const singleBitCommands: readonly DataCommand[] = defineCommands("bitmap"
     since: "2.2.0",
     complexity: "O(1), or O(N) if the string grows to N bytes",
     costsByValue: true,
-    events: { kind: "changes", class: "$", name: "setbit" },
+    events: { class: "$", name: "setbit" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -60,6 +60,7 @@ function setbit(context: CommandContext, args: Args, reply: ReplyWriter): void {
     const edited = editString(context, args, ref, at + 1);
     const bytes = context.keyspace.bytesToChange(edited, at, 1);
     bytes[context.keyspace.valueOffsetOf(edited) + at]! ^= (bit ^ old) << (7 - (offset & 7));
+    context.events?.modified(1);
   }
   reply.integer(old);
 }

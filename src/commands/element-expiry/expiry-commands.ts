@@ -71,7 +71,7 @@ export function expiryRows(family: ExpiringFamily, firstId: number): DataRow[] {
         `Removes the TTL of ${noun}s. For each ${noun}, returns 1 if it had a TTL, -1 if it had ` +
         "none, or -2 if it is missing.",
       syntax: `key ${namesSyntax(family)}`,
-      events: "persistsElements",
+      events: { class: family.letter, name: `${family.letter}persist` },
       feed: "updatesElementTtls",
       replay: "unchanged",
       redisReplica: family.letter === "h" ? "needsFieldTtls" : "resync",
@@ -119,6 +119,16 @@ export function expireFound(context: CommandContext, value: ExpiringValue, atMs:
   return stays;
 }
 
+/** Returns the event for a new expiration time of elements. One that has passed removes them. */
+export function expiryEventOf(
+  { letter }: ExpiringFamily,
+  context: CommandContext,
+  atMs: number,
+): string {
+  if (atMs > context.keyspace.nowMs) return `${letter}expire`;
+  return letter === "h" ? "hdel" : `${letter}rem`;
+}
+
 /**
  * Removes all expired members, which are otherwise only hidden. Call it before removing members by
  * rank. Without it, each hidden member would be skipped repeatedly, and a change feed consumer that
@@ -144,13 +154,15 @@ export type PutElement<Value> = (
  * @returns Whether anything changed, or null if the condition is not met.
  */
 export function putElements<Value extends ExpiringValue>(
-  { setter: { parts }, nameAt }: ExpiringFamily<Value>,
+  family: ExpiringFamily<Value>,
   context: CommandContext,
   args: Args,
   value: Value,
   { first, count, condition, keyMustExist, expireAtMs }: ElementOptions,
   put: PutElement<Value>,
 ): boolean | null {
+  const { nameAt, letter } = family;
+  const { parts } = family.setter;
   if (keyMustExist !== null && keyMustExist !== value.count > 0) return null;
   const end = first + count * parts;
   const checkedEnd = condition === 0 ? first : end;
@@ -161,12 +173,17 @@ export function putElements<Value extends ExpiringValue>(
   const isExpired = expireAtMs > 0 && expireAtMs <= context.keyspace.nowMs;
   let hasChanged = false;
   for (let index = first; index < end; index += parts) {
+    context.events?.addField(index + nameAt);
     if (!isExpired) hasChanged = put(value, args, index, expireAtMs) || hasChanged;
     else if (findElement(value, args, index + nameAt)) {
       value.remove();
       hasChanged = true;
     }
   }
+  const expiryEvent = expireAtMs > 0 ? expiryEventOf(family, context, expireAtMs) : undefined;
+  // As in Redis, fields count as set even if they expire immediately.
+  if (isExpired && letter !== "h") context.events?.modified(1, expiryEvent);
+  else context.events?.modified(1, undefined, expiryEvent);
   return hasChanged;
 }
 
@@ -201,7 +218,7 @@ function expireRow(
     keyAccess: ["RW update"],
     summary: `Sets ${words.noun}s of a ${family.title} to expire ${when}.`,
     syntax: `key ${time} [condition=NX|XX|GT|LT] ${namesSyntax(family)}`,
-    events: rule,
+    events: { class: family.letter, name: `${family.letter}expire` },
     feed: rule,
     replay: rule,
     redisReplica: name === "hpexpireat" ? "needsFieldTtls" : "resync",
@@ -225,8 +242,12 @@ function expireRow(
       for (let index = first; index < first + count; index++) {
         if (!findElement(value, args, index)) reply.integer(NO_ELEMENT);
         else if (!allowsExpiry(condition, value.expireAt, atMs)) reply.integer(CONDITION_NOT_MET);
-        else reply.integer(expireFound(context, value, atMs) ? DONE : EXPIRED_IMMEDIATELY);
+        else {
+          context.events?.addField(index);
+          reply.integer(expireFound(context, value, atMs) ? DONE : EXPIRED_IMMEDIATELY);
+        }
       }
+      context.events?.modified(1, expiryEventOf(family, context, atMs));
     },
   };
 }
@@ -274,6 +295,11 @@ function persist(
   if (value === null || !beginElementReplies(args, family.setter.words, reply)) return;
   for (let index = FIRST_ELEMENT; index < args.count; index++) {
     if (!findElement(value, args, index)) reply.integer(NO_ELEMENT);
-    else reply.integer(changeExpiry(value, NO_EXPIRY) ? DONE : NO_EXPIRY_SET);
+    else if (!changeExpiry(value, NO_EXPIRY)) reply.integer(NO_EXPIRY_SET);
+    else {
+      context.events?.addField(index);
+      reply.integer(DONE);
+    }
   }
+  context.events?.modified(1);
 }

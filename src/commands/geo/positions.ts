@@ -35,7 +35,7 @@ export const positionCommands: readonly DataCommand[] = defineCommands("geo", [
       "longitude:double latitude:double member [longitude:double latitude:double member ...]",
     since: "3.2.0",
     complexity: "O(log N) per member, with N members in the set",
-    events: { kind: "changes", class: "z", name: "zadd" },
+    events: { class: "z", name: "zadd" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",

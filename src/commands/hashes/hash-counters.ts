@@ -32,7 +32,7 @@ export const hashCounterCommands: readonly DataCommand[] = defineCommands("hash"
     summary: "Adds an integer to the value of a hash field. A missing field counts as 0.",
     syntax: "key field increment:integer",
     since: "2.0.0",
-    events: { kind: "changesField", name: "hincrby" },
+    events: { class: "h", name: "hincrby" },
     feed: "incrementsField",
     replay: "unchanged",
     redisReplica: "send",
@@ -50,7 +50,7 @@ export const hashCounterCommands: readonly DataCommand[] = defineCommands("hash"
       "Adds a floating-point number to the value of a hash field. A missing field counts as 0.",
     syntax: "key field increment:double",
     since: "2.6.0",
-    events: { kind: "changesField", name: "hincrbyfloat" },
+    events: { class: "h", name: "hincrbyfloat" },
     feed: "incrementsField",
     replay: "unchanged",
     redisReplica: "send",
@@ -78,23 +78,29 @@ function hincrby(context: CommandContext, args: Args, reply: ReplyWriter): void 
   const value = exists ? parseSafeInteger(hash.bytes, hash.valueOffset, hash.valueLength) : 0;
   const sum = value + increment;
   if (Number.isSafeInteger(sum)) {
-    putText(hash, args, digits, digitsView, writeInteger(digits, sum));
+    putText(context, hash, args, digits, digitsView, writeInteger(digits, sum));
     reply.integer(sum);
     return;
   }
   const exact = exists ? parseInt64(hash.bytes, hash.valueOffset, hash.valueLength) : 0n;
   if (exact === undefined) reply.error(FIELD_NOT_AN_INTEGER);
-  else putExact(hash, args, exact + (isExact ? BigInt(increment) : long), reply);
+  else putExact(context, hash, args, exact + (isExact ? BigInt(increment) : long), reply);
 }
 
 /** Stores `sum` in the field in argument 2 and replies with it, unless it overflows 64 bits. */
-function putExact(hash: HashValue, args: Args, sum: bigint, reply: ReplyWriter): void {
+function putExact(
+  context: CommandContext,
+  hash: HashValue,
+  args: Args,
+  sum: bigint,
+  reply: ReplyWriter,
+): void {
   if (sum > INT64_MAX || sum < INT64_MIN) {
     reply.error(INCREMENT_OVERFLOW);
     return;
   }
   const text = sum.toString();
-  putText(hash, args, digits, digitsView, writeAscii(digits, text));
+  putText(context, hash, args, digits, digitsView, writeAscii(digits, text));
   reply.integerText(text);
 }
 
@@ -123,12 +129,13 @@ function hincrbyfloat(context: CommandContext, args: Args, reply: ReplyWriter): 
   const bytes = new Uint8Array(text.length);
   const length = writeAscii(bytes, text);
   const view = viewOf(bytes);
-  putText(hash, args, bytes, view, length);
+  putText(context, hash, args, bytes, view, length);
   reply.bulk(bytes, view, 0, length);
 }
 
 /** Sets the field in argument 2 to `bytes[0, length)`, and keeps its TTL. */
 function putText(
+  context: CommandContext,
   hash: HashValue,
   args: Args,
   bytes: Uint8Array,
@@ -137,4 +144,6 @@ function putText(
 ): void {
   const [offset, nameLength] = [args.offset(2), args.length(2)];
   hash.put(args.bytes, args.view, offset, nameLength, bytes, view, 0, length, KEEP_EXPIRY);
+  context.events?.addField(2);
+  context.events?.modified(1);
 }

@@ -15,6 +15,7 @@ import {
 import {
   changeExpiry,
   expireFound,
+  expiryEventOf,
   expiryRows,
   namesSyntax,
   putElements,
@@ -52,7 +53,7 @@ export const hashExpiryCommands: readonly DataCommand[] = defineCommands("hash",
     syntax: `key [expiration=${EXPIRY_SYNTAX} | PERSIST] ${namesSyntax(EXPIRING_HASHES)}`,
     since: "8.0.0",
     complexity: "O(N) for N fields given",
-    events: "getsFields",
+    events: { class: "h", name: "hexpire" },
     feed: "updatesElementTtls",
     replay: { kind: "expiryOption", optionsAt: 2, elementArgs: 1 },
     redisReplica: "resync",
@@ -72,7 +73,7 @@ export const hashExpiryCommands: readonly DataCommand[] = defineCommands("hash",
       "FIELDS numfields:integer field value [field value ...]",
     since: "8.0.0",
     complexity: "O(N) for N fields given",
-    events: "setsFields",
+    events: { class: "h", name: "hset" },
     feed: "setsElements",
     replay: { kind: "expiryOption", optionsAt: 2, elementArgs: 2 },
     redisReplica: "resync",
@@ -99,9 +100,14 @@ function hgetex(context: CommandContext, args: Args, reply: ReplyWriter): void {
     }
     replyFieldValue(hash, reply);
     if (!hasExpiry) continue;
-    if (expireAtMs === NO_EXPIRY) changeExpiry(hash, NO_EXPIRY);
-    else expireFound(context, hash, expireAtMs);
+    if (expireAtMs !== NO_EXPIRY) expireFound(context, hash, expireAtMs);
+    else if (!changeExpiry(hash, NO_EXPIRY)) continue;
+    context.events?.addField(index);
   }
+  context.events?.modified(
+    1,
+    expireAtMs === NO_EXPIRY ? "hpersist" : expiryEventOf(EXPIRING_HASHES, context, expireAtMs),
+  );
 }
 
 function hsetex(context: CommandContext, args: Args, reply: ReplyWriter): void {

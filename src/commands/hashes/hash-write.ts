@@ -21,7 +21,7 @@ export const hashWriteCommands: readonly DataCommand[] = defineCommands("hash", 
     syntax: "key field value [field value ...]",
     since: "2.0.0",
     complexity: "O(N) for N fields given",
-    events: "setsPairs",
+    events: { class: "h", name: "hset" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -39,7 +39,7 @@ export const hashWriteCommands: readonly DataCommand[] = defineCommands("hash", 
     syntax: "key field value [field value ...]",
     since: "2.0.0",
     complexity: "O(N) for N fields given",
-    events: "setsPairs",
+    events: { class: "h", name: "hset" },
     feed: { kind: "sameAs", name: "HSET" },
     replay: "unchanged",
     redisReplica: "send",
@@ -56,7 +56,7 @@ export const hashWriteCommands: readonly DataCommand[] = defineCommands("hash", 
     summary: "Sets a hash field unless the field already exists.",
     syntax: "key field value",
     since: "2.0.0",
-    events: "setsPairs",
+    events: { class: "h", name: "hset" },
     feed: { kind: "sameAs", name: "HSET" },
     replay: "unchanged",
     redisReplica: "send",
@@ -73,7 +73,7 @@ export const hashWriteCommands: readonly DataCommand[] = defineCommands("hash", 
     syntax: "key field [field ...]",
     since: "2.0.0",
     complexity: "O(N) for N fields given",
-    events: { kind: "removesFields", fieldsAt: 2 },
+    events: { class: "h", name: "hdel" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -91,7 +91,7 @@ export const hashWriteCommands: readonly DataCommand[] = defineCommands("hash", 
     syntax: "key FIELDS numfields:integer field [field ...]",
     since: "8.0.0",
     complexity: "O(N) for N fields given",
-    events: { kind: "removesFields", fieldsAt: FIRST_ELEMENT },
+    events: { class: "h", name: "hdel" },
     feed: "getDeleteFields",
     replay: "unchanged",
     redisReplica: "resync",
@@ -124,7 +124,9 @@ function setFields(context: CommandContext, args: Args, name: string, reply: Rep
   let added = 0;
   for (let index = 2; index < args.count; index += 2) {
     if (putField(hash, args, index, index + 1)) added++;
+    context.events?.addField(index);
   }
+  context.events?.modified(1);
   return added;
 }
 
@@ -133,6 +135,8 @@ function hsetnx(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (hash === null) return;
   const exists = findField(hash, args, 2);
   if (!exists) putField(hash, args, 2, 3);
+  context.events?.addField(2);
+  context.events?.modified(1);
   reply.integer(exists ? 0 : 1);
 }
 
@@ -145,7 +149,9 @@ function hdel(context: CommandContext, args: Args, reply: ReplyWriter): void {
     if (!findField(hash, args, index)) continue;
     hash.remove();
     removed++;
+    context.events?.addField(index);
   }
+  context.events?.modified(1);
   reply.integer(removed);
 }
 
@@ -156,8 +162,10 @@ function hgetdel(context: CommandContext, args: Args, reply: ReplyWriter): void 
     if (findField(hash, args, index)) {
       replyFieldValue(hash, reply);
       hash.remove();
+      context.events?.addField(index);
     } else {
       reply.nil();
     }
   }
+  context.events?.modified(1);
 }

@@ -43,7 +43,7 @@ export const hyperLogLogCommands: readonly DataCommand[] = defineCommands("hyper
     syntax: "key [element [element ...]]",
     since: "2.8.9",
     complexity: "O(1) per element",
-    events: { kind: "changes", class: "$", name: "pfadd" },
+    events: { class: "$", name: "pfadd" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -74,13 +74,13 @@ export const hyperLogLogCommands: readonly DataCommand[] = defineCommands("hyper
     since: "2.8.9",
     complexity: "O(N) for N keys, each with 16384 registers",
     costsByValue: true,
-    events: { kind: "changes", class: "$", name: "pfadd" },
+    events: { class: "$", name: "pfadd" },
     feed: "stores",
     replay: "unchanged",
     redisReplica: "send",
     blind: false,
     memory: [],
-    crossShard: { gathers: ["string"] },
+    crossShard: { gathers: ["string"], merges: true },
     apply: pfmerge,
   },
 ]).concat(debugCommands);
@@ -98,6 +98,7 @@ function pfadd(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (rejectNonHyperLogLog(context, ref, reply)) return;
   if (ref !== 0 && encodingOfRecord(context, ref) === ENCODING_DENSE) {
     reply.integer(addDense(context, args, ref) ? 1 : 0);
+    context.events?.modified(1);
     return;
   }
   let isChanged = ref === 0;
@@ -115,6 +116,7 @@ function pfadd(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (isChanged) {
     markStale(edited.bytes, 0);
     storeHyperLogLog(context, args, 1, ref, edited);
+    context.events?.modified(1);
   }
   reply.integer(isChanged ? 1 : 0);
 }
@@ -189,6 +191,7 @@ function pfmerge(context: CommandContext, args: Args, reply: ReplyWriter): void 
   }
   markStale(edited.bytes, 0);
   storeHyperLogLog(context, args, 1, target, edited);
+  context.events?.modified(1);
   reply.ok();
 }
 

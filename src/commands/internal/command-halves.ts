@@ -15,8 +15,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { eventRanks } from "./event-ranks.ts";
 import { internalCommand } from "../define.ts";
 import { acquireLock } from "../locks/lock-commands.ts";
-import { openSetAt } from "../sets/open-set.ts";
-import { putMember } from "../sets/set-expiry.ts";
+import { addMovedMember } from "../sets/set-expiry.ts";
 import {
   addDeadLetter,
   collectDeadLetters,
@@ -38,7 +37,7 @@ export const commandHalves: readonly DataCommand[] = [
     arity: 4,
     keys: { first: 2, last: 2, step: 1 },
     summary: "Internal: adds the member of SMOVE to its destination.",
-    events: "receivesMember",
+    events: { class: "s", name: "sadd" },
     feed: "receivesMember",
     apply: receiveMember,
   }),
@@ -64,7 +63,7 @@ export const commandHalves: readonly DataCommand[] = [
     name: "kvorum.lock-above",
     arity: 5,
     summary: "Internal: runs KV.LOCK with the value of its counter, which follows the lease.",
-    events: { kind: "sets", ttl: true },
+    events: { class: "$", name: "set" },
     feed: "stores",
     apply(context, args, reply) {
       acquireLock(context, args, reply, () => integerArgument(args, 4));
@@ -76,7 +75,7 @@ export const commandHalves: readonly DataCommand[] = [
 function receiveMember(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const ref = findKey(context, args, 2);
   if (rejectWrongType(context, ref, reply, RecordType.set)) return;
-  putMember(openSetAt(context, 0, args, 2, ref), args, 3, integerArgument(args, 1));
+  addMovedMember(context, args, ref, integerArgument(args, 1));
   reply.ok();
 }
 

@@ -27,7 +27,7 @@ export const evictKeysCommand: DataCommand = internalCommand("generic", {
   keys: { first: 1, last: -1, step: 2 },
   summary: "Internal: evicts keys to free memory.",
   complexity: "O(1) per key",
-  events: "evicts",
+  events: { class: "e", name: "evicted", keys: "all" },
   feed: "removes",
   blind: true,
   apply(context, args, reply) {
@@ -40,7 +40,7 @@ export const evictKeysCommand: DataCommand = internalCommand("generic", {
   },
 });
 
-function evict({ keyspace, database }: CommandContext, args: Args, key: number): boolean {
+function evict({ keyspace, database, events }: CommandContext, args: Args, key: number): boolean {
   const offset = args.offset(key);
   const length = args.length(key);
   const { ownership } = keyspace;
@@ -56,5 +56,7 @@ function evict({ keyspace, database }: CommandContext, args: Args, key: number):
     if (keyspace.versionIndexOf(ref) !== index) return false;
     if (keyspace.versionPositionOf(ref) !== position) return false;
   }
-  return keyspace.remove(database, args.bytes, args.view, offset, length);
+  const existed = keyspace.remove(database, args.bytes, args.view, offset, length);
+  events?.removed(key, "e", "evicted");
+  return existed;
 }

@@ -21,7 +21,7 @@ export const expireKeysCommand: DataCommand = internalCommand("generic", {
   keys: { first: 1, last: -1, step: 1 },
   summary: "Internal: removes expired keys and fields.",
   complexity: "O(1) per key",
-  events: "expires",
+  events: { class: "x", name: "expired", keys: "all" },
   feed: "alreadyRecorded",
   blind: true,
   apply(context, args, reply) {
@@ -30,7 +30,16 @@ export const expireKeysCommand: DataCommand = internalCommand("generic", {
     let fields = 0;
     for (let i = 1; i < args.count; i++) {
       const left = EXPIRED_FIELDS_MAX - fields;
-      fields += keyspace.removeExpired(database, bytes, view, args.offset(i), args.length(i), left);
+      const count = keyspace.removeExpired(
+        database,
+        bytes,
+        view,
+        args.offset(i),
+        args.length(i),
+        left,
+      );
+      context.events?.expired(i, count);
+      fields += count;
     }
     reply.integer(fields);
   },

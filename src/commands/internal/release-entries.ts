@@ -24,7 +24,7 @@ export const releaseEntriesCommand: DataCommand = internalCommand("stream", {
   requires: "queuesAndLocks",
   summary: "Internal: makes the delayed entries of a stream visible when they are due.",
   complexity: "O(log N) per entry",
-  events: { kind: "changes", class: "t", name: "xadd" },
+  events: { class: "t", name: "xadd" },
   feed: "releasesEntries",
   apply(context, args, reply) {
     const ref = findKey(context, args, 1);
@@ -37,5 +37,6 @@ export const releaseEntriesCommand: DataCommand = internalCommand("stream", {
     const untilMs = Math.min(integerArgument(args, 2), context.nowMs);
     if (injectedBugs.delayedEntriesVisibleEarly) reply.integer(delayed.release(Infinity, Infinity));
     else reply.integer(delayed.release(untilMs, integerArgument(args, 3)));
+    context.events?.modified(1);
   },
 });

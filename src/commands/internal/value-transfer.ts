@@ -8,7 +8,7 @@ import { expiringPoolOf } from "../../storage/values.ts";
 import { FIRST_KEY, integerArgument, openValue, readKey, removeKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
-import type { EventSpec } from "../rules.ts";
+import type { ClassLetter, CommandEvents } from "../events.ts";
 import { LongWorkNotice } from "../work.ts";
 import { replyBytes } from "./txn-steps.ts";
 
@@ -22,9 +22,9 @@ const EXPORTED_ELEMENT_BYTES = 64;
 
 /** The keyspace notification of a stored value. */
 export interface StoredEvent {
-  /** The kind of an `EventSpec`, or which key of a rename or copy this is. */
+  /** Whether the value is modified or replaced, or which key of a rename or copy this is. */
   readonly kind: "changes" | "stores" | "leaves" | "arrives";
-  readonly class: Extract<EventSpec, { class: string }>["class"];
+  readonly class: ClassLetter;
   readonly name: string;
 }
 
@@ -57,12 +57,13 @@ export const storeValueCommand: DataCommand = internalCommand("transactions", {
   keys: FIRST_KEY,
   summary: "Internal: stores the result of a command with keys in several shards.",
   complexity: "O(N) for N bytes in the value",
-  events: "storesValue",
+  events: { class: (args) => storedEventOf(args).class, name: (args) => storedEventOf(args).name },
   feed: "storesValue",
   blind: true,
   apply(context, args, reply) {
     if (args.length(RECORD_AT) === 0) removeKey(context, args, 1);
     else context.keyspace.txnKeys.load(args.bytesAt(RECORD_AT));
+    if (context.events) emitStoredEvent(context.events, storedEventOf(args));
     reply.ok();
   },
 });
@@ -87,6 +88,13 @@ export const lookUpCommand: DataCommand = internalCommand("transactions", {
 /** Decodes the event in the arguments of {@link storeValueCommand}. */
 export function storedEventOf(args: Args): StoredEvent {
   return { kind: args.text(2), class: args.text(3), name: args.text(4) } as StoredEvent;
+}
+
+function emitStoredEvent(events: CommandEvents, event: StoredEvent): void {
+  if (event.kind === "changes") events.modified(1);
+  else if (event.kind === "stores") events.stored(1);
+  else if (event.kind === "arrives") events.received(1);
+  else events.emit(1, event.class, event.name);
 }
 
 function exportValues(context: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -117,13 +117,14 @@ export class JsonCall {
     this.budget.scan(text.length >>> 4);
     return text;
   }
-}
 
-/** Stores the changes to a document, and returns `result`. */
-export function store(document: OpenDocument, result: JsonCommandReply): JsonCommandReply {
-  document.prepare();
-  document.store();
-  return result;
+  /** Stores the changes to the document in argument 1, and returns `result`. */
+  store(document: OpenDocument, result: JsonCommandReply): JsonCommandReply {
+    document.prepare();
+    document.store();
+    this.context.events?.modified(1);
+    return result;
+  }
 }
 
 /**
@@ -145,7 +146,7 @@ export function changeEach(
     ? replies.findLast((one) => one !== undefined)
     : replies.map((one) => one ?? null);
   if (result === undefined) throw new JsonCommandError(`${missingPath(path)} or ${mismatch}`);
-  return store(document, result);
+  return call.store(document, result);
 }
 
 /** The declaration of a JSON command in a command table. */

@@ -9,7 +9,6 @@ import {
   defineJsonCommands,
   JSON_WRITE,
   numberReply,
-  store,
 } from "./call.ts";
 import type { JsonContainer } from "./document.ts";
 import { addOrMultiply } from "./numbers.ts";
@@ -40,7 +39,7 @@ export const editCommands: readonly DataCommand[] = defineJsonCommands([
     id: 609,
     summary: "Adds a number to each number at a path and returns the results.",
     syntax: "key path value",
-    events: { kind: "changes", class: "d", name: "json.numincrby" },
+    events: { class: "d", name: "json.numincrby" },
     run: (call) => changeNumbers(call, false),
   },
   {
@@ -49,7 +48,7 @@ export const editCommands: readonly DataCommand[] = defineJsonCommands([
     id: 610,
     summary: "Multiplies each number at a path by a factor and returns the results.",
     syntax: "key path value",
-    events: { kind: "changes", class: "d", name: "json.nummultby" },
+    events: { class: "d", name: "json.nummultby" },
     run: (call) => changeNumbers(call, true),
   },
   {
@@ -59,7 +58,7 @@ export const editCommands: readonly DataCommand[] = defineJsonCommands([
     summary: "Appends a JSON string to each string at a path and returns the new lengths.",
     syntax: "key [path] value",
     countMax: 4,
-    events: { kind: "changes", class: "d", name: "json.strappend" },
+    events: { class: "d", name: "json.strappend" },
     run: appendString,
   },
   {
@@ -68,7 +67,7 @@ export const editCommands: readonly DataCommand[] = defineJsonCommands([
     id: 621,
     summary: "Inverts each boolean at a path and returns the results.",
     syntax: "key path",
-    events: { kind: "changes", class: "d", name: "json.toggle" },
+    events: { class: "d", name: "json.toggle" },
     run: toggle,
   },
   {
@@ -80,7 +79,7 @@ export const editCommands: readonly DataCommand[] = defineJsonCommands([
       "changed.",
     syntax: "key [path]",
     countMax: 3,
-    events: { kind: "changes", class: "d", name: "json.clear" },
+    events: { class: "d", name: "json.clear" },
     run: clear,
   },
   {
@@ -89,7 +88,7 @@ export const editCommands: readonly DataCommand[] = defineJsonCommands([
     id: 611,
     summary: "Appends values to each array at a path and returns the new lengths.",
     syntax: "key path value [value ...]",
-    events: { kind: "changes", class: "d", name: "json.arrappend" },
+    events: { class: "d", name: "json.arrappend" },
     run: (call) => insert(call, null, 3),
   },
   {
@@ -99,7 +98,7 @@ export const editCommands: readonly DataCommand[] = defineJsonCommands([
     summary: "Inserts values before an index in each array at a path and returns the new lengths.",
     syntax: "key path index:integer value [value ...]",
     complexity: "O(D log N), where D is the distance to the nearer end of the array",
-    events: { kind: "changes", class: "d", name: "json.arrinsert" },
+    events: { class: "d", name: "json.arrinsert" },
     run: (call) => insert(call, call.integer(3), 4),
   },
   {
@@ -110,7 +109,7 @@ export const editCommands: readonly DataCommand[] = defineJsonCommands([
     syntax: "key [path [index:integer]]",
     complexity: "O(D log N), where D is the distance to the nearer end of the array",
     countMax: 4,
-    events: { kind: "changes", class: "d", name: "json.arrpop" },
+    events: { class: "d", name: "json.arrpop" },
     run: pop,
   },
   {
@@ -120,7 +119,7 @@ export const editCommands: readonly DataCommand[] = defineJsonCommands([
     summary: "Keeps only a range of each array at a path and returns the new lengths.",
     syntax: "key path start:integer stop:integer",
     complexity: "O(M log N) for M elements removed",
-    events: { kind: "changes", class: "d", name: "json.arrtrim" },
+    events: { class: "d", name: "json.arrtrim" },
     run: trim,
   },
 ]);
@@ -146,13 +145,13 @@ function changeNumbers(call: JsonCall, isProduct: boolean): JsonCommandReply {
   // Followers apply the command without the client's RESP version, so the version must not affect
   // the data or the charged work.
   if (call.protocol === 3) {
-    return store(
+    return call.store(
       document,
       results.map((result) => (result === null ? null : numberReply(result))),
     );
   }
-  if (!path.isDotSyntax) return store(document, `[${results.map(String).join(",")}]`);
-  if (last !== undefined) return store(document, last);
+  if (!path.isDotSyntax) return call.store(document, `[${results.map(String).join(",")}]`);
+  if (last !== undefined) return call.store(document, last);
   throw new JsonCommandError(`${missingPath(path)} or does not contains a number`);
 }
 
@@ -187,7 +186,7 @@ function clear(call: JsonCall): JsonCommandReply {
     if (isNumeric(slot.type)) slot.set("0");
     else slot.set(slot.type === "array" ? "[]" : "{}");
   }
-  return store(document, slots.length);
+  return call.store(document, slots.length);
 }
 
 function changeArrays(

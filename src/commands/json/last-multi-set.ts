@@ -1,6 +1,5 @@
 // Records what the last successful JSON.MSET wrote, which cannot be derived from its arguments.
-// Keyspace notifications and the change feed read this right after the command. No command reads
-// it.
+// The change feed reads this right after the command. No command reads it.
 
 /** Each number is the index of an argument that names a key. No key is in both lists. */
 interface LastMultiSet {

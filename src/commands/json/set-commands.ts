@@ -3,6 +3,8 @@ import { removeKey } from "../arguments.ts";
 import type { DataCommand } from "../command.ts";
 import { SYNTAX_ERROR, wrongArity } from "../errors.ts";
 import { NOT_STATIC } from "../reworded-errors.ts";
+import type { CommandEvents } from "../events.ts";
+import { eventRanks } from "../internal/event-ranks.ts";
 import { JsonCommandError, requireDepth } from "./budget.ts";
 import {
   type JsonCommandReply,
@@ -10,7 +12,6 @@ import {
   defineJsonCommands,
   JSON_WRITE,
   OK,
-  store,
 } from "./call.ts";
 import type { JsonContainer, OpenDocument, JsonSlot } from "./document.ts";
 import { lastMultiSet } from "./last-multi-set.ts";
@@ -31,7 +32,7 @@ const REMOVES = {
   countMax: 3,
   run: remove,
   ...JSON_WRITE,
-  events: { kind: "changes", class: "d", name: "json.del" },
+  events: { class: "d", name: "json.del" },
   feed: "removesFromDocument",
 } as const;
 
@@ -45,7 +46,7 @@ export const setCommands: readonly DataCommand[] = defineJsonCommands([
       "Replaces the values at a path, or adds an object member. Returns null if nothing was set.",
     syntax: "key path value [condition=NX|XX]",
     ...JSON_WRITE,
-    events: { kind: "changes", class: "d", name: "json.set" },
+    events: { class: "d", name: "json.set" },
     feed: "sameCommand",
     run: set,
   },
@@ -59,7 +60,7 @@ export const setCommands: readonly DataCommand[] = defineJsonCommands([
       "change.",
     syntax: "key path value [key path value ...]",
     ...JSON_WRITE,
-    events: "setsDocuments",
+    events: { class: "d", name: "json.mset", keys: "all" },
     feed: "setsDocuments",
     crossShard: "setsAll",
     run: setMany,
@@ -74,7 +75,7 @@ export const setCommands: readonly DataCommand[] = defineJsonCommands([
       "member.",
     syntax: "key path value",
     ...JSON_WRITE,
-    events: { kind: "changes", class: "d", name: "json.merge" },
+    events: { class: "d", name: "json.merge" },
     feed: "sameCommand",
     run: merge,
   },
@@ -164,7 +165,10 @@ function set(call: JsonCall): JsonCommandReply {
   if (args.count > 4 && condition === undefined) throw new JsonCommandError(SYNTAX_ERROR);
   const document = call.open();
   const [path, value] = [call.path(2), call.value(3)];
-  return store(document, put(findTarget(document, path, condition ?? null), value) ? OK : null);
+  return call.store(
+    document,
+    put(findTarget(document, path, condition ?? null), value) ? OK : null,
+  );
 }
 
 /** A key of JSON.MSET, with the index of the first argument that names it. */
@@ -224,7 +228,17 @@ function setMany(call: JsonCall): JsonCommandReply {
   const indexOf = ({ index }: Triple | OpenKey): number => index;
   lastMultiSet.triples = written.filter(({ key }) => !key.isInterdependent).map(indexOf);
   lastMultiSet.wholeKeys = [...keys.values()].filter((key) => key.isInterdependent).map(indexOf);
+  if (call.context.events) emitForTriples(call.context.events, triples, written);
   return OK;
+}
+
+/** Emits one event for each written key, in the place of its first triple. */
+function emitForTriples(events: CommandEvents, all: readonly Triple[], written: Triple[]): void {
+  const keys = new Set(written.map(({ key }) => key));
+  for (const { index, key } of all) {
+    if (index === key.index && (keys.has(key) || key.isInterdependent)) events.modified(index);
+    eventRanks.advance();
+  }
 }
 
 /**
@@ -267,7 +281,7 @@ function merge(call: JsonCall): JsonCommandReply {
   const target = findTarget(document, path, null);
   // A new value is stored as it is given, including its nulls.
   if (!document.exists || target.newMember !== null) {
-    return store(document, put(target, value) ? OK : null);
+    return call.store(document, put(target, value) ? OK : null);
   }
   const { isLegacy } = call.budget;
   for (const match of isLegacy ? outermost(target.slots) : target.slots) {
@@ -277,7 +291,7 @@ function merge(call: JsonCall): JsonCommandReply {
     requireDepth(slot.depth + value.depth);
     patch(slot, value.text);
   }
-  return store(document, target.slots.length > 0 ? OK : null);
+  return call.store(document, target.slots.length > 0 ? OK : null);
 }
 
 function patch(slot: JsonSlot, text: string): void {
@@ -298,7 +312,7 @@ function remove(call: JsonCall): JsonCommandReply {
   const path = call.path(2);
   const document = call.open();
   if (!document.exists) return 0;
-  if (path.steps.length === 0) return Number(removeKey(call.context, call.args, 1));
+  if (path.steps.length === 0) return removeDocument(call, 1);
   const slots = outermost(select(document.root, path.steps));
   const byParent = new Map<JsonContainer, Set<JsonSlot>>();
   for (const slot of slots) {
@@ -307,9 +321,14 @@ function remove(call: JsonCall): JsonCommandReply {
   const root = document.root.container;
   if (!call.budget.isLegacy && root !== null && byParent.get(root)?.size === root.size) {
     // As in RedisJSON 8, the key is removed together with the last child of its root.
-    removeKey(call.context, call.args, 1);
-    return slots.length;
+    return removeDocument(call, slots.length);
   }
   for (const [parent, children] of byParent) parent.remove(children);
-  return store(document, slots.length);
+  return call.store(document, slots.length);
+}
+
+function removeDocument({ context, args }: JsonCall, count: number): number {
+  removeKey(context, args, 1);
+  context.events?.modified(1);
+  return count;
 }

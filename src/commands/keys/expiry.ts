@@ -3,7 +3,7 @@
 import { NO_EXPIRY } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { findKey, peekKey, removeKey, setKeyExpiry } from "../arguments.ts";
+import { findKey, peekKey, deleteKey, setKeyExpiry } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { type DataRow, defineCommands } from "../define.ts";
 import {
@@ -77,7 +77,7 @@ export const expiryCommands: readonly DataCommand[] = defineCommands("generic", 
     summary: "Removes the TTL of a key, so that the key no longer expires.",
     syntax: "key",
     since: "2.2.0",
-    events: { kind: "changes", class: "g", name: "persist" },
+    events: { class: "g", name: "persist" },
     feed: "updatesTtl",
     replay: "unchanged",
     redisReplica: "send",
@@ -106,7 +106,7 @@ function expireCommand(
       : `Sets a key to expire at a Unix time, given in ${unit}.`,
     syntax: `key ${time} ${CONDITIONS}`,
     since,
-    events: { kind: "stores", class: "g", name: "expire" },
+    events: { class: "g", name: "expire" },
     feed: "updatesTtl",
     replay: { kind: "expiresKey", unit: { ms: unitMs, isRelative: relative } },
     redisReplica: "send",
@@ -166,8 +166,11 @@ function expire(
     reply.integer(0);
     return;
   }
-  if (expireAtMs <= context.keyspace.nowMs) removeKey(context, args, 1);
-  else setKeyExpiry(context, args, expireAtMs);
+  if (expireAtMs <= context.keyspace.nowMs) deleteKey(context, args, 1);
+  else {
+    setKeyExpiry(context, args, expireAtMs);
+    context.events?.modified(1);
+  }
   reply.integer(1);
 }
 
@@ -232,5 +235,6 @@ function persist(context: CommandContext, args: Args, reply: ReplyWriter): void 
   const ref = findKey(context, args, 1);
   const expires = ref !== 0 && context.keyspace.expireAtOf(ref) !== NO_EXPIRY;
   if (expires) setKeyExpiry(context, args, NO_EXPIRY);
+  context.events?.modified(1);
   reply.integer(expires ? 1 : 0);
 }

@@ -9,7 +9,7 @@ import {
   integerArgument,
   peekKey,
   readKey,
-  removeKey,
+  deleteKey,
   replyValue,
   sameArguments,
 } from "../arguments.ts";
@@ -45,7 +45,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     syntax: "key [key ...]",
     since: "1.0.0",
     complexity: "O(N) for N keys",
-    events: "removes",
+    events: { class: "g", name: "del", keys: "all" },
     feed: "removes",
     replay: "unchanged",
     redisReplica: "send",
@@ -64,7 +64,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     syntax: "key [key ...]",
     since: "4.0.0",
     complexity: "O(N) for N keys",
-    events: "removes",
+    events: { class: "g", name: "del", keys: "all" },
     feed: "removes",
     replay: "unchanged",
     redisReplica: "send",
@@ -121,7 +121,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     since: "1.0.0",
     complexity: "O(N) for N bytes in the value",
     costsByValue: true,
-    events: "renames",
+    events: { class: "g", name: "rename_to", keys: "all" },
     feed: "renames",
     replay: "unchanged",
     redisReplica: "send",
@@ -140,7 +140,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     since: "1.0.0",
     complexity: "O(N) for N bytes in the value",
     costsByValue: true,
-    events: "renames",
+    events: { class: "g", name: "rename_to", keys: "all" },
     feed: "renames",
     replay: "unchanged",
     redisReplica: "send",
@@ -159,7 +159,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     since: "6.2.0",
     complexity: "O(N) for N bytes in the value",
     costsByValue: true,
-    events: "copies",
+    events: { class: "g", name: "copy_to", keys: "copied" },
     feed: "stores",
     replay: "unchanged",
     redisReplica: "send",
@@ -178,7 +178,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
     since: "1.0.0",
     complexity: "O(N) for N bytes in the value",
     costsByValue: true,
-    events: "moves",
+    events: { class: "g", name: "move_to", keys: "moved" },
     feed: "moves",
     replay: "unchanged",
     redisReplica: "send",
@@ -191,7 +191,7 @@ export const keyCommands: readonly DataCommand[] = defineCommands("generic", [
 function remove(context: CommandContext, args: Args, reply: ReplyWriter): void {
   let removed = 0;
   for (let index = 1; index < args.count; index++) {
-    if (removeKey(context, args, index)) removed++;
+    if (deleteKey(context, args, index)) removed++;
   }
   reply.integer(removed);
 }
@@ -228,6 +228,7 @@ function rename(context: CommandContext, args: Args, reply: ReplyWriter, ifFree:
   }
   if (!sameArguments(args, 1, 2)) {
     transfer(context, args, 2, context.database, true);
+    context.events?.moved("rename_from");
   }
   if (ifFree) reply.integer(1);
   else reply.ok();
@@ -261,6 +262,7 @@ function copy(context: CommandContext, args: Args, reply: ReplyWriter): void {
     return;
   }
   transfer(context, args, 2, database, false);
+  context.events?.received(2);
   reply.integer(1);
 }
 
@@ -276,6 +278,7 @@ function move(context: CommandContext, args: Args, reply: ReplyWriter): void {
     return;
   }
   transfer(context, args, 1, database, true);
+  context.events?.moved("move_from");
   reply.integer(1);
 }
 

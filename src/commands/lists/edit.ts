@@ -18,7 +18,7 @@ export const listEditCommands: readonly DataCommand[] = defineCommands("list", [
     syntax: "key index:integer element",
     since: "1.0.0",
     complexity: "O(log N) for N elements in the list",
-    events: { kind: "changes", class: "l", name: "lset" },
+    events: { class: "l", name: "lset" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -36,7 +36,7 @@ export const listEditCommands: readonly DataCommand[] = defineCommands("list", [
     since: "2.2.0",
     complexity: "O(N) for N elements before the pivot",
     costsByValue: true,
-    events: { kind: "changes", class: "l", name: "linsert" },
+    events: { class: "l", name: "linsert" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -56,7 +56,7 @@ export const listEditCommands: readonly DataCommand[] = defineCommands("list", [
     since: "1.0.0",
     complexity: "O(N) for N elements in the list",
     costsByValue: true,
-    events: { kind: "changes", class: "l", name: "lrem" },
+    events: { class: "l", name: "lrem" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -74,7 +74,7 @@ export const listEditCommands: readonly DataCommand[] = defineCommands("list", [
     since: "1.0.0",
     complexity: "O(N) for N elements removed",
     costsByValue: true,
-    events: { kind: "changes", class: "l", name: "ltrim" },
+    events: { class: "l", name: "ltrim" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -96,6 +96,7 @@ function lset(context: CommandContext, args: Args, reply: ReplyWriter): void {
     reply.error(NOT_AN_INTEGER);
   } else if (list.seekIndex(index < 0 ? list.count + index : index)) {
     list.replace(args.bytes, args.view, args.offset(3), args.length(3));
+    context.events?.modified(1);
     reply.ok();
   } else {
     reply.error(BAD_INDEX);
@@ -123,6 +124,7 @@ function linsert(context: CommandContext, args: Args, reply: ReplyWriter): void 
   if (isAfter) list.next();
   list.insert(args.bytes, args.view, args.offset(4), args.length(4));
   reply.integer(list.count);
+  context.events?.modified(1);
 }
 
 function lrem(context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -135,6 +137,7 @@ function lrem(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (list === undefined) return;
   if (count < 0) reply.integer(removeBackwards(list, args, -count));
   else reply.integer(removeForwards(list, args, count === 0 ? Infinity : count));
+  context.events?.modified(1);
 }
 
 /** Removes the first `countMax` elements that equal argument 3. Returns how many it removed. */
@@ -190,5 +193,6 @@ function ltrim(context: CommandContext, args: Args, reply: ReplyWriter): void {
       setKeyExpiry(context, args, context.keyspace.expireAtOf(findKey(context, args, 1)));
     }
   }
+  context.events?.modified(1);
   reply.ok();
 }

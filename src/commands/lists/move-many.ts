@@ -17,7 +17,7 @@ import { type DataRow, defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
 import { MemberList } from "../sets/member-list.ts";
 import { rejectExcessiveWork } from "../work.ts";
-import { rejectInvalidTimeout } from "./move.ts";
+import { emitMove, pushEventOf, rejectInvalidTimeout } from "./move.ts";
 import {
   endArgument,
   seekEndElement,
@@ -39,7 +39,7 @@ const shared = {
   complexity: "O(N) for N elements moved",
   costsByValue: true,
   requires: "queuesAndLocks",
-  events: "movesElement",
+  events: { class: "l", name: pushEventOf, keys: "all" },
   feed: "movesElements",
   replay: "unchanged",
   redisReplica: "resync",
@@ -185,6 +185,7 @@ function moveMany(context: CommandContext, args: Args, move: ListMove, reply: Re
   reply.array(count);
   target.seekIndex(to === "left" ? 0 : target.count - count);
   for (let done = 0; done < count; done++, target.next()) replyElement(target, reply);
+  if (context.events) emitMove(context.events, from);
 }
 
 /** Moves the cursor to the element that is `distance` positions from an end. */

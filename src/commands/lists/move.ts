@@ -11,6 +11,7 @@ import type { CommandContext, DataCommand, BlockingSpec } from "../command.ts";
 import { type DataRow, defineCommands } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
 import { endArgument, seekEndElement, type ListEnd, openList, push } from "./open-list.ts";
+import type { CommandEvents } from "../events.ts";
 
 const shared = {
   keyAccess: ["RW access delete", "RW insert"],
@@ -33,7 +34,7 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
       "Moves an element from either end of one list to either end of another, and returns it.",
     syntax: "source:key destination:key LEFT|RIGHT LEFT|RIGHT",
     since: "6.2.0",
-    events: "movesElement",
+    events: { class: "l", name: pushEventOf, keys: "all" },
     feed: "movesElement",
     crossShard: "movesElement",
     apply: lmove,
@@ -47,7 +48,7 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
       "Moves the last element of one list to the front of another, like LMOVE with RIGHT LEFT.",
     syntax: "source:key destination:key",
     since: "1.2.0",
-    events: "movesLastElement",
+    events: { class: "l", name: "lpush", keys: "all" },
     feed: "movesLastElement",
     crossShard: "movesLastElement",
     apply: (context, args, reply) => move(context, args, reply, "right", "left"),
@@ -60,7 +61,7 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
     summary: "Works like LMOVE, but blocks until the source list has an element.",
     syntax: "source:key destination:key LEFT|RIGHT LEFT|RIGHT timeout:double",
     since: "6.2.0",
-    events: "movesElement",
+    events: { class: "l", name: pushEventOf, keys: "all" },
     feed: "movesElement",
     crossShard: "movesElement",
     apply: (context, args, reply) => {
@@ -78,7 +79,7 @@ export const listMoveCommands: readonly DataCommand[] = defineCommands("list", [
     summary: "Works like RPOPLPUSH, but blocks until the source list has an element.",
     syntax: "source:key destination:key timeout:double",
     since: "2.2.0",
-    events: "movesLastElement",
+    events: { class: "l", name: "lpush", keys: "all" },
     feed: "movesLastElement",
     crossShard: "movesLastElement",
     apply: (context, args, reply) => {
@@ -121,6 +122,17 @@ export function rejectInvalidTimeout(
   return true;
 }
 
+/** Returns the event for the destination of `LMOVE` or a similar command. */
+export function pushEventOf(args: Args): string {
+  return args.is(4, "LEFT") ? "lpush" : "rpush";
+}
+
+/** Emits the push before the pop, as Redis does. */
+export function emitMove(events: CommandEvents, from: ListEnd): void {
+  events.modified(2);
+  events.modified(1, from === "left" ? "lpop" : "rpop");
+}
+
 function lmove(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const from = endArgument(args, 3);
   const to = endArgument(args, 4);
@@ -158,6 +170,7 @@ function move(
   }
   reply.bulk(element.bytes, element.view, 0, element.length);
   element.release();
+  if (context.events) emitMove(context.events, from);
 }
 
 /** The size of the reusable buffer. A longer element gets a temporary buffer. */

@@ -47,7 +47,7 @@ export const listPopCommands: readonly DataCommand[] = defineCommands("list", [
     name: "lpop",
     id: 305,
     summary: "Removes one or more elements from the front of a list and returns them.",
-    events: { kind: "changes", class: "l", name: "lpop" },
+    events: { class: "l", name: "lpop" },
     apply: (context, args, reply) => pop(context, args, reply, "lpop", "left"),
   },
   {
@@ -55,7 +55,7 @@ export const listPopCommands: readonly DataCommand[] = defineCommands("list", [
     name: "rpop",
     id: 306,
     summary: "Removes one or more elements from the end of a list and returns them.",
-    events: { kind: "changes", class: "l", name: "rpop" },
+    events: { class: "l", name: "rpop" },
     apply: (context, args, reply) => pop(context, args, reply, "rpop", "right"),
   },
   {
@@ -64,7 +64,7 @@ export const listPopCommands: readonly DataCommand[] = defineCommands("list", [
     id: 318,
     summary:
       "Pops the first element of the first non-empty list. Blocks while all the lists are empty.",
-    events: { kind: "changes", class: "l", name: "lpop", keys: "all" },
+    events: { class: "l", name: "lpop", keys: "all" },
     crossShard: "popsFirst",
     apply: popFirst("left"),
   },
@@ -74,7 +74,7 @@ export const listPopCommands: readonly DataCommand[] = defineCommands("list", [
     id: 319,
     summary:
       "Pops the last element of the first non-empty list. Blocks while all the lists are empty.",
-    events: { kind: "changes", class: "l", name: "rpop", keys: "all" },
+    events: { class: "l", name: "rpop", keys: "all" },
     crossShard: "popsFirst",
     apply: popFirst("right"),
   },
@@ -108,6 +108,7 @@ function pop(
   expectWork(context, taken);
   if (isCounted) reply.array(taken);
   popElements(list, end, taken, reply);
+  context.events?.modified(1);
 }
 
 function popFirst(end: ListEnd): DataCommand["apply"] {
@@ -120,12 +121,12 @@ function popFirst(end: ListEnd): DataCommand["apply"] {
   });
 }
 
+const POP_EVENTS = { class: "l", names: ["lpop", "rpop"] } as const;
 const MULTI_POP = {
   keyAccess: ["RW access delete"],
   since: "7.0.0",
   complexity: "O(N+M) for N keys and M elements returned",
   costsByValue: true,
-  events: "popsLeftOrRight",
   feed: "popsFirst",
   replay: "unchanged",
   redisReplica: "send",
@@ -133,16 +134,20 @@ const MULTI_POP = {
   memory: ["returnsCountOrFew"],
 } as const;
 
-const forms = multiPopVariants(["LEFT", "RIGHT"], (context, args, index, request, reply) => {
-  const list = openList(context, args, index, reply);
-  if (list === undefined) return;
-  const count = Math.min(request.count, list.count);
-  reply.array(2);
-  reply.bulk(args.bytes, args.view, args.offset(index), args.length(index));
-  reply.array(count);
-  expectWork(context, count);
-  popElements(list, request.isSecond ? "right" : "left", count, reply);
-});
+const forms = multiPopVariants(
+  ["LEFT", "RIGHT"],
+  POP_EVENTS,
+  (context, args, index, request, reply) => {
+    const list = openList(context, args, index, reply);
+    if (list === undefined) return;
+    const count = Math.min(request.count, list.count);
+    reply.array(2);
+    reply.bulk(args.bytes, args.view, args.offset(index), args.length(index));
+    reply.array(count);
+    expectWork(context, count);
+    popElements(list, request.isSecond ? "right" : "left", count, reply);
+  },
+);
 
 /** LMPOP and BLMPOP, which pop several elements from the first non-empty list. */
 export const listMultiPopCommands: readonly DataCommand[] = defineCommands("list", [

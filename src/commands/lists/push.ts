@@ -23,7 +23,7 @@ export const listPushCommands: readonly DataCommand[] = defineCommands("list", [
     id: 301,
     summary: "Inserts elements one by one at the front of a list, creating the list if necessary.",
     since: "1.0.0",
-    events: { kind: "changes", class: "l", name: "lpush" },
+    events: { class: "l", name: "lpush" },
     feed: "sameCommand",
     isShort: true,
     apply: (context, args, reply) => pushAll(context, args, reply, "left", false),
@@ -34,7 +34,7 @@ export const listPushCommands: readonly DataCommand[] = defineCommands("list", [
     id: 302,
     summary: "Inserts elements at the end of a list, creating the list if necessary.",
     since: "1.0.0",
-    events: { kind: "changes", class: "l", name: "rpush" },
+    events: { class: "l", name: "rpush" },
     feed: "sameCommand",
     isShort: true,
     apply: (context, args, reply) => pushAll(context, args, reply, "right", false),
@@ -45,7 +45,7 @@ export const listPushCommands: readonly DataCommand[] = defineCommands("list", [
     id: 303,
     summary: "Inserts elements at the front of a list, but only if the list exists.",
     since: "2.2.0",
-    events: { kind: "changes", class: "l", name: "lpush" },
+    events: { class: "l", name: "lpush" },
     feed: { kind: "sameAs", name: "LPUSH" },
     apply: (context, args, reply) => pushAll(context, args, reply, "left", true),
   },
@@ -55,7 +55,7 @@ export const listPushCommands: readonly DataCommand[] = defineCommands("list", [
     id: 304,
     summary: "Inserts elements at the end of a list, but only if the list exists.",
     since: "2.2.0",
-    events: { kind: "changes", class: "l", name: "rpush" },
+    events: { class: "l", name: "rpush" },
     feed: { kind: "sameAs", name: "RPUSH" },
     apply: (context, args, reply) => pushAll(context, args, reply, "right", true),
   },
@@ -78,4 +78,5 @@ function pushAll(
     push(list, end, args.bytes, args.view, args.offset(index), args.length(index));
   }
   reply.integer(list.count);
+  context.events?.modified(1);
 }

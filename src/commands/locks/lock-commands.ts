@@ -11,7 +11,7 @@ import {
   integerArgument,
   readKey,
   rejectWrongType,
-  removeKey,
+  deleteKey,
   sameArguments,
   setKeyExpiry,
   storeBytes,
@@ -64,7 +64,7 @@ export const lockCommands: readonly DataCommand[] = defineCommands("string", [
       "Acquires a lock with a lease. Returns the fencing token, or null if another owner holds " +
       "the lock.",
     syntax: "key owner lease-ms:integer [WAIT ms:integer] [COUNTER counter:key]",
-    events: "locks",
+    events: { class: "$", name: "set", keys: "all" },
     feed: "stores",
     replay: "unchanged",
     redisReplica: "resync",
@@ -82,7 +82,7 @@ export const lockCommands: readonly DataCommand[] = defineCommands("string", [
     keyAccess: ["RW access update"],
     summary: "Renews the lease of a lock. Returns 0 if this owner does not hold the lock.",
     syntax: "key owner lease-ms:integer",
-    events: { kind: "stores", class: "g", name: "expire" },
+    events: { class: "g", name: "expire" },
     feed: "updatesTtl",
     replay: "unchanged",
     redisReplica: "resync",
@@ -98,7 +98,7 @@ export const lockCommands: readonly DataCommand[] = defineCommands("string", [
     keyAccess: ["RW access delete"],
     summary: "Releases a lock. Returns 0 if this owner does not hold the lock.",
     syntax: "key owner",
-    events: { kind: "stores", class: "g", name: "del" },
+    events: { class: "g", name: "del" },
     feed: "removes",
     replay: "unchanged",
     redisReplica: "resync",
@@ -208,6 +208,7 @@ function renew(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (rejectWrongType(context, ref, reply)) return;
   const isOwn = ownFence(context.keyspace, ref, args) > 0;
   if (isOwn) setKeyExpiry(context, args, leaseEnd(context, args));
+  context.events?.modified(KEY);
   reply.integer(isOwn ? 1 : 0);
 }
 
@@ -215,7 +216,7 @@ function unlock(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const ref = findKey(context, args, KEY);
   if (rejectWrongType(context, ref, reply)) return;
   const isOwn = ownFence(context.keyspace, ref, args) > 0;
-  if (isOwn) removeKey(context, args, KEY);
+  if (isOwn) deleteKey(context, args, KEY);
   reply.integer(isOwn ? 1 : 0);
 }
 
@@ -282,4 +283,5 @@ function store(
   endMs: number,
 ): void {
   storeBytes(context, args, index, value, viewOf(value), value.length, endMs);
+  context.events?.set(index, true);
 }

@@ -26,7 +26,7 @@ export const throttleCommand: DataCommand = defineCommand("string", {
   syntax: "key max-burst:integer count:integer period:integer [quantity:integer] [MS]",
   since: "0.3.0",
   requires: "queuesAndLocks",
-  events: { kind: "sets", ttl: true },
+  events: { class: "$", name: "set" },
   feed: "stores",
   replay: "unchanged",
   redisReplica: "resync",
@@ -85,6 +85,7 @@ function throttle(context: CommandContext, args: Args, reply: ReplyWriter): void
   if (debt !== before) {
     const time = isCurrent ? wholeNanoseconds(now + before, cost, count) : now + debt;
     storeText(context, args, textOf(time, count), roundedUp(now + debt, perMs));
+    context.events?.set(1, true);
   }
   reply.array(5);
   reply.integer(isRejected ? 1 : 0);

@@ -54,7 +54,7 @@ export const restoreCommand: DataCommand = defineCommand("generic", {
   complexity: "O(N log N) for N elements, plus O(B) for B bytes",
   costsByValue: true,
   memoryNeeded: estimateRestoredBytes,
-  events: "restores",
+  events: { class: "g", name: "restore" },
   feed: "stores",
   replay: "restores",
   redisReplica: "send",
@@ -111,9 +111,9 @@ function restore(context: CommandContext, args: Args, reply: ReplyWriter): void 
   if (isJsonPayload(args.bytesAt(PAYLOAD), semantics)) {
     const jsonError =
       footerError(context, args) ?? restoreJson(context, args, bodyOf(args), expireAtMs);
-    if (jsonError === null) reply.ok();
-    else reply.error(errorFor(context, jsonError));
-    return;
+    if (jsonError !== null) return reply.error(errorFor(context, jsonError));
+    context.events?.received(KEY);
+    return reply.ok();
   }
   const reader = new ElementReader(semantics);
   const error = footerError(context, args) ?? valueError(context, args, reader);
@@ -128,6 +128,7 @@ function restore(context: CommandContext, args: Args, reply: ReplyWriter): void 
     openElements(args, reader);
     putValue(context, args, reader, expireAtMs);
   }
+  context.events?.received(KEY);
   reply.ok();
 }
 

@@ -106,7 +106,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     since: "1.0.0",
     complexity: "O(N*M) for M sets, of which the smallest has N members",
     costsByValue: true,
-    events: { kind: "stores", class: "s", name: "sinterstore" },
+    events: { class: "s", name: "sinterstore" },
     feed: "stores",
     replay: "unchanged",
     redisReplica: "send",
@@ -139,7 +139,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     since: "1.0.0",
     complexity: "O(N) for N members in all sets",
     costsByValue: true,
-    events: { kind: "stores", class: "s", name: "sunionstore" },
+    events: { class: "s", name: "sunionstore" },
     feed: "stores",
     replay: "unchanged",
     redisReplica: "send",
@@ -173,7 +173,7 @@ export const setCombinationCommands: readonly DataCommand[] = defineCommands("se
     since: "1.0.0",
     complexity: "O(N) for N members in all sets",
     costsByValue: true,
-    events: { kind: "stores", class: "s", name: "sdiffstore" },
+    events: { class: "s", name: "sdiffstore" },
     feed: "stores",
     replay: "unchanged",
     redisReplica: "send",
@@ -223,6 +223,7 @@ function store(
   for (let index = 0; index < list.count; index++) {
     set.add(list.bytes, list.view, list.offsetOf(index), list.lengthOf(index));
   }
+  context.events?.stored(1);
   reply.integer(list.count);
   list.clear();
 }

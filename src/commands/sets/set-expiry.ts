@@ -1,5 +1,5 @@
 // Commands for the TTL of set members: SEXPIRE, STTL, SPERSIST and their variants, and SADDEX.
-import { RecordType } from "../../storage/keyspace.ts";
+import { RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { SetValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -14,7 +14,7 @@ import {
   putElements,
   type ExpiringFamily,
 } from "../element-expiry/expiry-commands.ts";
-import { addMember, openSet } from "./open-set.ts";
+import { addMember, openSet, openSetAt } from "./open-set.ts";
 
 /** Describes sets to the shared code for expiring elements. */
 export const EXPIRING_SETS: ExpiringFamily<SetValue> = {
@@ -45,7 +45,7 @@ export const setExpiryCommands: readonly DataCommand[] = defineCommands("set", [
     syntax:
       `key [condition=MNX|MXX] [expiration=${EXPIRY_SYNTAX} | KEEPTTL] ` +
       namesSyntax(EXPIRING_SETS),
-    events: "addsTimed",
+    events: { class: "s", name: "sadd" },
     feed: "setsElements",
     replay: { kind: "expiryOption", optionsAt: 2, elementArgs: 1 },
     redisReplica: "resync",
@@ -72,7 +72,20 @@ function saddex(context: CommandContext, args: Args, reply: ReplyWriter): void {
  * Adds the member in an argument if it is missing, and sets its TTL. Returns true if either
  * changed.
  */
-export function putMember(set: SetValue, args: Args, index: number, expireAtMs: number): boolean {
+function putMember(set: SetValue, args: Args, index: number, expireAtMs: number): boolean {
   const isNew = addMember(set, args, index);
   return changeExpiry(set, expireAtMs) || isNew;
+}
+
+/** Adds the member of `SMOVE` to its destination, whose record is `ref`. */
+export function addMovedMember(
+  context: CommandContext,
+  args: Args,
+  ref: Ref,
+  expireAtMs: number,
+): void {
+  const set = openSetAt(context, 0, args, 2, ref);
+  const isNew = addMember(set, args, 3);
+  changeExpiry(set, expireAtMs);
+  if (isNew) context.events?.modified(2);
 }

@@ -10,7 +10,7 @@ import { longElements, longLookups, wholeValue } from "../long-elements.ts";
 import type { ElementReply } from "../random-choice.ts";
 import { mayBeAscending, replyMembers } from "./integer-order.ts";
 import { addMember, findMember, openSet, openSetAt, readSet, replyMember } from "./open-set.ts";
-import { putMember } from "./set-expiry.ts";
+import { addMovedMember } from "./set-expiry.ts";
 
 export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
   {
@@ -22,7 +22,7 @@ export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
     syntax: "key member [member ...]",
     since: "1.0.0",
     complexity: "O(N) for N members given",
-    events: { kind: "changes", class: "s", name: "sadd" },
+    events: { class: "s", name: "sadd" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -40,7 +40,7 @@ export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
     syntax: "key member [member ...]",
     since: "1.0.0",
     complexity: "O(N) for N members given",
-    events: { kind: "changes", class: "s", name: "srem" },
+    events: { class: "s", name: "srem" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -57,7 +57,7 @@ export const setMemberCommands: readonly DataCommand[] = defineCommands("set", [
     summary: "Removes a member from the source set and adds it to the destination set.",
     syntax: "source:key destination:key member",
     since: "1.0.0",
-    events: "movesMember",
+    events: { class: "s", name: "sadd", keys: "all" },
     feed: "movesMember",
     replay: "unchanged",
     redisReplica: "send",
@@ -138,6 +138,7 @@ function sadd(context: CommandContext, args: Args, reply: ReplyWriter): void {
   for (let index = 2; index < args.count; index++) {
     if (addMember(set, args, index)) added++;
   }
+  context.events?.modified(1);
   reply.integer(added);
 }
 
@@ -151,6 +152,7 @@ function srem(context: CommandContext, args: Args, reply: ReplyWriter): void {
     set.remove();
     removed++;
   }
+  context.events?.modified(1);
   reply.integer(removed);
 }
 
@@ -169,7 +171,8 @@ function smove(context: CommandContext, args: Args, reply: ReplyWriter): void {
     const { expireAt } = set;
     set.remove();
     // Look up and open the destination again, because the removal may have invalidated it.
-    putMember(openSetAt(context, 0, args, 2, findKey(context, args, 2)), args, 3, expireAt);
+    context.events?.modified(1, "srem");
+    addMovedMember(context, args, findKey(context, args, 2), expireAt);
   }
   reply.integer(exists ? 1 : 0);
 }

@@ -31,7 +31,7 @@ export const setSubsetCommands: readonly DataCommand[] = defineCommands("set", [
     since: "1.0.0",
     complexity: "O(N log M) for N members returned out of M",
     costsByValue: true,
-    events: { kind: "changes", class: "s", name: "spop" },
+    events: { class: "s", name: "spop" },
     feed: "alreadyRecorded",
     replay: "unchanged",
     redisReplica: "send",
@@ -89,6 +89,7 @@ function spop(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!hasCount) popOne(context, args, set, reply);
   else if (count >= set.count) popAll(context, set, reply);
   else popSome(context, args, set, count, reply);
+  context.events?.modified(1);
 }
 
 function popOne(context: CommandContext, args: Args, set: SetValue, reply: ReplyWriter): void {

@@ -52,7 +52,7 @@ export const addCommands: readonly DataCommand[] = defineCommands("sorted-set", 
       "score:double member [score:double member ...]",
     since: "1.2.0",
     complexity: "O(log N) per member, with N members in the set",
-    events: "setsScores",
+    events: { class: "z", name: zaddEventOf },
     feed: "setsScores",
     replay: "unchanged",
     redisReplica: "send",
@@ -70,7 +70,7 @@ export const addCommands: readonly DataCommand[] = defineCommands("sorted-set", 
     syntax: "key increment:integer member",
     since: "1.2.0",
     complexity: "O(log N) for N members in the set",
-    events: { kind: "changes", class: "z", name: "zincr" },
+    events: { class: "z", name: "zincr" },
     feed: "setsScores",
     replay: "unchanged",
     redisReplica: "send",
@@ -109,6 +109,7 @@ export function addMembers(
   if (set === undefined) return;
   if (options.incr) {
     increment(set, args, first, options, scores[0]!, reply);
+    context.events?.modified(1);
     return;
   }
   const { nx, xx, gt, lt, ch } = options;
@@ -122,6 +123,7 @@ export function addMembers(
     const wasAdded = set.putFound(score);
     if (wasAdded || ch) changed++;
   }
+  context.events?.modified(1);
   reply.integer(changed);
 }
 
@@ -146,6 +148,12 @@ export function noAddOptions(): ZaddOptions {
 }
 
 /** Runs ZADD or ZINCRBY. Like Redis, it treats ZINCRBY as ZADD with INCR, so both parse options. */
+function zaddEventOf(args: Args): string {
+  const options = noAddOptions();
+  readAddOptions(args, 2, OPTION_KEYWORDS, options);
+  return options.incr ? "zincr" : "zadd";
+}
+
 function zadd(context: CommandContext, args: Args, reply: ReplyWriter, isIncrement: boolean): void {
   const options = noAddOptions();
   options.incr = isIncrement;

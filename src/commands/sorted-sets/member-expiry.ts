@@ -47,7 +47,7 @@ export const memberExpiryCommands: readonly DataCommand[] = defineCommands("sort
     syntax:
       `key [condition=MNX|MXX] [expiration=${EXPIRY_SYNTAX} | KEEPTTL] ` +
       "MEMBERS nummembers:integer score:double member [score:double member ...]",
-    events: "addsTimed",
+    events: { class: "z", name: "zadd" },
     feed: "setsElements",
     replay: { kind: "expiryOption", optionsAt: 2, elementArgs: 2 },
     redisReplica: "resync",

@@ -96,9 +96,10 @@ export function storeMembers(
 ): void {
   clearDestination(context, args, index, members.count);
   const { bytes, view, count } = members;
-  if (count === 0) return;
+  if (count === 0) return context.events?.stored(index);
   const set = openSortedSet(context, args, index, 0);
   for (let place = 0; place < count; place++) {
     set.put(members.score(place), bytes, view, members.offset(place), members.length(place));
   }
+  context.events?.stored(index);
 }

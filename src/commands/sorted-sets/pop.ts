@@ -41,12 +41,12 @@ const BLOCKING_POP = {
   memory: ["returnsValue"],
 } as const;
 
+const POP_EVENTS = { class: "z", names: ["zpopmin", "zpopmax"] } as const;
 const MULTI_POP = {
   keyAccess: ["RW access delete"],
   since: "7.0.0",
   complexity: "O(K + M log N), with K keys, N members in the set and M removed",
   costsByValue: true,
-  events: "popsMinOrMax",
   feed: "popsFirst",
   replay: "unchanged",
   redisReplica: "send",
@@ -54,16 +54,20 @@ const MULTI_POP = {
   memory: ["returnsCountOrFew"],
 } as const;
 
-const forms = multiPopVariants(["MIN", "MAX"], (context, args, index, request, reply) => {
-  const set = editSortedSet(context, args, index, reply);
-  if (set === undefined) return;
-  const count = Math.min(request.count, set.count);
-  reply.array(2);
-  reply.bulk(args.bytes, args.view, args.offset(index), args.length(index));
-  reply.array(count);
-  expectWork(context, count);
-  popMembers(context, set, count, request.isSecond, true, reply);
-});
+const forms = multiPopVariants(
+  ["MIN", "MAX"],
+  POP_EVENTS,
+  (context, args, index, request, reply) => {
+    const set = editSortedSet(context, args, index, reply);
+    if (set === undefined) return;
+    const count = Math.min(request.count, set.count);
+    reply.array(2);
+    reply.bulk(args.bytes, args.view, args.offset(index), args.length(index));
+    reply.array(count);
+    expectWork(context, count);
+    popMembers(context, set, count, request.isSecond, true, reply);
+  },
+);
 
 export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", [
   {
@@ -72,7 +76,7 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
     id: 471,
     summary: "Removes the lowest-scoring members from a sorted set and returns them.",
     syntax: "key [count:integer]",
-    events: { kind: "changes", class: "z", name: "zpopmin" },
+    events: { class: "z", name: "zpopmin" },
     apply: popHandler(false),
   },
   {
@@ -81,7 +85,7 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
     id: 472,
     summary: "Removes the highest-scoring members from a sorted set and returns them.",
     syntax: "key [count:integer]",
-    events: { kind: "changes", class: "z", name: "zpopmax" },
+    events: { class: "z", name: "zpopmax" },
     apply: popHandler(true),
   },
   {
@@ -92,7 +96,7 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
       "Pops the lowest-scoring member of the first non-empty sorted set. Blocks while all are " +
       "empty.",
     syntax: "key [key ...] timeout:double",
-    events: { kind: "changes", class: "z", name: "zpopmin", keys: "all" },
+    events: { class: "z", name: "zpopmin", keys: "all" },
     crossShard: "popsFirst",
     apply: blockingPopHandler(false),
   },
@@ -104,7 +108,7 @@ export const popCommands: readonly DataCommand[] = defineCommands("sorted-set", 
       "Pops the highest-scoring member of the first non-empty sorted set. Blocks while all are " +
       "empty.",
     syntax: "key [key ...] timeout:double",
-    events: { kind: "changes", class: "z", name: "zpopmax", keys: "all" },
+    events: { class: "z", name: "zpopmax", keys: "all" },
     crossShard: "popsFirst",
     apply: blockingPopHandler(true),
   },
@@ -146,6 +150,7 @@ function popHandler(isMax: boolean): PopHandler {
     const hasPairs = hasCount && beginMembersReply(popped, true, reply);
     if (!hasCount) reply.array(popped * 2);
     popMembers(context, set, popped, isMax, hasPairs, reply);
+    context.events?.modified(1);
   };
 }
 

@@ -91,7 +91,7 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("sorted-set"
     since: "6.2.0",
     complexity: "O(log N + M log M), with N members in the set and M stored",
     costsByValue: true,
-    events: { kind: "stores", class: "z", name: "zrangestore" },
+    events: { class: "z", name: "zrangestore" },
     feed: "stores",
     replay: "unchanged",
     redisReplica: "send",

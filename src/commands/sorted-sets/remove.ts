@@ -35,7 +35,7 @@ export const removeCommands: readonly DataCommand[] = defineCommands("sorted-set
     syntax: "key member [member ...]",
     since: "1.2.0",
     complexity: "O(log N) per member, with N members in the set",
-    events: { kind: "changes", class: "z", name: "zrem" },
+    events: { class: "z", name: "zrem" },
     memory: [],
     isShort: true,
     apply: zrem,
@@ -47,7 +47,7 @@ export const removeCommands: readonly DataCommand[] = defineCommands("sorted-set
     summary: "Removes the members whose ranks are in a range.",
     syntax: "key start:integer stop:integer",
     since: "2.0.0",
-    events: { kind: "changes", class: "z", name: "zremrangebyrank" },
+    events: { class: "z", name: "zremrangebyrank" },
     apply: removeRange("rank"),
   },
   {
@@ -57,7 +57,7 @@ export const removeCommands: readonly DataCommand[] = defineCommands("sorted-set
     summary: "Removes the members whose scores are in a range.",
     syntax: "key min:double max:double",
     since: "1.2.0",
-    events: { kind: "changes", class: "z", name: "zremrangebyscore" },
+    events: { class: "z", name: "zremrangebyscore" },
     apply: removeRange("score"),
   },
   {
@@ -67,7 +67,7 @@ export const removeCommands: readonly DataCommand[] = defineCommands("sorted-set
     summary: "Removes the members in a lexicographic range. All scores must be equal.",
     syntax: "key min max",
     since: "2.8.9",
-    events: { kind: "changes", class: "z", name: "zremrangebylex" },
+    events: { class: "z", name: "zremrangebylex" },
     apply: removeRange("member"),
   },
 ]);
@@ -82,6 +82,7 @@ function zrem(context: CommandContext, args: Args, reply: ReplyWriter): void {
     set.remove();
     removed++;
   }
+  context.events?.modified(1);
   reply.integer(removed);
 }
 
@@ -102,6 +103,7 @@ function removeRange(kind: RangeKind): DataCommand["apply"] {
       removeExpiredMembers(context, set);
       set.removeRange(from, count);
     }
+    context.events?.modified(1);
     reply.integer(count);
   };
 }

@@ -45,7 +45,7 @@ export const sortCommands: readonly DataCommand[] = defineCommands("generic", [
     complexity: "O(N log N) for N elements",
     costsByValue: true,
     loadDerivedKeys: requestDerivedKeys,
-    events: { kind: "stores", class: "l", name: "sortstore", keys: "destination" },
+    events: { class: "l", name: "sortstore", keys: "destination" },
     feed: "stores",
     replay: "unchanged",
     redisReplica: "send",
@@ -230,6 +230,7 @@ function store(
     list.insert(copy, view, from, length);
     from += length;
   }
+  context.events?.stored(index);
   reply.integer(results.count);
 }
 

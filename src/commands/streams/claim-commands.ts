@@ -28,7 +28,7 @@ export const claimCommands: readonly DataCommand[] = defineCommands("stream", [
       "[LASTID lastid]",
     since: "5.0.0",
     complexity: "O(M log N) for M IDs and N entries",
-    events: "claims",
+    events: { class: "t", name: "xgroup-createconsumer" },
     feed: "alreadyRecorded",
     replay: "unchanged",
     redisReplica: "send",
@@ -48,7 +48,7 @@ export const claimCommands: readonly DataCommand[] = defineCommands("stream", [
     since: "6.2.0",
     complexity: "O(M log N) for M entries scanned and N entries in total",
     costsByValue: true,
-    events: "claims",
+    events: { class: "t", name: "xgroup-createconsumer" },
     feed: "alreadyRecorded",
     replay: "unchanged",
     redisReplica: "send",
@@ -134,6 +134,7 @@ function xclaim(context: CommandContext, args: Args, reply: ReplyWriter): void {
   markActive(args, context.nowMs);
   record(context, args, isNewConsumer, hasMoved);
   replyClaimed(options, reply);
+  if (isNewConsumer) context.events?.modified(1);
 }
 
 /** Parses the options after the IDs. Returns an error message if they are invalid. */
@@ -268,6 +269,7 @@ function xautoclaim(context: CommandContext, args: Args, reply: ReplyWriter): vo
     deleted.get(position, id);
     replyId(id, reply);
   }
+  if (isNewConsumer) context.events?.modified(1);
 }
 
 /** Claims pending entries from `start` on, and sets `start` to the next cursor (0-0 at the end). */

@@ -25,7 +25,7 @@ export const deleteCommands: readonly DataCommand[] = defineCommands("stream", [
     syntax: "key [condition=KEEPREF|DELREF|ACKED] IDS numids:integer id [id ...]",
     since: "8.2.0",
     complexity: "O(M G log N) for M IDs, G groups and N entries",
-    events: "deletesEntries",
+    events: { class: "t", name: "xdel" },
     feed: "alreadyRecorded",
     replay: "unchanged",
     redisReplica: "resync",
@@ -42,7 +42,7 @@ export const deleteCommands: readonly DataCommand[] = defineCommands("stream", [
     syntax: "key group [condition=KEEPREF|DELREF|ACKED] IDS numids:integer id [id ...]",
     since: "8.2.0",
     complexity: "O(M G log N) for M IDs, G groups and N entries",
-    events: "deletesEntries",
+    events: { class: "t", name: "xdel" },
     feed: "alreadyRecorded",
     replay: "unchanged",
     redisReplica: "resync",
@@ -142,6 +142,7 @@ function xackdel(context: CommandContext, args: Args, reply: ReplyWriter): void 
 function finish(context: CommandContext, args: Args): void {
   if (deletedIds.count > 0) stream.storeMetadata();
   context.recorder?.onEntriesDeleted(args, deletedIds, references.acknowledged());
+  if (deletedIds.count > 0) context.events?.modified(1);
 }
 
 /** Deletes the entry `id` according to `policy`, and returns its status code. */

@@ -45,7 +45,7 @@ export const entryCommands: readonly DataCommand[] = defineCommands("stream", [
       "field value [field value ...]",
     since: "5.0.0",
     complexity: "O(log N) for N entries, plus O(1) per trimmed entry",
-    events: "addsEntry",
+    events: { class: "t", name: "xadd" },
     feed: "addsEntry",
     replay: "trims",
     redisReplica: "send",
@@ -72,7 +72,7 @@ export const entryCommands: readonly DataCommand[] = defineCommands("stream", [
     syntax: "key id [id ...]",
     since: "5.0.0",
     complexity: "O(M log N) for M IDs and N entries",
-    events: "deletesEntries",
+    events: { class: "t", name: "xdel" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -93,7 +93,7 @@ export const entryCommands: readonly DataCommand[] = defineCommands("stream", [
     since: "5.0.0",
     complexity: "O(N log M) for N entries deleted out of M",
     costsByValue: true,
-    events: { kind: "changes", class: "t", name: "xtrim" },
+    events: { class: "t", name: "xtrim" },
     feed: "trims",
     replay: "trims",
     redisReplica: "send",
@@ -109,7 +109,7 @@ export const entryCommands: readonly DataCommand[] = defineCommands("stream", [
     summary: "Sets the last ID of a stream. It is intended for tools that copy streams.",
     syntax: "key last-id [ENTRIESADDED entries-added:integer] [MAXDELETEDID max-deleted-id]",
     since: "5.0.0",
-    events: { kind: "changes", class: "t", name: "xsetid" },
+    events: { class: "t", name: "xsetid" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -190,7 +190,8 @@ function xadd(context: CommandContext, args: Args, reply: ReplyWriter): void {
   } else if (stream.isBelowDelayed(id)) stream.append(id, args, index + 1);
   else delayed.release(id.ms, 1);
   if (idempotentId !== null) producers.add(idempotentId, id, context.nowMs);
-  if (options.hasStrategy) trim(context, args, stream, references, options);
+  const trimmed = options.hasStrategy ? trim(context, args, stream, references, options) : 0;
+  context.events?.modified(1, isDelayed ? "xdelay" : "xadd", trimmed > 0 ? "xtrim" : undefined);
   replyId(id, reply);
 }
 
@@ -285,6 +286,7 @@ function xdel(context: CommandContext, args: Args, reply: ReplyWriter): void {
     removed++;
   }
   if (removed > 0) stream.storeMetadata();
+  context.events?.modified(1);
   reply.integer(removed);
 }
 
@@ -293,6 +295,7 @@ function xtrim(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const ref = findKey(context, args, 1);
   if (!openStream(stream, context, args, 1, ref, reply)) return;
   reply.integer(trim(context, args, stream, references, options));
+  context.events?.modified(1);
 }
 
 function xsetid(context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -337,6 +340,7 @@ function xsetid(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!maxDeletedId.isZero) stream.maxDeletedId.copy(maxDeletedId);
   stream.value.touch();
   stream.storeMetadata();
+  context.events?.modified(1);
   reply.ok();
 }
 

@@ -28,7 +28,7 @@ export const groupCommands: readonly DataCommand[] = defineCommands("stream", [
     syntax: "key group id|$ [MKSTREAM] [ENTRIESREAD entries-read:integer]",
     since: "5.0.0",
     complexity: "O(log N)",
-    events: { kind: "changes", class: "t", name: "xgroup-create" },
+    events: { class: "t", name: "xgroup-create" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -45,7 +45,7 @@ export const groupCommands: readonly DataCommand[] = defineCommands("stream", [
     syntax: "key group id|$ [ENTRIESREAD entries-read:integer]",
     since: "5.0.0",
     complexity: "O(log N)",
-    events: { kind: "changes", class: "t", name: "xgroup-setid" },
+    events: { class: "t", name: "xgroup-setid" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -63,7 +63,7 @@ export const groupCommands: readonly DataCommand[] = defineCommands("stream", [
     since: "5.0.0",
     complexity: "O(N log N) for N pending entries of the group",
     costsByValue: true,
-    events: { kind: "changes", class: "t", name: "xgroup-destroy" },
+    events: { class: "t", name: "xgroup-destroy" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -81,7 +81,7 @@ export const groupCommands: readonly DataCommand[] = defineCommands("stream", [
     syntax: "key group consumer",
     since: "6.2.0",
     complexity: "O(log N)",
-    events: { kind: "changes", class: "t", name: "xgroup-createconsumer" },
+    events: { class: "t", name: "xgroup-createconsumer" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -99,7 +99,7 @@ export const groupCommands: readonly DataCommand[] = defineCommands("stream", [
     since: "5.0.0",
     complexity: "O(N log N) for N pending entries of the consumer",
     costsByValue: true,
-    events: { kind: "changes", class: "t", name: "xgroup-delconsumer" },
+    events: { class: "t", name: "xgroup-delconsumer" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -182,6 +182,7 @@ function create(context: CommandContext, args: Args, reply: ReplyWriter): void {
   group.lastId.copy(id);
   group.entriesRead.copy(entriesRead);
   group.create(args, GROUP);
+  context.events?.modified(KEY);
   reply.ok();
 }
 
@@ -198,6 +199,7 @@ function setId(context: CommandContext, args: Args, reply: ReplyWriter): void {
   group.lastId.copy(id);
   group.entriesRead.copy(entriesRead);
   group.store(args, GROUP);
+  context.events?.modified(KEY);
   reply.ok();
 }
 
@@ -206,6 +208,7 @@ function destroy(context: CommandContext, args: Args, reply: ReplyWriter): void 
   if (!open(context, args, reply)) return;
   const exists = group.find(args, GROUP);
   if (exists) group.remove(args, GROUP);
+  context.events?.modified(KEY);
   reply.integer(exists ? 1 : 0);
 }
 
@@ -213,6 +216,7 @@ function createConsumer(context: CommandContext, args: Args, reply: ReplyWriter)
   if (!openGroup(context, args, reply)) return;
   const exists = group.findConsumer(args, CONSUMER);
   if (!exists) group.createConsumer(args, CONSUMER, context.nowMs);
+  context.events?.modified(KEY);
   reply.integer(exists ? 0 : 1);
 }
 
@@ -231,5 +235,6 @@ function deleteConsumer(context: CommandContext, args: Args, reply: ReplyWriter)
     pending.remove(id);
   }
   group.removeConsumer(args, CONSUMER);
+  context.events?.modified(KEY);
   reply.integer(count);
 }

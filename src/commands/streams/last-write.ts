@@ -1,6 +1,5 @@
 // Records the effects of the last XADD or XTRIM that cannot be derived from the stream afterward.
-// Keyspace notifications and the change feed read this right after the command. No command reads
-// it.
+// The change feed reads this right after the command. No command reads it.
 import type { IdempotentId } from "./producers.ts";
 import { IdList, StreamId } from "./stream-id.ts";
 

@@ -5,6 +5,7 @@ import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { findKey, NO_KEYS, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
+import { eventRanks } from "../internal/event-ranks.ts";
 import type { Ref } from "../../storage/keyspace.ts";
 import { entrySupports, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { ClaimableEntries } from "./claimable.ts";
@@ -35,7 +36,7 @@ export const xreadgroupCommand: DataCommand = defineCommand("stream", {
   since: "5.0.0",
   complexity: "O(M log N) per stream, with N entries in the stream and M returned",
   costsByValue: true,
-  events: "readsGroup",
+  events: { class: "t", name: "xgroup-createconsumer", keys: "all" },
   feed: "alreadyRecorded",
   replay: "unchanged",
   redisReplica: "send",
@@ -73,6 +74,8 @@ const delivered = new IdList();
 /** The positions of the streams that are in the reply, and the number of IDs for each. */
 const served: number[] = [];
 const counts: number[] = [];
+/** The argument indexes of the streams in which the command has created its consumer. */
+const withNewConsumer: number[] = [];
 /** With CLAIM, the idle time and delivery count for each ID. Null for a history read. */
 const claimInfos: ({ readonly idleMs: number; readonly deliveries: Int64 } | null)[] = [];
 const NEW_ENTRY_INFO = { idleMs: 0, deliveries: new Int64() };
@@ -90,6 +93,7 @@ function xreadgroup(context: CommandContext, args: Args, reply: ReplyWriter): vo
   delivered.clear();
   served.length = 0;
   counts.length = 0;
+  withNewConsumer.length = 0;
   const { keysIndex, streamCount, deadIndex } = options;
   for (let position = 0; position < streamCount; position++) {
     const ref = readKey(context, args, keysIndex + position);
@@ -105,6 +109,10 @@ function xreadgroup(context: CommandContext, args: Args, reply: ReplyWriter): vo
   }
   if (served.length === 0) reply.nilArray();
   else replyDelivered(context, args, reply);
+  // These events follow those of all dead letters.
+  if (!context.events) return;
+  eventRanks.advance();
+  for (const index of withNewConsumer) context.events.modified(index);
 }
 
 /**
@@ -161,6 +169,7 @@ function deliverFromStream(context: CommandContext, args: Args, position: number
   const isPending = lastIdChanged && !options.noAcknowledge;
   const isActive = isPending || newFrom > before;
   const isNewConsumer = group.touchConsumer(args, groupIndex + 1, context.nowMs, isActive);
+  if (isNewConsumer) withNewConsumer.push(index);
   if (isHistory) {
     collectHistory();
     if (options.budget.isLimited) keepWithinBudget(before);

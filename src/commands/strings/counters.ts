@@ -39,7 +39,7 @@ export const counterCommands: readonly DataCommand[] = defineCommands("string", 
     summary: "Adds 1 to the integer stored at a key. A missing key counts as 0.",
     syntax: "key",
     since: "1.0.0",
-    events: { kind: "changes", class: "$", name: "incrby" },
+    events: { class: "$", name: "incrby" },
     feed: "increments",
     replay: "unchanged",
     redisReplica: "send",
@@ -56,7 +56,7 @@ export const counterCommands: readonly DataCommand[] = defineCommands("string", 
     summary: "Subtracts 1 from the integer stored at a key. A missing key counts as 0.",
     syntax: "key",
     since: "1.0.0",
-    events: { kind: "changes", class: "$", name: "incrby" },
+    events: { class: "$", name: "incrby" },
     feed: "increments",
     replay: "unchanged",
     redisReplica: "send",
@@ -73,7 +73,7 @@ export const counterCommands: readonly DataCommand[] = defineCommands("string", 
     summary: "Adds an amount to the integer stored at a key. A missing key counts as 0.",
     syntax: "key increment:integer",
     since: "1.0.0",
-    events: { kind: "changes", class: "$", name: "incrby" },
+    events: { class: "$", name: "incrby" },
     feed: "increments",
     replay: "unchanged",
     redisReplica: "send",
@@ -90,7 +90,7 @@ export const counterCommands: readonly DataCommand[] = defineCommands("string", 
     summary: "Subtracts an amount from the integer stored at a key. A missing key counts as 0.",
     syntax: "key decrement:integer",
     since: "1.0.0",
-    events: { kind: "changes", class: "$", name: "incrby" },
+    events: { class: "$", name: "incrby" },
     feed: "increments",
     replay: "unchanged",
     redisReplica: "send",
@@ -108,7 +108,7 @@ export const counterCommands: readonly DataCommand[] = defineCommands("string", 
       "Adds a floating-point amount to the number stored at a key. A missing key counts as 0.",
     syntax: "key increment:double",
     since: "2.6.0",
-    events: { kind: "changes", class: "$", name: "incrbyfloat" },
+    events: { class: "$", name: "incrbyfloat" },
     feed: "increments",
     replay: "unchanged",
     redisReplica: "send",
@@ -169,6 +169,7 @@ function addNumber(
     return;
   }
   storeDigits(context, args, ref, writeInteger(digits, sum));
+  context.events?.modified(1);
   reply.integer(sum);
 }
 
@@ -196,6 +197,7 @@ function addExact(
   }
   const text = sum.toString();
   storeDigits(context, args, ref, writeAscii(digits, text));
+  context.events?.modified(1);
   reply.integerText(text);
 }
 
@@ -230,5 +232,6 @@ function incrbyfloat(context: CommandContext, args: Args, reply: ReplyWriter): v
   }
   const text = formatLongDouble(sum);
   storeText(context, args, text, ref === 0 ? NO_EXPIRY : KEEP_EXPIRY);
+  context.events?.modified(1);
   reply.bulkText(text);
 }

@@ -3,7 +3,7 @@
 import { KEEP_EXPIRY, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { findKey, rejectWrongType, removeKey, storeText } from "../arguments.ts";
+import { findKey, rejectWrongType, deleteKey, storeText } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { SYNTAX_ERROR } from "../errors.ts";
@@ -33,7 +33,7 @@ export const increxCommand: DataCommand = defineCommand("string", {
     "[LBOUND lowerbound:string] [UBOUND upperbound:string] " +
     `[expiration=${EXPIRY_SYNTAX} | PERSIST] [ENX]`,
   since: "8.8.0",
-  events: "incrementsTimed",
+  events: { class: "$", name: eventOf },
   feed: "stores",
   replay: { kind: "expiryOption", optionsAt: 2 },
   redisReplica: "resync",
@@ -108,6 +108,11 @@ class IncrexOptions {
     const unitMs = keyword.startsWith("E") ? 1000 : 1;
     return positiveExpiry(args, index, unitMs, keyword.endsWith("AT") ? 0 : nowMs, reply, "increx");
   }
+}
+
+function eventOf(args: Args): string {
+  const options = new IncrexOptions();
+  return options.parse(args, 2) && options.isFloat ? "incrbyfloat" : "incrby";
 }
 
 function increx(context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -230,7 +235,12 @@ function store(
     storeText(context, args, text, ref === 0 ? NO_EXPIRY : KEEP_EXPIRY);
   } else if (options.persists || expireAtMs > keyspace.nowMs) {
     storeText(context, args, text, expireAtMs);
-  } else removeKey(context, args, 1);
+  } else {
+    deleteKey(context, args, 1);
+    return;
+  }
+  context.events?.modified(1);
+  if (options.indexOf("expiry") > 0) context.events?.emit(1, "g", "expire");
 }
 
 const MINUS = 0x2d;

@@ -4,7 +4,7 @@ import { equalBytes } from "../../base/bytes.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { RecordType, type Ref } from "../../storage/keyspace.ts";
-import { findKey, readKey, rejectWrongType, removeKey } from "../arguments.ts";
+import { findKey, readKey, rejectWrongType, deleteKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { wrongArity } from "../errors.ts";
@@ -37,7 +37,7 @@ export const stringDigestCommands: readonly DataCommand[] = defineCommands("stri
     since: "8.4.0",
     complexity: "O(1), or O(N) if a value of N bytes is compared",
     costsByValue: true,
-    events: { kind: "stores", class: "g", name: "del" },
+    events: { class: "g", name: "del" },
     feed: "removes",
     replay: "unchanged",
     redisReplica: "resync",
@@ -57,7 +57,7 @@ export const stringDigestCommands: readonly DataCommand[] = defineCommands("stri
     since: "9.0.0",
     complexity: "O(N) for N bytes in the value",
     requires: "queuesAndLocks",
-    events: { kind: "stores", class: "g", name: "del" },
+    events: { class: "g", name: "del" },
     feed: "removes",
     replay: "unchanged",
     redisReplica: "resync",
@@ -76,7 +76,7 @@ function digest(context: CommandContext, args: Args, reply: ReplyWriter): void {
 
 function delex(context: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count === 2) {
-    reply.integer(removeKey(context, args, 1) ? 1 : 0);
+    reply.integer(deleteKey(context, args, 1) ? 1 : 0);
     return;
   }
   if (args.count !== 4) {
@@ -99,7 +99,7 @@ function delex(context: CommandContext, args: Args, reply: ReplyWriter): void {
   }
   if (rejectInvalidDigest(args, 3, option, reply)) return;
   const isMet = matches(context, ref, args, 3, option);
-  if (isMet) removeKey(context, args, 1);
+  if (isMet) deleteKey(context, args, 1);
   reply.integer(isMet ? 1 : 0);
 }
 
@@ -107,7 +107,7 @@ function delifeq(context: CommandContext, args: Args, reply: ReplyWriter): void 
   const ref = findKey(context, args, 1);
   if (rejectWrongType(context, ref, reply)) return;
   const isMet = ref !== 0 && matches(context, ref, args, 2, OPTION_IFEQ);
-  if (isMet) removeKey(context, args, 1);
+  if (isMet) deleteKey(context, args, 1);
   reply.integer(isMet ? 1 : 0);
 }
 

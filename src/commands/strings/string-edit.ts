@@ -21,7 +21,7 @@ export const stringEditCommands: readonly DataCommand[] = defineCommands("string
     since: "2.0.0",
     complexity: "O(N) for N bytes in the result",
     costsByValue: true,
-    events: { kind: "changes", class: "$", name: "append" },
+    events: { class: "$", name: "append" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -40,7 +40,7 @@ export const stringEditCommands: readonly DataCommand[] = defineCommands("string
     since: "2.2.0",
     complexity: "O(N) for N bytes in the result",
     costsByValue: true,
-    events: { kind: "changes", class: "$", name: "setrange" },
+    events: { class: "$", name: "setrange" },
     feed: "sameCommand",
     replay: "unchanged",
     redisReplica: "send",
@@ -62,6 +62,7 @@ function append(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const grown = ref === 0 ? createString(context, args, added) : extend(context, args, ref, added);
   putArgument(context, args, 2, grown, oldLength);
   reply.integer(oldLength + added);
+  context.events?.modified(1);
 }
 
 function setrange(context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -88,6 +89,7 @@ function setrange(context: CommandContext, args: Args, reply: ReplyWriter): void
   const edited = editString(context, args, ref, end);
   putArgument(context, args, 3, edited, offset);
   reply.integer(context.keyspace.valueLengthOf(edited));
+  context.events?.modified(1);
 }
 
 /** Copies an argument into a record's value at offset `at`. */

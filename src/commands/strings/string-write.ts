@@ -7,7 +7,7 @@ import {
   findKey,
   readKey,
   rejectWrongType,
-  removeKey,
+  deleteKey,
   replyValue,
   setKeyExpiry,
   storeArgument,
@@ -47,7 +47,7 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
       "IFDEQ ifdeq-digest | IFDNE ifdne-digest] [GET] " +
       `[expiration=${EXPIRY_SYNTAX} | KEEPTTL]`,
     since: "1.0.0",
-    events: { kind: "sets", ttl: { optionsAt: 3 } },
+    events: { class: "$", name: "set" },
     feed: { kind: "setsString", valueAt: 2 },
     replay: { kind: "expiryOption", optionsAt: 3 },
     redisReplica: "send",
@@ -63,7 +63,7 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
     summary: "Stores a string at a key and returns the previous value.",
     syntax: "key value",
     since: "1.0.0",
-    events: { kind: "sets", ttl: false },
+    events: { class: "$", name: "set" },
     feed: { kind: "setsString", valueAt: 2 },
     replay: "unchanged",
     redisReplica: "send",
@@ -79,7 +79,7 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
     summary: "Deletes a key and returns the string that it contained.",
     syntax: "key",
     since: "6.2.0",
-    events: "removes",
+    events: { class: "g", name: "del", keys: "all" },
     feed: "removes",
     replay: "unchanged",
     redisReplica: "send",
@@ -95,7 +95,7 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
     summary: "Returns the string stored at a key, and can set or remove its TTL.",
     syntax: `key [expiration=${EXPIRY_SYNTAX} | PERSIST]`,
     since: "6.2.0",
-    events: "expiresOrPersists",
+    events: { class: "g", name: (args) => (args.is(2, "PERSIST") ? "persist" : "expire") },
     feed: "updatesTtl",
     replay: { kind: "expiryOption", optionsAt: 2 },
     redisReplica: "send",
@@ -111,7 +111,7 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
     summary: "Stores a string at a key unless the key already exists.",
     syntax: "key value",
     since: "1.0.0",
-    events: { kind: "sets", ttl: false },
+    events: { class: "$", name: "set" },
     feed: { kind: "setsString", valueAt: 2 },
     replay: "unchanged",
     redisReplica: "send",
@@ -128,7 +128,7 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
     summary: "Stores a string at a key with a TTL in seconds.",
     syntax: "key seconds:integer value",
     since: "2.0.0",
-    events: { kind: "sets", ttl: true },
+    events: { class: "$", name: "set" },
     feed: { kind: "setsString", valueAt: 3 },
     replay: { kind: "setsExpiring", unit: { ms: 1000, isRelative: true } },
     redisReplica: "send",
@@ -144,7 +144,7 @@ export const stringWriteCommands: readonly DataCommand[] = defineCommands("strin
     summary: "Stores a string at a key with a TTL in milliseconds.",
     syntax: "key milliseconds:integer value",
     since: "2.6.0",
-    events: { kind: "sets", ttl: true },
+    events: { class: "$", name: "set" },
     feed: { kind: "setsString", valueAt: 3 },
     replay: { kind: "setsExpiring", unit: { ms: 1, isRelative: true } },
     redisReplica: "send",
@@ -228,7 +228,7 @@ function getdel(context: CommandContext, args: Args, reply: ReplyWriter): void {
   const ref = readKey(context, args, 1);
   if (rejectWrongType(context, ref, reply)) return;
   replyValue(context, ref, reply);
-  if (ref !== 0) removeKey(context, args, 1);
+  if (ref !== 0) deleteKey(context, args, 1);
 }
 
 function getex(context: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -250,10 +250,11 @@ function getex(context: CommandContext, args: Args, reply: ReplyWriter): void {
   }
   replyValue(context, ref, reply);
   if ((options & OPTION_ABSOLUTE) !== 0 && expireAtMs <= context.keyspace.nowMs) {
-    removeKey(context, args, 1);
+    deleteKey(context, args, 1);
   } else if ((options & OPTION_TIMED) !== 0) {
     setKeyExpiry(context, args, expireAtMs);
   } else if ((options & OPTION_PERSIST) !== 0 && context.keyspace.expireAtOf(ref) !== NO_EXPIRY) {
     setKeyExpiry(context, args, NO_EXPIRY);
   }
+  context.events?.modified(1);
 }

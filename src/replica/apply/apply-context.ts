@@ -9,6 +9,7 @@ import type {
   StepFilter,
   WriteOrigin,
 } from "../../commands/command.ts";
+import type { CommandEvents } from "../../commands/events.ts";
 import { SystemChanges } from "../../commands/internal/system.ts";
 import { entrySupports, FIRST_SEMANTICS } from "../../base/features.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
@@ -33,6 +34,7 @@ export class ApplyContext implements CommandContext {
   semantics: number = FIRST_SEMANTICS;
   cluster: { readonly semantics: number } | null = null;
   observer: CommandObserver | null = null;
+  events: CommandEvents | null = null;
   recorder: ChangeRecorder | null = null;
   state: NonKeyspaceState | null = null;
   scripts: ScriptRecorder | null = null;

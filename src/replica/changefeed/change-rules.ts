@@ -1,11 +1,10 @@
 // Turns the `feed` field of a command's row into the rule that records its changes. The event names
-// come from the rules for keyspace notifications.
+// come from its `events` field.
 import { invariant } from "../../base/invariant.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { familyOf } from "../../commands/element-expiry/expiring-families.ts";
 import type { FeedSpec, NamedFeedSpec } from "../../commands/rules.ts";
 import type { Args } from "../../resp/args.ts";
-import { eventRules } from "../notifications/event-rules.ts";
 import { EVENT, type EventName } from "./change-format.ts";
 import {
   incrementsField,
@@ -115,11 +114,12 @@ function kindOf(command: DataCommand, spec: FeedSpec): ChangeRuleKind {
  * only reads, runs other commands, or changes no client data.
  */
 export function ruleOf(command: DataCommand): ChangeRule | null {
-  const { id, name, feed } = command;
+  const { name, feed, events } = command;
   if (feed === undefined) return null;
   const kind = kindOf(command, feed);
   // Redis has no event for some stream commands, or for `PFDEBUG`, which sets a string.
-  const named = eventRules.get(id)?.name ?? (command.group === "stream" ? name : "set");
+  const named =
+    typeof events === "object" ? events.name : command.group === "stream" ? name : "set";
   const isFixed = typeof named === "string";
   return {
     event: isFixed ? numberOf(named) : 0,

@@ -16,7 +16,6 @@ import { findElement, type ExpiringFamily } from "../../commands/element-expiry/
 import { KEEP_EXPIRY, NO_EXPIRY } from "../../storage/keyspace.ts";
 import type { ExpiringValue } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
-import { elements } from "../notifications/observed-key.ts";
 import { EVENT } from "./change-format.ts";
 import type { ChangeRuleKind } from "./rule-kinds.ts";
 import type { WriteChanges } from "./write-changes.ts";
@@ -117,7 +116,7 @@ export function setsElements(family: ExpiringFamily): ChangeRuleKind {
 
 /** The rule for `SMOVE`. */
 export const movesMember: ChangeRuleKind = {
-  before: ({ context }, args) => elements(context, args, 2),
+  before: (changes, args) => changes.countOf(args, 2),
   record(changes, args, event, before) {
     changes.begin(EVENT.srem, "SREM", args).argument(args, 3);
     changes.out.end();
@@ -128,7 +127,7 @@ export const movesMember: ChangeRuleKind = {
 
 /** The rule for the destination of `SMOVE`, which may have had the member with a different TTL. */
 export const receivesMember: ChangeRuleKind = {
-  before: ({ context }, args) => elements(context, args, 2),
+  before: (changes, args) => changes.countOf(args, 2),
   record(changes, args, _event, before) {
     const target = open(EXPIRING_SETS, changes, args, 2);
     const isNew = target.count > before;

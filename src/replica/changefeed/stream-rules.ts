@@ -10,7 +10,6 @@ import { type IdList, StreamId } from "../../commands/streams/stream-id.ts";
 import { StreamCursor } from "../../commands/streams/stream-cursor.ts";
 import { TrimOptions } from "../../commands/streams/trim.ts";
 import { Args } from "../../resp/args.ts";
-import { elements } from "../notifications/observed-key.ts";
 import { type ChangeWriter, EVENT } from "./change-format.ts";
 import type { ChangeRuleKind } from "./rule-kinds.ts";
 import { ELEMENTS_MAX, type WriteChanges } from "./write-changes.ts";
@@ -27,8 +26,7 @@ const NO_STREAM = -1;
  * stream.
  */
 export const addsEntry: ChangeRuleKind = {
-  before: (changes, args) =>
-    changes.peek(args) === 0 ? NO_STREAM : elements(changes.context, args, 1),
+  before: (changes, args) => (changes.peek(args) === 0 ? NO_STREAM : changes.countOf(args, 1)),
   record(changes, args, event, before) {
     const { isRepeated, idempotentId } = lastWrite;
     if (isRepeated) return;
@@ -70,13 +68,13 @@ function recordDelayed(changes: WriteChanges, args: Args, before: number): void 
   out.text(idText(delayedId));
   out.arguments(args, options.parse(args, true, noReply) + 1);
   out.end();
-  const length = elements(changes.context, args, 1);
+  const length = changes.countOf(args, 1);
   if (length < before) recordTrim(changes, args, length);
 }
 
 /** Records an `XADD` for each delayed entry that has become visible. */
 export const releasesEntries: ChangeRuleKind = {
-  before: ({ context }, args) => elements(context, args, 1),
+  before: (changes, args) => changes.countOf(args, 1),
   record(changes, args, event, before) {
     stream.open(changes.context, args, 1, changes.peek(args));
     const { length, value } = stream;
@@ -93,7 +91,7 @@ export const releasesEntries: ChangeRuleKind = {
 
 /** Records an exact `XTRIM` to the remaining length. */
 export const trims: ChangeRuleKind = {
-  record: (changes, args) => recordTrim(changes, args, elements(changes.context, args, 1)),
+  record: (changes, args) => recordTrim(changes, args, changes.countOf(args, 1)),
 };
 
 function recordTrim(changes: WriteChanges, args: Args, length: number): void {

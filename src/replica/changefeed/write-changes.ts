@@ -1,8 +1,11 @@
 // Collects what the storage engine reports about the keys of the running write, and provides the
 // helpers with which change feed rules record their changes.
 import { limits } from "../../base/limits/limits.ts";
+import { openValue } from "../../commands/arguments.ts";
 import type { CommandContext } from "../../commands/command.ts";
+import { StreamCursor } from "../../commands/streams/stream-cursor.ts";
 import { DATABASE_COUNT, type KeyListener, RecordType, type Ref } from "../../storage/keyspace.ts";
+import { expiringPoolOf } from "../../storage/values.ts";
 import type { Args } from "../../resp/args.ts";
 import { type ChangeWriter, EVENT, NO_KEY } from "./change-format.ts";
 import { findLive, writeWhole } from "./whole-value.ts";
@@ -16,6 +19,8 @@ const EXPIRY_CHANGES = new Map<number, readonly [number, string]>([
   [RecordType.set, [EVENT.sexpired, "SREM"]],
   [RecordType.zset, [EVENT.zexpired, "ZREM"]],
 ]);
+
+const stream = new StreamCursor();
 
 interface ChangedKey {
   readonly database: number;
@@ -99,6 +104,18 @@ export class WriteChanges implements KeyListener {
   peek(args: Args, index = 1): Ref {
     const { keyspace, database } = this.context;
     return keyspace.peek(database, args.view, args.offset(index), args.length(index));
+  }
+
+  /** Counts the elements of a hash, set, sorted set or stream. Returns 0 for other types. */
+  countOf(args: Args, index: number): number {
+    const { context } = this;
+    const ref = this.peek(args, index);
+    const type = ref === 0 ? RecordType.none : context.keyspace.typeOf(ref);
+    const pool = expiringPoolOf(context.keyspace, type);
+    if (pool) return openValue(pool, context, args, index, ref).count;
+    if (type !== RecordType.stream) return 0;
+    stream.open(context, args, index, ref);
+    return stream.length;
   }
 
   /** Whether the running write has written the live key in an argument. */

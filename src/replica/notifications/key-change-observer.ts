@@ -15,8 +15,7 @@ import { isTxnLock } from "../../storage/ownership.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { eventRules } from "./event-rules.ts";
-import { at } from "./rule-kinds.ts";
+import { WrittenKey, writtenKeys } from "./written-keys.ts";
 
 /**
  * Is notified of changes while an entry is being applied, so it must do no more than record them.
@@ -35,7 +34,6 @@ export interface ChangeListener {
 }
 
 const NO_WRITER: WriteOrigin = { session: 0, sequence: null };
-const firstKey = at(1);
 
 /** Detects changes by comparing the versions of a write's keys before and after it runs. */
 export class KeyChangeObserver implements CommandObserver {
@@ -52,8 +50,9 @@ export class KeyChangeObserver implements CommandObserver {
     if (id === CommandId.finalizeTxn && this.#listener.hasStaleReads === true)
       this.#reportAgain(context, args);
     const isStored = context.database < DATABASE_COUNT;
-    const find = events === "invalidatesKey" ? firstKey : eventRules.get(id)?.keys;
-    const keys = isStored && find !== undefined ? find(context, args) : [];
+    const keys = isStored ? [...writtenKeys(command, context, args).values()] : [];
+    if (isStored && events === "invalidatesKey")
+      keys.push(new WrittenKey(context, args, 1, context.database));
     const before = keys.map(({ version }) => version);
     if (this.next === null) command.apply(context, args, reply);
     else this.next.run(command, context, args, reply);

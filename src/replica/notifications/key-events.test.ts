@@ -13,7 +13,6 @@ import { dataCommands } from "../../commands/table.ts";
 import { CommandTester } from "../../commands/testing/command-tester.ts";
 import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { lettersOf, parseClasses } from "./event-classes.ts";
-import { eventRules } from "./event-rules.ts";
 import { KeyEvents } from "./key-events.ts";
 
 /** The writes that produce no event, as in Redis. */
@@ -44,9 +43,9 @@ function start(classes = "AKEn"): { tester: CommandTester; takeEvents: () => str
   return { tester, takeEvents };
 }
 
-test("every write command has a rule, except the silent ones", () => {
+test("every write command has an event, except the silent ones", () => {
   const silent = dataCommands.filter(
-    ({ id, flags }) => flags.includes("write") && !eventRules.has(id),
+    ({ events, flags }) => flags.includes("write") && typeof events !== "object",
   );
   expect(silent.map(({ name }) => name).toSorted()).toEqual(SILENT);
 });
@@ -60,6 +59,15 @@ test("the last occurrence of a destination option wins", () => {
   const events = tester.context.observer as KeyEvents;
   tester.run("copy", "g", "c", "db", 1, "db", 2);
   expect(events.take().map(({ database }) => database)).toEqual([2, 2]);
+});
+
+test("a value that looks like an expiration option causes no expire event", () => {
+  const { tester, takeEvents } = start();
+  tester.run("msetex", 2, "a", 1, "b", "EX", "EX", 100);
+  takeEvents();
+  tester.run("msetex", 2, "a", 1, "b", "EX", "KEEPTTL");
+  tester.run("set", "b", 2, "IFEQ", "EX", "KEEPTTL");
+  expect(takeEvents()).toBe("set=a set=b set=b");
 });
 
 test("JSON.DEL reports a key that it removes, and JSON.MSET only keys that it writes", () => {
@@ -216,7 +224,7 @@ const WORDS = [
 test("observing commands changes no reply and no data, whatever the arguments", () => {
   const [{ tester: watched, takeEvents }, plain] = [start("AKEnocS"), new CommandTester()];
   const random = new SimRandom(1);
-  const commands = dataCommands.filter(({ id }) => eventRules.has(id));
+  const commands = dataCommands.filter(({ events }) => typeof events === "object");
   let told = 0;
   for (let count = 0; count < 15_000; count++) {
     const command = commands[random.uint32() % commands.length]!;

@@ -1,5 +1,5 @@
-// Produces Redis-compatible keyspace notifications while commands are applied. The server delivers
-// them to subscribers. They never affect the data.
+// Collects the keyspace notifications of commands while they are applied. The server delivers them
+// to subscribers. They never affect the data.
 import type { CommandContext, CommandObserver, DataCommand } from "../../commands/command.ts";
 import { eventRanks } from "../../commands/internal/event-ranks.ts";
 import { readTxnHeader, type TxnId } from "../../commands/internal/txn-format.ts";
@@ -8,14 +8,11 @@ import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { Scheduler } from "../../platform/clock.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { bitOf, type EventClass, FIELD_CHANNELS } from "./event-classes.ts";
-import { eventRules } from "./event-rules.ts";
+import { bitOf, type EventClass } from "./event-classes.ts";
+import { NO_FIELDS } from "./expired-fields.ts";
 import { markersOf, MigrationOrder } from "./migration-order.ts";
-import { NO_FIELDS, ObservedFields } from "./observed-fields.ts";
-import type { ObservedKey } from "./observed-key.ts";
 import { PART_END, rankMarker, TxnOrder } from "./txn-order.ts";
-
-const REPLACEMENT_CLASSES: number = bitOf("o") | bitOf("c");
+import { WriteEvents } from "./write-events.ts";
 
 /** One keyspace notification. */
 export interface KeyEvent {
@@ -51,8 +48,6 @@ export class KeyEvents implements CommandObserver {
   /** The shard whose command is running. */
   #shard = 0;
   #events: KeyEvent[] = [];
-  /** The fields of the running command. Null if notifications with fields are disabled. */
-  #fields: ObservedFields | null = null;
 
   /**
    * @param onFirst Called when the buffer becomes non-empty. It must not take the events
@@ -78,29 +73,18 @@ export class KeyEvents implements CommandObserver {
   }
 
   run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
-    const rule = eventRules.get(command.id);
     // The scratch keyspace has no state, and belongs to the shard of the enclosing commit.
     if (context.state) this.#shard = context.keyspace.ownership.shard;
     const isDuePart = command === runPartCommand && lockOfPart(context.keyspace, args) !== null;
     const partCount = isDuePart ? rankedPartsOf(args) : 0;
     if (partCount > 0) {
       this.runPart(readTxnHeader(args, 8), partCount, () => command.apply(context, args, reply));
-      return;
-    }
-    if (rule === undefined || context.database >= DATABASE_COUNT) {
+    } else if (typeof command.events === "object" && context.database < DATABASE_COUNT) {
+      new WriteEvents(this, command, context, args).run(reply);
+    } else {
       command.apply(context, args, reply);
       for (const marker of markersOf(command, context, args)) this.#addApplied(marker);
-      return;
     }
-    const { keyspace } = context;
-    const keys = rule.keys(context, args);
-    const { writes } = keyspace;
-    const wantsFields = (this.classes & FIELD_CHANNELS) !== 0 && (this.classes & bitOf("h")) !== 0;
-    this.#fields = wantsFields ? new ObservedFields(keys, rule.fields) : null;
-    if (this.#fields === null) command.apply(context, args, reply);
-    else this.#fields.run(command, context, args, reply);
-    rule.emit(this, keys, keyspace.writes !== writes, args);
-    this.#fields = null;
   }
 
   /** Marks the events of `apply` as one part of a transaction. */
@@ -123,92 +107,21 @@ export class KeyEvents implements CommandObserver {
   onMiss(context: CommandContext, view: DataView, offset: number, length: number): void {
     if (context.database >= DATABASE_COUNT) return;
     const key = new Uint8Array(view.buffer, view.byteOffset + offset, length);
-    this.#add("m", "keymiss", context.database, key, NO_FIELDS, context.index === 0);
+    this.emit("m", "keymiss", context.database, key, NO_FIELDS, context.index === 0);
     eventRanks.advance();
   }
 
   /** Installing a snapshot produces no events, because the commands that led to it are unknown. */
   onReplaced(): void {}
 
-  /**
-   * Emits the event of a write, preceded by `new` if it created the key, and followed by `del` if
-   * it removed the last element.
-   */
-  emitWrite(key: ObservedKey, eventClass: EventClass, name: string): void {
-    const { isLive } = key;
-    this.emitIfSwept(key);
-    if (isLive) this.emitIfNew(key);
-    this.emit(key, eventClass, name);
-    if (!isLive) this.emitRemoval(key);
-  }
-
-  /**
-   * Emits an event if expired elements were removed, by active expiration or by a write that hit
-   * them.
-   */
-  emitIfSwept(key: ObservedKey): void {
-    if (key.takeSwept() || this.#fields?.hasSwept(key) === true) this.emitElementsExpired(key);
-  }
-
-  /** Emits the event for the expired fields or members of a key. */
-  emitElementsExpired(key: ObservedKey): void {
-    const { letter, database, name } = key;
-    for (const fields of this.#fields?.takeExpired(key) ?? [NO_FIELDS]) {
-      this.#add(letter, `${letter}expired`, database, name, fields, false);
-    }
-  }
-
-  /**
-   * Emits `overwritten` if the key was live and got a whole new value, and `type_changed` if its
-   * type changed too.
-   */
-  emitOverwrite(key: ObservedKey, was: ObservedKey["was"] = key.was): void {
-    if ((this.classes & REPLACEMENT_CLASSES) === 0) return;
-    const { type } = key;
-    key.type = key.typeNow;
-    if (was !== "live") return;
-    this.emit(key, "o", "overwritten");
-    if (key.type !== type) this.emit(key, "c", "type_changed");
-  }
-
-  /**
-   * Emits `new` if the key was not live, preceded by the expiration of its old value. It does so
-   * once.
-   */
-  emitIfNew(key: ObservedKey): void {
-    if (key.was === "live") return;
-    this.#emitIfExpired(key);
-    this.emit(key, "n", "new");
-    key.was = "live";
-  }
-
-  /** Emits the removal of a key that was live, or the expiration of one that had expired. */
-  emitRemoval(key: ObservedKey, eventClass: EventClass = "g", name = "del"): void {
-    if (key.was === "live") this.emit(key, eventClass, name);
-    else if (key.isGone) this.#emitIfExpired(key);
-    key.was = "missing";
-  }
-
-  /** Emits exactly the given event, if its class is enabled. */
-  emit({ args, index, database }: ObservedKey, eventClass: EventClass, name: string): void {
-    const fields = eventClass === "h" ? this.#fields?.touched : null;
-    this.#add(eventClass, name, database, args.bytesAt(index), fields ?? NO_FIELDS, false);
-  }
-
-  #emitIfExpired(key: ObservedKey): void {
-    if (key.was === "expired") this.emit(key, "x", "expired");
-    if (key.was !== "fieldsExpired") return;
-    this.emitElementsExpired(key);
-    this.emit(key, "g", "del");
-  }
-
-  #add(
+  /** Emits an event, if its class is enabled. */
+  emit(
     eventClass: EventClass,
     name: string,
     database: number,
     key: Uint8Array,
     fields: readonly Uint8Array[],
-    isLocal: boolean,
+    isLocal = false,
   ): void {
     if ((this.classes & bitOf(eventClass)) === 0) return;
     const event = { name, database, key: Uint8Array.from(key), fields, isLocal };

@@ -1,7 +1,6 @@
 // The rule that copies the sources of a command to a scratch keyspace, and runs the command there.
 import { latin1 } from "../../../base/bytes.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import type { StoredEvent } from "../../../commands/internal/value-transfer.ts";
 import type { GatherRule } from "../../../commands/rules.ts";
 import { numberAt } from "../../../resp/reply-parts.ts";
 import { RecordType } from "../../../storage/keyspace.ts";
@@ -21,7 +20,7 @@ interface Sources {
 export function gathers(run: CommandRun, rule: GatherRule): Uint8Array {
   const named = run.keyIndexes().map((index) => run.args.bytesAt(index));
   const target = run.isWrite ? named[0]! : null;
-  const overwrites = target !== null && (run.command.events as StoredEvent).kind === "stores";
+  const overwrites = target !== null && rule.merges !== true;
   const keys = [
     ...new Map(named.slice(overwrites ? 1 : 0).map((key) => [latin1(key), key])).values(),
   ];

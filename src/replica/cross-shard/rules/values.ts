@@ -75,9 +75,11 @@ export function storeResult(
   record: Uint8Array | null,
   bytesMax: number = resultBytesMax(),
 ): void {
+  const { crossShard, events } = run.command;
+  const kind = typeof crossShard === "object" && crossShard.merges === true ? "changes" : "stores";
   if (record === null) run.call("del", [key]);
   else if (record.length > bytesMax) run.abortAsTooLarge();
-  else storeValue(run, key, record, run.command.events as StoredEvent);
+  else storeValue(run, key, record, { ...(events as Omit<StoredEvent, "kind">), kind });
 }
 
 /** A result can be larger than what one shard sends, because it can combine several sources. */

@@ -1,63 +1,37 @@
-// Tracks the hash fields that a command's keyspace notifications list: those that it affects, and
-// those that are removed as expired. It is used only if notifications with fields are enabled.
+// Collects the hash fields that a write removes as expired, so that `hexpired` can list them. It is
+// used only if notifications with fields are enabled.
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { limits } from "../../base/limits/limits.ts";
-import type { CommandContext, DataCommand } from "../../commands/command.ts";
-import { type KeyListener, RecordType } from "../../storage/keyspace.ts";
-import type { Args } from "../../resp/args.ts";
-import type { ReplyWriter } from "../../resp/reply-writer.ts";
-import { openTimed, type ObservedKey } from "./observed-key.ts";
+import { type KeyListener, type Keyspace, RecordType } from "../../storage/keyspace.ts";
+import type { WrittenKey } from "./written-keys.ts";
 
 type FieldNames = readonly Uint8Array[];
-
-/**
- * Returns the argument indexes of the fields that a command affects if it succeeds. It is called
- * before the command runs.
- */
-export type FindFields = (key: ObservedKey) => readonly number[];
 
 export const NO_FIELDS: FieldNames = [];
 
 /** Inspects the keys of a command before it runs, and listens to the keyspace while it runs. */
-export class ObservedFields implements KeyListener {
-  /** Copies of the affected fields' names, in the order of the arguments. */
-  readonly touched: FieldNames;
-  readonly #keys: readonly ObservedKey[];
+export class ExpiredFields implements KeyListener {
+  readonly #keys: readonly WrittenKey[];
   /** The expired fields for which no event has been emitted yet. */
-  readonly #expired = new Map<ObservedKey, Uint8Array[]>();
+  readonly #expired = new Map<WrittenKey, Uint8Array[]>();
   /** The previous listener of the keyspace, to which all calls are passed on. */
-  #previousListener: KeyListener | null = null;
+  readonly #previousListener: KeyListener | null;
   /** The index of the key that last had a field expire. Commands process their keys in order. */
   #keyIndex = 0;
 
-  constructor(keys: readonly ObservedKey[], find: FindFields | undefined) {
+  constructor(keyspace: Keyspace, keys: readonly WrittenKey[]) {
     this.#keys = keys;
-    const [first] = keys;
-    this.touched =
-      unlessCorrupt(() => find?.(first!))?.map((index) =>
-        Uint8Array.from(first!.args.bytesAt(index)),
-      ) ?? [];
+    this.#previousListener = keyspace.listener;
     for (const key of keys) {
       // If all fields have expired, the hash is removed as a whole, and the keyspace reports no
       // fields.
       const isFullyExpired = key.was === "fieldsExpired" && key.type === RecordType.hash;
-      if (isFullyExpired) this.#expired.set(key, storedFields(key));
-    }
-  }
-
-  run(command: DataCommand, context: CommandContext, args: Args, reply: ReplyWriter): void {
-    const { keyspace } = context;
-    this.#previousListener = keyspace.listener;
-    keyspace.listener = this;
-    try {
-      command.apply(context, args, reply);
-    } finally {
-      keyspace.listener = this.#previousListener;
+      if (isFullyExpired) this.#expired.set(key, storedFields(keyspace, key));
     }
   }
 
   /** Whether expired fields were removed from a hash that also has live ones. */
-  hasSwept(key: ObservedKey): boolean {
+  hasSwept(key: WrittenKey): boolean {
     return key.was === "live" && this.#expired.has(key);
   }
 
@@ -65,7 +39,7 @@ export class ObservedFields implements KeyListener {
    * Removes and returns a key's expired fields, in groups of limited size for one event each. There
    * is always at least one group.
    */
-  takeExpired(key: ObservedKey): FieldNames[] {
+  take(key: WrittenKey): FieldNames[] {
     const parts: Uint8Array[][] = [[]];
     let bytes = 0;
     for (const field of this.#expired.get(key) ?? NO_FIELDS) {
@@ -105,7 +79,7 @@ export class ObservedFields implements KeyListener {
     this.#previousListener?.expired(database, key);
   }
 
-  #find(name: Uint8Array): ObservedKey | undefined {
+  #find(name: Uint8Array): WrittenKey | undefined {
     for (; this.#keyIndex < this.#keys.length; this.#keyIndex++) {
       const key = this.#keys[this.#keyIndex]!;
       if (Buffer.compare(key.name, name) === 0) return key;
@@ -115,12 +89,12 @@ export class ObservedFields implements KeyListener {
 }
 
 /** Returns all fields of a hash, including the expired ones. */
-function storedFields({ context: { keyspace }, database, args, index }: ObservedKey): Uint8Array[] {
+function storedFields(keyspace: Keyspace, key: WrittenKey): Uint8Array[] {
   const { nowMs } = keyspace;
   // Nothing has expired at time 0.
   keyspace.nowMs = 0;
   const fields: Uint8Array[] = [];
-  const hash = openTimed(keyspace, database, args, index)!;
+  const hash = key.open()!;
   // The removal of the hash does not need its pages, so a corrupt one only shortens the event.
   unlessCorrupt(() => {
     for (let more = hash.first(); more; more = hash.next()) fields.push(Uint8Array.from(hash.name));
