@@ -266,6 +266,22 @@ test("the retry of a flush drops the indexes that its first attempt could not", 
   expect(replies).toEqual([expect.stringMatching(/^TRYAGAIN/), "1"]);
 });
 
+test("a delayed attempt of a flush keeps an index that was created after its retry", async () => {
+  const { site, send } = await start(3, 3);
+  const flush = "KV.ONCE t1 FLUSHALL";
+  const change: SystemData["compareAndSet"] = Reflect.get(SystemData.prototype, "compareAndSet");
+  const other = site.clientAt(site.fleet.serving[0]!);
+  vi.spyOn(SystemData.prototype, "compareAndSet").mockImplementationOnce(async function (
+    this: SystemData,
+    ...args
+  ) {
+    await other.call(...flush.split(" "));
+    await other.call("FT.CREATE", "later", "SCHEMA", "a", "TAG");
+    return change.apply(this, args);
+  });
+  expect(await send(flush, "FT._LIST")).toEqual(["OK", ["later"]]);
+});
+
 describe("outside of tests, a bug in search stops no node", () => {
   const fail = (): never => {
     throw new TypeError("a bug");

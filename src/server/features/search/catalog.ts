@@ -88,15 +88,11 @@ export class IndexCatalog implements FeaturePart, SearchService {
   submitterOf(session: Session, flush: CommandEntry | OpenTransaction): Submitter | null {
     if (this.all.length === 0) return null;
     const known = new Set(this.all.map(({ id }) => id));
+    // A delayed attempt must not mark an index that was created after another one has finished.
+    const earlier = (): NamedIndex[] => this.all.filter(({ id }) => known.has(id));
     return flushSubmitter(session, flush, {
       tokens: (this.#tokens ??= new TokenLookups(this.#server)),
-      mark: (token) =>
-        this.change(() => ({
-          put: this.all.map((index) => {
-            const others = index.flushTokens?.filter((each) => each !== token) ?? [];
-            return { ...index, flushTokens: [...others, token].slice(-FLUSH_TOKENS_MAX) };
-          }),
-        })),
+      mark: (token) => this.change(() => ({ put: earlier().map((one) => withToken(one, token)) })),
       run: async (token) => {
         const isFlushed = ({ id, flushTokens }: NamedIndex): boolean =>
           token === null ? known.has(id) : flushTokens?.includes(token) === true;
@@ -125,4 +121,9 @@ export class IndexCatalog implements FeaturePart, SearchService {
   #updateLocal(): void {
     this.local?.setDefinitions(this.all.map(({ definition }) => definition));
   }
+}
+
+function withToken(index: NamedIndex, token: string): NamedIndex {
+  const others = index.flushTokens?.filter((each) => each !== token) ?? [];
+  return { ...index, flushTokens: [...others, token].slice(-FLUSH_TOKENS_MAX) };
 }

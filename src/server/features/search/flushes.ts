@@ -24,7 +24,7 @@ const NOT_MARKED = "TRYAGAIN the search indexes cannot be changed now; nothing w
 /** What a flush needs from the catalog. */
 interface FlushDrop {
   readonly tokens: TokenLookups;
-  /** Records in the current indexes that the flush with this token began after their creation. */
+  /** Stores the token in the indexes that existed before this attempt of the flush. */
   mark(token: string): Promise<void>;
   /** Drops the indexes that existed before the flush, or before its first attempt with a token. */
   run(token: string | null): Promise<void>;
