@@ -1,5 +1,5 @@
 // Tests that an acknowledged change of users, scripts or functions holds on every node that serves.
-import { beforeAll, describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test, vi } from "vitest";
 import { limits } from "../../src/base/limits/limits.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { sha1Hex } from "../../src/lua/sha1.ts";
@@ -179,8 +179,11 @@ test("a node that knows of a change of users and cannot apply it reveals no data
   const key = Array.from({ length: 100 }, (_, at) => `k${at}`).find((name) =>
     isKeyInRanges(slots, name),
   )!;
-  const [reader, subscriber] = [site.clientAt(victim), site.clientAt(victim)];
-  for (const client of [reader, subscriber]) await site.run(client.call("AUTH", "ann", "pw"));
+  const clients = [site.clientAt(victim), site.clientAt(victim), site.clientAt(victim)] as const;
+  const [reader, subscriber, tracker] = clients;
+  for (const client of clients) await site.run(client.call("AUTH", "ann", "pw"));
+  await site.run(tracker.call("HELLO", "3"));
+  expect(plain(await site.run(tracker.call("CLIENT", "TRACKING", "ON", "BCAST")))).toBe("OK");
   await site.run(reader.call("KV.CONSISTENCY", "stale"));
   await site.run(subscriber.call("SUBSCRIBE", "news"));
   const sessions = (): Session[] => [...victim.server!.resp.sessions.values()];
@@ -197,9 +200,29 @@ test("a node that knows of a change of users and cannot apply it reveals no data
     const replies = await site.run(reader.callAll(lines.map((line) => line.split(" "))));
     expect(plain(replies.at(-1)!)).toMatch(/^CLUSTERDOWN/);
   }
-  expect(hasSubscriber()).toBe(false);
+  expect([hasSubscriber(), tracker.open]).toEqual([false, false]);
   expect(await site.sendTo(victim, "CLUSTER", "INFO")).toMatch(/cluster_state/);
   site.world.fabric.healAll();
   await site.advance(3_000);
   expect(await site.sendTo(victim, "GET", key)).toBe("secret");
+});
+
+test("a lagging node that keeps applying changes of users keeps its subscribers", async () => {
+  const site = await MonitoredFixture.of(3);
+  await site.advance(10_000);
+  const [, victim] = followersOf(site) as [Machine, Machine];
+  const subscriber = site.clientAt(victim);
+  await site.run(subscriber.call("SUBSCRIBE", "news"));
+  const { accessLease } = victim.server!.cluster.node.peers;
+  // The node has always heard of the next change before it has applied one.
+  const isBehind = vi.spyOn(accessLease, "isBehind").mockReturnValue(true);
+  const isCurrent = vi.spyOn(accessLease, "isCurrent").mockReturnValue(false);
+  for (let user = 0; user < 10; user++) {
+    await site.sendTo(site.leader, "ACL", "SETUSER", `user${user}`);
+    await site.advance(limits.leaderlessMsMax / 4);
+  }
+  expect(subscriber.open).toBe(true);
+  await site.advance(2 * limits.leaderlessMsMax);
+  expect(subscriber.open).toBe(false);
+  for (const spy of [isBehind, isCurrent]) spy.mockRestore();
 });

@@ -75,8 +75,9 @@ export class AccessGate {
   #timer: Timer | null = null;
   /** How long commands have waited since this node was last current. */
   #closedMs = 0;
-  /** How long this node has known of a change of users without applying it. */
+  /** How long this node has known of a change of users without applying any. */
   #behindMs = 0;
+  #appliedUsersVersion = "";
 
   constructor(dependencies: GateDependencies, node: GatedNode) {
     this.#dependencies = dependencies;
@@ -179,7 +180,7 @@ export class AccessGate {
     this.#closedMs += STEP_MS;
     // A peer that has announced long work grants the lease when it has finished.
     for (const held of this.#held.values()) held.waitedMs += isPeerBusy ? 0 : STEP_MS;
-    if (this.#countsBehind) {
+    if (this.#countsBehind && !isPeerBusy) {
       this.#behindMs += STEP_MS;
       if (this.#behindMs >= limits.leaderlessMsMax) this.#dependencies.closeReceivers();
     }
@@ -197,8 +198,10 @@ export class AccessGate {
   #release(): void {
     const { system } = this.#node;
     if (!this.#isOutdated(true)) this.#closedMs = 0;
-    if (!this.lacksUserChange) this.#behindMs = 0;
-    else if (this.#countsBehind) this.#startWaiting();
+    const version = this.#dependencies.systemData.get(versionNameOf("users"));
+    if (!this.lacksUserChange || version !== this.#appliedUsersVersion) this.#behindMs = 0;
+    this.#appliedUsersVersion = version;
+    if (this.#countsBehind) this.#startWaiting();
     if (!this.#isOutdated(false) || this.#hasGivenUp) {
       for (const resolve of this.#logins.splice(0)) resolve();
     }

@@ -119,8 +119,9 @@ export class RespServer {
     const isRemoved = (): boolean => this.removalError !== null;
     const closeReceivers = (): void => {
       for (const session of [...this.sessions.values()]) {
-        const { receivesPushes, user } = session.state;
-        if (receivesPushes && user !== this.users.owner) session.destroy();
+        // An observer belongs to client-side caching, whose invalidations name keys.
+        const { receivesPushes, observer, user } = session.state;
+        if ((receivesPushes || observer !== null) && user !== this.users.owner) session.destroy();
       }
     };
     this.access =
