@@ -44,7 +44,7 @@ const TABLES: readonly (readonly [name: string, table: object, pins: string])[] 
     TxnStatus,
     `
     done=1 finished=2 wrongShard=3 locked=4 tooLarge=5 undeclared=6 changed=8 needsAllSlots=7
-    outcomeUnknown=9`,
+    outcomeUnknown=9 pipeline=10`,
   ],
   ["RdbKvorumType", RdbKvorumType, "timedSet=200 timedSortedSet=201"],
   ["ClaimQueue", ClaimQueue, "released=0 delivered=1"],

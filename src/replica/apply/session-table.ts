@@ -138,8 +138,8 @@ export class SessionTable {
     if (sequence < record.acknowledged) return FORGOTTEN;
     const reply = record.replies.get(sequence);
     if (reply === undefined) return NEW;
-    const isLost = reply.bytes.length === 0 && this.keepsPipelineReplies;
-    return isLost ? FORGOTTEN : { kind: "duplicate", reply: reply.bytes };
+    // An empty reply was too long to store. It may come from a shard with newer semantics.
+    return reply.bytes.length === 0 ? FORGOTTEN : { kind: "duplicate", reply: reply.bytes };
   }
 
   /** Whether a later operation of the session has run, and its reply is still stored. */
