@@ -98,7 +98,7 @@ export function requireFrame(
   if (last === undefined || lastSequence >= Math.max(sequence, markedFrame)) return;
   const what =
     lastSequence < markedFrame
-      ? `its newest file is missing or has been erased; that file began with frame ${markedFrame}`
+      ? `its newest file is missing or has been erased, as frame-${markedFrame}.reached shows`
       : `it is truncated; it had reached frame ${sequence} when the node shut down`;
   throw corrupt(what, last.path, last.end, lastSequence + 1);
 }
