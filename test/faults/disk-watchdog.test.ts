@@ -1,6 +1,6 @@
 // Runs the watchdog thread alone, with a disk call that never returns and mocks of the other nodes.
 import { once } from "node:events";
-import { createServer, type Socket } from "node:net";
+import { type AddressInfo, createServer, type Socket } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { Lab } from "../support/lab.ts";
@@ -22,7 +22,10 @@ test("a check that waited for a peer's disk does not make a node exit sooner", a
   await Promise.all(peers.map((peer) => once(peer.listen(0, "127.0.0.1"), "listening")));
   onTestFinished(() => peers.forEach((peer) => peer.close()));
   const data = { stallMs: 1_000, diskStallExitMs: 1_000, checksMin: CHECKS_MIN, replyMs: 1e9 };
-  const addresses = peers.map((peer) => ({ ...(peer.address() as object), host: "127.0.0.1" }));
+  const addresses = peers.map((peer) => ({
+    host: "127.0.0.1",
+    port: (peer.address() as AddressInfo).port,
+  }));
   const program = lab.start(process.execPath, [
     "--eval",
     `const counter = new Int32Array(new SharedArrayBuffer(4)).fill(1);

@@ -7,7 +7,7 @@ import { closingLine } from "./tally.ts";
 const HELP = `npm run test:nightly -- MINUTES [PART ...]
 
 Runs the given parts of the release tier, or all of them, in turn and each time with a new seed.
-It starts at a random part, and starts no step after MINUTES. A step that has started runs to its end.`;
+It starts at a random part, and starts no step after MINUTES. A running step is not stopped.`;
 
 /** Runs the command and returns its exit code. */
 export async function nightlyRun([minutes, ...names]: readonly string[]): Promise<number> {
