@@ -89,7 +89,7 @@ export class RetainedSegments {
     invariant(segment?.isObsolete === true, "only a segment without live records is released");
     failpoints.reached?.("wal.retained.released");
     // Wait for a rename of the file that may still be in progress.
-    void this.#pool.fileQueue.idle().then(() => this.#pool.recycle(segment.path));
+    void this.#pool.idle().then(() => this.#pool.recycle(segment.path));
   }
 
   #rename(segment: Segment): void {

@@ -17,6 +17,11 @@ const SPARE_FILES = 2;
  * snapshots. A file that is created instead has to be written twice, first with zeros.
  */
 const RECYCLED_FILES_MAX = 5;
+/**
+ * The number of renames and removals that enter the file queue at once. A snapshot can cause
+ * hundreds. The rest enter one at a time, so that a spare for a waiting write can pass them.
+ */
+const CLEANUP_BURST_MAX = 16;
 /** The size of one write of zeros. It is small because the WAL's writes queue behind it. */
 const PREALLOCATE_CHUNK_BYTES = 256 * 1024;
 /** The bytes zeroed in a recycled file: the segment header and the start of the first frame. */
@@ -95,6 +100,10 @@ export class SegmentPool {
   /** The paths of used files that wait to be recycled. */
   readonly #returned: string[] = [];
   readonly #zeros: Buffer;
+  readonly #cleanupQueue = new FileOperationQueue();
+  /** The unfinished renames and removals that were started at once, and those that were not. */
+  #burstCleanups = 0;
+  #queuedCleanups = 0;
   #nextId = 1;
   /** The bytes that are waiting for a spare, or 0. */
   #wantedBytes = 0;
@@ -193,18 +202,32 @@ export class SegmentPool {
   async recycle(path: string): Promise<void> {
     if (this.#closed) return;
     if (this.#ready.length + this.#returned.length >= RECYCLED_FILES_MAX) {
-      await this.#remove(path);
+      await this.#cleanUp(() => this.#remove(path));
       return;
     }
     this.#returned.push(path);
     this.replenish();
   }
 
-  /** Queues a background file operation. If it fails, the WAL stops. */
+  /** Queues an operation on a used file. If it fails, the WAL stops. */
   run(what: string, path: string, work: () => Promise<void>): void {
-    this.fileQueue.run(work).catch((error: unknown) => {
+    this.#cleanUp(() => this.fileQueue.run(work)).catch((error: unknown) => {
       if (!this.#closed) this.#events.onPoolFailed(what, path, error);
     });
+  }
+
+  /** Resolves when the operations that were passed to {@link run} so far have ended. */
+  idle(): Promise<void> {
+    return (this.#queuedCleanups > 0 ? this.#cleanupQueue : this.fileQueue).idle();
+  }
+
+  #cleanUp(work: () => Promise<void>): Promise<void> {
+    if (this.#queuedCleanups === 0 && this.#burstCleanups < CLEANUP_BURST_MAX) {
+      this.#burstCleanups++;
+      return work().finally(() => this.#burstCleanups--);
+    }
+    this.#queuedCleanups++;
+    return this.#cleanupQueue.run(work).finally(() => this.#queuedCleanups--);
   }
 
   /** Stops preparing files, and closes the spares. */
@@ -213,6 +236,7 @@ export class SegmentPool {
     this.#retry?.cancel();
     this.#wake?.();
     await this.#preparing;
+    if (this.#queuedCleanups > 0) await this.#cleanupQueue.idle();
     await this.fileQueue.idle();
     for (const spare of this.#ready.splice(0)) await spare.file.close();
   }
@@ -308,9 +332,15 @@ export class SegmentPool {
     return named;
   }
 
+  /** If the space is short, this waits for as many of the queued removals as it needs. */
   async #checkFreeSpace(): Promise<number> {
-    this.freeBytes = await this.fileQueue.run(() => this.#disk.freeBytes(this.#directory));
-    return this.freeBytes;
+    for (;;) {
+      const mayGrow = this.#queuedCleanups > 0 && !this.#closed;
+      const bytes = await this.fileQueue.run(() => this.#disk.freeBytes(this.#directory));
+      if (mayGrow && bytes < this.#segmentBytes + this.keptBytes) continue;
+      this.freeBytes = bytes;
+      return bytes;
+    }
   }
 
   /**

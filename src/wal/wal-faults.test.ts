@@ -275,6 +275,42 @@ describe("reclaiming WAL segments", () => {
     expect(machine.host.storage.usedBytes).toBeLessThan(6 * 32 * 1024);
   });
 
+  test.each([
+    { what: "removed", retainedBytes: 0 },
+    { what: "renamed", retainedBytes: 100 * MIB },
+  ])("keeps writing while hundreds of files are $what", async ({ retainedBytes }) => {
+    const machine = new WalHarness(1, { segmentBytes: 16 * 1024, segmentsKept: 1_000 });
+    const open = await machine.open();
+    const { wal } = open;
+    const last = await appendUntil(machine, open, () => wal.segmentCount > 300, 1, 40_000);
+    wal.history.setRetention({ bytesMax: retainedBytes, reservedBytes: 0 });
+    wal.history.setNeeded(1, 0);
+    machine.host.storage.latencyMs = { min: 10, max: 10 };
+    const startMs = machine.world.nowMs;
+    wal.setFloor(1, last);
+    // These entries need more files than can be ready.
+    await appendUntil(machine, open, () => wal.lastIndex(1) >= last + 3, 1, 40_000);
+    expect(machine.world.nowMs - startMs).toBeLessThan(1_500);
+
+    await machine.world.advance(10_000);
+    const names = machine.files();
+    expect(names.filter((name) => name.includes("/wal-")).length).toBeLessThan(20);
+    expect(names.length > 300).toBe(retainedBytes > 0);
+  });
+
+  test("uses the space of pending removals instead of reporting a full disk", async () => {
+    const machine = new WalHarness(1, { segmentBytes: 16 * 1024, segmentsKept: 1_000 });
+    const open = await machine.open();
+    const last = await appendUntil(machine, open, () => open.wal.segmentCount > 100, 1, 40_000);
+    await machine.world.advance(100);
+    const { storage } = machine.host;
+    storage.limitBytes = storage.usedBytes;
+    open.wal.keptBytes = 40 * 16 * 1024;
+    open.wal.setFloor(1, last);
+    await appendUntil(machine, open, () => open.wal.lastIndex(1) >= last + 3, 1, 40_000);
+    expect(open.events.full).not.toContain(true);
+  });
+
   test("copies the hard states and the few live entries of idle shards", async () => {
     const machine = new WalHarness(1, { segmentsKept: 2 });
     const open = await machine.open();
