@@ -272,13 +272,18 @@ class EntryCollector {
       // Index and term identify an entry, no matter how often it was written or replaced.
       if (record.term !== termAt(this.#spans, this.next)) continue;
       if (record.kind === RecordKind.entry) this.#add(record, record.data);
-      else if (record.kind === RecordKind.piece) {
-        const whole = this.#partials.complete(record);
-        this.hasPartialEntry = whole === null;
-        if (whole !== null) this.#add(record, whole);
-      }
+      else if (record.kind === RecordKind.piece) this.#addPiece(record);
     }
   };
+
+  #addPiece(record: RecordReader): void {
+    // The remaining pieces can span many files, so do not read them for an entry that will not fit.
+    this.isEnough = this.entries.length > 0 && record.totalBytes > this.missingBytes;
+    if (this.isEnough) return;
+    const whole = this.#partials.complete(record);
+    this.hasPartialEntry = whole === null;
+    if (whole !== null) this.#add(record, whole);
+  }
 
   #add({ term, index, type }: RecordReader, data: Uint8Array): void {
     this.#bytes += data.length;

@@ -438,3 +438,23 @@ describe("reclaiming WAL segments", () => {
     });
   });
 });
+
+describe("reading old entries", () => {
+  test("stops at the first piece of a long entry that does not fit", async () => {
+    const machine = new WalHarness(1, { segmentBytes: 16 * 1024, segmentsKept: 1_000 });
+    const open = await machine.open();
+    const long = patternBytes(MIB, 2);
+    open.wal.appendEntry(1, 1, 1, 0, patternBytes(100, 1));
+    open.wal.appendEntry(1, 1, 2, 0, long);
+    await machine.persist(open);
+    const read = async (from: number): Promise<Uint8Array[]> => {
+      const found = await machine.world.settle(open.wal.history.read(1, from, 4_096));
+      return found!.entries.map(({ data }) => data);
+    };
+    // The first read also indexes the files.
+    expect(long.equals((await read(2))[0]!)).toBe(true);
+    const before = machine.host.storage.readBytes;
+    expect(await read(1)).toHaveLength(1);
+    expect(machine.host.storage.readBytes - before).toBeLessThan(40_000);
+  });
+});
