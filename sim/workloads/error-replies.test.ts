@@ -1,5 +1,6 @@
 // Tests how the clients of workloads classify error replies.
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
+import { changeLimits } from "../../src/base/limits/limits.ts";
 import type { ReplyValue } from "../../src/resp/reply-reader.ts";
 import { outcomeOf } from "./client.ts";
 import { unexpectedErrorsIn } from "./error-replies.ts";
@@ -41,4 +42,16 @@ test.each([
   const exec: ReplyValue = { kind: "array", items: [{ kind: "simple", text: "OK" }, error(text)] };
   expect(unexpectedErrorsIn(error(text), [/^ERR no such key$/])).toEqual([text]);
   expect(unexpectedErrorsIn(exec, [/^ERR no such key$/])).toEqual([text]);
+});
+
+test.each([
+  [{}, 1],
+  [{ pendingReplyBytesMax: 65_536 }, 1],
+  [{ replyChunkBytes: 1_024 }, 1],
+  [{ pendingReplyBytesMax: 65_536, replyChunkBytes: 1_024 }, 0],
+])("with the limits %j, a full reply queue causes %i findings", (lowered, count) => {
+  changeLimits(lowered);
+  onTestFinished(() => changeLimits({}));
+  const reply = error("ERR too many large replies are queued on the leader for this node");
+  expect(unexpectedErrorsIn(reply, [])).toHaveLength(count);
 });

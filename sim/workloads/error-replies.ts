@@ -42,6 +42,10 @@ export function unexpectedErrorsIn(
   if (text === APPLIED_ERROR) return hasToken ? [] : [text];
   const cause = text.startsWith(ABORTED_BECAUSE_OF) ? text.slice(ABORTED_BECAUSE_OF.length) : text;
   if (AVAILABILITY_CODES.has(errorCodeOf(cause))) return [];
+  // With a lowered chunk size, an ordinary reply counts as large.
+  const hasSmallChunks =
+    limits.replyChunkBytes <= limitDefinitions.replyChunkBytes.simulatedRange![1];
+  if (hasSmallChunks && isReplyQueueFull(cause)) return [];
   return expected.some((pattern) => pattern.test(cause)) ? [] : [text];
 }
 

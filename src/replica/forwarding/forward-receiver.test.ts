@@ -278,6 +278,17 @@ describe("a long reply", () => {
     expect(nodes.sent.slice(1)).toEqual(["7:1 part 0/8 abcd", "7:1 part 4/8 efgh"]);
   });
 
+  test("is not rejected if it turns out to be short", () => {
+    const nodes = new LongReadFixture();
+    changeLimits({ replyChunkBytes: 4, pendingReplyBytesMax: 5 });
+    for (const request of [1, 2]) nodes.forward(7, request, { isWrite: false, session: request });
+    nodes.answer(0, "abcdefgh");
+    nodes.answer(1, "1234");
+    nodes.capacity = 9;
+    nodes.receiver.tick(isUp, 0);
+    expect(nodes.sent).toContain("7:2 part 0/4 1234");
+  });
+
   test("causes a keepalive if it takes long, even if ticks are rare", () => {
     const nodes = new LongReadFixture();
     nodes.forward(7, 1, { isWrite: false, session: 5 });

@@ -263,7 +263,9 @@ export class ForwardReceiver {
     failpoints.reached?.("forward.repliedLong");
     const waiting = this.#waitingOf(session.from);
     const length = lengthOf(chunks);
-    if (isRead && waiting.bytes > 0 && waiting.bytes + length > limits.pendingReplyBytesMax) {
+    // A read that ran in several steps arrives here even if its reply is short.
+    const isLarge = isRead && length > limits.replyChunkBytes;
+    if (isLarge && waiting.bytes > 0 && waiting.bytes + length > limits.pendingReplyBytesMax) {
       this.respond(session, request, { kind: "done", reply: TOO_MANY_QUEUED });
       return;
     }
