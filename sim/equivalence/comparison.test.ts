@@ -49,6 +49,25 @@ describe("the comparison with the reference", () => {
     expect(result).toEqual(["MULTI; INCR k; DISCARD", false]);
   });
 
+  test.each([
+    { mayBeFull: true, mode: "pcall", position: 2, last: "DISCARD" },
+    { mayBeFull: false, mode: "pcall", position: 2, last: "EXEC" },
+    { mayBeFull: true, mode: "call", position: 2, last: "EXEC" },
+    { mayBeFull: true, mode: "pcall", position: 1, last: "EXEC" },
+  ])("discards a rollback only if it may hide a caught OOM: %j", async (row) => {
+    const inner = [call(`EVALSHA sha 0 ${row.mode}`), call("RENAME a b")];
+    const unit = [call("MULTI ATOMIC"), ...inner, { ...call("EXEC"), inner }];
+    const error = `-ERR no such key (at command ${row.position} of the transaction, RENAME)`;
+    const units = exchangesOf([unit], parse(`+OK|+QUEUED|+QUEUED|${error}`));
+    let last = "";
+    const send = async (commands: readonly (readonly string[])[]): Promise<ReplyValue[]> => {
+      last = commands.at(-1)![0]!;
+      return parse("+OK|+QUEUED|+QUEUED|+OK");
+    };
+    const finding = await compare(units, { send, close() {} }, "kvorum", row.mayBeFull);
+    expect([last, finding === null]).toEqual([row.last, row.last === "DISCARD"]);
+  });
+
   test("sends no token, read mode or reply mode to the reference", async () => {
     const lines = "KV.CONSISTENCY quorum; CLIENT REPLY SKIP; INCR k; KV.ONCE t INCR k";
     expect(await run(lines, "+OK|:2", ":1|:2")).toEqual(["INCR k; INCR k", false]);

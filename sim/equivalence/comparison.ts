@@ -67,8 +67,19 @@ function nameOf({ call }: Exchange): string {
   return withoutToken(call.words)[0]!;
 }
 
+/**
+ * Whether a rollback has discarded the reply of a script that catches errors and writes. If memory
+ * is full, the script may have caught `OOM`, and the later command may have failed for that reason.
+ */
+function mayHideRejection({ call, reply }: Exchange): boolean {
+  if (typeof reply === "string" || reply.kind !== "error") return false;
+  const position = Number(/\(at command (\d+) of the transaction/.exec(reply.text)?.[1] ?? 1);
+  const earlier = call.inner?.slice(0, position - 1) ?? [];
+  return earlier.some(({ words, isWrite }) => isWrite && words.includes("pcall"));
+}
+
 /** Returns the commands that have the same effect on the reference as a unit had on the subject. */
-function stepsOf(unit: readonly Exchange[]): Step[] {
+function stepsOf(unit: readonly Exchange[], mayBeFull: boolean): Step[] {
   const last = unit.at(-1)!;
   const isAborted =
     nameOf(last) === "EXEC" && typeof last.reply !== "string" && last.reply.kind === "nil";
@@ -77,7 +88,7 @@ function stepsOf(unit: readonly Exchange[]): Step[] {
     const name = nameOf(exchange);
     // The read mode and the suppression of replies must not change what a command does.
     if (name === "KV.CONSISTENCY" || exchange.call.words[1] === "REPLY") return [];
-    if (isRejection(exchange.reply)) {
+    if (isRejection(exchange.reply) || (mayBeFull && mayHideRejection(exchange))) {
       lacksWatch ||= name === "WATCH";
       if (!isQueuing) return name === "EXEC" ? [{ words: ["UNWATCH"] }] : [];
       // A command that is rejected while it is queued makes EXEC fail, as an invalid one does.
@@ -100,13 +111,18 @@ function mayAbort([watch, exists]: readonly Exchange[]): boolean {
   return textOf(exists!.reply) !== `${watch!.call.words.length - 1}`;
 }
 
-/** Runs the units on the reference, and returns the first difference between the replies. */
+/**
+ * Runs the units on the reference, and returns the first difference between the replies.
+ *
+ * @param mayBeFull Whether the subject's memory may be full, which that of the reference never is.
+ */
 export async function compare(
   units: readonly (readonly Exchange[])[],
   reference: ReferenceConnection,
   dialect: Dialect,
+  mayBeFull = false,
 ): Promise<Finding | null> {
-  const steps = units.flatMap(stepsOf);
+  const steps = units.flatMap((unit) => stepsOf(unit, mayBeFull));
   if (steps.length === 0) return null;
   const replies = await reference.send(steps.map(({ words }) => words));
   for (const [at, { exchange }] of steps.entries()) {

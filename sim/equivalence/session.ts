@@ -203,7 +203,7 @@ export class Session {
 
   async #compare(units: readonly (readonly Exchange[])[]): Promise<void> {
     if (!this.isValid) return;
-    const finding = await compare(units, this.#reference, this.draw.dialect);
+    const finding = await compare(units, this.#reference, this.draw.dialect, this.#host.mayBeFull());
     if (finding !== null) this.#report(finding.rule, finding.text);
     this.#host.onCompared(units.flat());
     for (const { call, reply } of units.flat()) {
