@@ -2,6 +2,7 @@
 // become unknown, or when it has found a difference.
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
 import type { Finding } from "../checkers/history.ts";
+import { isEarlyTimeout } from "../invariants/progress.ts";
 import { allSucceeded, type WorkloadClient } from "../workloads/client.ts";
 import {
   hasSmallReplyTable,
@@ -127,13 +128,14 @@ export class Session {
     if (units.length === 0 || !(await this.#connect())) return null;
     const [startMs, period] = [this.#client.nowMs(), this.#client.faultFreeId()];
     const results = await this.#send(units);
+    const tookMs = this.#client.nowMs() - startMs;
     // The period also ends when a connection between nodes is reset.
     const isQuiet =
       period !== null &&
       period === this.#client.faultFreeId() &&
-      !this.#client.hadFaultWithin(this.#client.nowMs() - startMs);
+      !this.#client.hadFaultWithin(tookMs);
     this.#remember(results.flat());
-    for (const exchange of results.flat()) this.#checkError(exchange, isQuiet);
+    for (const exchange of results.flat()) this.#checkError(exchange, isQuiet, tookMs);
 
     const isOpen = (unit: readonly Exchange[]): boolean =>
       unit.some((exchange) => isUnknown(exchange) || (exchange.reply === "silent" && !isQuiet));
@@ -183,14 +185,15 @@ export class Session {
     return exchangesOf(units, replies);
   }
 
-  #checkError(exchange: Exchange, isQuiet: boolean): void {
+  #checkError(exchange: Exchange, isQuiet: boolean, tookMs: number): void {
     const { call, reply } = exchange;
     if (typeof reply === "string") return;
     if (!call.isWrite && reply.kind === "error" && reply.text.startsWith("UNCERTAIN"))
       this.#report("a read has an unknown outcome", describeExchange(exchange));
     if (!call.isWrite && reply.kind === "error" && isReplyQueueFull(reply.text)) return;
     const isFailure = isRejection(reply) || hasInnerRejection(reply);
-    if (isQuiet && isFailure && !this.#isAtLimit(call, show(reply)))
+    if (!isQuiet || !isFailure || this.#isAtLimit(call, show(reply))) return;
+    if (!isEarlyTimeout(show(reply), tookMs, this.#client.explainedWithin(tookMs)))
       this.#report("a command fails without a fault", describeExchange(exchange));
   }
 
@@ -203,7 +206,12 @@ export class Session {
 
   async #compare(units: readonly (readonly Exchange[])[]): Promise<void> {
     if (!this.isValid) return;
-    const finding = await compare(units, this.#reference, this.draw.dialect, this.#host.mayBeFull());
+    const finding = await compare(
+      units,
+      this.#reference,
+      this.draw.dialect,
+      this.#host.mayBeFull(),
+    );
     if (finding !== null) this.#report(finding.rule, finding.text);
     this.#host.onCompared(units.flat());
     for (const { call, reply } of units.flat()) {

@@ -1,11 +1,16 @@
 // Checks that commands make progress while no fault is active. Connection resets do not count as a
 // fault here, because nodes must reconnect immediately and resend what was lost.
+import { type WaitReason, waitFailure, waitTimeoutMs } from "../../src/replica/outcome.ts";
 import type { Fleet } from "../cluster/fleet.ts";
 import type { FaultScheduler } from "../faults/fault-scheduler.ts";
-import { type SimPlan, SMALL_CACHE_BYTES } from "../run/plan.ts";
+import type { SimPlan } from "../run/plan.ts";
 import type { Completion } from "../workloads/client.ts";
+import { BacklogMonitor } from "./backlog.ts";
 
-/** No command may take this long without a fault. It is below all of the server's timeouts. */
+/**
+ * No command may take this long without a fault, apart from the time that the run's lowered
+ * settings explain. It is below all of the server's timeouts.
+ */
 const LATENCY_MS_MAX = 3_000;
 /**
  * The time that each shard may add to a command that locks all shards. Under contention it locks
@@ -24,13 +29,36 @@ const LOCKING_ALL = /(^|')(DBSIZE|FLUSHALL|FLUSHDB|KEYS|SWAPDB)('|$)/;
  * the wait for each reply, because each command may wait for the previous one in another shard.
  */
 const PIPELINE_MAX = 20;
-/** With this access time and file size, each few entries cost several slow disk accesses. */
-const SLOW_DISK_MS = 10;
-const SMALL_SEGMENT_BYTES = 16 * 1024;
 /** A cluster may remain slow for this long after a fault. */
 const RECOVERY_MS = 10_000;
 /** The reply timeout of clients without a fault. A shorter one would hide a stalled command. */
 const FAULT_FREE_TIMEOUT_MS = 15_000;
+
+/** The waits that can time out because replication is slow, although no node has failed. */
+const SLOW_WAITS: readonly WaitReason[] = [
+  "lock",
+  "majority",
+  "answer",
+  "turn",
+  "overload",
+  "shard",
+  "route",
+  "access",
+];
+
+/**
+ * Whether an error is a timeout that expired while the command was still within the limit on its
+ * latency. Only a lowered timeout or other lowered settings make that possible.
+ *
+ * @param explainedMs The part of `tookMs` that lowered settings explain.
+ */
+export function isEarlyTimeout(error: string, tookMs: number, explainedMs: number): boolean {
+  return SLOW_WAITS.some((wait) => {
+    const timeoutMs = waitTimeoutMs(wait);
+    const isEarly = timeoutMs <= tookMs && timeoutMs < LATENCY_MS_MAX + explainedMs;
+    return isEarly && error.includes(waitFailure(wait, false).error);
+  });
+}
 
 /** The progress check of one run. */
 export class ProgressCheck {
@@ -38,6 +66,9 @@ export class ProgressCheck {
   readonly #fleet: Fleet;
   readonly #faults: FaultScheduler;
   readonly #reportFinding: (text: string) => void;
+  readonly #backlog: BacklogMonitor;
+  /** When the last phase with its own faults ended. */
+  #phaseEndMs = -Infinity;
   /** Set while a scenario injects its own faults. */
   isSuspended = false;
   /** The number of pipelines in flight that lock all shards, and when the last one ended. */
@@ -54,25 +85,26 @@ export class ProgressCheck {
     this.#fleet = fleet;
     this.#faults = faults;
     this.#reportFinding = reportFinding;
+    const hasFault = (): boolean =>
+      this.#phaseEndMs === Infinity || faults.hadFaultSince(fleet.world.nowMs, "resets");
+    this.#backlog = new BacklogMonitor(plan, fleet, hasFault);
   }
 
-  /**
-   * Whether the limit applies. It does not if replication is slow by configuration: with one entry
-   * for each round trip, a follower outside the quorum falls behind without bound. A follower
-   * also lags if the leader reads entries back from the smallest log files, either on the slowest
-   * disk, or one by one between long entries that span dozens of files.
-   */
-  get #isBounded(): boolean {
-    const { bytesPerMs, diskMs, hasCatchUpPhase, knobs, workloads } = this.#plan;
-    const sendsSingleEntries =
-      knobs.entryBytesPerMessageMax === 1 || workloads.includes("long write");
-    const readsSlowDisk = knobs.cachedLogBytes === SMALL_CACHE_BYTES && diskMs.max >= SLOW_DISK_MS;
-    const readsLongEntries =
-      knobs.entryBytesPerMessageMax === 1 && workloads.includes("long write");
-    const readsLogSlowly =
-      (readsSlowDisk || readsLongEntries) && knobs.segmentBytes <= SMALL_SEGMENT_BYTES;
-    const isStopAndWait = sendsSingleEntries && knobs.inflightMessagesMax === 1;
-    return bytesPerMs === null && !hasCatchUpPhase && !isStopAndWait && !readsLogSlowly;
+  /** Must be called after every event. */
+  observe(): void {
+    this.#backlog.observe();
+  }
+
+  /** Returns the part of the last `ms` milliseconds that the run's lowered settings explain. */
+  explainedWithin(ms: number): number {
+    return this.#backlog.explainedWithin(ms);
+  }
+
+  /** Runs a phase that stops machines and slows their disks, which counts as a fault. */
+  async duringFault(phase: () => Promise<void>): Promise<void> {
+    this.#phaseEndMs = Infinity;
+    await phase();
+    this.#phaseEndMs = this.#fleet.world.nowMs;
   }
 
   /** Whether a fault may still have affected the cluster within the last `ms` milliseconds. */
@@ -90,7 +122,6 @@ export class ProgressCheck {
 
   /** The time within which a command must have locked all shards, if there are no faults. */
   get lockAllShardsMs(): number {
-    if (!this.#isBounded) return Infinity;
     const { serving } = this.#fleet;
     const counts = serving.map(({ server }) => server!.cluster.node.shardSet.plan.shards.length);
     const { delayMs, diskMs } = this.#plan;
@@ -104,7 +135,7 @@ export class ProgressCheck {
   }
 
   /** Checks a pipeline that has just completed or timed out. */
-  check({ commands, tookMs, longestWaitMs }: Completion): void {
+  check({ commands, tookMs, longestWaitMs, sinceLongestWaitMs }: Completion): void {
     const { nowMs } = this.#fleet.world;
     // The wider limit is for a command that locks all shards, and for those that wait for it.
     const metLocks = this.#lockingAllCount > 0 || this.#lockedAllUntilMs > nowMs - tookMs;
@@ -112,12 +143,16 @@ export class ProgressCheck {
       this.#lockingAllCount--;
       this.#lockedAllUntilMs = nowMs;
     }
-    const waitedMs = commands.length <= PIPELINE_MAX ? tookMs : longestWaitMs;
-    if (!this.#isBounded || waitedMs < LATENCY_MS_MAX) return;
-    if (metLocks && waitedMs < this.lockAllShardsMs) return;
-    if (this.hadFaultWithin(tookMs)) return;
+    const [waitedMs, sinceMs] =
+      commands.length <= PIPELINE_MAX ? [tookMs, 0] : [longestWaitMs, sinceLongestWaitMs];
+    if (waitedMs < LATENCY_MS_MAX) return;
+    const explainedMs = this.explainedWithin(sinceMs + waitedMs) - this.explainedWithin(sinceMs);
+    const limitMs = Math.max(LATENCY_MS_MAX, metLocks ? this.lockAllShardsMs : 0) + explainedMs;
+    if (waitedMs < limitMs) return;
+    if (this.hadFaultWithin(tookMs) || nowMs - tookMs - RECOVERY_MS < this.#phaseEndMs) return;
     const names = commands.slice(0, PIPELINE_MAX).map(([name]) => name);
-    this.#reportFinding(`a client waited ${Math.round(waitedMs)} ms for ${names.join(" ")}`);
+    const text = `a client waited ${Math.round(waitedMs)} ms for ${names.join(" ")}`;
+    this.#reportFinding(`${text}, and the settings explain ${Math.round(explainedMs)} ms`);
   }
 }
 

@@ -12,6 +12,7 @@ import type { Fleet, ClusterChangeListener } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { EvictionMonitor } from "./eviction.ts";
+import { logBytesOf } from "./memory.ts";
 import { type InvariantName, INVARIANTS } from "./names.ts";
 import type { TrueTimeMonitor } from "./true-time.ts";
 
@@ -356,12 +357,13 @@ export class ShardMonitor {
   #checkMemory(machine: Machine, server: ClusterNode): void {
     const { replica } = this.#shardOf(server);
     this.#count("memory is bounded");
-    if (
-      replica.pendingBytes > PENDING_BYTES_MAX ||
-      internalsOf(replica).raft.logBytes > LOG_MEMORY_BYTES_MAX
-    ) {
-      const { logBytes } = internalsOf(replica).raft;
-      const text = `${machine.name}: ${replica.pendingBytes} pending, log ${logBytes}`;
+    const { raft } = internalsOf(replica);
+    // The first comparison avoids a scan of the log after every event.
+    const isLogTooLong =
+      raft.logBytes > LOG_MEMORY_BYTES_MAX &&
+      logBytesOf(raft, machine.knobs.segmentBytes) > LOG_MEMORY_BYTES_MAX;
+    if (replica.pendingBytes > PENDING_BYTES_MAX || isLogTooLong) {
+      const text = `${machine.name}: ${replica.pendingBytes} pending, log ${raft.logBytes}`;
       this.#onViolation("memory is bounded", text);
     }
   }

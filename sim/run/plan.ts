@@ -105,7 +105,7 @@ function pickFaultNames(mix: FaultMix, random: SimRandom): string[] | null {
 /** Above what the other workloads store, and far below what the evictable workload writes. */
 const MEMORY_BYTES = 700_000;
 const EVICTING_CHANCE = 0.2;
-export const SMALL_CACHE_BYTES = 2_000;
+const SMALL_CACHE_BYTES = 2_000;
 const SMALL_CACHE_CHANCE = 0.5;
 const SHARDED_CHANCE = 0.7;
 /**

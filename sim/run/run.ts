@@ -276,8 +276,10 @@ export class SimRun {
     await this.#awaitWithin("a write", this.#probe(client), HEALED_MS);
     // Let the outstanding commands finish first, because they are part of the history.
     await this.#until(() => this.#areClientsDone, READ_MS);
-    if (this.#plan.hasCatchUpPhase)
-      await runCatchUpPhase(this.#phase("lagging nodes catch up"), client);
+    if (this.#plan.hasCatchUpPhase) {
+      const phase = this.#phase("lagging nodes catch up");
+      await this.#progress.duringFault(() => runCatchUpPhase(phase, client));
+    }
     await this.#awaitWithin("the final reads", this.#readAll(client), READ_MS);
     await this.#backups?.check();
     await this.#standby?.check();
@@ -399,6 +401,7 @@ export class SimRun {
       faultFreeId: () => this.#faultFreePeriodId(),
       hadFaultWithin: (ms) => progress.hadFaultWithin(ms),
       lockAllShardsMs: () => progress.lockAllShardsMs,
+      explainedWithin: (ms) => progress.explainedWithin(ms),
       onSent: (commands) => progress.onSent(commands),
       onUnexpectedError: (text) => this.#onUnexpectedError(text),
       onCompleted: (_result, completion) => progress.check(completion),
@@ -467,6 +470,7 @@ export class SimRun {
   async #until(isDone: () => boolean, limitMs: number): Promise<boolean> {
     const isInTime = await this.#world.runUntil(() => {
       this.#monitor.check();
+      this.#progress.observe();
       if (this.#world.eventsRun > this.#plan.eventsMax) this.#stopAtEventBudget();
       return this.#mustStop || this.#findings.length >= FINDINGS_MAX || isDone();
     }, limitMs);

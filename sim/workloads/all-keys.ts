@@ -1,5 +1,6 @@
 // Runs KEYS and DBSIZE concurrently with cross-shard transactions, and checks that they finish, and
 // that DBSIZE sees no part of a transaction.
+import { limits } from "../../src/base/limits/limits.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import type { Finding, CheckResult } from "../checkers/history.ts";
 import { outcomeOf, plainReply, type WorkloadClient } from "./client.ts";
@@ -11,6 +12,8 @@ const WRITERS = 10;
 const READS = [["DBSIZE"], ["KEYS", "all keys:*"]] as const;
 /** The longest that a read of these few keys may take in a few shards, if there are no faults. */
 const READ_MS_MAX = 2_000;
+/** After a pause for one read, slots may migrate for this many pauses before the next read's. */
+const MIGRATING_PAUSES = 5;
 /** A read must finish within this time in every configuration. */
 const READ_TIMEOUT_MS = 30_000;
 /** No other workload uses this database. Its keys are created and deleted in groups. */
@@ -51,11 +54,19 @@ export class AllKeysWorkload implements Workload {
     const reader = client.createSubscriber(() => {}, READ_TIMEOUT_MS);
     for (const read of READS) {
       if (!(await reader.ensureConnected())) continue;
+      const [lockBeforeMs, migrations] = [
+        client.lockAllShardsMs(),
+        client.countOf("slots.released"),
+      ];
       const { replies, invokedAt } = await reader.send(read);
       const tookMs = client.nowMs() - invokedAt;
       const reply = replies?.[0];
       this.#readCount++;
-      const limitMs = Math.max(READ_MS_MAX, client.lockAllShardsMs());
+      // Shards may have been added or merged during the read.
+      const lockMs = Math.max(lockBeforeMs, client.lockAllShardsMs());
+      const hasMigrated = client.countOf("slots.released") > migrations;
+      const migratingMs = hasMigrated ? MIGRATING_PAUSES * limits.migrationPauseMs : 0;
+      const limitMs = Math.max(READ_MS_MAX, lockMs + migratingMs) + client.explainedWithin(tookMs);
       if (tookMs > limitMs || tookMs >= READ_TIMEOUT_MS) {
         const what = reply === undefined ? "no reply" : outcomeOf(reply);
         const text = `${read[0]} took ${Math.round(tookMs)} ms: ${what}`;

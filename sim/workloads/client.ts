@@ -33,6 +33,8 @@ export interface Completion {
   readonly tookMs: number;
   /** The longest time without a reply. */
   readonly longestWaitMs: number;
+  /** The time that has passed since that wait ended. */
+  readonly sinceLongestWaitMs: number;
 }
 
 export interface ServerAddress {
@@ -56,11 +58,10 @@ export interface ClientEnvironment {
    * is unknown. If two calls return the same string, there was no fault between them.
    */
   faultFreeId(): string | null;
-  /**
-   * Returns the time that a command may take to lock all shards, if their number is known. It is
-   * Infinity if replication is slow by configuration.
-   */
+  /** Returns the time that a command may take to lock all shards, if their number is known. */
   lockAllShardsMs?(): number;
+  /** Returns the part of the last `ms` milliseconds that lowered settings explain. */
+  explainedWithin?(ms: number): number;
   /**
    * Whether a fault may have affected the cluster within the last `ms` milliseconds. If this is
    * absent, one always may have.
@@ -111,6 +112,11 @@ export class WorkloadClient {
   /** See {@link ClientEnvironment.lockAllShardsMs}. */
   lockAllShardsMs(): number {
     return this.#environment.lockAllShardsMs?.() ?? 0;
+  }
+
+  /** See {@link ClientEnvironment.explainedWithin}. */
+  explainedWithin(ms: number): number {
+    return this.#environment.explainedWithin?.(ms) ?? 0;
   }
 
   /**
@@ -241,10 +247,12 @@ export class WorkloadClient {
     const { expectedErrors } = this;
     this.#environment.onSent?.(commands);
     const connection = this.#connection;
-    let [repliedAt, longestWaitMs] = [invokedAt, 0];
+    let [repliedAt, longestWaitMs, longestEndedAt] = [invokedAt, 0, invokedAt];
     const noteWait = (): void => {
-      longestWaitMs = Math.max(longestWaitMs, this.nowMs() - repliedAt);
-      repliedAt = this.nowMs();
+      const nowMs = this.nowMs();
+      if (nowMs - repliedAt > longestWaitMs)
+        [longestWaitMs, longestEndedAt] = [nowMs - repliedAt, nowMs];
+      repliedAt = nowMs;
     };
     const onEach: OnReply = (reply, index) => {
       noteWait();
@@ -265,6 +273,7 @@ export class WorkloadClient {
       commands,
       tookMs: repliedAt - invokedAt,
       longestWaitMs,
+      sinceLongestWaitMs: repliedAt - longestEndedAt,
     });
     return result;
   }

@@ -10,6 +10,7 @@ import {
   type Version,
 } from "../checkers/search-results.ts";
 import type { InvariantName } from "../invariants/names.ts";
+import { isEarlyTimeout } from "../invariants/progress.ts";
 import { EXPIRY_ERROR_MS } from "../invariants/true-time.ts";
 import { allSucceeded, outcomeOf, type WorkloadClient } from "./client.ts";
 import { isReplyQueueFull, isReplyTableFull, QUEUED_REPLIES_ERROR } from "./error-replies.ts";
@@ -269,16 +270,18 @@ export class SearchWorkload implements Workload {
       return true;
     }
     const { text } = reply;
+    const tookMs = returnedAt - invokedAt;
     const isQuiet =
-      period !== null &&
-      period === client.faultFreeId() &&
-      !client.hadFaultWithin(returnedAt - invokedAt);
+      period !== null && period === client.faultFreeId() && !client.hadFaultWithin(tookMs);
+    const isAtLimit =
+      isReplyQueueFull(text) ||
+      isReplyTableFull(text) ||
+      isEarlyTimeout(text, tookMs, client.explainedWithin(tookMs));
     if (UNKNOWN_INDEX.test(text)) {
       if (this.#indexes.some(({ name }) => name === words[1]))
         report("an acknowledged index is unknown", text);
     } else if (outcomeOf(reply) !== "failed") report("a read has an unknown outcome", text);
-    else if (isQuiet && !isReplyQueueFull(text) && !isReplyTableFull(text))
-      report("a read fails without a fault", text);
+    else if (isQuiet && !isAtLimit) report("a read fails without a fault", text);
     return false;
   }
 }

@@ -84,6 +84,11 @@ export class SimFabric {
     return [...this.#allLinks()].some((link) => link.isBlocked || link.freeAtMs > lateMs);
   }
 
+  /** Whether a link with limited bandwidth still has packets to transmit. */
+  get isTransmitting(): boolean {
+    return [...this.#allLinks()].some((link) => link.freeAtMs > this.world.nowMs);
+  }
+
   /**
    * Unblocks both directions between two hosts, whether they were blocked by {@link cut} or by
    * {@link clog}.
