@@ -77,7 +77,7 @@ export class AccessGate {
   #closedMs = 0;
   /** How long this node has known of a change of users without applying any. */
   #behindMs = 0;
-  #appliedUsersVersion = "";
+  #appliedUsersVersion: string | null = null;
 
   constructor(dependencies: GateDependencies, node: GatedNode) {
     this.#dependencies = dependencies;
