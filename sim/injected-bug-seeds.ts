@@ -371,7 +371,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     ...byScenario("lost commit replies", 3, EXACTLY_ONCE),
     limits: { repliesPerSessionMax: 4 },
   },
-  pipelineReadsNotValidated: byScenario("ordered reads", 33, SESSION_ORDER),
+  pipelineReadsNotValidated: byScenario("ordered reads", 64, SESSION_ORDER),
   readIgnoresSlotLocks: byScenario("ordered reads", 13, SESSION_ORDER),
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
