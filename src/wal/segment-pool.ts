@@ -201,12 +201,11 @@ export class SegmentPool {
   /** Accepts a file that is no longer needed, and recycles or removes it. */
   async recycle(path: string): Promise<void> {
     if (this.#closed) return;
-    if (this.#ready.length + this.#returned.length >= RECYCLED_FILES_MAX) {
-      await this.#cleanUp(() => this.#remove(path));
-      return;
-    }
-    this.#returned.push(path);
+    const isKept = this.#ready.length + this.#returned.length < RECYCLED_FILES_MAX;
+    if (isKept) this.#returned.push(path);
+    // On a full disk, the pool stops until the file that was released for it has arrived here.
     this.replenish();
+    if (!isKept) await this.#cleanUp(() => this.#remove(path));
   }
 
   /** Queues an operation on a used file. If it fails, the WAL stops. */

@@ -1,0 +1,30 @@
+// Tests the pool of spare files alone, for interleavings that a whole WAL rarely produces.
+import { expect, test } from "vitest";
+import { SimWorld } from "../platform/simulated/sim-world.ts";
+import { SegmentPool } from "./segment-pool.ts";
+
+const SEGMENT_BYTES = 16 * 1024;
+
+test("files that return during a check of a full disk become spares", async () => {
+  const world = new SimWorld(1);
+  const process = world.host("a").start();
+  await world.settle(process.disk.makeDirectory("/log"));
+  const retained: string[] = [];
+  const settings = { segmentBytes: SEGMENT_BYTES, dsync: false };
+  const pool = new SegmentPool(process, "/log", settings, {
+    onSpareChanged: () => {},
+    onDiskFull: () => {
+      const path = retained.pop();
+      if (path !== undefined) void pool.idle().then(() => pool.recycle(path));
+      return path !== undefined;
+    },
+    onPoolFailed: (what, path) => expect.unreachable(`cannot ${what} ${path}`),
+  });
+  for (let count = 0; count < 6; count++)
+    retained.push((await world.settle(pool.createFirst(SEGMENT_BYTES))).path);
+  pool.keptBytes = Infinity;
+  pool.requestSpare(SEGMENT_BYTES);
+  // The pool keeps five files, so it removes the sixth, which the full disk then releases.
+  for (const path of retained.splice(1)) void pool.recycle(path);
+  expect(await world.runUntil(() => pool.readyCount > 0, 5_000)).toBe(true);
+});
