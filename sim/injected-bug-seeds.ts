@@ -117,10 +117,9 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "acknowledged users and scripts hold on every node",
   },
   lockWaitsForLaterReservation: {
-    seed: 127,
-    short: true,
-    workload: "hot keys",
-    rule: "the slot gate has no deadlock",
+    ...byScenario("locks behind scripts", 1, "the slot gate has no deadlock"),
+    tuning: { nodes: 3, replicationFactor: 0, faultNames: [] },
+    limits: { speculativeBytesMax: 1 },
   },
   setupRejectedWhileLoading: {
     seed: 8,

@@ -375,7 +375,8 @@ export function generatePlan(seed: number, commands: number): SimPlan {
   const isEligible =
     reshards && !usesBalancer && nodes >= SCENARIO_NODES_MIN && knobs.maxMemoryBytes === 0;
   if (!isEligible || hasCatchUpPhase || !random.chance(SCENARIO_CHANCE)) return plan;
-  const { name } = SCENARIOS[random.between(0, SCENARIOS.length - 1)]!;
+  const drawn = SCENARIOS.filter(({ isOnRequest }) => isOnRequest !== true);
+  const { name } = drawn[random.between(0, drawn.length - 1)]!;
   return { ...withScenario(plan, name), commands: Math.ceil(commands * EXPENSIVE_FRACTION) };
 }
 

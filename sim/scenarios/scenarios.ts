@@ -19,6 +19,7 @@ import {
 import { expiryOnFullDisks, SEGMENT_BYTES } from "./expiry-on-full-disks.ts";
 import { idleShards } from "./idle-shards.ts";
 import { killedScript } from "./killed-script.ts";
+import { locksBehindScripts } from "./locks-behind-scripts.ts";
 import { orderedReads } from "./ordered-reads.ts";
 import { ScenarioContext, type ScenarioRun } from "./scenario-context.ts";
 import { sickNode } from "./sick-node.ts";
@@ -31,6 +32,8 @@ export interface Scenario {
   readonly loweredLimits: readonly LimitName[];
   /** The size of the WAL's segments, if the scenario depends on it. */
   readonly segmentBytes?: number;
+  /** Whether it runs only if it is requested by name, so that no seed draws it. */
+  readonly isOnRequest?: true;
   run(context: ScenarioContext): Promise<void>;
 }
 
@@ -62,6 +65,12 @@ export const SCENARIOS: readonly Scenario[] = [
     loweredLimits: [],
     segmentBytes: SEGMENT_BYTES,
     run: expiryOnFullDisks,
+  },
+  {
+    name: "locks behind scripts",
+    loweredLimits: ["speculativeBytesMax"],
+    isOnRequest: true,
+    run: locksBehindScripts,
   },
 ];
 
