@@ -7,6 +7,7 @@ import { restore } from "../../src/backup/restore.ts";
 import type { RestoreLosses } from "../../src/backup/salvage/reconcile.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { SLOT_COUNT } from "../../src/base/slot.ts";
+import { isComplete } from "../../src/cli/backup/restore-notices.ts";
 import { sleep } from "../../src/platform/clock.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { seedsFrom } from "../../test/support/scale.ts";
@@ -413,6 +414,25 @@ test("the keys that have expired since the node stopped are counted", async () =
   node!.kill();
   await site.run(sleep(site.process.scheduler, 2_000));
   expect(await site.salvage([node!])).toMatchObject({ keys: 2, expiredKeys: 1 });
+});
+
+test("a log whose newest file is missing is restored, and reported as truncated", async () => {
+  const site = await DisasterFixture.start(1, 1, { segmentBytes: 64 * 1024 });
+  for (let round = 0; round < 4; round++) await writeOldKeys(site);
+  await site.send("SET", "last", "the last write");
+  await site.advance(200);
+  const [node] = site.fleet.machines;
+  node!.kill();
+  const whole = await site.salvage([node!]);
+  expect([whole.truncatedLogs, isComplete(whole)]).toEqual([[], true]);
+
+  const { storage } = node!.host;
+  const paths = storage.names.paths().filter((path) => path.endsWith(".log"));
+  storage.names.remove(paths.find((path) => storage.contents(path).includes("the last write"))!);
+  const restored = await site.salvage([node!]);
+  expect([restored.truncatedLogs, isComplete(restored)]).toEqual([[DATA_DIRECTORY], false]);
+  await expectOldKeys(site, restored);
+  expect(await site.sendTo(restored.machine, "GET", "last")).toBeNull();
 });
 
 test("corrupt values that are copied from a value log are reported", async () => {

@@ -5,6 +5,7 @@ import { type StoredIdentity, loadStoredIdentity } from "../../cluster/data-dir/
 import { RecoveredShard, WalRecovery } from "../../cluster/data-dir/wal-recovery.ts";
 import { unsavedTargetsOf } from "../../cluster/data-dir/unsaved-targets.ts";
 import { UNFINISHED_FILE } from "../../cluster/data-dir/lock-directory.ts";
+import { readLastRun } from "../../cluster/data-dir/log-trust.ts";
 import type { Disk } from "../../platform/disk.ts";
 import { type Entry, EntryType } from "../../raft/types.ts";
 import { SPLIT_TERM, splitIn } from "../../replica/apply/split-state.ts";
@@ -30,6 +31,8 @@ export interface DataDirectory {
 export interface StoppedNode extends StoredIdentity {
   readonly directory: DataDirectory;
   readonly replicas: readonly StoredReplica[];
+  /** Whether the write-ahead log ends before a frame that is known to have been durable. */
+  readonly isTruncated: boolean;
 }
 
 /**
@@ -69,7 +72,10 @@ export async function readNode(host: StateHost, directory: DataDirectory): Promi
     replicas.set(shard, new StoredReplica(host, directory, node, shard, recovered, source));
   }
   const used = [...replicas.values()].filter(({ lastIndex }) => lastIndex > 0);
-  return { ...node, directory, replicas: used };
+  const lastRun = await readLastRun(disk, path);
+  const lastFrame = lastRun === "damaged" ? 0 : (lastRun?.lastFrame ?? 0);
+  const isTruncated = log.lastSequence < Math.max(log.markedFrame, lastFrame);
+  return { ...node, directory, replicas: used, isTruncated };
 }
 
 /** One replica: its snapshot and all entries after it, whether they are committed or not. */

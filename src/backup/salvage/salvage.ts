@@ -52,6 +52,8 @@ export interface SalvageResult extends RestoreResult {
   readonly skippedReplicas: readonly SkippedReplica[];
   /** What `kvorum check` reports about values that were copied from a value log. */
   readonly corruptValues: readonly string[];
+  /** The directories whose write-ahead log has lost its end. */
+  readonly truncatedLogs: readonly string[];
 }
 
 /** The replicas of each shard, in ascending order of shards and with the newest replica first. */
@@ -98,7 +100,8 @@ export async function salvage(
       ? await checkDirectory(host.disk, host.scheduler, created.directories[0]!)
       : null;
   const corruptValues = report?.findings.map(({ message }) => message) ?? [];
-  return { ...created, ...result, corruptValues };
+  const truncatedLogs = nodes.filter((node) => node.isTruncated).map((node) => node.directory.path);
+  return { ...created, ...result, corruptValues, truncatedLogs };
 }
 
 function requireSameCluster(first: StoppedNode, other: StoppedNode): void {

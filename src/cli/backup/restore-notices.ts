@@ -32,7 +32,8 @@ export function isComplete(restored: RestoreResult | SalvageResult): boolean {
   const { losses } = restored;
   if (losses === undefined) return true;
   const { missingShards, emptySlots, outdatedSlots, incompleteTransactions } = losses;
-  const corrupt = "corruptValues" in restored ? restored.corruptValues : [];
+  const corrupt =
+    "replicas" in restored ? [...restored.corruptValues, ...restored.truncatedLogs] : [];
   const gaps = [missingShards, emptySlots, outdatedSlots, incompleteTransactions, corrupt];
   return gaps.every(({ length }) => length === 0);
 }
@@ -100,7 +101,8 @@ export function unfinishedImports({ keyspace }: ShardState): string[] {
   return lines;
 }
 
-function replicaLines({ replicas, skippedReplicas, corruptValues }: SalvageResult): string[] {
+function replicaLines(restored: SalvageResult): string[] {
+  const { replicas, skippedReplicas, corruptValues, truncatedLogs } = restored;
   const lines = replicas.map(({ shard, directory, node, lastIndex, timeMs }) => {
     const time = timeMs === 0 ? "" : ` at ${timeText(timeMs)}`;
     return `  shard ${shard}: node ${node} (${directory}), up to entry ${lastIndex}${time}`;
@@ -110,6 +112,11 @@ function replicaLines({ replicas, skippedReplicas, corruptValues }: SalvageResul
     "The last writes that were never acknowledged may be present.",
     ...skippedReplicas.map(
       ({ shard, directory, reason }) => `Skipped shard ${shard} in ${directory}: ${reason}`,
+    ),
+    ...truncatedLogs.map(
+      (directory) =>
+        `TRUNCATED: the end of the write-ahead log in ${directory} is missing. Its writes are ` +
+        "lost, unless another of the directories has them.",
     ),
   );
   if (corruptValues.length === 0) return lines;
