@@ -104,7 +104,7 @@ function fittingSegmentBytes(freeBytes: number, bytesMax: number): number {
 function logLost(directory: string): DbError {
   const message =
     `this node has run before, but its write-ahead log is missing from ${directory}. Restore ` +
-    "the log files. Alternatively, if the node belongs to a cluster, remove the data " +
+    "the log files. Alternatively, if other nodes have the data, remove the data " +
     "directory and start the node with --join";
   return new DbError("LOG_LOST", message, { directory });
 }

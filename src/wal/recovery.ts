@@ -11,8 +11,8 @@ import { FORMAT_VERSION, FrameFlag, type SegmentHeader } from "./wal-format.ts";
 import { SECTOR_BYTES, type WalTruncation } from "./wal-types.ts";
 
 const ADVICE =
-  "Restore a complete copy of the data directory. Alternatively, if the node belongs to a " +
-  "cluster, remove the data directory and start the node with --join";
+  "Restore a complete copy of the data directory. Alternatively, if other nodes have the data, " +
+  "remove the data directory and start the node with --join";
 
 /** The payload of one valid frame, which is `bytes[at, at + length)`. */
 export interface FoundFrame {
@@ -98,7 +98,8 @@ export function requireFrame(
   if (last === undefined || lastSequence >= Math.max(sequence, markedFrame)) return;
   const what =
     lastSequence < markedFrame
-      ? `its newest file is missing or has been erased, as frame-${markedFrame}.reached shows`
+      ? `its newest file is missing or has been erased, as frame-${markedFrame}.reached shows. ` +
+        "kvorum restore DIRECTORY --to NEW may recover the earlier writes, which end in this file"
       : `it is truncated; it had reached frame ${sequence} when the node shut down`;
   throw corrupt(what, last.path, last.end, lastSequence + 1);
 }
