@@ -68,9 +68,12 @@ class SmallDisks extends ClusterFixture {
     return this.run(Promise.all(replies));
   }
 
-  /** Writes new keys until there are `keysMax`, or until no write has succeeded for a while. */
+  /**
+   * Writes new keys until there are `keysMax`, or until writes have failed for six seconds. A
+   * follower that declines a large append counts as full for five, although small writes still fit.
+   */
   async write(options: string[], keysMax = Infinity): Promise<void> {
-    for (let failures = 0; failures < 3 && this.keys < keysMax;) {
+    for (let failures = 0; failures < 5 && this.keys < keysMax;) {
       const keys = range(this.keys, (this.keys += 10));
       const replies = await this.sendAll(
         keys.map((key) => ["SET", nameOf(key), VALUE].concat(options)),
@@ -297,6 +300,8 @@ describe.each<Layout>([
     const { site, storage, follower } = await start();
     storage.limitBytes = DISK_BYTES;
     await site.write([], 5_000);
+    // The follower lags behind the burst, and is full once it has accepted all that fits.
+    await site.advance(RESYNC_MS);
     expect([follower.wal.isBlocked, follower.diskSpace.isFull]).toEqual([false, true]);
     for (let key = KEYS; key < site.keys; key += 100)
       await site.insist("DEL", ...range(key, key + 100).map(nameOf));
