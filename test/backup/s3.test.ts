@@ -3,6 +3,7 @@
 import { randomBytes } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { openBucket } from "../../src/bootstrap/open-bucket.ts";
 import type { Bucket } from "../../src/s3/bucket.ts";
@@ -195,6 +196,8 @@ describe.skipIf(isMissing).concurrent("backups in a bucket", { timeout: 300_000 
     expect(await site.exits(1, "restore", ...to)).toMatch(new RegExp(`${name}.*BACKUP_DAMAGED`));
     expect(await site.exits(1, "backup", "--check")).toContain(`corrupt: ${site.url}/${name}`);
     expect(await site.exits(0, "backup", ...take)).toContain("fetching a new base snapshot");
+    // The corrupt file is needed until the new base snapshot is older than the retention.
+    await sleep(1_100);
     await site.exits(0, "backup", ...take, "--keep", "1s");
     expect(await site.bucket.get(name)).toBeNull();
 
