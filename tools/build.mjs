@@ -170,6 +170,9 @@ function inlineDevDependencies({ dependencies, devDependencies }, outputs) {
       allowOverwrite: true,
       external: [...Object.keys(dependencies), ...others],
       banner: { js: REQUIRE },
+      // Names stay, for stack traces.
+      minifyWhitespace: true,
+      lineLimit: 200,
     });
     return Object.keys(metafile.inputs);
   });

@@ -24,7 +24,7 @@ export function makeBindingsConstant(files) {
 
 function readChunk(file) {
   const text = readFileSync(file, "utf8");
-  const program = parseModule(file, text);
+  const { program } = parseModule(file, text);
   const assigned = new Set();
   collectAssigned(program, assigned);
   const imported = new Set(

@@ -1,5 +1,5 @@
 // Rewrites two patterns of the bundled server that are slow until V8 has fully optimized them. See
-// docs/decisions/0066-keep-the-work-of-a-round-small.md.
+// docs/decisions/0066-keep-the-work-of-a-round-small.md. It also removes the sources' comments.
 import { readFileSync, writeFileSync } from "node:fs";
 import { applyEdits, parseModule } from "./module-edits.mjs";
 
@@ -20,7 +20,8 @@ export function shortenCode(files) {
     const modules = [...text.matchAll(MODULE_COMMENT)];
     const isInternal = ({ start }) =>
       INTERNAL.test(modules.findLast(({ index }) => index < start)?.[1] ?? "");
-    const edits = [];
+    const { program, comments } = parseModule(file, text);
+    const edits = comments.flatMap((comment) => commentEdits(comment, text));
     const visit = (node, parent, names) => {
       if (node === null || typeof node !== "object") return;
       if (node.type === "ClassBody")
@@ -29,9 +30,16 @@ export function shortenCode(files) {
       else if (node.type === "ExpressionStatement") edits.push(...invariantEdits(node.expression));
       for (const key in node) visit(node[key], node, names);
     };
-    visit(parseModule(file, text), null, new Map());
+    visit(program, null, new Map());
     writeFileSync(file, applyEdits(text, edits));
   }
+}
+
+/** Empties the lines of an indented comment. Licenses and hints for bundlers stay. */
+function commentEdits({ value, start, end }, text) {
+  const lineStart = text.lastIndexOf("\n", start) + 1;
+  if (!/^ +$/.test(text.slice(lineStart, start)) || /^\s*[!@#]/.test(value)) return [];
+  return [{ start: lineStart, end, text: value.replaceAll(/[^\n]/g, "") }];
 }
 
 /** Adds the new names of a class's private members, which are null if they stay private. */

@@ -13,6 +13,9 @@ function invariant(condition, rule) {
   if (!condition) throw new Error(rule);
 }
 class Base {
+  /**
+   * A remark.
+   */
   #value = 1;
   get #double() { return 2 * this.#value; }
   static isBase(other) { return #value in other; }
@@ -27,13 +30,18 @@ class Derived extends Base {
   }
 }
 // .build/compiled/client/client.js
-class Client { #password = "secret"; }
+class Client {
+  /*! A license. */
+  // Another remark.
+  #password = \`
+  // A string.\`;
+}
 const derived = new Derived();
 console.log(derived.base(), derived.own(false), Base.isBase(derived), Base.isBase({}), calls);
 console.log(Object.keys(derived).length, Object.keys(new Client()).length);
 try { derived.own(true); } catch (error) { console.log(error.message); }`;
 
-test("makes internal members plain, and calls invariant only if it is violated", () => {
+test("makes internal members plain, calls invariant only on failure, and removes comments", () => {
   const directory = mkdtempSync(join(tmpdir(), "kvorum-shorter-"));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const file = join(directory, "chunk.mjs");
@@ -41,5 +49,7 @@ test("makes internal members plain, and calls invariant only if it is violated",
   shortenCode([file]);
   const output = execFileSync(process.execPath, [file], { encoding: "utf8" });
   expect(output).toBe("2 5 true false 0\n2 0\nin range\n");
-  expect(readFileSync(file, "utf8").split("\n")).toHaveLength(CHUNK.split("\n").length);
+  const text = readFileSync(file, "utf8");
+  expect(text.split("\n")).toHaveLength(CHUNK.split("\n").length);
+  expect(text.match(/remark|license|string/g)).toEqual(["license", "string"]);
 });
