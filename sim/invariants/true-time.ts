@@ -41,9 +41,11 @@ export class TrueTimeMonitor {
   ): string | null {
     const { world } = this.#fleet;
     const trueMs = world.clock.wallMs() + host.process!.nowMs - world.nowMs;
+    // A node detects a suspend when its clock is read, and only then starts settling.
+    const nowMs = serving ? clock.nowMs() : 0;
     // A follower may apply old entries, so only a leader shows that the clock is behind.
     const isCurrent = serving && !server!.cluster.node.environment.clock.isSettling;
-    const errorMs = isCurrent ? clock.nowMs() - trueMs : Math.max(0, state.timeMs - trueMs);
+    const errorMs = isCurrent ? nowMs - trueMs : Math.max(0, state.timeMs - trueMs);
     if (Math.abs(errorMs) <= EXPIRY_ERROR_MS + this.#skewMsMax) return null;
     const allowed = `with a skew of ${Math.round(this.#skewMsMax)} ms`;
     return `shard ${options.shard} on ${name} is off by ${Math.round(errorMs)} ms, ${allowed}`;
