@@ -95,7 +95,10 @@ describe.each(ENGINES)("with the %s engine", (engine) => {
     });
     expect(copied).toBeLessThan(1000);
     expect(stateOf(tester)).toEqual(before);
-    expect(copiedBy(edit)).toBeLessThan(1000);
+    // Outside a transaction, the tester may add a dry run, which counts as another write.
+    expect(copiedBy(() => tester.run(...command))).toBeLessThan(1000);
+    expect(keyspace.stats().liveBytes).toBe(liveBytes);
+    expect(stateOf(tester)).not.toEqual(before);
     checkStore(keyspace.store);
   });
 
