@@ -342,6 +342,27 @@ test("a snapshot that cannot fit fails without using disk space", async () => {
   expect(await site.send("SAVE")).toBe("OK");
 });
 
+test("a burst leaves the space for a snapshot while the free space is being measured", async () => {
+  const site = await SmallDisks.start(SINGLE);
+  const { disk } = site.nodes[0]!.environment;
+  const measure = disk.freeBytes.bind(disk);
+  const waiting: (() => void)[] = [];
+  const spy = vi.spyOn(disk, "freeBytes").mockImplementation(async (directory) => {
+    // The WAL measures its own directory.
+    if (!directory.endsWith("/log")) await new Promise<void>((resume) => waiting.push(resume));
+    return measure(directory);
+  });
+  await site.write([], 300);
+  expect(await site.send("SAVE")).toBe("OK");
+  await site.write([]);
+  spy.mockRestore();
+  for (const resume of waiting) resume();
+  await site.advance(3_000);
+  await site.expectFull();
+  expect(await site.send("DEL", nameOf(0))).toBe("1");
+  expect(await site.send("SAVE")).toBe("OK");
+});
+
 test("a follower with a slow disk keeps the space for its snapshots", async () => {
   const site = await SmallDisks.start({ ...SINGLE, nodes: 3 });
   await site.write([], 800);

@@ -208,13 +208,17 @@ export class DiskSpace {
   /** The disk engine keeps `neededBytes` free instead. */
   #reviewSnapshotSpace(): void {
     const { wal, shards, replicas } = this.#deps;
-    if (this.#hasValueLog || this.#isOutdated || this.#isClosed) return;
-    const space = this.#snapshotSpace;
-    space.review(this.#snapshotDisk);
+    if (this.#hasValueLog || this.#reserve === null || this.#isClosed) return;
+    const [space, disk] = [this.#snapshotSpace, this.#snapshotDisk];
+    // On a busy host, a burst of writes can fill the disk before the next measurement arrives.
+    const freeBytes = this.#isOutdated ? space.estimateFreeBytes(disk) : disk.freeBytes;
+    if (this.#isOutdated && freeBytes === Infinity) return;
+    space.review({ ...disk, freeBytes });
     wal.keptBytes = space.keptBytes;
     this.#reviewAt = replicas.log.appendedBytes + space.reviewAfterBytes;
     if (space.isUsedUp !== this.#isUsedUp) this.#updateState();
-    if (!space.isDue || this.#savedSegment === wal.activeSegment || shards.isSavingSnapshot) return;
+    if (!space.isDue || this.#isOutdated) return;
+    if (this.#savedSegment === wal.activeSegment || shards.isSavingSnapshot) return;
     if (this.#startSnapshots()) this.#savedSegment = wal.activeSegment;
   }
 

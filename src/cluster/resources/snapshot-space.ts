@@ -65,10 +65,20 @@ export class SnapshotSpace {
     return grownBytes + replacedBytes;
   }
 
-  onMeasured({ freeBytes, holdsLog }: SnapshotDisk): void {
-    this.#totalBytes = freeBytes + (holdsLog ? this.#wal.fileBytes : 0);
+  onMeasured(disk: SnapshotDisk): void {
+    this.#totalBytes = disk.freeBytes + this.#ownBytes(disk);
+  }
+
+  /** Derives the free space from the sizes of the files. It is infinite before a measurement. */
+  estimateFreeBytes(disk: SnapshotDisk): number {
+    return Math.max(0, this.#totalBytes - this.#ownBytes(disk));
+  }
+
+  #ownBytes({ holdsLog }: SnapshotDisk): number {
+    let bytes = holdsLog ? this.#wal.fileBytes : 0;
     for (const { snapshots } of this.#shards.values())
-      this.#totalBytes += snapshots.writtenBytes + (snapshots.newest?.bytes ?? 0);
+      bytes += snapshots.writtenBytes + (snapshots.newest?.bytes ?? 0);
+    return bytes;
   }
 
   review({ freeBytes, reserveBytes, releasedBytes, holdsLog }: SnapshotDisk): void {
