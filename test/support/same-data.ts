@@ -32,8 +32,7 @@ export async function expectSameData(cluster: ProcessCluster, timeoutMs?: number
     // Copying pauses a node, which can cause elections, so it is done only if it can succeed.
     let checksums = matching.size === 0 ? [] : await checksumsOf(cluster, matching, false);
     const of = (path: string): string[] => checksums.flatMap((byPath) => byPath.get(path) ?? []);
-    const hasDisk = members.some(({ data }) => usesDisk(data));
-    if (hasDisk && [...matching].some((path) => new Set(of(path)).size > 1)) {
+    if ([...matching].some((path) => new Set(of(path)).size > 1)) {
       checksums = await checksumsOf(cluster, matching, true);
     }
     for (const path of matching) {
@@ -97,7 +96,8 @@ async function checksumsOf(
  * between nodes. After a conversion to the memory engine, they contain the values themselves.
  *
  * @param rewrites Whether to convert to the disk engine and back afterward. A large value may start
- *   a new chunk or not, depending on how it was stored, and this removes that difference.
+ *   a new chunk or not, depending on how it was stored, and a key that expires while a snapshot is
+ *   saved is written out of order. This removes both differences.
  */
 async function convertedCopy(
   cluster: ProcessCluster,
