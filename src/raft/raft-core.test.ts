@@ -642,4 +642,19 @@ describe("membership changes", () => {
     core.step(message({ type: MessageType.heartbeatResponse, term: 2, commit: 2 }));
     expect(core.confSettled()).toBe(true);
   });
+
+  test("each wait for their commit index if a follower has two of them", () => {
+    const core = coreOf();
+    const changes = [1, 2].map((index) => entry(index, 1, { ...THREE, learners: [3 + index] }));
+    core.step(message({ type: MessageType.append, term: 1, entries: changes, commit: 1 }));
+    const { write } = core.ready();
+    core.step(message({ type: MessageType.heartbeat, term: 1, commit: 2 }));
+    core.persisted(write);
+    expect(core.ready().committed.map(({ index }) => index)).toEqual([1]);
+    core.applied(1);
+    pump(core);
+    expect(core.conf.learners).toEqual([5]);
+    core.step(message({ type: MessageType.heartbeat, term: 1, commit: 2 }));
+    expect(pump(core).map(({ commit }) => commit)).toEqual([2]);
+  });
 });
