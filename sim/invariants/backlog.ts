@@ -70,7 +70,7 @@ export class BacklogMonitor {
     const elapsedMs = world.nowMs - this.#sampledMs;
     if (elapsedMs < SAMPLE_EVERY_MS) return;
     this.#sampledMs = world.nowMs;
-    let ms = this.#hasSlowLinks && world.fabric.isTransmitting ? elapsedMs : 0;
+    let ms = this.#hasSlowLinks && world.fabric.backlogMs > 0 ? elapsedMs : 0;
     // A node cannot be expected to catch up during a fault.
     const spentMs = this.#hasFault() ? 0 : elapsedMs;
     for (const machine of this.#fleet.serving) ms = Math.max(ms, this.#sample(machine, spentMs));

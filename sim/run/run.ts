@@ -273,7 +273,9 @@ export class SimRun {
   }
 
   async #checkLiveness(client: WorkloadClient): Promise<void> {
-    await this.#awaitWithin("a write", this.#probe(client), HEALED_MS);
+    // Packets that were queued on a slow link keep its speed after the fault has ended.
+    const limitMs = HEALED_MS + Math.ceil(this.#world.fabric.backlogMs);
+    await this.#awaitWithin("a write", this.#probe(client), limitMs);
     // Let the outstanding commands finish first, because they are part of the history.
     await this.#until(() => this.#areClientsDone, READ_MS);
     if (this.#plan.hasCatchUpPhase) {

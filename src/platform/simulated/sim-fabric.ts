@@ -84,9 +84,9 @@ export class SimFabric {
     return [...this.#allLinks()].some((link) => link.isBlocked || link.freeAtMs > lateMs);
   }
 
-  /** Whether a link with limited bandwidth still has packets to transmit. */
-  get isTransmitting(): boolean {
-    return [...this.#allLinks()].some((link) => link.freeAtMs > this.world.nowMs);
+  /** The time until the links with limited bandwidth have transmitted their queued packets. */
+  get backlogMs(): number {
+    return Math.max(0, ...[...this.#allLinks()].map((link) => link.freeAtMs - this.world.nowMs));
   }
 
   /**
