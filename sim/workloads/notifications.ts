@@ -61,12 +61,14 @@ export class NotificationWorkload implements Workload {
       (_, at): KeyHistory => ({ key: `${prefix}${at}`, outcomes: [], received: [] }),
     );
     const heard: string[] = [];
+    const heardMs = new Map<string, number>();
     const subscriber = client.createSubscriber((push) => {
       const [, , channel, event] = itemsOf(push).map(textOf);
       const history = keys.find(({ key }) => CHANNEL_PREFIX + key === channel);
       if (history === undefined) this.#report("invented event", `${channel} ${event}`);
       else history.received.push(event!);
       heard.push(`<${history?.key} ${event}>`);
+      heardMs.set(heard.at(-1)!, client.nowMs());
     });
     if (!(await subscriber.ensureConnected())) return 0;
     const [startMs, snapshots] = [client.nowMs(), client.countOf("install.stateSwapped")];
@@ -79,6 +81,8 @@ export class NotificationWorkload implements Workload {
       snapshots === client.countOf("install.stateSwapped");
     const subscribe = ["PSUBSCRIBE", `${CHANNEL_PREFIX}${prefix}*`];
     if (allSucceeded(await subscriber.send(["HELLO", "3"], subscribe))) {
+      // No node stops waiting for the parts of a transaction before this time.
+      const waitedMs = client.nowMs() + limits.txnEventsWaitMsMax;
       const transactions = await this.#write(client, keys);
       const endMs = client.nowMs() + DELIVERY_MS;
       while (isGuaranteed() && client.nowMs() < endMs && keys.some(isMissingEvents))
@@ -94,7 +98,9 @@ export class NotificationWorkload implements Workload {
       const isRanked = keys.length <= limits.txnEventRanksMax;
       for (const event of isComplete && canHold && isRanked ? transactions : []) {
         const expected = keys.map(({ key }) => `<${key} ${event}>`);
-        if (expected.every((each) => heard.includes(each)) && !all.includes(expected.join("")))
+        // An event that is missing gives NaN, and is reported as lost.
+        const timesMs = expected.map((each) => heardMs.get(each) ?? NaN);
+        if (Math.min(...timesMs) < waitedMs && !all.includes(expected.join("")))
           this.#report("events of a transaction out of order", all);
       }
     }
