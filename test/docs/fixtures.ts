@@ -359,6 +359,14 @@ export const FIXTURES: BlockTable<Fixture> = {
   },
   "docs/operations/tls.md": {
     "mkdir certificates": { server: null },
+    "kvorum status": {
+      // The page promises a healthy cluster only after a few seconds.
+      async before(session) {
+        const status = "kvorum status -p 7001 --cacert ca.pem --cert app.pem --key app.key";
+        const read = () => session.run(`KVORUM_CLI_AUTH=$KVORUM_REQUIREPASS ${status} || true`);
+        await expect.poll(read, { timeout: 60_000 }).toContain("3 voters, tolerates 1 failure");
+      },
+    },
     "SET greeting": {
       async after(session, output) {
         expect(output).toBe('OK\n"hello"');
