@@ -36,6 +36,11 @@ const IDLE_SPARE_BYTES = 1 << 20;
 /** Memory counts as full at this fraction of all numbers. The rest is for writes in flight. */
 const FULL_FRACTION = 0.9;
 /**
+ * The fewest numbers that remain for them under a low limit. Replicas differ by a few numbers,
+ * because each has partly filled segments for records, for pages and for its cleaner.
+ */
+const HEADROOM_MIN = 6;
+/**
  * The error for running out of numbers. A restart does not help, because the write that failed is
  * in the Raft log and would fail again.
  */
@@ -127,7 +132,9 @@ export class Segments {
    * The numbers in use as a fraction of the allowed count. Above 1, no more data should be added.
    */
   get filledFraction(): number {
-    return this.usedStripes / (limits.memoryBlocksMax * FULL_FRACTION);
+    const most = limits.memoryBlocksMax;
+    const full = Math.min(most * FULL_FRACTION, Math.max(most - HEADROOM_MIN, most / 2));
+    return this.usedStripes / full;
   }
 
   /** Frees a shared segment, which is later reused or returned to the system. */
