@@ -76,6 +76,10 @@ async function runSeeds(options: SimOptions): Promise<number> {
   for (const report of failures.slice(DETAILED_FAILURES_MAX)) {
     print(`seed ${report.seed} FAILED: ${report.findings[0]!.rule}`);
   }
+  for (const name of summary.idleCheckers) {
+    summary.undecided++;
+    print(`undecided: ${name}: no operation was checked`);
+  }
   print(summary.format(performance.now() - startedMs, options.jobs));
   if (options.json !== "") writeFileSync(options.json, JSON.stringify({ summary, failures }));
   const different = options.replay ? await replayInReverse(digests, options) : 0;

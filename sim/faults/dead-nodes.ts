@@ -52,7 +52,6 @@ export async function runDeadNodesPhase(phase: PhaseContext): Promise<void> {
   const random = new SimRandom(plan.seed ^ 0x64656166);
   const ids = new Map(fleet.machines.map((one) => [one, one.server!.cluster.node.identity.nodeId]));
   const pickMachine = (): Machine => [...ids.keys()][random.between(0, ids.size - 1)]!;
-  const pause = (ms: number): Promise<boolean> => phase.until(() => false, ms);
   const allServe = (): Promise<boolean> =>
     phase.until(() => unavailableShards(fleet)?.length === 0, SERVING_MS);
   const spread = (): Promise<boolean> => {
@@ -63,14 +62,14 @@ export async function runDeadNodesPhase(phase: PhaseContext): Promise<void> {
       copies,
     });
   };
-  if (plan.replicationFactor > 0 && (await spread())) await pause(FAILURE_DETECTED_MS);
+  if (plan.replicationFactor > 0 && (await spread())) await phase.pause(FAILURE_DETECTED_MS);
   for (let deaths = random.between(0, 2); deaths >= 0; deaths--) {
     const victim = pickMachine();
     if (victim.down || !isExpendable(phase, ids.get(victim)!)) continue;
     phase.log(`${victim.name} fails permanently`);
     victim.kill();
   }
-  await pause(FAILURE_DETECTED_MS);
+  await phase.pause(FAILURE_DETECTED_MS);
   // Skip the rest if the failures alone cost a quorum, which can happen while replicas move.
   if (!(await allServe())) return;
   const removed: Machine[] = [];
@@ -83,10 +82,10 @@ export async function runDeadNodesPhase(phase: PhaseContext): Promise<void> {
     } else if (chance < 0.85) {
       await requestSharding(phase, `${machine.name} is drained`, { kind: "drain", nodeId });
     } else await spread();
-    await pause(PAUSES_MS[random.between(0, PAUSES_MS.length - 1)]!);
+    await phase.pause(PAUSES_MS[random.between(0, PAUSES_MS.length - 1)]!);
   }
   for (const machine of removed) if (!machine.down) machine.kill();
-  await pause(FAILURE_DETECTED_MS);
+  await phase.pause(FAILURE_DETECTED_MS);
   if (await allServe()) return;
   const shards = unavailableShards(fleet)?.join(" ") ?? "1";
   phase.reportFinding(`shards ${shards} do not serve after ${SERVING_MS} ms: ${fleet.describe()}`);

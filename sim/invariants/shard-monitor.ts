@@ -22,6 +22,7 @@ import type { TrueTimeMonitor } from "./true-time.ts";
  */
 const PENDING_BYTES_MAX = 64 * 1024 * 1024;
 const LOG_MEMORY_BYTES_MAX = 64 * 1024 * 1024;
+/** The most bytes on a disk, besides the log that the run's settings keep between snapshots. */
 const DISK_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Reports a violated invariant. */
@@ -374,7 +375,7 @@ export class ShardMonitor {
     for (const machine of this.#fleet.machines) {
       this.#count("disk is bounded");
       const used = machine.host.storage.usedBytes;
-      if (used > DISK_BYTES_MAX)
+      if (used > DISK_BYTES_MAX + machine.knobs.snapshotLogBytes)
         this.#onViolation("disk is bounded", `${machine.name}: ${used} bytes`);
     }
   }

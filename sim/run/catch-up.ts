@@ -30,8 +30,13 @@ const ACCESSES_PER_SNAPSHOT = 4;
 export interface PhaseContext {
   readonly plan: SimPlan;
   readonly fleet: Fleet;
-  /** Runs the simulation until `isDone`. Returns false on timeout. */
+  /**
+   * Runs the simulation until `isDone`. Returns false after `limitMs`, which omits the time that
+   * the run's settings explain.
+   */
   until(isDone: () => boolean, limitMs: number): Promise<boolean>;
+  /** Runs the simulation for a fixed time. Returns true if the run has too many findings. */
+  pause(ms: number): Promise<boolean>;
   /** Returns the number of snapshot transfers that have started so far. */
   transfers(): number;
   log(text: string): void;
@@ -54,7 +59,7 @@ export async function runCatchUpPhase(phase: PhaseContext, client: WorkloadClien
   const files = VALUE.length / plan.knobs.segmentBytes + 1;
   const readMs = readersMax * files * ACCESSES_PER_FILE * plan.diskMs.max;
   void write(client, keys, Math.max(readMs, random.between(...WRITE_EVERY_MS)), writer);
-  await phase.until(() => false, random.between(500, 5_000));
+  await phase.pause(random.between(500, 5_000));
 
   const joining = random.between(0, Math.max(0, MACHINES_MAX - machines.length));
   // Either delay the writing of each snapshot chunk, or delay the loading of the whole snapshot.

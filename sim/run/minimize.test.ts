@@ -29,6 +29,7 @@ function replayOf(count: number, needed: readonly number[]) {
       events: 0,
       digest: "",
       checks: [],
+      checkedOperations: [],
       failpoints: [],
     };
   };

@@ -26,6 +26,8 @@ export interface RunReport {
   /** A hash of all events. The same seed always gives the same digest. */
   readonly digest: string;
   readonly checkCounts: ReadonlyMap<InvariantName, number>;
+  /** For each checker of a workload, the number of operations that it has checked. */
+  readonly checkedOperations: ReadonlyMap<string, number>;
   /** How often each failpoint was reached. */
   readonly failpoints: ReadonlyMap<Failpoint, number>;
   /** The number of crashes at each failpoint. */

@@ -54,6 +54,7 @@ export interface SeedReport {
   readonly digest: string;
   /** How often each rule was checked. */
   readonly checks: readonly (readonly [InvariantName, number])[];
+  readonly checkedOperations: readonly (readonly [string, number])[];
   readonly failpoints: readonly (readonly [Failpoint, number])[];
   /** The number of crashes at each failpoint. */
   readonly crashes: readonly (readonly [Failpoint, number])[];
@@ -175,6 +176,7 @@ function summarize(report: RunReport, spec: RunSpec, wallMs: number, cpuMs: numb
     events,
     digest,
     checks: [...report.checkCounts],
+    checkedOperations: [...report.checkedOperations],
     failpoints: [...report.failpoints],
     crashes: [...report.crashes],
   };

@@ -48,6 +48,7 @@ import type { Transcript } from "./transcript.ts";
 import { BEYOND_MEMORY, runBeyondMemory } from "../scenarios/beyond-memory.ts";
 import type { ScenarioRun } from "../scenarios/scenario-context.ts";
 
+// None of these deadlines counts the time that the run's settings explain.
 /** The time within which a healed cluster must acknowledge a write. */
 const HEALED_MS = 10_000;
 /** The time within which the final reads must complete. */
@@ -89,6 +90,7 @@ export class SimRun {
   readonly #changes: ChangeFeedRun | null;
   readonly #standby: StandbyRun | null;
   readonly #findings: RunFinding[] = [];
+  readonly #checked = new Map<string, number>();
   #commands = 0;
   #clientNumber = 0;
   #idleClients = 0;
@@ -238,7 +240,7 @@ export class SimRun {
     this.#changes?.start();
     this.#standby?.start();
     for (let at = 0; at < this.#plan.clients; at++) void this.#work(this.#newClient());
-    await this.#until(() => this.#areClientsDone, this.#plan.workMsMax);
+    await this.#runFor(this.#plan.workMsMax, () => this.#areClientsDone);
     this.#isWorking = false;
   }
 
@@ -299,7 +301,8 @@ export class SimRun {
     return {
       plan: this.#plan,
       fleet: this.#fleet,
-      until: (isDone: () => boolean, limitMs: number) => this.#until(isDone, limitMs),
+      until: (isDone, limitMs) => this.#until(isDone, limitMs),
+      pause: (ms) => this.#runFor(ms),
       transfers: () => this.#meter.counts.get("send.started") ?? 0,
       log: (text: string) => this.#transcript.fault(text),
       reportFinding: (text: string) => this.#reportFinding(rule, text),
@@ -311,6 +314,8 @@ export class SimRun {
       faults: this.#faultContext,
       meter: this.#meter,
       until: (isDone, limitMs) => this.#until(isDone, limitMs),
+      pause: (ms) => this.#runFor(ms),
+      explainedWithin: (ms) => this.#progress.explainedWithin(ms),
       settle: () => this.#reshardingDriver?.settle(),
       log: (text) => this.#transcript.fault(text),
       reportFinding: (rule, text) => this.#reportFinding(rule, text),
@@ -326,15 +331,16 @@ export class SimRun {
 
   async #checkBecomesIdle(): Promise<void> {
     const idleMonitor = new IdleMonitor(this.#fleet);
-    const endMs = this.#world.nowMs + IDLE_MS;
+    const startMs = this.#world.nowMs;
     for (let left = idleMonitor.check(); left !== null; left = idleMonitor.check()) {
-      if (this.#world.nowMs > endMs) {
+      const waitedMs = this.#world.nowMs - startMs;
+      if (waitedMs > IDLE_MS + this.#progress.explainedWithin(waitedMs)) {
         const text = `not within ${IDLE_MS} ms: ${left}: ${this.#fleet.describe()}`;
         this.#reportFinding("the cluster becomes idle after faults", text);
         return;
       }
       // Simulated time stops advancing once the run has reached the maximum number of findings.
-      if (await this.#until(() => false, IDLE_CHECK_EVERY_MS)) return;
+      if (await this.#runFor(IDLE_CHECK_EVERY_MS)) return;
       // A node with a wrong clock is not given any shard to lead.
       synchronizeClocks(this.#fleet.machines);
       this.#reshardingDriver?.settle();
@@ -367,7 +373,8 @@ export class SimRun {
   #checkHistories(): string[] {
     const undecided: string[] = [];
     for (const workload of this.#workloads) {
-      for (const result of workload.check()) {
+      for (const [at, result] of workload.check().entries()) {
+        this.#checked.set(`${workload.name}, checker ${at + 1}`, result.checkedCount);
         for (const { rule, text } of result.findings)
           this.#reportFinding(workload.rule, `${rule}: ${text}`);
         undecided.push(...result.undecided);
@@ -463,13 +470,25 @@ export class SimRun {
     });
   }
 
+  /** Like {@link #runFor}, but the limit omits the time that the run's settings explain. */
+  async #until(isDone: () => boolean, limitMs: number): Promise<boolean> {
+    const startMs = this.#world.nowMs;
+    const waitedMs = (): number => this.#world.nowMs - startMs;
+    for (let addedMs = 0; ;) {
+      if (await this.#runFor(limitMs + addedMs - waitedMs(), isDone)) return true;
+      const explainedMs = this.#progress.explainedWithin(waitedMs());
+      if (explainedMs < addedMs + 1) return false;
+      addedMs = explainedMs;
+    }
+  }
+
   /**
    * Runs the simulation until `isDone`, and checks the invariants after each event. Returns false
    * on timeout. Once the run has `FINDINGS_MAX` findings, it returns true immediately.
    *
    * @throws RunStopped as soon as the run must stop.
    */
-  async #until(isDone: () => boolean, limitMs: number): Promise<boolean> {
+  async #runFor(limitMs: number, isDone = (): boolean => false): Promise<boolean> {
     const isInTime = await this.#world.runUntil(() => {
       this.#monitor.check();
       this.#progress.observe();
@@ -521,6 +540,7 @@ export class SimRun {
       events: this.#world.eventsRun,
       digest: this.#trace.digest(),
       checkCounts: this.#monitor.checkCounts,
+      checkedOperations: this.#checked,
       failpoints: this.#meter.counts,
       crashes: this.#meter.crashes,
     };

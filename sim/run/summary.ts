@@ -16,6 +16,9 @@ const KINDS = [...FAULTS, ...PAIR_FAULTS, ...AIMED_FAULTS];
 /** The faults that a run sets up itself. All of them affect processes. */
 const RUN_FAULTS = [ZONE_FAULT.name, FAILPOINT_FAULT, SPLIT_FAULT];
 
+/** A short run can end before a checker has anything to check, but not this many of them. */
+const IDLE_RUNS_MAX = 40;
+
 /** The totals over all seeds of one invocation. `--json` writes them. */
 export class SeedSummary {
   seeds = 0;
@@ -42,6 +45,16 @@ export class SeedSummary {
   readonly scenarios: Map<string, number> = new Map();
   /** How often each rule was checked. */
   readonly checks: Map<string, number> = new Map(INVARIANTS.map((name) => [name, 0]));
+  /** For each checker of a workload, the runs that had it, and the operations that it checked. */
+  readonly checkerRuns: Map<string, number> = new Map();
+  readonly checkedOperations: Map<string, number> = new Map();
+
+  /** The checkers that had many runs and never checked anything. They do not count as passed. */
+  get idleCheckers(): string[] {
+    return [...this.checkerRuns]
+      .filter(([name, runs]) => runs > IDLE_RUNS_MAX && this.checkedOperations.get(name) === 0)
+      .map(([name]) => name);
+  }
 
   add(report: SeedReport): void {
     this.seeds++;
@@ -59,6 +72,10 @@ export class SeedSummary {
     if (report.scenario !== "") addTo(this.scenarios, report.scenario, 1);
     for (const { name } of report.faults) addTo(this.faults, name, 1);
     for (const [rule, count] of report.checks) addTo(this.checks, rule, count);
+    for (const [name, count] of report.checkedOperations) {
+      addTo(this.checkerRuns, name, 1);
+      addTo(this.checkedOperations, name, count);
+    }
     for (const [name, count] of report.failpoints) addTo(this.failpoints, name, count);
     for (const [name, count] of report.crashes) addTo(this.crashes, name, count);
   }

@@ -33,8 +33,15 @@ const KEYS_TRIED_MAX = 1_000;
 export interface ScenarioRun {
   readonly faults: FaultContext;
   readonly meter: FailpointMeter;
-  /** Runs the simulation until `isDone`. Returns false on timeout. */
+  /**
+   * Runs the simulation until `isDone`. Returns false after `limitMs`, which omits the time that
+   * the run's settings explain.
+   */
   until(isDone: () => boolean, limitMs: number): Promise<boolean>;
+  /** Runs the simulation for a fixed time. Returns true if the run has too many findings. */
+  pause(ms: number): Promise<boolean>;
+  /** Returns the part of the last `ms` milliseconds that the run's settings explain. */
+  explainedWithin(ms: number): number;
   /** Enables slot migration on servers that have restarted. */
   settle(): void;
   log(text: string): void;
@@ -57,7 +64,7 @@ export class ScenarioContext {
    * Reshards the cluster if necessary, and waits until it is balanced. Returns false on timeout.
    */
   async ensureSharded(): Promise<boolean> {
-    for (let waitedMs = 0; waitedMs < BALANCED_MS; waitedMs += POLL_EVERY_MS) {
+    for (let ms = 0; ms < BALANCED_MS + this.run.explainedWithin(ms); ms += POLL_EVERY_MS) {
       synchronizeClocks(this.fleet.machines);
       this.run.settle();
       const node = this.fleet.leader?.server?.cluster.node;
@@ -69,7 +76,7 @@ export class ScenarioContext {
         node.sharding.change((plan) => reshardedPlan(plan, SHARDS_MIN, voters)).catch(() => {});
       }
       // Simulated time stops advancing once the run has reached the maximum number of findings.
-      if (await this.run.until(() => false, POLL_EVERY_MS)) return false;
+      if (await this.run.pause(POLL_EVERY_MS)) return false;
     }
     return false;
   }
