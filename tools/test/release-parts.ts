@@ -111,9 +111,13 @@ async function runUpgrade(steps: Steps): Promise<void> {
 async function runRedisSuite(steps: Steps): Promise<void> {
   const source = steps.environment["REDIS_SOURCE"] ?? ".build/redis-source";
   const command = [process.execPath, "test/redis-suite/run.mjs", "--source", source];
-  await steps.check("Redis suite", command);
-  await steps.check("Redis suite, four shards", [...command, "--shards", "4"]);
-  await steps.with({ KVORUM_TEST_ENGINE: "disk" }).check("Redis suite, disk engine", command);
+  const onDisk = steps.with({ KVORUM_TEST_ENGINE: "disk" });
+  // The suite mostly waits, so its configurations run side by side, each on its own ports.
+  await Promise.all([
+    steps.check("Redis suite", [...command, "--port", "12000"]),
+    steps.check("Redis suite, four shards", [...command, "--port", "13000", "--shards", "4"]),
+    onDisk.check("Redis suite, disk engine", [...command, "--port", "16000"]),
+  ]);
 }
 
 /** All parts, in the order in which they run. */

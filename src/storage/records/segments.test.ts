@@ -34,12 +34,15 @@ test("stripe numbers freed by shared segments serve large buffers, and vice vers
   }
 });
 
-test.each([16, 17, 59, 60, 100])("six of %i stripe numbers are left when memory is full", (most) => {
-  changeLimits({ memoryBlocksMax: most });
-  const segments = new Segments();
-  while (segments.filledFraction < 1) segments.allocateLarge(LARGE_BYTES, SegmentKind.large);
-  expect(segments.usedStripes).toBe(Math.min(most - 6, most * 0.9));
-});
+test.each([16, 17, 59, 60, 100])(
+  "six of %i stripe numbers are left when memory is full",
+  (most) => {
+    changeLimits({ memoryBlocksMax: most });
+    const segments = new Segments();
+    while (segments.filledFraction < 1) segments.allocateLarge(LARGE_BYTES, SegmentKind.large);
+    expect(segments.usedStripes).toBe(Math.min(most - 6, most * 0.9));
+  },
+);
 
 test("large values share segments when stripe numbers are scarce", () => {
   changeLimits({ memoryBlocksMax: NUMBERS });
