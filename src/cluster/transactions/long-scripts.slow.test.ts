@@ -109,8 +109,9 @@ test("a chain of 200 remote reads waits for each reply instead of running again"
   await harness.settle();
   expect(await reply).toBe("$3\r\n200\r\n");
   expect(scripts.awaitsReplies).toBe(true);
-  // Each read needs one evaluation. Depending on the thread's timing, a repeated run adds another.
-  expect(harness.evaluations).toBeLessThanOrEqual(200 + 5);
+  // Each read needs one evaluation. Every slice of the thread repeats the local writes, which can
+  // exhaust the work budget. The script then runs once more, on copies, and repeats one evaluation.
+  expect(harness.evaluations).toBeLessThanOrEqual(200 + 1);
   harness.check();
 });
 
