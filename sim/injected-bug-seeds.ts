@@ -188,7 +188,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: NO_UNEXPECTED_EXIT,
     cause: "RAFT_STATE_DAMAGED",
   },
-  jointChangeSkipped: { ...byFault("partitioned join", 1), rule: ONE_LEASE },
+  jointChangeSkipped: { ...byFault("partitioned join", 2), rule: ONE_LEASE },
   rolledBackWritesLogged: {
     seed: 1,
     commands: 200,
@@ -233,7 +233,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EXACTLY_ONCE,
   },
   snapshotMissesTail: {
-    ...byFault("kill", 11, {
+    ...byFault("kill", 4, {
       nodes: 1,
       thinkMs: 50,
       faultEveryMs: [50, 400],
@@ -293,7 +293,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     knobs: { iterationMs: 3 },
   },
   lostReplyAwaited: {
-    ...byFault("resets", 56, {
+    ...byFault("resets", 5, {
       clients: 3,
       thinkMs: 0,
       replyTimeoutMs: 15_000,
@@ -373,7 +373,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   pipelineReadsNotValidated: byScenario("ordered reads", 64, SESSION_ORDER),
   readIgnoresSlotLocks: byScenario("ordered reads", 13, SESSION_ORDER),
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
-  discardedReplyWriteRerun: byScenario("full reply tables", 8, EXACTLY_ONCE),
+  discardedReplyWriteRerun: byScenario("full reply tables", 1, EXACTLY_ONCE),
   sickNodeKeepsLeading: byScenario("sick node", 1, "one sick node causes no outage"),
   clockSkewUnbounded: byScenario("wrong clock", 1, "clock skew affects only the node's shards"),
   clockStepIgnored: {
@@ -393,7 +393,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   },
   suspendIgnored: { ...byFault("suspend", 3), rule: ONE_LEASE },
   restoreDropsPendingTxn: {
-    seed: 3,
+    seed: 1,
     commands: 60,
     workload: "backup",
     fault: "skew",
