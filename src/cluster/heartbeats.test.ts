@@ -127,6 +127,42 @@ describe("Heartbeats", () => {
     expect(clock).toMatchObject({ isAgreed: true, correctionMs: 0 });
   });
 
+  describe("after a step of the system clock", () => {
+    function fiveHosts() {
+      const owner = new Owner();
+      const clock = new ClusterClock(owner.clock);
+      const heartbeats = new Heartbeats(clock, { has: () => false }, owner, owner);
+      const hear = (id: number, jumpMs: number) =>
+        heartbeats.onHeartbeat(id, { ...FULL, wallMs: owner.nowMs + jumpMs });
+      const step = (stepMs: number) => {
+        owner.jumpMs += stepMs;
+        clock.wallMs();
+        owner.nowMs += 300;
+      };
+      for (const id of [2, 3, 4, 5]) hear(id, 0);
+      return { clock, hear, step };
+    }
+
+    test.each([
+      [1, 1_800],
+      [3, 900],
+    ])("end the wait only with the right time, after %i steps of %i ms", (count, stepMs) => {
+      const { clock, hear, step } = fiveHosts();
+      for (let at = 0; at < count; at++) step(stepMs);
+      hear(2, count * stepMs);
+      expect(clock).toMatchObject({ isSettling: true, correctionMs: -1_800 });
+      hear(3, count * stepMs);
+      expect(clock).toMatchObject({ isSettling: false, correctionMs: 0 });
+    });
+
+    test("end the wait at once if one shows that the step was wrong", () => {
+      const { clock, hear, step } = fiveHosts();
+      step(1_800);
+      hear(2, 0);
+      expect(clock).toMatchObject({ isSettling: false, correctionMs: -1_800 });
+    });
+  });
+
   test("are sent once a second", () => {
     const { owner, heartbeats } = setUp([]);
     for (let tick = 0; tick < 40; tick++) {

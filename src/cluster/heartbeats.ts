@@ -209,7 +209,7 @@ export class Heartbeats {
     const hasChanged = this.#peerClocks.record(from, this.#localStatus.otherHostOf(from), wallMs);
     // A peer that is new, or whose clock has stepped, needs the time of this node.
     if (hasChanged) this.sendSoon();
-    this.#clock.onHeartbeat(hasChanged);
+    this.#clock.onHeartbeat(this.#peerClocks.offsetMsOf(from), hasChanged);
     const latest = {
       atMs: this.#clock.monotonicMs(),
       delayMs: Math.max(0, this.#clock.wallMs() - wallMs),

@@ -16,6 +16,8 @@ const DOUBT_MS = 5_000;
 const DELAY_MS_MAX = 10_000;
 /** A heartbeat that arrives this soon after a step may have been sent before it. */
 const QUEUED_MS = 250;
+/** The longest wait for the peers after a step. Queued heartbeats no longer count after it. */
+const SETTLING_MS_MAX = DOUBT_MS + 2 * QUEUED_MS;
 
 /** The evidence by which a {@link ClusterClock} judges the system clock. */
 export interface ClockWitnesses {
@@ -27,6 +29,11 @@ export interface ClockWitnesses {
   loggedMs(): number;
   /** Called after a large step of the system clock. */
   onStep(stepMs: number): void;
+}
+
+/** Whether two clocks with this offset agree. */
+function agrees(offsetMs: number): boolean {
+  return Math.abs(offsetMs) <= CLOCK_OFFSET_MS_MAX;
 }
 
 const NO_WITNESSES: ClockWitnesses = {
@@ -54,7 +61,7 @@ export class ClusterClock implements Clock {
   /** It was agreed with another host, and not only because this one was alone. */
   #wasWitnessed = false;
   #doubtedSinceMs = Infinity;
-  /** The monotonic time of a large step about which no peer has been heard yet. */
+  /** The monotonic time of a large step that no peer has shown to be wrong yet. */
   #steppedAtMs = -Infinity;
   /** The system clock at the last check for a step, and its distance from the monotonic clock. */
   #checkedMs: number;
@@ -109,18 +116,27 @@ export class ClusterClock implements Clock {
       this.#suspendedMs = stepMs + (isRecent ? this.#suspendedMs : 0);
       this.#resumedAtMs = nowMs;
     }
+    const wasNear = agrees(this.correctionMs);
     this.correctionMs -= stepMs;
-    const isLarge = Math.abs(stepMs) > CLOCK_OFFSET_MS_MAX;
+    // Several small steps can add up to a large one.
+    const isLarge = !agrees(stepMs) || (wasNear && !agrees(this.correctionMs));
     // A clock that keeps jumping must not keep the node waiting.
     if (isLarge && !this.isSettling) this.#steppedAtMs = nowMs;
     this.review();
     if (isLarge) this.witnesses.onStep(stepMs);
   }
 
-  /** Called after a heartbeat. `hasChanged` is true if it showed a new or very different offset. */
-  onHeartbeat(hasChanged: boolean): void {
+  /**
+   * Called after a heartbeat.
+   *
+   * @param offsetMs The sender's system clock minus that of this node.
+   * @param hasChanged The offset is new or very different.
+   */
+  onHeartbeat(offsetMs: number, hasChanged: boolean): void {
     if (this.isAgreed && this.correctionMs === 0 && !hasChanged) return;
-    if (this.monotonicMs() - this.#steppedAtMs >= QUEUED_MS) this.#steppedAtMs = -Infinity;
+    // If the sender has made the same step, only heartbeats from before it support the correction.
+    if (!agrees(offsetMs) && this.monotonicMs() - this.#steppedAtMs >= QUEUED_MS)
+      this.#steppedAtMs = -Infinity;
     this.review();
   }
 
@@ -137,15 +153,16 @@ export class ClusterClock implements Clock {
     this.isAgreed = isNear && !isTie && !isUnwitnessed;
     this.#wasAgreed ||= this.isAgreed;
     this.#wasWitnessed ||= this.isAgreed && offsets.length > 1;
+    if (this.correctionMs === 0) this.#steppedAtMs = -Infinity;
     this.isSettling = this.#wasAgreed
-      ? this.correctionMs !== 0 && this.monotonicMs() - this.#steppedAtMs < DOUBT_MS
+      ? this.monotonicMs() - this.#steppedAtMs < SETTLING_MS_MAX
       : isUnwitnessed;
   }
 
   #follow(medianMs: number): void {
     const behindMs = medianMs - this.correctionMs;
     const aheadMsMax = this.#wasAgreed ? DELAY_MS_MAX : ADOPTED_OFFSET_MS_MIN;
-    if (Math.abs(medianMs) <= CLOCK_OFFSET_MS_MAX) this.correctionMs = 0;
+    if (agrees(medianMs)) this.correctionMs = 0;
     // No delay makes the peers appear to be ahead.
     else if (behindMs > ADOPTED_OFFSET_MS_MIN) this.correctionMs = Math.round(medianMs);
     else if (-behindMs > aheadMsMax) {
