@@ -188,7 +188,7 @@ export class Session {
   #checkError(exchange: Exchange, isQuiet: boolean, tookMs: number): void {
     const { call, reply } = exchange;
     if (typeof reply === "string") return;
-    if (!call.isWrite && reply.kind === "error" && reply.text.startsWith("UNCERTAIN"))
+    if (!mayHaveEffect(call) && reply.kind === "error" && reply.text.startsWith("UNCERTAIN"))
       this.#report("a read has an unknown outcome", describeExchange(exchange));
     if (!call.isWrite && reply.kind === "error" && isReplyQueueFull(reply.text)) return;
     const isFailure = isRejection(reply) || hasInnerRejection(reply);
@@ -288,4 +288,9 @@ export class Session {
       text: `${text}\n  at ${when}, after these commands:\n${history}`,
     });
   }
+}
+
+/** Even a read-only script can publish a message, so its outcome can be unknown. */
+function mayHaveEffect({ words, isWrite, inner = [] }: Call): boolean {
+  return isWrite || /^(EVAL|FCALL)/.test(words[0]!) || inner.some(mayHaveEffect);
 }
