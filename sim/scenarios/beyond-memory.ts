@@ -31,11 +31,13 @@ const READ_BATCH = 150;
  * Short values are stored inline in their leaves. Longer values have their own value log entries.
  */
 const LENGTHS = [40, 100, 100, 100, 600, 3_000] as const;
+/** The size of one leaf or one value in memory. */
+const LOAD_BYTES = 3_500;
 /**
  * The margin by which a cache may exceed its limit. Each write of one Raft log entry may add one
  * leaf and one value.
  */
-const ENTRY_BYTES = CLIENTS * WRITE_BATCH * 7_000;
+const ENTRY_BYTES = CLIENTS * WRITE_BATCH * 2 * LOAD_BYTES;
 const LIMIT_FACTOR = 1.1;
 const STEP_MS = 120_000;
 const RETRY_MS = 100;
@@ -66,11 +68,10 @@ class BeyondMemoryScenario {
    * `#checkCache` lists, until its cache is within the limit again.
    */
   readonly #enforced = new Set<Machine>();
-  /** The sum of each machine's applied indexes at the last check. */
-  readonly #applied = new Map<Machine, number>();
+  /** For each machine, the loads by running commands until its cache was last within the limit. */
+  readonly #earlierLoads = new Map<Machine, number>();
   /** The number of each machine's replicas at the last check. */
   readonly #replicas = new Map<Machine, number>();
-  #isReading = false;
 
   constructor(run: ScenarioRun, clients: readonly WorkloadClient[]) {
     this.#run = run;
@@ -131,12 +132,10 @@ class BeyondMemoryScenario {
   }
 
   async #readAll(): Promise<void> {
-    this.#isReading = true;
     await this.#forKeys("reading", 1, READ_BATCH, async (client, keys) => {
       const { replies } = await client.send(...keys.map((key) => ["GET", keyOf(key)]));
       return keys.filter((key, at) => !this.#checkRead(key, replies?.[at])).length === 0;
     });
-    this.#isReading = false;
   }
 
   async #write(client: WorkloadClient, keys: readonly number[]): Promise<boolean> {
@@ -208,20 +207,21 @@ class BeyondMemoryScenario {
     const isMigrating = [...shards.values()].some(({ replica }) => {
       return internalsOf(replica).applier.keyspace.ownership.hasLocks;
     });
-    let applied = 0;
-    for (const { replica } of shards.values()) applied += replica.appliedIndex;
-    // Reads that are batched with a write run while its Raft entry is applied. Nothing is offloaded
-    // meanwhile, so the cache may exceed the margin.
-    const hasReadsInEntry = this.#isReading && applied !== this.#applied.get(machine);
-    this.#applied.set(machine, applied);
+    // Queued reads run as one batch, which loads again what was offloaded while they waited.
+    let loads = 0;
+    for (const { replica } of shards.values())
+      loads += replica.keyspace.store.residency!.stats.awaited;
+    if (bytes <= CACHE_BYTES) this.#earlierLoads.set(machine, loads);
+    const readBytes = Math.max(0, loads - (this.#earlierLoads.get(machine) ?? loads)) * LOAD_BYTES;
+    const bytesMax = CACHE_BYTES * LIMIT_FACTOR + Math.max(ENTRY_BYTES, readBytes);
     // Each new replica adds the 128 KiB of its empty tables at once, which is a third of the cache.
     const hasNewReplica = shards.size > (this.#replicas.get(machine) ?? Infinity);
     this.#replicas.set(machine, shards.size);
     if (this.#areDisksFull || isMigrating) {
       for (const each of this.#onDisk) this.#enforced.delete(each);
     } else if (bytes <= CACHE_BYTES) this.#enforced.add(machine);
-    else if (hasReadsInEntry || hasNewReplica) this.#enforced.delete(machine);
-    else if (bytes > CACHE_BYTES * LIMIT_FACTOR + ENTRY_BYTES && this.#enforced.has(machine)) {
+    else if (hasNewReplica) this.#enforced.delete(machine);
+    else if (bytes > bytesMax && this.#enforced.has(machine)) {
       const text = `${machine.name} has ${bytes} of ${CACHE_BYTES} bytes`;
       this.#reportFinding("caches stay within their limit", text);
     }
