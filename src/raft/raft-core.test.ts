@@ -650,11 +650,23 @@ describe("membership changes", () => {
     const { write } = core.ready();
     core.step(message({ type: MessageType.heartbeat, term: 1, commit: 2 }));
     core.persisted(write);
-    expect(core.ready().committed.map(({ index }) => index)).toEqual([1]);
+    const second = core.ready();
+    expect(second.committed.map(({ index }) => index)).toEqual([1]);
+    core.persisted(second.write);
     core.applied(1);
     pump(core);
     expect(core.conf.learners).toEqual([5]);
     core.step(message({ type: MessageType.heartbeat, term: 1, commit: 2 }));
     expect(pump(core).map(({ commit }) => commit)).toEqual([2]);
+  });
+
+  test("sync the commit index of the second one while the first is not applied yet", () => {
+    const core = coreOf();
+    const changes = [1, 2].map((index) => entry(index, 1, { ...THREE, learners: [3 + index] }));
+    core.step(message({ type: MessageType.append, term: 1, entries: changes, commit: 1 }));
+    core.persisted(core.ready().write);
+    const next = { index: 2, logTerm: 1, entries: [entry(3, 1)], commit: 2 };
+    core.step(message({ type: MessageType.append, term: 1, ...next }));
+    expect(core.ready()).toMatchObject({ mustSync: true, hardState: { commit: 2 } });
   });
 });
