@@ -155,6 +155,13 @@ describe("Heartbeats", () => {
       expect(clock).toMatchObject({ isSettling: false, correctionMs: 0 });
     });
 
+    test("do not end the wait if the sender's clock is wrong in another way", () => {
+      const { clock, hear, step } = fiveHosts();
+      step(60_000);
+      hear(2, 3_600_000);
+      expect(clock).toMatchObject({ isSettling: true, correctionMs: -60_000 });
+    });
+
     test("end the wait at once if one shows that the step was wrong", () => {
       const { clock, hear, step } = fiveHosts();
       step(1_800);

@@ -134,8 +134,9 @@ export class ClusterClock implements Clock {
    */
   onHeartbeat(offsetMs: number, hasChanged: boolean): void {
     if (this.isAgreed && this.correctionMs === 0 && !hasChanged) return;
-    // If the sender has made the same step, only heartbeats from before it support the correction.
-    if (!agrees(offsetMs) && this.monotonicMs() - this.#steppedAtMs >= QUEUED_MS)
+    // Heartbeats from before a step always support the correction, so only a later one counts.
+    const confirms = !agrees(offsetMs) && this.#isNear(offsetMs);
+    if (confirms && this.monotonicMs() - this.#steppedAtMs >= QUEUED_MS)
       this.#steppedAtMs = -Infinity;
     this.review();
   }
@@ -149,14 +150,18 @@ export class ClusterClock implements Clock {
     const medianMs = isTie ? this.#breakTie(low, high) : (low + high) / 2;
     const isKept = this.#wasAgreed && (isUnwitnessed || injectedBugs.clockStepIgnored);
     if (!isKept) this.#follow(medianMs);
-    const isNear = Math.abs(medianMs - this.correctionMs) <= ADOPTED_OFFSET_MS_MIN;
-    this.isAgreed = isNear && !isTie && !isUnwitnessed;
+    this.isAgreed = this.#isNear(medianMs) && !isTie && !isUnwitnessed;
     this.#wasAgreed ||= this.isAgreed;
     this.#wasWitnessed ||= this.isAgreed && offsets.length > 1;
     if (this.correctionMs === 0) this.#steppedAtMs = -Infinity;
     this.isSettling = this.#wasAgreed
       ? this.monotonicMs() - this.#steppedAtMs < SETTLING_MS_MAX
       : isUnwitnessed;
+  }
+
+  /** Whether a system clock with this offset is near the corrected time. */
+  #isNear(offsetMs: number): boolean {
+    return Math.abs(offsetMs - this.correctionMs) <= ADOPTED_OFFSET_MS_MIN;
   }
 
   #follow(medianMs: number): void {
