@@ -315,7 +315,7 @@ export class SimRun {
       meter: this.#meter,
       until: (isDone, limitMs) => this.#until(isDone, limitMs),
       pause: (ms) => this.#runFor(ms),
-      explainedWithin: (ms) => this.#progress.explainedWithin(ms),
+      explainedOf: (waitedMs, limitMs) => this.#explainedOf(waitedMs, limitMs),
       settle: () => this.#reshardingDriver?.settle(),
       log: (text) => this.#transcript.fault(text),
       reportFinding: (rule, text) => this.#reportFinding(rule, text),
@@ -334,7 +334,7 @@ export class SimRun {
     const startMs = this.#world.nowMs;
     for (let left = idleMonitor.check(); left !== null; left = idleMonitor.check()) {
       const waitedMs = this.#world.nowMs - startMs;
-      if (waitedMs > IDLE_MS + this.#progress.explainedWithin(waitedMs)) {
+      if (waitedMs > IDLE_MS + this.#explainedOf(waitedMs, IDLE_MS)) {
         const text = `not within ${IDLE_MS} ms: ${left}: ${this.#fleet.describe()}`;
         this.#reportFinding("the cluster becomes idle after faults", text);
         return;
@@ -470,13 +470,21 @@ export class SimRun {
     });
   }
 
+  /**
+   * Returns the part of a wait that the run's settings explain. It is at most `limitMs`, because a
+   * server that keeps a slow link busy would otherwise never be late.
+   */
+  #explainedOf(waitedMs: number, limitMs: number): number {
+    return Math.min(limitMs, this.#progress.explainedWithin(waitedMs));
+  }
+
   /** Like {@link #runFor}, but the limit omits the time that the run's settings explain. */
   async #until(isDone: () => boolean, limitMs: number): Promise<boolean> {
     const startMs = this.#world.nowMs;
     const waitedMs = (): number => this.#world.nowMs - startMs;
     for (let addedMs = 0; ;) {
       if (await this.#runFor(limitMs + addedMs - waitedMs(), isDone)) return true;
-      const explainedMs = this.#progress.explainedWithin(waitedMs());
+      const explainedMs = this.#explainedOf(waitedMs(), limitMs);
       if (explainedMs < addedMs + 1) return false;
       addedMs = explainedMs;
     }

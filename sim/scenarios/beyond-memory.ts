@@ -39,6 +39,8 @@ const LOAD_BYTES = 3_500;
  */
 const ENTRY_BYTES = CLIENTS * WRITE_BATCH * 2 * LOAD_BYTES;
 const LIMIT_FACTOR = 1.1;
+/** The time within which a cache must have offloaded what a batch of reads has loaded. */
+const OFFLOADED_MS = 2_000;
 const STEP_MS = 120_000;
 const RETRY_MS = 100;
 const CORRUPTIONS_MAX = 4;
@@ -136,6 +138,11 @@ class BeyondMemoryScenario {
       const { replies } = await client.send(...keys.map((key) => ["GET", keyOf(key)]));
       return keys.filter((key, at) => !this.#checkRead(key, replies?.[at])).length === 0;
     });
+    const isTooLarge = (machine: Machine): boolean =>
+      this.#enforced.has(machine) &&
+      machine.server!.cluster.node.shards.dataBytesExcept(null) > CACHE_BYTES * LIMIT_FACTOR;
+    if (!(await this.#until(() => !this.#onDisk.some(isTooLarge), OFFLOADED_MS)))
+      this.#reportFinding("caches stay within their limit", "a cache stays too large after reads");
   }
 
   async #write(client: WorkloadClient, keys: readonly number[]): Promise<boolean> {
@@ -267,7 +274,7 @@ class BeyondMemoryScenario {
       for (const { host } of full) host.storage.limitBytes = Number.POSITIVE_INFINITY;
     });
     await filling;
-    await this.#until(() => false, 8_000);
+    await this.#run.pause(8_000);
     this.#areDisksFull = false;
   }
 

@@ -40,8 +40,8 @@ export interface ScenarioRun {
   until(isDone: () => boolean, limitMs: number): Promise<boolean>;
   /** Runs the simulation for a fixed time. Returns true if the run has too many findings. */
   pause(ms: number): Promise<boolean>;
-  /** Returns the part of the last `ms` milliseconds that the run's settings explain. */
-  explainedWithin(ms: number): number;
+  /** Returns the part of a wait that the run's settings explain, up to `limitMs`. */
+  explainedOf(waitedMs: number, limitMs: number): number;
   /** Enables slot migration on servers that have restarted. */
   settle(): void;
   log(text: string): void;
@@ -64,7 +64,9 @@ export class ScenarioContext {
    * Reshards the cluster if necessary, and waits until it is balanced. Returns false on timeout.
    */
   async ensureSharded(): Promise<boolean> {
-    for (let ms = 0; ms < BALANCED_MS + this.run.explainedWithin(ms); ms += POLL_EVERY_MS) {
+    const isLate = (ms: number): boolean =>
+      ms >= BALANCED_MS + this.run.explainedOf(ms, BALANCED_MS);
+    for (let waitedMs = 0; !isLate(waitedMs); waitedMs += POLL_EVERY_MS) {
       synchronizeClocks(this.fleet.machines);
       this.run.settle();
       const node = this.fleet.leader?.server?.cluster.node;

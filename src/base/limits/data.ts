@@ -318,7 +318,8 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "Memory blocks that a shard can address. A block is 1 MiB of small values, or one large " +
       "value.",
     whenExceeded:
-      "At 90% of the limit, writes to the shard are rejected with `OOM`, or keys are evicted.",
+      "At 90% of the limit, or six blocks below it, writes to the shard are rejected with `OOM`, " +
+      "or keys are evicted.",
     simulatedRange: [16, 100],
   },
   lockedKeysMax: {
