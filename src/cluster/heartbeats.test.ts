@@ -134,10 +134,10 @@ describe("Heartbeats", () => {
       const heartbeats = new Heartbeats(clock, { has: () => false }, owner, owner);
       const hear = (id: number, jumpMs: number) =>
         heartbeats.onHeartbeat(id, { ...FULL, wallMs: owner.nowMs + jumpMs });
-      const step = (stepMs: number) => {
+      const step = (stepMs: number, thenMs = 300) => {
         owner.jumpMs += stepMs;
         clock.wallMs();
-        owner.nowMs += 300;
+        owner.nowMs += thenMs;
       };
       for (const id of [2, 3, 4, 5]) hear(id, 0);
       return { clock, hear, step };
@@ -160,6 +160,14 @@ describe("Heartbeats", () => {
       step(60_000);
       hear(2, 3_600_000);
       expect(clock).toMatchObject({ isSettling: true, correctionMs: -60_000 });
+    });
+
+    test("do not end the wait if they were queued during a second suspend", () => {
+      const { clock, hear, step } = fiveHosts();
+      step(1_500);
+      step(2_400, 10);
+      hear(2, 1_500);
+      expect(clock).toMatchObject({ isSettling: true, correctionMs: -3_900 });
     });
 
     test("end the wait at once if one shows that the step was wrong", () => {

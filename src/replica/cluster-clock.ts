@@ -63,6 +63,8 @@ export class ClusterClock implements Clock {
   #doubtedSinceMs = Infinity;
   /** The monotonic time of a large step that no peer has shown to be wrong yet. */
   #steppedAtMs = -Infinity;
+  /** The monotonic time until which heartbeats may be from before the last large step. */
+  #queuedUntilMs = -Infinity;
   /** The system clock at the last check for a step, and its distance from the monotonic clock. */
   #checkedMs: number;
   #originMs: number;
@@ -122,6 +124,7 @@ export class ClusterClock implements Clock {
     const isLarge = !agrees(stepMs) || (wasNear && !agrees(this.correctionMs));
     // A clock that keeps jumping must not keep the node waiting.
     if (isLarge && !this.isSettling) this.#steppedAtMs = nowMs;
+    if (isLarge) this.#queuedUntilMs = nowMs + QUEUED_MS;
     this.review();
     if (isLarge) this.witnesses.onStep(stepMs);
   }
@@ -136,8 +139,7 @@ export class ClusterClock implements Clock {
     if (this.isAgreed && this.correctionMs === 0 && !hasChanged) return;
     // Heartbeats from before a step always support the correction, so only a later one counts.
     const confirms = !agrees(offsetMs) && this.#isNear(offsetMs);
-    if (confirms && this.monotonicMs() - this.#steppedAtMs >= QUEUED_MS)
-      this.#steppedAtMs = -Infinity;
+    if (confirms && this.monotonicMs() >= this.#queuedUntilMs) this.#steppedAtMs = -Infinity;
     this.review();
   }
 
