@@ -20,8 +20,11 @@ import { dataOf, keyspacesOf, linesOf, nameOf } from "./cluster-data.ts";
 const READERS: readonly [number, number] = [2, 4];
 const PREFIXES = ["", "", "", "changes:", "changes:1", "{", "s"];
 const CHECK_EVERY_MS = 2_000;
-/** The time within which readers must reach the end of an idle cluster's feed. */
-const DONE_MS = 300_000;
+/**
+ * The time within which readers must advance in an idle cluster's feed. The time to its end depends
+ * on the number of changes and shards, and on how many bytes the run fetches at a time.
+ */
+const ADVANCED_MS = 120_000;
 /**
  * The fraction of runs in which one node's hybrid logical clock is set `AHEAD_MS` ahead, so that
  * the timestamps of changes stop following real time.
@@ -107,11 +110,13 @@ export class ChangeFeedRun {
     void Promise.all([this.#retention.check(), ...this.#readers.map((one) => this.#readRest(one))])
       .catch((error: unknown) => this.#phase.reportFinding(`a reader fails: ${String(error)}`))
       .finally(() => (isOver = true));
-    await this.#phase.until(() => isOver, DONE_MS);
-    if (!isOver) {
-      const positions = this.#readers.map(({ reader }) => `${reader.name} is at ${reader.id}`);
-      return this.#phase.reportFinding(`readers do not get to the end: ${positions.join("; ")}`);
+    const positions = (): string =>
+      this.#readers.map(({ reader }) => `${reader.name} is at ${reader.id}`).join("; ");
+    for (let before = ""; before !== positions();) {
+      before = positions();
+      if (await this.#phase.until(() => isOver, ADVANCED_MS)) break;
     }
+    if (!isOver) return this.#phase.reportFinding(`readers do not get to the end: ${positions()}`);
     // A key that has expired by any node's clock may or may not exist, so it is not compared.
     const nowMs = Math.ceil(this.#phase.fleet.world.clock.wallMs()) + SKEW_MS_MAX;
     const data = dataOf(this.#phase.fleet, nowMs);
