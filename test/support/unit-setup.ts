@@ -1,10 +1,13 @@
 // Runs before each file of in-process tests.
 import { configureGlobal } from "fast-check";
+import { changeLimits } from "../../src/base/limits/limits.ts";
 import { enableStrictChecks } from "../../src/base/testing/strict-checks.ts";
 import { propertyRuns } from "./scale.ts";
 
 /** The default of fast-check. */
 const PROPERTY_RUNS = 100;
 
+// Files share their worker, so the previous one may have left lowered limits behind.
+changeLimits({});
 enableStrictChecks();
 configureGlobal(propertyRuns(PROPERTY_RUNS));
