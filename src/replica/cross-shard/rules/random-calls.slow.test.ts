@@ -78,7 +78,11 @@ test("values of many pages keep their contents, order and TTLs in another shard"
 
 test("each rule has the results of one shard, even after a run with wrong guesses", () => {
   const divided = new Set<string>();
-  for (let round = 0; round < counts.crossShardRuleRounds; round++) {
+  const unused = (): string[] =>
+    dataCommands.flatMap(({ name, crossShard }) => (crossShard && !divided.has(name) ? name : []));
+  // Some rules run in only one round of five, so rounds are added until every rule has run.
+  const rounds = counts.crossShardRuleRounds;
+  for (let round = 0; round < (unused().length > 1 ? 10 * rounds : rounds); round++) {
     changeLimits({ eagerGatherBytesMax: [1, 80, 8192][round % 3]! });
     const seed = seedFor(round);
     const shards = 2 + (round % 4);
@@ -103,6 +107,5 @@ test("each rule has the results of one shard, even after a run with wrong guesse
     }
     for (const name of tester.divided) divided.add(name);
   }
-  const unused = dataCommands.filter(({ name, crossShard }) => crossShard && !divided.has(name));
-  expect(unused.map(({ name }) => name)).toEqual(["randomkey"]);
+  expect(unused()).toEqual(["randomkey"]);
 }, 600_000);
