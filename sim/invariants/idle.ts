@@ -98,6 +98,12 @@ export function pendingWorkOf(fleet: Fleet): string | null {
   const readReplicas = ids.filter((_, index) => fleet.machines[index]!.isReadReplica);
   const zoneOf = new Map(fleet.machines.map(({ zone }, index) => [ids[index]!, zone]));
   for (const id of readReplicas) zoneOf.delete(id);
+  const fits = (shard: number, node: number): boolean => {
+    const { bytes = Infinity, heldBytes = 0 } = nodes[ids.indexOf(node)]!.capacity.estimate ?? {};
+    return (
+      heldBytes + led.get(shard)!.memory.storedBytes <= (bytes * limits.moveFillPercentMax) / 100
+    );
+  };
   for (const planned of plan.shards) {
     const text = pendingShardWorkOf(
       planned,
@@ -106,15 +112,10 @@ export function pendingWorkOf(fleet: Fleet): string | null {
       zoneOf,
       large,
       readReplicas,
+      (node) => fits(planned.id, node),
     );
     if (text !== null) return `shard ${planned.id} ${text}`;
   }
-  const fits = (shard: number, node: number): boolean => {
-    const { bytes = Infinity, heldBytes = 0 } = nodes[ids.indexOf(node)]!.capacity.estimate ?? {};
-    return (
-      heldBytes + led.get(shard)!.memory.storedBytes <= (bytes * limits.moveFillPercentMax) / 100
-    );
-  };
   const imbalance = replicaImbalance(plan, zoneOf, fits) ?? leaderImbalance(led, ids);
   return (
     imbalance ??
@@ -137,6 +138,7 @@ export function pendingShardWorkOf(
   zoneOf: ZoneByNode,
   large: ReadonlySet<number>,
   readReplicas: readonly number[] = [],
+  fits: (node: number) => boolean = () => true,
 ): string | null {
   if (shard === undefined) return "has no leader";
   const { ownership } = internalsOf(shard.replica).applier.keyspace;
@@ -165,7 +167,9 @@ export function pendingShardWorkOf(
   if (conf.votersOutgoing.length > 0 || voters.length !== votersWanted(wanted.length)) {
     return `has voters ${voters.join(" ")} of ${present.join(" ")}`;
   }
-  const crowded = crowdedZone(voters, zoneOf);
+  // A zone can take a voter only if one of its nodes has a replica, or has the capacity for one.
+  const usable = new Map([...zoneOf].filter(([id]) => present.includes(id) || fits(id)));
+  const crowded = crowdedZone(voters, usable);
   return crowded === null ? null : `has most of its voters ${voters.join(" ")} in ${crowded}`;
 }
 
