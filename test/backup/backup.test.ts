@@ -167,7 +167,12 @@ test("a backup fails if a shard is lost, and --partial reports the missing shard
   const ports = cluster.nodes.map(({ clusterPort }) => clusterPort);
   const spread = ["shard", "spread", 3, "--copies", 1, "--yes", "-p", ports[0]!];
   await vi.waitUntil(async () => (await run(lab, ...spread)).code === 0, SOON);
-  const [, owner] = /^ +2 +node (\d)/m.exec(await runOk(lab, "shard", "list", "-p", ports[0]!))!;
+  // The command waits only for the slots. Replicas can move later, so two may still share a node.
+  const owner = await vi.waitUntil(async () => {
+    const list = JSON.parse(await runOk(lab, "shard", "list", "--json", "-p", ports[0]!));
+    const [second, third]: number[][] = [list.shards[1].voters, list.shards[2].voters];
+    return second!.length === 1 && third!.length === 1 && second![0] !== third![0] && second![0];
+  }, SOON);
   const status = await runOk(lab, "status", "-p", ports[0]!);
   const lost = Number(new RegExp(`^ +${owner} +127.0.0.1:(\\d+)`, "m").exec(status)![1]);
   // These keys are in shards 1, 2 and 3.
