@@ -170,6 +170,15 @@ describe("Heartbeats", () => {
       expect(clock).toMatchObject({ isSettling: true, correctionMs: -3_900 });
     });
 
+    test("are not needed to end leases, because a large step back can hide a suspend", () => {
+      const { clock, step } = fiveHosts();
+      const beforeMs = clock.monotonicMs();
+      step(-500);
+      expect(clock.suspendedMsSince(beforeMs)).toBe(0);
+      step(-58_000);
+      expect(clock.suspendedMsSince(beforeMs)).toBe(58_000);
+    });
+
     test("end the wait at once if one shows that the step was wrong", () => {
       const { clock, hear, step } = fiveHosts();
       step(1_800);

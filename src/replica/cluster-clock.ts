@@ -68,7 +68,7 @@ export class ClusterClock implements Clock {
   /** The system clock at the last check for a step, and its distance from the monotonic clock. */
   #checkedMs: number;
   #originMs: number;
-  /** The monotonic time of the last forward step, and the sum of the recent ones. */
+  /** The monotonic time of the last possible suspend, and the sum of the recent ones. */
   #resumedAtMs = -Infinity;
   #suspendedMs = 0;
 
@@ -87,7 +87,10 @@ export class ClusterClock implements Clock {
     return this.#checkedMs + this.correctionMs;
   }
 
-  /** A forward step counts as a suspend, because the two cannot be told apart. */
+  /**
+   * A forward step counts as a suspend, because the two cannot be told apart. So does a large step
+   * back, because the clock may have been set while the host was suspended.
+   */
   suspendedMsSince(monotonicMs: number): number {
     this.wallMs();
     return monotonicMs > this.#resumedAtMs || injectedBugs.suspendIgnored ? 0 : this.#suspendedMs;
@@ -113,9 +116,9 @@ export class ClusterClock implements Clock {
   }
 
   #onStep(stepMs: number, nowMs: number): void {
-    if (stepMs > 0) {
+    if (stepMs > 0 || !agrees(stepMs)) {
       const isRecent = nowMs - this.#resumedAtMs <= limits.resendMsMax;
-      this.#suspendedMs = stepMs + (isRecent ? this.#suspendedMs : 0);
+      this.#suspendedMs = Math.abs(stepMs) + (isRecent ? this.#suspendedMs : 0);
       this.#resumedAtMs = nowMs;
     }
     const wasNear = agrees(this.correctionMs);
