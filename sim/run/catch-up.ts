@@ -78,8 +78,12 @@ export async function runCatchUpPhase(phase: PhaseContext, client: WorkloadClien
   const { faults } = world.fabric;
   world.fabric.faults = { bytesPerMs };
   const before = phase.transfers();
+  // The stopped machines may have been voters, so there may be no leader to ask.
   const shardCount = (): number =>
-    fleet.leader?.server?.cluster.node.shardSet.plan.shards.length ?? 1;
+    Math.max(
+      1,
+      ...fleet.serving.map(({ server }) => server!.cluster.node.shardSet.plan.shards.length),
+    );
   // Shards may be removed during the phase.
   const shardsBefore = shardCount();
   // A machine may already be running, because the run restarts servers that exit on their own.
