@@ -69,6 +69,8 @@ export class SimulatedReference implements Reference {
   }
 
   async #start(): Promise<RunningServer> {
+    // Only a running machine can tell the hash seed, and a fault may have stopped all of them.
+    while (this.#subject?.serving.length === 0) await this.#pause();
     const host = this.#world.host(this.#name);
     host.storage.latencyMs = { min: 0, max: 0 };
     const process = host.start();
@@ -84,8 +86,11 @@ export class SimulatedReference implements Reference {
         throw error;
       },
     });
-    while (!server.cluster.node.system.replica.serving)
-      await new Promise<void>((resolve) => void this.#world.schedule(1, resolve));
+    while (!server.cluster.node.system.replica.serving) await this.#pause();
     return server;
+  }
+
+  #pause(): Promise<void> {
+    return new Promise((resolve) => void this.#world.schedule(1, resolve));
   }
 }
