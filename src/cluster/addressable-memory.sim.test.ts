@@ -4,7 +4,10 @@
 import { afterEach, expect, test } from "vitest";
 import { MIB } from "../base/limits/limit.ts";
 import { changeLimits, limits } from "../base/limits/limits.ts";
+import { SLOT_COUNT } from "../base/slot.ts";
 import { convertDirectory } from "./data-dir/convert-directory.ts";
+import { reshardedPlan } from "./rebalance/shard-plan.ts";
+import { MACHINES, ShardedCluster } from "./testing/sharded-cluster.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
 /** Larger than 256 KiB, so each value gets its own memory block while enough blocks are left. */
@@ -86,6 +89,22 @@ test("a start with too many large values fails with advice that works", async ()
     // The value that was read is offloaded again on the next tick.
     await cluster.world.advance(100);
   }
+});
+
+test("slots wait to migrate to a shard that cannot address them", async () => {
+  changeLimits({ memoryBlocksMax: 20 });
+  const cluster = await ShardedCluster.of(5, 3);
+  // These values are too long to share a block, and fit only into several shards.
+  const [value, count] = ["x".repeat(1_100_000), 21];
+  for (let at = 0; at < count; at++)
+    expect(await cluster.run(1, "SET", `k${at}`, value)).toBe("+OK\r\n");
+  await cluster.changePlan((plan) => reshardedPlan(plan, 1, MACHINES));
+  await cluster.world.advance(10_000);
+  expect(MACHINES.map((number) => cluster.machine(number).failure)).toEqual([null, null, null]);
+  expect(cluster.slotsAt(1, 1)).toBeLessThan(SLOT_COUNT);
+  for (let at = 5; at < count; at++) expect(await cluster.run(1, "DEL", `k${at}`)).toBe(":1\r\n");
+  await cluster.until("the shards are merged", () => cluster.slotsAt(1, 1) === SLOT_COUNT);
+  expect(await cluster.run(1, "STRLEN", "k0")).toBe(`:${value.length}\r\n`);
 });
 
 test("evicts keys at the address limit if an eviction policy is set", async () => {

@@ -19,6 +19,7 @@ const FULL: HeartbeatData = {
   isShuttingDown: false,
   isBusy: false,
   statelessShards: [],
+  fullShards: [],
   isOnDisk: false,
   sentinelPort: 0,
   defersSyncs: false,
@@ -32,6 +33,7 @@ class Owner implements HeartbeatEvents {
   defersSyncs = false;
   isIndexing = false;
   statelessShards = (): number[] => [];
+  fullShards = (): number[] => [];
   nowMs = 1_000_000;
   /** How far the wall clock has jumped. */
   jumpMs = 0;
@@ -187,6 +189,16 @@ describe("Heartbeats", () => {
     });
   });
 
+  test("report at once that a replica cannot address more data", () => {
+    const { owner, heartbeats } = setUp([]);
+    heartbeats.tick();
+    owner.fullShards = () => [3];
+    for (let tick = 0; tick < 2; tick++) heartbeats.tick();
+    expect(owner.sent.map(({ fullShards }) => fullShards)).toEqual([[], [3]]);
+    heartbeats.onHeartbeat(2, owner.sent[1]!);
+    expect([1, 3].map((shard) => heartbeats.hasFullReplica(shard))).toEqual([false, true]);
+  });
+
   test("are sent once a second", () => {
     const { owner, heartbeats } = setUp([]);
     for (let tick = 0; tick < 40; tick++) {
@@ -231,6 +243,7 @@ describe("Heartbeats", () => {
       isShuttingDown: true,
       isBusy: false,
       statelessShards: [],
+      fullShards: [],
       isOnDisk: false,
     };
     heartbeats.onHeartbeat(5, ends);

@@ -39,6 +39,8 @@ export interface HeartbeatData {
   readonly isShuttingDown: boolean;
   /** The shards whose replicas on the sender have no state or are receiving a snapshot. */
   readonly statelessShards: readonly number[];
+  /** The shards whose replicas on the sender have used up their addressable memory. */
+  readonly fullShards: readonly number[];
   /** Whether the sender uses the disk engine. */
   readonly isOnDisk: boolean;
   /**
@@ -86,7 +88,7 @@ export interface NodeMemoryPressure {
 
 interface PeerHeartbeat extends Omit<
   HeartbeatData,
-  "wallMs" | "isBusy" | "isOnDisk" | "defersSyncs"
+  "wallMs" | "isBusy" | "isOnDisk" | "defersSyncs" | "fullShards"
 > {
   readonly atMs: number;
   /**
@@ -110,6 +112,9 @@ export class Heartbeats {
   readonly #clock: ClusterClock;
   readonly #starting: Pick<StartingNodes, "has">;
   readonly #localStatus: Pick<LocalStatus, keyof LocalStatus>;
+  /** The peers' reports of full shards, which also count around long-running work. */
+  readonly #fullShards = new Map<number, { shards: readonly number[]; atMs: number }>();
+  #sentFullShards: readonly number[] = [];
   readonly #events: HeartbeatEvents;
   readonly #latest = new Map<number, PeerHeartbeat>();
   /**
@@ -194,6 +199,8 @@ export class Heartbeats {
     if (data.isOnDisk) this.#peersOnDisk.set(from, maxMemoryBytes);
     else this.#peersOnDisk.delete(from);
     this.#defersSyncs.set(from, data.defersSyncs);
+    if (data.fullShards.length === 0) this.#fullShards.delete(from);
+    else this.#fullShards.set(from, { shards: data.fullShards, atMs: this.#clock.monotonicMs() });
     // Around long-running work, the peer's memory use differs from the local one by the effect of
     // that work, so the two are not comparable. The other fields of the announcement are therefore
     // ignored, as is a heartbeat that follows it immediately.
@@ -373,6 +380,12 @@ export class Heartbeats {
     return fullest;
   }
 
+  /** Whether a peer has recently reported that its replica of `shard` cannot address more data. */
+  hasFullReplica(shard: number): boolean {
+    const reports = [...this.#fullShards.values()];
+    return reports.some(({ shards, atMs }) => this.#isFresh(atMs) && shards.includes(shard));
+  }
+
   /** Whether a peer has recently reported that its replica of `shard` has no state. */
   lacksState(id: number, shard: number): boolean {
     return this.#recentOf(id)?.statelessShards.includes(shard) === true;
@@ -435,7 +448,10 @@ export class Heartbeats {
     this.#peerClocks.stalls.tick(nowMs);
     // Reading the clock detects a step, which makes a heartbeat due.
     this.#clock.wallMs();
-    const isDue = nowMs - this.#sentMs >= HEARTBEAT_MS || this.#isBusy;
+    const hasFilled = this.#localStatus
+      .fullShards()
+      .some((id) => !this.#sentFullShards.includes(id));
+    const isDue = nowMs - this.#sentMs >= HEARTBEAT_MS || this.#isBusy || hasFilled;
     if (isDue || this.#clock.isSettling) this.#clock.review();
     if (!isDue) return;
     this.#isBusy = false;
@@ -473,6 +489,7 @@ export class Heartbeats {
   }
 
   #send(lags: readonly MemberLag[]): void {
+    this.#sentFullShards = this.#localStatus.fullShards();
     this.#events.send({
       wallMs: this.#clock.system.wallMs(),
       memoryPressurePermille: this.#localStatus.memoryPressurePermille(),
@@ -482,6 +499,7 @@ export class Heartbeats {
       lags,
       isShuttingDown: this.#localStatus.isShuttingDown,
       statelessShards: this.#localStatus.statelessShards(),
+      fullShards: this.#sentFullShards,
       isOnDisk: this.#localStatus.isOnDisk,
       defersSyncs: this.#localStatus.defersSyncs,
       isIndexing: this.#localStatus.isIndexing,

@@ -71,6 +71,13 @@ export class LocalStatus {
       .map(({ id }) => id);
   }
 
+  fullShards(): readonly number[] {
+    const full: number[] = [];
+    for (const { id, memory } of this.#deps.shards.values())
+      if (memory.isAddressSpaceFull) full.push(id);
+    return full;
+  }
+
   capacity(): NodeCapacity | undefined {
     return this.#deps.capacity.estimate;
   }

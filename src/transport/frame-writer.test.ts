@@ -30,6 +30,7 @@ const MESSAGES: readonly PeerMessage[] = [
     isShuttingDown: false,
     isBusy: false,
     statelessShards: [],
+    fullShards: [],
     validUpdates: [],
     isUpdateMissing: false,
     elections: [],

@@ -102,6 +102,7 @@ describe.each<{ network: string; make: () => Harness }>([
       isBusy: true,
       isDiskFull: false,
       statelessShards: [],
+      fullShards: [],
       isOnDisk: false,
       capacity: undefined,
       validUpdates: [],

@@ -1359,6 +1359,7 @@ export interface NodeHeartbeat {
   readonly logSpaceBytes: number;
   readonly isIndexing: boolean;
   readonly elections: readonly ElectionReport[];
+  readonly fullShards: readonly number[];
 }
 
 /** Decodes `NodeHeartbeat`. Missing fields are zero, empty or undefined. */
@@ -1389,6 +1390,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     logSpaceBytes: 0,
     isIndexing: false,
     elections: [],
+    fullShards: [],
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1417,6 +1419,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 26) obj.logSpaceBytes = pbf.readVarint();
     else if (field === 27) obj.isIndexing = pbf.readBoolean();
     else if (field === 30) obj.elections.push(readElectionReport(pbf, pbf.readVarint() + pbf.pos));
+    else if (field === 31) pbf.readPackedVarint(obj.fullShards);
   }
   return obj;
 }
@@ -1448,6 +1451,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.logSpaceBytes) pbf.writeVarintField(26, obj.logSpaceBytes);
   if (obj.isIndexing) pbf.writeBooleanField(27, obj.isIndexing);
   if (obj.elections) for (const item of obj.elections) pbf.writeMessage(30, writeElectionReport, item);
+  if (obj.fullShards) pbf.writePackedVarint(31, obj.fullShards as number[]);
 }
 
 /** `NodeHealth` in proto/kvorum.proto. */

@@ -221,6 +221,7 @@ export const messagesByKind: {
     isBusy: fc.boolean(),
     isOnDisk: fc.boolean(),
     statelessShards: fc.array(uint53),
+    fullShards: fc.array(uint53),
     validUpdates: fc.array(uint53),
     elections: fc.array(fc.record({ shard: uint53, term: uint53, cause: text }), { maxLength: 2 }),
     isUpdateMissing: fc.boolean(),

@@ -116,13 +116,17 @@ export class Sharding {
   }
 
   #targetOf(replica: Replica): MigrationTarget {
-    const { slotMap, rejections, logs, transactions, guard } = this.#deps;
+    const { slotMap, rejections, logs, transactions, guard, shards, heartbeats } = this.#deps;
     const known = this.#targets.get(replica);
     if (known !== undefined) return known;
     const { shard } = replica.options;
     const target = new MigrationTarget(shard, replica, logs, {
       ownerOf: (slot) => slotMap.ownerOf(slot),
-      mayImport: (from: number) => guard.mayImport(shard, from),
+      // An import cannot be rejected once it is logged, and a replica that cannot apply it exits.
+      mayImport: (from: number) =>
+        shards.get(shard)?.memory.isAddressSpaceFull === false &&
+        !heartbeats.hasFullReplica(shard) &&
+        guard.mayImport(shard, from),
       plan: () => this.#activePlan,
       coordinator: () =>
         rejections.ofLargeStep === null ? transactions.coordinatorOf(replica) : null,
