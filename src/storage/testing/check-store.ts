@@ -281,6 +281,8 @@ function checkRecord(
     );
     return;
   }
+  // A key that a split has given away leaves the index when it expires, and is freed later.
+  if (words[base + WORD_PREVIOUS] === 0 && store.detached?.hides(database, slot) === true) return;
   totals.linked++;
   invariant(
     dueAt(store, ref) >= store.expiry.earliestMs,
