@@ -102,7 +102,6 @@ describe.each<{ network: string; make: () => Harness }>([
       isBusy: true,
       isDiskFull: false,
       statelessShards: [],
-      fullShards: [],
       isOnDisk: false,
       capacity: undefined,
       validUpdates: [],
@@ -112,6 +111,7 @@ describe.each<{ network: string; make: () => Harness }>([
       logSpaceBytes: 0,
       isIndexing: false,
       elections: [],
+      fullShards: [],
     } as const;
     const sent = [
       { ...forward, operation: Uint8Array.of(1, 2, 3) },
