@@ -112,7 +112,7 @@ async function runRedisSuite(steps: Steps): Promise<void> {
   const source = steps.environment["REDIS_SOURCE"] ?? ".build/redis-source";
   const command = [process.execPath, "test/redis-suite/run.mjs", "--source", source];
   const onDisk = steps.with({ KVORUM_TEST_ENGINE: "disk" });
-  // The suite mostly waits, so its configurations run side by side, each on its own ports.
+  // The suite often waits, so its configurations run side by side, each on its own ports.
   await Promise.all([
     steps.check("Redis suite", [...command, "--port", "12000"]),
     steps.check("Redis suite, four shards", [...command, "--port", "13000", "--shards", "4"]),

@@ -36,8 +36,8 @@ const IDLE_SPARE_BYTES = 1 << 20;
 /** Memory counts as full at this fraction of all numbers. The rest is for writes in flight. */
 const FULL_FRACTION = 0.9;
 /**
- * The fewest numbers that remain for them under a low limit. Replicas differ by a few numbers,
- * because each has partly filled segments for records, for pages and for its cleaner.
+ * The fewest numbers that remain for them under a low limit. A follower can be fuller than its
+ * leader, which learns that only from the next heartbeat.
  */
 const HEADROOM_MIN = 6;
 /**
