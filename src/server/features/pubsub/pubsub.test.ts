@@ -266,9 +266,11 @@ describe("a subscriber", () => {
     for (let count = 0; count < 4; count++) sender.call("PUBLISH", "stuck", message);
     expect(stuck.closed).toBe(true);
     for (let count = 0; count < 2; count++) sender.call("PUBLISH", "slow", message);
-    tester.advance(3_000);
+    tester.advance(4_900);
     expect(slow.closed).toBe(false);
-    tester.advance(5_000);
+    // The period has started with the message that crossed the limit.
+    tester.advance(100);
+    sender.call("PUBLISH", "slow", "m");
     expect(slow.closed).toBe(true);
   });
 });
