@@ -107,6 +107,17 @@ test("slots wait to migrate to a shard that cannot address them", async () => {
   expect(await cluster.run(1, "STRLEN", "k0")).toBe(`:${value.length}\r\n`);
 });
 
+test("a leader with the disk engine rejects writes when a busy follower is full", async () => {
+  const cluster = new SimCluster(6);
+  cluster.boot(1, { node: { engine: "disk" } });
+  await cluster.untilLeader();
+  const { heartbeats } = cluster.machine(1).node!.node;
+  heartbeats.onHeartbeat(2, { isBusy: true, fullShards: [1] } as never);
+  expect(await cluster.run(1, "SET", "k", "v")).toMatch(/^-OOM .*addressable memory/);
+  heartbeats.onHeartbeat(2, { isBusy: true, fullShards: [] } as never);
+  expect(await cluster.run(1, "SET", "k", "v")).toBe("+OK\r\n");
+});
+
 test("evicts keys at the address limit if an eviction policy is set", async () => {
   changeLimits({ memoryBlocksMax: PIECES });
   const cluster = new SimCluster(2);

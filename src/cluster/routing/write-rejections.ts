@@ -88,8 +88,9 @@ export class WriteRejections {
    */
   mayExceedLimit(neededBytes: number): boolean {
     if (this.ofLargeStep !== null || this.#diskRejection() !== null) return false;
-    for (const { memory } of this.#deps.shards.values()) {
+    for (const { id, memory } of this.#deps.shards.values()) {
       if (memory.isAddressSpaceFull || memory.cache?.isStuckOnDisk === true) return false;
+      if (this.#deps.heartbeats.hasFullReplica(id)) return false;
     }
     return neededBytes <= (this.#deps.shards.system.memory.settings.maxMemoryBytes || Infinity);
   }
@@ -148,7 +149,7 @@ export class WriteRejections {
   }
 
   #memoryRejection(neededBytes: (() => number) | undefined): string | null {
-    const { identity, shards } = this.#deps;
+    const { identity, shards, heartbeats } = this.#deps;
     const { memory } = shards.system;
     const { cache, settings } = memory;
     if (cache !== null && settings.maxMemoryBytes > 0 && cache.stuckBytes > 0) {
@@ -159,6 +160,8 @@ export class WriteRejections {
     let bytes: number | undefined;
     for (const shard of shards.values()) {
       if (!shard.memory.isLimited) continue;
+      // A node with the disk engine does not fill up together with a replica in memory.
+      if (cache !== null && heartbeats.hasFullReplica(shard.id)) return ADDRESS_SPACE_FULL;
       bytes ??= neededBytes?.() ?? 0;
       if (!shard.memory.rejectsWrites(bytes)) continue;
       if (shard.memory.isAddressSpaceFull) return ADDRESS_SPACE_FULL;
