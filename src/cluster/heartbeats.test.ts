@@ -9,6 +9,7 @@ import type { MemberLag } from "./membership/member-lags.ts";
 /** A heartbeat from a node that exceeds its memory limit. */
 const FULL: HeartbeatData = {
   wallMs: 0,
+  clockSteps: 0,
   memoryPressurePermille: 1100,
   maxMemoryBytes: 0,
   isLogFull: false,
@@ -134,15 +135,19 @@ describe("Heartbeats", () => {
       const owner = new Owner();
       const clock = new ClusterClock(owner.clock);
       const heartbeats = new Heartbeats(clock, { has: () => false }, owner, owner);
-      const hear = (id: number, jumpMs: number) =>
-        heartbeats.onHeartbeat(id, { ...FULL, wallMs: owner.nowMs + jumpMs });
+      const hear = (id: number, jumpMs: number, heardClockSteps = clock.stepCount) =>
+        heartbeats.onHeartbeat(id, { ...FULL, wallMs: owner.nowMs + jumpMs, heardClockSteps });
       const step = (stepMs: number, thenMs = 300) => {
         owner.jumpMs += stepMs;
         clock.wallMs();
         owner.nowMs += thenMs;
       };
       for (const id of [2, 3, 4, 5]) hear(id, 0);
-      return { clock, hear, step };
+      const wait = (ms: number) => {
+        for (const endMs = owner.nowMs + ms; owner.nowMs < endMs; owner.nowMs += 50)
+          heartbeats.tick();
+      };
+      return { clock, hear, step, wait };
     }
 
     test.each([
@@ -168,8 +173,24 @@ describe("Heartbeats", () => {
       const { clock, hear, step } = fiveHosts();
       step(1_500);
       step(2_400, 10);
-      hear(2, 1_500);
+      hear(2, 1_500, 1);
       expect(clock).toMatchObject({ isSettling: true, correctionMs: -3_900 });
+    });
+
+    test("do not end the wait if they are from before the suspend and arrive late", () => {
+      const { clock, hear, step } = fiveHosts();
+      step(60_000, 1_000);
+      hear(2, 0, 0);
+      expect(clock).toMatchObject({ isSettling: true, correctionMs: -60_000 });
+    });
+
+    test("are awaited for as long as no peer is heard", () => {
+      const { clock, hear, step, wait } = fiveHosts();
+      step(60_000);
+      wait(30_000);
+      expect(clock).toMatchObject({ isSettling: true, correctionMs: -60_000 });
+      hear(2, 60_000);
+      expect(clock).toMatchObject({ isSettling: false, correctionMs: 0 });
     });
 
     test("are not needed to end leases, because a large step back can hide a suspend", () => {
@@ -309,7 +330,8 @@ describe.each(["before", "after"])(
       const ageMs = heartbeats.stalenessMs(2);
       // The leader checks its clock one second later, when the next heartbeats have arrived.
       for (let tick = 0; tick < 20; tick++, owner.nowMs += 50) heartbeats.tick();
-      for (const peer of [2, 3]) heartbeats.onHeartbeat(peer, { ...data, wallMs: owner.nowMs });
+      const next = { ...data, wallMs: owner.nowMs, heardClockSteps: owner.sent.at(-1)!.clockSteps };
+      for (const peer of [2, 3]) heartbeats.onHeartbeat(peer, next);
       heartbeats.tick();
       return { offsetMs, ageMs, aside: owner.aside };
     }

@@ -26,6 +26,8 @@ const STEP_DOWN_INTERVAL_MS = 10_000;
 export interface HeartbeatData {
   /** The sender's system clock at the time of sending, in Unix milliseconds. */
   readonly wallMs: number;
+  /** The number of large steps of that clock since the sender started. */
+  readonly clockSteps: number;
   /** The fraction of the sender's memory limit that is in use, in thousandths. */
   readonly memoryPressurePermille: number;
   /** The sender's memory limit. 0 if it has none, or if its release does not report it. */
@@ -192,7 +194,7 @@ export class Heartbeats {
   }
 
   /** Records a heartbeat from a peer. */
-  onHeartbeat(from: number, data: HeartbeatData): void {
+  onHeartbeat(from: number, data: HeartbeatData & { readonly heardClockSteps: number }): void {
     const { wallMs, memoryPressurePermille, maxMemoryBytes, isLogFull, lags, isShuttingDown } =
       data;
     this.hasPeersOnDisk ||= data.isOnDisk;
@@ -215,9 +217,10 @@ export class Heartbeats {
     this.#clock.wallMs();
     const hasChanged = this.#peerClocks.record(from, this.#localStatus.otherHostOf(from), wallMs);
     // A peer that is new, or whose clock has stepped, needs the time of this node.
-    if (hasChanged) this.sendSoon();
-    this.#clock.onHeartbeat(this.#peerClocks.offsetMsOf(from), hasChanged);
+    if (hasChanged || data.clockSteps !== this.clockStepsOf(from)) this.sendSoon();
+    this.#clock.onHeartbeat(this.#peerClocks.offsetMsOf(from), hasChanged, data.heardClockSteps);
     const latest = {
+      clockSteps: data.clockSteps,
       atMs: this.#clock.monotonicMs(),
       delayMs: Math.max(0, this.#clock.wallMs() - wallMs),
       memoryPressurePermille,
@@ -287,6 +290,11 @@ export class Heartbeats {
   /** Returns a peer's usage statistics, or undefined if it has not reported them recently. */
   usageOf(id: number): NodeUsage | undefined {
     return this.#recentOf(id)?.usage;
+  }
+
+  /** Returns the number of clock steps in a peer's last heartbeat, or 0 if there was none. */
+  clockStepsOf(id: number): number {
+    return this.#latest.get(id)?.clockSteps ?? 0;
   }
 
   /** Returns the Sentinel port in a peer's last heartbeat, or 0 if there was none. */
@@ -382,8 +390,9 @@ export class Heartbeats {
 
   /** Whether a peer has recently reported that its replica of `shard` cannot address more data. */
   hasFullReplica(shard: number): boolean {
-    const reports = [...this.#fullShards.values()];
-    return reports.some(({ shards, atMs }) => this.#isFresh(atMs) && shards.includes(shard));
+    for (const { shards, atMs } of this.#fullShards.values())
+      if (this.#isFresh(atMs) && shards.includes(shard)) return true;
+    return false;
   }
 
   /** Whether a peer has recently reported that its replica of `shard` has no state. */
@@ -492,6 +501,7 @@ export class Heartbeats {
     this.#sentFullShards = this.#localStatus.fullShards();
     this.#events.send({
       wallMs: this.#clock.system.wallMs(),
+      clockSteps: this.#clock.stepCount,
       memoryPressurePermille: this.#localStatus.memoryPressurePermille(),
       maxMemoryBytes: this.#localStatus.maxMemoryBytes(),
       isLogFull: this.#localStatus.isLogFull(),

@@ -156,6 +156,7 @@ export class Peers {
         validUpdates: this.#deps.statusSender.validStatusesFor(id),
         isUpdateMissing: this.#deps.remoteShards.takeResendRequest(id),
         vitals: sickness.vitalsFor(id),
+        heardClockSteps: this.#deps.heartbeats.clockStepsOf(id),
         health,
         address: undefined,
         release: "",

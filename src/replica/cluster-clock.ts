@@ -14,10 +14,8 @@ const ADOPTED_OFFSET_MS_MIN = 2 * CLOCK_OFFSET_MS_MAX;
 const DOUBT_MS = 5_000;
 /** Heartbeats can be delayed by this much for longer, so they never set a confirmed time back. */
 const DELAY_MS_MAX = 10_000;
-/** A heartbeat that arrives this soon after a step may have been sent before it. */
-const QUEUED_MS = 250;
-/** The longest wait for the peers after a step. Queued heartbeats no longer count after it. */
-const SETTLING_MS_MAX = DOUBT_MS + 2 * QUEUED_MS;
+/** The longest wait after a step while peers are heard. Queued heartbeats have expired by then. */
+const SETTLING_MS_MAX = DOUBT_MS + 500;
 
 /** The evidence by which a {@link ClusterClock} judges the system clock. */
 export interface ClockWitnesses {
@@ -57,14 +55,14 @@ export class ClusterClock implements Clock {
   isSettling = true;
   /** The time is that of a majority of the known clocks. */
   isAgreed = false;
+  /** The number of large steps, which peers echo to show that their heartbeat is from after them. */
+  stepCount = 0;
   #wasAgreed = false;
   /** It was agreed with another host, and not only because this one was alone. */
   #wasWitnessed = false;
   #doubtedSinceMs = Infinity;
   /** The monotonic time of a large step that no peer has shown to be wrong yet. */
   #steppedAtMs = -Infinity;
-  /** The monotonic time until which heartbeats may be from before the last large step. */
-  #queuedUntilMs = -Infinity;
   /** The system clock at the last check for a step, and its distance from the monotonic clock. */
   #checkedMs: number;
   #originMs: number;
@@ -127,7 +125,7 @@ export class ClusterClock implements Clock {
     const isLarge = !agrees(stepMs) || (wasNear && !agrees(this.correctionMs));
     // A clock that keeps jumping must not keep the node waiting.
     if (isLarge && !this.isSettling) this.#steppedAtMs = nowMs;
-    if (isLarge) this.#queuedUntilMs = nowMs + QUEUED_MS;
+    if (isLarge) this.stepCount++;
     this.review();
     if (isLarge) this.witnesses.onStep(stepMs);
   }
@@ -137,12 +135,13 @@ export class ClusterClock implements Clock {
    *
    * @param offsetMs The sender's system clock minus that of this node.
    * @param hasChanged The offset is new or very different.
+   * @param heardStepCount The last {@link stepCount} that the sender has received.
    */
-  onHeartbeat(offsetMs: number, hasChanged: boolean): void {
+  onHeartbeat(offsetMs: number, hasChanged: boolean, heardStepCount: number): void {
     if (this.isAgreed && this.correctionMs === 0 && !hasChanged) return;
     // Heartbeats from before a step always support the correction, so only a later one counts.
     const confirms = !agrees(offsetMs) && this.#isNear(offsetMs);
-    if (confirms && this.monotonicMs() >= this.#queuedUntilMs) this.#steppedAtMs = -Infinity;
+    if (confirms && heardStepCount === this.stepCount) this.#steppedAtMs = -Infinity;
     this.review();
   }
 
@@ -159,6 +158,9 @@ export class ClusterClock implements Clock {
     this.#wasAgreed ||= this.isAgreed;
     this.#wasWitnessed ||= this.isAgreed && offsets.length > 1;
     if (this.correctionMs === 0) this.#steppedAtMs = -Infinity;
+    // Without a peer, nothing shows whether the step was a suspend, so the wait starts again.
+    const isWaiting = this.isSettling && this.#steppedAtMs !== -Infinity;
+    if (isWaiting && isUnwitnessed) this.#steppedAtMs = this.monotonicMs();
     this.isSettling = this.#wasAgreed
       ? this.monotonicMs() - this.#steppedAtMs < SETTLING_MS_MAX
       : isUnwitnessed;

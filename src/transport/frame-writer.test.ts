@@ -31,6 +31,8 @@ const MESSAGES: readonly PeerMessage[] = [
     isBusy: false,
     statelessShards: [],
     fullShards: [],
+    clockSteps: 0,
+    heardClockSteps: 0,
     validUpdates: [],
     isUpdateMissing: false,
     elections: [],

@@ -112,6 +112,8 @@ describe.each<{ network: string; make: () => Harness }>([
       isIndexing: false,
       elections: [],
       fullShards: [],
+      clockSteps: 0,
+      heardClockSteps: 0,
     } as const;
     const sent = [
       { ...forward, operation: Uint8Array.of(1, 2, 3) },

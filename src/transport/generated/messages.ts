@@ -1360,6 +1360,8 @@ export interface NodeHeartbeat {
   readonly isIndexing: boolean;
   readonly elections: readonly ElectionReport[];
   readonly fullShards: readonly number[];
+  readonly clockSteps: number;
+  readonly heardClockSteps: number;
 }
 
 /** Decodes `NodeHeartbeat`. Missing fields are zero, empty or undefined. */
@@ -1391,6 +1393,8 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     isIndexing: false,
     elections: [],
     fullShards: [],
+    clockSteps: 0,
+    heardClockSteps: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1420,6 +1424,8 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 27) obj.isIndexing = pbf.readBoolean();
     else if (field === 30) obj.elections.push(readElectionReport(pbf, pbf.readVarint() + pbf.pos));
     else if (field === 31) pbf.readPackedVarint(obj.fullShards);
+    else if (field === 32) obj.clockSteps = pbf.readVarint();
+    else if (field === 33) obj.heardClockSteps = pbf.readVarint();
   }
   return obj;
 }
@@ -1452,6 +1458,8 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.isIndexing) pbf.writeBooleanField(27, obj.isIndexing);
   if (obj.elections) for (const item of obj.elections) pbf.writeMessage(30, writeElectionReport, item);
   if (obj.fullShards) pbf.writePackedVarint(31, obj.fullShards as number[]);
+  if (obj.clockSteps) pbf.writeVarintField(32, obj.clockSteps);
+  if (obj.heardClockSteps) pbf.writeVarintField(33, obj.heardClockSteps);
 }
 
 /** `NodeHealth` in proto/kvorum.proto. */

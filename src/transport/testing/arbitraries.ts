@@ -222,6 +222,8 @@ export const messagesByKind: {
     isOnDisk: fc.boolean(),
     statelessShards: fc.array(uint53),
     fullShards: fc.array(uint53),
+    clockSteps: fc.nat(),
+    heardClockSteps: fc.nat(),
     validUpdates: fc.array(uint53),
     elections: fc.array(fc.record({ shard: uint53, term: uint53, cause: text }), { maxLength: 2 }),
     isUpdateMissing: fc.boolean(),
