@@ -11,7 +11,7 @@ import type { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { type FleetSettings, Machine, type MachineEvents } from "./machine.ts";
 
-/** The time within which machines must form a cluster if there are no faults. */
+/** The time within which machines must form a cluster, before faults and slow disks begin. */
 const FORMING_MS = 30_000;
 /** The lag, in entries, up to which a replica counts as caught up while writes continue. */
 const CAUGHT_UP_LAG_MAX = 50;

@@ -8,6 +8,8 @@ import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import { SPLIT_TERM } from "../../src/replica/apply/split-state.ts";
 import { isChecksumMismatch, isValueCorruption } from "../../src/storage/disk/value-log.ts";
 import { type ConfState, type Entry, Role } from "../../src/raft/types.ts";
+import { raftDefaults } from "../../src/raft/raft-config.ts";
+import { defaultServerOptions } from "../../src/server/core/server-options.ts";
 import type { Fleet, ClusterChangeListener } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
@@ -16,12 +18,9 @@ import { logBytesOf } from "./memory.ts";
 import { type InvariantName, INVARIANTS } from "./names.ts";
 import type { TrueTimeMonitor } from "./true-time.ts";
 
-/**
- * The most bytes that may wait for the leader or the log on one server, given that a run has few
- * clients.
- */
-const PENDING_BYTES_MAX = 64 * 1024 * 1024;
-const LOG_MEMORY_BYTES_MAX = 64 * 1024 * 1024;
+// These two are the server's own limits, which no seed varies.
+const PENDING_BYTES_MAX = defaultServerOptions.pendingBytesMax;
+const LOG_MEMORY_BYTES_MAX = raftDefaults.uncommittedBytesMax;
 /** The most bytes on a disk, besides the log that the run's settings keep between snapshots. */
 const DISK_BYTES_MAX = 64 * 1024 * 1024;
 
