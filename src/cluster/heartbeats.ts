@@ -215,10 +215,12 @@ export class Heartbeats {
     const shardBytes = memoryPressurePermille > 0 ? this.#localStatus.shardBytes() : null;
     // A step of the local clock must be detected before the heartbeat counts as evidence.
     this.#clock.wallMs();
-    const hasChanged = this.#peerClocks.record(from, this.#localStatus.otherHostOf(from), wallMs);
+    const host = this.#localStatus.otherHostOf(from);
+    const hasChanged = this.#peerClocks.record(from, host, wallMs);
     // A peer that is new, or whose clock has stepped, needs the time of this node.
     if (hasChanged || data.clockSteps !== this.clockStepsOf(from)) this.sendSoon();
-    this.#clock.onHeartbeat(this.#peerClocks.offsetMsOf(from), hasChanged, data.heardClockSteps);
+    const heardSteps = host === null ? -1 : data.heardClockSteps;
+    this.#clock.onHeartbeat(this.#peerClocks.offsetMsOf(from), hasChanged, heardSteps);
     const latest = {
       clockSteps: data.clockSteps,
       atMs: this.#clock.monotonicMs(),
@@ -390,8 +392,8 @@ export class Heartbeats {
 
   /** Whether a peer has recently reported that its replica of `shard` cannot address more data. */
   hasFullReplica(shard: number): boolean {
-    for (const { shards, atMs } of this.#fullShards.values())
-      if (this.#isFresh(atMs) && shards.includes(shard)) return true;
+    for (const [id, { shards, atMs }] of this.#fullShards)
+      if ((this.#isFresh(atMs) || this.#busySinceMs.has(id)) && shards.includes(shard)) return true;
     return false;
   }
 

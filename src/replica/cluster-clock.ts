@@ -14,7 +14,7 @@ const ADOPTED_OFFSET_MS_MIN = 2 * CLOCK_OFFSET_MS_MAX;
 const DOUBT_MS = 5_000;
 /** Heartbeats can be delayed by this much for longer, so they never set a confirmed time back. */
 const DELAY_MS_MAX = 10_000;
-/** The longest wait after a step while peers are heard. Queued heartbeats have expired by then. */
+/** This long after a step, a heartbeat ends the wait, because those from before it have expired. */
 const SETTLING_MS_MAX = DOUBT_MS + 500;
 
 /** The evidence by which a {@link ClusterClock} judges the system clock. */
@@ -135,13 +135,19 @@ export class ClusterClock implements Clock {
    *
    * @param offsetMs The sender's system clock minus that of this node.
    * @param hasChanged The offset is new or very different.
-   * @param heardStepCount The last {@link stepCount} that the sender has received.
+   * @param heardStepCount The last {@link stepCount} that the sender has received, or -1 if the
+   *   sender shares this system clock.
    */
   onHeartbeat(offsetMs: number, hasChanged: boolean, heardStepCount: number): void {
     if (this.isAgreed && this.correctionMs === 0 && !hasChanged) return;
     // Heartbeats from before a step always support the correction, so only a later one counts.
     const confirms = !agrees(offsetMs) && this.#isNear(offsetMs);
-    if (confirms && heardStepCount === this.stepCount) this.#steppedAtMs = -Infinity;
+    const isLater = heardStepCount === this.stepCount;
+    // Earlier releases echo no steps, so they end the wait only by time. COMPAT(beside 0.5.0)
+    const isOverdue =
+      (isLater || heardStepCount === 0) &&
+      this.monotonicMs() - this.#steppedAtMs >= SETTLING_MS_MAX;
+    if ((confirms && isLater) || isOverdue) this.#steppedAtMs = -Infinity;
     this.review();
   }
 
@@ -159,11 +165,9 @@ export class ClusterClock implements Clock {
     this.#wasWitnessed ||= this.isAgreed && offsets.length > 1;
     if (this.correctionMs === 0) this.#steppedAtMs = -Infinity;
     // Without a peer, nothing shows whether the step was a suspend, so the wait starts again.
-    const isWaiting = this.isSettling && this.#steppedAtMs !== -Infinity;
+    const isWaiting = this.#steppedAtMs !== -Infinity;
     if (isWaiting && isUnwitnessed) this.#steppedAtMs = this.monotonicMs();
-    this.isSettling = this.#wasAgreed
-      ? this.monotonicMs() - this.#steppedAtMs < SETTLING_MS_MAX
-      : isUnwitnessed;
+    this.isSettling = this.#wasAgreed ? isWaiting : isUnwitnessed;
   }
 
   /** Whether a system clock with this offset is near the corrected time. */
