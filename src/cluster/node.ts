@@ -310,7 +310,7 @@ export class KvorumNode {
       environment, identity, shards, slotMap, loadStats, leaderQueries,
     });
     const gathers = new LargeGathers({
-      environment, level, shards, slotMap, loadStats, policy, planWriter, meter,
+      environment, level, shards, slotMap, loadStats, policy, guard, planWriter, meter,
     });
     const crossShard = (this.crossShard = new CrossShardPolicy({
       environment, level, shards, loadStats, policy, guard, planWriter, meter,

@@ -164,6 +164,7 @@ test("sets that move together share the capacity of a node", async () => {
   const sized = [16_000, 16_001, 0, 1].map((slot) => ({ slot, shard: slot > 1 ? 3 : 1, bytes: 6 }));
   const capacities = new Map([[3, { bytes: 100, heldBytes: 80, leftMs: 0, cores: 2 }]]);
   let sick: number | undefined = 3;
+  let full: number | undefined = 2;
   const unused = {
     members: [],
     splitBytes: 0,
@@ -172,13 +173,17 @@ test("sets that move together share the capacity of a node", async () => {
   };
   const keeper = new SetKeeper(
     { waitFactor: 0, sizeView: () => ({ ...unused, plan, capacities }) },
-    { sickTargetOf: () => sick },
+    { sickTargetOf: () => sick, fullTargetOf: () => full },
     { rebalance: async (_before, change) => void (plan = change.plan) },
     { measure: () => Promise.resolve(sized) },
   );
   await keeper.check(plan, [[0, 16_000]], 0);
   expect([keeper.obstacle, ...ownersOf(plan, [0])]).toEqual(["node 3 is sick", 1]);
   sick = undefined;
+  // The migration would wait for this node forever, although the measured slots fit.
+  await keeper.check(plan, [[0, 16_000]], 0);
+  expect(ownersOf(plan, [0])).toEqual([1]);
+  full = undefined;
   await keeper.check(
     plan,
     [

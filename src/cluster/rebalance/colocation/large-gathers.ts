@@ -8,6 +8,7 @@ import { withSlotsTogether } from "./slot-moves.ts";
 import type { SlotMeter } from "./slot-sizes.ts";
 import type { LocalShards } from "../../local-shards.ts";
 import type { SlotMap } from "../../routing/slot-map.ts";
+import type { CapacityGuard } from "../placement/capacity-guard.ts";
 import type { PlanWriter } from "../plan-writer.ts";
 import type { LoadStats } from "../planner/load-stats.ts";
 import type { ShardingPolicy } from "../planner/sharding-policy.ts";
@@ -25,6 +26,7 @@ interface LargeGathersDeps {
   readonly slotMap: SlotMap;
   readonly loadStats: LoadStats;
   readonly policy: ShardingPolicy;
+  readonly guard: CapacityGuard;
   readonly planWriter: PlanWriter;
   readonly meter: SlotMeter;
 }
@@ -116,6 +118,8 @@ export class LargeGathers {
       const own = sized.filter(({ slot }) => slots.includes(slot));
       plan = withSlotsTogether(before, own, capacities, limits.slotBytesMax);
     }
+    const full = typeof plan === "string" ? undefined : this.#deps.guard.fullTargetOf(plan);
+    if (full !== undefined) plan = `node ${full} lacks the capacity for the slots`;
     const reason = `a command needs the large values of ${slots.length} slots in one shard`;
     if (typeof plan === "string") this.#fail(command, plan);
     else await this.#deps.planWriter.rebalance(before, { kind: "colocate", reason, plan });

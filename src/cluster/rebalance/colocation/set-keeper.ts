@@ -34,7 +34,7 @@ export class SetKeeper {
   /** Why the last attempt left a set divided, as a clause, or null. */
   obstacle: string | null = null;
   readonly #policy: Pick<ShardingPolicy, "sizeView" | "waitFactor">;
-  readonly #guard: Pick<CapacityGuard, "sickTargetOf">;
+  readonly #guard: Pick<CapacityGuard, "fullTargetOf" | "sickTargetOf">;
   readonly #planWriter: Pick<PlanWriter, "rebalance">;
   readonly #meter: Pick<SlotMeter, "measure">;
   /** The number of consecutive checks that found a divided set. */
@@ -44,7 +44,7 @@ export class SetKeeper {
 
   constructor(
     policy: Pick<ShardingPolicy, "sizeView" | "waitFactor">,
-    guard: Pick<CapacityGuard, "sickTargetOf">,
+    guard: Pick<CapacityGuard, "fullTargetOf" | "sickTargetOf">,
     planWriter: Pick<PlanWriter, "rebalance">,
     meter: Pick<SlotMeter, "measure">,
   ) {
@@ -86,8 +86,9 @@ export class SetKeeper {
       else [plan, count] = [next, count + set.length];
     }
     const reason = `clients often use ${count} slots together that were in different shards`;
-    const sick = this.#guard.sickTargetOf(plan);
+    const [sick, full] = [this.#guard.sickTargetOf(plan), this.#guard.fullTargetOf(plan)];
     if (sick !== undefined) this.obstacle = `node ${sick} is sick`;
+    else if (full !== undefined) this.obstacle = `node ${full} lacks the capacity for the slots`;
     else if (count > 0)
       await this.#planWriter.rebalance(before, { kind: "colocate", reason, plan });
   }
