@@ -55,7 +55,7 @@ export class ClusterClock implements Clock {
   isSettling = true;
   /** The time is that of a majority of the known clocks. */
   isAgreed = false;
-  /** The number of large steps, which peers echo to show that their heartbeat is from after them. */
+  /** The number of large steps. Peers echo it to show that a heartbeat is from after them. */
   stepCount = 0;
   #wasAgreed = false;
   /** It was agreed with another host, and not only because this one was alone. */
