@@ -169,6 +169,15 @@ describe("Heartbeats", () => {
       expect(clock).toMatchObject({ isSettling: true, correctionMs: -60_000 });
     });
 
+    test("reveal a short suspend that a wrong step has hidden", () => {
+      const { clock, hear, step } = fiveHosts();
+      step(3_600_000 + 1_600);
+      hear(2, 1_600);
+      expect(clock.isSettling).toBe(true);
+      for (const id of [3, 4]) hear(id, 1_600);
+      expect(clock).toMatchObject({ isSettling: false, correctionMs: -3_600_000 });
+    });
+
     test("do not end the wait if they were queued during a second suspend", () => {
       const { clock, hear, step } = fiveHosts();
       step(1_500);

@@ -172,7 +172,10 @@ export class ClusterClock implements Clock {
 
   /** Whether a system clock with this offset is near the corrected time. */
   #isNear(offsetMs: number): boolean {
-    return Math.abs(offsetMs - this.correctionMs) <= ADOPTED_OFFSET_MS_MIN;
+    const behindMs = offsetMs - this.correctionMs;
+    // A corrected time is behind if a suspend has coincided with a wrong step.
+    const behindMsMax = this.correctionMs === 0 ? ADOPTED_OFFSET_MS_MIN : CLOCK_OFFSET_MS_MAX;
+    return behindMs <= behindMsMax && -behindMs <= ADOPTED_OFFSET_MS_MIN;
   }
 
   #follow(medianMs: number): void {
@@ -180,7 +183,7 @@ export class ClusterClock implements Clock {
     const aheadMsMax = this.#wasAgreed ? DELAY_MS_MAX : ADOPTED_OFFSET_MS_MIN;
     if (agrees(medianMs)) this.correctionMs = 0;
     // No delay makes the peers appear to be ahead.
-    else if (behindMs > ADOPTED_OFFSET_MS_MIN) this.correctionMs = Math.round(medianMs);
+    else if (behindMs > 0 && !this.#isNear(medianMs)) this.correctionMs = Math.round(medianMs);
     else if (-behindMs > aheadMsMax) {
       const nowMs = this.monotonicMs();
       this.#doubtedSinceMs = Math.min(this.#doubtedSinceMs, nowMs);
