@@ -254,6 +254,23 @@ describe("shards that are added and removed while the timestamp does not advance
   });
 });
 
+test("removed shards that are no longer listed stop only the readers that need them", async () => {
+  const fixture = await FeedFixture.of(1);
+  const forgetUntil = (timeMs: number) =>
+    fixture.cluster.changePlan((plan) => ({ ...plan, ended: [[0, timeMs]] }));
+  await forgetUntil(1);
+  const reader = fixture.open(1, await fixture.now());
+  await fixture.write(1);
+  await fixture.pass(100);
+  await fixture.write(1);
+  const [first] = await fixture.read(reader);
+  await forgetUntil(Number.parseInt(first!.id));
+  await fixture.write(1);
+  expect((await fixture.read(reader)).map(textOf)).toEqual(fixture.written.slice(2));
+  // Such a shard may have had later changes in the same millisecond.
+  await expect(fixture.read(fixture.open(1, first!.id))).rejects.toThrow(/^TOOOLD /);
+});
+
 test("a shard that was split off keeps the start of its changes across restarts", async () => {
   const keep = { ...MUCH, ageMsMax: 3_600_000 };
   const fixture = await FeedFixture.of(1, keep);

@@ -159,6 +159,8 @@ export class MergedChanges {
       const until = inShard(this.position, shard);
       const idle = { changes: [], isPolling: false, isFetching: false, state: "new" as const };
       const input = this.#inputs.get(shard) ?? { shard, until, endedMs, ...idle };
+      // Shard 0 stands for shards with any number, from which the reader has not fetched anything.
+      if (shard === 0) input.until = { timeMs: this.position.timeMs, count: 0 };
       input.endedMs = endedMs;
       if (input.until.timeMs > (endedMs ?? Infinity)) input.state = "answers";
       this.#inputs.set(shard, input);
