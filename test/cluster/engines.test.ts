@@ -62,10 +62,10 @@ async function fill(connection: RespConnection, keys = KEYS): Promise<void> {
   }
 }
 
-/** Returns a checksum of all values in this node's local replica. */
-async function checksumOf(server: KvorumServer): Promise<string> {
+/** Returns a checksum of all values. With `isLocal`, it reads a replica that may lag. */
+async function checksumOf(server: KvorumServer, isLocal = false): Promise<string> {
   return server.with(async (connection) => {
-    await connection.send("KV.CONSISTENCY", "stale", "10000");
+    if (isLocal) await connection.send("KV.CONSISTENCY", "stale", "10000");
     const { items } = await connection.call("KEYS", "*");
     const keys = items.map(({ text }) => text).toSorted();
     const sum = createHash("sha256");
@@ -89,7 +89,7 @@ async function untilEqual(servers: readonly KvorumServer[]): Promise<string> {
   // A node that cannot yet bound the staleness of its replica forwards reads to the leader.
   for (const server of servers) await server.with(untilReadsLocally);
   for (;;) {
-    const sums = new Set(await Promise.all(servers.map(checksumOf)));
+    const sums = new Set(await Promise.all(servers.map((server) => checksumOf(server, true))));
     const [sum] = sums;
     if (sums.size === 1) return sum!;
     await pause(POLL_MS);
@@ -106,6 +106,7 @@ test("converts the data of workers both ways, and detects the engine at startup"
   const directories = first.localNodes.map(({ data }) => data);
   await first.with((connection) => fill(connection, 2 * BATCH_SIZE));
   const sum = await checksumOf(first);
+  expect(sum).toMatch(new RegExp(`^${2 * (BATCH_SIZE + 3)} keys`));
   await first.stop();
   expect(directories.map(engineOf)).toEqual(["disk", "disk"]);
   for (const engine of ["memory", "disk"]) {
