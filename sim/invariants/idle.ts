@@ -104,13 +104,21 @@ export function pendingWorkOf(fleet: Fleet): string | null {
       heldBytes + led.get(shard)!.memory.storedBytes <= (bytes * limits.moveFillPercentMax) / 100
     );
   };
+  const reportedFull = systemLeader.guard.shortage()?.fullTargets ?? [];
   for (const planned of plan.shards) {
+    // `maxmemory` still limits the capacity after the faults, and a migration must not exceed it.
+    const isBlocked = (source: Shard): boolean =>
+      reportedFull.some((node) => isPlannedAt(planned, node) && !fits(source.id, node));
+    const waiting = ancestorsOf(plan, planned)
+      .flatMap((id) => led.get(id) ?? [])
+      .filter(isBlocked)
+      .flatMap(({ replica }) => [...replica.keyspace.ownership.slots]);
     const text = pendingShardWorkOf(
       planned,
       led.get(planned.id),
       plan.copies ?? Infinity,
       zoneOf,
-      large,
+      waiting.length === 0 ? large : new Set([...large, ...waiting]),
       readReplicas,
       (node) => fits(planned.id, node),
     );
@@ -122,6 +130,12 @@ export function pendingWorkOf(fleet: Fleet): string | null {
     recommendationOf(systemLeader) ??
     (fleet.isConverged ? null : "the replicas differ")
   );
+}
+
+/** Returns the shards that a shard was split off, and from which it may still have to get slots. */
+function ancestorsOf(plan: ShardPlan, { splitFrom }: PlannedShard): number[] {
+  const parent = plan.shards.find(({ id }) => id === splitFrom);
+  return parent === undefined ? [] : [parent.id, ...ancestorsOf(plan, parent)];
 }
 
 /** Returns the slots that are too large to migrate, and therefore stay in their shard. */
