@@ -178,6 +178,18 @@ describe("Heartbeats", () => {
       expect(clock).toMatchObject({ isSettling: false, correctionMs: -3_600_000 });
     });
 
+    test("do not restore a slow system clock at once, because they may only be delayed", () => {
+      const { clock, hear, step, wait } = fiveHosts();
+      step(-6_000);
+      hear(2, 0);
+      const corrections = Array.from({ length: 7 }, () => {
+        for (const id of [2, 3, 4]) hear(id, -6_000);
+        wait(1_000);
+        return clock.correctionMs;
+      });
+      expect([corrections[0], corrections[3], corrections[6]]).toEqual([6_000, 6_000, 0]);
+    });
+
     test("do not end the wait if they were queued during a second suspend", () => {
       const { clock, hear, step } = fiveHosts();
       step(1_500);

@@ -181,14 +181,18 @@ export class ClusterClock implements Clock {
   #follow(medianMs: number): void {
     const behindMs = medianMs - this.correctionMs;
     const aheadMsMax = this.#wasAgreed ? DELAY_MS_MAX : ADOPTED_OFFSET_MS_MIN;
-    if (agrees(medianMs)) this.correctionMs = 0;
+    const targetMs = agrees(medianMs) ? 0 : Math.round(medianMs);
+    // Delayed heartbeats can appear to confirm a system clock that is known to be behind.
+    const isConfirmed = this.#wasWitnessed && this.#steppedAtMs === -Infinity;
+    const isDoubted = isConfirmed && -behindMs > ADOPTED_OFFSET_MS_MIN;
+    if (targetMs === 0 && !isDoubted) this.correctionMs = 0;
     // No delay makes the peers appear to be ahead.
-    else if (behindMs > 0 && !this.#isNear(medianMs)) this.correctionMs = Math.round(medianMs);
-    else if (-behindMs > aheadMsMax) {
+    else if (behindMs > 0 && !this.#isNear(medianMs)) this.correctionMs = targetMs;
+    else if (targetMs === 0 || -behindMs > aheadMsMax) {
       const nowMs = this.monotonicMs();
       this.#doubtedSinceMs = Math.min(this.#doubtedSinceMs, nowMs);
       if (this.#wasWitnessed && nowMs - this.#doubtedSinceMs < DOUBT_MS) return;
-      this.correctionMs = Math.round(medianMs);
+      this.correctionMs = targetMs;
     }
     this.#doubtedSinceMs = Infinity;
   }
