@@ -48,6 +48,7 @@ export class CostWorkload implements Workload {
   readonly #random: SimRandom;
   readonly #reference: SimulatedReference;
   readonly #requestsMax: number;
+  readonly #isFilledByOthers: () => boolean;
   /** The requests so far. An abandoned one may still arrive, so none is removed. */
   readonly #requests: { readonly request: LargeRequest; readonly commands: number }[] = [];
   readonly #findings: Finding[] = [];
@@ -55,7 +56,8 @@ export class CostWorkload implements Workload {
   #isBusy = false;
   #waitsUntilMs: number | null = null;
 
-  constructor(fleet: Fleet, random: SimRandom, isOnly: boolean) {
+  constructor(fleet: Fleet, random: SimRandom, isOnly: boolean, isFilledByOthers: () => boolean) {
+    this.#isFilledByOthers = isFilledByOthers;
     this.#fleet = fleet;
     this.#random = random;
     this.#reference = new SimulatedReference(fleet.world, fleet, "cost-reference");
@@ -186,7 +188,8 @@ export class CostWorkload implements Workload {
       period !== null &&
       period === client.faultFreeId() &&
       !client.hadFaultWithin(client.nowMs() - startMs);
-    if (isQuiet && !isReplyTableFull(show(rejection))) {
+    const isFull = this.#isFilledByOthers() && show(rejection).includes("OOM ");
+    if (isQuiet && !isFull && !isReplyTableFull(show(rejection))) {
       const text = `${description} -> ${show(rejection)}`;
       this.#findings.push({ rule: "a command fails without a fault", text });
     }

@@ -27,6 +27,8 @@ export interface EquivalenceOptions {
   readonly pipelineBytesMax?: number;
   /** The number of commands after which the workload only compares the final contents. */
   readonly commandsMax?: number;
+  /** Whether another workload of the run fills the memory on purpose. */
+  readonly isFilledByOthers?: () => boolean;
 }
 
 const PIPELINE_BYTES_MAX = 40_000;
@@ -56,6 +58,7 @@ export class EquivalenceWorkload implements Workload {
   protected readonly fillsMemory: boolean = false;
   readonly #reference: Reference;
   readonly #pipelineBytesMax: number;
+  readonly #isFilledByOthers: () => boolean;
   #commandsLeft: number;
   readonly #sessions = new Map<WorkloadClient, Session>();
   readonly #freeDatabases = [...OWN_DATABASES];
@@ -64,7 +67,7 @@ export class EquivalenceWorkload implements Workload {
   #comparedCount = 0;
 
   readonly #host: SessionHost = {
-    mayBeFull: () => this.fillsMemory,
+    mayBeFull: () => this.fillsMemory || this.#isFilledByOthers(),
     onFinding: (finding) => this.#findings.push(finding),
     onCompared: (exchanges) => (this.#comparedCount += exchanges.length),
   };
@@ -72,6 +75,7 @@ export class EquivalenceWorkload implements Workload {
   constructor(reference: Reference, options: EquivalenceOptions = {}) {
     this.#reference = reference;
     this.#pipelineBytesMax = options.pipelineBytesMax ?? PIPELINE_BYTES_MAX;
+    this.#isFilledByOthers = options.isFilledByOthers ?? (() => false);
     this.#commandsLeft = options.commandsMax ?? Infinity;
   }
 

@@ -85,6 +85,7 @@ export function workloadsOf(plan: SimPlan, fleet: Fleet): Workload[] {
       ...setup,
       fleet,
       commands: plan.commands,
+      hasLongWrites: workloads.includes("long write"),
       hasOneShard: !plan.reshards,
       random: new SimRandom(seed ^ hashText(row.name)),
     }),

@@ -19,6 +19,11 @@ const BLOCKS_MAX = 100;
 const BUDGET_BYTES_MAX = 4 * 1024 * 1024;
 const PADDED_KEY = "{long write}:padded";
 
+/** Whether the workload fills its shard's addressable memory, so that other writes get `OOM`. */
+export function usesUpBlocks(): boolean {
+  return limits.memoryBlocksMax <= BLOCKS_MAX;
+}
+
 export class LongWriteWorkload implements Workload {
   readonly name = "long write";
   readonly rule: InvariantName = "oversized data is complete or rejected";
@@ -31,7 +36,7 @@ export class LongWriteWorkload implements Workload {
   async step(client: WorkloadClient): Promise<number> {
     const { random } = client;
     if (random.chance(0.2)) return this.#checkStamps(client);
-    if (limits.memoryBlocksMax <= BLOCKS_MAX && random.chance(0.5)) return this.#useBlock(client);
+    if (usesUpBlocks() && random.chance(0.5)) return this.#useBlock(client);
     const number = this.#outcomes.push("unknown") - 1;
     const longest = Math.min(limits.messageBytesMax, limits.transactionBytesMax);
     const bytes = random.between(1, sizeAboveLimit(longest));

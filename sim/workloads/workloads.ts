@@ -26,7 +26,7 @@ import { LifetimeWorkload } from "./lifetimes.ts";
 import { ListAppendWorkload } from "./lists.ts";
 import { LockWorkload } from "./locks.ts";
 import { LongReplyWorkload } from "./long-replies.ts";
-import { LongWriteWorkload } from "./long-writes.ts";
+import { LongWriteWorkload, usesUpBlocks } from "./long-writes.ts";
 import { ManyChannelsWorkload } from "./many-channels.ts";
 import { ManyTokensWorkload } from "./many-tokens.ts";
 import { NotificationWorkload } from "./notifications.ts";
@@ -63,6 +63,8 @@ export interface WorkloadSetup {
   readonly evicts: boolean;
   /** Whether the run has no other workload. */
   readonly isOnly: boolean;
+  /** Whether the run has the workload "long write". */
+  readonly hasLongWrites?: boolean;
   /** The cluster of a simulated run. It is absent with real processes. */
   readonly fleet?: Fleet;
   /** The command budget of a simulated run. */
@@ -103,9 +105,14 @@ function stringWorkload({ random, skewMs }: WorkloadSetup, expiring: boolean): W
   return new StringWorkload({ name: expiring ? "expiring" : "string", keys, expiring, skewMs });
 }
 
+function fillingOf({ hasLongWrites }: WorkloadSetup): () => boolean {
+  return () => hasLongWrites === true && usesUpBlocks();
+}
+
 /** Returns the reference and the options of a workload that compares replies. */
-function comparisonOf({ fleet, commands }: WorkloadSetup): [Reference, EquivalenceOptions] {
-  return [new SimulatedReference(fleet!.world, fleet), { commandsMax: 3 * commands! }];
+function comparisonOf(setup: WorkloadSetup): [Reference, EquivalenceOptions] {
+  const options = { commandsMax: 3 * setup.commands!, isFilledByOthers: fillingOf(setup) };
+  return [new SimulatedReference(setup.fleet!.world, setup.fleet), options];
 }
 
 /** These are in every long run that they suit, and also run against real processes. */
@@ -179,7 +186,7 @@ export const WORKLOADS: readonly WorkloadRow[] = [
     evicts: false,
     needsShards: true,
     keptLimits: ["slotBytesMax"],
-    create: ({ fleet, random, isOnly }) => new CostWorkload(fleet!, random, isOnly),
+    create: (setup) => new CostWorkload(setup.fleet!, setup.random, setup.isOnly, fillingOf(setup)),
   },
   {
     name: "full memory",
