@@ -430,6 +430,10 @@ export class SimRun {
     // Some faults end on their own and are not tracked as active, such as a clogged link.
     const hasFault = this.#faultScheduler.hasActiveFault || this.#world.fabric.isBlocked;
     if (hasFault || linkFingerprint === null) return null;
+    // A node that waits for its first snapshot rightly answers `LOADING`.
+    const { serving } = this.#fleet;
+    if (serving.some(({ server }) => server!.cluster.node.system.replica.appliedIndex === 0))
+      return null;
     return `${this.#faultScheduler.history.length} ${linkFingerprint}`;
   }
 
