@@ -21,7 +21,7 @@ import type { TrueTimeMonitor } from "./true-time.ts";
 // These two are the server's own limits, which no seed varies.
 const PENDING_BYTES_MAX = defaultServerOptions.pendingBytesMax;
 const LOG_MEMORY_BYTES_MAX = raftDefaults.uncommittedBytesMax;
-/** The most bytes on a disk, besides the log that the run's settings keep between snapshots. */
+/** The most bytes on a disk, besides the log and the changes that the run's settings keep. */
 const DISK_BYTES_MAX = 64 * 1024 * 1024;
 
 /** Reports a violated invariant. */
@@ -60,6 +60,8 @@ interface PersistedState {
 export class ShardMonitor {
   readonly #shard: number;
   readonly #fleet: Fleet;
+  /** The changes within the feed's retention on each machine, when it was last running. */
+  readonly #retainedBytes = new Map<Machine, number>();
   readonly #onViolation: OnViolation;
   readonly #onChange: ClusterChangeListener;
   /** For each node, the highest index that its replica has ever persisted. */
@@ -374,7 +376,11 @@ export class ShardMonitor {
     for (const machine of this.#fleet.machines) {
       this.#count("disk is bounded");
       const used = machine.host.storage.usedBytes;
-      if (used > DISK_BYTES_MAX + machine.knobs.snapshotLogBytes)
+      const changes = machine.server?.cluster.node.retainedChanges;
+      if (changes?.setting)
+        this.#retainedBytes.set(machine, Math.min(changes.bytes, changes.setting.bytesMax));
+      const retainedBytes = this.#retainedBytes.get(machine) ?? 0;
+      if (used > DISK_BYTES_MAX + machine.knobs.snapshotLogBytes + retainedBytes)
         this.#onViolation("disk is bounded", `${machine.name}: ${used} bytes`);
     }
   }
