@@ -112,7 +112,7 @@ export function pendingWorkOf(fleet: Fleet): string | null {
     const waiting = ancestorsOf(plan, planned)
       .flatMap((id) => led.get(id) ?? [])
       .filter(isBlocked)
-      .flatMap(({ replica }) => [...replica.keyspace.ownership.slots]);
+      .flatMap(({ replica }) => Array.from(replica.keyspace.ownership.slots));
     const text = pendingShardWorkOf(
       planned,
       led.get(planned.id),
