@@ -271,6 +271,18 @@ test("removed shards that are no longer listed stop only the readers that need t
   await expect(fixture.read(fixture.open(1, first!.id))).rejects.toThrow(/^TOOOLD /);
 });
 
+test("a reader can start while the timestamp stays at that of a forgotten shard", async () => {
+  const fixture = await FeedFixture.of(1);
+  const { cluster } = fixture;
+  const timeMs = Math.floor(cluster.world.clock.wallMs()) + 3_600_000;
+  cluster.nodeOf(1).replicas.hlc.observe(timeMs);
+  await fixture.write(1);
+  await cluster.changePlan((plan) => ({ ...plan, ended: [[0, timeMs]] }));
+  const reader = fixture.open(1, await fixture.now());
+  await fixture.write(1);
+  expect((await fixture.read(reader)).map(textOf)).toEqual(fixture.written.slice(1));
+});
+
 test("a shard that was split off keeps the start of its changes across restarts", async () => {
   const keep = { ...MUCH, ageMsMax: 3_600_000 };
   const fixture = await FeedFixture.of(1, keep);

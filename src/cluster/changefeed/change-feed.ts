@@ -176,7 +176,10 @@ export class ChangeFeed {
       const currentPosition = retainedChanges.histories.get(SYSTEM_SHARD)?.currentPosition ?? null;
       const isSingleShard = this.plan.shards.length === 1;
       const { hasLocks } = shards.system.replica.keyspace.ownership;
-      return currentPosition !== null && isSingleShard && !hasLocks
+      // No reader can start in the last millisecond of a shard that the plan no longer lists.
+      const forgottenMs = this.plan.ended?.find(([id]) => id === 0)?.[1] ?? -1;
+      const isUsable = currentPosition !== null && currentPosition.timeMs > forgottenMs;
+      return isUsable && isSingleShard && !hasLocks
         ? amongShards(currentPosition, SYSTEM_SHARD)
         : null;
     };
