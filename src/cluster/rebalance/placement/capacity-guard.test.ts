@@ -17,6 +17,12 @@ test.each([
   [8_500, undefined],
   [8_501, 3],
 ])("with %i of 10,000 bytes in use, the full target is %s", (heldBytes, full) => {
+  const [two, three] = PLAN.shards;
+  const halves = [
+    { ...two, slots: [[0, 8191]] },
+    { ...three, slots: [[8192, 16383]] },
+  ];
+  const shards = { plan: { ...PLAN, shards: halves } };
   const guard = new CapacityGuard({
     members: { ids: () => [2, 3], failureDomainOf: (id) => ({ host: `${id}`, zone: "" }) },
     heartbeats: { isDiskFull: () => false, isLogFull: () => false },
@@ -30,9 +36,12 @@ test.each([
     cache: null,
     capacity: { host: { memoryBytes: 0, cores: 1, nodes: 1 } },
     sickness: { isUnfit: () => false, vitalsOf: () => undefined },
-    shards: { plan: PLAN },
+    shards,
     memory: { settings: { ...evictionDefaults, maxMemoryBytes: 0 } },
   });
   expect(guard.fullTargetOf(PLAN)).toBe(full);
+  shards.plan = PLAN;
+  // A migration that already waits is no reason to refuse a change that adds nothing to it.
+  expect(guard.fullTargetOf({ ...PLAN })).toBeUndefined();
   expect(guard.mayImport(3, 2)).toBe(full === undefined);
 });

@@ -90,19 +90,27 @@ export class CapacityGuard {
 
   /**
    * Returns a node that cannot store the slots that `plan` would migrate to it, if any. Such a
-   * migration would never finish, and the balancer makes no other change until it has.
+   * migration would never finish, and the balancer makes no other change until it has. A node
+   * does not count if `plan` sends it no more data than the current plan does.
    */
   fullTargetOf(plan: ShardPlan): number | undefined {
     if (!this.#hasCapacities || this.isCache || isFullyReplicated(plan)) return undefined;
+    const layout = this.#layoutOf(plan);
+    const before = this.#arrivingBytesOf(this.#deps.shards.plan);
+    const isFull = ([node, bytes]: [number, number]): boolean =>
+      bytes > (before.get(node) ?? 0) && bytes > (this.#freeBytesOf(node, layout) ?? Infinity);
+    return [...this.#arrivingBytesOf(plan)].find(isFull)?.[0];
+  }
+
+  /** Returns how many bytes the slot migrations of `plan` send to each node. */
+  #arrivingBytesOf(plan: ShardPlan): Map<number, number> {
     const layout = this.#layoutOf(plan);
     const arriving = new Map<number, number>();
     for (const { id } of plan.shards) {
       for (const node of new Set(this.#deps.loadStats.groupOf(id).members))
         arriving.set(node, (arriving.get(node) ?? 0) + layout.addedBytesOf(id, node));
     }
-    const isFull = ([node, bytes]: [number, number]): boolean =>
-      bytes > 0 && bytes > (this.#freeBytesOf(node, layout) ?? Infinity);
-    return [...arriving].find(isFull)?.[0];
+    return arriving;
   }
 
   /** Returns a clause that warns an operator if the data of `plan` does not fit, or else null. */
