@@ -4,7 +4,7 @@
 //     [--slow] [UNIT ...]
 // DIR is the Redis source tree. Requires tclsh, and redis-cli and redis-benchmark in DIR/src. Uses
 // 900 ports starting at PORT, and the ports 2,000 and 10,000 above them.
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -83,6 +83,8 @@ const { values, positionals } = parseArgs({
   },
 });
 if (values.source === undefined) throw new Error("--source DIR must specify the sources of Redis");
+// Without a build, this fails at once, whereas the suite would wait for each server in turn.
+execFileSync(kvorum, ["--version"]);
 const table = parseExcuses(readFileSync(join(here, "expected-failures.txt"), "utf8"));
 const mode = { isSharded: values.shards !== "1", isOnDisk };
 const directory = prepare(resolve(values.source));
