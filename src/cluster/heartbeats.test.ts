@@ -190,6 +190,17 @@ describe("Heartbeats", () => {
       expect([corrections[0], corrections[3], corrections[6]]).toEqual([6_000, 6_000, 0]);
     });
 
+    test("do not restore a slow system clock after a silence", () => {
+      const { clock, hear, step, wait } = fiveHosts();
+      step(-6_000);
+      hear(2, 0);
+      for (const waitMs of [2_000, 20_000, 0]) {
+        for (const id of [2, 3, 4]) hear(id, -6_000);
+        wait(waitMs);
+        expect(clock.correctionMs).toBe(6_000);
+      }
+    });
+
     test("do not end the wait if they were queued during a second suspend", () => {
       const { clock, hear, step } = fiveHosts();
       step(1_500);

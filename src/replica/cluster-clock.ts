@@ -148,18 +148,23 @@ export class ClusterClock implements Clock {
       (isLater || heardStepCount === 0) &&
       this.monotonicMs() - this.#steppedAtMs >= SETTLING_MS_MAX;
     if ((confirms && isLater) || isOverdue) this.#steppedAtMs = -Infinity;
-    this.review();
+    this.review(heardStepCount !== -1);
   }
 
-  /** Decides again which time is right. Call it when the witnesses may have changed. */
-  review(): void {
+  /**
+   * Decides again which time is right. Call it when the witnesses may have changed.
+   *
+   * @param hasHeard Whether another host has just reported its clock.
+   */
+  review(hasHeard = false): void {
     const offsets = [0, ...this.witnesses.offsetsMs()].sort((left, right) => left - right);
     const isUnwitnessed = offsets.length === 1 && !this.witnesses.isAlone();
     const [low, high] = [offsets[(offsets.length - 1) >> 1]!, offsets[offsets.length >> 1]!];
     const isTie = high - low > CLOCK_OFFSET_MS_MAX;
     const medianMs = isTie ? this.#breakTie(low, high) : (low + high) / 2;
     const isKept = this.#wasAgreed && (isUnwitnessed || injectedBugs.clockStepIgnored);
-    if (!isKept) this.#follow(medianMs);
+    if (isKept) this.#doubtedSinceMs = Infinity;
+    else this.#follow(medianMs, hasHeard || offsets.length === 1);
     this.isAgreed = this.#isNear(medianMs) && !isTie && !isUnwitnessed;
     this.#wasAgreed ||= this.isAgreed;
     this.#wasWitnessed ||= this.isAgreed && offsets.length > 1;
@@ -178,7 +183,8 @@ export class ClusterClock implements Clock {
     return behindMs <= behindMsMax && -behindMs <= ADOPTED_OFFSET_MS_MIN;
   }
 
-  #follow(medianMs: number): void {
+  /** @param mayEndDoubt False if the median rests only on heartbeats that were already doubted. */
+  #follow(medianMs: number, mayEndDoubt: boolean): void {
     const behindMs = medianMs - this.correctionMs;
     const aheadMsMax = this.#wasAgreed ? DELAY_MS_MAX : ADOPTED_OFFSET_MS_MIN;
     const targetMs = agrees(medianMs) ? 0 : Math.round(medianMs);
@@ -191,7 +197,8 @@ export class ClusterClock implements Clock {
     else if (targetMs === 0 || -behindMs > aheadMsMax) {
       const nowMs = this.monotonicMs();
       this.#doubtedSinceMs = Math.min(this.#doubtedSinceMs, nowMs);
-      if (this.#wasWitnessed && nowMs - this.#doubtedSinceMs < DOUBT_MS) return;
+      const hasEnded = mayEndDoubt && nowMs - this.#doubtedSinceMs >= DOUBT_MS;
+      if (this.#wasWitnessed && !hasEnded) return;
       this.correctionMs = targetMs;
     }
     this.#doubtedSinceMs = Infinity;
