@@ -284,6 +284,26 @@ test("the change feed reports a gap, and the lost node can be removed", async ()
   await site.waitFor(() => membership.memberList.members.length === 2);
 });
 
+test("the gap after a recovery is later than all entries, although timestamps are paused", async () => {
+  const site = await start(3, 1);
+  const { voterIds } = site.shardingReport.shards.find((it) => it.id > 1)!;
+  const lost = site.shardingReport.shards.filter(
+    (it) => it.id > 1 && it.voterIds[0] === voterIds[0],
+  );
+  machineOf(site, voterIds[0]!).kill();
+  await site.world.advance(6_000);
+  const { replicas, shards } = nodeOf(site.leader);
+  replicas.hlc.observe(site.world.clock.wallMs() + 3_600_000);
+  let lastEntryMs = Infinity;
+  failpoints.reached = (name) => {
+    if (name === "recovery.slots.complete") lastEntryMs = replicas.hlc.latestMs;
+  };
+  for (const shard of lost) await site.command(`KV.SHARD ABANDON ${shard.id}`);
+  await recovered(site);
+  // A reader can have passed the whole millisecond of the last entry.
+  expect(new Map(shards.plan.ended).get(0)).toBeGreaterThan(lastEntryMs);
+});
+
 test("rejects a shard with a quorum, the system shard and a missing replica", async () => {
   const site = await start(3, 1);
   const ask = async (line: string, at = site.leader) =>

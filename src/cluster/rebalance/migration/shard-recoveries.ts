@@ -99,11 +99,12 @@ export class ShardRecoveries {
       else if (leads && !members.ids().includes(source)) await this.#adoptEmpty(each, orphans);
       if (!leads || this.#unadoptedSlots(each, orphans).length > 0) continue;
       failpoints.reached?.("recovery.slots.complete");
-      const rejection = await planWriter.change((present) =>
-        isSame(present.recovery, recovery)
-          ? withRecovered(present, shard, hlc.next())
-          : "the placement plan has changed",
-      );
+      const rejection = await planWriter.change((present) => {
+        if (!isSame(present.recovery, recovery)) return "the placement plan has changed";
+        // Readers of the change feed may already be past the millisecond of the last entry.
+        hlc.advance();
+        return withRecovered(present, shard, hlc.next());
+      });
       if (rejection === null) environment.report("warn", "shard abandoned", { shard, successor });
     }
   }
