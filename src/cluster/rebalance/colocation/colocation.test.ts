@@ -173,7 +173,7 @@ test("sets that move together share the capacity of a node", async () => {
   };
   const keeper = new SetKeeper(
     { waitFactor: 0, sizeView: () => ({ ...unused, plan, capacities }) },
-    { sickTargetOf: () => sick, fullTargetOf: () => full },
+    { sickTargetOf: () => sick, blockedTargetOf: () => full },
     { rebalance: async (_before, change) => void (plan = change.plan) },
     { measure: () => Promise.resolve(sized) },
   );

@@ -5,7 +5,7 @@ import type { FeatureLevel } from "../../feature-level.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import { pendingSplitsOf, plannedOwners, type ShardPlan } from "../shard-plan.ts";
 import { withSlotsTogether } from "./slot-moves.ts";
-import type { SlotMeter } from "./slot-sizes.ts";
+import type { SizedSlot, SlotMeter } from "./slot-sizes.ts";
 import type { LocalShards } from "../../local-shards.ts";
 import type { SlotMap } from "../../routing/slot-map.ts";
 import type { CapacityGuard } from "../placement/capacity-guard.ts";
@@ -111,18 +111,23 @@ export class LargeGathers {
     const sets = (before.sets ?? []).filter((set) => set.some((slot) => slots.includes(slot)));
     const sized = await this.#deps.meter.measure([...new Set([...slots, ...sets.flat()])]);
     if (sized === null || !this.#waiting.has(command)) return;
-    const { capacities } = this.#deps.policy.sizeView(before);
-    let plan = withSlotsTogether(before, sized, capacities, limits.slotBytesMax);
+    let plan = this.#together(before, sized);
     if (typeof plan === "string") {
       // Dividing a set makes other commands slower, but this one would fail.
       const own = sized.filter(({ slot }) => slots.includes(slot));
-      plan = withSlotsTogether(before, own, capacities, limits.slotBytesMax);
+      plan = this.#together(before, own);
     }
-    const full = typeof plan === "string" ? undefined : this.#deps.guard.fullTargetOf(plan);
-    if (full !== undefined) plan = `node ${full} lacks the capacity for the slots`;
     const reason = `a command needs the large values of ${slots.length} slots in one shard`;
     if (typeof plan === "string") this.#fail(command, plan);
     else await this.#deps.planWriter.rebalance(before, { kind: "colocate", reason, plan });
+  }
+
+  /** Returns the plan that has `slots` in one shard, or the obstacle as a clause. */
+  #together(before: ShardPlan, slots: readonly SizedSlot[]): ShardPlan | string {
+    const { capacities } = this.#deps.policy.sizeView(before);
+    const plan = withSlotsTogether(before, slots, capacities, limits.slotBytesMax);
+    const full = typeof plan === "string" ? undefined : this.#deps.guard.blockedTargetOf(plan);
+    return full === undefined ? plan : `node ${full} lacks the capacity for the slots`;
   }
 
   #areTogether({ slots }: WaitingCommand): boolean {

@@ -34,7 +34,7 @@ export class SetKeeper {
   /** Why the last attempt left a set divided, as a clause, or null. */
   obstacle: string | null = null;
   readonly #policy: Pick<ShardingPolicy, "sizeView" | "waitFactor">;
-  readonly #guard: Pick<CapacityGuard, "fullTargetOf" | "sickTargetOf">;
+  readonly #guard: Pick<CapacityGuard, "blockedTargetOf" | "sickTargetOf">;
   readonly #planWriter: Pick<PlanWriter, "rebalance">;
   readonly #meter: Pick<SlotMeter, "measure">;
   /** The number of consecutive checks that found a divided set. */
@@ -44,7 +44,7 @@ export class SetKeeper {
 
   constructor(
     policy: Pick<ShardingPolicy, "sizeView" | "waitFactor">,
-    guard: Pick<CapacityGuard, "fullTargetOf" | "sickTargetOf">,
+    guard: Pick<CapacityGuard, "blockedTargetOf" | "sickTargetOf">,
     planWriter: Pick<PlanWriter, "rebalance">,
     meter: Pick<SlotMeter, "measure">,
   ) {
@@ -81,14 +81,15 @@ export class SetKeeper {
     for (const set of divided) {
       const slots = sized.filter(({ slot }) => set.includes(slot));
       const next = withSlotsTogether(plan, slots, capacities, Infinity, planned);
+      const full = typeof next === "string" ? undefined : this.#guard.blockedTargetOf(next);
       planned.push(...slots);
       if (typeof next === "string") this.obstacle = next;
+      else if (full !== undefined) this.obstacle = `node ${full} lacks the capacity for the slots`;
       else [plan, count] = [next, count + set.length];
     }
     const reason = `clients often use ${count} slots together that were in different shards`;
-    const [sick, full] = [this.#guard.sickTargetOf(plan), this.#guard.fullTargetOf(plan)];
+    const sick = this.#guard.sickTargetOf(plan);
     if (sick !== undefined) this.obstacle = `node ${sick} is sick`;
-    else if (full !== undefined) this.obstacle = `node ${full} lacks the capacity for the slots`;
     else if (count > 0)
       await this.#planWriter.rebalance(before, { kind: "colocate", reason, plan });
   }

@@ -5,30 +5,34 @@ import type { ShardPlan } from "../shard-plan.ts";
 import { CapacityGuard } from "./capacity-guard.ts";
 
 /** Shards 2 and 3 are on the nodes with their numbers. The plan moves 500 bytes to shard 3. */
-const PLAN: ShardPlan = {
+const planWith = (first: number): ShardPlan => ({
   lastId: 3,
   shards: [
-    { id: 2, voters: [], nodes: [2], slots: [[0, 4095]] },
-    { id: 3, voters: [], nodes: [3], slots: [[4096, 16383]] },
+    { id: 2, voters: [], nodes: [2], slots: [[0, first - 1]] },
+    { id: 3, voters: [], nodes: [3], slots: [[first, 16383]] },
   ],
-};
+});
+/** Migrates half of the slots of shard 2 to shard 3. */
+const PLAN = planWith(4096);
 
-test.each([
-  [8_500, undefined],
-  [8_501, 3],
-])("with %i of 10,000 bytes in use, the full target is %s", (heldBytes, full) => {
-  const [two, three] = PLAN.shards;
-  const halves = [
-    { ...two, slots: [[0, 8191]] },
-    { ...three, slots: [[8192, 16383]] },
-  ];
-  const shards = { plan: { ...PLAN, shards: halves } };
-  const guard = new CapacityGuard({
+function guardOf({
+  heldBytes = 0,
+  bytes = 1_000,
+  addressedPermille = 0,
+  isDiskFull = false,
+  hasFullReplica = false,
+  plan = planWith(8192),
+}) {
+  return new CapacityGuard({
     members: { ids: () => [2, 3], failureDomainOf: (id) => ({ host: `${id}`, zone: "" }) },
-    heartbeats: { isDiskFull: () => false, isLogFull: () => false },
+    heartbeats: {
+      hasFullReplica: () => hasFullReplica,
+      isDiskFull: () => isDiskFull,
+      isLogFull: () => false,
+    },
     level: { supports: () => true },
     loadStats: {
-      sizeOf: () => ({ bytes: 1_000, isSplitting: false, addressedPermille: 0, largeSlots: [] }),
+      sizeOf: () => ({ bytes, isSplitting: false, addressedPermille, largeSlots: [] }),
       groupOf: (id) => ({ leader: id, members: [id] }),
       capacityOf: () => ({ bytes: 10_000, heldBytes, leftMs: 0, cores: 1 }),
     },
@@ -36,12 +40,30 @@ test.each([
     cache: null,
     capacity: { host: { memoryBytes: 0, cores: 1, nodes: 1 } },
     sickness: { isUnfit: () => false, vitalsOf: () => undefined },
-    shards,
+    shards: { plan },
     memory: { settings: { ...evictionDefaults, maxMemoryBytes: 0 } },
   });
+}
+
+test.each([
+  [8_500, undefined],
+  [8_501, 3],
+])("with %i of 10,000 bytes in use, the full target is %s", (heldBytes, full) => {
+  const guard = guardOf({ heldBytes });
   expect(guard.fullTargetOf(PLAN)).toBe(full);
-  shards.plan = PLAN;
+  expect(guard.blockedTargetOf(PLAN)).toBe(full);
+  expect(guardOf({ heldBytes, plan: PLAN }).mayImport(3, 2)).toBe(full === undefined);
+});
+
+test.each([
+  { isDiskFull: true },
+  { bytes: 0, heldBytes: 10_001 },
+  { addressedPermille: 1_001 },
+  { hasFullReplica: true },
+])("a new migration would wait for a target with %o", (state) => {
+  expect(guardOf(state).blockedTargetOf(PLAN)).toBe(3);
+  const migrating = guardOf({ ...state, plan: PLAN });
   // A migration that already waits is no reason to refuse a change that adds nothing to it.
-  expect(guard.fullTargetOf({ ...PLAN })).toBeUndefined();
-  expect(guard.mayImport(3, 2)).toBe(full === undefined);
+  expect(migrating.blockedTargetOf(planWith(4096))).toBeUndefined();
+  expect(migrating.blockedTargetOf(planWith(4095))).toBe(3);
 });

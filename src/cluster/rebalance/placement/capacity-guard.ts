@@ -41,7 +41,7 @@ interface CapacityGuardDeps {
   readonly memory: Pick<MemoryLimit, "settings">;
   readonly cache: ValueCache | null;
   readonly capacity: Pick<Capacity, "host">;
-  readonly heartbeats: Pick<Heartbeats, "isDiskFull" | "isLogFull">;
+  readonly heartbeats: Pick<Heartbeats, "hasFullReplica" | "isDiskFull" | "isLogFull">;
   readonly sickness: Pick<SicknessWatch, "isUnfit" | "vitalsOf">;
   readonly slotMap: Pick<SlotMap, "ownerOf">;
   readonly loadStats: Pick<LoadStats, "capacityOf" | "groupOf" | "sizeOf">;
@@ -89,28 +89,41 @@ export class CapacityGuard {
   }
 
   /**
-   * Returns a node that cannot store the slots that `plan` would migrate to it, if any. Such a
-   * migration would never finish, and the balancer makes no other change until it has. A node
-   * does not count if `plan` sends it no more data than the current plan does.
+   * Returns a node for which a migration that `plan` adds would wait from its start, if any. The
+   * balancer would make no other change during that wait.
+   */
+  blockedTargetOf(plan: ShardPlan): number | undefined {
+    const { shards, loadStats, heartbeats } = this.#deps;
+    const [before, after] = [this.#layoutOf(shards.plan), this.#layoutOf(plan)];
+    const checksNodes = this.#hasCapacities && !isFullyReplicated(plan);
+    for (const { id } of plan.shards) {
+      const counts = new Map(before.flowsInto(id).map((flow) => [flow.source, flow.slotCount]));
+      for (const flow of after.flowsInto(id)) {
+        if (flow.source === id || flow.slotCount <= (counts.get(flow.source) ?? 0)) continue;
+        if (loadStats.sizeOf(id).addressedPermille >= 1_000 || heartbeats.hasFullReplica(id))
+          return loadStats.groupOf(id).members[0];
+        const [full] = checksNodes ? this.#fullTargetsOf(id, flow, after) : [];
+        if (full !== undefined) return full;
+      }
+    }
+    return undefined;
+  }
+
+  /**
+   * Returns a node that would fill up during the migrations of `plan`, if any. This estimates the
+   * size of a slot from its shard's average, so it does not suit slots that were measured.
    */
   fullTargetOf(plan: ShardPlan): number | undefined {
     if (!this.#hasCapacities || this.isCache || isFullyReplicated(plan)) return undefined;
-    const layout = this.#layoutOf(plan);
-    const before = this.#arrivingBytesOf(this.#deps.shards.plan);
-    const isFull = ([node, bytes]: [number, number]): boolean =>
-      bytes > (before.get(node) ?? 0) && bytes > (this.#freeBytesOf(node, layout) ?? Infinity);
-    return [...this.#arrivingBytesOf(plan)].find(isFull)?.[0];
-  }
-
-  /** Returns how many bytes the slot migrations of `plan` send to each node. */
-  #arrivingBytesOf(plan: ShardPlan): Map<number, number> {
     const layout = this.#layoutOf(plan);
     const arriving = new Map<number, number>();
     for (const { id } of plan.shards) {
       for (const node of new Set(this.#deps.loadStats.groupOf(id).members))
         arriving.set(node, (arriving.get(node) ?? 0) + layout.addedBytesOf(id, node));
     }
-    return arriving;
+    const isFull = ([node, bytes]: [number, number]): boolean =>
+      bytes > 0 && bytes > (this.#freeBytesOf(node, layout) ?? Infinity);
+    return [...arriving].find(isFull)?.[0];
   }
 
   /** Returns a clause that warns an operator if the data of `plan` does not fit, or else null. */

@@ -12,6 +12,7 @@ export interface ShardStats {
 /** The data that a planned shard gets from one present shard, which is usually itself. */
 export interface DataFlow {
   readonly source: number;
+  readonly slotCount: number;
   readonly bytes: number;
   /** The nodes that already store this data. Empty if the source has not reported its state. */
   readonly holders: readonly number[];
@@ -35,7 +36,7 @@ export class DataLayout {
         const { bytes, isSplitting } = stats.sizeOf(source);
         const slotBytes = isSplitting ? splitSlotBytes : bytes / owned.get(source)!;
         const holders = [...new Set(stats.groupOf(source).members)];
-        return { source, bytes: Math.round(slotBytes * count), holders };
+        return { source, slotCount: count, bytes: Math.round(slotBytes * count), holders };
       });
       this.#flows.set(id, flows);
       for (const { bytes, holders } of flows) {

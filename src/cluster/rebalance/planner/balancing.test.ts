@@ -47,7 +47,11 @@ function run(mode: BalanceMode, serving: boolean, sickTarget?: number) {
       withReplicationFactor: (plan) => plan,
       sizeView: (plan) => ({ ...view, plan, failureDomainOf: () => ({ host: "a", zone: "" }) }),
     },
-    guard: { fullTargetOf: () => undefined, sickTargetOf: () => sickTarget },
+    guard: {
+      blockedTargetOf: () => undefined,
+      fullTargetOf: () => undefined,
+      sickTargetOf: () => sickTarget,
+    },
     joining: { areWaiting: false, tick: () => {} },
     gathers: { tick: () => {} },
     throttle: { tick: () => {} },

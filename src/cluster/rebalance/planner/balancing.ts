@@ -81,7 +81,7 @@ interface BalancerDeps {
     | "waitFactor"
     | "withReplicationFactor"
   >;
-  readonly guard: Pick<CapacityGuard, "fullTargetOf" | "sickTargetOf">;
+  readonly guard: Pick<CapacityGuard, "blockedTargetOf" | "fullTargetOf" | "sickTargetOf">;
   readonly joining: Pick<JoiningNodes, "areWaiting" | "tick">;
   readonly planWriter: Pick<PlanWriter, "balanceChanges" | "rebalance">;
   readonly gathers: Pick<LargeGathers, "tick">;
@@ -267,7 +267,8 @@ export class Balancer {
   }
 
   #shortageOf(plan: ShardPlan): string | null {
-    const full = this.#deps.guard.fullTargetOf(plan);
+    const { guard } = this.#deps;
+    const full = guard.blockedTargetOf(plan) ?? guard.fullTargetOf(plan);
     return full === undefined ? null : `node ${full} lacks the capacity`;
   }
 
