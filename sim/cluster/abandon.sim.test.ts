@@ -284,7 +284,7 @@ test("the change feed reports a gap, and the lost node can be removed", async ()
   await site.waitFor(() => membership.memberList.members.length === 2);
 });
 
-test("the gap after a recovery is later than all entries, although timestamps are paused", async () => {
+test("the gap after a recovery follows all entries while timestamps are paused", async () => {
   const site = await start(3, 1);
   const { voterIds } = site.shardingReport.shards.find((it) => it.id > 1)!;
   const lost = site.shardingReport.shards.filter(
