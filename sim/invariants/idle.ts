@@ -171,14 +171,20 @@ export function pendingShardWorkOf(
   const { voters } = conf;
   const ids = [...zoneOf.keys()];
   const wanted = ids.filter((id) => isPlannedAt(planned, id));
-  if (planned.id !== SYSTEM_SHARD && wanted.length !== Math.min(replicationFactor, ids.length)) {
+  // A missing replica must wait until a node has the capacity for it.
+  const able = ids.filter((id) => wanted.includes(id) || fits(id));
+  if (planned.id !== SYSTEM_SHARD && wanted.length !== Math.min(replicationFactor, able.length)) {
     return `shall be at ${wanted.join(" ")}, with ${replicationFactor} copies`;
   }
   const present = [...membersOf(conf)];
   const all = [...wanted, ...readReplicas];
   if (!isSame(present, all)) return `is at ${present.join(" ")}, not ${all.join(" ")}`;
   if (voters.some((id) => readReplicas.includes(id))) return "has a read replica as a voter";
-  if (conf.votersOutgoing.length > 0 || voters.length !== votersWanted(wanted.length)) {
+  // The remaining two of three voters keep their votes while the third replica waits.
+  const isWaiting = wanted.length < Math.min(replicationFactor, ids.length);
+  const hasVoters =
+    voters.length === votersWanted(wanted.length) || (isWaiting && voters.length === wanted.length);
+  if (conf.votersOutgoing.length > 0 || !hasVoters) {
     return `has voters ${voters.join(" ")} of ${present.join(" ")}`;
   }
   // A zone can take a voter only if one of its nodes has a replica, or has the capacity for one.
