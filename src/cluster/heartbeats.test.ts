@@ -201,6 +201,15 @@ describe("Heartbeats", () => {
       }
     });
 
+    test("do not end the wait by the offset of an earlier heartbeat", () => {
+      const { clock, hear, step } = fiveHosts();
+      step(3_000);
+      hear(2, 0, 0);
+      // The sender has restarted with a clock that is far behind, which looks like a delay.
+      hear(2, -3_600_000);
+      expect(clock).toMatchObject({ isSettling: true, correctionMs: -3_000 });
+    });
+
     test("do not end the wait if they were queued during a second suspend", () => {
       const { clock, hear, step } = fiveHosts();
       step(1_500);

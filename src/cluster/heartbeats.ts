@@ -219,7 +219,7 @@ export class Heartbeats {
     const hasChanged = this.#peerClocks.record(from, host, wallMs);
     // A peer that is new, or whose clock has stepped, needs the time of this node.
     if (hasChanged || data.clockSteps !== this.clockStepsOf(from)) this.sendSoon();
-    const heardSteps = host === null ? -1 : data.heardClockSteps;
+    const heardSteps = this.#peerClocks.hasShownOffset(from) ? data.heardClockSteps : -1;
     this.#clock.onHeartbeat(this.#peerClocks.offsetMsOf(from), hasChanged, heardSteps);
     const latest = {
       clockSteps: data.clockSteps,

@@ -23,6 +23,8 @@ interface PeerClock {
   readonly samples: readonly number[];
   /** The peer's time in its last heartbeat, minus the local system clock on arrival. */
   readonly apparentMs: number;
+  /** Whether its last heartbeat agrees with the estimate, which can be from an earlier one. */
+  readonly isCurrent: boolean;
 }
 
 /** All offsets are a peer's system clock minus that of this node. */
@@ -49,13 +51,20 @@ export class PeerClocks {
     // the least delayed of the recent samples is the best.
     const samples = [...(known?.samples ?? []), Math.min(sampleMs, ownMs)].slice(-SAMPLES);
     const originMs = Math.max(sampleMs, Math.min(ownMs, Math.max(...samples)));
-    this.#peers.set(id, { atMs, host, originMs, samples, apparentMs });
+    const isCurrent = originMs - sampleMs <= CLOCK_OFFSET_MS_MAX;
+    this.#peers.set(id, { atMs, host, originMs, samples, apparentMs, isCurrent });
     return Math.abs(apparentMs - (known?.apparentMs ?? Infinity)) > CLOCK_OFFSET_MS_MAX;
   }
 
   /** Returns the offset of a peer that has sent a heartbeat. */
   offsetMsOf(id: number): number {
     return this.#peers.get(id)!.originMs - this.#system.wallMs() + this.#system.monotonicMs();
+  }
+
+  /** Whether a peer's last heartbeat is evidence for its offset, and is from another host. */
+  hasShownOffset(id: number): boolean {
+    const { host, isCurrent } = this.#peers.get(id)!;
+    return host !== null && isCurrent;
   }
 
   /** Returns one offset for each other host that has sent a heartbeat recently. */

@@ -136,7 +136,7 @@ export class ClusterClock implements Clock {
    * @param offsetMs The sender's system clock minus that of this node.
    * @param hasChanged The offset is new or very different.
    * @param heardStepCount The last {@link stepCount} that the sender has received, or -1 if the
-   *   sender shares this system clock.
+   *   sender shares this system clock or the offset is from an earlier heartbeat.
    */
   onHeartbeat(offsetMs: number, hasChanged: boolean, heardStepCount: number): void {
     if (this.isAgreed && this.correctionMs === 0 && !hasChanged) return;
