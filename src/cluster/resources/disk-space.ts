@@ -49,6 +49,8 @@ const LOW_FACTOR = 2;
 const RESUME_FACTOR = 1.125;
 /** If the free space of two directories differs by more, they are on different file systems. */
 const SEPARATE_LOG_BYTES = 256 * 1024 * 1024;
+/** Only a disk without a size limit has this much free space. */
+const UNLIMITED_BYTES = Number.MAX_SAFE_INTEGER / 2;
 
 interface DiskSpaceDeps {
   readonly environment: NodeEnvironment;
@@ -309,10 +311,12 @@ export class DiskSpace {
 
   /** Called on every tick of the node. */
   tick(): void {
-    const { environment, replicas } = this.#deps;
+    const { environment, replicas, wal } = this.#deps;
     this.#reviewSnapshotSpace();
     const reserve = this.#reserve;
-    if ((reserve === null && !this.isWatched) || this.#checking !== null || this.#isClosed) return;
+    // A disk that had no limit at the start needs checks once the WAL has found one.
+    const needsChecks = reserve !== null || this.isWatched || wal.freeBytes < UNLIMITED_BYTES;
+    if (!needsChecks || this.#checking !== null || this.#isClosed) return;
     const nowMs = environment.clock.monotonicMs();
     const { appendedBytes } = replicas.log;
     const changes =
