@@ -107,10 +107,10 @@ export function pendingWorkOf(fleet: Fleet): string | null {
   const reportedFull = systemLeader.guard.shortage()?.fullTargets ?? [];
   for (const planned of plan.shards) {
     // `maxmemory` still limits the capacity after the faults, and a migration must not exceed it.
-    const isBlocked = (source: Shard): boolean =>
-      reportedFull.some((node) => isPlannedAt(planned, node) && !fits(source.id, node));
-    const waiting = ancestorsOf(plan, planned)
-      .flatMap((id) => led.get(id) ?? [])
+    const full = reportedFull.filter((node) => isPlannedAt(planned, node));
+    const isBlocked = ({ id, replica }: Shard): boolean =>
+      full.some((node) => !membersOf(internalsOf(replica).raft.conf).has(node) && !fits(id, node));
+    const waiting = [...led.values()]
       .filter(isBlocked)
       .flatMap(({ replica }) => Array.from(replica.keyspace.ownership.slots));
     const text = pendingShardWorkOf(
@@ -130,12 +130,6 @@ export function pendingWorkOf(fleet: Fleet): string | null {
     recommendationOf(systemLeader) ??
     (fleet.isConverged ? null : "the replicas differ")
   );
-}
-
-/** Returns the shards that a shard was split off, and from which it may still have to get slots. */
-function ancestorsOf(plan: ShardPlan, { splitFrom }: PlannedShard): number[] {
-  const parent = plan.shards.find(({ id }) => id === splitFrom);
-  return parent === undefined ? [] : [parent.id, ...ancestorsOf(plan, parent)];
 }
 
 /** Returns the slots that are too large to migrate, and therefore stay in their shard. */
