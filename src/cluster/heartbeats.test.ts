@@ -201,6 +201,13 @@ describe("Heartbeats", () => {
       }
     });
 
+    test("do not support a system clock that is only between theirs", () => {
+      const { clock, hear, step } = fiveHosts();
+      for (const id of [2, 3]) hear(id, 7_200_000);
+      step(60_000);
+      expect(clock).toMatchObject({ isSettling: true, correctionMs: -60_000 });
+    });
+
     test("do not end the wait by the offset of an earlier heartbeat", () => {
       const { clock, hear, step } = fiveHosts();
       step(3_000);

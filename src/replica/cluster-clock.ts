@@ -34,6 +34,11 @@ function agrees(offsetMs: number): boolean {
   return Math.abs(offsetMs) <= CLOCK_OFFSET_MS_MAX;
 }
 
+/** Whether the offsets include another clock that is near the system clock. */
+function hasSupport(offsets: readonly number[]): boolean {
+  return offsets.filter((offsetMs) => Math.abs(offsetMs) <= ADOPTED_OFFSET_MS_MIN).length > 1;
+}
+
 const NO_WITNESSES: ClockWitnesses = {
   offsetsMs: () => [],
   isAlone: () => false,
@@ -162,7 +167,9 @@ export class ClusterClock implements Clock {
     const [low, high] = [offsets[(offsets.length - 1) >> 1]!, offsets[offsets.length >> 1]!];
     const isTie = high - low > CLOCK_OFFSET_MS_MAX;
     const medianMs = isTie ? this.#breakTie(low, high) : (low + high) / 2;
-    const isKept = this.#wasAgreed && (isUnwitnessed || injectedBugs.clockStepIgnored);
+    // A wrong system clock is the median if a peer's clock is, or has just been, even more wrong.
+    const isLone = medianMs === 0 && !isTie && offsets.length > 1 && !hasSupport(offsets);
+    const isKept = this.#wasAgreed && (isUnwitnessed || isLone || injectedBugs.clockStepIgnored);
     if (isKept) this.#doubtedSinceMs = Infinity;
     else this.#follow(medianMs, hasHeard || offsets.length === 1);
     this.isAgreed = this.#isNear(medianMs) && !isTie && !isUnwitnessed;
