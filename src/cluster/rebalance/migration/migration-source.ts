@@ -26,6 +26,8 @@ import { legacyMigrationOf, finishLegacyMigration } from "./legacy-migrations.ts
  * The ticks after which an oversized slot is measured again. Measuring takes a few milliseconds.
  */
 const REMEASURE_TICKS = 200;
+/** After this many ticks without a request for slots, a migration counts as stalled. */
+const UNREQUESTED_TICKS = 100;
 /**
  * A follower checks for oversized slots only if at most this many slots are left to migrate,
  * because the check reads the keys of all of them.
@@ -70,6 +72,8 @@ export class MigrationSource {
   /** Serializes requests. It settles when all requests received so far have been answered. */
   #lastRequest: Promise<unknown> = Promise.resolve();
   #ticks = 0;
+  /** The last tick at which a target requested slots, or none had to leave this leader. */
+  #requestedTick = 0;
   /** The oversized slots, each with the tick at which it is measured again. */
   readonly #oversized = new Map<number, number>();
   /** The plan and the state of ownership for which no slot had to leave, kept to skip the scan. */
@@ -94,6 +98,7 @@ export class MigrationSource {
       this.#outgoingCount = outgoing.length;
     } else if (this.#ticks % REMEASURE_TICKS === 0 && !this.#isMeasuring)
       this.#measureRemaining().catch(onFailed);
+    if (!serving || this.#outgoingCount === 0) this.#requestedTick = this.#ticks;
     const lock =
       serving && !this.#isFinishingLegacy ? legacyMigrationOf(state.keyspace) : undefined;
     if (lock === undefined || !this.#host.isResponsive(lock.to)) return;
@@ -112,9 +117,13 @@ export class MigrationSource {
     return this.#owners === null || this.#isKnownIdle(this.#owners);
   }
 
-  /** Whether slots must still leave this leader's shard, but all of them are too large. */
+  /**
+   * Whether slots must still leave this leader's shard, but all of them are too large, or no target
+   * requests them, for example because it is full.
+   */
   get isStalled(): boolean {
     if (this.#isFinishingLegacy || this.#replica.state.keyspace.ownership.hasLocks) return false;
+    if (this.#ticks - this.#requestedTick > UNREQUESTED_TICKS) return true;
     return this.#outgoingCount > 0 && this.#outgoingCount === this.oversizedSlots.length;
   }
 
@@ -132,6 +141,7 @@ export class MigrationSource {
    *   failed and slots may be locked, so the target must finalize it.
    */
   exportSlots(wanted: SlotRequest): Promise<Uint8Array | null> {
+    this.#requestedTick = this.#ticks;
     const prepared = this.#lastRequest.then(() => this.#exportSlots(wanted));
     this.#lastRequest = prepared;
     return prepared;

@@ -162,6 +162,26 @@ test("a drained node leads nothing and keeps only the system shard", async () =>
   expect(await cluster.run(leader, "mset", "a", "1", "b", "2", "c", "3")).toBe("+OK\r\n");
 });
 
+test("a drained node gives up a shard whose slots wait for a full target", async () => {
+  const cluster = await shardedCluster(4);
+  for (const number of MACHINES) {
+    const { level, policy, guard } = cluster.machine(number).node!.node;
+    policy.mayMigrate = true;
+    overrideFeatures(level, { replicaPlacement: true });
+    vi.spyOn(guard, "mayImport").mockReturnValue(false);
+  }
+  const { node } = cluster.machine(cluster.leader()).node!;
+  const { leader } = node.system.replica;
+  const changed = node.sharding.change((plan) => withSlotsAt(plan, 3, [[0, 99]]));
+  expect(await cluster.world.settle(changed)).toBeNull();
+  await cluster.world.advance(1_000);
+  const drained = node.sharding.change((plan) => ({ ...plan, drained: [leader] }));
+  expect(await cluster.world.settle(drained)).toBeNull();
+  await cluster.world.advance(30_000);
+  expect(node.system.replica.keyspace.ownership.has(0)).toBe(true);
+  expect([0, leader]).not.toContain(node.system.replica.leader);
+});
+
 test("leadership is passed along toward a node that shares no shard with the busiest one", () => {
   const groups = [
     { leader: 1, voters: [1, 2] },
