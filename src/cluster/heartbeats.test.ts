@@ -208,6 +208,18 @@ describe("Heartbeats", () => {
       expect(clock).toMatchObject({ isSettling: true, correctionMs: -60_000 });
     });
 
+    test("make a median that no other clock is near count only after five seconds", () => {
+      const { clock, hear, wait } = fiveHosts();
+      const corrections = Array.from({ length: 7 }, () => {
+        for (const id of [2, 3]) hear(id, 7_200_000);
+        hear(4, 60_000);
+        hear(5, 0);
+        wait(1_000);
+        return clock.correctionMs;
+      });
+      expect([corrections[0], corrections[3], corrections[6]]).toEqual([0, 0, 60_000]);
+    });
+
     test("do not end the wait by the offset of an earlier heartbeat", () => {
       const { clock, hear, step } = fiveHosts();
       step(3_000);

@@ -34,9 +34,9 @@ function agrees(offsetMs: number): boolean {
   return Math.abs(offsetMs) <= CLOCK_OFFSET_MS_MAX;
 }
 
-/** Whether the offsets include another clock that is near the system clock. */
-function hasSupport(offsets: readonly number[]): boolean {
-  return offsets.filter((offsetMs) => Math.abs(offsetMs) <= ADOPTED_OFFSET_MS_MIN).length > 1;
+/** Whether at least two clocks are near the median. */
+function hasSupport(medianMs: number, offsets: readonly number[]): boolean {
+  return offsets.filter((each) => Math.abs(each - medianMs) <= ADOPTED_OFFSET_MS_MIN).length > 1;
 }
 
 const NO_WITNESSES: ClockWitnesses = {
@@ -66,6 +66,8 @@ export class ClusterClock implements Clock {
   /** It was agreed with another host, and not only because this one was alone. */
   #wasWitnessed = false;
   #doubtedSinceMs = Infinity;
+  /** The monotonic time since which no other clock has been near the median. */
+  #loneSinceMs = Infinity;
   /** The monotonic time of a large step that no peer has shown to be wrong yet. */
   #steppedAtMs = -Infinity;
   /** The system clock at the last check for a step, and its distance from the monotonic clock. */
@@ -167,9 +169,12 @@ export class ClusterClock implements Clock {
     const [low, high] = [offsets[(offsets.length - 1) >> 1]!, offsets[offsets.length >> 1]!];
     const isTie = high - low > CLOCK_OFFSET_MS_MAX;
     const medianMs = isTie ? this.#breakTie(low, high) : (low + high) / 2;
-    // A wrong system clock is the median if a peer's clock is, or has just been, even more wrong.
-    const isLone = medianMs === 0 && !isTie && offsets.length > 1 && !hasSupport(offsets);
-    const isKept = this.#wasAgreed && (isUnwitnessed || isLone || injectedBugs.clockStepIgnored);
+    // A wrong clock is the median while an old heartbeat shows a clock that was even more wrong.
+    const isLone = !isTie && offsets.length > 1 && !hasSupport(medianMs, offsets);
+    this.#loneSinceMs = isLone ? Math.min(this.#loneSinceMs, this.monotonicMs()) : Infinity;
+    const isUnclear =
+      isUnwitnessed || (isLone && this.monotonicMs() - this.#loneSinceMs < DOUBT_MS);
+    const isKept = this.#wasAgreed && (isUnclear || injectedBugs.clockStepIgnored);
     if (isKept) this.#doubtedSinceMs = Infinity;
     else this.#follow(medianMs, hasHeard || offsets.length === 1);
     this.isAgreed = this.#isNear(medianMs) && !isTie && !isUnwitnessed;
