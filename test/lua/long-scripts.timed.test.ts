@@ -42,6 +42,18 @@ async function startEndless(port: number, source = ENDLESS): Promise<Promise<str
   return [reply];
 }
 
+/** Estimates how many steps an empty loop makes in this time, from the fastest of three runs. */
+async function stepsIn(port: number, ms: number): Promise<number> {
+  const steps = 2e7;
+  let leastMs = Infinity;
+  for (let run = 0; run < 3; run++) {
+    const startMs = performance.now();
+    expect(await send(port, "EVAL", `for i = 1, ${steps} do end return 1`, 0)).toBe(":1");
+    leastMs = Math.min(leastMs, performance.now() - startMs);
+  }
+  return (steps * ms) / leastMs;
+}
+
 const LAYOUTS = [...repeats({ name: "one node", nodes: 1 }), { name: "three nodes", nodes: 3 }];
 
 describe.each(LAYOUTS)("$name", ({ nodes }) => {
@@ -61,10 +73,10 @@ describe.each(LAYOUTS)("$name", ({ nodes }) => {
 
   test("during a long script, reads work, writes get BUSY, and the leader stays", async () => {
     const term = await send(ports.at(-1)!, "INFO", "cluster");
+    const steps = Math.ceil((await stepsIn(ports[0]!, 4 * THRESHOLD_MS)) / 30);
     const source = `redis.call('SET', 'sum', 0)
-      local from = redis.call('TIME')
       for round = 1, 30 do
-        for i = 1, 4e6 do end
+        for i = 1, ${steps} do end
         redis.call('INCRBY', 'sum', round)
       end
       return redis.call('GET', 'sum')`;
