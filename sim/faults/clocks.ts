@@ -1,5 +1,6 @@
 // Simulated clock faults: skew, drift, jumps, wrong clocks and suspends. Leader leases tolerate
 // clock rates that differ by 10%.
+import { FRESH_MS } from "../../src/cluster/peer-clocks.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { Machine } from "../cluster/machine.ts";
 import type { ActiveFault, FaultKind, FaultContext } from "./fault-context.ts";
@@ -12,6 +13,9 @@ const DRIFT_MAX = 0.05;
 const STEPS_MS = [60_000, 7_200_000, 31_536_000_000];
 /** With fewer clocks, nothing shows which one is wrong. */
 const CLOCKS_MIN = 3;
+
+/** The last wrong clock of each cluster that has been corrected. */
+const lastWrongClocks = new WeakMap<object, { machine: Machine; ms: number; endedMs: number }>();
 
 function skew(context: FaultContext, random: SimRandom): ActiveFault {
   const { host } = context.pickMachine(random);
@@ -54,6 +58,10 @@ function wrongClock(context: FaultContext, random: SimRandom): ActiveFault | nul
   const ms = STEPS_MS[random.between(0, STEPS_MS.length - 1)]! * (random.chance(0.5) ? 1 : -1);
   const boots = !machine.down && random.chance(0.5);
   const changesLeader = random.chance(0.5);
+  const last = lastWrongClocks.get(fleet);
+  // Until the peers have heard of a correction, the same error on another host is a majority.
+  const repeats = last?.ms === ms && last.machine !== machine;
+  if (repeats && fleet.world.nowMs - last.endedMs < FRESH_MS) return null;
   const reboot = (target: Machine): void => {
     context.kill(target);
     context.restart(target);
@@ -62,6 +70,7 @@ function wrongClock(context: FaultContext, random: SimRandom): ActiveFault | nul
   if (boots) reboot(machine);
   const undo = (): void => {
     machine.host.stepWall(0);
+    lastWrongClocks.set(fleet, { machine, ms, endedMs: fleet.world.nowMs });
     if (changesLeader && fleet.leader !== null) reboot(fleet.leader);
   };
   return { what: `clock of ${machine.name} wrong by ${ms} ms${boots ? " at boot" : ""}`, undo };
