@@ -119,6 +119,12 @@ export class WorkloadClient {
     return this.#environment.explainedWithin?.(ms) ?? 0;
   }
 
+  /** Returns the time since `startMs` that lowered settings and slow links do not explain. */
+  unexplainedSince(startMs: number): number {
+    const ms = this.nowMs() - startMs;
+    return ms - this.explainedWithin(ms);
+  }
+
   /**
    * Returns another client in the same process, which receives push messages. Its reply timeout is
    * at least `replyTimeoutMsMin`.

@@ -84,9 +84,9 @@ export class NotificationWorkload implements Workload {
       // No node stops waiting for the parts of a transaction before this time.
       const waitedMs = client.nowMs() + limits.txnEventsWaitMsMax;
       const transactions = await this.#write(client, keys);
-      const endMs = client.nowMs() + DELIVERY_MS;
-      while (isGuaranteed() && client.nowMs() < endMs && keys.some(isMissingEvents))
-        await client.sleep(POLL_MS);
+      const writtenMs = client.nowMs();
+      const isLate = (): boolean => client.unexplainedSince(writtenMs) >= DELIVERY_MS;
+      while (isGuaranteed() && !isLate() && keys.some(isMissingEvents)) await client.sleep(POLL_MS);
       await client.sleep(LINGER_MS);
       const isComplete = allSucceeded(await subscriber.send(["PING"])) && isGuaranteed();
       // A node that lags can reorder the events of a key whose slot migrates (see consistency.md).

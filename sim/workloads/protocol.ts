@@ -188,7 +188,7 @@ export class ProtocolWorkload implements Workload {
     own.connection!.endWith(numbers.map((each) => ["RPUSH", key, each]));
     for (;;) {
       await client.sleep(50);
-      const isLate = client.nowMs() > startMs + HALF_CLOSED_MS;
+      const isLate = client.unexplainedSince(startMs) > HALF_CLOSED_MS;
       const reply = (await client.send(["LRANGE", key, "0", "-1"])).replies?.[0];
       if (reply?.kind !== "array") return;
       const found = itemsOf(reply).map((item) => Number(textOf(item)));
