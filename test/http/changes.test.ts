@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect, type Database } from "../../src/index.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
+import { defaultShards } from "../support/sharded-mode.ts";
 
 const HTTP_PORT_DISTANCE = 2_000;
 const POLL_OPTIONS = { timeout: 30_000, interval: 10 };
@@ -170,7 +171,10 @@ test("pauses for a consumer that does not read, without losing changes", async (
     const before = await asked();
     for (const key of keys.slice(-10)) await db.set(key, value);
     expect(await asked()).toBe(before);
-    expect(await stream.take(keys.length)).toEqual(keys);
+    const seen = await stream.take(keys.length);
+    // Within a millisecond, the changes of different shards are ordered by the shard's number.
+    if (defaultShards > 1) expect(new Set(seen)).toEqual(new Set(keys));
+    else expect(seen).toEqual(keys);
   }
   await expect.poll(readers, POLL_OPTIONS).toBe(0);
 });
