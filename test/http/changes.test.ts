@@ -171,10 +171,9 @@ test("pauses for a consumer that does not read, without losing changes", async (
     const before = await asked();
     for (const key of keys.slice(-10)) await db.set(key, value);
     expect(await asked()).toBe(before);
-    const seen = await stream.take(keys.length);
     // Within a millisecond, the changes of different shards are ordered by the shard's number.
-    if (defaultShards > 1) expect(new Set(seen)).toEqual(new Set(keys));
-    else expect(seen).toEqual(keys);
+    const comparable = (all: unknown[]) => (defaultShards > 1 ? new Set(all) : all);
+    expect(comparable(await stream.take(keys.length))).toEqual(comparable(keys));
   }
   await expect.poll(readers, POLL_OPTIONS).toBe(0);
 });
