@@ -21,7 +21,7 @@ import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { LocalShards } from "../local-shards.ts";
 
-const FULL_PERMILLE = 1000;
+export const FULL_PERMILLE = 1000;
 /**
  * This far above the limit, writes are rejected even with eviction, because it is not keeping up.
  * The minimum in bytes is for small limits, which one input batch could exceed by that fraction.

@@ -67,3 +67,15 @@ test.each([
   expect(migrating.blockedTargetOf(planWith(4096))).toBeUndefined();
   expect(migrating.blockedTargetOf(planWith(4095))).toBe(3);
 });
+
+test.each([
+  [4096, 1_000],
+  [0, 1_000],
+])("a new replica of a shard that keeps %i of its slots receives %i bytes", (first, bytes) => {
+  const plan = planWith(first);
+  const budget = guardOf({ plan }).budgetFor(plan);
+  expect(budget.addedBytesOf(2, 4)).toBe(bytes);
+  expect(budget.addedBytesOf(2, 2)).toBe(0);
+  // The slots that migrate to node 3 count for its replica of their new shard.
+  expect(budget.addedBytesOf(2, 3) + budget.addedBytesOf(3, 3)).toBe(bytes);
+});

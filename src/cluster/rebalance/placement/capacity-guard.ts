@@ -13,7 +13,7 @@ import type { LocalShards } from "../../local-shards.ts";
 import type { ValueCache } from "../../maintenance/value-cache.ts";
 import type { MemberDirectory } from "../../membership/member-directory.ts";
 import type { Capacity } from "../../resources/capacity.ts";
-import type { MemoryLimit } from "../../resources/memory-limit.ts";
+import { FULL_PERMILLE, type MemoryLimit } from "../../resources/memory-limit.ts";
 import type { SlotMap } from "../../routing/slot-map.ts";
 import type { SicknessWatch } from "../../sickness/sickness-watch.ts";
 import type { LoadStats } from "../planner/load-stats.ts";
@@ -100,7 +100,10 @@ export class CapacityGuard {
       const counts = new Map(before.flowsInto(id).map((flow) => [flow.source, flow.slotCount]));
       for (const flow of after.flowsInto(id)) {
         if (flow.source === id || flow.slotCount <= (counts.get(flow.source) ?? 0)) continue;
-        if (loadStats.sizeOf(id).addressedPermille >= 1_000 || heartbeats.hasFullReplica(id))
+        if (
+          loadStats.sizeOf(id).addressedPermille >= FULL_PERMILLE ||
+          heartbeats.hasFullReplica(id)
+        )
           return loadStats.groupOf(id).members[0];
         const [full] = checksNodes ? this.#fullTargetsOf(id, flow, after) : [];
         if (full !== undefined) return full;
@@ -172,7 +175,7 @@ export class CapacityGuard {
     );
     return {
       waitingShards,
-      waitingBytes: waitingShards.reduce((sum, id) => sum + layout.bytesOf(id), 0),
+      waitingBytes: waitingShards.reduce((sum, id) => sum + layout.peakBytesOf(id), 0),
       fullTargets: [...new Set(fullTargets)],
       irreplaceableNodes: waitingShards.length > 0 ? [] : this.#irreplaceableNodes(plan, layout),
       isCache: this.isCache,

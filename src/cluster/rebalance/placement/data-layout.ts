@@ -1,7 +1,7 @@
 // Estimates how much data each node stores, and how much a placement plan adds to it. The estimate
 // is a pure function of the shards' sizes and members. See docs/internals/balancer.md.
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import { isPlannedAt, type ShardPlan } from "../shard-plan.ts";
+import { isPlannedAt, type PlannedShard, type ShardPlan } from "../shard-plan.ts";
 
 /** The present state of the shards. */
 export interface ShardStats {
@@ -21,6 +21,8 @@ export interface DataFlow {
 export class DataLayout {
   readonly #plan: ShardPlan;
   readonly #flows = new Map<number, DataFlow[]>();
+  /** The flows into other shards, by their source. */
+  readonly #outflows = new Map<number, (DataFlow & { readonly target: PlannedShard })[]>();
   readonly #storedBytes = new Map<number, number>();
 
   /** All slots of a present shard are assumed to have the same size. */
@@ -31,7 +33,8 @@ export class DataLayout {
     const splitting = [...owned.keys()].filter((id) => stats.sizeOf(id).isSplitting);
     const splitSlotBytes =
       sumOf(splitting, (id) => stats.sizeOf(id).bytes) / sumOf(splitting, (id) => owned.get(id)!);
-    for (const { id, slots } of plan.shards) {
+    for (const target of plan.shards) {
+      const { id, slots } = target;
       const flows = [...countByOwner(slots, map)].map(([source, count]) => {
         const { bytes, isSplitting } = stats.sizeOf(source);
         const slotBytes = isSplitting ? splitSlotBytes : bytes / owned.get(source)!;
@@ -39,7 +42,10 @@ export class DataLayout {
         return { source, slotCount: count, bytes: Math.round(slotBytes * count), holders };
       });
       this.#flows.set(id, flows);
-      for (const { bytes, holders } of flows) {
+      for (const flow of flows) {
+        const { source, bytes, holders } = flow;
+        if (source !== id)
+          this.#outflows.set(source, [...(this.#outflows.get(source) ?? []), { ...flow, target }]);
         for (const node of holders) this.#storedBytes.set(node, this.storedBytesOf(node) + bytes);
       }
     }
@@ -54,9 +60,19 @@ export class DataLayout {
     return this.#storedBytes.get(node) ?? 0;
   }
 
-  /** Returns the data that a node must still receive to have a replica of a planned shard. */
+  /**
+   * Returns the data that a node must still receive to have a replica of a planned shard. That
+   * includes the slots that have yet to leave the shard, unless they count for another replica.
+   */
   addedBytesOf(shard: number, node: number): number {
-    return sumOf(this.flowsInto(shard), (flow) => (flow.holders.includes(node) ? 0 : flow.bytes));
+    const leaving = this.#outflows.get(shard)?.filter(({ target }) => !isPlannedAt(target, node));
+    const flows = [...this.flowsInto(shard), ...(leaving ?? [])];
+    return sumOf(flows, ({ holders, bytes }) => (holders.includes(node) ? 0 : bytes));
+  }
+
+  /** Returns the most data that a new replica of a shard can need. */
+  peakBytesOf(shard: number): number {
+    return this.bytesOf(shard) + sumOf(this.#outflows.get(shard) ?? [], ({ bytes }) => bytes);
   }
 
   /** Returns the data that the plan assigns to a node, and whose transfer has not begun. */
