@@ -10,6 +10,8 @@ import { defaultShards } from "../support/sharded-mode.ts";
 const HTTP_PORT_DISTANCE = 2_000;
 const POLL_OPTIONS = { timeout: 30_000, interval: 10 };
 
+const tagOf = (key: unknown): number => Number(/\{(\d)\}/.exec(String(key))?.[1]);
+
 const lab = new Lab();
 let server: KvorumServer;
 let db: Database;
@@ -165,14 +167,15 @@ test("pauses for a consumer that does not read, without losing changes", async (
   await expect.poll(readers, POLL_OPTIONS).toBe(0);
   {
     using stream = await EventStream.open("prefix=d:");
-    const keys = Array.from({ length: 160 }, (_, at) => `d:${at}`);
+    const keys = Array.from({ length: 160 }, (_, at) => `d:{${at % 10}}${at}`);
     const value = "x".repeat(128 * 1024);
     for (const key of keys.slice(0, -10)) await db.set(key, value);
     const before = await asked();
     for (const key of keys.slice(-10)) await db.set(key, value);
     expect(await asked()).toBe(before);
-    // Within a millisecond, the changes of different shards are ordered by the shard's number.
-    const comparable = (all: unknown[]) => (defaultShards > 1 ? new Set(all) : all);
+    // With shards, only the keys that have the same hash tag are sure to keep their order.
+    const comparable = (all: unknown[]) =>
+      defaultShards > 1 ? all.toSorted((left, right) => tagOf(left) - tagOf(right)) : all;
     expect(comparable(await stream.take(keys.length))).toEqual(comparable(keys));
   }
   await expect.poll(readers, POLL_OPTIONS).toBe(0);
