@@ -255,14 +255,24 @@ test("a leader with free space leaves its full followers the space for FLUSHALL"
   // Without snapshots, both logs fill up.
   const limits = followers.map(({ host }) => host.storage.limitBytes);
   for (const { host } of followers) host.storage.limitBytes = 0;
-  for (const round of range(0, 60)) {
-    await site.sendAll(range(0, 30).map((key) => ["DEL", nameOf(-30 * round - key - 1)]));
-    expect([first!.wal.hasReserveSpace, second!.wal.hasReserveSpace]).toEqual([true, true]);
+  async function deleteUntilRejected(): Promise<void> {
+    for (const round of range(0, 60)) {
+      await site.sendAll(range(0, 30).map((key) => ["DEL", nameOf(-30 * round - key - 1)]));
+      expect([first!.wal.hasReserveSpace, second!.wal.hasReserveSpace]).toEqual([true, true]);
+    }
   }
+  await deleteUntilRejected();
   const overdrafts = leader!.replicas.all.map(({ logSpace }) => logSpace.overdraftBytes);
   const overdraftBytes = overdrafts.reduce((sum, bytes) => sum + bytes);
   expect(overdraftBytes).toBeGreaterThan(0);
   expect(overdraftBytes).toBeLessThan(first!.wal.reserveBytes);
+  // A restarted leader does not know how much of the reserves it has used.
+  for (let left = 2; left > 0; left--) {
+    site.fleet.machines[2]!.kill();
+    site.fleet.machines[2]!.start();
+    await site.advance(8_000);
+    await deleteUntilRejected();
+  }
   for (const [at, { host }] of followers.entries()) host.storage.limitBytes = limits[at]!;
   expect(await site.send("FLUSHALL")).toBe("OK");
   await site.advance(RESYNC_MS);

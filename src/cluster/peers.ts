@@ -140,12 +140,12 @@ export class Peers {
     // A node that is waiting for its first snapshot knows the members only from its join reply.
     const hasState = shards.system.replica.appliedIndex > 0;
     const health = this.health.takeOutgoing(fields.isBusy);
-    const logSpaceBytes = this.#deps.logSpace.takeReport();
+    const space = this.#deps.logSpace.takeReport();
     for (const id of hasState ? members.ids() : transport.peerIds()) {
       if (id === identity.nodeId) continue;
       transport.send(id, {
         kind: "nodeHeartbeat",
-        logSpaceBytes,
+        ...space,
         nodeId: identity.nodeId,
         incarnation: replicas.incarnation,
         ...fields,
@@ -250,7 +250,7 @@ export class Peers {
     heartbeats.onHeartbeat(from, message);
     const led = message.logSpaceBytes === 0 ? [] : shards.led();
     const lagBytes = led.reduce((sum, { lags }) => sum + lags.bytesOf(from), 0);
-    logSpace.onHeartbeat(from, message.logSpaceBytes, lagBytes);
+    logSpace.onHeartbeat(from, message, lagBytes);
     sickness.onHeartbeat(from, message.vitals);
     this.health.onHeartbeat(from, message.incarnation, message.health);
     remoteShards.onStatusConfirmed(from, message.validUpdates);

@@ -40,6 +40,7 @@ const MESSAGES: readonly PeerMessage[] = [
     defersSyncs: false,
     isIndexing: false,
     logSpaceBytes: 0,
+    smallWriteBytes: 0,
     isOnDisk: false,
   },
   {

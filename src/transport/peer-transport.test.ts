@@ -109,6 +109,7 @@ describe.each<{ network: string; make: () => Harness }>([
       sentinelPort: 26_379,
       defersSyncs: false,
       logSpaceBytes: 0,
+      smallWriteBytes: 0,
       isIndexing: false,
       elections: [],
       fullShards: [],

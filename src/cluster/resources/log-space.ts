@@ -21,10 +21,17 @@ const SWEEPS_LEAVE = 1 / 12;
 
 type Admission = "accepted" | "postponed" | "declined";
 
+interface SpaceReport {
+  readonly logSpaceBytes: number;
+  readonly smallWriteBytes: number;
+}
+
 interface PeerSpace {
   readonly reportedBytes: number;
   /** The position in this node's WAL, as in `appendedBytes`, at which the peer would be full. */
   readonly fullAt: number;
+  /** The position at which small writes would have used their part of the peer's reserve. */
+  readonly overdrawnAt: number;
   /** How much more space the peer had than this node. */
   readonly surplusBytes: number;
   readonly atMs: number;
@@ -51,14 +58,18 @@ export class LogSpace implements EntrySpace {
     this.#deps = deps;
   }
 
-  /** Returns the value of `logSpaceBytes` for a heartbeat that is being sent. */
-  takeReport(): number {
+  /** Returns the fields for a heartbeat that is being sent. */
+  takeReport(): SpaceReport {
     // If two followers counted on each other's space, both could decline the same entry.
     const bytes = this.isDeclining ? 0 : this.ownBytes;
     const isAmple = bytes >= AMPLE_BYTES;
     const stepBytes = isAmple ? Infinity : Math.max(UNCHECKED_ENTRY_BYTES, bytes * REPORT_SHARE);
     this.#reportAt = this.#durableBytes + stepBytes;
-    return isAmple ? 0 : Math.max(1, bytes);
+    return {
+      logSpaceBytes: isAmple ? 0 : Math.max(1, bytes),
+      // A follower that declines entries protects its reserve itself.
+      smallWriteBytes: isAmple || this.isDeclining ? 0 : Math.max(1, this.#smallWriteBytes),
+    };
   }
 
   /** Leaders count down from the last report, and do not see the segments that are recycled. */
@@ -71,12 +82,13 @@ export class LogSpace implements EntrySpace {
   }
 
   /** @param lagBytes The size of the entries that the peer has not acknowledged yet. */
-  onHeartbeat(from: number, reportedBytes: number, lagBytes: number): void {
+  onHeartbeat(from: number, report: SpaceReport, lagBytes: number): void {
     const { clock, replicas } = this.#deps;
-    const bytes = reportedBytes || Infinity;
+    const bytes = report.logSpaceBytes || Infinity;
     this.#peers.set(from, {
       reportedBytes: bytes,
       fullAt: replicas.log.appendedBytes + bytes - lagBytes,
+      overdrawnAt: replicas.log.appendedBytes + (report.smallWriteBytes || Infinity) - lagBytes,
       surplusBytes: bytes - this.ownBytes,
       atMs: clock.monotonicMs(),
     });
@@ -154,15 +166,28 @@ export class LogSpace implements EntrySpace {
     this.#proposedUpTo = 0;
   }
 
-  get overdraftBytesMax(): number {
+  overdraftLeftBytes(voters: readonly number[], usedBytes: number): number {
+    const { clock, replicas } = this.#deps;
     const { reserveBytes, reserveLeftBytes } = this.#deps.wal;
     // All shards use this reserve, and those of the followers even if this node has space.
     let unusedBytes = reserveBytes;
-    for (const { serving, logSpace } of this.#deps.replicas.all)
+    for (const { serving, logSpace } of replicas.all)
       if (serving) unusedBytes -= logSpace.overdraftBytes;
-    return Math.min(reserveLeftBytes, unusedBytes) < reserveBytes * OVERDRAFT_LEAVES
-      ? 0
-      : reserveBytes * OVERDRAFT_SHARE;
+    if (Math.min(reserveLeftBytes, unusedBytes) < reserveBytes * OVERDRAFT_LEAVES) return 0;
+    // Only a follower knows how much of its reserve other and earlier leaders have used.
+    const sinceMs = clock.monotonicMs() - FRESH_MS;
+    const position = replicas.log.appendedBytes + this.#promisedBytes;
+    const sizes = voters.map((id) => {
+      const peer = this.#peers.get(id);
+      return peer !== undefined && peer.atMs > sinceMs ? peer.overdrawnAt - position : Infinity;
+    });
+    return Math.min(reserveBytes * OVERDRAFT_SHARE - usedBytes, ...sizes);
+  }
+
+  /** The space for further small writes on this node, including their part of the reserve. */
+  get #smallWriteBytes(): number {
+    const { reserveBytes, reserveLeftBytes } = this.#deps.wal;
+    return Math.floor(Math.min(AMPLE_BYTES, reserveLeftBytes - reserveBytes * OVERDRAFT_LEAVES));
   }
 
   /** Whether the reserve has space for an entry that removes expired keys by slot. */

@@ -24,8 +24,12 @@ export const NO_SPACE_ERROR =
 export interface EntrySpace {
   /** Returns the bytes that a quorum of these voters can still store. */
   bytesFor(voters: readonly number[]): number;
-  /** How much of the reserve a shard's small writes may use until an entry fits again. */
-  readonly overdraftBytesMax: number;
+  /**
+   * Returns how much more of the reserve a shard's small writes may use.
+   *
+   * @param usedBytes What they have used since an entry last fitted.
+   */
+  overdraftLeftBytes(voters: readonly number[], usedBytes: number): number;
   onProposed(bytes: number): void;
   onRejected(): void;
 }

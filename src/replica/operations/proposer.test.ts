@@ -19,7 +19,7 @@ const UNLIMITED = {
   writeBytesMax: () => Infinity,
   space: {
     bytesFor: () => Infinity,
-    overdraftBytesMax: 0,
+    overdraftLeftBytes: () => 0,
     onProposed() {},
     onRejected() {},
   },

@@ -1362,6 +1362,7 @@ export interface NodeHeartbeat {
   readonly fullShards: readonly number[];
   readonly clockSteps: number;
   readonly heardClockSteps: number;
+  readonly smallWriteBytes: number;
 }
 
 /** Decodes `NodeHeartbeat`. Missing fields are zero, empty or undefined. */
@@ -1395,6 +1396,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     fullShards: [],
     clockSteps: 0,
     heardClockSteps: 0,
+    smallWriteBytes: 0,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1426,6 +1428,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 31) pbf.readPackedVarint(obj.fullShards);
     else if (field === 32) obj.clockSteps = pbf.readVarint();
     else if (field === 33) obj.heardClockSteps = pbf.readVarint();
+    else if (field === 34) obj.smallWriteBytes = pbf.readVarint();
   }
   return obj;
 }
@@ -1460,6 +1463,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.fullShards) pbf.writePackedVarint(31, obj.fullShards as number[]);
   if (obj.clockSteps) pbf.writeVarintField(32, obj.clockSteps);
   if (obj.heardClockSteps) pbf.writeVarintField(33, obj.heardClockSteps);
+  if (obj.smallWriteBytes) pbf.writeVarintField(34, obj.smallWriteBytes);
 }
 
 /** `NodeHealth` in proto/kvorum.proto. */

@@ -249,6 +249,7 @@ export const messagesByKind: {
     defersSyncs: fc.boolean(),
     isIndexing: fc.boolean(),
     logSpaceBytes: fc.nat(),
+    smallWriteBytes: fc.nat(),
   }),
   joinRequest: fc.record({
     kind: fc.constant("joinRequest"),
