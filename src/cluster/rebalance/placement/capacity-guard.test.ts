@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { evictionDefaults } from "../../../replica/expiry/eviction-policy.ts";
 import type { ShardPlan } from "../shard-plan.ts";
 import { CapacityGuard } from "./capacity-guard.ts";
+import { placeReplicas } from "./place-replicas.ts";
 
 /** Shards 2 and 3 are on the nodes with their numbers. The plan moves 500 bytes to shard 3. */
 const planWith = (first: number): ShardPlan => ({
@@ -78,4 +79,13 @@ test.each([
   expect(budget.addedBytesOf(2, 2)).toBe(0);
   // The slots that migrate to node 3 count for its replica of their new shard.
   expect(budget.addedBytesOf(2, 3) + budget.addedBytesOf(3, 3)).toBe(bytes);
+});
+
+test.each([
+  [8_000, 3],
+  [8_001, 2],
+])("if a merge's target holds %i bytes, its drained source is placed on %i", (heldBytes, node) => {
+  const plan = { ...planWith(0), copies: 1, drained: [2] };
+  const budget = guardOf({ plan, heldBytes }).budgetFor(plan);
+  expect(placeReplicas(plan, [2, 3], 3, undefined, true, budget).shards[0]!.nodes).toEqual([node]);
 });

@@ -64,6 +64,7 @@ export class CapacityGuard {
       mayEvict: this.isCache,
       wasExceeded: false,
       addedBytesOf: (shard, node) => layout.addedBytesOf(shard, node),
+      needsData: (shard, node) => layout.needsData(shard, node),
       freeBytesOf: (shard, node) => (isUnmeasured(shard) ? null : (free.get(node) ?? null)),
       holdersOf: (shard) => this.#deps.loadStats.groupOf(shard).members,
       isSick: (node) => this.#deps.sickness.isUnfit(node),

@@ -70,6 +70,12 @@ export class DataLayout {
     return sumOf(flows, ({ holders, bytes }) => (holders.includes(node) ? 0 : bytes));
   }
 
+  /** Whether a node must receive any data for a replica, whichever replica that data counts for. */
+  needsData(shard: number, node: number): boolean {
+    const flows = [...this.flowsInto(shard), ...(this.#outflows.get(shard) ?? [])];
+    return flows.some(({ holders, bytes }) => bytes > 0 && !holders.includes(node));
+  }
+
   /** Returns the most data that a new replica of a shard can need. */
   peakBytesOf(shard: number): number {
     return this.bytesOf(shard) + sumOf(this.#outflows.get(shard) ?? [], ({ bytes }) => bytes);

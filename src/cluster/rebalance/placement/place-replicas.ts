@@ -33,6 +33,8 @@ export interface PlacementBudget {
   wasExceeded: boolean;
   /** Returns the data that a node must still receive to have a replica of a shard. */
   addedBytesOf(shard: number, node: number): number;
+  /** Whether a replica needs any data, even if that data is counted for another replica. */
+  needsData(shard: number, node: number): boolean;
   /** Returns how much a node can receive in total, or null if it cannot receive the shard now. */
   freeBytesOf(shard: number, node: number): number | null;
   /** Returns the present members of a shard's Raft group. */
@@ -99,7 +101,9 @@ class ReplicaAssignment {
     const [added, free] = [budget.addedBytesOf(shard.id, id), budget.freeBytesOf(shard.id, id)];
     const fits =
       free !== null &&
-      (added === 0 || eviction === true || this.#addedBytes.get(id)! + added <= free);
+      (!budget.needsData(shard.id, id) ||
+        eviction === true ||
+        this.#addedBytes.get(id)! + added <= free);
     if (fits && (sickness === true || !budget.isSick(id))) return true;
     budget.wasExceeded = true;
     return false;
