@@ -41,6 +41,7 @@ const MESSAGES: readonly PeerMessage[] = [
     isIndexing: false,
     logSpaceBytes: 0,
     smallWriteBytes: 0,
+    isDeclining: false,
     isOnDisk: false,
   },
   {

@@ -24,6 +24,7 @@ type Admission = "accepted" | "postponed" | "declined";
 interface SpaceReport {
   readonly logSpaceBytes: number;
   readonly smallWriteBytes: number;
+  readonly isDeclining: boolean;
 }
 
 interface PeerSpace {
@@ -32,6 +33,7 @@ interface PeerSpace {
   readonly fullAt: number;
   /** The position at which small writes would have used their part of the peer's reserve. */
   readonly overdrawnAt: number;
+  readonly isDeclining: boolean;
   /** How much more space the peer had than this node. */
   readonly surplusBytes: number;
   readonly atMs: number;
@@ -61,14 +63,15 @@ export class LogSpace implements EntrySpace {
   /** Returns the fields for a heartbeat that is being sent. */
   takeReport(): SpaceReport {
     // If two followers counted on each other's space, both could decline the same entry.
-    const bytes = this.isDeclining ? 0 : this.ownBytes;
+    const { isDeclining } = this;
+    const bytes = isDeclining ? 0 : this.ownBytes;
     const isAmple = bytes >= AMPLE_BYTES;
     const stepBytes = isAmple ? Infinity : Math.max(UNCHECKED_ENTRY_BYTES, bytes * REPORT_SHARE);
     this.#reportAt = this.#durableBytes + stepBytes;
     return {
       logSpaceBytes: isAmple ? 0 : Math.max(1, bytes),
-      // A follower that declines entries protects its reserve itself.
-      smallWriteBytes: isAmple || this.isDeclining ? 0 : Math.max(1, this.#smallWriteBytes),
+      smallWriteBytes: isAmple ? 0 : Math.max(1, this.#smallWriteBytes),
+      isDeclining,
     };
   }
 
@@ -89,6 +92,7 @@ export class LogSpace implements EntrySpace {
       reportedBytes: bytes,
       fullAt: replicas.log.appendedBytes + bytes - lagBytes,
       overdrawnAt: replicas.log.appendedBytes + (report.smallWriteBytes || Infinity) - lagBytes,
+      isDeclining: report.isDeclining,
       surplusBytes: bytes - this.ownBytes,
       atMs: clock.monotonicMs(),
     });
@@ -174,13 +178,20 @@ export class LogSpace implements EntrySpace {
     for (const { serving, logSpace } of replicas.all)
       if (serving) unusedBytes -= logSpace.overdraftBytes;
     if (Math.min(reserveLeftBytes, unusedBytes) < reserveBytes * OVERDRAFT_LEAVES) return 0;
-    // Only a follower knows how much of its reserve other and earlier leaders have used.
+    // Only a follower knows how much of its reserve other and earlier leaders have used. The quorum
+    // includes a follower that declines entries only if the others are too few.
     const sinceMs = clock.monotonicMs() - FRESH_MS;
     const position = replicas.log.appendedBytes + this.#promisedBytes;
-    const sizes = voters.map((id) => {
-      const peer = this.#peers.get(id);
-      return peer !== undefined && peer.atMs > sinceMs ? peer.overdrawnAt - position : Infinity;
-    });
+    const sizes = voters
+      .flatMap((id) => this.#peers.get(id) ?? [])
+      .filter(({ atMs }) => atMs > sinceMs)
+      .map(({ isDeclining, overdrawnAt }) => ({
+        rank: Number(isDeclining),
+        bytes: Math.min(AMPLE_BYTES, overdrawnAt - position),
+      }))
+      .toSorted((left, right) => left.rank - right.rank || right.bytes - left.bytes)
+      .slice(0, voters.length >> 1)
+      .map(({ bytes }) => bytes);
     return Math.min(reserveBytes * OVERDRAFT_SHARE - usedBytes, ...sizes);
   }
 

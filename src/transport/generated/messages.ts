@@ -1363,6 +1363,7 @@ export interface NodeHeartbeat {
   readonly clockSteps: number;
   readonly heardClockSteps: number;
   readonly smallWriteBytes: number;
+  readonly isDeclining: boolean;
 }
 
 /** Decodes `NodeHeartbeat`. Missing fields are zero, empty or undefined. */
@@ -1397,6 +1398,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     clockSteps: 0,
     heardClockSteps: 0,
     smallWriteBytes: 0,
+    isDeclining: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1429,6 +1431,7 @@ export function readNodeHeartbeat(pbf: PbfReader, end?: number): NodeHeartbeat {
     else if (field === 32) obj.clockSteps = pbf.readVarint();
     else if (field === 33) obj.heardClockSteps = pbf.readVarint();
     else if (field === 34) obj.smallWriteBytes = pbf.readVarint();
+    else if (field === 35) obj.isDeclining = pbf.readBoolean();
   }
   return obj;
 }
@@ -1464,6 +1467,7 @@ export function writeNodeHeartbeat(obj: NodeHeartbeat, pbf: PbfWriter): void {
   if (obj.clockSteps) pbf.writeVarintField(32, obj.clockSteps);
   if (obj.heardClockSteps) pbf.writeVarintField(33, obj.heardClockSteps);
   if (obj.smallWriteBytes) pbf.writeVarintField(34, obj.smallWriteBytes);
+  if (obj.isDeclining) pbf.writeBooleanField(35, obj.isDeclining);
 }
 
 /** `NodeHealth` in proto/kvorum.proto. */

@@ -250,6 +250,7 @@ export const messagesByKind: {
     isIndexing: fc.boolean(),
     logSpaceBytes: fc.nat(),
     smallWriteBytes: fc.nat(),
+    isDeclining: fc.boolean(),
   }),
   joinRequest: fc.record({
     kind: fc.constant("joinRequest"),
