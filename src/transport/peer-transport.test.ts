@@ -46,13 +46,13 @@ const HEARTBEAT = {
   sentinelPort: 26_379,
   defersSyncs: false,
   logSpaceBytes: 0,
-  smallWriteBytes: 0,
-  isDeclining: false,
   isIndexing: false,
   elections: [],
   fullShards: [],
   clockSteps: 0,
   heardClockSteps: 0,
+  smallWriteBytes: 0,
+  isDeclining: false,
 } as const;
 
 describe.each<{ network: string; make: () => Harness }>([
