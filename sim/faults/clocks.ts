@@ -59,7 +59,7 @@ function wrongClock(context: FaultContext, random: SimRandom): ActiveFault | nul
   const boots = !machine.down && random.chance(0.5);
   const changesLeader = random.chance(0.5);
   const last = lastWrongClocks.get(fleet);
-  // Until the peers have heard of a correction, the same error on another host is a majority.
+  // A delayed heartbeat from before a correction forms a majority with the same error elsewhere.
   const repeats = last?.ms === ms && last.machine !== machine;
   if (repeats && fleet.world.nowMs - last.endedMs < FRESH_MS) return null;
   const reboot = (target: Machine): void => {

@@ -162,6 +162,21 @@ describe("Heartbeats", () => {
       expect(clock).toMatchObject({ isSettling: false, correctionMs: 0 });
     });
 
+    test.each(["own", "peer's"])(
+      "join no old heartbeat to the same error of the %s clock",
+      (of) => {
+        const { clock, hear, step } = fiveHosts();
+        // These clocks may have been corrected since.
+        for (const id of [2, 3]) hear(id, 60_000);
+        if (of === "own") step(60_000);
+        else hear(4, 60_000);
+        const correctionMs = clock.correctionMs;
+        expect(correctionMs).toBe(of === "own" ? -60_000 : 0);
+        for (const id of [2, 3]) hear(id, 60_000);
+        expect(clock.correctionMs).toBe(correctionMs + 60_000);
+      },
+    );
+
     test("do not end the wait if the sender's clock is wrong in another way", () => {
       const { clock, hear, step } = fiveHosts();
       step(60_000);

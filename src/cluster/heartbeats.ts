@@ -166,6 +166,7 @@ export class Heartbeats {
     this.#events = events;
     clock.witnesses = {
       offsetsMs: () => this.#peerClocks.offsetsMs(),
+      forgetAheadOf: (offsetMs) => this.#peerClocks.forgetAheadOf(offsetMs),
       isAlone: () => localStatus.hasAllVoters(),
       loggedMs: () => localStatus.loggedTimeMs(),
       onStep: (stepMs) => {
@@ -216,7 +217,7 @@ export class Heartbeats {
     // A step of the local clock must be detected before the heartbeat counts as evidence.
     this.#clock.wallMs();
     const host = this.#localStatus.otherHostOf(from);
-    const hasChanged = this.#peerClocks.record(from, host, wallMs);
+    const hasChanged = this.#peerClocks.record(from, host, wallMs, this.#clock.correctionMs);
     // A peer that is new, or whose clock has stepped, needs the time of this node.
     if (hasChanged || data.clockSteps !== this.clockStepsOf(from)) this.sendSoon();
     const heardSteps = this.#peerClocks.hasShownOffset(from) ? data.heardClockSteps : -1;

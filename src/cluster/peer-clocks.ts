@@ -1,7 +1,7 @@
 // Estimates the system clocks of the peers from their heartbeats, which are delayed by an unknown
 // time.
 import type { Clock } from "../platform/clock.ts";
-import { CLOCK_OFFSET_MS_MAX } from "../replica/cluster-clock.ts";
+import { ADOPTED_OFFSET_MS_MIN, CLOCK_OFFSET_MS_MAX } from "../replica/cluster-clock.ts";
 import { StallWatch } from "./stall-watch.ts";
 
 /** A heartbeat that is older than this no longer counts for clocks, limits and statistics. */
@@ -37,8 +37,12 @@ export class PeerClocks {
     this.#system = system;
   }
 
-  /** Records the time in a heartbeat. Returns true if it is the first, or the offset has jumped. */
-  record(id: number, host: string | null, wallMs: number): boolean {
+  /**
+   * Records the time in a heartbeat. Returns true if the clock was unknown or has jumped.
+   *
+   * @param correctionMs The offset of the time that this node uses.
+   */
+  record(id: number, host: string | null, wallMs: number, correctionMs: number): boolean {
     const [atMs, ownWallMs] = [this.#system.monotonicMs(), this.#system.wallMs()];
     const [ownMs, apparentMs] = [ownWallMs - atMs, wallMs - ownWallMs];
     const known = this.#peers.get(id);
@@ -52,8 +56,22 @@ export class PeerClocks {
     const samples = [...(known?.samples ?? []), Math.min(sampleMs, ownMs)].slice(-SAMPLES);
     const originMs = Math.max(sampleMs, Math.min(ownMs, Math.max(...samples)));
     const isCurrent = originMs - sampleMs <= CLOCK_OFFSET_MS_MAX;
+    if (known !== undefined && originMs - known.originMs > ADOPTED_OFFSET_MS_MIN)
+      this.forgetAheadOf(correctionMs);
     this.#peers.set(id, { atMs, host, originMs, samples, apparentMs, isCurrent });
-    return Math.abs(apparentMs - (known?.apparentMs ?? Infinity)) > CLOCK_OFFSET_MS_MAX;
+    if (known === undefined || known.atMs === -Infinity) return true;
+    return Math.abs(apparentMs - known.apparentMs) > CLOCK_OFFSET_MS_MAX;
+  }
+
+  /**
+   * Expires the clocks that are far ahead of this offset. Call it when a clock jumps forward,
+   * because a clock that has been corrected since its heartbeat must not form a majority with it.
+   */
+  forgetAheadOf(offsetMs: number): void {
+    for (const [id, peer] of this.#peers) {
+      const isAhead = this.offsetMsOf(id) - offsetMs > ADOPTED_OFFSET_MS_MIN;
+      if (isAhead) this.#peers.set(id, { ...peer, atMs: -Infinity });
+    }
   }
 
   /** Returns the offset of a peer that has sent a heartbeat. */

@@ -9,7 +9,7 @@ export const CLOCK_OFFSET_MS_MAX = 1_000;
 /** The smallest step of the system clock that is detected. Leases allow for smaller ones. */
 const STEP_MS_MIN = 20;
 /** The peers' time replaces a time that is further from it than this. */
-const ADOPTED_OFFSET_MS_MIN = 2 * CLOCK_OFFSET_MS_MAX;
+export const ADOPTED_OFFSET_MS_MIN: number = 2 * CLOCK_OFFSET_MS_MAX;
 /** How long a confirmed time is kept against the peers, whose heartbeats may only be delayed. */
 const DOUBT_MS = 5_000;
 /** Heartbeats can be delayed by this much for longer, so they never set a confirmed time back. */
@@ -21,6 +21,8 @@ const SETTLING_MS_MAX = DOUBT_MS + 500;
 export interface ClockWitnesses {
   /** Returns the system clock of each other responsive host, minus that of this node. */
   offsetsMs(): readonly number[];
+  /** Ignores the clocks that are far ahead of this offset until they are reported again. */
+  forgetAheadOf(offsetMs: number): void;
   /** Whether all voters are on this host, which must then do without other clocks. */
   isAlone(): boolean;
   /** Returns the latest time of an applied entry. */
@@ -41,6 +43,7 @@ function hasSupport(medianMs: number, offsets: readonly number[]): boolean {
 
 const NO_WITNESSES: ClockWitnesses = {
   offsetsMs: () => [],
+  forgetAheadOf: () => {},
   isAlone: () => false,
   loggedMs: () => 0,
   onStep: () => {},
@@ -133,6 +136,7 @@ export class ClusterClock implements Clock {
     // A clock that keeps jumping must not keep the node waiting.
     if (isLarge && !this.isSettling) this.#steppedAtMs = nowMs;
     if (isLarge) this.stepCount++;
+    if (stepMs > ADOPTED_OFFSET_MS_MIN) this.witnesses.forgetAheadOf(this.correctionMs);
     this.review();
     if (isLarge) this.witnesses.onStep(stepMs);
   }
