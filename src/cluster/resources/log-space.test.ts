@@ -1,4 +1,4 @@
-// Tests how much of a full log's reserve a leader lets small writes use.
+// Tests how much of a full log's reserve small writes may use.
 import { expect, test } from "vitest";
 import { LogSpace } from "./log-space.ts";
 
@@ -12,6 +12,24 @@ const full = (smallWriteBytes: number) => ({
 });
 const declining = (smallWriteBytes: number) => ({ ...full(smallWriteBytes), isDeclining: true });
 
+function fullLog(reserveLeftBytes = RESERVE_BYTES): LogSpace {
+  return new LogSpace({
+    clock: { monotonicMs: () => 0 },
+    nodeId: 1,
+    diskSpace: { isOverfull: false, shortenLog: () => false },
+    wal: {
+      reserveBytes: RESERVE_BYTES,
+      reserveLeftBytes,
+      pendingBytes: 0,
+      freeBytes: 0,
+      keptBytes: 0,
+      capacityWith: () => 0,
+      onEntryRejected: () => {},
+    },
+    replicas: { all: [], log: { appendedBytes: 0 } },
+  } as never);
+}
+
 test.each([
   ["the follower with more space is enough", [full(10), full(500)], 500],
   ["a follower that declines does not relieve the other", [full(10), declining(500)], 10],
@@ -19,20 +37,29 @@ test.each([
   ["an older follower sets no limit", [full(10), full(0)], SHARE_BYTES],
   ["five voters need two followers", [full(10), full(20), full(30), full(40)], 30],
 ])("%s", (_name, reports, expected) => {
-  const space = new LogSpace({
-    clock: { monotonicMs: () => 0 },
-    nodeId: 1,
-    wal: {
-      reserveBytes: RESERVE_BYTES,
-      reserveLeftBytes: RESERVE_BYTES,
-      pendingBytes: 0,
-      freeBytes: 0,
-      keptBytes: 0,
-      capacityWith: () => 0,
-    },
-    replicas: { all: [], log: { appendedBytes: 0 } },
-  } as never);
+  const space = fullLog();
   for (const [at, report] of reports.entries()) space.onHeartbeat(at + 2, report, 0);
   const voters = reports.length > 2 ? [1, 2, 3, 4, 5] : [1, 2, 3];
   expect(space.overdraftLeftBytes(voters, 0)).toBe(expected);
+});
+
+test("the entries that a follower declines do not count against its reserve", () => {
+  const space = fullLog();
+  space.onHeartbeat(2, declining(500), 1_000_000);
+  expect(space.overdraftLeftBytes([1, 2, 3], 0)).toBe(500);
+});
+
+test.each([
+  [RESERVE_BYTES, full(500), "accepted"],
+  [1_000, full(500), "declined"],
+  [1_000, full(1), "accepted"],
+  [1_000, full(0), "accepted"],
+  [1_000, declining(500), "accepted"],
+])("with %i bytes of its reserve, and beside %o, an append is %s", (left, other, admission) => {
+  const space = fullLog(left);
+  space.onHeartbeat(2, { ...full(0), logSpaceBytes: 0 }, 0);
+  space.onHeartbeat(3, other, 0);
+  const append = { index: 5, commit: 5, rejectHint: 0, entries: [{ data: new Uint8Array(100) }] };
+  const conf = { voters: [1, 2, 3], votersOutgoing: [] };
+  expect(space.admit(append as never, conf as never, true)).toBe(admission);
 });

@@ -27,13 +27,12 @@ interface SpaceReport {
   readonly isDeclining: boolean;
 }
 
-interface PeerSpace {
+interface PeerSpace extends Omit<SpaceReport, "logSpaceBytes"> {
   readonly reportedBytes: number;
   /** The position in this node's WAL, as in `appendedBytes`, at which the peer would be full. */
   readonly fullAt: number;
   /** The position at which small writes would have used their part of the peer's reserve. */
   readonly overdrawnAt: number;
-  readonly isDeclining: boolean;
   /** How much more space the peer had than this node. */
   readonly surplusBytes: number;
   readonly atMs: number;
@@ -88,11 +87,14 @@ export class LogSpace implements EntrySpace {
   onHeartbeat(from: number, report: SpaceReport, lagBytes: number): void {
     const { clock, replicas } = this.#deps;
     const bytes = report.logSpaceBytes || Infinity;
+    const { smallWriteBytes, isDeclining } = report;
+    const owedBytes = isDeclining ? 0 : lagBytes;
     this.#peers.set(from, {
       reportedBytes: bytes,
       fullAt: replicas.log.appendedBytes + bytes - lagBytes,
-      overdrawnAt: replicas.log.appendedBytes + (report.smallWriteBytes || Infinity) - lagBytes,
-      isDeclining: report.isDeclining,
+      overdrawnAt: replicas.log.appendedBytes + (smallWriteBytes || Infinity) - owedBytes,
+      smallWriteBytes,
+      isDeclining,
       surplusBytes: bytes - this.ownBytes,
       atMs: clock.monotonicMs(),
     });
@@ -235,19 +237,25 @@ export class LogSpace implements EntrySpace {
     // The leader knows better, but only after an election timeout.
     const isNeeded =
       rejectHint === IS_NEEDED ||
-      [conf.voters, conf.votersOutgoing].some((ids) => this.#isNeeded(ids, bytes));
+      [conf.voters, conf.votersOutgoing].some((ids) => this.#isNeeded(ids, bytes, !isSmall));
     if (isNeeded && !hasBacklog) return "accepted";
     this.#declinedMs = clock.monotonicMs();
     this.onRejected();
     return "declined";
   }
 
-  /** Whether these voters have no majority with space for `bytes` without this node. */
-  #isNeeded(voters: readonly number[], bytes: number): boolean {
+  /**
+   * Whether these voters have no majority with space for `bytes` without this node.
+   *
+   * @param countsReserves This node's reserve is low, so those of the others count as space.
+   */
+  #isNeeded(voters: readonly number[], bytes: number, countsReserves: boolean): boolean {
     const sinceMs = this.#deps.clock.monotonicMs() - FRESH_MS;
     const others = voters.filter((id) => {
       const peer = this.#peers.get(id);
-      return peer !== undefined && peer.atMs > sinceMs && peer.reportedBytes > bytes;
+      if (peer === undefined || peer.atMs <= sinceMs) return false;
+      const reserveBytes = countsReserves && !peer.isDeclining ? peer.smallWriteBytes : 0;
+      return Math.max(peer.reportedBytes, reserveBytes) > bytes;
     });
     return voters.length > 0 && others.length <= voters.length >> 1;
   }
