@@ -130,8 +130,15 @@ export class WorkloadClient {
    * at least `replyTimeoutMsMin`.
    */
   createSubscriber(onMessage: (push: ReplyValue) => void, replyTimeoutMsMin = 0): WorkloadClient {
-    const replyTimeoutMs = Math.max(this.#environment.replyTimeoutMs, replyTimeoutMsMin);
-    const client = new WorkloadClient({ ...this.#environment, replyTimeoutMs }, onMessage);
+    const parent = this.#environment;
+    const environment = {
+      ...parent,
+      // The timeout rises once the faults have ended.
+      get replyTimeoutMs(): number {
+        return Math.max(parent.replyTimeoutMs, replyTimeoutMsMin);
+      },
+    };
+    const client = new WorkloadClient(environment, onMessage);
     client.expectedErrors = this.expectedErrors;
     return client;
   }
