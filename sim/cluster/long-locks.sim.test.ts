@@ -169,6 +169,29 @@ test("no read of all keys starves while short transactions overlap", async () =>
   await site.run(Promise.all(writers));
 });
 
+test("DBSIZE does not starve if slow links make every lock long", async () => {
+  const { fabric } = site.world;
+  const { delayMs } = fabric;
+  fabric.delayMs = { min: 80, max: 100 };
+  const endMs = site.world.nowMs + 30_000;
+  const state = { isDone: false };
+  const writers: Promise<void>[] = [];
+  async function write(at: number): Promise<void> {
+    const words = ["MSET", ...keys.flatMap((own) => [own[at]!, "1"])];
+    while (!state.isDone && site.world.nowMs < endMs)
+      expect(await send(words, site.fleet.machines[at % 3])).toBe("OK");
+  }
+  for (let at = 0; at < 12; at++) {
+    writers.push(write(at));
+    await site.advance(130);
+  }
+  expect(await site.run(send(["DBSIZE"]))).toBe("60");
+  expect(site.world.nowMs).toBeLessThan(endMs);
+  state.isDone = true;
+  await site.run(Promise.all(writers));
+  fabric.delayMs = delayMs;
+});
+
 /** Starts a script that locks all shards, and waits until it has exceeded its time limits. */
 async function overdueScript(): ReturnType<typeof startScript> {
   changeLimits({ txnAllLockedTotalMsMax: 100 });

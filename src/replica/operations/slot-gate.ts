@@ -51,6 +51,12 @@ const SHARED_SESSIONS: readonly InternalWriter[] = ["borrower", "allKeys"];
 /** The sessions whose operations no client waits for. */
 const BACKGROUND_SESSIONS: readonly InternalWriter[] = ["expirer", "evictor"];
 
+/**
+ * With slow links or a heavy load, some lock would always be long, and reads of all keys would
+ * starve. A lock must then last this multiple of `txnReservationMsMax` to count as long.
+ */
+const SLOW_LOCKS_FACTOR = 4;
+
 /** A lock that has been proposed but not applied. */
 interface ProposedLock {
   readonly index: number;
@@ -99,6 +105,9 @@ export class SlotGate {
   readonly #longLocks = new Map<SlotLock, ReadonlySet<number>>();
   /** The time at which each lock was first seen while slots were reserved. */
   readonly #heldSinceMs = new WeakMap<SlotLock, number>();
+  /** The time of the last tick, and until when `SLOW_LOCKS_FACTOR` applies. */
+  #tickMs = 0;
+  #slowUntilMs = 0;
   /** A split is waiting until its slots are not locked, so new lock requests wait too. */
   #holdsLocks = false;
   readonly #replica: GatedReplica;
@@ -410,7 +419,7 @@ export class SlotGate {
     const { epoch, releases } = this.#ownership;
     operations.epoch = epoch;
     for (const lock of this.#longLocks.keys())
-      if (this.#ownership.lockOf(lock.move) !== lock) this.#longLocks.delete(lock);
+      if (this.#ownership.lockOf(lock.move) !== lock) this.#endLongLock(lock);
     const proposed = this.#proposed.length;
     if (proposed > 0) {
       this.#proposed = this.#proposed.filter(({ index }) => index > state.appliedIndex);
@@ -420,6 +429,14 @@ export class SlotGate {
     if (this.#waiting.length === 0 || (releases === this.#releases && !isDecided)) return;
     this.#releases = releases;
     operations.putFirst(this.#takeWaiting());
+  }
+
+  /** A long lock that ends soon, while others are held, shows that all transactions are slow. */
+  #endLongLock(lock: SlotLock): void {
+    this.#longLocks.delete(lock);
+    const heldMs = this.#tickMs - this.#heldSinceMs.get(lock)!;
+    if (this.#longLocks.size > 0 && heldMs < SLOW_LOCKS_FACTOR * limits.txnReservationMsMax)
+      this.#slowUntilMs = this.#tickMs + limits.lockedMsMax;
   }
 
   /** Called when an admitted operation is rejected. Others may be waiting for its lock. */
@@ -441,6 +458,7 @@ export class SlotGate {
 
   /** Called on every tick. Returns true if it has failed or requeued operations. */
   tick(nowMs: number): boolean {
+    this.#tickMs = nowMs;
     return this.#failTimedOut(nowMs) || this.#findLongLocks(nowMs);
   }
 
@@ -451,10 +469,11 @@ export class SlotGate {
   #findLongLocks(nowMs: number): boolean {
     if (!this.#isAllReserved && this.#reserved.size === 0) return false;
     const { size } = this.#longLocks;
+    const longMs = limits.txnReservationMsMax * (nowMs < this.#slowUntilMs ? SLOW_LOCKS_FACTOR : 1);
     for (const lock of this.#ownership.locks) {
       const sinceMs = this.#heldSinceMs.get(lock) ?? nowMs;
       this.#heldSinceMs.set(lock, sinceMs);
-      if (nowMs - sinceMs >= limits.txnReservationMsMax && !this.#longLocks.has(lock))
+      if (nowMs - sinceMs >= longMs && !this.#longLocks.has(lock))
         this.#longLocks.set(lock, new Set(lock.slots));
     }
     if (this.#longLocks.size === size) return false;
