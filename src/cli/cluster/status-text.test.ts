@@ -286,9 +286,23 @@ test.each([
     name: "a follower with a full disk",
     status: cluster(LEADER, node(2, "follower", { isLogFull: true }), node(3, "follower")),
     says: [
-      "critical: [log-full] the disk of node 2 is full. Delete keys or free disk space, but " +
-        "do not delete files in the data directory",
+      "critical: [log-full] the disk of node 2 is full. Free disk space, but do not delete " +
+        "files in the data directory. Deleting keys works only until the log is used up",
       "3 voters, 1 behind: one more failure will block writes",
+    ],
+  },
+  {
+    name: "two followers with full disks",
+    status: cluster(
+      LEADER,
+      node(2, "follower", { isLogFull: true }),
+      node(3, "follower", { isLogFull: true }),
+    ),
+    says: [
+      "critical: [log-full] the disk of node 2 is full (also reported for node 3). Free disk " +
+        "space, but do not delete files in the data directory. Deleting keys works only until " +
+        "the log is used up",
+      "3 voters, 2 behind: writes are blocked until a quorum recovers",
     ],
   },
   {

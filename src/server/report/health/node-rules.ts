@@ -81,7 +81,9 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     severity: "critical",
     impairsVoter: true,
     meaning: "The write-ahead log of a node cannot grow.",
-    remedy: "Delete keys or free disk space, but do not delete files in the data directory",
+    remedy:
+      "Free disk space, but do not delete files in the data directory. Deleting keys works only " +
+      "until the log is used up",
     find: ({ nodeId, isLogFull }) =>
       isLogFull ? { summary: `the disk of node ${nodeId} is full` } : null,
   },

@@ -47,7 +47,7 @@ export function toleranceText(facts: ClusterFacts, impaired: ReadonlySet<number>
   const state =
     `${size} ` +
     `voters${down > 0 ? `, ${down} down` : ""}${behind > 0 ? `, ${behind} behind` : ""}`;
-  if (spare < 0) return `${state}: writes wait until a quorum has caught up`;
+  if (spare < 0) return `${state}: writes are blocked until a quorum recovers`;
   if (spare === 0) return `${state}: one more failure will block writes`;
   return `${state}: tolerates ${spare} more ${failures}`;
 }
