@@ -63,7 +63,9 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
   txnReservationMsMax: {
     value: 500,
     unit: "ms",
-    description: "Time that a waiting operation keeps others off free slots because of one lock.",
+    description:
+      "Time that a waiting operation keeps others off free slots because of one lock. Four times " +
+      "as long while all locks are slow.",
     whenExceeded: "It reserves nothing until that lock has ended.",
     isInternal: true,
   },

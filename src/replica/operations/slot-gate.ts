@@ -431,11 +431,11 @@ export class SlotGate {
     operations.putFirst(this.#takeWaiting());
   }
 
-  /** A long lock that ends soon, while others are held, shows that all transactions are slow. */
+  /** A long lock that ends soon, while others are held, suggests that all locks are slow. */
   #endLongLock(lock: SlotLock): void {
     this.#longLocks.delete(lock);
     const heldMs = this.#tickMs - this.#heldSinceMs.get(lock)!;
-    if (this.#longLocks.size > 0 && heldMs < SLOW_LOCKS_FACTOR * limits.txnReservationMsMax)
+    if (this.#ownership.hasLocks && heldMs < SLOW_LOCKS_FACTOR * limits.txnReservationMsMax)
       this.#slowUntilMs = this.#tickMs + limits.lockedMsMax;
   }
 
