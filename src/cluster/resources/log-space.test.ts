@@ -1,5 +1,6 @@
 // Tests how much of a full log's reserve small writes may use.
 import { expect, test } from "vitest";
+import { IS_NEEDED } from "../../raft/types.ts";
 import { LogSpace } from "./log-space.ts";
 
 const RESERVE_BYTES = 6_000;
@@ -50,11 +51,13 @@ test("the entries that a follower declines do not count against its reserve", ()
 });
 
 test.each([
-  [RESERVE_BYTES, full(500), "accepted"],
-  [1_000, full(500), "declined"],
+  [RESERVE_BYTES, full(20_000), "accepted"],
+  [1_000, full(20_000), "declined"],
+  // The other follower may have used this much since its report.
+  [1_000, full(4_000), "accepted"],
   [1_000, full(1), "accepted"],
   [1_000, full(0), "accepted"],
-  [1_000, declining(500), "accepted"],
+  [1_000, declining(20_000), "accepted"],
 ])("with %i bytes of its reserve, and beside %o, an append is %s", (left, other, admission) => {
   const space = fullLog(left);
   space.onHeartbeat(2, { ...full(0), logSpaceBytes: 0 }, 0);
@@ -62,4 +65,16 @@ test.each([
   const append = { index: 5, commit: 5, rejectHint: 0, entries: [{ data: new Uint8Array(100) }] };
   const conf = { voters: [1, 2, 3], votersOutgoing: [] };
   expect(space.admit(append as never, conf as never, true)).toBe(admission);
+});
+
+test.each([
+  ["a short backlog that the leader needs", 100, 6, IS_NEEDED, "accepted"],
+  ["a short backlog that the leader has not asked for", 100, 6, 0, "declined"],
+  ["a backlog that would take the space for FLUSHALL", 80_000, 6, IS_NEEDED, "declined"],
+  ["a backlog that continues after the append", 100, 8, IS_NEEDED, "declined"],
+])("a follower with a low reserve gets %s", (_name, bytes, commit, rejectHint, admission) => {
+  const entry = { data: new Uint8Array(bytes) };
+  const append = { index: 5, commit, rejectHint, entries: [entry, entry] };
+  const conf = { voters: [1, 2, 3], votersOutgoing: [] };
+  expect(fullLog(RESERVE_BYTES / 4).admit(append as never, conf as never, true)).toBe(admission);
 });

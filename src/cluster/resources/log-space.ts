@@ -231,12 +231,15 @@ export class LogSpace implements EntrySpace {
     const fits = bytes <= this.ownBytes;
     if (fits && !(diskSpace.isOverfull && hasSlots)) return "accepted";
     if (!fits && diskSpace.shortenLog()) return "postponed";
+    const leftShare = (wal.reserveLeftBytes - bytes) / wal.reserveBytes;
+    const isSmall = leftShare >= OVERDRAFT_LEAVES;
+    // The leader knows best whether the quorum needs this node, but only after an election timeout.
+    const isRequested = rejectHint === IS_NEEDED;
     // A node cannot help the quorum if its reserve is too small for what is already committed.
-    const isSmall = wal.reserveLeftBytes - bytes >= wal.reserveBytes * OVERDRAFT_LEAVES;
-    const hasBacklog = !fits && commit > index + (isSmall ? entries.length : 0);
-    // The leader knows better, but only after an election timeout.
+    const mayCatchUp = isSmall || (isRequested && leftShare >= SWEEPS_LEAVE);
+    const hasBacklog = !fits && commit > index + (mayCatchUp ? entries.length : 0);
     const isNeeded =
-      rejectHint === IS_NEEDED ||
+      isRequested ||
       [conf.voters, conf.votersOutgoing].some((ids) => this.#isNeeded(ids, bytes, !isSmall));
     if (isNeeded && !hasBacklog) return "accepted";
     this.#declinedMs = clock.monotonicMs();
@@ -254,8 +257,10 @@ export class LogSpace implements EntrySpace {
     const others = voters.filter((id) => {
       const peer = this.#peers.get(id);
       if (peer === undefined || peer.atMs <= sinceMs) return false;
-      const reserveBytes = countsReserves && !peer.isDeclining ? peer.smallWriteBytes : 0;
-      return Math.max(peer.reportedBytes, reserveBytes) > bytes;
+      if (peer.reportedBytes > bytes) return true;
+      // A full peer writes this much before it reports again, and may be relying on this node too.
+      const reserveBytes = peer.smallWriteBytes - UNCHECKED_ENTRY_BYTES;
+      return countsReserves && !peer.isDeclining && reserveBytes > bytes;
     });
     return voters.length > 0 && others.length <= voters.length >> 1;
   }
