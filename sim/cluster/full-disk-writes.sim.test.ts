@@ -177,6 +177,28 @@ test("a write that fits only on the leader is rejected", async () => {
   expect(await site.send("SET", "small", "1")).toBe("OK");
 });
 
+test("a needed follower declines a write that would block its log", async () => {
+  const site = await SmallDisks.start(3, 1, "none");
+  const leader = site.fleet.leader!;
+  const [full, other] = site.fleet.machines.filter((machine) => machine !== leader);
+  await site.leaveFree(256 * MIB);
+  await site.leaveFree(MIB, [full!]);
+  const { wal } = full!.server!.cluster.node;
+  // The leader still counts on the space of the follower that has just failed.
+  other!.kill();
+  const reply = site.clientAt(leader).call(...WRITES.SET("large", 24 * MIB));
+  await site.world.advance(4_000);
+  expect(wal.isBlocked).toBe(false);
+  other!.start();
+  expect(String(plain(await site.run(reply)))).toBe("OK");
+  await site.world.advance(2_000);
+  expect(await site.sendTo(site.fleet.leader!, "FLUSHALL")).toBe("OK");
+  await site.world.advance(15_000);
+  expect(await site.sendTo(full!, "SET", "small", "1")).toBe("OK");
+  expect(full!.server!.cluster.node.logSpace.isDeclining).toBe(false);
+  expect(wal.isBlocked).toBe(false);
+});
+
 test.each([
   { shards: 1, clients: 1, kib: 2_000 },
   ...repeats(

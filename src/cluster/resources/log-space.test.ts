@@ -17,7 +17,7 @@ function fullLog(reserveLeftBytes = RESERVE_BYTES): LogSpace {
   return new LogSpace({
     clock: { monotonicMs: () => 0 },
     nodeId: 1,
-    diskSpace: { isOverfull: false, shortenLog: () => false },
+    diskSpace: { isOverfull: false, snapshotBytesMax: 0, shortenLog: () => false },
     wal: {
       reserveBytes: RESERVE_BYTES,
       reserveLeftBytes,

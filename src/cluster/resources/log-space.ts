@@ -241,10 +241,16 @@ export class LogSpace implements EntrySpace {
     const isNeeded =
       isRequested ||
       [conf.voters, conf.votersOutgoing].some((ids) => this.#isNeeded(ids, bytes, !isSmall));
-    if (isNeeded && !hasBacklog) return "accepted";
+    if (isNeeded && !hasBacklog && (fits || bytes <= this.#storableBytes)) return "accepted";
     this.#declinedMs = clock.monotonicMs();
     this.onRejected();
     return "declined";
+  }
+
+  /** A larger append would block the WAL of all shards, even if every reserve were used. */
+  get #storableBytes(): number {
+    const { wal, diskSpace } = this.#deps;
+    return Math.max(wal.reserveBytes, wal.reserveLeftBytes) + diskSpace.snapshotBytesMax;
   }
 
   /**
