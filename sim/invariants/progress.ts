@@ -1,5 +1,6 @@
 // Checks that commands make progress while no fault is active. Connection resets do not count as a
 // fault here, because nodes must reconnect immediately and resend what was lost.
+import { limits } from "../../src/base/limits/limits.ts";
 import { type WaitReason, waitFailure, waitTimeoutMs } from "../../src/replica/outcome.ts";
 import type { Fleet } from "../cluster/fleet.ts";
 import type { FaultScheduler } from "../faults/fault-scheduler.ts";
@@ -22,6 +23,8 @@ const LOCK_SHARD_MS = 250;
  * and disks, these take longer than the locks: up to this many times the slowest hop and sync.
  */
 const LOCK_ALL_HOPS = 200;
+/** `KEYS` lists the shards up to this many times if cross-shard transactions disturb it. */
+const KEYS_PASSES_MAX = 3;
 /** Matches the name of a command that may lock all shards, also in the source of a script. */
 const LOCKING_ALL = /(^|')(DBSIZE|FLUSHALL|FLUSHDB|KEYS|SWAPDB)('|$)/;
 /**
@@ -129,6 +132,20 @@ export class ProgressCheck {
     return Math.max(roundsMs, Math.max(0, ...counts) * LOCK_SHARD_MS);
   }
 
+  /** The time that the steps of `KEYS` may add, which is zero with the default `longReadKeys`. */
+  get listKeysMs(): number {
+    const nodes = this.#fleet.serving.map(({ server }) => server!.cluster.node);
+    const shards = nodes.flatMap((node) => [...node.shards.values()]);
+    const keys = Math.max(0, ...shards.map(({ replica }) => replica.keyspace.size(0)));
+    if (keys <= limits.longReadKeys) return 0;
+    // A pass visits both records of a key that has been overwritten since it began.
+    const steps = Math.ceil((2 * keys) / limits.longReadStepKeys);
+    const isSharded = nodes.some(({ shardSet }) => shardSet.plan.shards.length > 1);
+    // A step with cold keys takes three event loop iterations and up to two reads.
+    const stepMs = 3 * this.#plan.knobs.iterationMs + 2 * this.#plan.diskMs.max;
+    return (isSharded ? KEYS_PASSES_MAX : 1) * steps * stepMs;
+  }
+
   /** Records a pipeline that is being sent. {@link check} must follow when it ends. */
   onSent(commands: Completion["commands"]): void {
     if (locksAllShards(commands)) this.#lockingAllCount++;
@@ -147,7 +164,9 @@ export class ProgressCheck {
       commands.length <= PIPELINE_MAX ? [tookMs, 0] : [longestWaitMs, sinceLongestWaitMs];
     if (waitedMs < LATENCY_MS_MAX) return;
     const explainedMs = this.explainedWithin(sinceMs + waitedMs) - this.explainedWithin(sinceMs);
-    const limitMs = Math.max(LATENCY_MS_MAX, metLocks ? this.lockAllShardsMs : 0) + explainedMs;
+    const stepsMs = commands.some(([name]) => name === "KEYS") ? this.listKeysMs : 0;
+    const allKeysMs = metLocks ? this.lockAllShardsMs + stepsMs : 0;
+    const limitMs = Math.max(LATENCY_MS_MAX, allKeysMs) + explainedMs;
     if (waitedMs < limitMs) return;
     if (this.hadFaultWithin(tookMs) || nowMs - tookMs - RECOVERY_MS < this.#phaseEndMs) return;
     const names = commands.slice(0, PIPELINE_MAX).map(([name]) => name);

@@ -410,6 +410,7 @@ export class SimRun {
       faultFreeId: () => this.#faultFreePeriodId(),
       hadFaultWithin: (ms) => progress.hadFaultWithin(ms),
       lockAllShardsMs: () => progress.lockAllShardsMs,
+      listKeysMs: () => progress.listKeysMs,
       explainedWithin: (ms) => progress.explainedWithin(ms),
       onSent: (commands) => progress.onSent(commands),
       onUnexpectedError: (text) => this.#onUnexpectedError(text),

@@ -66,7 +66,9 @@ export class AllKeysWorkload implements Workload {
       const lockMs = Math.max(lockBeforeMs, client.lockAllShardsMs());
       const hasMigrated = client.countOf("slots.released") > migrations;
       const migratingMs = hasMigrated ? MIGRATING_PAUSES * limits.migrationPauseMs : 0;
-      const limitMs = Math.max(READ_MS_MAX, lockMs + migratingMs) + client.explainedWithin(tookMs);
+      const stepsMs = read[0] === "KEYS" ? client.listKeysMs() : 0;
+      const limitMs =
+        Math.max(READ_MS_MAX, lockMs + migratingMs + stepsMs) + client.explainedWithin(tookMs);
       if (tookMs > limitMs || tookMs >= READ_TIMEOUT_MS) {
         const what = reply === undefined ? "no reply" : outcomeOf(reply);
         const text = `${read[0]} took ${Math.round(tookMs)} ms: ${what}`;

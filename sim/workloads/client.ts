@@ -60,6 +60,8 @@ export interface ClientEnvironment {
   faultFreeId(): string | null;
   /** Returns the time that a command may take to lock all shards, if their number is known. */
   lockAllShardsMs?(): number;
+  /** Returns the time that the steps of `KEYS` may add. */
+  listKeysMs?(): number;
   /** Returns the part of the last `ms` milliseconds that lowered settings explain. */
   explainedWithin?(ms: number): number;
   /**
@@ -112,6 +114,11 @@ export class WorkloadClient {
   /** See {@link ClientEnvironment.lockAllShardsMs}. */
   lockAllShardsMs(): number {
     return this.#environment.lockAllShardsMs?.() ?? 0;
+  }
+
+  /** See {@link ClientEnvironment.listKeysMs}. */
+  listKeysMs(): number {
+    return this.#environment.listKeysMs?.() ?? 0;
   }
 
   /** See {@link ClientEnvironment.explainedWithin}. */
