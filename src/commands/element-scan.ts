@@ -71,13 +71,26 @@ export function replyScan<Value extends HashedValue>(
     return;
   }
   reply.array(2);
-  if (value.count === 0 || cursor > HASH_MAX) {
+  const start = isSmallValue(value, format) && isIgnorable(value, cursor) ? 0 : cursor;
+  if (value.count === 0 || start > HASH_MAX) {
     reply.bulkText("0");
     reply.array(0);
     return;
   }
   const other = options.hasFormatOption ? format.option?.format : undefined;
-  walkTwice(value, cursor, args, other ?? format, reply);
+  walkTwice(value, start, args, other ?? format, reply);
+}
+
+/** Redis ignores the cursor of a small value. Do the same unless that would repeat elements. */
+function isIgnorable(value: HashedValue, cursor: number): boolean {
+  if (cursor === 0 || cursor > HASH_MAX || value.count === 0) return true;
+  let remaining = 0;
+  value.scan(cursor, () => ++remaining > 0);
+  return remaining === value.count;
+}
+
+function isSmallValue<Value extends HashedValue>(value: Value, format: ScanFormat<Value>): boolean {
+  return value.count <= (format.wholeCountMax ?? WHOLE_COUNT_MAX);
 }
 
 function walkTwice<Value extends HashedValue>(
@@ -91,7 +104,7 @@ function walkTwice<Value extends HashedValue>(
   const patternWork = pattern === 0 ? 1 : patternWorkOf(args.length(pattern));
   // Regardless of COUNT, a call must not take longer than other reads that do not yield.
   const limitMax = Math.ceil(SCAN_WORK_MAX / patternWork);
-  const isSmall = value.count <= (format.wholeCountMax ?? WHOLE_COUNT_MAX);
+  const isSmall = isSmallValue(value, format);
   const limit = isSmall ? limitMax : Math.min(options.count, limitMax);
   // A long name counts as several elements, because the pattern is compared with each of its bytes.
   const workOf = (): number =>

@@ -160,10 +160,12 @@ describe("HSCAN", () => {
   const cases: Record<string, CommandCase[]> = {
     cursors: [
       ["HSET h a 1", 1],
-      ["HSCAN h 4294967296", ["0", []]],
-      ["HSCAN h 18446744073709551615", ["0", []]],
+      ["HSCAN h 4294967296", ["0", ["a", "1"]]],
+      ["HSCAN h 18446744073709551615", ["0", ["a", "1"]]],
       ["HSCAN h 18446744073709551616", "-ERR invalid cursor"],
-      ["HSCAN h -1", ["0", []]],
+      ["HSCAN h -1", ["0", ["a", "1"]]],
+      ["HSET four d 1 c 2 b 3 a 4", 4],
+      ["HSCAN four 007", ["0", ["d", "1", "c", "2", "b", "3", "a", "4"]]],
       ["HSCAN none -1", ["0", []]],
       ["HSCAN h -", "-ERR invalid cursor"],
       ["HSCAN h x", "-ERR invalid cursor"],

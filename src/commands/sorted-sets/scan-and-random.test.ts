@@ -76,7 +76,7 @@ describe("ZSCAN", () => {
       ["ZSCAN z 0 match x*", ["0", []]],
       ["ZSCAN none 0", ["0", []]],
       ["ZSCAN none 0 COUNT 0", ["0", []]],
-      ["ZSCAN z 4294967296", ["0", []]],
+      ["ZSCAN z 4294967296", ["0", ["a", "1", "b", "2", "c", "3"]]],
     ],
     "rejects invalid arguments": [
       ["ZSCAN z x", "-ERR invalid cursor"],
