@@ -26,6 +26,9 @@ const CHANGES: [change: string[], call: string, reply: RegExp][] = [
   [["FUNCTION", "FLUSH"], "FCALL f 0", /^ERR Function not found/],
   [["SCRIPT", "LOAD", "return 'loaded'"], `EVALSHA ${SHA} 0`, /^loaded$/],
   [["SCRIPT", "FLUSH"], `EVALSHA ${SHA} 0`, /^NOSCRIPT/],
+  [load("fourth"), "KV.ONCE a FCALL f 0", /^fourth$/],
+  [load("fifth"), "KV.ONCE b FCALL f 0", /^fifth$/],
+  [["SCRIPT", "LOAD", "return 'loaded'"], `KV.ONCE c EVALSHA ${SHA} 0`, /^loaded$/],
   [["ACL", "SETUSER", "default", ">pw", "-set"], "SET k v", /^NOPERM/],
   [["ACL", "SETUSER", "default", "+set"], "SET k v", /^OK$/],
 ];

@@ -14,6 +14,7 @@ import type { KvorumNode } from "../../cluster/node.ts";
 import type { Scheduler, Timer } from "../../platform/clock.ts";
 import { waitFailure, type WaitReason, waitTimeoutMs } from "../../replica/outcome.ts";
 import type { Args } from "../../resp/args.ts";
+import { argsFrom } from "../../resp/args-builder.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "./command-entry.ts";
 import type { ClusterLevel } from "./cluster-level.ts";
 import type { SystemData } from "./system-data.ts";
@@ -93,7 +94,7 @@ export class AccessGate {
   /** Returns true if the command may proceed, false if it has to wait, or an error. */
   check(session: Session, entry: CommandEntry, args: Args): boolean | string {
     const { holds, state } = session;
-    const usesScripts = needsScripts(entry, args);
+    const usesScripts = needsScripts(session, entry, args);
     if (!usesScripts && state.user === session.server.users.owner) return true;
     // A node that has heard of a change can also receive the data that was written after it.
     const needsQuorum =
@@ -231,8 +232,10 @@ export class AccessGate {
 }
 
 /** The definitions of search indexes, which a flush drops, share the version of the scripts. */
-function needsScripts({ description, name, isFlush, isOnce }: CommandEntry, args: Args): boolean {
-  if (isOnce) return args.is(ONCE_ARGUMENTS, "FLUSHALL") || args.is(ONCE_ARGUMENTS, "FLUSHDB");
+function needsScripts({ server }: Session, outer: CommandEntry, args: Args): boolean {
+  const entry = outer.isOnce ? server.findCommand(argsFrom(args, ONCE_ARGUMENTS)) : outer;
+  if (entry === undefined) return false;
+  const { description, name, isFlush } = entry;
   const { group } = description;
   return isFlush || group === "search" || (group === "scripting" && !UNSTORED.has(name));
 }
