@@ -38,7 +38,7 @@ async function start(shards: number) {
   const followerId = follower.server!.cluster.node.identity.nodeId;
   // A node sends whole pipelines only after the leader has answered it.
   for (const tag of tags) await site.sendTo(follower, "DEL", tag);
-  const resend = async (commands: string[][]): Promise<PlainValue[]> => {
+  const resend = async (commands: string[][], takesOver = false): Promise<PlainValue[]> => {
     // Very short responses still arrive, so that the steps of a transaction can proceed.
     let lost = 0;
     const respond = Reflect.get(ForwardReceiver.prototype, "respond");
@@ -56,7 +56,9 @@ async function start(shards: number) {
     await site.until(() => lost > 0);
     await site.advance(100);
     spy.mockRestore();
-    for (const { name } of machines) site.world.fabric.resetConnections(name, follower.name);
+    const { replica } = site.fleet.leader!.server!.cluster.node.system;
+    if (takesOver) replica.transferLeadership(followerId, "operator");
+    else for (const { name } of machines) site.world.fabric.resetConnections(name, follower.name);
     return (await site.run(replies)).map(plain);
   };
   return { site, tags, resend };
@@ -68,6 +70,16 @@ test("a write whose long reply was not stored is uncertain, and runs once", asyn
   const pop = ["LPOP", "list"];
   expect(await resend([pop, pop, pop])).toEqual([SHORT, UNCERTAIN, SHORT]);
   expect(await site.send("LRANGE", "list", "0", "-1")).toEqual(["last"]);
+});
+
+test.each([
+  ["GET", /^CLUSTERDOWN /],
+  ["GETDEL", /^UNCERTAIN /],
+])("a new leader retries an atomic transaction with %s, which gets %s", async (name, error) => {
+  const { site, resend } = await start(1);
+  await site.send("SET", "key", LONG);
+  const replies = await resend([["MULTI", "ATOMIC"], [name, "key"], ["EXEC"]], true);
+  expect(replies).toEqual(["OK", "QUEUED", expect.stringMatching(error)]);
 });
 
 test("below level 15, the table stores the error that earlier releases store", async () => {

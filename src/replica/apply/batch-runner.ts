@@ -2,7 +2,8 @@
 // entry, and the unlogged reads between them come from its batch.
 import { PREFETCH_KEYS_MAX } from "../../storage/key-prefetch.ts";
 import { CORRUPT_VALUE_ERROR, isValueCorruption } from "../../storage/disk/value-log.ts";
-import { operationLength } from "../../commands/internal/operation.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { operationCommandId, operationLength } from "../../commands/internal/operation.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { ENTRY_HEADER_BYTES } from "./entry-header.ts";
@@ -115,7 +116,7 @@ export class BatchRunner {
           countMax > 1 ? this.#writeSameCommand(data, view, target, sequence, countMax) : 0;
         sequence += ran;
         if (ran > 0) continue;
-        this.#write(data, view, target, sequence);
+        this.#write(data, view, batch, target, sequence);
       } else this.#read(batch, target, sequence);
       this.#done++;
       sequence++;
@@ -177,7 +178,13 @@ export class BatchRunner {
     return runner.seriesLength;
   }
 
-  #write(data: Uint8Array, view: DataView, target: ReplyTarget, sequence: number): void {
+  #write(
+    data: Uint8Array,
+    view: DataView,
+    batch: Batch,
+    target: ReplyTarget,
+    sequence: number,
+  ): void {
     const { context, args } = this.#runner;
     const at = this.#loggedAt;
     context.localSequence = sequence;
@@ -188,10 +195,20 @@ export class BatchRunner {
       // This attempt has not run, but an earlier one may have. If another node forwarded the write,
       // that node tracks the earlier attempts, so report only this one.
       if (target.isRemote === true) target.failReply(sequence, notExecuted(REPLY_DISCARDED.error));
+      else if (operationCommandId(view, at) === CommandId.effects) this.#failOriginal(batch);
       else target.failReply(sequence, failureFor(REPLY_DISCARDED, data, at));
     } else target.closeReply(sequence);
     if (startMs === NOT_TIMED) this.#timer.countUntimed(view, at, 1);
     else this.#timer.report(view, at, target, startMs, args);
+  }
+
+  /** The effects of a skipped retry are empty, so only the batch shows whether it can write. */
+  #failOriginal(batch: Batch): void {
+    let place = 0;
+    batch.forEachStored((_kind, { bytes }, at, _length, target, sequence) => {
+      if (place++ === this.#done)
+        target.failReply(sequence, failureFor(REPLY_DISCARDED, bytes, at));
+    });
   }
 
   /** Runs a read between the writes of an entry. It does not change the replicated state. */
