@@ -3,6 +3,7 @@ import { assert, describe, expect, onTestFinished, test, vi } from "vitest";
 import { LEVEL_OF, levelSupports } from "../../src/base/features.ts";
 import { FeatureLevel } from "../../src/cluster/feature-level.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
+import { StepDown } from "../../src/cluster/step-down.ts";
 import { repeats } from "../../test/support/scale.ts";
 import { ClusterFixture, plain } from "./testing/cluster-fixture.ts";
 
@@ -237,6 +238,37 @@ test.each([
   expect(await site.send("FLUSHALL")).toBe("OK");
   await site.expectRecovered();
 });
+
+test.each([1, 3])(
+  "expiration in %i shards does not block the log of a full leader",
+  async (shards) => {
+    const site = await SmallDisks.start({ nodes: 3, shards, onDisk: "all" }, 64 * MIB);
+    const options = site.expiring();
+    await site.write(options, 3 * KEYS);
+    await site.advance(Number(options[1]) - site.world.clock.wallMs() - 2_500);
+    const leader = site.fleet.leader!;
+    const { wal, identity } = leader.server!.cluster.node;
+    for (const { replica } of site.nodes.flatMap((node) => node.shards.led()))
+      if (!leader.server!.cluster.node.shards.get(replica.options.shard)!.replica.isLeader)
+        replica.transferLeadership(identity.nodeId, "operator");
+    // A node tries to step down only every ten seconds, and the others may be full at that moment.
+    const stepDown = vi.spyOn(StepDown.prototype, "forDisk").mockReturnValue();
+    onTestFinished(() => stepDown.mockRestore());
+    const { storage } = leader.host;
+    const { usedBytes } = storage;
+    // Another program also takes the space that the node frees.
+    storage.limitBytes = 0;
+    for (let left = 200; left > 0; left--) {
+      await site.advance(25);
+      expect(wal.hasReserveSpace).toBe(true);
+    }
+    storage.limitBytes = usedBytes;
+    stepDown.mockRestore();
+    await site.advance(2 * RESYNC_MS);
+    await site.expectRecovered();
+    expect(await site.send("DBSIZE")).toBe("1");
+  },
+);
 
 test("a leader with free space leaves its full followers the space for FLUSHALL", async () => {
   const site = await SmallDisks.start({ nodes: 3, shards: 9, onDisk: "none" }, 64 * MIB);

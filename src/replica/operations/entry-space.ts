@@ -24,6 +24,8 @@ export const NO_SPACE_ERROR =
 export interface EntrySpace {
   /** Returns the bytes that a quorum of these voters can still store. */
   bytesFor(voters: readonly number[]): number;
+  /** The bytes that this node can still store. */
+  readonly ownBytes: number;
   /**
    * Returns how much more of the reserve a shard's small writes may use.
    *
@@ -44,7 +46,10 @@ const NEVER_REJECTED: ReadonlySet<number> = new Set([
   CommandId.abandonShards,
 ]);
 
-/** These internal writes are proposed again, so they can wait for space outside of the reserve. */
+/**
+ * These internal writes are proposed again, so they can wait for space outside of the reserve, also
+ * on the leader.
+ */
 const POSTPONED: ReadonlySet<number> = new Set([
   CommandId.expireKeys,
   CommandId.evictKeys,
@@ -92,10 +97,14 @@ function claimOf({ bytes, view }: OperationBuffer, at: number): "any" | "overdra
   return mayWrite(bytes, at) ? "overdraft" : "none";
 }
 
-/** Removes the writes beyond `bytesMax` from the open batch. Returns null if there are none. */
+/**
+ * Removes the writes beyond `bytesMax` from the open batch, and the background work beyond
+ * `ownBytes`. Returns null if there is nothing to remove.
+ */
 export function takeExcess(
   operations: OperationQueue,
   bytesMax: number,
+  ownBytes: number,
   overdraftBytes: number,
 ): Batch | null {
   const { open } = operations;
@@ -108,6 +117,8 @@ export function takeExcess(
     if (claim !== "any") {
       const mayUseReserve = optionalBytes + length <= uncheckedBytes && claim === "overdraft";
       if (bytes + length > bytesMax && !mayUseReserve) return true;
+      if (bytes + length > ownBytes && POSTPONED.has(operationCommandId(buffer.view, at)))
+        return true;
       optionalBytes += length;
     }
     bytes += length;

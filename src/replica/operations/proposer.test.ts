@@ -19,6 +19,7 @@ const UNLIMITED = {
   writeBytesMax: () => Infinity,
   space: {
     bytesFor: () => Infinity,
+    ownBytes: Infinity,
     overdraftLeftBytes: () => 0,
     onProposed() {},
     onRejected() {},
