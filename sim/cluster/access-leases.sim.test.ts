@@ -85,6 +85,21 @@ test("a new user can log in on a lagging node, and a deleted one cannot", async 
   }
 });
 
+test.each(["EXEC", "KV.ONCE t EXEC"])(
+  "%s of a flush drops an index that a node lacks",
+  async (line) => {
+    const site = await MonitoredFixture.of(3);
+    const [origin, victim] = followersOf(site) as [Machine, Machine];
+    const client = site.clientAt(victim);
+    await site.run(client.callAll([["MULTI"], ["FLUSHALL"]]));
+    site.world.fabric.clog(site.leader.name, victim.name, 400);
+    await site.command("FT.CREATE idx SCHEMA t TEXT", origin);
+    expect(plain(await site.run(client.call(...line.split(" "))))).toEqual(["OK"]);
+    await site.advance(1_000);
+    expect(await site.sendTo(site.leader, "FT._LIST")).toEqual([]);
+  },
+);
+
 test("a node that is down delays changes only until its lease has ended", async () => {
   const site = await MonitoredFixture.of(3);
   followersOf(site)[0]!.kill();

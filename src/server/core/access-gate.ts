@@ -232,10 +232,11 @@ export class AccessGate {
 }
 
 /** The definitions of search indexes, which a flush drops, share the version of the scripts. */
-function needsScripts({ server }: Session, outer: CommandEntry, args: Args): boolean {
+function needsScripts({ server, state }: Session, outer: CommandEntry, args: Args): boolean {
   const entry = outer.isOnce ? server.findCommand(argsFrom(args, ONCE_ARGUMENTS)) : outer;
   if (entry === undefined) return false;
   const { description, name, isFlush } = entry;
+  if (name === "exec") return state.transaction?.entries.some((each) => each.isFlush) === true;
   const { group } = description;
   return isFlush || group === "search" || (group === "scripting" && !UNSTORED.has(name));
 }
