@@ -1,5 +1,5 @@
 // Tests that the effect of an entry depends only on the entry, and not on the reads in its batch.
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { DataCommand } from "../../commands/command.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import {
@@ -84,6 +84,22 @@ describe("Applier", () => {
     applier.context.stepFilter = new SkippedWrites(new Set([ENTRY_HEADER_BYTES]));
     applier.apply(1, 1, batch.seal(emptyHeader()), batch);
     expect(target.writer.take().toString()).toContain(`-${error}`);
+  });
+
+  test("only writes are uncertain if applying their entry throws", () => {
+    const [batch, applier, failReply] = [
+      new Batch(),
+      newApplier(),
+      vi.fn<ReplyTarget["failReply"]>(),
+    ];
+    const target = Object.assign(new Target(), { failReply });
+    batch.add(LOGGED, appliedCommands.byName("incr")!.id, 0, argsOf(["incr", "k"]), target, 0);
+    batch.add(LOCAL, appliedCommands.byName("get")!.id, 0, argsOf(["get", "k"]), target, 1);
+    vi.spyOn(target.writer, "integer").mockImplementation(() => {
+      throw new Error("broken");
+    });
+    expect(() => applier.apply(1, 1, batch.seal(emptyHeader()), batch)).toThrow("broken");
+    expect(failReply.mock.calls.map(([, { outcome }]) => outcome)).toEqual(["unknown", "notDone"]);
   });
 
   test("assigns the same versions on a leader with interleaved reads as on a follower", () => {

@@ -231,11 +231,13 @@ export class BatchRunner {
   }
 
   /** Fails the operation that has thrown, and all operations after it. */
-  #failRest({ replyTargets }: Batch): void {
+  #failRest(batch: Batch): void {
     let place = 0;
-    replyTargets.forEach((_kind, target, sequence) => {
+    batch.forEachStored((_kind, { bytes }, at, _length, target, sequence) => {
       if (place === this.#done) target.dropReply?.(sequence);
-      if (place++ >= this.#done) target.failReply(sequence, STATE_LOST);
+      if (place++ < this.#done) return;
+      const isRemote = target.isRemote === true;
+      target.failReply(sequence, isRemote ? STATE_LOST : failureFor(STATE_LOST, bytes, at));
     });
   }
 
