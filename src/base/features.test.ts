@@ -27,7 +27,7 @@ test("each feature keeps its level", () => {
     14 commandTxns txnMarkers migrationMarkers orderedRetries scanWithType replacedDestinations
       colocation deltaSnapshots leaderQueries clockOnDemand quiescence keylessTokens
     15 clockRewinds expiryBySlot boundedSnapshots evaluationUndo repeatedSources yieldingReads
-      watchedExpiries search pipelineReplies`;
+      watchedExpiries search pipelineReplies ignoredCursors`;
   const words = LEVELS.slice(1).flatMap(({ level, features }) => [`${level}`].concat(features));
   expect(words).toEqual(pinned.trim().split(/\s+/));
   expect(Object.keys(LEVEL_OF)).toEqual(LEVELS.flatMap(({ features }) => features));

@@ -102,6 +102,7 @@ export const LEVELS = [
       "watchedExpiries",
       "search",
       "pipelineReplies",
+      "ignoredCursors",
     ],
   },
 ] as const;

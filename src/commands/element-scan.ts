@@ -1,5 +1,6 @@
 // The shared implementation of HSCAN, SSCAN and ZSCAN: a cursor, MATCH and COUNT over the elements
 // of a value.
+import { commandSupports } from "../base/features.ts";
 import type { HashedValue } from "../storage/values.ts";
 import type { Args } from "../resp/args.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
@@ -71,7 +72,8 @@ export function replyScan<Value extends HashedValue>(
     return;
   }
   reply.array(2);
-  const start = isSmallValue(value, format) && isIgnorable(value, cursor) ? 0 : cursor;
+  const mayIgnore = isSmallValue(value, format) && commandSupports(context, "ignoredCursors");
+  const start = mayIgnore && isIgnorable(value, cursor) ? 0 : cursor;
   if (value.count === 0 || start > HASH_MAX) {
     reply.bulkText("0");
     reply.array(0);

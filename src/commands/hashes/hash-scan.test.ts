@@ -1,5 +1,6 @@
 // Tests HRANDFIELD and HSCAN.
 import { beforeEach, describe, expect, test } from "vitest";
+import { SEMANTICS_OF } from "../../base/features.ts";
 import { CommandTester } from "../testing/command-tester.ts";
 import { type CommandCase, runLines, SYNTAX, NOT_INTEGER } from "../testing/run-lines.ts";
 import type { Recorded } from "../testing/reply-recorder.ts";
@@ -191,4 +192,11 @@ describe("HSCAN", () => {
   test.each(Object.entries(cases))("%s", (_name, lines) =>
     expect(runLines(tester, lines)).toEqual([]),
   );
+});
+
+test("HSCAN in a log entry of an earlier release does not ignore an invalid cursor", () => {
+  fill(1);
+  expect(tester.run("hscan", "h", "-1")).toEqual(["0", ["n0", "v0"]]);
+  tester.context.semantics = SEMANTICS_OF.ignoredCursors - 1;
+  expect(tester.run("hscan", "h", "-1")).toEqual(["0", []]);
 });
