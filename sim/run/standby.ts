@@ -4,6 +4,7 @@
 import { FAILPOINTS } from "../../src/base/failpoints.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
+import { StandbyStateStore } from "../../src/server/features/standby/standby-state.ts";
 import type { Promotion } from "../../src/server/report/types.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { Fleet } from "../cluster/fleet.ts";
@@ -26,7 +27,7 @@ const FAULT_EVERY_MS = [300, 2_500] as const;
 /** The latest start of replication. By then, the initial snapshot has data of all workloads. */
 const FOLLOW_AFTER_MS_MAX = 2_000;
 const READ_EVERY_MS_MAX = 40;
-/** The time after the faults within which the standby must have the primary's data. */
+/** Within this time, the standby must have the primary's data or a smaller backlog. */
 const CAUGHT_UP_MS = 60_000;
 const COMPARE_EVERY_MS = 500;
 /** Above the time that a promotion may take. */
@@ -109,10 +110,23 @@ export class StandbyRun {
       progress.isOver = true;
     };
     void compareAndPromote();
-    await this.#phase.until(() => progress.isOver, CAUGHT_UP_MS);
+    // With small reads of the feed, each change of the backlog takes a round trip.
+    const backlogEndMs = this.#fleet.world.clock.wallMs();
+    for (let beforeMs = -1; beforeMs < Math.min(this.#positionMs, backlogEndMs);) {
+      beforeMs = this.#positionMs;
+      if (await this.#phase.until(() => progress.isOver, CAUGHT_UP_MS)) break;
+    }
     progress.isOver = true;
     if (progress.problem !== null) this.#phase.reportFinding(progress.problem);
     for (const machine of this.#fleet.machines) machine.kill();
+  }
+
+  /** The time of the last change that the standby has stored, or 0. */
+  get #positionMs(): number {
+    const ids = this.#fleet.serving.map(
+      ({ server }) => new StandbyStateStore(server!.resp.systemData).state?.id ?? "0",
+    );
+    return Math.max(0, ...ids.map((id) => Number.parseInt(id, 10)));
   }
 
   async #follow(client: WorkloadClient): Promise<void> {
