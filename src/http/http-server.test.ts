@@ -191,7 +191,7 @@ test("/readyz returns 503 during shutdown", async () => {
 test("a snapshot request waits for a snapshot that is already running", async () => {
   const http = await start();
   const { node } = http.tester;
-  node.snapshotNow = { ...node.snapshotNow, running: true };
+  node.snapshotNow = { ...node.snapshotNow, running: true, isRequested: true };
   const answer = http.request("/v1/cluster/snapshot", { method: "POST" });
   await expect.poll(() => node.openSnapshots.length).toBe(1);
   node.openSnapshots[0]!.resolve();

@@ -152,6 +152,8 @@ export interface WalStatsView {
 /** The state of the snapshots on disk. */
 export interface SnapshotView {
   readonly running: boolean;
+  /** Whether a client has requested the snapshot in progress. */
+  readonly isRequested: boolean;
   /** The elapsed time of the snapshot in progress, or 0 if there is none. */
   readonly runningMs: number;
   /** The Unix time of the latest snapshot, or the node's start time if there is none. */

@@ -1,4 +1,4 @@
-// `SAVE` for tests. A server also takes snapshots on its own, and rejects `SAVE` during one.
+// `SAVE` for tests. Earlier releases reject it during the snapshots that they take on their own.
 import { setTimeout as pause } from "node:timers/promises";
 import type { RespConnection } from "./resp-connection.ts";
 

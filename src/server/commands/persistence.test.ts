@@ -30,6 +30,20 @@ describe("snapshots", () => {
     expect(client.replies()).toBe("+OK +PONG");
   });
 
+  test("SAVE waits for an automatic snapshot, and then saves another", async () => {
+    const tester = await ServerTester.start();
+    tester.node.snapshotNow = { ...tester.node.snapshotNow, running: true };
+    const client = tester.connect();
+    client.send("SAVE\r\n");
+    for (const at of [0, 1]) {
+      expect(client.replies()).toBe("");
+      tester.node.openSnapshots[at]!.resolve();
+      await nextIteration();
+      tester.settle();
+    }
+    expect(client.replies()).toBe("+OK");
+  });
+
   test("SAVE reports the cause of a failure", async () => {
     const tester = await ServerTester.start();
     const client = tester.connect();
@@ -66,7 +80,7 @@ describe("snapshots", () => {
     { line: "BGSAVE SCHEDULE", reply: "+Background saving scheduled" },
   ])("$line while a snapshot is in progress", async ({ line, reply }) => {
     const tester = await ServerTester.start();
-    tester.node.snapshotNow = { ...tester.node.snapshotNow, running: true };
+    tester.node.snapshotNow = { ...tester.node.snapshotNow, running: true, isRequested: true };
     expect(tester.connect().ask(line)).toBe(reply);
     expect(tester.node.calls).toEqual([]);
   });

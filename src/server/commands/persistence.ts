@@ -18,13 +18,16 @@ function snapshotError(cause: unknown): string {
 
 function save(session: Session, _args: Args, reply: ReplyWriter): void {
   const { node } = session.server;
-  if (node.snapshots().running) {
+  const { running, isRequested } = node.snapshots();
+  if (isRequested) {
     session.state.causes?.set(session.order.last, { kind: "snapshotRunning" });
     reply.error(SNAPSHOT_RUNNING);
     return;
   }
   const respond = deferReply(session);
-  node.snapshot().then(
+  // The first call joins an automatic snapshot, which may lack the latest writes.
+  const saved = running ? node.snapshot().then(() => node.snapshot()) : node.snapshot();
+  saved.then(
     () => respond((late) => late.ok()),
     (cause: unknown) => respond((late) => late.error(snapshotError(cause))),
   );

@@ -106,6 +106,7 @@ export class DataStats {
     const durations = views.map(({ lastDurationMs }) => lastDurationMs).filter((ms) => ms >= 0);
     return {
       running: this.#saves > 0 || views.some(({ running }) => running),
+      isRequested: this.#saves > 0,
       runningMs: Math.max(...views.map(({ runningMs }) => runningMs)),
       // Clients poll this time to detect the end of a save, so it must not change until all shards
       // are saved.

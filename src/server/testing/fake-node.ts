@@ -147,6 +147,7 @@ export class FakeNode implements NodeView, ClusterReports {
   };
   snapshotNow: SnapshotView = {
     running: false,
+    isRequested: false,
     runningMs: 0,
     lastAtMs: 1_700_000_000_500,
     lastOk: true,
