@@ -9,7 +9,7 @@ COPY . .
 RUN npm run build && npm prune --omit=dev --no-audit --no-fund
 
 FROM node:24-bookworm-slim AS common
-LABEL org.opencontainers.image.version="0.6.0-dev"
+LABEL org.opencontainers.image.version="0.7.0-dev"
 # The defaults rank below files and flags. /dev/shm is writable even with a read-only root.
 ENV NODE_ENV=production \
     KVORUM_DEFAULT_BIND=0.0.0.0,:: \

@@ -5,7 +5,7 @@
 # The profile `backup` adds a continuous backup to S3, and `monitoring` adds Prometheus and Grafana.
 x-kvorum: &kvorum
   build: { context: .., dockerfile: deploy/Dockerfile }
-  image: kvorum:0.6.0-dev
+  image: kvorum:0.7.0-dev
   restart: unless-stopped
 
 x-node: &node

@@ -137,7 +137,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: kvorum }
       containers:
         - name: kvorum
-          image: kvorum:0.6.0-dev
+          image: kvorum:0.7.0-dev
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
