@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import type { Argument, RespConnection } from "../support/resp-connection.ts";
 import { type Reply, show } from "../support/reply.ts";
+import { describeSearch } from "./search-data.ts";
 
 /** The start of the year 2100 in Unix milliseconds. */
 const FUTURE_MS = 4_102_444_800_000;
@@ -74,7 +75,8 @@ export async function fill(connection: RespConnection): Promise<void> {
 }
 
 /**
- * Describes all keys, users and shared test settings as lines, which an upgrade must not change.
+ * Describes all keys, search indexes, users and shared test settings as lines, which an upgrade
+ * must not change.
  */
 export async function describeAll(connection: RespConnection): Promise<string[]> {
   const lines: string[] = [];
@@ -89,6 +91,7 @@ export async function describeAll(connection: RespConnection): Promise<string[]>
   // Earlier releases show this flag only if it was set explicitly.
   lines.push((await connection.send("ACL", "LIST")).replaceAll(" sanitize-payload", ""));
   lines.push(await connection.send(...settings));
+  lines.push(...(await describeSearch(connection)));
   return lines.map(shortened);
 }
 

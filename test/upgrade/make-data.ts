@@ -28,6 +28,7 @@ import {
   fillFeatures,
   startFeed,
 } from "./features.ts";
+import { fillSearch, SEARCH_LEVEL } from "./search-data.ts";
 import { fillAndSplit, SPLITS_LEVEL } from "./split-data.ts";
 
 const [version, path] = process.argv.slice(2);
@@ -37,6 +38,7 @@ if (version === undefined || path === undefined) {
 const { commit, level } = releaseOf(version);
 const command = resolve(path);
 const hasFeatures = level >= FEATURES_LEVEL;
+const hasSearch = level >= SEARCH_LEVEL;
 const lab = new Lab();
 
 function record(name: string, replies: unknown): void {
@@ -66,6 +68,7 @@ async function makeArchives(engine: "memory" | "disk"): Promise<void> {
   const server = await KvorumServer.start(lab, { command, flags });
   const connection = await server.connect();
   await fill(connection);
+  if (hasSearch) await fillSearch(connection, "snapshot");
   if (engine === "disk") await fillValueLog(connection);
   if (hasFeatures) await startFeed(connection);
   const snapshot = hasFeatures ? await fillFeatures(connection, "snapshot") : 0;
@@ -74,6 +77,7 @@ async function makeArchives(engine: "memory" | "disk"): Promise<void> {
   if (saved.kind === "error") throw new Error(saved.text);
   await connection.call("SET", "behind the snapshot", "1");
   await connection.call("DEL", "empty");
+  if (hasSearch) await fillSearch(connection, "log");
   if (hasFeatures) {
     const tokens = { snapshot, log: await fillFeatures(connection, "log") };
     const state = await describeFeatures(connection);
@@ -87,7 +91,9 @@ async function makeSplitArchives(): Promise<void> {
   const flags = ["--engine", "disk", "--maxmemory", "4mb"];
   const server = await KvorumServer.start(lab, { command, flags });
   const connection = await server.connect();
+  if (hasSearch) await fillSearch(connection, "snapshot");
   await fillAndSplit(connection, command, server.port);
+  if (hasSearch) await fillSearch(connection, "log");
   await archive(`${commit}-split`, server, connection);
 }
 
@@ -105,7 +111,9 @@ async function makeDeltaArchives(): Promise<void> {
   const server = await KvorumServer.start(lab, { ...options, data, nodeOptions });
   run("shard", "split", "1", "--parts", `${DELTA_SHARDS}`, "--yes", "-p", `${server.port}`);
   const connection = await server.connect();
+  if (hasSearch) await fillSearch(connection, "snapshot");
   await fillWithDeltas(connection);
+  if (hasSearch) await fillSearch(connection, "log");
   record(`features-${commit}-delta`, await describeMarkers(connection));
   await archive(`${commit}-delta`, server, connection);
 }
