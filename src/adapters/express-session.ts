@@ -1,7 +1,8 @@
 // A session store for express-session, exported as `kvorum/express-session`.
 import type { Database } from "../client/database.ts";
 import { keyBatches } from "./key-batches.ts";
-import { warnOfUnknownOptions } from "../client/known-options.ts";
+import { aPositiveNumber, aString } from "../client/input/checks.ts";
+import { checkOptions } from "../client/input/options.ts";
 
 /** Options of {@link sessionStore}. */
 export interface SessionStoreOptions {
@@ -60,7 +61,7 @@ export function sessionStore<T extends object>(
   db: Database,
   options: SessionStoreOptions = {},
 ): T & SessionCalls {
-  warnOfUnknownOptions("sessionStore", options, ["prefix", "ttlMs"]);
+  checkOptions("sessionStore", options, { prefix: aString, ttlMs: aPositiveNumber });
   const { prefix = "session:", ttlMs = DAY_MS } = options;
   const ttlOf = (data: SessionFacts): number => Math.max(1, leftMs(data) ?? ttlMs);
   const all = async (): Promise<Record<string, unknown>> => {

@@ -6,7 +6,8 @@ import type { Command } from "../client/link.ts";
 import { setCommand } from "../client/set-command.ts";
 import { valueOrThrow } from "../resp/values.ts";
 import { keyBatches } from "./key-batches.ts";
-import { warnOfUnknownOptions } from "../client/known-options.ts";
+import { aBoolean, aString } from "../client/input/checks.ts";
+import { checkOptions } from "../client/input/options.ts";
 
 /** The COUNT of each HSCAN over the hash of key names. */
 const HSCAN_COUNT = "512";
@@ -73,7 +74,11 @@ export class KvorumStore {
   /** Creates an adapter that stores its entries in `db`. */
   constructor(db: Database, options: KeyvStoreOptions = {}) {
     this.#db = db;
-    warnOfUnknownOptions("KvorumStore", options, ["namespace", "useKeyPrefix", "ownsDatabase"]);
+    checkOptions("KvorumStore", options, {
+      namespace: aString,
+      useKeyPrefix: aBoolean,
+      ownsDatabase: aBoolean,
+    });
     this.#options = options;
     this.namespace = options.namespace ?? "keyv";
   }

@@ -2,7 +2,8 @@
 import { DbError } from "../base/errors.ts";
 import type { Database } from "../client/database.ts";
 import { keyBatches } from "./key-batches.ts";
-import { warnOfUnknownOptions } from "../client/known-options.ts";
+import { aNonNegativeNumber, aString } from "../client/input/checks.ts";
+import { checkOptions } from "../client/input/options.ts";
 
 /** Options of {@link kvorumDriver}. */
 export interface DriverOptions {
@@ -49,7 +50,7 @@ export interface KvorumDriver {
  * const storage = createStorage({ driver: kvorumDriver(db, { base: "app" }) });
  */
 export function kvorumDriver(db: Database, options: DriverOptions = {}): KvorumDriver {
-  warnOfUnknownOptions("kvorumDriver", options, ["base", "ttlMs"]);
+  checkOptions("kvorumDriver", options, { base: aString, ttlMs: aNonNegativeNumber });
   const prefix = options.base === undefined ? "" : `${options.base}:`;
   const keysOf = async (base = ""): Promise<string[]> => {
     const keys: string[] = [];

@@ -1,32 +1,48 @@
 // The library's handles for hashes, lists, sets, sorted sets and streams. Each is bound to one key.
+import { DbError } from "../base/errors.ts";
 import { type CommandSender, type DatabaseLink, latestOf, RetryPolicy } from "./link.ts";
 import type { ReplyOrError, Word } from "../resp/values.ts";
 import { runBlocking, takeWithToken, type WaitOptions } from "./blocking-command.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
 import {
   boundsOf,
   type RangeOptions,
   scoreArguments,
   type ScoreRange,
+  type Scores,
   scoreText,
 } from "./score-range.ts";
+import { limitArguments } from "./input/argument-limits.ts";
+import {
+  aCount,
+  aNonNegativeNumber,
+  aSignal,
+  checked,
+  integerFrom,
+  orInfinity,
+} from "./input/checks.ts";
+import { entriesOf, type Fields, fieldWords } from "./input/fields.ts";
+import { checkOptions, type OptionChecks } from "./input/options.ts";
 
 /** An element or value. Numbers are stored as their decimal text. */
-export type CollectionItem = string | number | Uint8Array;
+export type CollectionItem = string | number | bigint | Uint8Array;
 
 /** The fields of a hash without a type parameter. */
 export type HashFields = Record<string, CollectionItem>;
 /** The types that can describe a hash: those whose members are strings, numbers or bytes. */
 export type HashShape<T> = { readonly [Field in keyof T]: CollectionItem | undefined };
 /** Some fields of a hash, with their new values. */
-export type HashUpdate<T> = Readonly<string extends keyof T ? T : Partial<T>>;
-/** A value as it is read from a hash, which is always text. */
+export type HashUpdate<T> =
+  | Readonly<string extends keyof T ? T : Partial<T>>
+  | ReadonlyMap<keyof T & string, CollectionItem | undefined>;
+/** A value as it is read from a hash. Numbers are text. */
 type StoredText<Value> = Value extends string ? Value : string;
 /** A hash as it is read. Any field can be missing, and numbers are text. */
 type StoredFields<T> = { [Field in keyof T & string]?: StoredText<NonNullable<T[Field]>> };
 /** The fields that can hold a number. */
 export type NumericField<T> = string &
   { [Field in keyof T]-?: number extends T[Field] ? Field : never }[keyof T];
+
+const WAIT_CHECKS: OptionChecks<WaitOptions> = { waitMs: aNonNegativeNumber, signal: aSignal };
 
 /**
  * The base of all collection handles. Calls reject with `WRONGTYPE` if the key has another type.
@@ -68,6 +84,18 @@ class CollectionHandle {
 
 /** A handle for a Redis hash. Create it with `Database.hash`. */
 export class HashMap<T = HashFields> extends CollectionHandle {
+  static {
+    limitArguments("hash", this.prototype, {
+      get: 1,
+      set: 1,
+      has: 1,
+      incr: 2,
+      all: 0,
+      toObject: 0,
+      size: 0,
+    });
+  }
+
   /** Resolves with the value of a field as text, or with null if it does not exist (`HGET`). */
   async get<Field extends keyof T & string>(
     field: Field,
@@ -97,7 +125,7 @@ export class HashMap<T = HashFields> extends CollectionHandle {
   }
 
   /** Adds the integer `by` (default 1) to a field, and resolves with the result (`HINCRBY`). */
-  incr(field: NumericField<T>, by = 1): Promise<number> {
+  incr(field: NumericField<T>, by: number | bigint = 1): Promise<number> {
     return this.write("HINCRBY", [field, by]);
   }
 
@@ -111,7 +139,10 @@ export class HashMap<T = HashFields> extends CollectionHandle {
 
   /** Like {@link all}, but resolves with a plain object. It is empty if the key does not exist. */
   async toObject(): Promise<StoredFields<T>> {
-    return Object.fromEntries(await this.all()) as StoredFields<T>;
+    const fields = await this.all();
+    if ([...fields.keys()].some((name) => typeof name !== "string"))
+      throw new DbError("BAD_CALL", "the name of a field is not valid UTF-8. Use all() instead");
+    return Object.fromEntries(fields) as StoredFields<T>;
   }
 
   /** Resolves with the number of fields (`HLEN`). */
@@ -122,6 +153,10 @@ export class HashMap<T = HashFields> extends CollectionHandle {
 
 /** A handle for a Redis list. Create it with `Database.list`. */
 export class List extends CollectionHandle {
+  static {
+    limitArguments("list", this.prototype, { pop: 0, shift: 0, take: 1, range: 2, size: 0 });
+  }
+
   /** Appends elements, and resolves with the new length (`RPUSH`). */
   push(...items: readonly CollectionItem[]): Promise<number> {
     return this.write("RPUSH", items);
@@ -153,7 +188,7 @@ export class List extends CollectionHandle {
    * const job = await db.list("jobs").take({ waitMs: 30_000, signal });
    */
   async take(options: WaitOptions = {}): Promise<string | null> {
-    warnOfUnknownOptions("list.take", options, ["waitMs", "signal"]);
+    checkOptions("list.take", options, WAIT_CHECKS);
     if (this.link.writeRetries !== undefined) return takeWithToken(this.link, this.key, options);
     const commandFor = (waitMs: number): Word[] => ["BLPOP", this.key, waitMs / 1000];
     const reply = await runBlocking(this.link, commandFor, options, RetryPolicy.ifNotRun);
@@ -176,6 +211,10 @@ export class List extends CollectionHandle {
 
 /** A handle for a Redis set. Create it with `Database.members`. */
 export class Members extends CollectionHandle {
+  static {
+    limitArguments("members", this.prototype, { has: 1, all: 0, size: 0 });
+  }
+
   /** Adds members, and resolves with the number of members that were new (`SADD`). */
   add(...items: readonly CollectionItem[]): Promise<number> {
     return this.write("SADD", items);
@@ -212,8 +251,23 @@ export interface ScoredMember {
 
 /** A handle for a Redis sorted set. Create it with `Database.sortedSet`. */
 export class SortedSet extends CollectionHandle {
+  static {
+    limitArguments("sortedSet", this.prototype, {
+      add: 1,
+      incr: 2,
+      score: 1,
+      rank: 1,
+      rankFromLowest: 1,
+      top: 2,
+      range: 1,
+      count: 1,
+      delRange: 1,
+      size: 0,
+    });
+  }
+
   /** Adds members or updates their scores. Resolves with the number of new members (`ZADD`). */
-  add(scores: Readonly<Record<string, number>>): Promise<number> {
+  add(scores: Scores): Promise<number> {
     return this.write("ZADD", scoreArguments(scores));
   }
 
@@ -252,8 +306,10 @@ export class SortedSet extends CollectionHandle {
    * `from` (default 0).
    */
   async top(count: number, from = 0): Promise<ScoredMember[]> {
-    if (count <= 0) return [];
-    const flat = await this.read<string[]>("ZREVRANGE", [from, from + count - 1, "WITHSCORES"]);
+    checked("from", from, aCount);
+    if (checked("count", count, orInfinity(aCount)) === 0) return [];
+    const last = count === Infinity ? -1 : from + count - 1;
+    const flat = await this.read<string[]>("ZREVRANGE", [from, last, "WITHSCORES"]);
     return scoredOf(flat);
   }
 
@@ -264,10 +320,10 @@ export class SortedSet extends CollectionHandle {
    * await db.sortedSet("prices").range({ min: 10, below: 20, count: 50 });
    */
   async range(options: RangeOptions = {}): Promise<ScoredMember[]> {
-    const [min, max] = boundsOf("range", options, ["reverse", "offset", "count"]);
+    const [min, max] = boundsOf("range", options);
     const { reverse = false, offset = 0, count = Infinity } = options;
     const bounds = reverse ? [max, min, "BYSCORE", "REV"] : [min, max, "BYSCORE"];
-    const page = ["LIMIT", offset, count === Infinity ? -1 : Math.max(0, count)];
+    const page = ["LIMIT", offset, count === Infinity ? -1 : count];
     return scoredOf(await this.read<string[]>("ZRANGE", [...bounds, ...page, "WITHSCORES"]));
   }
 
@@ -299,11 +355,15 @@ type RawEntry = readonly [string, readonly string[]];
 
 /** A handle for a Redis stream. Create it with `Database.stream`. */
 export class Stream extends CollectionHandle {
+  static {
+    limitArguments("stream", this.prototype, { append: 2, range: 3, after: 2, size: 0 });
+  }
+
   /**
    * Appends an entry, and resolves with its ID (`XADD`). If `sizeMax` is given, the oldest entries
    * are trimmed so that about that many remain.
    */
-  append(fields: Readonly<Record<string, CollectionItem>>, sizeMax?: number): Promise<string> {
+  append(fields: Fields<CollectionItem>, sizeMax?: number): Promise<string> {
     return this.write("XADD", appendArguments(fields, sizeMax));
   }
 
@@ -321,7 +381,7 @@ export class Stream extends CollectionHandle {
    * elapses first. By default, it waits indefinitely.
    */
   async after(id: string, options: WaitOptions & { count?: number } = {}): Promise<StreamEntry[]> {
-    warnOfUnknownOptions("stream.after", options, ["count", "waitMs", "signal"]);
+    checkOptions("stream.after", options, { count: integerFrom(1), ...WAIT_CHECKS });
     if (id === "$" && this.link.writeRetries !== undefined) {
       const command = ["XREVRANGE", this.key, "+", "-", "COUNT", 1];
       const last = await latestOf(this.link).call(command, RetryPolicy.idempotent, false);
@@ -347,14 +407,14 @@ export class Stream extends CollectionHandle {
 
 /** Returns the arguments of `HSET` after the key, without the fields that are `undefined`. */
 export function fieldArguments(fields: object): Word[] {
-  const entries = Object.entries(fields) as [string, Word | undefined][];
+  const entries = entriesOf("hash.set", fields as Fields<Word | undefined>);
   return entries.filter(([, value]) => value !== undefined).flat() as Word[];
 }
 
 /** Returns the arguments of `XADD` after the key. */
-export function appendArguments(fields: Readonly<HashFields>, sizeMax: number | undefined): Word[] {
-  const limit = sizeMax === undefined ? [] : ["MAXLEN", "~", sizeMax];
-  return [...limit, "*", ...Object.entries(fields).flat()];
+export function appendArguments(fields: Fields<Word>, sizeMax: number | undefined): Word[] {
+  const limit = sizeMax === undefined ? [] : ["MAXLEN", "~", checked("sizeMax", sizeMax, aCount)];
+  return [...limit, "*", ...fieldWords("stream.append", fields)];
 }
 
 function entryOf([id, fields]: RawEntry): StreamEntry {

@@ -7,7 +7,20 @@ import type { ConnectionEvent } from "./connection-events.ts";
 import type { DatabaseLink } from "./link.ts";
 import { LinkDatabase } from "./link-database.ts";
 import { RemoteLink } from "./remote-link.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
+import { requireNoSurplus } from "./input/argument-limits.ts";
+import {
+  aBoolean,
+  aCount,
+  aFunction,
+  aKey,
+  aNonNegativeNumber,
+  aPositiveNumber,
+  aRecord,
+  aString,
+  check,
+  oneOf,
+} from "./input/checks.ts";
+import { checkOptions, meantBy, type OptionChecks } from "./input/options.ts";
 
 /** Options of {@link connect}. */
 export interface ConnectOptions {
@@ -39,7 +52,11 @@ export interface ConnectOptions {
    * read goes to the leader. Default: 2,000.
    */
   readonly maxAgeMs?: number;
-  /** TLS settings for `kvorums://` URLs. They are passed to `node:tls`. */
+  /**
+   * Enables TLS, as a `kvorums://` URL does, with these settings of `node:tls`. JavaScript programs
+   * can also pass `pfx`, `passphrase`, `crl`, `ciphers`, `minVersion`, `maxVersion`,
+   * `secureContext`, `checkServerIdentity` and `rejectUnauthorized`.
+   */
   readonly tls?: {
     /** The certificate authority (CA) certificates to trust, in PEM format. */
     readonly ca?: string | Buffer;
@@ -67,9 +84,40 @@ export interface ConnectionTarget {
   readonly isEncrypted: boolean;
 }
 
+const CHECKS: OptionChecks<CachingOptions> = {
+  connectTimeoutMs: aPositiveNumber,
+  retryMs: aNonNegativeNumber,
+  retryWrites: aBoolean,
+  onConnection: aFunction,
+  read: oneOf("latest", "near"),
+  maxAgeMs: aCount,
+  tls: aRecord,
+  cache: aRecord,
+};
+/** An empty `ca` would make Node.js trust its default authorities instead. */
+const somePem = check("PEM text or bytes", (pem) =>
+  [pem].flat().every((each) => aKey(each) === null && (each as string).length > 0),
+);
+const TLS_CHECKS = {
+  ca: somePem,
+  cert: somePem,
+  key: somePem,
+  servername: aString,
+  pfx: aKey,
+  passphrase: aString,
+  crl: somePem,
+  ciphers: aString,
+  minVersion: aString,
+  maxVersion: aString,
+  secureContext: aRecord,
+  checkServerIdentity: aFunction,
+  rejectUnauthorized: aBoolean,
+};
+
 const DEFAULT_PORT = 6379;
 const ADDRESS = /^(?:\[([^\]]+)\]|([^:[\]]+))(?::(\d{1,5}))?$/;
-const URL_PATTERN = /^(?:kvorum|redis)(s?):\/\/(?:([^:@/]*)(?::([^@/]*))?@)?([^@/]+)(?:\/(\d*))?$/;
+const URL_PATTERN =
+  /^(?:kvorum|redis)(s?):\/\/(?:([^:@/?]*)(?::([^@/]*))?@)?([^@/?#]+)(?:\/(\d*))?(?:\?([^@]*))?$/;
 
 /**
  * Connects to a server or cluster, with a client-side cache behind `db.cached`. Any node accepts
@@ -99,21 +147,19 @@ export async function connect(url: string, options?: ConnectOptions): Promise<Da
 export async function connect(
   url: string,
   options: ConnectOptions & Partial<CachingOptions> = {},
+  ...surplus: readonly unknown[]
 ): Promise<Database> {
-  warnOfUnknownOptions("connect", options, [
-    "connectTimeoutMs",
-    "retryMs",
-    "retryWrites",
-    "onConnection",
-    "read",
-    "maxAgeMs",
-    "tls",
-    "cache",
-  ]);
-  const target = parseTarget(url);
+  requireNoSurplus("connect", 2, url, options, ...surplus);
+  checkOptions("connect", options, CHECKS);
+  if (options.tls !== undefined) checkOptions("tls", options.tls, TLS_CHECKS);
+  if (options.maxAgeMs !== undefined && options.read !== "near") {
+    const advice = "For the client-side cache, use cache.maxAgeMs";
+    throw new DbError("BAD_CALL", `connect: maxAgeMs requires read: "near". ${advice}`);
+  }
+  const parsed = parseTarget(url);
+  const target = { ...parsed, isEncrypted: parsed.isEncrypted || options.tls !== undefined };
   const link = new RemoteLink(target, options);
   const { cache } = options;
-  if (cache !== undefined) warnOfUnknownOptions("cache", cache, ["bytes", "maxAgeMs"]);
   const reads = cache === undefined ? null : new CachingReader(link, target, options, cache);
   let outer: DatabaseLink = link;
   try {
@@ -134,10 +180,11 @@ export async function connect(
   return Object.assign(new LinkDatabase(new InvalidatingLink(outer, reads)), { cached: reads });
 }
 
-/** Parses the URL of {@link connect}. @throws DbError `BAD_URL`. */
+/** Parses the URL of {@link connect}. @throws DbError `BAD_URL`, `BAD_CALL` */
 export function parseTarget(url: string): ConnectionTarget {
   const match = URL_PATTERN.exec(url);
-  const [, encrypted, user, password, hosts, database] = match ?? [];
+  const [, encrypted, user, password, hosts, database, query] = match ?? [];
+  if (query) throw queryError(query.split(/[=&]/)[0]!);
   const addresses = (hosts ?? "").split(",").map((text) => {
     const [, v6, name, port] = ADDRESS.exec(text) ?? [];
     return { host: v6 ?? name ?? "", port: Number(port ?? DEFAULT_PORT) };
@@ -152,6 +199,15 @@ export function parseTarget(url: string): ConnectionTarget {
     database: Number(database ?? 0),
     isEncrypted: encrypted === "s",
   };
+}
+
+function queryError(name: string): DbError {
+  const option = meantBy(name, Object.keys(CHECKS));
+  const advice =
+    option === ""
+      ? "Use the form kvorum://user:password@host:port/database, and the options of connect"
+      : `Pass the option "${option}" to connect instead`;
+  return new DbError("BAD_CALL", `the URL cannot have the parameter "${name}". ${advice}`);
 }
 
 function decoded(text: string): string {

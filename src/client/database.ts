@@ -26,6 +26,7 @@ import type { Channels, SubscribeOptions, Subscription } from "./subscription.ts
 import type { Transaction, TransactionOptions } from "./transaction.ts";
 import type { BytesReply, Reply, Word } from "../resp/values.ts";
 import type { Watch, WatchOptions } from "./watch.ts";
+import type { Fields } from "./input/fields.ts";
 
 /** Options of {@link Database.set}. */
 export interface SetOptions {
@@ -99,7 +100,7 @@ export interface Database extends AsyncDisposable {
    */
   set(
     key: string | Uint8Array,
-    value: string | number | Uint8Array,
+    value: string | number | bigint | Uint8Array,
     options?: SetOptions,
   ): Promise<boolean>;
   /** Deletes keys or arrays of keys, and resolves with the number of keys that existed. */
@@ -116,7 +117,7 @@ export interface Database extends AsyncDisposable {
    *
    * @throws DbError `ERR` if the value is not an integer or would overflow.
    */
-  incr(key: string | Uint8Array, by?: number): Promise<number>;
+  incr(key: string | Uint8Array, by?: number | bigint): Promise<number>;
   /**
    * Sets the TTL of a key. A plain number means **milliseconds**, unlike in Redis's `EXPIRE`, and
    * `Infinity` removes the TTL. Resolves with false if the key does not exist.
@@ -133,7 +134,7 @@ export interface Database extends AsyncDisposable {
   /** Reads several keys atomically. The result has null for each key without a string value. */
   mget(keys: readonly (string | Uint8Array)[]): Promise<(string | null)[]>;
   /** Sets several keys atomically. */
-  mset(values: Readonly<Record<string, string | number | Uint8Array>>): Promise<void>;
+  mset(values: Fields<Word>): Promise<void>;
 
   /**
    * Returns a handle for a hash with the fields of `T`, which is not validated at run time.

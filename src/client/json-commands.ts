@@ -1,8 +1,13 @@
 // Builds the paths and commands that the JSON handles of a database and a transaction share.
 import { DbError } from "../base/errors.ts";
-import type { Word } from "../resp/values.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
 import { type Command, type CommandSender, RetryPolicy } from "./link.ts";
+import { aBoolean, aPositiveNumber, check, checked, isText } from "./input/checks.ts";
+import {
+  checkOptions,
+  contradiction,
+  type OptionChecks,
+  requireOptionsObject,
+} from "./input/options.ts";
 
 /** A member name, or a number, which is an index in an array and a member name in an object. */
 export type JsonPathSegment = string | number;
@@ -20,6 +25,17 @@ export interface JsonSetOptions {
   readonly ifPresent?: boolean;
 }
 
+const SET_CHECKS: OptionChecks<JsonSetOptions> = {
+  ttlMs: aPositiveNumber,
+  ifAbsent: aBoolean,
+  ifPresent: aBoolean,
+};
+const REDIS_SPELLINGS: ReadonlyMap<string, string> = new Map([
+  ["NX", "ifAbsent"],
+  ["XX", "ifPresent"],
+]);
+const aSegment = check("a string or a number", (name) => isText(name) || Number.isFinite(name));
+
 /** A transaction cannot make the TTL depend on whether the value was written. */
 const SET_WITH_TTL = `#!lua flags=atomic
 local reply = redis.pcall('JSON.SET', KEYS[1], unpack(ARGV, 2))
@@ -35,13 +51,14 @@ return reply`;
 export function jsonSetCommands(
   key: string,
   text: string,
-  options: JsonSetOptions | string | undefined,
+  options: JsonSetOptions | string = {},
 ): (path: string) => Command[] {
-  const condition = options === undefined ? [] : conditionOf(options);
-  const given = typeof options === "string" ? undefined : options?.ttlMs;
-  if (given === undefined) return (path) => [["JSON.SET", key, path, text, ...condition]];
-  const ttlMs = Math.ceil(given);
-  if (!(ttlMs > 0)) throw new DbError("BAD_CALL", "ttlMs must be a positive number");
+  const own = ownOptionsOf(options);
+  checkOptions("json.set", own, SET_CHECKS);
+  if (own.ifAbsent && own.ifPresent) throw contradiction("json.set", "ifAbsent", "ifPresent");
+  const condition = own.ifAbsent ? ["NX"] : own.ifPresent ? ["XX"] : [];
+  if (own.ttlMs === undefined) return (path) => [["JSON.SET", key, path, text, ...condition]];
+  const ttlMs = Math.ceil(own.ttlMs);
   return (path) =>
     path === "$" && condition.length === 0
       ? [
@@ -52,19 +69,16 @@ export function jsonSetCommands(
 }
 
 /** JavaScript programs also pass the Redis spellings. */
-function conditionOf(only: string | JsonSetOptions): Word[] {
-  const options: Record<string, unknown> =
-    typeof only === "string" ? { [only]: true } : { ...only };
+function ownOptionsOf(given: string | JsonSetOptions): JsonSetOptions {
+  const options = typeof given === "string" ? { [given]: true } : given;
+  requireOptionsObject("json.set", options);
+  const own = new Map<string, unknown>();
   for (const [name, value] of Object.entries(options)) {
-    if (!/^[nx]x$/i.test(name)) continue;
-    options[name] = undefined;
-    options[name.toUpperCase()] ||= Boolean(value);
+    const ownName = REDIS_SPELLINGS.get(name.toUpperCase()) ?? name;
+    if (own.has(ownName)) throw contradiction("json.set", ownName, "its Redis spelling");
+    if (value !== undefined) own.set(ownName, value);
   }
-  warnOfUnknownOptions("json.set", options, ["ttlMs", "ifAbsent", "ifPresent", "NX", "XX"]);
-  if (options["ifAbsent"] === true || options["NX"] === true) return ["NX"];
-  // A mistyped condition must not make the write unconditional.
-  const isConditional = typeof only === "string" || options["ifPresent"] === true;
-  return isConditional || options["XX"] === true ? ["XX"] : [];
+  return Object.fromEntries(own);
 }
 
 /** Returns the JSONPath in which each number is an array index. */
@@ -74,6 +88,7 @@ export function pathOf(steps: readonly JsonPathSegment[]): string {
 
 /** Only an integer can be an array index. */
 export function segmentOf(name: string | number): JsonPathSegment {
+  checked("the argument of at", name, aSegment);
   return Number.isSafeInteger(name) ? name : String(name);
 }
 
@@ -104,12 +119,4 @@ export async function isObjectAt(
     if (error instanceof DbError && error.code === "NOPERM") return false;
     throw error;
   }
-}
-
-/** Serializes a value. @throws TypeError if JSON cannot represent it. */
-export function textOf(value: unknown): string {
-  const text = JSON.stringify(value) as string | undefined;
-  if (text === undefined)
-    throw new TypeError(`JSON cannot represent a value of type ${typeof value}: use null instead`);
-  return text;
 }

@@ -9,9 +9,11 @@ import {
   pathOf,
   resolvePath,
   segmentOf,
-  textOf,
 } from "./json-commands.ts";
 import { type Command, type CommandSender, latestOf, RetryPolicy } from "./link.ts";
+import { limitArguments } from "./input/argument-limits.ts";
+import { aString, checked } from "./input/checks.ts";
+import { decodeJson, encodeJson } from "./input/json-text.ts";
 
 /** A JSON merge patch for `T`. Omitted members stay unchanged, and null removes a member. */
 export type JsonPatch<T> = T extends readonly unknown[]
@@ -28,9 +30,9 @@ export type ElementOf<T> = unknown extends T
     : never;
 
 /**
- * A handle for a JSON document, or for one path in it. Create it with `Database.json`. Values are
- * converted with `JSON.stringify` and `JSON.parse`. Writing a value that JSON cannot represent,
- * such as undefined, fails with a `TypeError`.
+ * A handle for a JSON document, or for one path in it. Create it with `Database.json`. A value
+ * that JSON cannot represent, such as `NaN` or a `Map`, fails with `BAD_CALL`. Typed arrays are
+ * stored as arrays, and integers beyond 2^53 are read as `bigint`.
  *
  * @example
  * const user = db.json<{ name: string; visits: number }>("user:7");
@@ -45,6 +47,15 @@ export class JsonDocument<T = unknown> {
   readonly #link: CommandSender;
   readonly #atomic: AtomicBatches;
   readonly #steps: readonly JsonPathSegment[];
+
+  static {
+    limitArguments(
+      "json",
+      this.prototype,
+      { get: 0, select: 1, set: 2, merge: 1, del: 0, incr: 1, pop: 1 },
+      { at: 1 },
+    );
+  }
 
   constructor(
     link: CommandSender,
@@ -81,10 +92,11 @@ export class JsonDocument<T = unknown> {
    * `.books[?(@.price < 10)].title`.
    */
   async select<Found = unknown>(steps: string): Promise<Found[]> {
+    checked("the path of select", steps, aString);
     const text = await this.#atValue(this.#link, (path) =>
       this.#link.call(["JSON.GET", this.key, path + steps], RetryPolicy.idempotent, false),
     );
-    return text === null ? [] : (JSON.parse(text as string) as Found[]);
+    return text === null ? [] : (decodeJson(text as string) as Found[]);
   }
 
   /**
@@ -95,12 +107,12 @@ export class JsonDocument<T = unknown> {
    * await db.json("cart:7").set({ items: [] }, { ttlMs: 3_600_000 });
    */
   async set(value: T, options?: JsonSetOptions | "ifAbsent" | "ifPresent"): Promise<boolean> {
-    return (await this.#put(jsonSetCommands(this.key, textOf(value), options))) !== null;
+    return (await this.#put(jsonSetCommands(this.key, encodeJson(value), options))) !== null;
   }
 
   /** Applies a merge patch at this path (`JSON.MERGE`). Resolves with whether it was applied. */
   async merge(patch: JsonPatch<T>): Promise<boolean> {
-    const text = textOf(patch);
+    const text = encodeJson(patch);
     return (await this.#put((path) => [["JSON.MERGE", this.key, path, text]])) !== null;
   }
 
@@ -116,15 +128,15 @@ export class JsonDocument<T = unknown> {
    * Adds `by` (default 1) to the number at this path. Resolves with the result, or with null if
    * there is no number at this path.
    */
-  async incr(by = 1): Promise<number | null> {
-    const reply = await this.#write("JSON.NUMINCRBY", [textOf(by)]);
-    const [sum = null] = (typeof reply === "string" ? JSON.parse(reply) : reply) as ReplyOrError[];
-    return sum === null ? null : Number(sum);
+  async incr(by: number | bigint = 1): Promise<number | null> {
+    const reply = await this.#write("JSON.NUMINCRBY", [encodeJson(by)]);
+    const [sum = null] = (typeof reply === "string" ? decodeJson(reply) : reply) as ReplyOrError[];
+    return typeof sum === "string" ? (decodeJson(sum) as number) : (sum as number | null);
   }
 
   /** Appends to the array at this path. Resolves with its length, or null if there is no array. */
   async push(...values: readonly ElementOf<T>[]): Promise<number | null> {
-    const lengths = await this.#write("JSON.ARRAPPEND", values.map(textOf));
+    const lengths = await this.#write("JSON.ARRAPPEND", values.map(encodeJson));
     return (lengths as (number | null)[])[0] ?? null;
   }
 
@@ -134,7 +146,7 @@ export class JsonDocument<T = unknown> {
    */
   async pop(index = -1): Promise<ElementOf<T> | undefined> {
     const [text = null] = (await this.#write("JSON.ARRPOP", [index])) as (string | null)[];
-    return text === null ? undefined : (JSON.parse(text) as ElementOf<T>);
+    return text === null ? undefined : (decodeJson(text) as ElementOf<T>);
   }
 
   /** Runs a command that changes an existing value. */

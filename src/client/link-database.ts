@@ -16,12 +16,11 @@ import { scan, type ScanOptions } from "./scan.ts";
 import { type Script, scriptOf, type ScriptOptions } from "./script.ts";
 import type { SearchIndexOptions } from "./search/index-fields.ts";
 import { SearchIndex } from "./search/search-index.ts";
-import { type SetArguments, setCommand } from "./set-command.ts";
+import { msetArguments, type SetArguments, setCommand, type SetValues } from "./set-command.ts";
 import { type Channels, type SubscribeOptions, Subscription } from "./subscription.ts";
 import { transact, type Transaction, type TransactionOptions } from "./transaction.ts";
 import {
   type BytesReply,
-  isBytes,
   type Reply,
   type ReplyOrError,
   valueOrThrow,
@@ -29,33 +28,12 @@ import {
 } from "../resp/values.ts";
 import { mayBlock, runBlocking } from "./blocking-command.ts";
 import { type Watch, Watches, type WatchOptions } from "./watch.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
+import { HANDLER, limitArguments } from "./input/argument-limits.ts";
+import { checkedBatch, checkedCommand } from "./input/raw-commands.ts";
 
 type KeyArgument = string | Uint8Array;
 
 const NO_OPTIONS = {};
-/** Commands that change connection state. They are rejected, because the connection is shared. */
-const CONNECTION_STATE_COMMANDS: ReadonlySet<string> = new Set([
-  "AUTH",
-  "CLIENT ATOMIC",
-  "CLIENT REPLY",
-  "DISCARD",
-  "EXEC",
-  "HELLO",
-  "MONITOR",
-  "MULTI",
-  "PSUBSCRIBE",
-  "PUNSUBSCRIBE",
-  "QUIT",
-  "RESET",
-  "SELECT",
-  "SSUBSCRIBE",
-  "SUBSCRIBE",
-  "SUNSUBSCRIBE",
-  "UNSUBSCRIBE",
-  "UNWATCH",
-  "WATCH",
-]);
 
 /** A `Database` that sends its commands over a link. */
 export class LinkDatabase implements Database {
@@ -65,6 +43,44 @@ export class LinkDatabase implements Database {
   readonly #watches: Watches;
   readonly #feeds: OpenFeeds = new Set();
   readonly #workers: QueueContext["workers"] = new Set();
+
+  static {
+    limitArguments(
+      "db",
+      this.prototype,
+      {
+        get: 1,
+        getBytes: 1,
+        incr: 2,
+        expire: 2,
+        ttl: 1,
+        mset: 1,
+        batch: 2,
+        transaction: 2,
+        publish: 2,
+        limit: 2,
+        lock: 2,
+        close: HANDLER,
+      },
+      {
+        hash: 1,
+        list: 1,
+        members: 1,
+        sortedSet: 1,
+        stream: 1,
+        json: 1,
+        index: 2,
+        queue: 2,
+        script: 2,
+        scan: 1,
+        prefix: 1,
+        subscribe: 2,
+        watch: 2,
+        watchBytes: 2,
+        changes: 1,
+      },
+    );
+  }
 
   constructor(link: DatabaseLink) {
     this.link = link;
@@ -80,11 +96,7 @@ export class LinkDatabase implements Database {
     return this.link.call(["GET", key], RetryPolicy.idempotent, true) as Promise<Buffer | null>;
   }
 
-  async set(
-    key: KeyArgument,
-    value: string | number | Uint8Array,
-    ...options: SetArguments
-  ): Promise<boolean> {
+  async set(key: KeyArgument, value: Word, ...options: SetArguments): Promise<boolean> {
     return (await this.#write(setCommand(key, value, options))) !== null;
   }
 
@@ -98,7 +110,7 @@ export class LinkDatabase implements Database {
     return keys.length === 0 ? 0 : this.#read(["EXISTS", ...keys]);
   }
 
-  incr(key: KeyArgument, by = 1): Promise<number> {
+  incr(key: KeyArgument, by: number | bigint = 1): Promise<number> {
     return this.#write(["INCRBY", key, by]);
   }
 
@@ -131,8 +143,8 @@ export class LinkDatabase implements Database {
     return keys.length === 0 ? [] : this.#read(["MGET", ...keys]);
   }
 
-  async mset(values: Readonly<Record<string, string | number | Uint8Array>>): Promise<void> {
-    const args = Object.entries(values).flat();
+  async mset(values: SetValues): Promise<void> {
+    const args = msetArguments(values);
     if (args.length > 0) await this.#write(["MSET", ...args]);
   }
 
@@ -192,9 +204,7 @@ export class LinkDatabase implements Database {
     given: readonly Command[],
     options: BatchOptions = NO_OPTIONS,
   ): Promise<(Reply | DbError)[]> {
-    warnOfUnknownOptions("db.batch", options, ["atomic"]);
-    const commands = given.map(withTextName);
-    for (const command of commands) requireShareable(command);
+    const commands = checkedBatch(given, options);
     if (commands.length === 0) return [];
     const replies =
       options.atomic === true ? await this.#atomic.run(commands) : await this.#runAll(commands);
@@ -268,8 +278,7 @@ export class LinkDatabase implements Database {
   }
 
   async #run(given: Command, asBytes: boolean): Promise<ReplyOrError> {
-    const command = withTextName(given);
-    requireShareable(command);
+    const command = checkedCommand(given);
     if (queriesTopology(command))
       return valueOrThrow((await this.#runOnOwnConnection([command], asBytes))[0]!);
     if (!mayBlock(command)) return this.link.call(command, RetryPolicy.ifNotRun, asBytes);
@@ -321,31 +330,10 @@ export class LinkDatabase implements Database {
   }
 }
 
-/** Converts the command name to a string. It may be bytes, as in `Change.commandBytes`. */
-function withTextName(command: Command): Command {
-  const name = command[0];
-  const isText = typeof name === "string" || !isBytes(name);
-  return isText ? command : command.with(0, Buffer.from(name).toString());
-}
-
 /**
  * After these commands, a node replies with MOVED instead of forwarding commands, so they must not
  * run on the shared connection.
  */
 function queriesTopology([name, first]: Command): boolean {
   return /^cluster$/i.test(String(name)) && /^(slots|shards|nodes)$/i.test(String(first));
-}
-
-function requireShareable([name, first]: Command): void {
-  if (typeof name !== "string" || name === "") {
-    throw new DbError("BAD_COMMAND", "a command must start with its name, as a non-empty string");
-  }
-  const command = name.toUpperCase();
-  const whole = command === "CLIENT" ? `CLIENT ${String(first).toUpperCase()}` : command;
-  if (!CONNECTION_STATE_COMMANDS.has(whole)) return;
-  throw new DbError(
-    "BAD_COMMAND",
-    `${whole} is not allowed because it changes the state of a shared connection. Use ` +
-      "transaction(), batch(), subscribe() or a Redis client instead",
-  );
 }

@@ -2,7 +2,6 @@
 // greater than those of all earlier holders.
 import { DbError } from "../base/errors.ts";
 import type { Timer } from "../platform/clock.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
 import {
   type Command,
   isConnectionLost,
@@ -21,6 +20,9 @@ import {
 import { commit, randomToken } from "./transaction.ts";
 import { valueOrThrow } from "../resp/values.ts";
 import { runBlocking } from "./blocking-command.ts";
+import { HANDLER, limitArguments } from "./input/argument-limits.ts";
+import { aDurationMs, aNumber, aSignal, aString, checked } from "./input/checks.ts";
+import { checkOptions } from "./input/options.ts";
 
 /** The polling interval during an outage, or if the cluster does not support `KV.LOCK`. */
 export const LOCK_POLL_MS = 50;
@@ -78,6 +80,10 @@ export class Lock implements AsyncDisposable {
   #expiryTimer: Timer;
   #endMs: number;
   #isHeld = true;
+
+  static {
+    limitArguments("lock", this.prototype, { release: HANDLER });
+  }
 
   constructor(link: DatabaseLink, name: string, lease: LockLease, { key, ttlMs }: LockRequest) {
     this.#link = link;
@@ -180,10 +186,16 @@ export async function acquireLock(
   name: string,
   options: LockOptions,
 ): Promise<Lock> {
-  warnOfUnknownOptions("db.lock", options, ["ttlMs", "waitMs", "prefix", "signal"]);
+  checked("the name of a lock", name, aString);
+  checkOptions("db.lock", options, {
+    ttlMs: aDurationMs,
+    waitMs: aNumber,
+    prefix: aString,
+    signal: aSignal,
+  });
   const { ttlMs = TTL_MS, prefix = "", signal } = options;
   // A brace could put the two keys of the lock into different slots.
-  if (typeof prefix !== "string" || /[{}]/.test(prefix)) {
+  if (/[{}]/.test(prefix)) {
     throw new DbError("BAD_CALL", "prefix must be a string without braces");
   }
   const waitMs = options.waitMs || 0;

@@ -1,4 +1,5 @@
 // The Pub/Sub messages that the library delivers to subscribers.
+import { textOrBytes } from "../resp/values.ts";
 
 /** A Pub/Sub message. */
 export interface Message {
@@ -6,7 +7,7 @@ export interface Message {
   readonly channel: string;
   /** The pattern that matched the channel, or null if the channel was subscribed by name. */
   readonly pattern: string | null;
-  /** The payload as a UTF-8 string. */
+  /** The payload as a string. If it is not valid UTF-8, this is a `Buffer` too. */
   readonly text: string;
   /** The payload as bytes. */
   readonly bytes: Buffer;
@@ -25,6 +26,6 @@ export class ReceivedMessage implements Message {
   }
 
   get text(): string {
-    return this.bytes.toString("utf8");
+    return textOrBytes(this.bytes);
   }
 }

@@ -1,9 +1,10 @@
 // `db.prefix`: bulk operations on all keys that start with a prefix.
-import { DbError } from "../base/errors.ts";
-import { requireKnownOptions, warnOfUnknownOptions } from "./known-options.ts";
 import { type DatabaseLink, RetryPolicy } from "./link.ts";
 import { type PrefixAction, type PrefixProgress, prefixSteps } from "../recipes/prefix-scan.ts";
-import { isBytes, valueOrThrow } from "../resp/values.ts";
+import { valueOrThrow } from "../resp/values.ts";
+import { limitArguments } from "./input/argument-limits.ts";
+import { aFunction, aKey, aName, aNumber, aSignal, checked } from "./input/checks.ts";
+import { checkOptions } from "./input/options.ts";
 
 export type { PrefixProgress };
 
@@ -24,19 +25,20 @@ export interface PrefixOptions {
  * Bulk operations on all keys with a prefix. Create it with `Database.prefix`.
  *
  * Each operation scans the whole database in steps and is not atomic. Keys that are created or
- * deleted during the scan may or may not be included. `delete` and `expire` reject an unknown
- * option with `BAD_CALL`.
+ * deleted during the scan may or may not be included.
  */
 export class Prefix {
   readonly #link: DatabaseLink;
   readonly #prefix: string | Uint8Array;
 
+  static {
+    limitArguments("prefix", this.prototype, { count: 1, measure: 1, delete: 1, expire: 2 });
+  }
+
   constructor(link: DatabaseLink, prefix: string | Uint8Array) {
-    if (typeof prefix !== "string" && !isBytes(prefix)) {
-      throw new DbError("BAD_CALL", "prefix must be a string or a Uint8Array");
-    }
+    checked("prefix", prefix, aKey);
     this.#link = link;
-    this.#prefix = prefix;
+    this.#prefix = typeof prefix === "string" ? prefix : Buffer.from(prefix);
   }
 
   /** Resolves with the number of matching keys. */
@@ -64,6 +66,7 @@ export class Prefix {
    * the key. Existing TTLs are replaced. Resolves with the number of keys.
    */
   async expire(ttlMs: number, options: PrefixOptions = {}): Promise<number> {
+    checked("ttlMs", ttlMs, aNumber);
     return (await this.#run({ name: "expire", ttlMs }, options)).keys;
   }
 
@@ -71,10 +74,11 @@ export class Prefix {
     action: PrefixAction,
     options: PrefixOptions,
   ): Promise<{ keys: number; bytes: number }> {
-    // An ignored option such as `dryRun` would delete keys that the caller meant to keep.
-    const deletes = action.name === "delete" || action.name === "expire";
-    const check = deletes ? requireKnownOptions : warnOfUnknownOptions;
-    check(`prefix.${action.name}`, options, ["onProgress", "signal", "cursor"]);
+    checkOptions(`prefix.${action.name}`, options, {
+      onProgress: aFunction,
+      signal: aSignal,
+      cursor: aName,
+    });
     const { onProgress, signal, cursor } = options;
     signal?.throwIfAborted();
     // Steps are idempotent, so they can be retried after a lost connection.

@@ -1,8 +1,8 @@
 // `db.limit`: a rate limit that all clients share. It wraps CL.THROTTLE, with millisecond precision
 // and named options and results.
-import { DbError } from "../base/errors.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
 import { type DatabaseLink, RetryPolicy } from "./link.ts";
+import { aCount, aDurationMs, checked, integerFrom } from "./input/checks.ts";
+import { checkOptions, type OptionChecks } from "./input/options.ts";
 
 /** A rate limit of `count` requests per `perMs` milliseconds. */
 export interface RateLimit {
@@ -33,24 +33,24 @@ export interface LimitVerdict {
 
 type ThrottleReply = [isRefused: number, limit: number, left: number, retry: number, reset: number];
 
+/** The server's errors would refer to arguments with other names and bounds. */
+const CHECKS: OptionChecks<RateLimit> = {
+  count: integerFrom(1),
+  perMs: aDurationMs,
+  burst: integerFrom(1),
+  cost: aCount,
+};
+
 /** See `Database.limit`. */
 export async function consumeRateLimit(
   link: DatabaseLink,
   key: string | Uint8Array,
   limit: RateLimit,
 ): Promise<LimitVerdict> {
-  warnOfUnknownOptions("db.limit", limit, ["count", "perMs", "burst", "cost"]);
+  checkOptions("db.limit", limit, CHECKS);
   const { count, perMs, burst = count, cost = 1 } = limit;
-  const periodMs = Math.ceil(perMs);
-  // Validate here, because the server's errors refer to arguments with other names and bounds.
-  for (const [name, value] of Object.entries({ count, perMs: periodMs, burst, cost })) {
-    const least = name === "cost" ? 0 : 1;
-    if (Number.isSafeInteger(value) && value >= least) continue;
-    throw new DbError(
-      "BAD_CALL",
-      `${name} of a rate limit must be an integer of at least ${least}`,
-    );
-  }
+  checked("count", count, CHECKS.count);
+  const periodMs = Math.ceil(checked("perMs", perMs, CHECKS.perMs));
   const command = ["CL.THROTTLE", key, burst - 1, count, periodMs, cost, "MS"];
   const reply = (await link.call(command, RetryPolicy.ifNotRun, false)) as ThrottleReply;
   const [isRejected, , remaining, retryMs, resetAfterMs] = reply;

@@ -13,15 +13,8 @@ import { RespClient } from "./resp-client.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
 import { LIBRARY_CONNECTION_NAME, LIBRARY_NAME } from "../resp/library-name.ts";
 import { itemsOf, type ReplyValue, textOf } from "../resp/reply-reader.ts";
-import {
-  type ChannelNames,
-  badArgumentError,
-  errorFrom,
-  isBytes,
-  type ReplyOrError,
-  valueFrom,
-  type Word,
-} from "../resp/values.ts";
+import { type ChannelNames, errorFrom, type ReplyOrError, valueFrom } from "../resp/values.ts";
+import { encodeWord } from "./input/words.ts";
 
 /** How long a call waits for a reply before the library checks whether the node is alive. */
 export const PROBE_INTERVAL_MS_MIN: number = limits.connectMsMax;
@@ -287,18 +280,7 @@ function messageFrom(push: ReplyValue): Message {
 
 /** Encodes a command, with its name in uppercase. */
 function encode(command: Command): Buffer {
-  const args = command.map(argumentOf);
+  const args = command.map(encodeWord);
   args[0] = String(args[0]).toUpperCase();
   return encodeCommand(args);
-}
-
-function argumentOf(word: Word): string | Buffer {
-  if (typeof word === "string") return word;
-  if (typeof word === "number") {
-    // `String` would round the digits of a large integer, or write it with an exponent.
-    const isLarge = Number.isInteger(word) && !Number.isSafeInteger(word);
-    return String(isLarge ? BigInt(word) : word);
-  }
-  if (!isBytes(word)) throw badArgumentError(word);
-  return Buffer.isBuffer(word) ? word : Buffer.from(word);
 }

@@ -45,6 +45,7 @@ import {
 } from "../resp/error-replies.ts";
 import { type InvalidationHandler, TrackedReads } from "./cache/tracked-reads.ts";
 import { TrackingSockets } from "./cache/tracking-sockets.ts";
+import { sealed } from "./input/words.ts";
 
 const RETRY_MS = 10_000;
 /** The delay before the first retry. It doubles with each attempt. */
@@ -155,6 +156,7 @@ export class RemoteLink implements DatabaseLink {
   }
 
   async call(command: Command, retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
+    sealed(command);
     const [reply] = await this.#retry(retry, async () => {
       const main = await this.#connection();
       const isNear = this.#options.read === "near";

@@ -1,7 +1,8 @@
 // `db.scan`: iterates over all keys with SCAN, as an async iterator.
 import { escapeGlob } from "../base/escape-glob.ts";
 import { type DatabaseLink, RetryPolicy } from "./link.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
+import { aSignal, aString, integerFrom, oneOf } from "./input/checks.ts";
+import { checkOptions, type OptionChecks } from "./input/options.ts";
 
 /** Options of `Database.scan`. */
 export interface ScanOptions {
@@ -20,12 +21,20 @@ export interface ScanOptions {
   readonly signal?: AbortSignal;
 }
 
+const CHECKS: OptionChecks<ScanOptions> = {
+  match: aString,
+  prefix: aString,
+  type: oneOf("string", "list", "set", "zset", "hash", "stream", "ReJSON-RL"),
+  batch: integerFrom(1),
+  signal: aSignal,
+};
+
 /** See `Database.scan`. */
 export async function* scan(
   link: DatabaseLink,
   options: ScanOptions,
 ): AsyncGenerator<string, void> {
-  warnOfUnknownOptions("db.scan", options, ["match", "prefix", "type", "batch", "signal"]);
+  checkOptions("db.scan", options, CHECKS);
   const { match, prefix, type, batch = 512, signal } = options;
   const pattern = prefix === undefined ? match : `${escapeGlob(prefix)}${match ?? "*"}`;
   const args = ["COUNT", batch];

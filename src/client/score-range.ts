@@ -1,6 +1,13 @@
 // Converts the scores and score ranges of sorted sets into command arguments.
 import { DbError } from "../base/errors.ts";
-import { requireKnownOptions } from "./known-options.ts";
+import type { Word } from "../resp/values.ts";
+import type { ScoredMember } from "./collections.ts";
+import { aBoolean, aCount, aNumber, anything, checked, orInfinity } from "./input/checks.ts";
+import { entriesOf, type Fields } from "./input/fields.ts";
+import { checkOptions, type OptionChecks } from "./input/options.ts";
+
+/** Members with their scores: an object, a `Map`, or what `top` and `range` return. */
+export type Scores = Fields<number> | readonly Readonly<ScoredMember>[];
 
 /** A range of scores. A side without a bound is unlimited. */
 export interface ScoreRange {
@@ -24,17 +31,25 @@ export interface RangeOptions extends ScoreRange {
   readonly count?: number;
 }
 
-/**
- * Returns the lower and the upper bound.
- *
- * @throws DbError `BAD_CALL` for an unknown option, because ignoring it would widen the range.
- */
+const BOUND_CHECKS: OptionChecks<ScoreRange> = {
+  min: aNumber,
+  max: aNumber,
+  above: aNumber,
+  below: aNumber,
+};
+const RANGE_CHECKS: OptionChecks<RangeOptions> = {
+  ...BOUND_CHECKS,
+  reverse: aBoolean,
+  offset: aCount,
+  count: orInfinity(aCount),
+};
+
+/** Returns the lower and the upper bound. @throws DbError `BAD_CALL` for an invalid option. */
 export function boundsOf(
-  call: string,
-  range: RangeOptions,
-  others: readonly (keyof RangeOptions)[] = [],
+  call: "range" | "count" | "delRange",
+  range: ScoreRange,
 ): [string, string] {
-  requireKnownOptions(`sortedSet.${call}`, range, ["min", "max", "above", "below", ...others]);
+  checkOptions(`sortedSet.${call}`, range, call === "range" ? RANGE_CHECKS : BOUND_CHECKS);
   return [boundOf(range.min, range.above, -Infinity), boundOf(range.max, range.below, Infinity)];
 }
 
@@ -44,13 +59,20 @@ function boundOf(included: number | undefined, excluded: number | undefined, end
   throw new DbError("BAD_CALL", "a range cannot have both min and above, or both max and below");
 }
 
-/** Formats a score, which can be infinite. */
+/** Formats a score, which can be infinite. @throws DbError `BAD_CALL` */
 export function scoreText(score: number): string {
+  checked("a score", score, aNumber);
   if (score === Infinity) return "+inf";
   return score === -Infinity ? "-inf" : String(score);
 }
 
 /** Returns the arguments of `ZADD` after the key. */
-export function scoreArguments(scores: Readonly<Record<string, number>>): string[] {
-  return Object.entries(scores).flatMap(([item, score]) => [scoreText(score), item]);
+export function scoreArguments(scores: Scores): Word[] {
+  const entries = Array.isArray(scores)
+    ? Array.from(scores as readonly ScoredMember[], (member) => {
+        checkOptions("a member of sortedSet.add", member, { item: anything, score: anything });
+        return [member.item, member.score] as const;
+      })
+    : entriesOf("sortedSet.add", scores as Fields<number>);
+  return entries.flatMap(([item, score]) => [scoreText(score), item]);
 }

@@ -4,7 +4,10 @@ import { DbError } from "../base/errors.ts";
 import { sha1Hex } from "../lua/sha1.ts";
 import { type Command, type DatabaseLink, RetryPolicy } from "./link.ts";
 import { rejectionCodeOf, type Reply, type ReplyOrError, type Word } from "../resp/values.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
+import { limitArguments, requireNoSurplus } from "./input/argument-limits.ts";
+import { aBoolean, aFunction, anything, aString, checked, someStrings } from "./input/checks.ts";
+import { checkOptions } from "./input/options.ts";
+import { sealed } from "./input/words.ts";
 
 /** A key that is passed to a script, as text or bytes. */
 type ScriptKey = string | Uint8Array;
@@ -58,13 +61,21 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
   source: string,
   options: ScriptOptions<Keys, Args, Result>,
 ): Script<Keys, Args, Result> {
-  warnOfUnknownOptions("db.script", options, ["keys", "args", "reply", "readOnly"]);
+  checked("the source of a script", source, aString);
+  checkOptions("db.script", options, {
+    keys: someStrings,
+    args: someStrings,
+    reply: aFunction,
+    readOnly: aBoolean,
+  });
   const { keys = ["keys"], args = ["args"], readOnly = false } = options;
   const decode = options.reply ?? ((reply: Reply): Result => reply as Result);
   const digest = sha1Hex(Buffer.from(source));
   const suffix = readOnly ? "_RO" : "";
+  const inputChecks = Object.fromEntries([...keys, ...args].map((name) => [name, anything]));
   // A JavaScript caller may omit the input. The default makes the error name the missing field.
   const scriptArgsOf = (input: NamedScriptValues = {}): Command => {
+    checkOptions("the input of the script", input, inputChecks);
     const keyArgs = keys.flatMap((name) => valuesOf(input, name));
     return [keyArgs.length, ...keyArgs, ...args.flatMap((name) => valuesOf(input, name))];
   };
@@ -78,9 +89,10 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
     source,
     ...scriptArgsOf(input),
   ];
-  const run = async (input: NamedScriptValues): Promise<Result> => {
+  const run = async (input: NamedScriptValues, ...surplus: unknown[]): Promise<Result> => {
+    requireNoSurplus("a script", 1, input, ...surplus);
     if (link.writeRetries !== undefined && !readOnly) return send(command(input), retry);
-    const scriptArgs = scriptArgsOf(input);
+    const scriptArgs = sealed(scriptArgsOf(input));
     let reply: ReplyOrError;
     try {
       reply = await link.call([`EVALSHA${suffix}`, digest, ...scriptArgs], retry, false);
@@ -92,7 +104,10 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
   };
   const once = async (token: string, input: NamedScriptValues): Promise<Result> =>
     send(["KV.ONCE", token, ...command(input)], RetryPolicy.token);
-  return Object.assign(run, { once, command });
+  return Object.assign(
+    run,
+    limitArguments("script", { once, command }, { once: 2 }, { command: 1 }),
+  );
 }
 
 function valuesOf(input: NamedScriptValues, name: string): readonly Word[] {
@@ -102,7 +117,7 @@ function valuesOf(input: NamedScriptValues, name: string): readonly Word[] {
       "BAD_CALL",
       `the script was called without ${name}, one of its named keys or arguments`,
     );
-  return isList(value) ? value : [value];
+  return isList(value) ? [...value] : [value];
 }
 
 function isList(value: Word | readonly Word[]): value is readonly Word[] {

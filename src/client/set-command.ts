@@ -1,96 +1,125 @@
 // Builds a SET command from the options of `Database.set`, which can also have the spellings of
 // Redis clients.
-import type { SetOptions } from "./database.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
-import type { Command } from "./link.ts";
 import type { Word } from "../resp/values.ts";
+import type { SetOptions } from "./database.ts";
+import type { Command } from "./link.ts";
+import { requireNoSurplus } from "./input/argument-limits.ts";
+import { aBoolean, anything, aPositiveNumber, type Check, checked, oneOf } from "./input/checks.ts";
+import { type Fields, fieldWords } from "./input/fields.ts";
+import {
+  checkOptions,
+  contradiction,
+  requireOptionsObject,
+  unknownOption,
+} from "./input/options.ts";
 
 /** The options of `Database.set`: an object, or the words that follow the value in `SET`. */
 export type SetArguments =
   | readonly [options?: SetOptions | undefined]
   | readonly (string | number)[];
 
-interface NodeRedisOptions {
-  readonly condition?: string;
-  readonly expiration?: string | { readonly type?: string; readonly value?: number };
+/** The keys and values of `mset`. */
+export type SetValues = Fields<Word>;
+
+/** A call can have one option of each group. */
+interface SetOption {
+  readonly group: "condition" | "expiration";
+  readonly check: Check;
+  readonly words: (value: unknown) => Word[];
 }
 
-const OWN_OPTIONS = ["ttlMs", "keepTtl", "ifAbsent", "ifPresent", "ifEquals"] as const;
-const FLAGS: ReadonlySet<string> = new Set(["NX", "XX", "KEEPTTL"]);
-const TIMES: ReadonlySet<string> = new Set(["EX", "PX", "EXAT", "PXAT"]);
+type Entry = readonly [name: string, value: unknown];
+
+const TIMES = ["EX", "PX", "EXAT", "PXAT"];
+/** Redis clients also accept a time as a string of digits. */
+const aRedisTime: Check = (value) =>
+  aPositiveNumber(typeof value === "string" ? Number(value) : value);
+
+const OWN_OPTIONS: ReadonlyMap<string, SetOption> = new Map([
+  ["ttlMs", time("PX", 1, aPositiveNumber)],
+  ["keepTtl", flag("expiration", "KEEPTTL")],
+  ["ifAbsent", flag("condition", "NX")],
+  ["ifPresent", flag("condition", "XX")],
+  ["ifEquals", { group: "condition", check: anything, words: (value) => ["IFEQ", value as Word] }],
+]);
+/** These are accepted in any letter case. */
+const REDIS_OPTIONS: ReadonlyMap<string, SetOption> = new Map([
+  ["NX", flag("condition", "NX")],
+  ["XX", flag("condition", "XX")],
+  ["KEEPTTL", flag("expiration", "KEEPTTL")],
+  ["EX", time("PX", 1000, aRedisTime)],
+  ["PX", time("PX", 1, aRedisTime)],
+  ["EXAT", time("PXAT", 1000, aRedisTime)],
+  ["PXAT", time("PXAT", 1, aRedisTime)],
+]);
+const EXPIRATION_CHECKS = { type: oneOf(...TIMES, "KEEPTTL"), value: aRedisTime };
 
 /**
- * Returns the SET command for these options. A fractional TTL is rounded up. If an option is given
- * in both spellings, the library's own applies.
+ * Returns the SET command for these options. A fractional TTL is rounded up.
+ *
+ * @throws DbError `BAD_CALL` for options that are unknown or invalid, or contradict each other.
  */
-export function setCommand(
-  key: string | Uint8Array,
-  value: string | number | Uint8Array,
-  given: SetArguments,
-): Command {
+export function setCommand(key: string | Uint8Array, value: Word, given: SetArguments): Command {
   const args: Word[] = ["SET", key, value];
-  if (given[0] === undefined) return args;
-  const { own, redis } = splitOptions(given);
-  warnOfUnknownOptions("set", own, OWN_OPTIONS);
-  const conditions = conditionsOf(own);
-  if (conditions.length > 0) args.push(...conditions);
-  else args.push(...["NX", "XX"].filter((word) => redis.has(word)));
-  const { ttlMs, keepTtl } = own;
-  if (ttlMs !== undefined && ttlMs !== Infinity) args.push("PX", Math.ceil(ttlMs));
-  if (keepTtl === true) args.push("KEEPTTL");
-  else if (ttlMs === undefined) args.push(...expirationOf(redis));
+  if (given.length === 0) return args;
+  const used = { condition: "", expiration: "" };
+  for (const [name, setting] of typeof given[0] === "string" ? ofWords(given) : ofObject(given)) {
+    const option = OWN_OPTIONS.get(name) ?? REDIS_OPTIONS.get(name.toUpperCase());
+    if (option === undefined) throw unknownOption("set", name, [...OWN_OPTIONS.keys()]);
+    checked(name, setting, option.check);
+    if (setting === false && option.check === aBoolean) continue;
+    if (used[option.group] !== "") throw contradiction("set", used[option.group], name);
+    used[option.group] = name;
+    args.push(...option.words(setting));
+  }
   return args;
 }
 
-function conditionsOf({ ifAbsent, ifPresent, ifEquals }: SetOptions): Word[] {
-  const words: Word[] = ifEquals === undefined ? [] : ["IFEQ", ifEquals];
-  if (ifPresent === true) words.unshift("XX");
-  if (ifAbsent === true) words.unshift("NX");
-  return words;
+/** Returns the arguments of `MSET`. @throws DbError `BAD_CALL` */
+export function msetArguments(values: SetValues): Word[] {
+  return fieldWords("mset", values);
 }
 
-function expirationOf(redis: ReadonlyMap<string, unknown>): Word[] {
-  for (const word of TIMES) {
-    const time = Number(redis.get(word) ?? Infinity);
-    if (time === Infinity) continue;
-    return [word.replace("EX", "PX"), Math.ceil(word.startsWith("EX") ? time * 1000 : time)];
-  }
-  return redis.has("KEEPTTL") ? ["KEEPTTL"] : [];
+function flag(group: SetOption["group"], word: string): SetOption {
+  return { group, check: aBoolean, words: () => [word] };
 }
 
-/** Separates the Redis spellings, in any letter case, from all other options. */
-function splitOptions(given: SetArguments): { own: SetOptions; redis: Map<string, unknown> } {
-  const options =
-    typeof given[0] === "string" ? optionsOfWords(given) : withFlatNames(given[0] as SetOptions);
-  const redis = new Map<string, unknown>();
-  let own = options;
-  for (const [name, value] of Object.entries(options) as [string, unknown][]) {
-    const word = name.toUpperCase();
-    if (name === "keepTtl" || !(FLAGS.has(word) || TIMES.has(word))) continue;
-    // An invalid time, such as 0 or NaN, is passed on for the server to reject.
-    if (TIMES.has(word) ? value !== false : value) redis.set(word, value);
-    own = Object.assign({}, own, { [name]: undefined });
+function time(word: string, unitMs: number, check: Check): SetOption {
+  const words = (value: unknown): Word[] =>
+    Number(value) === Infinity ? [] : [word, Math.ceil(Number(value) * unitMs)];
+  return { group: "expiration", check, words };
+}
+
+function ofObject(given: readonly unknown[]): Entry[] {
+  if (given.length > 1) requireNoSurplus("set", 3, "key", "value", ...given);
+  const options = given[0] as Readonly<Record<string, unknown>> | undefined;
+  if (options === undefined) return [];
+  requireOptionsObject("set", options);
+  const entries: Entry[] = [];
+  for (const name in options) {
+    if (options[name] !== undefined) entries.push(flatEntry(name, options[name]));
   }
-  return { own, redis };
+  return entries;
 }
 
 /** From version 5 on, node-redis has `{ condition: "NX", expiration: { type: "EX", value } }`. */
-function withFlatNames(options: SetOptions): SetOptions {
-  const { condition, expiration } = options as NodeRedisOptions;
-  let flat = options;
-  if (FLAGS.has(condition ?? ""))
-    flat = Object.assign({}, flat, { condition: undefined, [condition!]: true });
-  const { type = "", value = NaN } =
-    typeof expiration === "string" ? { type: expiration } : (expiration ?? {});
-  if (!TIMES.has(type) && type !== "KEEPTTL") return flat;
-  return Object.assign({}, flat, { expiration: undefined, [type]: TIMES.has(type) ? value : true });
+function flatEntry(name: string, given: unknown): Entry {
+  if (name === "condition") return [checked(name, given as string, oneOf("NX", "XX")), true];
+  if (name !== "expiration") return [name, given];
+  const expiration = (typeof given === "string" ? { type: given } : given) as {
+    readonly type: string;
+    readonly value?: number;
+  };
+  checkOptions("the expiration of set", expiration, EXPIRATION_CHECKS);
+  const type = checked("expiration.type", expiration.type, EXPIRATION_CHECKS.type);
+  return [type, expiration.value ?? (type === "KEEPTTL" ? true : undefined)];
 }
 
-function optionsOfWords(words: readonly unknown[]): SetOptions {
-  const options: Record<string, unknown> = {};
+function ofWords(words: readonly unknown[]): Entry[] {
+  const entries: Entry[] = [];
   for (let at = 0; at < words.length; at++) {
     const word = String(words[at]).toUpperCase();
-    options[word] = TIMES.has(word) ? (words[++at] ?? NaN) : true;
+    entries.push([word, TIMES.includes(word) ? words[++at] : true]);
   }
-  return options;
+  return entries;
 }

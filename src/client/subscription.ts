@@ -4,7 +4,8 @@ import { DbError } from "../base/errors.ts";
 import type { ChannelNames } from "../resp/values.ts";
 import type { DatabaseLink, LinkSubscription } from "./link.ts";
 import type { Message } from "./message.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
+import { aFunction, aNonNegativeNumber, aSignal, someStrings } from "./input/checks.ts";
+import { checkOptions } from "./input/options.ts";
 
 const BUFFER_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -66,12 +67,12 @@ export class Subscription implements AsyncIterableIterator<Message, undefined>, 
     options: SubscribeOptions,
     open: Set<Subscription>,
   ) {
-    warnOfUnknownOptions("db.subscribe", options, [
-      "signal",
-      "onGap",
-      "maxBufferBytes",
-      "bufferBytesMax",
-    ]);
+    checkOptions("db.subscribe", options, {
+      signal: aSignal,
+      onGap: aFunction,
+      maxBufferBytes: aNonNegativeNumber,
+      bufferBytesMax: aNonNegativeNumber,
+    });
     const names = namesOf(channels);
     this.#link = link;
     this.#options = options;
@@ -175,7 +176,10 @@ export class Subscription implements AsyncIterableIterator<Message, undefined>, 
 function namesOf(channels: Channels): ChannelNames {
   const isList = typeof channels === "string" || Array.isArray(channels);
   const given = isList ? { channels: [channels].flat() as string[] } : (channels as object);
-  warnOfUnknownOptions("db.subscribe", given as ChannelNames, ["channels", "patterns"]);
+  checkOptions("db.subscribe", given as ChannelNames, {
+    channels: someStrings,
+    patterns: someStrings,
+  });
   const { channels: names = [], patterns = [] } = given as Partial<ChannelNames>;
   if (names.length + patterns.length === 0) {
     throw new DbError("BAD_CALL", "subscribe() requires at least one channel or pattern");

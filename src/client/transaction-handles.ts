@@ -15,10 +15,18 @@ import {
   Stream,
 } from "./collections.ts";
 import { type Command, type CommandSender, type DatabaseLink, latestOf } from "./link.ts";
-import { checkOptions } from "./queue/options.ts";
-import { ADD_OPTIONS, QueueProducer } from "./queue/producer.ts";
+import { checkQueueOptions } from "./queue/options.ts";
+import { ADD_CHECKS, QueueProducer } from "./queue/producer.ts";
 import type { AddOptions, NewJob, QueueOptions } from "./queue/queue.ts";
-import { boundsOf, scoreArguments, type ScoreRange, scoreText } from "./score-range.ts";
+import {
+  boundsOf,
+  scoreArguments,
+  type ScoreRange,
+  type Scores,
+  scoreText,
+} from "./score-range.ts";
+import { limitArguments } from "./input/argument-limits.ts";
+import type { Fields } from "./input/fields.ts";
 
 /** What a handle uses of its transaction. */
 export interface TransactionScope {
@@ -41,7 +49,7 @@ export interface TransactionHash<T = HashFields> extends Pick<
   /** Deletes fields at the commit (`HDEL`). */
   del(...fields: readonly (keyof T & string)[]): void;
   /** Adds the integer `by` (default 1) to a field at the commit (`HINCRBY`). */
-  incr(field: NumericField<T>, by?: number): void;
+  incr(field: NumericField<T>, by?: number | bigint): void;
 }
 
 /** A list in a transaction. To learn what `pop` or `shift` removes, read it with `range`. */
@@ -70,7 +78,7 @@ export interface TransactionSortedSet extends Pick<
   "key" | "score" | "rank" | "rankFromLowest" | "top" | "range" | "count" | "size"
 > {
   /** Adds members or updates their scores at the commit (`ZADD`). */
-  add(scores: Readonly<Record<string, number>>): void;
+  add(scores: Scores): void;
   /** Adds `by` (default 1) to a member's score at the commit (`ZINCRBY`). */
   incr(item: string, by?: number): void;
   /** Removes members at the commit (`ZREM`). */
@@ -82,7 +90,7 @@ export interface TransactionSortedSet extends Pick<
 /** A stream in a transaction. */
 export interface TransactionStream extends Pick<Stream, "key" | "range" | "size"> {
   /** Appends an entry at the commit (`XADD`). With `sizeMax`, about that many entries remain. */
-  append(fields: Readonly<HashFields>, sizeMax?: number): void;
+  append(fields: Fields<CollectionItem>, sizeMax?: number): void;
 }
 
 /** A queue in a transaction. Its jobs exist only if the transaction commits. */
@@ -98,7 +106,7 @@ export interface TransactionQueue<T> {
 /** See `Transaction.hash`. */
 export function hashIn<T>(scope: TransactionScope, key: string): TransactionHash<T> {
   const reads = new HashMap<T>(scope.link, key, scope.reader);
-  return {
+  const handle: TransactionHash<T> = {
     key,
     ...methodsOf(reads, ["get", "has", "all", "toObject", "size"]),
     set(fields) {
@@ -108,11 +116,12 @@ export function hashIn<T>(scope: TransactionScope, key: string): TransactionHash
     del: (...fields) => scope.write(["HDEL", key, ...fields]),
     incr: (field, by = 1) => scope.write(["HINCRBY", key, field, by]),
   };
+  return limitArguments("hash", handle, {}, { set: 1, incr: 2 });
 }
 
 /** See `Transaction.list`. */
 export function listIn(scope: TransactionScope, key: string): TransactionList {
-  return {
+  const handle: TransactionList = {
     key,
     ...methodsOf(new List(scope.link, key, scope.reader), ["range", "size"]),
     push: (...items) => scope.write(["RPUSH", key, ...items]),
@@ -120,6 +129,7 @@ export function listIn(scope: TransactionScope, key: string): TransactionList {
     pop: () => scope.write(["RPOP", key]),
     shift: () => scope.write(["LPOP", key]),
   };
+  return limitArguments("list", handle, {}, { pop: 0, shift: 0 });
 }
 
 /** See `Transaction.members`. */
@@ -135,7 +145,7 @@ export function membersIn(scope: TransactionScope, key: string): TransactionMemb
 /** See `Transaction.sortedSet`. */
 export function sortedSetIn(scope: TransactionScope, key: string): TransactionSortedSet {
   const reads = new SortedSet(scope.link, key, scope.reader);
-  return {
+  const handle: TransactionSortedSet = {
     key,
     ...methodsOf(reads, ["score", "rank", "rankFromLowest", "top", "range", "count", "size"]),
     add: (scores) => scope.write(["ZADD", key, ...scoreArguments(scores)]),
@@ -143,15 +153,17 @@ export function sortedSetIn(scope: TransactionScope, key: string): TransactionSo
     del: (...items) => scope.write(["ZREM", key, ...items]),
     delRange: (range) => scope.write(["ZREMRANGEBYSCORE", key, ...boundsOf("delRange", range)]),
   };
+  return limitArguments("sortedSet", handle, {}, { add: 1, incr: 2, delRange: 1 });
 }
 
 /** See `Transaction.stream`. */
 export function streamIn(scope: TransactionScope, key: string): TransactionStream {
-  return {
+  const handle: TransactionStream = {
     key,
     ...methodsOf(new Stream(scope.link, key, scope.reader), ["range", "size"]),
     append: (fields, sizeMax) => scope.write(["XADD", key, ...appendArguments(fields, sizeMax)]),
   };
+  return limitArguments("stream", handle, {}, { append: 2 });
 }
 
 /** See `Transaction.queue`. */
@@ -167,14 +179,15 @@ export function queueIn<T>(
     scope.write(command);
     scope.beforeCommit(producer.keys.jobs, () => producer.createIfMissing());
   };
-  return {
+  const handle: TransactionQueue<T> = {
     name,
     add(data, given = {}) {
-      checkOptions("add", given, ADD_OPTIONS);
+      checkQueueOptions("queue.add", given, ADD_CHECKS);
       write(producer.addCommand(data, given, true));
     },
     addAll: (jobs) => producer.addCommands(jobs, true).forEach(write),
   };
+  return limitArguments("queue", handle, {}, { add: 2, addAll: 1 });
 }
 
 function methodsOf<Handle, Name extends keyof Handle>(

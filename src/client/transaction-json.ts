@@ -6,11 +6,12 @@ import {
   jsonSetCommands,
   resolvePath,
   segmentOf,
-  textOf,
 } from "./json-commands.ts";
 import { type ElementOf, JsonDocument, type JsonPatch } from "./json.ts";
 import type { Command } from "./link.ts";
 import type { TransactionScope } from "./transaction-handles.ts";
+import { limitArguments } from "./input/argument-limits.ts";
+import { decodeJson, encodeJson } from "./input/json-text.ts";
 
 /** A value or patch that a transaction has buffered. */
 export interface BufferedJson {
@@ -29,6 +30,15 @@ export class TransactionJson<T = unknown> {
   readonly #buffered: BufferedJson[];
   readonly #steps: readonly JsonPathSegment[];
   readonly #reads: JsonDocument<T>;
+
+  static {
+    limitArguments(
+      "json",
+      this.prototype,
+      { get: 0, select: 1 },
+      { at: 1, set: 2, merge: 1, del: 0, incr: 1, pop: 1 },
+    );
+  }
 
   constructor(
     scope: TransactionScope,
@@ -67,14 +77,14 @@ export class TransactionJson<T = unknown> {
 
   /** Sets the value. If a condition is not met, the other writes are still committed. */
   set(value: T, options?: JsonSetOptions | "ifAbsent" | "ifPresent"): void {
-    const text = textOf(value);
+    const text = encodeJson(value);
     this.#write(jsonSetCommands(this.key, text, options));
     this.#buffered.push({ key: this.key, steps: this.#steps, text });
   }
 
   /** Applies a merge patch at this path. */
   merge(patch: JsonPatch<T>): void {
-    const text = textOf(patch);
+    const text = encodeJson(patch);
     this.#write((path) => [["JSON.MERGE", this.key, path, text]]);
     this.#buffered.push({ key: this.key, steps: this.#steps, text });
   }
@@ -85,13 +95,13 @@ export class TransactionJson<T = unknown> {
   }
 
   /** Adds `by` (default 1) to the number at this path. */
-  incr(by = 1): void {
-    this.#write((path) => [["JSON.NUMINCRBY", this.key, path, textOf(by)]]);
+  incr(by: number | bigint = 1): void {
+    this.#write((path) => [["JSON.NUMINCRBY", this.key, path, encodeJson(by)]]);
   }
 
   /** Appends to the array at this path. */
   push(...values: readonly ElementOf<T>[]): void {
-    const texts = values.map(textOf);
+    const texts = values.map(encodeJson);
     this.#write((path) => [["JSON.ARRAPPEND", this.key, path, ...texts]]);
   }
 
@@ -117,7 +127,7 @@ export class TransactionJson<T = unknown> {
     for (let index = earlier - 1; index >= 0; index--) {
       const { key, steps, text } = this.#buffered[index]!;
       if (key !== this.key || steps.some((step, at) => `${step}` !== `${wanted[at]}`)) continue;
-      const value = wanted.slice(steps.length).reduce<unknown>(childOf, JSON.parse(text));
+      const value = wanted.slice(steps.length).reduce<unknown>(childOf, decodeJson(text));
       if (value !== undefined) return typeof value === "object" && !Array.isArray(value);
     }
     return isObjectAt(this.#scope.reader, this.key, wanted);

@@ -13,7 +13,7 @@ import {
   tokenExpiryCheck,
 } from "./link.ts";
 import { type Duration, keysOf, millisecondsOf } from "./key-arguments.ts";
-import { type SetArguments, setCommand } from "./set-command.ts";
+import { msetArguments, type SetArguments, setCommand, type SetValues } from "./set-command.ts";
 import {
   errorFrom,
   type Reply,
@@ -40,7 +40,18 @@ import {
   type TransactionStream,
 } from "./transaction-handles.ts";
 import { type BufferedJson, TransactionJson } from "./transaction-json.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
+import { limitArguments } from "./input/argument-limits.ts";
+import {
+  aBoolean,
+  aFunction,
+  anArray,
+  aSignal,
+  checked,
+  integerFrom,
+  orInfinity,
+} from "./input/checks.ts";
+import { checkOptions } from "./input/options.ts";
+import { sealed } from "./input/words.ts";
 
 /** Options of `Database.transaction`. */
 export interface TransactionOptions {
@@ -96,12 +107,32 @@ export class Transaction {
   /** The error of the last failed read. If it is set, the transaction does not commit. @hidden */
   failure: Error | null = null;
 
+  static {
+    limitArguments(
+      "tx",
+      this.prototype,
+      { get: 1, getBytes: 1, ttl: 1 },
+      {
+        incr: 2,
+        expire: 2,
+        mset: 1,
+        hash: 1,
+        list: 1,
+        members: 1,
+        sortedSet: 1,
+        stream: 1,
+        json: 1,
+        queue: 2,
+      },
+    );
+  }
+
   constructor(link: DatabaseLink, atomic: AtomicBatches, session: LinkSession, steps: CommitSteps) {
     this.#scope = {
       link,
       atomic,
       reader: { call: (command, _retry, asBytes) => this.#read([command[1]!], command, asBytes) },
-      write: (command) => void this.writes.push(command),
+      write: (command) => void this.writes.push(sealed(command)),
       beforeCommit: (id, step) => void steps.set(id, step),
     };
     this.#session = session;
@@ -148,6 +179,7 @@ export class Transaction {
    * const all = await tx.read(["user:7"], "HGETALL", "user:7");
    */
   async read(keys: readonly string[], ...words: readonly Word[]): Promise<Reply> {
+    checked("the keys of tx.read", keys, anArray);
     return (await this.#read(keys, words, false)) as Reply;
   }
 
@@ -163,31 +195,31 @@ export class Transaction {
   }
 
   /** Buffers a `SET` for the commit. */
-  set(key: string, value: string | number | Uint8Array, ...options: SetArguments): void {
-    this.writes.push(setCommand(key, value, options));
+  set(key: string, value: Word, ...options: SetArguments): void {
+    this.#scope.write(setCommand(key, value, options));
   }
 
   /** Buffers a `DEL` of keys or arrays of keys for the commit. */
   del(...given: readonly (string | readonly string[])[]): void {
     const keys = given.flat();
-    if (keys.length > 0) this.writes.push(["DEL", ...keys]);
+    if (keys.length > 0) this.#scope.write(["DEL", ...keys]);
   }
 
   /** Buffers an `INCRBY` for the commit. */
-  incr(key: string, by = 1): void {
-    this.writes.push(["INCRBY", key, by]);
+  incr(key: string, by: number | bigint = 1): void {
+    this.#scope.write(["INCRBY", key, by]);
   }
 
   /** Buffers a new TTL for the commit. The forms of the TTL are those of `Database.expire`. */
   expire(key: string, ttl: number | Duration): void {
     const ttlMs = millisecondsOf(ttl);
-    this.writes.push(ttlMs === Infinity ? ["PERSIST", key] : ["PEXPIRE", key, ttlMs]);
+    this.#scope.write(ttlMs === Infinity ? ["PERSIST", key] : ["PEXPIRE", key, ttlMs]);
   }
 
   /** Buffers an `MSET` for the commit. */
-  mset(values: Readonly<Record<string, string | number | Uint8Array>>): void {
-    const args = Object.entries(values).flat();
-    if (args.length > 0) this.writes.push(["MSET", ...args]);
+  mset(values: SetValues): void {
+    const args = msetArguments(values);
+    if (args.length > 0) this.#scope.write(["MSET", ...args]);
   }
 
   /** Returns a handle for the hash at a key. */
@@ -233,7 +265,7 @@ export class Transaction {
 
   /** Buffers any write command for the commit. */
   write(...words: readonly Word[]): void {
-    this.writes.push(words);
+    this.#scope.write(words);
   }
 }
 
@@ -244,7 +276,12 @@ export async function transact<T>(
   run: (tx: Transaction) => Promise<T> | T,
   options: TransactionOptions,
 ): Promise<T> {
-  warnOfUnknownOptions("db.transaction", options, ["attempts", "once", "signal"]);
+  checkOptions("db.transaction", options, {
+    attempts: orInfinity(integerFrom(1)),
+    once: aBoolean,
+    signal: aSignal,
+  });
+  checked("the callback of db.transaction", run, aFunction);
   const { result, replies } = await runWithReplies(link, atomic, run, options, { rollsBack: true });
   // The replies contain errors only if the cluster does not support rollback.
   for (const reply of replies) valueOrThrow(reply);

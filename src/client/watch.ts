@@ -6,8 +6,10 @@ import { limits } from "../base/limits/limits.ts";
 import type { ReplyValue } from "../resp/reply-reader.ts";
 import type { TrackedReads } from "./cache/tracked-reads.ts";
 import type { DatabaseLink } from "./link.ts";
-import { badArgumentError, isBytes } from "../resp/values.ts";
-import { warnOfUnknownOptions } from "./known-options.ts";
+import { textOrBytes } from "../resp/values.ts";
+import { aPositiveNumber, aSignal } from "./input/checks.ts";
+import { checkOptions } from "./input/options.ts";
+import { encodeWord } from "./input/words.ts";
 
 type KeyToWatch = string | Uint8Array;
 type WatchedValue = string | Buffer | null;
@@ -55,13 +57,13 @@ export class Watches {
     this.link = link;
   }
 
-  /** Creates a watch. An array of keys yields arrays. @throws DbError `BAD_COMMAND`, `BAD_CALL`. */
+  /** Creates a watch. An array of keys yields arrays. @throws DbError `BAD_CALL` */
   watch<T>(
     keys: KeyToWatch | readonly KeyToWatch[],
     asBytes: boolean,
     options: WatchOptions,
   ): Watch<T> {
-    warnOfUnknownOptions("db.watch", options, ["signal", "maxAgeMs"]);
+    checkOptions("db.watch", options, { signal: aSignal, maxAgeMs: aPositiveNumber });
     return new KeyWatch<T>(this, keys, asBytes, options);
   }
 
@@ -141,12 +143,6 @@ class KeyWatch<T> implements Watch<T>, WatchHandle {
     asBytes: boolean,
     { signal, maxAgeMs = limits.watchAgeMsMax }: WatchOptions,
   ) {
-    if (typeof maxAgeMs !== "number" || !(maxAgeMs > 0)) {
-      throw new DbError(
-        "BAD_CALL",
-        `maxAgeMs must be a number greater than 0, not ${String(maxAgeMs)}`,
-      );
-    }
     this.#isList = Array.isArray(keys);
     this.names = (this.#isList ? (keys as readonly KeyToWatch[]) : [keys as KeyToWatch]).map(
       nameOf,
@@ -249,7 +245,7 @@ class KeyWatch<T> implements Watch<T>, WatchHandle {
     return ("items" in reply ? reply.items : [reply]).map((item) => {
       if (!("bytes" in item)) return null;
       // Copy the bytes, because the reply may share its buffer with many others.
-      return this.#asBytes ? Buffer.from(item.bytes) : item.bytes.toString("utf8");
+      return this.#asBytes ? Buffer.from(item.bytes) : textOrBytes(item.bytes);
     });
   }
 }
@@ -257,8 +253,7 @@ class KeyWatch<T> implements Watch<T>, WatchHandle {
 function noop(): void {}
 
 function nameOf(key: KeyToWatch): string {
-  if (typeof key !== "string" && !isBytes(key)) throw badArgumentError(key);
-  return Buffer.from(key).toString("latin1");
+  return Buffer.from(encodeWord(key)).toString("latin1");
 }
 
 function isSame(values: readonly WatchedValue[], last: readonly WatchedValue[] | null): boolean {

@@ -1,8 +1,9 @@
 // Encodes the arguments of a command into the bytes that commands operate on, in a reusable buffer.
 import { viewOf } from "../base/bytes.ts";
 import type { Command } from "../client/link.ts";
-import { badArgumentError, isBytes, type Word } from "../resp/values.ts";
+import type { Word } from "../resp/values.ts";
 import { Args } from "../resp/args.ts";
+import { encodeWord } from "../client/input/words.ts";
 
 const INITIAL_BYTES = 64 * 1024;
 /** A buffer that has grown beyond this size is released at the next small command. */
@@ -29,8 +30,7 @@ export class ArgumentBuffer {
     args.lengths[0] = 0;
     let at = 0;
     for (let index = 1; index < command.length; index++) {
-      const argument = command[index]!;
-      const end = this.put(typeof argument === "number" ? String(argument) : argument, at);
+      const end = this.put(command[index]!, at);
       args.offsets[index] = at;
       args.lengths[index] = end - at;
       at = end;
@@ -39,10 +39,15 @@ export class ArgumentBuffer {
     return args;
   }
 
-  /** Writes an argument at offset `at`, and returns the offset of its end. */
-  put(argument: Exclude<Word, number>, at: number): number {
+  /**
+   * Writes an argument at offset `at`, and returns the offset of its end.
+   *
+   * @throws DbError `BAD_CALL` for a value that cannot be an argument.
+   */
+  put(word: Word, at: number): number {
+    // Strings are checked below, so that a short ASCII string needs no check.
+    const argument = typeof word === "string" ? word : encodeWord(word);
     if (typeof argument !== "string") {
-      if (!isBytes(argument)) throw badArgumentError(argument);
       this.#reserve(at, argument.length);
       this.bytes.set(argument, at);
       return at + argument.length;
@@ -50,10 +55,10 @@ export class ArgumentBuffer {
     const { length } = argument;
     this.#reserve(at, length * BYTES_PER_UNIT);
     const { bytes } = this;
-    if (length > LOOP_CHARACTERS_MAX) return at + bytes.write(argument, at);
+    if (length > LOOP_CHARACTERS_MAX) return at + bytes.write(encodeWord(argument) as string, at);
     for (let index = 0; index < length; index++) {
       const unit = argument.charCodeAt(index);
-      if (unit > 0x7f) return at + bytes.write(argument, at);
+      if (unit > 0x7f) return at + bytes.write(encodeWord(argument) as string, at);
       bytes[at + index] = unit;
     }
     return at + length;
@@ -68,4 +73,9 @@ export class ArgumentBuffer {
     this.view = viewOf(this.bytes);
     bytes.copy(this.bytes, 0, 0, at);
   }
+}
+
+/** Encodes a command for an in-process session. @throws DbError `BAD_CALL` */
+export function encodeForSession(command: Command): (string | Uint8Array)[] {
+  return command.map(encodeWord);
 }

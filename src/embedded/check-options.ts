@@ -6,19 +6,29 @@ import { readMemory } from "../server/config/values.ts";
 import { parameters } from "../server/server.ts";
 import { PORT_MAX } from "../bootstrap/node-config.ts";
 import type { ListenOptions, OpenOptions } from "./open.ts";
-import { warnOfUnknownOptions } from "../client/known-options.ts";
+import {
+  aBoolean,
+  aFunction,
+  aName,
+  aNonNegativeNumber,
+  aString,
+  type Check,
+  check,
+  integerFrom,
+  isRecord,
+  oneOf,
+} from "../client/input/checks.ts";
+import { checkOptions, contradiction, type OptionChecks } from "../client/input/options.ts";
 
-/** Returns null if a value is valid, otherwise a description of what it must be. */
-type OptionCheck = (value: unknown) => string | null;
-type OptionChecks<T> = Readonly<Record<keyof T, OptionCheck>>;
+const REPORTING = { code: "BAD_OPTION" } as const;
 
 const listenChecks: OptionChecks<ListenOptions> = {
-  port: wholeNumber(PORT_MAX),
-  host: typed("string", "a string"),
-  password: typed("string", "a string"),
-  clusterSecret: typed("string", "a string"),
-  peerPort: wholeNumber(PORT_MAX),
-  standalone: typed("boolean", "true or false"),
+  port: integerFrom(0, PORT_MAX),
+  host: aName,
+  password: aString,
+  clusterSecret: aString,
+  peerPort: integerFrom(0, PORT_MAX),
+  standalone: aBoolean,
 };
 
 const retention = setting(
@@ -31,47 +41,40 @@ const openChecks: OptionChecks<OpenOptions> = {
   fsync: oneOf("always", "everysec", "no"),
   engine: oneOf("memory", "disk"),
   compression: oneOf(...COMPRESSIONS),
-  listen: typed("object", "an object, such as { port: 6379 }"),
-  maxMemoryBytes: nonNegative,
+  listen: check("an object, such as { port: 6379 }", isRecord),
+  maxMemoryBytes: aNonNegativeNumber,
   memoryMax: memorySize,
   maxMemory: memorySize,
   changefeedRetention: retention,
   logKeep: retention,
-  waitMs: nonNegative,
-  report: typed("function", "a function"),
+  waitMs: aNonNegativeNumber,
+  report: aFunction,
 };
 
 /**
  * Validates the options.
  *
- * @throws DbError `BAD_OPTION` for an invalid value.
+ * @throws DbError `BAD_CALL` for an unknown option, or `BAD_OPTION` for an invalid value.
  */
 export function requireOptions(options: OpenOptions): void {
-  check("", options, openChecks);
-  if (options.memoryMax !== undefined && options.maxMemoryBytes !== undefined) {
-    throw new DbError(
-      "BAD_OPTION",
-      "memoryMax and maxMemoryBytes set the same limit: pass only one of them",
-    );
-  }
-  if (options.changefeedRetention !== undefined && options.logKeep !== undefined) {
-    const text = "logKeep is the old name of changefeedRetention: pass only changefeedRetention";
-    throw new DbError("BAD_OPTION", text);
-  }
+  checkOptions("open", options, openChecks, REPORTING);
+  if (options.memoryMax !== undefined && options.maxMemoryBytes !== undefined)
+    throw contradiction("open", "memoryMax", "maxMemoryBytes", REPORTING.code);
+  if (options.engine === "memory" && (options.compression ?? "no") !== "no")
+    throw contradiction("open", 'engine: "memory"', "compression", REPORTING.code);
   if (options.listen === undefined) return;
-  check("listen.", options.listen, listenChecks);
+  checkOptions("listen", options.listen, listenChecks, REPORTING);
   if ((options.listen.port as number | undefined) === undefined) {
     throw new DbError("BAD_OPTION", "listen.port is required. Use 0 for any free port");
   }
 }
 
-/**
- * Validates options of `listen` that a call accepts directly.
- *
- * @throws DbError `BAD_OPTION` for an invalid value.
- */
-export function requireListenValues(options: ListenOptions): void {
-  check("", options, listenChecks);
+/** Validates the options of `startTestServer`. @throws DbError `BAD_CALL` or `BAD_OPTION` */
+export function requireTestServerOptions(
+  options: Partial<Pick<ListenOptions, "port" | "password">>,
+): void {
+  const { port, password } = listenChecks;
+  checkOptions("startTestServer", options, { port, password }, REPORTING);
 }
 
 /** Returns the memory limit in bytes from validated options, or 0 if none is set. */
@@ -81,45 +84,18 @@ export function memoryMaxOf({ maxMemory, memoryMax, maxMemoryBytes }: OpenOption
 
 /** Returns null if the value is not a valid memory size. */
 function bytesOf(value: unknown): number | null {
-  if (typeof value !== "string") return nonNegative(value) === null ? (value as number) : null;
+  if (typeof value !== "string")
+    return aNonNegativeNumber(value) === null ? (value as number) : null;
   const read = readMemory(value, 0, Number.MAX_SAFE_INTEGER);
   return "value" in read ? read.value : null;
 }
 
-function check<T extends object>(prefix: string, options: T, checks: OptionChecks<T>): void {
-  const known = Object.keys(checks) as (keyof T & string)[];
-  warnOfUnknownOptions(prefix === "" ? "open" : "listen", options, known);
-  for (const name of known) {
-    const expected = options[name] === undefined ? null : checks[name](options[name]);
-    if (expected !== null) throw new DbError("BAD_OPTION", `${prefix}${name} must be ${expected}`);
-  }
-}
-
-function oneOf(...values: readonly string[]): OptionCheck {
-  const expected = values.map((value) => `"${value}"`).join(" or ");
-  return (value) => (values.includes(value as string) ? null : expected);
-}
-
-function typed(type: string, expected: string): OptionCheck {
-  return (value) => (typeof value === type && value !== null ? null : expected);
-}
-
 /** Creates a check for a string that the CONFIG parameter `name` accepts. */
-function setting(name: string, expected: string): OptionCheck {
+function setting(name: string, expected: string): Check {
   const { check: faultOf } = findParameter({ parameters }, name)!.startup!;
   return (value) => (typeof value === "string" && faultOf(value) === null ? null : expected);
 }
 
 function memorySize(value: unknown): string | null {
   return bytesOf(value) === null ? 'a number of bytes, or a string such as "256mb"' : null;
-}
-
-function nonNegative(value: unknown): string | null {
-  return typeof value === "number" && value >= 0 ? null : "a number of 0 or more";
-}
-
-function wholeNumber(max: number): OptionCheck {
-  const expected = `an integer from 0 to ${max}`;
-  return (value) =>
-    Number.isInteger(value) && Number(value) >= 0 && Number(value) <= max ? null : expected;
 }

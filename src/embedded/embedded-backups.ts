@@ -11,7 +11,14 @@ import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { keepAlive } from "../platform/system/process-hold.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import type { BackupOptions } from "./embedded-database.ts";
-import { requireKnownOptions, warnOfUnknownOptions } from "../client/known-options.ts";
+import { aName, aPositiveNumber } from "../client/input/checks.ts";
+import { checkOptions, type OptionChecks } from "../client/input/options.ts";
+
+const BUCKET_CHECKS: OptionChecks<BackupOptions> = {
+  keyFile: aName,
+  spool: aName,
+  keepMs: aPositiveNumber,
+};
 
 export class EmbeddedBackups {
   readonly #cluster: ClusterNode;
@@ -34,8 +41,8 @@ export class EmbeddedBackups {
       throw new DbError("BAD_CALL", "backup() requires the path of a directory, or an S3 URL");
     }
     const isBucket = isBucketUrl(target);
-    if (isBucket) requireBucketOptions(options);
-    else warnOfUnknownOptions("db.backup to a directory", options, []);
+    if (isBucket) checkOptions("db.backup", options, BUCKET_CHECKS);
+    else checkOptions("db.backup to a directory", options as object, {});
     const path = resolve(target);
     const writing = this.#last.then(() =>
       isBucket ? this.#upload(target, options) : this.#copy(path),
@@ -59,18 +66,5 @@ export class EmbeddedBackups {
   async end(): Promise<void> {
     this.#hasEnded = true;
     await this.#last;
-  }
-}
-
-function requireBucketOptions(options: BackupOptions): void {
-  const { keyFile, spool, keepMs = 1 } = { ...options };
-  // A misspelled `keyFile` would upload the data unencrypted, which cannot be undone.
-  const check = keyFile === undefined ? requireKnownOptions : warnOfUnknownOptions;
-  check("db.backup", options, ["keyFile", "spool", "keepMs"]);
-  if ([keyFile, spool].some((path) => path !== undefined && typeof path !== "string")) {
-    throw new DbError("BAD_CALL", "keyFile and spool must be paths");
-  }
-  if (typeof keepMs !== "number" || !(keepMs > 0)) {
-    throw new DbError("BAD_CALL", "keepMs must be a positive number");
   }
 }

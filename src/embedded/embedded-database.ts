@@ -1,12 +1,14 @@
 // The database that runs in the application's process. It adds synchronous reads, backups and a
 // virtual clock to the common `Database` interface.
 import { DbError } from "../base/errors.ts";
-import { errorFrom } from "../resp/values.ts";
+import { errorFrom, textOrBytes } from "../resp/values.ts";
 import type { Database } from "../client/database.ts";
 import { LinkDatabase } from "../client/link-database.ts";
 import { WRONG_TYPE } from "../commands/errors.ts";
 import { type Keyspace, RecordType } from "../storage/keyspace.ts";
 import type { NodeLink } from "./node-link.ts";
+import { limitArguments } from "../client/input/argument-limits.ts";
+import { aNonNegativeNumber, checked } from "../client/input/checks.ts";
 
 /** A database that runs in this process. Create it with `open`. */
 export interface EmbeddedDatabase extends Database {
@@ -62,9 +64,18 @@ export interface BackupOptions {
 /** @internal The package omits this declaration, which would import those of the whole server. */
 export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
   readonly port: number | null;
-  readonly backup: EmbeddedDatabase["backup"];
+  readonly #backup: EmbeddedDatabase["backup"];
   readonly #node: NodeLink;
   readonly #advance: EmbeddedDatabase["advance"] | null;
+
+  static {
+    limitArguments(
+      "db",
+      this.prototype,
+      { get: 1, advance: 1, backup: 2 },
+      { getSync: 1, getBytesSync: 1 },
+    );
+  }
 
   constructor(
     node: NodeLink,
@@ -73,7 +84,7 @@ export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
     backup: EmbeddedDatabase["backup"],
   ) {
     super(node);
-    this.backup = backup;
+    this.#backup = backup;
     this.#node = node;
     this.port = port;
     this.#advance = advance;
@@ -107,7 +118,11 @@ export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
         'advance() requires a database that was opened with clock: "virtual"',
       );
     }
-    await this.#advance(ms);
+    await this.#advance(checked("ms", ms, aNonNegativeNumber));
+  }
+
+  backup(target: string, options?: BackupOptions): Promise<void> {
+    return this.#backup(target, options);
   }
 
   #keyspace(key: string | Uint8Array): Keyspace {
@@ -134,13 +149,12 @@ const ABOVE_ASCII = 0x80808080 | 0;
 /** Longer values go directly to Node's UTF-8 decoder, which scans them faster than this loop. */
 const ASCII_SCAN_BYTES_MAX = 1024;
 
-/** Internal `Buffer` methods, which `toString` calls after it has checked its arguments. */
+/** An internal `Buffer` method, which `toString` calls after it has checked its arguments. */
 interface BufferSlices {
   latin1Slice(from: number, to: number): string;
-  utf8Slice(from: number, to: number): string;
 }
 
-const HAS_SLICES = "latin1Slice" in Buffer.prototype && "utf8Slice" in Buffer.prototype;
+const HAS_SLICES = "latin1Slice" in Buffer.prototype;
 
 /**
  * Decodes UTF-8 bytes, with a fast path for the common case of ASCII, which needs only a copy.
@@ -149,8 +163,8 @@ const HAS_SLICES = "latin1Slice" in Buffer.prototype && "utf8Slice" in Buffer.pr
 function textOf(bytes: Uint8Array, view: DataView, at: number, length: number): string {
   const slices = bytes as unknown as BufferSlices;
   const end = at + length;
-  if (!HAS_SLICES) return (bytes as Buffer).toString("utf8", at, end);
-  if (length > ASCII_SCAN_BYTES_MAX) return slices.utf8Slice(at, end);
+  if (!HAS_SLICES || length > ASCII_SCAN_BYTES_MAX)
+    return textOrBytes((bytes as Buffer).subarray(at, end));
   let all = 0;
   let from = at;
   for (const last = end - 16; from <= last; from += 16) {
@@ -162,5 +176,7 @@ function textOf(bytes: Uint8Array, view: DataView, at: number, length: number): 
   }
   for (const last = end - 4; from <= last; from += 4) all |= view.getInt32(from, true);
   for (; from < end; from++) all |= bytes[from]!;
-  return (all & ABOVE_ASCII) === 0 ? slices.latin1Slice(at, end) : slices.utf8Slice(at, end);
+  return (all & ABOVE_ASCII) === 0
+    ? slices.latin1Slice(at, end)
+    : textOrBytes((bytes as Buffer).subarray(at, end));
 }

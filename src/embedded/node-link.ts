@@ -35,7 +35,7 @@ import { LocalClient, OWNER } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { PendingCalls } from "./pending-calls.ts";
 import { ValueReply } from "./value-reply.ts";
-import { ArgumentBuffer } from "./argument-buffer.ts";
+import { ArgumentBuffer, encodeForSession } from "./argument-buffer.ts";
 import type { Failure } from "../replica/outcome.ts";
 import {
   type InvalidationHandler,
@@ -400,9 +400,7 @@ async function callLocal(
   commands: readonly Command[],
   asBytes: boolean,
 ): Promise<ReplyOrError[]> {
-  const textCommands = commands.map((command) =>
-    command.map((word) => (typeof word === "number" ? String(word) : word)),
-  );
+  const textCommands = commands.map(encodeForSession);
   try {
     const replies = await keepAlive(client.callAll(textCommands));
     return replies.map((reply) => valueFrom(reply, asBytes));

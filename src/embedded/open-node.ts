@@ -31,6 +31,7 @@ import {
 import { NodeLink } from "./node-link.ts";
 import type { OpenOptions } from "./open.ts";
 import { settle, VirtualTime } from "./virtual-time.ts";
+import { aName, checked } from "../client/input/checks.ts";
 
 /** The path that selects a database without files. */
 const IN_MEMORY = ":memory:";
@@ -46,6 +47,9 @@ export interface OpenedNode {
 
 /** Implements `open`, and also returns the node and its server. */
 export async function openNode(path: string, options: OpenOptions): Promise<OpenedNode> {
+  checked("the path of open", path, aName);
+  if (/^[a-z]{2,}:\/\//i.test(path))
+    throw new DbError("BAD_CALL", "open takes a directory, not a URL. Use connect for a server");
   requireOptions(options);
   const isInMemory = path === IN_MEMORY;
   const time = options.clock === "virtual" ? new VirtualTime(Date.now()) : null;
@@ -57,6 +61,9 @@ export async function openNode(path: string, options: OpenOptions): Promise<Open
   }
   if (isInMemory && options.engine === "disk") {
     throw new DbError("BAD_OPTION", 'engine: "disk" needs a directory, not ":memory:"');
+  }
+  if (isInMemory && (options.compression ?? "no") !== "no") {
+    throw new DbError("BAD_OPTION", 'compression needs the disk engine, not ":memory:"');
   }
   const realPlatform = {
     ...hostPlatformOf(options.report ?? (() => {}), true),

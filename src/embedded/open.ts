@@ -1,6 +1,7 @@
 // The public `open` function for embedded databases. It loads the server code on first call, so
 // that applications that only use `connect` do not load it.
 import type { EmbeddedDatabase } from "./embedded-database.ts";
+import { requireNoSurplus } from "../client/input/argument-limits.ts";
 
 /** The network settings of an embedded database that accepts clients and other nodes. */
 export interface ListenOptions {
@@ -84,11 +85,13 @@ export interface OpenOptions {
  * db.getSync("greeting"); // "hello"
  * @param path The data directory, which is created if necessary, or `":memory:"` for a database
  *   that is not persisted.
- * @throws DbError `BAD_OPTION` for an invalid option, `UNSAFE_BIND` if `listen` lacks
- *   required credentials, or `NO_LEADER` if there is no quorum within `waitMs`. It also fails if
- *   the data is corrupt, another process has the directory open, or a port is in use.
+ * @throws DbError `BAD_CALL` for an unknown option, `BAD_OPTION` for an invalid one, `UNSAFE_BIND`
+ *   if `listen` lacks required credentials, or `NO_LEADER` if there is no quorum within `waitMs`.
+ *   It also fails if the data is corrupt, another process has the directory open, or a port is in
+ *   use.
  */
 export async function open(path: string, options: OpenOptions = {}): Promise<EmbeddedDatabase> {
+  requireNoSurplus("open", 2, ...arguments);
   const { openNode } = await import("./open-node.ts");
   return (await openNode(path, options)).database;
 }

@@ -1,6 +1,12 @@
 // Builds command replies directly as JavaScript values, without encoding them as RESP.
 import type { DbError } from "../base/errors.ts";
-import { errorFrom, integerFrom, type ReplyOrError, valueFrom } from "../resp/values.ts";
+import {
+  errorFrom,
+  integerFrom,
+  type ReplyOrError,
+  textOrBytes,
+  valueFrom,
+} from "../resp/values.ts";
 import { ReplyReader } from "../resp/reply-reader.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 
@@ -53,7 +59,7 @@ export class ValueReply implements ReplyWriter {
 
   bulk(bytes: Uint8Array, _view: DataView, offset: number, length: number): void {
     const range = Buffer.from(bytes.buffer, bytes.byteOffset + offset, length);
-    this.#put(this.asBytes ? Buffer.from(range) : range.toString("utf8"));
+    this.#put(this.asBytes ? Buffer.from(range) : textOrBytes(range));
   }
 
   bulkText(text: string): void {

@@ -1,12 +1,13 @@
 // Command arguments and replies as JavaScript values. They are the same for an embedded node and
 // for one that is reached over a socket.
+import { isUtf8 } from "node:buffer";
 import { DbError } from "../base/errors.ts";
 import type { ReplyValue } from "./reply-reader.ts";
 import { splitError } from "./error-replies.ts";
 import { unmarkScriptError } from "./script-error-mark.ts";
 
-/** A command name or argument. Strings are sent as UTF-8. */
-export type Word = string | number | Uint8Array;
+/** A command name or argument. Strings are sent as UTF-8, and numbers as decimal text. */
+export type Word = string | number | bigint | Uint8Array;
 
 /**
  * A command's reply. Integers beyond 2^53 are `bigint`. Maps are flat arrays of alternating keys
@@ -26,15 +27,6 @@ export type ReplyOrError =
   | DbError
   | null
   | readonly ReplyOrError[];
-
-/** Returns the error for an argument of an invalid type, which untyped JavaScript can pass. */
-export function badArgumentError(word: unknown): DbError {
-  const kind = word === null ? "null" : typeof word;
-  return new DbError(
-    "BAD_COMMAND",
-    `keys and values must be strings, numbers or bytes, not ${kind}`,
-  );
-}
 
 /**
  * Checks for a `Uint8Array` of any JavaScript realm. `instanceof` is not enough, because some test
@@ -76,6 +68,16 @@ export function integerFrom(digits: string): number | bigint {
   return Number.isSafeInteger(number) ? number : BigInt(digits);
 }
 
+/**
+ * Decodes UTF-8. Bytes that are not valid UTF-8 are returned as a copy instead, because replacement
+ * characters would lose them. An application that stores only text never sees that case, so the
+ * declared type is `string`.
+ */
+export function textOrBytes(bytes: Buffer): string {
+  const text = bytes.toString("utf8");
+  return !text.includes("\ufffd") || isUtf8(bytes) ? text : (Buffer.from(bytes) as never);
+}
+
 /** Converts a parsed RESP reply to a JavaScript value. With `asBytes`, strings become buffers. */
 export function valueFrom(reply: ReplyValue, asBytes: boolean): ReplyOrError {
   switch (reply.kind) {
@@ -85,7 +87,7 @@ export function valueFrom(reply: ReplyValue, asBytes: boolean): ReplyOrError {
       return asBytes ? Buffer.from(reply.text) : reply.text;
     case "bulk":
     case "verbatim":
-      return asBytes ? reply.bytes : reply.bytes.toString("utf8");
+      return asBytes ? reply.bytes : textOrBytes(reply.bytes);
     case "error":
       return errorFrom(reply.text);
     case "integer":

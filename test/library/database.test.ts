@@ -268,7 +268,7 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     expect(await db.ttl("kept")).toBe(Infinity);
     for (const value of [undefined, null, { a: 1 }]) {
       const set = async (): Promise<unknown> => db.set("kept", value as unknown as string);
-      await expect(set()).rejects.toMatchObject({ code: "BAD_COMMAND" });
+      await expect(set()).rejects.toMatchObject({ code: "BAD_CALL" });
     }
     for (const words of [
       ["REPLY", "OFF"],

@@ -1,6 +1,5 @@
 // Checks that the library and the HTTP API accept both the standard names and the names of release
 // 0.3.0.
-import { once } from "node:events";
 import { afterAll, expect, test } from "vitest";
 import { open, type QueueFigures, type QueueStats } from "../../src/index.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
@@ -47,9 +46,7 @@ test.each(["changefeedRetention", "logKeep"])("the option %s enables the feed", 
 test("open() rejects both retention options together, and suggests only the new one", async () => {
   const both = open(":memory:", { changefeedRetention: "64mb", logKeep: "1gb" });
   await expect(both).rejects.toMatchObject({ code: "BAD_OPTION" });
-  const warned = once(process, "warning");
-  await (await open(":memory:", { retention: "64mb" } as object)).close();
-  const [{ message }] = await warned;
+  const { message } = await open(":memory:", { retention: "64mb" } as object).catch((e) => e);
   expect(message).toContain("maxMemory, changefeedRetention, waitMs");
   expect(message).not.toContain("logKeep");
 });

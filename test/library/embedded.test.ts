@@ -138,8 +138,8 @@ test.each([
   [{ engine: "disk" }, 'engine: "disk" needs a directory'],
   [{ memoryMax: "256 megs" }, 'memoryMax must be a number of bytes, or a string such as "256mb"'],
   [{ memoryMax: -1 }, "memoryMax must be a number of bytes"],
-  [{ memoryMax: 1, maxMemoryBytes: 1 }, "memoryMax and maxMemoryBytes set the same limit"],
-  [{ listen: { port: 70_000 } }, "listen.port must be an integer from 0 to 65535"],
+  [{ memoryMax: 1, maxMemoryBytes: 1 }, "memoryMax and maxMemoryBytes cannot be combined"],
+  [{ listen: { port: 70_000 } }, "listen: port must be an integer from 0 to 65535"],
   [{ listen: { host: "127.0.0.1" } }, "listen.port is required"],
   [{ listen: 6379 }, "listen must be an object"],
 ])("the options %j are rejected", async (options, text) => {

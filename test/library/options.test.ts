@@ -1,5 +1,4 @@
 // Tests how library calls treat options that they do not have, and the Redis spellings of `set`.
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { afterAll, expect, test } from "vitest";
 import { sessionStore } from "../../src/adapters/express-session.ts";
 import { KvorumStore } from "../../src/adapters/keyv.ts";
@@ -15,21 +14,6 @@ afterAll(async () => {
   await db.close();
   await lab.close();
 });
-
-async function warningsOf(run: () => unknown): Promise<string[]> {
-  const messages: string[] = [];
-  const note = ({ code, message }): void => {
-    if (code === "KVORUM_UNKNOWN_OPTION") messages.push(message);
-  };
-  process.on("warning", note);
-  try {
-    await run();
-    await nextTurn();
-  } finally {
-    process.off("warning", note);
-  }
-  return messages;
-}
 
 async function failJob(options): Promise<void> {
   await db.queue("failing").add(1);
@@ -65,10 +49,12 @@ test.each<[string, string, string, (options: object) => unknown]>([
   ["Keyv", "nameSpace", '"namespace"', (o) => new KvorumStore(db, o)],
   ["unstorage", "ttl", '"ttlMs"', (o) => kvorumDriver(db, o)],
   ["sessions", "ttl", '"ttlMs"', (o) => sessionStore({ Store: Object }, db, o)],
-])("%s works with the option %s, and warns once", async (_call, name, advice, run) => {
-  expect(await warningsOf(() => run({ [name]: undefined }))).toEqual([]);
-  expect(await warningsOf(() => run({ [name]: 1 }))).toEqual([expect.stringContaining(advice)]);
-  expect(await warningsOf(() => run({ [name]: 1 }))).toEqual([]);
+])("%s rejects the option %s, and suggests %s", async (_call, name, advice, run) => {
+  await run({ [name]: undefined });
+  await expect(async () => run({ [name]: 1 })).rejects.toMatchObject({
+    code: "BAD_CALL",
+    message: expect.stringContaining(advice),
+  });
 });
 
 test.each([
@@ -84,27 +70,38 @@ test.each([
   [["PX"]],
   [[{ ttlMs: 0 }]],
   [[{ ttlMs: NaN }]],
-])("set rejects the time in %j", async (options) => {
-  await expect(db.set("untimed", "v", ...options)).rejects.toMatchObject({ code: "ERR" });
+  [[{ ttlMs: null }]],
+  [[{ ttlMs: "60" }]],
+  [[{ EX: null }]],
+  [[{ PX: false }]],
+  [[{ EX: 60, ttlMs: 9 }]],
+  [[{ keepTtl: true, EX: 60 }]],
+  [[{ ifAbsent: true, XX: true }]],
+  [[{ ifAbsent: "yes" }]],
+  [[{ ifEquals: null }]],
+  [[{ expiration: { type: "EX", seconds: 5 } }]],
+  [[{ condition: "IFEQ" }]],
+  [["EX", 60, "GET"]],
+  [[60]],
+  [[undefined, { ttlMs: 5 }]],
+])("set rejects the options %j", async (options) => {
+  await expect(db.set("untimed", "v", ...options)).rejects.toMatchObject({ code: "BAD_CALL" });
   const inTransaction = db.transaction(async (tx) => tx.set("untimed", "v", ...options));
-  await expect(inTransaction).rejects.toMatchObject({ code: "ERR" });
+  await expect(inTransaction).rejects.toMatchObject({ code: "BAD_CALL" });
   expect(await db.exists("untimed")).toBe(0);
 });
 
 test.each<[string, () => Promise<unknown>]>([
   ["Keyv", () => new KvorumStore(db).set("timeless", "v", NaN)],
   ["an item of unstorage", () => kvorumDriver(db).setItem("timeless", "v", { ttl: NaN })],
-  ["the driver of unstorage", () => kvorumDriver(db, { ttlMs: NaN }).setItem("timeless", "v")],
+  [
+    "the driver of unstorage",
+    async () => kvorumDriver(db, { ttlMs: NaN }).setItem("timeless", "v"),
+  ],
   ["json.set", () => db.json("timeless").set(1, { ttlMs: NaN })],
 ])("%s rejects a TTL of NaN", async (_name, write) => {
   await expect(write()).rejects.toMatchObject({ code: "BAD_CALL" });
   expect(await db.command("KEYS", "*timeless*")).toEqual([]);
-});
-
-test("a call works as a callback of map, which passes an index as the options", async () => {
-  const mapped = db.queue("mapped");
-  await Promise.all(["a", "b"].map(mapped.add.bind(mapped)));
-  expect((await mapped.stats()).waiting).toBe(2);
 });
 
 test.each([
@@ -115,13 +112,11 @@ test.each([
   [["px", "700", "XX"], 700],
   [[{ condition: "XX", expiration: { type: "EX", value: 2 } }], 2_000],
   [[{ KEEPTTL: true }], 5],
-  [[{ EX: 60, ttlMs: 9 }], 9],
   [[{ EX: undefined, NX: false }], Infinity],
-  [[{ EX: null, PX: false }], Infinity],
 ])("set with %j leaves a TTL of %d ms", async (options, ttlMs) => {
   await using timed = await open(":memory:", { clock: "virtual" });
   await timed.set("k", "old", { ttlMs: 5 });
-  expect(await warningsOf(() => timed.set("k", "new", ...options))).toEqual([]);
+  await timed.set("k", "new", ...options);
   expect([await timed.get("k"), await timed.ttl("k")]).toEqual(["new", ttlMs]);
 });
 
@@ -134,7 +129,6 @@ test.each([
   [{ ifAbsent: true }, [true, false]],
   [{ XX: true }, [false, false]],
   ["XX", [false, false]],
-  [{ other: 1 }, [true, true]],
 ])("two writes of a new key with %j return %j", async (option, results) => {
   await db.del("text", "json");
   expect([await db.set("text", 1, option), await db.set("text", 2, option)]).toEqual(results);

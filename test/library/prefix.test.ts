@@ -87,7 +87,7 @@ test("an aborted operation resumes from its cursor", async () => {
 });
 
 test("an empty prefix, an invalid TTL or a missing permission changes nothing", async () => {
-  expect(() => db.prefix(undefined as unknown as string)).toThrow("a string or a Uint8Array");
+  expect(() => db.prefix(undefined as unknown as string)).toThrow("a string or bytes");
   await expect(db.prefix("").delete()).rejects.toMatchObject({ code: "BAD_COMMAND" });
   await expect(db.prefix(PREFIX).expire(0)).rejects.toMatchObject({ code: "BAD_COMMAND" });
   expect((await post({ action: "delete", prefix: "" }))[0]).toBe(400);

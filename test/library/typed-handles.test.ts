@@ -76,9 +76,9 @@ describe.each([
   test("the seconds of a longer duration are not taken for the whole TTL", async () => {
     await db.set("a", 1);
     const hour = { hours: 1, seconds: 0 };
-    await expect(db.expire("a", hour)).rejects.toThrow("integer");
-    expect(await db.expire("a", { ...hour, valueOf: () => 3_600_000 } as never)).toBe(true);
-    expect(await db.ttl("a")).toBeGreaterThan(3_000_000);
+    for (const ttl of [hour, { ...hour, valueOf: () => 3_600_000 }, new Date(), null, "60"])
+      await expect(db.expire("a", ttl as never)).rejects.toMatchObject({ code: "BAD_CALL" });
+    expect(await db.ttl("a")).toBe(Infinity);
   });
 
   test("a TTL can name its unit", async () => {
@@ -87,7 +87,10 @@ describe.each([
     await db.expire("b", 7_200_000);
     await db.transaction((tx) => tx.expire("c", { ms: 10_800_000 }));
     const error = await db.expire("a", { minutes: 1 } as never).catch((each: unknown) => each);
-    expect([hasErrorCode(error, "OOM", "ERR"), hasErrorCode(error, "OOM")]).toEqual([true, false]);
+    expect([hasErrorCode(error, "OOM", "BAD_CALL"), hasErrorCode(error, "OOM")]).toEqual([
+      true,
+      false,
+    ]);
     const ttls = await Promise.all(["a", "b", "c"].map((key) => db.ttl(key)));
     expect(ttls.map((ms) => Math.round(ms! / 3_600_000))).toEqual([1, 2, 3]);
   });

@@ -1,14 +1,18 @@
 // `db.cached`: serves reads from the client-side cache. The server sends invalidations over the
 // connection that read the key (`CLIENT TRACKING`), so nothing is cached while that connection is
 // down.
-import { DbError } from "../../base/errors.ts";
 import type { ConnectOptions, ConnectionTarget } from "../connect.ts";
 import { isTransientError, type DatabaseLink, RetryPolicy, latestOf } from "../link.ts";
+import { textOrBytes } from "../../resp/values.ts";
 import type { RespClient } from "../resp-client.ts";
 import { ConnectionError } from "../remote-connection.ts";
 import { ClientCache } from "./client-cache.ts";
 import type { InvalidationHandler } from "./tracked-reads.ts";
 import { TrackingSockets } from "./tracking-sockets.ts";
+import { limitArguments } from "../input/argument-limits.ts";
+import { aPositiveNumber, checked } from "../input/checks.ts";
+import { checkOptions } from "../input/options.ts";
+import { encodeWord } from "../input/words.ts";
 
 /** A key to read through the cache, as text or bytes. */
 type CachedKey = string | Uint8Array;
@@ -54,20 +58,19 @@ export class CachingReader implements CachedReads {
   #reconnectAtMs = 0;
   #isClosed = false;
 
+  static {
+    limitArguments("db.cached", this.prototype, { get: 1, getBytes: 1 });
+  }
+
   constructor(
     link: DatabaseLink,
     target: ConnectionTarget,
     options: ConnectOptions,
     cache: CacheOptions,
   ) {
+    checkOptions("cache", cache, { bytes: aPositiveNumber, maxAgeMs: aPositiveNumber });
     const { bytes, maxAgeMs = MAX_AGE_MS } = cache;
-    for (const [name, value] of Object.entries({ bytes, maxAgeMs })) {
-      if (typeof value === "number" && value > 0) continue;
-      throw new DbError(
-        "BAD_CALL",
-        `cache.${name} must be a number greater than 0, not ${String(value)}`,
-      );
-    }
+    checked("cache.bytes", bytes, aPositiveNumber);
     this.#link = link;
     this.#sockets = new TrackingSockets(target, options);
     this.#cache = new ClientCache(bytes, maxAgeMs);
@@ -86,9 +89,15 @@ export class CachingReader implements CachedReads {
   async get(key: CachedKey): Promise<string | null> {
     if (typeof key === "string") {
       const entry = this.#cache.find(key, this.#link.clock.monotonicMs());
-      if (entry !== undefined) return entry.value && (entry.text ??= entry.value.toString("utf8"));
+      if (entry !== undefined) {
+        const text = entry.value && (entry.text ?? textOrBytes(entry.value));
+        // Bytes are not kept, because the caller may modify them.
+        if (typeof text === "string") entry.text = text;
+        return text;
+      }
     }
-    return (await this.#read(key))?.toString("utf8") ?? null;
+    const value = await this.#read(key);
+    return value && textOrBytes(value);
   }
 
   async getBytes(key: CachedKey): Promise<Buffer | null> {
@@ -116,7 +125,7 @@ export class CachingReader implements CachedReads {
   }
 
   async #read(key: CachedKey): Promise<Buffer | null> {
-    const name = cacheKeyOf(key);
+    const name = cacheKeyOf(encodeWord(key));
     const nowMs = this.#link.clock.monotonicMs();
     const entry = name === null ? undefined : this.#cache.find(name, nowMs);
     if (entry !== undefined) return entry.value;

@@ -10,7 +10,7 @@ import {
   RetryPolicy,
 } from "../link.ts";
 import type { Message } from "../message.ts";
-import type { ChannelNames, ReplyOrError } from "../../resp/values.ts";
+import { type ChannelNames, isBytes, type ReplyOrError } from "../../resp/values.ts";
 import { type CachingReader, cacheKeyOf } from "./caching-reader.ts";
 import type { InvalidationHandler, TrackedReads } from "./tracked-reads.ts";
 
@@ -100,5 +100,5 @@ function affectsAllKeys(arg: Command[number]): boolean {
 }
 
 function cacheKeysIn(args: Command): string[] {
-  return args.flatMap((arg) => cacheKeyOf(typeof arg === "number" ? String(arg) : arg) ?? []);
+  return args.flatMap((arg) => cacheKeyOf(isBytes(arg) ? arg : String(arg)) ?? []);
 }

@@ -80,13 +80,5 @@ export class TrackingSockets {
 }
 
 function tlsOf({ tls }: ConnectOptions): ClientTls {
-  const bytes = (given: string | Buffer | undefined): Buffer | undefined =>
-    given === undefined ? undefined : Buffer.from(given);
-  return {
-    ca: bytes(tls?.ca),
-    cert: bytes(tls?.cert),
-    key: bytes(tls?.key),
-    servername: tls?.servername,
-    rejectUnauthorized: true,
-  };
+  return { rejectUnauthorized: true, ...tls } as ClientTls;
 }

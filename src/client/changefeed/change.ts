@@ -1,5 +1,5 @@
 // The events of the change feed, and their decoding from the reply to `KV.CHANGES`.
-import type { ReplyOrError } from "../../resp/values.ts";
+import { type ReplyOrError, textOrBytes } from "../../resp/values.ts";
 
 /** One event of the change feed: a change to one key, or to all keys. */
 export interface Change {
@@ -14,17 +14,17 @@ export interface Change {
   readonly event: string;
   /** The number of the logical database. */
   readonly database: number;
-  /** The key as a UTF-8 string, or null if the event applies to all keys. */
+  /** The key, or null if the event applies to all keys. Invalid UTF-8 remains a `Buffer`. */
   readonly key: string | null;
   /** The key as bytes, or null if the event applies to all keys. */
   readonly keyBytes: Buffer | null;
   /**
    * A command that applies this change to a copy of the data, such as `["HSET", "user:1", "name",
    * "ann"]`. It is null for `reset` and `copied`. It is also null if the command would be too
-   * large; in that case, read the key instead.
+   * large; in that case, read the key instead. An argument that is not valid UTF-8 is a `Buffer`.
    */
   readonly command: readonly string[] | null;
-  /** The command as bytes. Use it to replay changes, because `RESTORE` has a binary argument. */
+  /** The command as bytes. */
   readonly commandBytes: readonly Buffer[] | null;
   /** The version of the key after the change, as used in the HTTP `If-Match` header. */
   readonly version: string;
@@ -41,9 +41,9 @@ export function changeFrom(raw: ReplyOrError): Change {
     id: id.toString(),
     event: event.toString(),
     database,
-    key: keyBytes?.toString() ?? null,
+    key: keyBytes && textOrBytes(keyBytes),
     keyBytes,
-    command: commandBytes?.map((word) => word.toString()) ?? null,
+    command: commandBytes?.map(textOrBytes) ?? null,
     commandBytes,
     version: version.toString(),
     more: more === 1,

@@ -4,11 +4,11 @@ import { DbError } from "../../base/errors.ts";
 import { Fifo } from "../../base/fifo.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Command, DatabaseLink } from "../link.ts";
-import { isBytes } from "../../resp/values.ts";
 import type { Change } from "./change.ts";
 import { FeedConsumer, CONSUMER_KEYS, isConsumerKey } from "./feed-consumer.ts";
 import { FeedReader } from "./feed-reader.ts";
-import { warnOfUnknownOptions } from "../known-options.ts";
+import { aBoolean, aFunction, aKey, aName, aSignal, check } from "../input/checks.ts";
+import { checkOptions, type OptionChecks } from "../input/options.ts";
 
 /** Options of `Database.changes`. */
 export interface ChangesOptions {
@@ -52,6 +52,17 @@ export interface ChangesOptions {
  */
 export type OpenFeeds = Set<() => Promise<unknown> | null>;
 
+const CHECKS: OptionChecks<ChangesOptions> = {
+  prefix: aKey,
+  from: check(
+    'the ID of a change, or "0" for the oldest retained change',
+    (from) => from === null || aName(from) === null,
+  ),
+  copy: aBoolean,
+  consumer: aName,
+  onPosition: aFunction,
+  signal: aSignal,
+};
 const DONE = { done: true, value: undefined } as const;
 
 /** An async iterator over the change feed. Create it with `Database.changes`. */
@@ -86,15 +97,7 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
 
   /** @param open The database's open feeds. This one is in the set until it ends. */
   constructor(link: DatabaseLink, options: ChangesOptions, open: OpenFeeds) {
-    warnOfUnknownOptions("db.changes", options, [
-      "prefix",
-      "from",
-      "copy",
-      "consumer",
-      "onPosition",
-      "signal",
-    ]);
-    requireOptions(options);
+    checkOptions("db.changes", options, CHECKS);
     const { prefix = "", from = null, copy = false, consumer, signal } = options;
     this.#link = link;
     this.#options = options;
@@ -256,20 +259,3 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
 }
 
 function noop(): void {}
-
-/** Validates the options of JavaScript callers. An ignored `from` would silently skip changes. */
-function requireOptions({ prefix, from, consumer }: ChangesOptions): void {
-  const isName = (value: unknown): boolean => typeof value === "string" && value !== "";
-  if (prefix !== undefined && typeof prefix !== "string" && !isBytes(prefix)) {
-    throw new DbError("BAD_CALL", "prefix must be a string or a Uint8Array");
-  }
-  if (from !== undefined && from !== null && !isName(from)) {
-    throw new DbError(
-      "BAD_CALL",
-      'from must be the ID of a change, or "0" for the oldest retained change',
-    );
-  }
-  if (consumer !== undefined && !isName(consumer)) {
-    throw new DbError("BAD_CALL", "consumer must be a non-empty string");
-  }
-}

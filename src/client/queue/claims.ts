@@ -10,7 +10,6 @@ import {
   fieldsOfEntry,
   type JobNote,
   NoteField,
-  tryParseJson,
   storeNotes,
 } from "../../recipes/queue/job-notes.ts";
 import {
@@ -33,6 +32,7 @@ import type { ReplyOrError, Word } from "../../resp/values.ts";
 import { type FailOptions, HeldJob, type Instant, type JobResultStore } from "./job.ts";
 import { delayOf } from "./options.ts";
 import { reasonOf } from "./reason.ts";
+import { tryDecodeJson } from "../input/json-text.ts";
 
 /** The retry and claim settings of a queue: `QueueOptions` after validation, with defaults. */
 export interface QueueRules {
@@ -166,7 +166,7 @@ export class Claims<T> implements JobResultStore {
       known.isClaimed = true;
       return null;
     }
-    const data = tryParseJson(fieldOf(fields ?? [], DATA_FIELD)) as T;
+    const data = tryDecodeJson(fieldOf(fields ?? [], DATA_FIELD)) as T;
     // The server reports a job that XNACK released as idle since 1970. A much shorter idle time
     // means that the job's claim has expired instead.
     const wasAbandoned = tries > 0 && idleMs < timeOf(id) / 2;

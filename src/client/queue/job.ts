@@ -1,6 +1,10 @@
 // A job that a worker has claimed: its public interface, and the worker's internal state for it.
 import { DbError } from "../../base/errors.ts";
-import { checkOptions, delayOf } from "./options.ts";
+import { checkQueueOptions, delayOf } from "./options.ts";
+import { HANDLER, limitArguments } from "../input/argument-limits.ts";
+import { aBoolean, aNumber } from "../input/checks.ts";
+import { encodeJson } from "../input/json-text.ts";
+import { contradiction } from "../input/options.ts";
 
 /** Options of {@link Job.fail}. */
 export interface FailOptions {
@@ -90,6 +94,11 @@ export class HeldJob<T> implements Job<T> {
   #lost: AbortController | null = null;
   #ending: Promise<void> | null = null;
 
+  static {
+    // These throw, because a loop may leave the result of `done` or `fail` unawaited.
+    limitArguments("job", this.prototype, { progress: 1 }, { done: HANDLER, fail: 2 });
+  }
+
   constructor(store: JobResultStore, delivery: JobDelivery<T>, claimed: Instant) {
     this.#store = store;
     this.id = delivery.id;
@@ -110,7 +119,7 @@ export class HeldJob<T> implements Job<T> {
   }
 
   async progress(value: unknown): Promise<void> {
-    const text = jsonOf(value, "progress");
+    const text = encodeJson(value);
     if (this.isEnded || !this.isClaimed) return;
     this.hasNotes = true;
     await this.#store.storeProgress(this, text);
@@ -123,8 +132,9 @@ export class HeldJob<T> implements Job<T> {
   }
 
   fail(reason: unknown, options: FailOptions = {}): Promise<void> {
-    checkOptions("job.fail", options, ["retry", "delayMs", "delay"]);
-    delayOf(options);
+    checkQueueOptions("job.fail", options, { retry: aBoolean, delayMs: aNumber, delay: aNumber });
+    if (delayOf(options) !== undefined && options.retry === false)
+      throw contradiction("job.fail", "retry: false", "delayMs");
     return (this.#ending ??= this.#store.fail(this, reason, options));
   }
 
@@ -132,16 +142,4 @@ export class HeldJob<T> implements Job<T> {
     this.isClaimed = false;
     (this.#lost ??= new AbortController()).abort(new DbError("JOB_LOST", why));
   }
-}
-
-/** Serializes a value. @throws DbError `BAD_CALL` if JSON cannot represent it. */
-export function jsonOf(value: unknown, what: string): string {
-  let text: string | undefined;
-  try {
-    text = JSON.stringify(value);
-  } catch (error) {
-    throw new DbError("BAD_CALL", `${what} must be JSON-serializable`, {}, error);
-  }
-  if (typeof text === "string") return text;
-  throw new DbError("BAD_CALL", `${what} must be JSON-serializable. Use null for no value`);
 }

@@ -1,6 +1,6 @@
 // Validates the options of queue calls, which JavaScript programs pass without a type check.
 import { DbError } from "../../base/errors.ts";
-import { warnOfUnknownOptions } from "../known-options.ts";
+import { checkOptions, type OptionChecks } from "../input/options.ts";
 
 /** Options of BullMQ that have another name here. */
 const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
@@ -11,18 +11,18 @@ const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
 /** Options of BullMQ for features that these queues do not have. */
 const ONLY_IN_BULLMQ: ReadonlySet<string> = new Set(["priority", "repeat", "parent", "limiter"]);
 
-/** Warns of unknown options, with advice for those of BullMQ. */
-export function checkOptions<T extends object>(
+/** Checks options, with advice for those of BullMQ. @throws DbError `BAD_CALL` */
+export function checkQueueOptions<T extends object>(
   call: string,
   options: T,
-  known: readonly (keyof T & string)[],
+  checks: OptionChecks<T>,
 ): void {
-  warnOfUnknownOptions(call, options, known, adviceFor);
+  checkOptions(call, options, checks, { adviceFor });
 }
 
 function adviceFor(name: string): string {
-  if (ONLY_IN_BULLMQ.has(name)) return "BullMQ has this feature, and it runs on Kvorum.";
-  return EQUIVALENTS.has(name) ? `Use ${EQUIVALENTS.get(name)}.` : "";
+  if (ONLY_IN_BULLMQ.has(name)) return "BullMQ has this feature, and it runs on Kvorum";
+  return EQUIVALENTS.has(name) ? `Use ${EQUIVALENTS.get(name)}` : "";
 }
 
 /** Validates a numeric option and rounds it up. @throws DbError `BAD_CALL` */

@@ -11,12 +11,37 @@ import {
 import type { Word } from "../../resp/values.ts";
 import type { AtomicBatches } from "../atomic-batches.ts";
 import { type Command, type DatabaseLink, RetryPolicy } from "../link.ts";
-import { jsonOf } from "./job.ts";
-import { checkOptions, delayOf, wholeNumber } from "./options.ts";
+import { checkQueueOptions, delayOf, wholeNumber } from "./options.ts";
 import type { AddOptions, NewJob, QueueOptions } from "./queue.ts";
+import {
+  aName,
+  anArray,
+  aNumber,
+  anything,
+  aString,
+  check,
+  checked,
+  tagOf,
+} from "../input/checks.ts";
+import { encodeJson } from "../input/json-text.ts";
+import type { OptionChecks } from "../input/options.ts";
 
 /** The options of one job. */
-export const ADD_OPTIONS = ["delayMs", "delay", "at", "key"] as const;
+export const ADD_CHECKS: OptionChecks<AddOptions> = {
+  delayMs: aNumber,
+  delay: aNumber,
+  at: check("a Date or a number", (at) => typeof at === "number" || tagOf(at) === "Date"),
+  key: check("a non-empty string", (key) => aName(key) === null || Number.isSafeInteger(key)),
+};
+const QUEUE_CHECKS: OptionChecks<QueueOptions> = {
+  prefix: aString,
+  attempts: aNumber,
+  tries: aNumber,
+  backoffMs: aNumber,
+  maxBackoffMs: aNumber,
+  backoffMsMax: aNumber,
+  claimMs: aNumber,
+};
 
 export class QueueProducer {
   readonly keys: QueueKeys;
@@ -28,15 +53,7 @@ export class QueueProducer {
   #creating: Promise<void> | null = null;
 
   constructor(link: DatabaseLink, atomic: AtomicBatches, name: string, options: QueueOptions) {
-    checkOptions("db.queue", options, [
-      "prefix",
-      "attempts",
-      "tries",
-      "backoffMs",
-      "maxBackoffMs",
-      "backoffMsMax",
-      "claimMs",
-    ]);
+    checkQueueOptions("db.queue", options, QUEUE_CHECKS);
     const { prefix = "" } = options;
     this.keys = queueKeys(name, prefix);
     this.#link = link;
@@ -46,8 +63,8 @@ export class QueueProducer {
   }
 
   addCommands(jobs: readonly NewJob<unknown>[], createsStream = false): Command[] {
-    return jobs.map((job) => {
-      checkOptions("a job in addAll", job, ["data", ...ADD_OPTIONS]);
+    return Array.from(checked("the jobs of addAll", jobs, anArray), (job) => {
+      checkQueueOptions("a job in addAll", job, { data: anything, ...ADD_CHECKS });
       return this.addCommand(job.data, job, createsStream);
     });
   }
@@ -59,7 +76,6 @@ export class QueueProducer {
     const args: Word[] = ["XADD", this.keys.jobs];
     if (!createsStream) args.push("NOMKSTREAM");
     if (key !== undefined) {
-      if (key === "") throw new DbError("BAD_CALL", "the key of a job must not be empty");
       // Use the key as the producer ID, because a stream remembers only a few entries per producer.
       args.push("IDMP", key, "job");
     }
@@ -68,7 +84,7 @@ export class QueueProducer {
     }
     if (at !== undefined) args.push("AT", wholeNumber("at", Number(at), 0));
     if (delay !== undefined && delay > 0) args.push("DELAY", delay);
-    args.push("*", DATA_FIELD, jsonOf(data, "a job"));
+    args.push("*", DATA_FIELD, encodeJson(data));
     return args;
   }
 

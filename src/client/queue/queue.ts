@@ -1,7 +1,6 @@
 // `db.queue`: the handle for a job queue, which is stored as a stream with one consumer group. See
 // docs/guides/queues.md.
 import type { FailedSelection } from "../../recipes/queue/failed-jobs.ts";
-import { tryParseJson } from "../../recipes/queue/job-notes.ts";
 import {
   type JobState,
   type ListOptions,
@@ -14,8 +13,8 @@ import { type Command, type DatabaseLink, RetryPolicy } from "../link.ts";
 import { valueOrThrow } from "../../resp/values.ts";
 import type { QueueRules } from "./claims.ts";
 import type { Job } from "./job.ts";
-import { checkOptions, wholeNumber } from "./options.ts";
-import { ADD_OPTIONS, QueueProducer } from "./producer.ts";
+import { checkQueueOptions, wholeNumber } from "./options.ts";
+import { ADD_CHECKS, QueueProducer } from "./producer.ts";
 import {
   type Jobs,
   QueueWorker,
@@ -23,6 +22,9 @@ import {
   type WorkOptions,
   type QueueWorkerContext,
 } from "./worker.ts";
+import { limitArguments, requireNoSurplus } from "../input/argument-limits.ts";
+import { aBoolean, aName, aNumber } from "../input/checks.ts";
+import { tryDecodeJson } from "../input/json-text.ts";
 
 export type { JobState, ListOptions };
 
@@ -110,6 +112,7 @@ export interface QueueContext extends Pick<QueueWorkerContext, "link" | "workers
   readonly atomic: AtomicBatches;
 }
 
+const ADD_AND_RESULT_CHECKS = { ...ADD_CHECKS, detailed: aBoolean };
 const DEFAULT_RULES: QueueRules = {
   tries: 5,
   backoffMs: 1_000,
@@ -129,6 +132,29 @@ export class Queue<T> {
   readonly #stored: StoredQueue;
   readonly #rules: QueueRules;
   readonly #producer: QueueProducer;
+
+  static {
+    limitArguments(
+      "queue",
+      this.prototype,
+      {
+        add: 2,
+        addAll: 2,
+        pause: 0,
+        resume: 0,
+        stats: 0,
+        figures: 0,
+        list: 2,
+        get: 1,
+        progress: 1,
+        remove: 1,
+        retryFailed: 1,
+        removeFailed: 1,
+        delete: 0,
+      },
+      { work: 2 },
+    );
+  }
 
   constructor(context: QueueContext, name: string, options: QueueOptions) {
     this.#producer = new QueueProducer(context.link, context.atomic, name, options);
@@ -176,7 +202,7 @@ export class Queue<T> {
    */
   add(data: T, options: AddOptions & { readonly detailed: true }): Promise<AddResult>;
   async add(data: T, options: AddOptions & ResultOptions = {}): Promise<string | AddResult> {
-    checkOptions("add", options, [...ADD_OPTIONS, "detailed"]);
+    checkQueueOptions("queue.add", options, ADD_AND_RESULT_CHECKS);
     const command = this.#producer.addCommand(data, options);
     if (options.detailed === true) return (await this.#addDetailed([command]))[0]!;
     const retry = options.key === undefined ? RetryPolicy.ifNotRun : RetryPolicy.token;
@@ -195,7 +221,7 @@ export class Queue<T> {
     jobs: readonly NewJob<T>[],
     options: ResultOptions = {},
   ): Promise<string[] | AddResult[]> {
-    checkOptions("addAll", options, ["detailed"]);
+    checkQueueOptions("queue.addAll", options, { detailed: aBoolean });
     const commands = this.#producer.addCommands(jobs);
     if (commands.length === 0) return [];
     if (options.detailed === true) return this.#addDetailed(commands);
@@ -219,7 +245,8 @@ export class Queue<T> {
    * for await (const job of mail.work({ signal })) await send(job.data);
    */
   work(options?: WorkOptions): Jobs<T>;
-  work(first: ((job: Job<T>) => unknown) | WorkOptions = {}, second: WorkOptions = {}): Jobs<T> {
+  work(first: ((job: Job<T>) => unknown) | WorkOptions = {}, second?: WorkOptions): Jobs<T> {
+    if (typeof first !== "function") requireNoSurplus("work without a handler", 1, first, second);
     const { link, workers } = this.#context;
     const { keys } = this.#stored;
     const workerContext = {
@@ -230,7 +257,7 @@ export class Queue<T> {
       create: () => this.#producer.create(),
     };
     return typeof first === "function"
-      ? new QueueWorker(workerContext, first, second)
+      ? new QueueWorker(workerContext, first, second === undefined ? {} : second)
       : new QueueWorker<T>(workerContext, null, first);
   }
 
@@ -261,7 +288,7 @@ export class Queue<T> {
    * for (const { id, data, reason } of await mail.list("failed")) console.log(id, data, reason);
    */
   async list(state: JobState, options: ListOptions = {}): Promise<ListedJob<T>[]> {
-    checkOptions("list", options, ["count", "after"]);
+    checkQueueOptions("queue.list", options, { count: aNumber, after: aName });
     const count =
       options.count === undefined ? {} : { count: wholeNumber("count", options.count, 1) };
     return (await this.#stored.list(state, { ...options, ...count })).jobs.map(listed<T>);
@@ -283,9 +310,7 @@ export class Queue<T> {
   /** Resolves with the latest progress of a running job, or undefined if it has reported none. */
   async progress(id: string): Promise<unknown> {
     const command = ["HGET", this.#stored.keys.progress, id];
-    return tryParseJson(
-      (await this.#link.call(command, RetryPolicy.idempotent, false)) as string | null,
-    );
+    return tryDecodeJson(await this.#link.call(command, RetryPolicy.idempotent, false));
   }
 
   /**
@@ -353,7 +378,7 @@ export class Queue<T> {
 function listed<T>(job: StoredJob): ListedJob<T> {
   return {
     ...job,
-    data: tryParseJson(job.text) as T | undefined,
-    progress: tryParseJson(job.progress),
+    data: tryDecodeJson(job.text) as T | undefined,
+    progress: tryDecodeJson(job.progress),
   };
 }

@@ -16,8 +16,10 @@ import type { Command, DatabaseLink, LinkSession } from "../link.ts";
 import { type ReplyOrError, valueOrThrow } from "../../resp/values.ts";
 import { Claims, type FetchedEntry, isOutage, type QueueRules } from "./claims.ts";
 import type { HeldJob, Job } from "./job.ts";
-import { checkOptions, wholeNumber } from "./options.ts";
+import { checkQueueOptions, wholeNumber } from "./options.ts";
 import { JobCrashRecovery } from "./job-crash-recovery.ts";
+import { HANDLER, limitArguments } from "../input/argument-limits.ts";
+import { aFunction, aNumber, aSignal } from "../input/checks.ts";
 
 /** Options of `Queue.work`. */
 export interface WorkOptions {
@@ -91,12 +93,20 @@ export class QueueWorker<T> implements Jobs<T> {
   #mayHaveStrays = false;
   #failure: { readonly error: unknown } | null = null;
 
+  static {
+    limitArguments("worker", this.prototype, { stop: HANDLER });
+  }
+
   constructor(
     context: QueueWorkerContext,
     handle: ((job: Job<T>) => unknown) | null,
     options: WorkOptions,
   ) {
-    checkOptions("work", options, ["concurrency", "signal", "onError"]);
+    checkQueueOptions("queue.work", options, {
+      concurrency: aNumber,
+      signal: aSignal,
+      onError: aFunction,
+    });
     this.#context = context;
     this.#options = options;
     this.#handle = handle;

@@ -2,7 +2,17 @@
 import { DbError } from "../../base/errors.ts";
 import type { Word } from "../../resp/values.ts";
 import { pathOf } from "../json-commands.ts";
-import { requireKnownOptions } from "../known-options.ts";
+import {
+  aBoolean,
+  aName,
+  aNonNegativeNumber,
+  anything,
+  aRecord,
+  checked,
+  integerFrom,
+  oneOf,
+} from "../input/checks.ts";
+import { checkOptions, type OptionChecks } from "../input/options.ts";
 
 /** The names that can be indexed in documents of type `T`. In JSON, `a.b` is a nested member. */
 export type SearchFieldName<T> = (keyof T & string) | `${keyof T & string}.${string}`;
@@ -47,6 +57,14 @@ export interface IndexedField {
   readonly attribute: readonly string[];
 }
 
+const FIELD_CHECKS: OptionChecks<SearchField> = {
+  type: anything,
+  weight: aNonNegativeNumber,
+  sortable: aBoolean,
+  separator: aName,
+  dimensions: integerFrom(1),
+  metric: oneOf("cosine", "ip", "l2"),
+};
 /** A byte that UTF-8 never contains, so that no string is divided into tags. */
 const NO_SEPARATOR = Buffer.from([0xff]);
 /** `FT.CREATE` takes a hash field with such a name for an option of the field before it. */
@@ -69,13 +87,18 @@ export function indexedFields(given: object, isJson: boolean): Map<string, Index
 
 function fieldOf(name: string, given: string | SearchField, isJson: boolean): IndexedField {
   const field = typeof given === "string" ? ({ type: given } as SearchField) : given;
+  checked(`the field "${name}"`, field, aRecord);
   if (!/^\P{Cc}+$/u.test(name)) {
     throw new DbError("BAD_CALL", `${JSON.stringify(name)} is not a valid field name`);
   }
   const path = isJson ? pathOf(name.split(".")) : name;
   const { type, weight = 1, dimensions = 0, metric = "cosine" } = field;
   const allow = (...options: (keyof SearchField)[]): void =>
-    requireKnownOptions(`The ${type} field "${name}"`, field, ["type", ...options]);
+    checkOptions(
+      `The ${type} field "${name}"`,
+      field as object,
+      Object.fromEntries(["type" as const, ...options].map((each) => [each, FIELD_CHECKS[each]])),
+    );
   const result = (kind: string, words: Word[], shown = words): IndexedField => ({
     type,
     words: [path, "AS", name, kind, ...words],

@@ -1,12 +1,14 @@
 // `db.index`: the library's handle for a search index.
-import { isUtf8 } from "node:buffer";
 import { codeOf, DbError } from "../../base/errors.ts";
-import type { Reply } from "../../resp/values.ts";
+import { type Reply, textOrBytes } from "../../resp/values.ts";
 import { numberOf, pairsOf } from "../collections.ts";
-import { requireKnownOptions } from "../known-options.ts";
 import { type CommandSender, RetryPolicy } from "../link.ts";
 import { type IndexedField, indexedFields, type SearchIndexOptions } from "./index-fields.ts";
 import { DISTANCE, searchArguments, type SearchQuery } from "./search-query.ts";
+import { limitArguments } from "../input/argument-limits.ts";
+import { anything, aRecord, aString, checked } from "../input/checks.ts";
+import { decodeJson } from "../input/json-text.ts";
+import { checkOptions } from "../input/options.ts";
 
 /** A found hash. As in `toObject`, values are text, but vectors and invalid UTF-8 remain bytes. */
 export type FoundHash<T> = {
@@ -46,9 +48,14 @@ export class SearchIndex<T, Value = T> {
   readonly #prefixes: readonly string[];
   readonly #fields: ReadonlyMap<string, IndexedField>;
 
+  static {
+    limitArguments("index", this.prototype, { create: 0, search: 1, drop: 0 });
+  }
+
   /** @internal */
   constructor(link: CommandSender, name: string, options: SearchIndexOptions<T>) {
-    requireKnownOptions("db.index", options, ["on", "prefix", "fields"]);
+    checked("the name of an index", name, aString);
+    checkOptions("db.index", options, { on: anything, prefix: anything, fields: aRecord });
     const { on, prefix, fields } = options;
     this.#prefixes = [prefix].flat();
     const hasPrefix =
@@ -100,7 +107,7 @@ export class SearchIndex<T, Value = T> {
       const fields = pairsOf(flat).map(([name, value]) => [String(name), value] as const);
       const distance = query.near === undefined ? null : new Map(fields).get(DISTANCE)!;
       hits.push({
-        key: String(key),
+        key: textOrBytes(key),
         value: this.#valueOf(fields.filter(([, value]) => value !== distance)),
         score: numberOf(String(score)),
         distance: distance === null ? null : numberOf(String(distance)),
@@ -121,10 +128,9 @@ export class SearchIndex<T, Value = T> {
   }
 
   #valueOf(fields: readonly (readonly [string, Buffer])[]): Value {
-    if (this.#on === "JSON") return JSON.parse(String(new Map(fields).get("$"))) as Value;
+    if (this.#on === "JSON") return decodeJson(String(new Map(fields).get("$"))) as Value;
     const decoded = fields.map(([name, value]) => {
-      const isText = this.#fields.get(name)?.type !== "vector" && isUtf8(value);
-      return [name, isText ? String(value) : value];
+      return [name, this.#fields.get(name)?.type === "vector" ? value : textOrBytes(value)];
     });
     return Object.fromEntries(decoded) as Value;
   }

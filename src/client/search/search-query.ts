@@ -2,8 +2,18 @@
 // parameter, so only the names of the index's own fields become part of the query's text.
 import { DbError } from "../../base/errors.ts";
 import type { Word } from "../../resp/values.ts";
-import { requireKnownOptions } from "../known-options.ts";
 import { type IndexedField, type SearchFieldName, vectorBytes } from "./index-fields.ts";
+import {
+  aBoolean,
+  aCount,
+  aName,
+  aNumber,
+  anything,
+  aRecord,
+  aString,
+  isRecord,
+} from "../input/checks.ts";
+import { checkOptions, type OptionChecks } from "../input/options.ts";
 
 /** A range of a `number` field. Both ends are included, and either can be omitted. */
 export interface SearchRange {
@@ -69,16 +79,27 @@ const WORD = /(?:[\w\u0080-\uffff]|\\[^])+/g;
 /** What the index removes from a tag. The lookbehind keeps the time linear. */
 const OUTER_SPACE = /^[\t-\r ]+|(?<![\t-\r ])[\t-\r ]+$/g;
 
+const QUERY_CHECKS: OptionChecks<SearchQuery<unknown>> = {
+  text: aString,
+  anyWord: aBoolean,
+  where: aRecord,
+  whereNot: aRecord,
+  near: aRecord,
+  sortBy: aName,
+  descending: aBoolean,
+  offset: aCount,
+  limit: aCount,
+};
+
 /** Returns the arguments of `FT.SEARCH` after the name of the index. */
 export function searchArguments<T>(
   fields: ReadonlyMap<string, IndexedField>,
   query: SearchQuery<T>,
 ): Word[] {
-  // A misspelled filter must not return documents that it was meant to exclude.
-  const paging = ["sortBy", "descending", "offset", "limit"] as const;
-  const matching = ["text", "anyWord", "where", "whereNot", "near"] as const;
-  requireKnownOptions("index.search", query, [...matching, ...paging]);
+  checkOptions("index.search", query, QUERY_CHECKS);
   const { text, where = {}, whereNot = {}, near, sortBy, offset = 0, limit = 10 } = query;
+  if (query.descending && sortBy === undefined)
+    throw new DbError("BAD_CALL", "descending needs sortBy, the field to sort by");
   const writer = new QueryWriter(fields);
   const clauses = [
     ...(text === undefined ? [] : [writer.words("text", text, query.anyWord ? "|" : " ")]),
@@ -87,7 +108,7 @@ export function searchArguments<T>(
   ];
   let nearest = "";
   if (near !== undefined) {
-    requireKnownOptions("near", near, ["field", "vector", "count"]);
+    checkOptions("near", near, { field: aName, vector: anything, count: aCount });
     if (sortBy !== undefined && near.count === undefined) {
       throw new DbError("BAD_CALL", "sortBy needs near.count, the number of neighbors to sort");
     }
@@ -118,6 +139,7 @@ class QueryWriter {
   }
 
   number(name: string, value: unknown): string {
+    if (typeof value === "bigint") return this.value(value);
     if (typeof value !== "number" || Number.isNaN(value)) throw mustBe(name, "a number");
     return this.value(String(value).replace("Infinity", "inf"));
   }
@@ -135,9 +157,6 @@ class QueryWriter {
   }
 
   conditions(filter: object): string[] {
-    if (Object.prototype.toString.call(filter) !== "[object Object]") {
-      throw new DbError("BAD_CALL", "a filter must be a plain object");
-    }
     return Object.entries(filter).map(([name, given]) => {
       const field = this.field(name);
       const choices = Array.from([given].flat(), (each) => this.#condition(name, field, each));
@@ -150,13 +169,14 @@ class QueryWriter {
     if (type === "vector") throw mustBe(name, "searched with near");
     if (type === "text") return this.words(name, value, " ", `${field}:`);
     if (type === "tag") {
-      if (!["string", "number", "boolean"].includes(typeof value)) throw mustBe(name, "a string");
+      if (!["string", "number", "bigint", "boolean"].includes(typeof value))
+        throw mustBe(name, "a string");
       return `(${field}:{${this.value(String(value).replaceAll(OUTER_SPACE, ""))}})`;
     }
     const numbers = (...all: unknown[]) => all.map((each) => this.number(name, each)).join(" ");
-    const isRange = Object.prototype.toString.call(value) === "[object Object]";
+    const isRange = isRecord(value);
     if (!isRange) return `(${field}:[${numbers(value, value)}])`;
-    requireKnownOptions(`The range of "${name}"`, value as SearchRange, ["min", "max"]);
+    checkOptions(`The range of "${name}"`, value as SearchRange, { min: aNumber, max: aNumber });
     const { min = -Infinity, max = Infinity } = value as SearchRange;
     return `(${field}:[${numbers(min, max)}])`;
   }

@@ -2,11 +2,10 @@
 import { DbError } from "../../base/errors.ts";
 import { type HostPlatform, hostPlatformOf } from "../../bootstrap/node-assembly.ts";
 import type { NodeConfig } from "../../bootstrap/node-config.ts";
-import { warnOfUnknownOptions } from "../../client/known-options.ts";
 import { MemoryDisk } from "../../platform/system/memory-disk.ts";
 import { NodeNetwork } from "../../platform/system/node-network.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
-import { requireListenValues } from "../check-options.ts";
+import { requireTestServerOptions } from "../check-options.ts";
 import { HeldPort } from "../held-port.ts";
 import { configOf, MEMORY_FILES, removeExpired } from "../node-lifecycle.ts";
 import { type InitialSettings, resetState, settingsOf } from "./reset-state.ts";
@@ -53,9 +52,8 @@ export class InProcessServer implements TestServer {
   }
 
   static async start(options: TestServerOptions): Promise<TestServer> {
-    warnOfUnknownOptions("startTestServer", options, ["port", "password"]);
+    requireTestServerOptions(options);
     const { port = 0, password = "" } = options;
-    requireListenValues({ port, password });
     const held = await HeldPort.open(new NodeNetwork({ isUnreferenced: true }), HOST, port);
     try {
       const server = new InProcessServer(held, password);

@@ -76,9 +76,9 @@ export function missingCertificateError(
 }
 
 function openTls(host: string, port: number, tls: ClientTls): ClientSocket {
-  const { ca, cert, key, rejectUnauthorized } = tls;
+  const { ca, cert, key, ...others } = tls;
   // Unset options must be omitted, because an empty CA list trusts no certificate.
   const files = { ...(ca && { ca }), ...(cert && { cert }), ...(key && { key }) };
   const servername = tls.servername ?? (isIP(host) === 0 ? host : "");
-  return connectTls({ host, port, servername, rejectUnauthorized, ...files });
+  return connectTls({ ...others, host, port, servername, ...files });
 }
