@@ -119,10 +119,10 @@ test("a user who is restricted to a key prefix can lock with that prefix", async
   expect(await app.get("app:report")).toBe("in time");
 });
 
-test("a lock's prefix must have no braces, and a waitMs of NaN does not wait", async () => {
+test("a lock's prefix must have no braces, and its waitMs must be a number", async () => {
   await expect(db.lock("options", { prefix: "{}" })).rejects.toMatchObject({ code: "BAD_CALL" });
   await using _held = await db.lock("options", { waitMs: NaN });
-  await expect(db.lock("options", { waitMs: NaN })).rejects.toMatchObject({ code: "LOCKED" });
+  await expect(db.lock("options", { waitMs: NaN })).rejects.toMatchObject({ code: "BAD_CALL" });
 });
 
 test("a rate limit reports the remaining quota and when to retry", async () => {
