@@ -121,7 +121,7 @@ test("a user who is restricted to a key prefix can lock with that prefix", async
 
 test("a lock's prefix must have no braces, and its waitMs must be a number", async () => {
   await expect(db.lock("options", { prefix: "{}" })).rejects.toMatchObject({ code: "BAD_CALL" });
-  await using _held = await db.lock("options", { waitMs: NaN });
+  await using _held = await db.lock("options");
   await expect(db.lock("options", { waitMs: NaN })).rejects.toMatchObject({ code: "BAD_CALL" });
 });
 
