@@ -202,7 +202,9 @@ describe.each(["open()", "connect()"])("%s", (kind) => {
 
   test("rejects invalid options", async () => {
     for (const options of [{ from: "" }, { from: 7 }, { consumer: "" }, { prefix: null }]) {
-      expect(() => db.changes(options as object)).toThrow(/^(from|consumer|prefix) must be /);
+      expect(() => db.changes(options as object)).toThrow(
+        /^db.changes: (from|consumer|prefix) must be /,
+      );
     }
     await expect(db.changes({ from: "yesterday" }).next()).rejects.toMatchObject({ code: "ERR" });
   });

@@ -319,7 +319,7 @@ describe.each([
     expect(() => queue.work({ concurrency: Number.NaN })).toThrow(code("BAD_CALL"));
     for (const adding of [
       queue.add(undefined),
-      queue.add(1n),
+      queue.add(new Map()),
       queue.add(1, { delay: Number.NaN }),
     ]) {
       await expect(adding).rejects.toEqual(code("BAD_CALL"));

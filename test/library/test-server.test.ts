@@ -141,8 +141,10 @@ test("methods work without their object, as in afterEach(server.reset)", async (
 });
 
 test("an invalid option is named as the caller wrote it", async () => {
-  await expect(startTestServer({ port: -1 })).rejects.toThrow(/^port must be an integer/);
-  await expect(startTestServer({ password: 1 as never })).rejects.toThrow(/^password must be/);
+  await expect(startTestServer({ port: -1 })).rejects.toThrow(
+    /^startTestServer: port must be an integer/,
+  );
+  await expect(startTestServer({ password: 1 as never })).rejects.toThrow(/: password must be/);
 });
 
 test("disposal frees the port, and bad calls are rejected", async () => {

@@ -196,7 +196,7 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
 
   /** Hides the consumers' own keys. Otherwise each stored position would cause another write. */
   #isHidden({ key }: Change): boolean {
-    return this.#hidesConsumers && key !== null && isConsumerKey(key);
+    return this.#hidesConsumers && typeof key === "string" && isConsumerKey(key);
   }
 
   get #isQuiet(): boolean {
