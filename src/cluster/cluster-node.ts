@@ -163,6 +163,8 @@ export class ClusterNode {
     failpoints.reached?.("close.started");
     this.membership.stop();
     await this.node.close();
+    // This stops the measurement of stalls, which would wake an application's process forever.
+    this.node.onRest?.(true);
     failpoints.reached?.("close.nodeClosed");
     await this.transport.close();
     failpoints.reached?.("close.done");

@@ -164,6 +164,12 @@ export interface Keyspace {
    * order. This is part of the semantics of a log entry. Existing fields are not reordered.
    */
   keepsFieldOrder: boolean;
+  /** Only a test server has this, because it sets its clock back while clients keep reading. */
+  streamPositions?: {
+    onGenerated(id: string): void;
+    /** Whether an ID is from a time that was taken back, and so precedes all present entries. */
+    isWithdrawn(id: string): boolean;
+  };
   /** The number of key writes on this node, not counting removals. It is not replicated. */
   readonly writes: number;
   readonly prefetch: KeyPrefetch;

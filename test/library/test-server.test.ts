@@ -106,6 +106,31 @@ test.each([500, 1000 * HOUR_MS])("a reset takes back an advance of %i ms", async
   expect(await redis.get("new")).toBeNull();
 });
 
+test("a stream reader continues after a reset, and new IDs follow the clock", async () => {
+  const [server, redis] = await start();
+  const reader = await clientOf(server);
+  let position = "0-0";
+  for (const ms of [HOUR_MS, 0, 2 * HOUR_MS, 500, 0]) {
+    const reading = reader.xread("BLOCK", 0, "STREAMS", "events", position);
+    await server.advance(ms);
+    const id = (await redis.xadd("events", "*", "ms", ms))!;
+    expect(Number.parseInt(id)).toBeLessThanOrEqual(Date.now() + ms);
+    expect(await reading).toEqual([["events", [[id, ["ms", `${ms}`]]]]]);
+    expect(await reader.xread("STREAMS", "events", id)).toBeNull();
+    position = id;
+    await server.reset();
+    if (ms === 500) await server.restart();
+  }
+});
+
+test("fencing tokens keep increasing after a reset", async () => {
+  const [server, redis] = await start();
+  await server.advance(HOUR_MS);
+  const before = (await redis.call("KV.LOCK", "lock", "ann", 1000)) as number;
+  await server.reset();
+  expect(await redis.call("KV.LOCK", "lock", "bob", 1000)).toBeGreaterThan(before);
+});
+
 test("clients reconnect after dropped connections and a restart, and find their data", async () => {
   const [server, redis] = await start();
   await server.advance(HOUR_MS);

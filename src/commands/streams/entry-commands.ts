@@ -16,7 +16,7 @@ import {
 import { entrySupports, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { contentIid } from "./content-iid.ts";
 import { DelayedEntries, isDelayedId } from "./delayed-entries.ts";
-import { idArgument, IdForm, replyId } from "./id-text.ts";
+import { idArgument, IdForm, idText, replyId } from "./id-text.ts";
 import { Int64 } from "./int64.ts";
 import { lastWrite } from "./last-write.ts";
 import { Producers, type IdempotentId } from "./producers.ts";
@@ -189,6 +189,7 @@ function xadd(context: CommandContext, args: Args, reply: ReplyWriter): void {
     lastWrite.delayedId.copy(id);
   } else if (stream.isBelowDelayed(id)) stream.append(id, args, index + 1);
   else delayed.release(id.ms, 1);
+  if (options.idForm === IdForm.invalid) context.keyspace.streamPositions?.onGenerated(idText(id));
   if (idempotentId !== null) producers.add(idempotentId, id, context.nowMs);
   const trimmed = options.hasStrategy ? trim(context, args, stream, references, options) : 0;
   context.events?.modified(1, isDelayed ? "xdelay" : "xadd", trimmed > 0 ? "xtrim" : undefined);

@@ -61,7 +61,7 @@ function xread(context: CommandContext, args: Args, reply: ReplyWriter): void {
   for (let position = 0; position < streamCount; position++) {
     const ref = readKey(context, args, keysIndex + position);
     if (!openStream(stream, context, args, keysIndex + position, ref, reply)) return;
-    if (!parseReadId(args, keysIndex + streamCount + position, reply)) return;
+    if (!parseReadId(context, args, keysIndex + streamCount + position, reply)) return;
     ids.push(id);
     if (hasNewer()) served.push(position);
   }
@@ -106,7 +106,12 @@ function keepWithinBudget(context: CommandContext, args: Args): void {
 }
 
 /** Parses the ID in argument `index` into `id`. The client requests the entries after it. */
-function parseReadId(args: Args, index: number, reply: ReplyWriter): boolean {
+function parseReadId(
+  context: CommandContext,
+  args: Args,
+  index: number,
+  reply: ReplyWriter,
+): boolean {
   if (args.is(index, "$")) {
     id.copy(stream.lastId);
   } else if (args.is(index, "+")) {
@@ -122,7 +127,8 @@ function parseReadId(args: Args, index: number, reply: ReplyWriter): boolean {
         "<consumer> option.",
     );
     return false;
-  } else return idArgument(args, index, id, reply);
+  } else if (!idArgument(args, index, id, reply)) return false;
+  else if (context.keyspace.streamPositions?.isWithdrawn(idText(id))) id.setMin();
   return true;
 }
 
@@ -139,7 +145,7 @@ function isReady(context: CommandContext, args: Args): boolean {
   for (let position = 0; position < streamCount; position++) {
     const ref = findKey(context, args, keysIndex + position);
     if (!openStream(stream, context, args, keysIndex + position, ref, noReply)) return true;
-    if (!parseReadId(args, keysIndex + streamCount + position, noReply)) return true;
+    if (!parseReadId(context, args, keysIndex + streamCount + position, noReply)) return true;
     if (hasNewer()) return true;
   }
   return false;

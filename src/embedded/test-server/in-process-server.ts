@@ -11,6 +11,7 @@ import { configOf, MEMORY_FILES, removeExpired } from "../node-lifecycle.ts";
 import { type InitialSettings, resetState, settingsOf } from "./reset-state.ts";
 import { ShiftedTime } from "./shifted-time.ts";
 import type { TestServer, TestServerOptions } from "./start.ts";
+import { StreamPositions } from "./stream-positions.ts";
 import { TestNode } from "./test-node.ts";
 
 const HOST = "127.0.0.1";
@@ -24,6 +25,7 @@ export class InProcessServer implements TestServer {
   readonly #held: HeldPort;
   readonly #config: NodeConfig;
   readonly #time = new ShiftedTime();
+  readonly #positions = new StreamPositions();
   readonly #platform: HostPlatform;
   #node!: TestNode;
   #settings!: InitialSettings;
@@ -72,6 +74,7 @@ export class InProcessServer implements TestServer {
       this.#time.rewind();
       this.#node.rewindClocks();
       await resetState(this.#node, this.#settings);
+      this.#positions.onReset();
     });
   }
 
@@ -84,6 +87,8 @@ export class InProcessServer implements TestServer {
         throw new DbError("BAD_CALL", text);
       }
       await node.settle();
+      // A shard may have been added since the start.
+      node.track(this.#positions);
       for (const stepMs of time.stepsOf(Math.ceil(ms))) {
         time.skip(stepMs);
         node.cluster.node.environment.clock.acceptSystemTime();
@@ -120,12 +125,14 @@ export class InProcessServer implements TestServer {
 
   async #openNode(): Promise<void> {
     this.#node = await TestNode.open(this.#platform, this.#config);
+    this.#node.track(this.#positions);
     this.#held.passTo(this.#node.server);
   }
 
-  #closeNode(): Promise<void> {
+  async #closeNode(): Promise<void> {
     this.#held.passTo(null);
-    return this.#node.close();
+    await this.#node.close();
+    this.#time.cancelAll();
   }
 
   async #inOrder(work: () => Promise<void>): Promise<void> {

@@ -58,6 +58,12 @@ export class ShiftedTime {
     this.#offsetMs = 0;
   }
 
+  /** Cancels the timers that a closed node has left, which would keep it in memory. */
+  cancelAll(): void {
+    for (const { real } of this.#timers) real.cancel();
+    this.#timers.clear();
+  }
+
   #after(delayMs: number, run: () => void): Timer {
     const fire = (): void => {
       this.#timers.delete(timer);

@@ -9,9 +9,10 @@ import { errorFrom } from "../../resp/values.ts";
 import { RawReplyTarget } from "../../server/core/backend.ts";
 import type { RespServer } from "../../server/core/resp-server.ts";
 import { isWaiting } from "../../server/core/stalled-sessions.ts";
-import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
+import { type Keyspace, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import { closeNode, WAIT_MS, whenServing } from "../node-lifecycle.ts";
 import { settle } from "../virtual-time.ts";
+import type { StreamPositions } from "./stream-positions.ts";
 
 const ignore = (): void => {};
 
@@ -74,6 +75,12 @@ export class TestNode extends RawReplyTarget {
     const ahead = clocks.filter((clock) => clock.nowMs() > environment.clock.wallMs());
     for (const clock of ahead) clock.mustRewind = true;
     return ahead.length > 0;
+  }
+
+  /** Makes all shards report the stream IDs that they generate, and accept withdrawn ones. */
+  track(positions: StreamPositions): void {
+    for (const { replica } of this.cluster.node.shards.values())
+      (replica.keyspace as Keyspace).streamPositions = positions;
   }
 
   /** Writes an entry without an effect, because only entries advance the time that reads use. */
