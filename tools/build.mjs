@@ -100,19 +100,27 @@ function entryPoint(name, out = name) {
   return { in: join(compiled, `${name}.js`), out };
 }
 
-/** Embeds Lua's WebAssembly code in a module, because users' bundlers include only modules. */
+/**
+ * Embeds Lua's WebAssembly code and its loader in a module, because users' bundlers include only
+ * modules. The loader chooses how to read its code by the globals that it finds, and is misled by
+ * jsdom or a mock of `fs`. It therefore always sees a browser, whose `fetch` returns the code.
+ */
 function embedLua() {
   const directory = `node_modules/${LUA_PACKAGE}`;
-  const code = readFileSync(join(root, directory, "dist", "liblua5.1.wasm")).toString("base64");
-  const lines = [
-    `/*! ${LUA_NOTICE}\n\n${licensesOf([directory])}*/`,
-    'import { Buffer } from "node:buffer";',
-    'import { devNull } from "node:os";',
-    `const code = "${code}";`,
-    'const bytes = () => Buffer.from(code, "base64");',
-    "export const embeddedWasm = { emptyFile: devNull, bytes };\n",
-  ];
-  writeFileSync(join(compiled, "lua", "lua-wasm.js"), lines.join("\n"));
+  const read = (name) => readFileSync(join(root, directory, "dist", name));
+  const [loader] = /var initWasmModule = .*?(?=class LuaApi )/s.exec(read("index.js").toString());
+  const text = `/*! ${LUA_NOTICE}\n\n${licensesOf([directory])}*/
+import { Buffer } from "node:buffer";
+const code = "${read("liblua5.1.wasm").toString("base64")}";
+export function instantiateLua() {
+  let document, importScripts, navigator, process, require, setInterval, TextDecoder, __filename;
+  const [window, location] = [{}, { href: "lua:/" }];
+  const fetch = async () => ({ ok: true, arrayBuffer: () => Buffer.from(code, "base64") });
+  ${loader.replaceAll(/await import\(.module.\)|WebAssembly\.instantiateStreaming/g, "({})")}
+  return initWasmModule({ locateFile: (name) => name });
+}
+`;
+  writeFileSync(join(compiled, "lua", "lua-wasm.js"), text);
 }
 
 const LUA_NOTICE =
@@ -204,13 +212,13 @@ function bundleCommonJs(manifest) {
     outExtension: { ".js": ".cjs" },
     chunkNames: "commonjs/[name]-[hash]",
     splitting: true,
-    // Inline the dependencies that are ES modules, and Lua's loader, which contains an `import()`.
-    external: Object.keys(dependencies).filter((name) => !isModule(name) && name !== LUA_PACKAGE),
+    // Inline the dependencies that are ES modules.
+    external: Object.keys(dependencies).filter((name) => !isModule(name)),
     sourcemap: false,
     write: false,
   });
   for (const { path, text } of outputFiles) {
-    const { code } = transformSync(text, {
+    const converted = transformSync(text, {
       format: "cjs",
       platform: "node",
       banner: text.includes("import.meta.url") ? moduleUrlFor(path) : '"use strict";',
@@ -221,6 +229,11 @@ function bundleCommonJs(manifest) {
       minifyWhitespace: true,
       lineLimit: 200,
     });
+    // An application's `jest.mock("fs")` must not replace the modules that the database uses.
+    const code = converted.code.replaceAll(
+      /\brequire\(("node:[\w/]+")\)/g,
+      "(process.getBuiltinModule?.($1)??$&)",
+    );
     const { inputs } = metafile.outputs[relative(root, path).replaceAll(sep, "/")];
     const licenses = licensesOf(Object.keys(inputs));
     mkdirSync(dirname(path), { recursive: true });

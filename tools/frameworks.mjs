@@ -1,6 +1,13 @@
-// Installs the frameworks in which test/package/frameworks.test.ts runs the library.
+// Installs the frameworks in which the tests of test/package run the library.
 import { installBeside } from "./side-install.mjs";
 
-const VERSIONS = { jest: "30.5.2", next: "16.5.3", react: "19.3.1", "react-dom": "19.3.1" };
+const VERSIONS = {
+  "@happy-dom/jest-environment": "21.0.4",
+  jest: "30.5.2",
+  "jest-environment-jsdom": "30.5.2",
+  next: "16.5.3",
+  react: "19.3.1",
+  "react-dom": "19.3.1",
+};
 
 process.exit(installBeside("frameworks", VERSIONS) === null ? 1 : 0);

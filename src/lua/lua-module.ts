@@ -1,8 +1,7 @@
 // Loads the WebAssembly build of Lua 5.1 from the package `wasmoon-lua5.1`, and exposes its raw C
 // functions without the package's wrappers.
-import wasmoon from "wasmoon-lua5.1";
 import { invariant } from "../base/invariant.ts";
-import { embeddedWasm } from "./lua-wasm.ts";
+import { instantiateLua } from "./lua-wasm.ts";
 
 /** An address in the module's memory. */
 export type Pointer = number;
@@ -88,7 +87,7 @@ export interface LuaModule {
 interface WebAssemblyApi {
   instantiate(
     this: void,
-    code: { readonly byteLength?: number },
+    code: object,
     ...given: readonly unknown[]
   ): Promise<{ instance?: { exports: object } }>;
 }
@@ -123,24 +122,23 @@ async function loadExclusively(): Promise<LuaModule> {
   const { instantiate } = api;
   let functions: Exports | undefined;
   api.instantiate = async (code, ...given) => {
-    const bytes = code.byteLength === 0 && embeddedWasm ? embeddedWasm.bytes() : code;
     // Other code in this process may instantiate modules at the same time.
-    if (!isLua(bytes)) return instantiate(code, ...given);
+    if (!isLua(code)) return instantiate(code, ...given);
     const imports = given[0] as { readonly env: object };
     const env = { ...imports.env, invoke_vii: protectedCaller(() => functions!) };
-    const made = await instantiate(bytes, { ...imports, env });
+    const made = await instantiate(code, { ...imports, env });
     functions = made.instance?.exports as Exports | undefined;
     return made;
   };
   try {
-    const { module } = await wasmoon.LuaApi.initialize(embeddedWasm?.emptyFile);
+    const module = await instantiateLua();
     invariant(functions !== undefined, "the package instantiates its module during initialization");
     for (const [name, code] of Object.entries(functions)) {
       if (Object.hasOwn(module, `_${name}`)) Reflect.set(module, `_${name}`, code);
     }
     const { __indirect_function_table: table } = functions;
     Reflect.set(module, "functionAt", (pointer: Pointer) => table.get(pointer));
-    return module;
+    return module as LuaModule;
   } finally {
     api.instantiate = instantiate;
     removeWarningGlobals(before);

@@ -1,12 +1,8 @@
-// The WebAssembly code of Lua for bundled builds, which do not have the package's files.
+// Runs the loader of the package `wasmoon-lua5.1`. In dist/, `tools/build.mjs` replaces this module
+// with one that contains the loader and the WebAssembly code.
+import wasmoon from "wasmoon-lua5.1";
 
-/**
- * An empty file for the package to read instead of its own, and the real code to substitute for it.
- */
-export interface EmbeddedWasm {
-  readonly emptyFile: string;
-  bytes(): Uint8Array;
+/** Instantiates Lua with `WebAssembly.instantiate`, and returns Emscripten's module object. */
+export async function instantiateLua(): Promise<object> {
+  return (await wasmoon.LuaApi.initialize()).module;
 }
-
-/** `tools/build.mjs` fills this in for dist/. If it is null, the package reads its own file. */
-export const embeddedWasm: EmbeddedWasm | null = null;

@@ -104,3 +104,38 @@ describe.each(RUNNERS)("$name", (runner) => {
     END_MS_MAX,
   );
 });
+
+const SCRIPTED = `
+const net = require("node:net");
+test("script", async () => {
+  const server = await require("kvorum/testing").startTestServer();
+  const socket = net.connect(server.port, server.host).on("error", () => {});
+  socket.write("EVAL \\"return redis.call('SET', 'a', cjson.encode({1}), 'EX', 600)\\" 0\\r\\n");
+  expect(String(await new Promise((resolve) => socket.once("data", resolve)))).toBe("+OK\\r\\n");
+  for (const call of ["advance", "restart", "reset", "close"]) await server[call](1000);
+});`;
+
+test.skipIf(lacksJest).each([
+  ["frees a test file after close", ["--detectLeaks"], ""],
+  ["runs scripts under jsdom", ["--env=jsdom"], ""],
+  ["runs scripts under happy-dom", ["--env=@happy-dom/jest-environment"], ""],
+  ["runs scripts with a mock of fs", [], 'jest.mock("fs");'],
+])(
+  "Jest %s",
+  async (_name, flags, head) => {
+    const directory = lab.freshDirectory("jest");
+    const modules = join(directory, "node_modules");
+    mkdirSync(modules);
+    symlinkSync(repository, join(modules, "kvorum"));
+    writeFileSync(join(directory, "package.json"), '{ "jest": {} }');
+    writeFileSync(join(directory, "script.test.cjs"), head + SCRIPTED);
+    const args = [...RUNNERS[1]!.args, `--config=${join(directory, "package.json")}`, ...flags];
+    // Node.js's resolver keeps the sandbox that first listens on a port, unless it exists already.
+    const run = lab.start(process.execPath, ["--require=node:dns", ...args], { NO_COLOR: "1" });
+    const { code } = await run.waitForExit(END_MS_MAX);
+    expect(run.output).not.toContain("console.");
+    expect(run.output).toMatch(/^Tests: +1 passed, 1 total$/m);
+    expect(code).toBe(0);
+  },
+  END_MS_MAX,
+);

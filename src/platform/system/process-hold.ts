@@ -1,9 +1,12 @@
 // Keeps the process alive while an application waits for a reply from an embedded node. The reply
 // may depend on one of the node's timers, and those do not keep the process alive.
-import { setInterval, type Timeout } from "./real-timers.ts";
+import { clearTimeout, setInterval, type Timeout } from "./real-timers.ts";
 
-/** The interval of a timer that exists only to keep the event loop running. */
-const LONG_MS = 0x7fffffff;
+/**
+ * Consecutive calls share a timer, because creating one is slow. It must not outlive them for long:
+ * in a test runner's sandbox, a timer keeps all modules of the test file in memory.
+ */
+const IDLE_CHECK_MS = 1_000;
 
 let holders = 0;
 let timer: Timeout | null = null;
@@ -11,7 +14,7 @@ let timer: Timeout | null = null;
 /** Keeps the process alive until a matching call to {@link releaseProcess}. Calls are counted. */
 export function holdProcess(): void {
   if (++holders > 1) return;
-  timer ??= setInterval(() => {}, LONG_MS);
+  timer ??= setInterval(clearIfIdle, IDLE_CHECK_MS);
   timer.ref();
 }
 
@@ -27,5 +30,12 @@ export async function keepAlive<T>(waiting: Promise<T>): Promise<T> {
     return await waiting;
   } finally {
     releaseProcess();
+    clearIfIdle();
   }
+}
+
+function clearIfIdle(): void {
+  if (holders > 0 || timer === null) return;
+  clearTimeout(timer);
+  timer = null;
 }
