@@ -66,7 +66,9 @@ function send(
 ): Promise<RawHttpResponse> {
   const { host, port, user, password, tls } = address;
   const login = Buffer.from(`${user || "default"}:${password}`).toString("base64");
-  const headers = password === "" ? {} : { authorization: `Basic ${login}` };
+  // A named user without a password must not become the default user.
+  const headers =
+    password === "" && ["", "default"].includes(user) ? {} : { authorization: `Basic ${login}` };
   const options = { host, port, method, path, headers, timeout: idleMsMax };
   return new Promise((resolve, reject) => {
     const fail = (error: Error): void => {

@@ -97,7 +97,8 @@ export class RespClient {
       client.#fail(missingCertificateError(error, address.tls) ?? error),
     );
     socket.on("close", () => void client.#explainEnd(address));
-    if (address.password === "") return client;
+    // A named user without a password must not become the default user.
+    if (address.password === "" && ["", "default"].includes(address.user)) return client;
     const login = address.user === "" ? [address.password] : [address.user, address.password];
     const reply = await client.call("AUTH", ...login);
     if (reply.kind !== "error") return client;

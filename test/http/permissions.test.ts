@@ -1,5 +1,7 @@
 // Checks that users have the same permissions over HTTP as over RESP.
 import { afterAll, beforeAll, expect, test } from "vitest";
+import { callApi } from "../../src/cli/http-client.ts";
+import { withAddress } from "../../src/client/resp-client.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 
@@ -121,4 +123,12 @@ test("non-ASCII user names are not confused with each other", async () => {
   const headers = { authorization: `Basic ${Buffer.from("jürgen:pw").toString("base64")}` };
   const who = await fetch(`${url}/v1/login`, { headers });
   expect(await who.json()).toMatchObject({ user: "jürgen" });
+});
+
+test("a client that names a user without its password is not the default user", async () => {
+  const { port } = new URL(url);
+  const address = { host: "127.0.0.1", port: Number(port), user: "ada", password: "", tls: null };
+  await expect(callApi(address, "GET", "/v1/users")).rejects.toMatchObject({ code: "WRONGPASS" });
+  const resp = { ...address, port: address.port - HTTP_PORT_DISTANCE };
+  await expect(withAddress(resp, (client) => client.call("PING"))).rejects.toThrow("WRONGPASS");
 });
