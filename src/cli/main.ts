@@ -1,6 +1,7 @@
 // The entry point of `kvorum`: runs the subcommand, prints any error and sets the exit code.
 import { fileURLToPath } from "node:url";
 import { DbError } from "../base/errors.ts";
+import { hideSecrets } from "../base/hide-secrets.ts";
 import { detailOf } from "../resp/values.ts";
 import { createProgram } from "./program.ts";
 
@@ -31,7 +32,7 @@ try {
 function describe(error: unknown): string {
   if (error instanceof DbError) {
     const cause = error.cause instanceof Error ? `: ${error.cause.message}` : "";
-    return `${detailOf(error)}${cause} [${error.code}]`;
+    return hideSecrets(`${detailOf(error)}${cause} [${error.code}]`);
   }
   if (error instanceof Error) {
     const code = (error as NodeJS.ErrnoException).code;

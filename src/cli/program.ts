@@ -1,5 +1,6 @@
 // The command tree of `kvorum`: its top-level help and its subcommands.
 import { Command } from "commander";
+import { hideSecrets } from "../base/hide-secrets.ts";
 import { release } from "../base/release.ts";
 import { helpLayout } from "../terminal/help-layout.ts";
 
@@ -45,6 +46,7 @@ export async function createProgram(name: string = ""): Promise<Command> {
     )
     .version(release, "-v, --version")
     .configureHelp(helpLayout)
+    .configureOutput({ outputError: (text, write) => write(hideSecrets(text)) })
     .showHelpAfterError("(run with --help for usage)")
     .addHelpText("after", EXAMPLES)
     .enablePositionalOptions();

@@ -1,4 +1,5 @@
 // `kvorum config print`: lists each setting with its value, its source and how it can be changed.
+import { hideSecrets } from "../base/hide-secrets.ts";
 import { HTTP_PORT_OFFSET, derivedPort, PEER_PORT_OFFSET } from "../bootstrap/node-config.ts";
 import type { GivenValue } from "../daemon/config/setting.ts";
 import { serverSettings } from "../daemon/config/settings.ts";
@@ -30,7 +31,7 @@ export function explainSettings(given: ReadonlyMap<string, GivenValue>): Explain
         const value = defaultValue ?? String(derivedPorts[name] ?? "");
         return { name, value, source: "default", parameter };
       }
-      const value = isSecret === true ? "(secret)" : String(found.value);
+      const value = isSecret === true ? "(secret)" : hideSecrets(String(found.value));
       return { name, value, source: found.source, parameter };
     });
 }
