@@ -154,7 +154,17 @@ test.skipIf(!hasRedisCli)(
       ];
       const ask = async (name: string, ...words: string[]): Promise<string> =>
         (await run("redis-cli", [...as(name), ...words], { timeout: 5_000 })).stdout.trim();
-      expect(await ask("renewed", "ACL", "WHOAMI")).toBe("default");
+      const curl = async (path: string): Promise<string> => {
+        const tls = ["--cacert", file("authority.pem"), "--cert", file("renewed.pem")];
+        const url = `https://localhost:${port + 2_000}${path}`;
+        return (await run("curl", ["-s", ...tls, "--key", file("renewed.key"), url])).stdout;
+      };
+      // A certificate of an unknown user does not act as the default user, which has no password.
+      expect(await ask("renewed", "ACL", "WHOAMI")).toMatch(/^NOAUTH/);
+      expect(await curl("/v1/users")).toContain('"code":"NOAUTH"');
+      const rules = ["on", "nopass", "~*", "+@all", "-flushall"];
+      const login = ["--user", "default", "--pass", "any"];
+      expect(await ask("node", ...login, "ACL", "SETUSER", "node", ...rules)).toBe("OK");
       const bare = [kvorumPath, "status", "-p", `${port}`, "--cacert", file("authority.pem")];
       const refused = await run(process.execPath, bare).catch((error: { stderr: string }) => error);
       expect(refused.stderr).toContain(
@@ -170,14 +180,9 @@ test.skipIf(!hasRedisCli)(
       const own = ["--port", second, "--data", lab.freshDirectory("added"), ...filesOf("node")];
       await lab.start(process.execPath, [...add, "--start", "--", ...own]).waitFor(READY);
       await expect(run(process.execPath, bare.with(3, second))).rejects.toThrow("mutual TLS");
-      const rules = ["on", "nopass", "~*", "+@all", "-flushall"];
       expect(await ask("node", "ACL", "SETUSER", "renewed", ...rules)).toBe("OK");
       expect(await ask("renewed", "ACL", "WHOAMI")).toBe("renewed");
-      const curl = [
-        ...["-s", "--cacert", file("authority.pem"), "--cert", file("renewed.pem")],
-        ...["--key", file("renewed.key"), `https://localhost:${port + 2_000}/v1/login`],
-      ];
-      expect((await run("curl", curl)).stdout).toContain('"user":"renewed"');
+      expect(await curl("/v1/login")).toContain('"user":"renewed"');
     } finally {
       await lab.close();
     }

@@ -153,7 +153,7 @@ describe("nodes with different releases or settings", () => {
     await cluster.kill(0);
     await cluster.restart(0);
     const url = cluster.url(0);
-    await cluster.send(0, "ACL", "SETUSER", "ann", "on", ">pw", "+@all");
+    await cluster.send(0, "ACL", "SETUSER", "ann", "on", ">pw", "~*", "+@all");
     for (const place of [0, 1, 2]) await cluster.send(place, "ECHO", "x");
     for (const path of PATHS) {
       const nodes = async (): Promise<number[]> => (await fetchStats(url, path)).nodes;

@@ -67,8 +67,8 @@ of \`ACL LIST\` is a valid ACL file. Give all nodes the same definitions, or giv
   If you switch to a TOML file, all users stay.
 - \`user default on nopass\` does not disable \`requirepass\`.
 - Valkey's \`db=\` and \`resetdbs\` are rejected, because users can access all databases.
-- Categories include [Kvorum's own commands](server-commands.md), such as \`KV.BACKUP\`. Check users
-  that have \`+@all\` and deny only individual commands.
+- Categories include [Kvorum's own commands](server-commands.md), such as \`KV.CHANGES\`.
+  Key patterns [apply to them too](../operations/security.md#commands-that-use-all-keys).
 
 ## Translated directives
 

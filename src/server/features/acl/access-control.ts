@@ -74,6 +74,8 @@ export class AccessControl implements FeaturePart, Users {
   readonly #setupGate = new SetupGate((name) => this.canAuthenticate(name));
   /** The sessions that a shutdown rejects. A change of their user must not admit them again. */
   readonly #stopped = new WeakSet<Session>();
+  /** The sessions with a wrong credential. They are never admitted without a login. */
+  readonly #refused = new WeakSet<Session>();
   /** Whether the users have been loaded from the system data. */
   #isLoaded = false;
   #isPasswordIgnored = false;
@@ -117,13 +119,22 @@ export class AccessControl implements FeaturePart, Users {
 
   /**
    * Assigns the user that the client certificate names, if that user exists and is enabled.
-   * Otherwise assigns the default user.
+   * Otherwise assigns the default user, as which a client that has named another user must
+   * authenticate explicitly.
    */
-  assignInitialUser({ connection, state }: Session): void {
+  assignInitialUser(session: Session): void {
+    const { connection, state } = session;
+    this.#refused.delete(session);
     const { provedName = "" } = connection;
     const proved = this.find(Buffer.from(provedName).toString("latin1"));
     if (proved?.isOn === true) state.setUser(proved, true);
+    else if (provedName !== "" && this.#isLoaded) this.#refuse(session);
     else state.setUser(this.defaultUser, this.isOpen);
+  }
+
+  #refuse(session: Session): void {
+    this.#refused.add(session);
+    session.state.setUser(this.defaultUser, false);
   }
 
   readonly refuses: Users["refuses"] = (connection) => {
@@ -169,6 +180,10 @@ export class AccessControl implements FeaturePart, Users {
     const password = args.bytesAt(userAt + 1);
     const user = this.#verifyPassword(name, password);
     if (user === null) this.noteDenial(session, { reason: "auth", object: "AUTH", username: name });
+    // Some clients continue after their first login has failed. Later, as in Redis, a failed login
+    // leaves the connection's user unchanged.
+    const isFirst = session.order.issued === 1 && session.state.user === this.defaultUser;
+    if (user === null && name !== DEFAULT_USER && isFirst) this.#refuse(session);
     const { remote } = session.connection;
     const login = { remote, user: name, password, isCorrect: user !== null };
     const verdict = this.logins.recordAttempt(login, clock.monotonicMs());
@@ -383,7 +398,7 @@ export class AccessControl implements FeaturePart, Users {
     const user = this.#users.get(state.user.name);
     const isGone = user === undefined || user.incarnation !== userOf(session).incarnation;
     if (isGone || (state.authenticated && !user.isOn)) this.#disconnect(session);
-    else state.setUser(user, state.authenticated || this.isOpen);
+    else state.setUser(user, state.authenticated || (this.isOpen && !this.#refused.has(session)));
     for (const part of this.#server.parts.all) part.onPermissionsChanged?.(session);
   }
 

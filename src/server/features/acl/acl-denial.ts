@@ -2,7 +2,7 @@
 import type { Args } from "../../../resp/args.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import { KeyAccess, type Selector } from "./selector.ts";
-import { derivingOption, findTouchedKey } from "./touched-keys.ts";
+import { allKeysAccessOf, derivingOption, findTouchedKey } from "./touched-keys.ts";
 import type { AclUser } from "./user.ts";
 
 const KEY_DENIED = "NOPERM No permissions to access a key";
@@ -44,8 +44,17 @@ function denialBy(
     const error = `NOPERM User ${user.name} has no permissions to run the '${name}' command`;
     return { reason: "command", object: name, index: 0, error };
   }
-  const index = findTouchedKey(description, args, (at, access) =>
-    selector.mayUse(access, args.bytes, args.offset(at), args.length(at)),
+  const access = allKeysAccessOf(description);
+  // A rule that names such a command grants it deliberately, as for a user that only takes backups.
+  if (access !== KeyAccess.none && !selector.mayUseAll(access) && !selector.namesCommand(entry)) {
+    const [verb, pattern] = access === KeyAccess.read ? ["reads", "%R~*"] : ["changes", "%W~*"];
+    const error =
+      `NOPERM '${name}' ${verb} all keys, so the user needs ${pattern} or a rule that names ` +
+      "the command";
+    return { reason: "key", object: "*", index: args.count, error };
+  }
+  const index = findTouchedKey(description, args, (at, needed) =>
+    selector.mayUse(needed, args.bytes, args.offset(at), args.length(at)),
   );
   if (index > 0) {
     const object = args.text(index);

@@ -40,6 +40,45 @@ async function logIn(...rules: string[]): Promise<TestClient> {
   return client;
 }
 
+describe("commands that use all keys without naming them", () => {
+  const dryRun = (line: string): Promise<string> => change("DRYRUN", "u", ...line.split(" "));
+
+  test.each([
+    ["KV.BACKUP BEGIN b", "%R~*", "+kv.backup"],
+    ["KV.BACKUP HOLD 1", "%R~*", "+kv.backup"],
+    ["KV.BACKUP READ 1 0 0 9", "%R~*", "+kv.backup|read"],
+    ["KV.BACKUP ENTRIES 1 1 2", "%R~*", "+kv.backup"],
+    ["MONITOR", "%R~*", "+monitor"],
+    ["SLOWLOG GET", "%R~*", "+slowlog"],
+    ["FLUSHALL", "%W~*", "+flushall"],
+    ["FLUSHDB", "%W~*", "+flushdb"],
+    ["SWAPDB 0 1", "%W~*", "+swapdb"],
+    ["KV.FOLLOW START localhost:1", "%W~*", "+kv.follow"],
+    ["KV.SHARD ABANDON 2", "%W~*", "+kv.shard|abandon"],
+  ])("%s needs %s or the rule %s", async (line, pattern, rule) => {
+    const opposite = pattern === "%R~*" ? "%W~*" : "%R~*";
+    const client = await logIn("~app:*", opposite, "+@all", "(~* +get)");
+    expect(client.ask(line)).toMatch(/^-NOPERM .* all keys/);
+    await change("SETUSER", "u", pattern);
+    expect(await dryRun(line)).toBe("+OK");
+    await change("SETUSER", "u", "reset", rule);
+    expect(await dryRun(line)).toBe("+OK");
+  });
+});
+
+test("a connection whose first login fails does not continue as the default user", async () => {
+  await logIn("+ping");
+  for (const login of ["AUTH u wrong", "AUTH deleted pw", "HELLO 2 AUTH u wrong"]) {
+    const client = tester.connect();
+    client.ask(login);
+    tester.advance(1_000);
+    expect(await replyOf(client)).toMatch(/^-WRONGPASS/);
+    await change("SETUSER", "default", "-debug");
+    expect(client.ask("GET a")).toMatch(/^-NOAUTH/);
+    expect(client.ask("AUTH u pw")).toBe("+OK");
+  }
+});
+
 describe("ACL SETUSER", () => {
   test.each([
     {

@@ -65,6 +65,11 @@ export class Selector {
     return first !== undefined && args.count > 1 && first.includes(args.text(1).toLowerCase());
   }
 
+  /** Whether a rule allows a command or its container by name, and not only by category. */
+  namesCommand({ name }: CommandEntry): boolean {
+    return this.#rules.some((rule) => `+${name}|`.startsWith(`${rule}|`));
+  }
+
   /** Whether one pattern grants all the `access` bits for a key. */
   mayUse(access: number, bytes: Uint8Array, offset: number, length: number): boolean {
     if (this.#allKeys) return true;

@@ -7,6 +7,28 @@ import type { Args } from "../../../resp/args.ts";
 import { KeyAccess } from "./selector.ts";
 
 /**
+ * The commands that return or change the values of any keys without naming them. The change feed,
+ * replication and search check their keys themselves.
+ */
+const ALL_KEYS_ACCESS: ReadonlyMap<string, number> = new Map([
+  ["flushall", KeyAccess.write],
+  ["flushdb", KeyAccess.write],
+  ["swapdb", KeyAccess.write],
+  ["kv.follow|start", KeyAccess.write],
+  ["kv.shard|abandon", KeyAccess.write],
+  ...["begin", "entries", "hold", "read"].map(
+    (name) => [`kv.backup|${name}`, KeyAccess.read] as const,
+  ),
+  ["monitor", KeyAccess.read],
+  ["slowlog|get", KeyAccess.read],
+]);
+
+/** Returns the {@link KeyAccess} bits that a command needs for all keys. */
+export function allKeysAccessOf({ name }: CommandDescription): number {
+  return ALL_KEYS_ACCESS.get(name) ?? KeyAccess.none;
+}
+
+/**
  * Calls `visit` with the index and the {@link KeyAccess} bits of each key argument, until it
  * returns false.
  *

@@ -78,7 +78,7 @@ test("monitoring ends on RESET, on disconnection and on loss of the permission",
   monitor.ask("MONITOR");
   monitor.ask("QUIT");
   expect(tester.server.get(Monitors).sessions.size).toBe(0);
-  await tester.replyOf(client, "ACL SETUSER ann on >p +@all");
+  await tester.replyOf(client, "ACL SETUSER ann on >p ~* +@all");
   const ann = tester.connect();
   ann.ask("AUTH ann p");
   expect(ann.ask("MONITOR")).toBe("+OK");
