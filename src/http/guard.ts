@@ -5,6 +5,8 @@ import { isIP, type Socket } from "node:net";
 import { isLoopback } from "../server/loopback.ts";
 import { Problem } from "./problem.ts";
 
+const OTHER_HOST = "other hosts can use HTTP only if the node has a password: set --requirepass";
+
 /** Headers of every API response. They keep browsers from rendering stored data as a page. */
 export const apiHeaders: Readonly<Record<string, string>> = {
   "cache-control": "no-store",
@@ -59,8 +61,7 @@ export function guard(method: string, headers: IncomingHttpHeaders, isPasswordle
  */
 export function requireSameHost({ remoteAddress = "", localAddress }: Socket): void {
   if (remoteAddress === localAddress || isLoopback(remoteAddress)) return;
-  const detail = "other hosts can use HTTP only if the node has a password: set --requirepass";
-  throw new Problem("DENIED", detail);
+  throw new Problem("DENIED", OTHER_HOST);
 }
 
 /**
@@ -74,6 +75,20 @@ export function requireSameSite(headers: IncomingHttpHeaders): void {
     (site !== undefined && site !== "same-origin" && site !== "none");
   if (isCrossSite)
     throw new Problem("CROSS_SITE", "cross-site requests are not allowed to change data");
+}
+
+/**
+ * Checks a request to a node without a password, which a proxy on the node's host may have sent.
+ * @throws Problem if a proxy reports a client on another host.
+ */
+export function requireLocalClient(headers: IncomingHttpHeaders): void {
+  const { forwarded, "x-forwarded-for": forwardedFor, "x-real-ip": realIp } = headers;
+  if ((forwarded ?? forwardedFor ?? realIp) === undefined) return;
+  const listed = [forwardedFor ?? [], realIp ?? []].flat().flatMap((list) => list.split(","));
+  const clients = [...listed, ...(forwarded?.match(/(?<=\bfor="?)[^";,]+/gi) ?? [])];
+  const isLocal = (client: string): boolean =>
+    isLoopback(client) || isLoopback(client.replace(/:\d+$/, ""));
+  if (!clients.every((client) => isLocal(client.trim()))) throw new Problem("DENIED", OTHER_HOST);
 }
 
 function isLocalhostOrIp(host: string): boolean {

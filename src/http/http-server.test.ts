@@ -258,3 +258,29 @@ test.each([false, true])(
     expect(await statusOf("10.0.0.2", "/v1/cluster/join", { headers })).toBe(200);
   },
 );
+
+describe("without a password for the default user", () => {
+  test("the cookie of a disabled user leads to the login page", async () => {
+    const http = await start();
+    await http.setUser("ann", "on", ">pw", "+ping");
+    const body = JSON.stringify({ user: "ann", password: "pw" });
+    const login = await http.request("/v1/login", { method: "POST", body });
+    const headers = { cookie: login.headers.get("set-cookie")!.split(";")[0]! };
+    expect((await http.request("/v1/users", { headers })).status).toBe(403);
+    await http.setUser("ann", "off");
+    expect((await http.request("/v1/users", { headers })).status).toBe(401);
+    const identity = await http.request("/v1/login", { headers });
+    expect(await identity.json()).toMatchObject({ user: null, mustLogIn: true });
+  });
+
+  test.each([
+    [{ "x-forwarded-for": "127.0.0.1, 192.0.2.1" }, 403],
+    [{ "x-real-ip": "192.0.2.1" }, 403],
+    [{ forwarded: 'proto=http;For="[2001:db8::1]:80"' }, 403],
+    [{ "x-forwarded-for": "::1, ::ffff:127.0.0.1", forwarded: 'for="[::1]:80"' }, 200],
+  ])("a request that a proxy marks with %j gets status %i", async (headers, status) => {
+    const http = await start();
+    expect((await http.request("/v1/users", { headers })).status).toBe(status);
+    expect((await http.request("/livez", { headers })).status).toBe(200);
+  });
+});

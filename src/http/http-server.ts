@@ -7,12 +7,12 @@ import { ChangeStreams } from "./change-streams.ts";
 import { ChartRecorder } from "./chart-recorder.ts";
 import { HttpSessionPool, type RequestUser } from "./http-session-pool.ts";
 import { beginEvents, isEventSource, problemEvent } from "./event-streams.ts";
-import { apiHeaders, guard, requireSameHost } from "./guard.ts";
+import { apiHeaders, guard, requireLocalClient, requireSameHost } from "./guard.ts";
 import type { HttpPort } from "./http-port.ts";
-import { parseJson, validate } from "./json-body.ts";
 import { Logins, type CertificateNameOf } from "./logins.ts";
 import { MessageStreams } from "./message-streams.ts";
 import { throwIfError, Problem } from "./problem.ts";
+import { inputReader } from "./request-input.ts";
 import type { HttpCall, HttpContext, HttpRoute } from "./route.ts";
 import { HistoryRecorder } from "./history-recorder.ts";
 import { SettingSources } from "./setting-sources.ts";
@@ -144,8 +144,9 @@ export class HttpServer {
     app.addHook("onRequest", (request, reply, done) => {
       reply.headers(apiHeaders);
       const { users, node } = this.#context.server;
-      if (users.isOpen && !node.identity.loopbackOnly && !this.#isProbe(request)) {
-        requireSameHost(request.raw.socket);
+      if (users.isOpen && !this.#isProbe(request)) {
+        if (!node.identity.loopbackOnly) requireSameHost(request.raw.socket);
+        requireLocalClient(request.headers);
       }
       guard(request.method, request.headers, users.isOpen);
       done();
@@ -159,7 +160,7 @@ export class HttpServer {
 
   #add(app: FastifyInstance, route: HttpRoute): void {
     const isForOperators = OPERATOR_GROUPS.has(route.group);
-    const defaultQuery = route.query?.parse({});
+    const inputOf = inputReader(route);
     const isOpen = this.#isOpen(route);
     const allowsLargeBody = route.body !== undefined && !isOpen;
     app.route({
@@ -178,9 +179,7 @@ export class HttpServer {
           // The user is usually available synchronously. Skipping `await` then saves a microtask.
           user = typeof found === "object" && found !== null ? await found : found;
         }
-        const hasQuery = route.query !== undefined && request.url.includes("?");
-        const query = hasQuery ? validate(route.query, request.query, "query") : defaultQuery;
-        const body = bodyOf(route, request);
+        const { query, body } = inputOf(request);
         const call: HttpCall = { context, request, reply, user, protocol: 3, query, body };
         if (route.permissionCheck !== undefined && !isOpen) {
           throwIfError(await context.sessionPool.reader(user, 0).call(...route.permissionCheck));
@@ -289,13 +288,5 @@ function problemOfFastify(error: unknown): Problem | null {
 function withoutName(url: string): string {
   if (isUpstashUrl(url)) return UPSTASH_PATH;
   const path = [KEYS_PATH, CHANNELS_PATH].find((each) => url.startsWith(each));
-  if (path === undefined) return url;
-  const query = url.indexOf("?");
-  return query < 0 ? `${path}-` : `${path}-${url.slice(query)}`;
-}
-
-function bodyOf(route: HttpRoute, request: FastifyRequest): unknown {
-  if (route.body === undefined) return undefined;
-  const bytes = Buffer.isBuffer(request.body) ? request.body : Buffer.alloc(0);
-  return route.body === "bytes" ? bytes : validate(route.body, parseJson(bytes), "body");
+  return path === undefined ? url : `${path}-`;
 }

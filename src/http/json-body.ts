@@ -1,14 +1,18 @@
-// Parses untrusted JSON request bodies. Nesting depth and value count are limited before parsing.
-import type { z } from "zod";
+// Parses untrusted JSON request bodies. A scan before the parser limits their size, and finds what
+// `JSON.parse` would silently change or drop.
+import { isUtf8 } from "node:buffer";
 import { Problem } from "./problem.ts";
+import { quotedName } from "./validation.ts";
 
 /** The maximum nesting depth of a body. */
 export const DEPTH_MAX = 32;
 /** The maximum number of values in a body. Parsing more would block the event loop. */
 export const VALUES_MAX = 1_000_000;
 const COMMA = 0x2c;
+const COLON = 0x3a;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
+const LETTER_U = 0x75;
 /** Brackets and braces differ only in this bit: `[` 5b and `{` 7b, `]` 5d and `}` 7d. */
 const CASE_BIT = 0x20;
 const OPEN = 0x7b;
@@ -16,97 +20,149 @@ const CLOSE = 0x7d;
 const MINUS = 0x2d;
 const DIGIT_0 = 0x30;
 const DIGIT_9 = 0x39;
-/** Integers with fewer digits are always exact in JavaScript. */
-const INEXACT_DIGITS_MIN = 16;
-const INTEGER = /^[1-9]\d*$/;
+/** Without an exponent, a shorter number is always exact in JavaScript. */
+const INEXACT_LENGTH_MIN = 16;
+/** The significant digits that identify any double. C and PHP write this many. */
+const DOUBLE_DIGITS = 17;
+const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
+const INTEGER = /^-?\d+$/;
+const LONE_SURROGATE = /[\ud800-\udfff]/u;
 /** A lookup table with 1 for each byte that can occur in a JSON number. */
 const isNumberByte = Uint8Array.from({ length: 256 }, (_, byte) =>
   "0123456789.eE+-".includes(String.fromCharCode(byte)) ? 1 : 0,
 );
 const quote = Buffer.from('"');
 
+/** Why a string with half of a surrogate pair is rejected. */
+export const NOT_UNICODE = "a string has a lone surrogate, which UTF-8 cannot encode";
+
+/** Whether UTF-8 can encode a string. */
+export function isWellFormed(text: string): boolean {
+  return !LONE_SURROGATE.test(text);
+}
+
 /**
- * Parses a body, or returns undefined if it is empty. Integers that JavaScript would round become
+ * Parses a body, or returns undefined if it is empty. Numbers that JavaScript would round become
  * strings, because keys and values are stored as text and IDs are often that long.
  *
- * @throws Problem if the body is not valid JSON or exceeds a limit.
+ * @param allowsLoneSurrogates Set it if the caller checks each string itself.
+ * @throws Problem if the body is not valid JSON, exceeds a limit, or cannot be kept as it is.
  */
-export function parseJson(bytes: Buffer): unknown {
+export function parseJson(bytes: Buffer, allowsLoneSurrogates = false): unknown {
   if (bytes.length === 0) return undefined;
-  const exact = withQuotes(bytes, longNumbers(bytes));
-  try {
-    return JSON.parse(exact.toString("utf8"));
-  } catch (error) {
-    // Omit the parser's message, because it quotes part of the body, which may be a secret.
-    throw new Problem(
-      "ERR",
-      `the body is not valid JSON (${error instanceof Error ? error.name : ""})`,
-    );
+  if (!isUtf8(bytes))
+    throw new Problem("ERR", 'the body is not valid UTF-8. Send binary data as {"base64": "..."}');
+  const { rounded, hasLoneSurrogate } = scan(bytes, DEPTH_MAX, VALUES_MAX);
+  if (hasLoneSurrogate && !allowsLoneSurrogates) throw new Problem("ERR", `body: ${NOT_UNICODE}`);
+  return parseText(withQuotes(bytes, rounded).toString());
+}
+
+/**
+ * Checks a valid JSON document, whose type stores 64-bit integers and doubles.
+ * @throws Problem if it would lose a member, or digits of a number.
+ */
+export function requireExactDocument(bytes: Buffer): void {
+  const { rounded } = scan(bytes, Infinity, Infinity);
+  for (let at = 0; at < rounded.length; at += 2) {
+    const text = bytes.toString("latin1", rounded[at], rounded[at + 1]);
+    const value = Number(text);
+    const isInteger = INTEGER.test(text);
+    if (isInteger && Math.abs(value) < 1e20) {
+      if (BigInt(text) >= -(2n ** 63n) && BigInt(text) < 2n ** 64n) continue;
+    } else if (!isInteger && digitsOf(value.toPrecision(DOUBLE_DIGITS)) === digitsOf(text))
+      continue;
+    const why = "is neither a 64-bit integer nor a double. Send it as a string";
+    throw new Problem("ERR", `the number at byte ${rounded[at]} of the document ${why}`);
   }
 }
 
-/**
- * Checks a part of a request against its schema.
- *
- * @param where The name of that part in error messages.
- * @throws Problem
- */
-export function validate<T>(schema: z.ZodType<T>, value: unknown, where: string): T {
-  const result = schema.safeParse(value);
-  if (result.success) return result.data;
-  throw validationProblem(result.error, where);
+function parseText(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    // Omit the parser's message, because it quotes part of the body, which may be a secret.
+    throw error instanceof SyntaxError ? notJson() : error;
+  }
 }
 
-/** Describes the first reason for which the part `where` of a request is invalid. */
-export function validationProblem({ issues }: z.ZodError, where: string): Problem {
-  const first = issues[0]!;
-  const place = [where, ...first.path.map(String)].join(".");
-  return new Problem("ERR", `${place}: ${first.message}`);
+function notJson(): Problem {
+  return new Problem("ERR", "the body is not valid JSON");
 }
 
-/**
- * Returns alternating start and end offsets of the integers that JavaScript would round.
- *
- * @throws Problem if the body is nested too deeply or has too many values.
- */
-function longNumbers(bytes: Buffer): readonly number[] {
-  const found: number[] = [];
-  let depth = 0;
+interface Scan {
+  /** Alternating start and end offsets of the numbers that JavaScript would round. */
+  readonly rounded: number[];
+  hasLoneSurrogate: boolean;
+}
+
+/** @throws Problem if the body exceeds a limit, or an object has two members with one name. */
+function scan(bytes: Buffer, depthMax: number, valuesMax: number): Scan {
+  const found: Scan = { rounded: [], hasLoneSurrogate: false };
+  /** The member names of each open object or array. */
+  const open: (Set<string> | null)[] = [];
   let values = 0;
-  let inString = false;
+  let scalars = 0;
+  /** The offset of the last string, or -1 after it was used as a name. */
+  let stringAt = -1;
   for (let at = 0; at < bytes.length; at++) {
     const byte = bytes[at]!;
-    if (inString) {
-      if (byte === BACKSLASH) at++;
-      else if (byte === QUOTE) inString = false;
-    } else if (byte === QUOTE) inString = true;
-    else if (byte >= DIGIT_0 && byte <= DIGIT_9) {
-      const end = numberEnd(bytes, at);
-      if (end - at >= INEXACT_DIGITS_MIN && isRounded(bytes.toString("latin1", at, end))) {
-        found.push(bytes[at - 1] === MINUS ? at - 1 : at, end);
+    if (byte === QUOTE) {
+      scalars++;
+      stringAt = at;
+      let hasCodeUnit = false;
+      for (at++; at < bytes.length && bytes[at] !== QUOTE; at++) {
+        if (bytes[at] === BACKSLASH && bytes[++at] === LETTER_U) hasCodeUnit = true;
       }
+      if (hasCodeUnit && !isWellFormed(stringIn(bytes, stringAt, at + 1)))
+        found.hasLoneSurrogate = true;
+    } else if (byte === COLON) {
+      if (stringAt < 0 || open.length === 0) throw notJson();
+      const names = (open[open.length - 1] ??= new Set());
+      const name = stringIn(bytes, stringAt, at);
+      if (names.has(name)) throw new Problem("ERR", `body: ${quotedName(name)} occurs twice`);
+      names.add(name);
+      stringAt = -1;
+    } else if (byte >= DIGIT_0 && byte <= DIGIT_9) {
+      const start = bytes[at - 1] === MINUS ? at - 1 : at;
+      let end = at + 1;
+      let isPlain = true;
+      for (; end < bytes.length && isNumberByte[bytes[end]!] === 1; end++)
+        if (bytes[end]! > DIGIT_9) isPlain = false;
+      const mayRound = !isPlain || end - at >= INEXACT_LENGTH_MIN;
+      if (mayRound && isRounded(bytes.toString("latin1", start, end)))
+        found.rounded.push(start, end);
+      scalars++;
       at = end - 1;
     } else if (byte === COMMA) values++;
     else if ((byte | CASE_BIT) === OPEN) {
-      depth++;
+      open.push(null);
       values++;
-    } else if ((byte | CASE_BIT) === CLOSE) depth--;
-    if (values > VALUES_MAX)
-      throw new Problem("ERR", `the body has more than ${VALUES_MAX} values`);
-    if (depth > DEPTH_MAX)
-      throw new Problem("ERR", `the body is nested deeper than ${DEPTH_MAX} levels`);
+    } else if ((byte | CASE_BIT) === CLOSE) open.pop();
+    // Each value has at most one name. Without this check, a body without commas has no limit.
+    if (scalars > 2 * values + 1) throw notJson();
+    if (values > valuesMax) throw new Problem("ERR", `the body has more than ${valuesMax} values`);
+    if (open.length > depthMax)
+      throw new Problem("ERR", `the body is nested deeper than ${depthMax} levels`);
   }
   return found;
 }
 
-function numberEnd(bytes: Buffer, start: number): number {
-  let end = start + 1;
-  while (end < bytes.length && isNumberByte[bytes[end]!] === 1) end++;
-  return end;
+function stringIn(bytes: Buffer, start: number, end: number): string {
+  return parseText(bytes.toString("utf8", start, end)) as string;
 }
 
+/** Whether JavaScript would write a JSON number with another value, or could not count with it. */
 function isRounded(text: string): boolean {
-  return INTEGER.test(text) && !Number.isSafeInteger(Number(text));
+  if (!NUMBER.test(text)) return false;
+  const value = Number(text);
+  if (INTEGER.test(text)) return !Number.isSafeInteger(value);
+  return digitsOf(String(value)) !== digitsOf(text);
+}
+
+/** Returns the significant digits of a number's text. */
+function digitsOf(text: string): string {
+  const [mantissa = ""] = text.split(/e/i, 1);
+  return /[1-9](?:\d*[1-9])?/.exec(mantissa.replace(".", ""))?.[0] ?? "";
 }
 
 /** Puts quotes around each range. `offsets` has alternating start and end offsets. */

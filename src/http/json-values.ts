@@ -13,14 +13,17 @@ export interface Base64 {
 /** Arbitrary bytes in their JSON form. */
 export type JsonBytes = string | Base64;
 
+/** The schema of {@link Base64}. */
+export const base64Schema: z.ZodType<Base64> = z.strictObject({ base64: z.base64() });
+
 /** The schema of bytes in responses. */
 export const bytesSchema: z.ZodType<JsonBytes> = z
-  .union([z.string(), z.strictObject({ base64: z.base64() })])
+  .union([z.string(), base64Schema])
   .meta({ id: "Bytes", description: "A string, or {base64} for bytes that are not valid UTF-8." });
 
 /** The schema of a command argument in requests. A number stands for its decimal text. */
 export const argSchema: z.ZodType<JsonBytes | number> = z
-  .union([z.string(), z.number(), z.strictObject({ base64: z.base64() })])
+  .union([z.string(), z.number(), base64Schema])
   .meta({
     id: "Word",
     description: "A command argument: a string, a number, or arbitrary bytes as {base64}.",
@@ -117,16 +120,21 @@ function jsonNumber(text: string): number | string {
 /**
  * Converts alternating names and values to an object. Returns an array of pairs instead if a name
  * is not text or occurs twice.
+ *
+ * @param isOrdered Whether the order matters. JavaScript moves integer names to the front.
  */
-export function jsonPairs(items: readonly ReplyValue[]): unknown {
+export function jsonPairs(items: readonly ReplyValue[], isOrdered = false): unknown {
   const pairs: [unknown, unknown][] = [];
   for (let at = 0; at + 1 < items.length; at += 2) {
     pairs.push([jsonOf(items[at]!), jsonOf(items[at + 1]!)]);
   }
   const names = new Set(pairs.map(([name]) => name));
   const isObject = names.size === pairs.length && pairs.every(([name]) => typeof name !== "object");
+  if (!isObject) return pairs;
   // `fromEntries` creates own properties for all names, including `__proto__`.
-  return isObject ? Object.fromEntries(pairs) : pairs;
+  const object = Object.fromEntries(pairs) as object;
+  const isReordered = isOrdered && Object.keys(object).some((name, at) => name !== pairs[at]![0]);
+  return isReordered ? pairs : object;
 }
 
 /**

@@ -12,6 +12,8 @@ import type { RequestUser } from "./http-session-pool.ts";
 import { LoginTokens, type AuthProof } from "./login-tokens.ts";
 import { throwIfError, Problem } from "./problem.ts";
 
+const INVALID_TOKEN = "the session token is invalid or has expired: log in again";
+
 /**
  * Returns the user name in a connection's client certificate, or an empty string if there is none.
  */
@@ -47,10 +49,10 @@ export class Logins {
   }
 
   /**
-   * Returns the user of a request, or null if it is not authenticated. The result is a promise only
+   * Returns the user of a request, or null if it has no credential. The result is a promise only
    * if a password has to be checked.
    *
-   * @throws Problem if the Authorization header is invalid or has expired, or if a token arrives
+   * @throws Problem if the credential is invalid or has expired, or if a token arrives
    *   before this node has loaded its users.
    */
   userOf({
@@ -72,8 +74,10 @@ export class Logins {
     };
     if (authorization !== undefined) return this.#byHeader(authorization, socket, remember);
     const proof = this.#readToken(credential);
-    // An expired or invalid cookie is ignored.
-    return proof === null ? this.#byCertificate(socket) : remember(proof);
+    if (proof !== null) return remember(proof);
+    const certified = this.#byCertificate(socket);
+    if (certified === null) throw new Problem("NOAUTH", INVALID_TOKEN);
+    return certified;
   }
 
   /**
@@ -129,14 +133,15 @@ export class Logins {
     const { users } = this.#server;
     const bytes = Buffer.from(token, "latin1");
     const colon = token.indexOf(":");
-    if (colon > 0 && users.find(token.slice(0, colon)) !== undefined) {
+    // Without a password, the default user would accept the wrong token of any user.
+    if (colon > 0 && (users.isOpen || users.find(token.slice(0, colon)) !== undefined)) {
       try {
         return await this.#prove(token.slice(0, colon), bytes.subarray(colon + 1), remote);
       } catch (error) {
         // The default user's password may start with a user's name and a colon. It is compared
         // only after the throttled attempt, and a wrong token counts as one failure.
         const isWrong = Problem.of(error)?.code === "WRONGPASS";
-        if (!isWrong || !users.defaultUser.accepts(bytes)) throw error;
+        if (!isWrong || users.isOpen || !users.defaultUser.accepts(bytes)) throw error;
       }
     }
     return this.#prove(DEFAULT_USER, bytes, remote);
@@ -145,7 +150,10 @@ export class Logins {
   #byCertificate(socket: Socket): RequestUser {
     if (this.#certificateNameOf === null) return null;
     const name = internalUserName(this.#certificateNameOf(socket));
-    return this.#server.users.find(name)?.isOn === true ? name : null;
+    if (this.#server.users.find(name)?.isOn === true) return name;
+    if (name === "") return null;
+    if (!areUsersLoaded(this.#server)) throw Problem.ofReply(USERS_NOT_LOADED);
+    throw new Problem("NOAUTH", "the client certificate names no enabled user: send a password");
   }
 
   #readToken(token: string): AuthProof | null {
@@ -188,7 +196,7 @@ export class Logins {
     if (value !== undefined && scheme!.toLowerCase() === "bearer") {
       const proof = this.#readToken(value);
       if (proof !== null) return remember(proof);
-      throw new Problem("NOAUTH", "the session token is invalid or has expired: log in again");
+      throw new Problem("NOAUTH", INVALID_TOKEN);
     }
     if (value === undefined || scheme!.toLowerCase() !== "basic") {
       throw new Problem("NOAUTH", "the Authorization header must use the Basic or Bearer scheme");

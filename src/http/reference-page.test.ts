@@ -17,10 +17,17 @@ path even if they are encoded, so pass these two keys in the query: \`/v1/keys/?
 applies to the empty key: \`/v1/keys/?key=\`.
 
 **Binary data in JSON.** In requests and responses, valid UTF-8 is a JSON string, and other bytes
-are written as \`{"base64": "..."}\`.
+are written as \`{"base64": "..."}\`. A number in a request stands for its decimal text, and is
+never rounded. In a response, an integer beyond 2^53 is a string.
+
+**Invalid input** gets status 400 and has no effect. This includes unknown or repeated parameters
+and fields, values of the wrong type, invalid UTF-8 and lone surrogates in JSON, and a body that the
+endpoint does not read. It also includes a write with an \`If-Match\`, \`If-None-Match\` or
+\`Idempotency-Key\` header that its endpoint does not support.
 
 **Authentication.** Use \`curl -u USER:PASSWORD\`, or a session token from \`POST /v1/login\`. A
-node without a password serves only clients on its own host.
+node without a password serves only clients on its own host, also behind a proxy that reports
+the client's address.
 
 **Retries.** A write with an \`Idempotency-Key\` header is applied only once. The token can be any
 text and is scoped to the user. If you send the request again within 15 minutes, to any node, you
@@ -52,12 +59,13 @@ password.
 | \`/upstash/subscribe/CHANNEL/...\` | | Events: \`message,CHANNEL,TEXT\` |
 | \`/upstash/psubscribe/PATTERN/...\` | | Events: \`pmessage,PATTERN,CHANNEL,TEXT\` |
 
-An argument in JSON is a string, a number or a boolean. If the command is in the path, a body is the
-next argument, and the query follows it: \`/upstash/set/k?EX=60\` runs \`SET k BODY EX 60\`.
+An argument in JSON is a string, a number, a boolean or \`{"base64": "..."}\`. If the command is in
+the path, a body is the next argument, and the query follows it: \`/upstash/set/k?EX=60\` runs
+\`SET k BODY EX 60\`. The other paths accept no query.
 
-Results have the shapes of RESP2. Bytes that are not valid UTF-8 become U+FFFD, unless the request
-has \`Upstash-Encoding: base64\`. All strings in results are then encoded, except for the status
-\`OK\` as a whole result.
+Results have the shapes of RESP2. An integer beyond 2^53 is a string, and bytes that are not valid
+UTF-8 are \`{"base64": "..."}\`. With \`Upstash-Encoding: base64\`, all strings in results are
+encoded instead, except for the status \`OK\` as a whole result.
 
 A failed request returns \`{"error": "CODE message"}\` with the status from the table at the top of
 this page, but 400 instead of 409. A command that fails while it runs does not stop a pipeline or
@@ -106,6 +114,7 @@ function entry(route: HttpRoute): string {
 interface Parameter {
   readonly name: string;
   readonly in: string;
+  readonly required?: boolean;
   readonly schema: {
     enum?: string[];
     default?: string | number;
@@ -121,12 +130,12 @@ function parametersOf(route: HttpRoute): string[] {
   const { parameters } = paths[route.path]![route.method.toLowerCase()]!;
   return parameters
     .filter((each) => each.in === "query")
-    .map(({ name, schema }) => {
+    .map(({ name, required, schema }) => {
       const values = schema.enum?.map((value) => `\`${value}\``).join(", ") ?? schema.type ?? "";
       const { default: given = "" } = schema;
       const standard = given === "" ? "" : ` (default: \`${given}\`)`;
       const words = schema.description === undefined ? "" : `. ${schema.description}.`;
-      return `- \`${name}\`: ${values}${standard}${words}`;
+      return `- \`${name}\`: ${values}${required === true ? " (required)" : standard}${words}`;
     });
 }
 

@@ -14,6 +14,7 @@ import type { Logins } from "./logins.ts";
 import type { MessageStreams } from "./message-streams.ts";
 import type { HistoryRecorder } from "./history-recorder.ts";
 import type { UnsentResponses } from "./unsent-responses.ts";
+import { strict } from "./validation.ts";
 
 /** The request headers that endpoints interpret, with their OpenAPI descriptions. */
 export const requestHeaders = {
@@ -82,6 +83,7 @@ export interface HttpRoute {
   readonly summary: string;
   /** A longer description, in Markdown. */
   readonly notes?: string;
+  /** The query parameters. Decimal text is converted for those that are numbers. */
   readonly query?: z.ZodObject;
   /** The schema of a JSON body, or "bytes" if the body is passed on unparsed. */
   readonly body?: z.ZodType | "bytes";
@@ -114,7 +116,10 @@ export interface HttpRoute {
   readonly run: (call: HttpCall) => unknown;
 }
 
-/** Defines an endpoint, and infers the query and body types of its handler from its schemas. */
+/**
+ * Defines an endpoint, and infers the query and body types of its handler from its schemas. Unknown
+ * parameters and fields are rejected, whichever kind of object the schemas declare.
+ */
 export function route<Query extends z.ZodObject, Body extends z.ZodType | "bytes">(
   definition: Omit<HttpRoute, "query" | "body" | "run"> & {
     readonly query?: Query;
@@ -124,8 +129,10 @@ export function route<Query extends z.ZodObject, Body extends z.ZodType | "bytes
     ) => unknown;
   },
 ): HttpRoute {
+  const { body } = definition;
+  const checked = typeof body === "object" ? { ...definition, body: strict(body) } : definition;
   // The cast is safe, because the server calls `run` with the output of these schemas.
-  return definition as unknown as HttpRoute;
+  return checked as unknown as HttpRoute;
 }
 
 /** Returns the decoded path parameter. A path has at most one. */

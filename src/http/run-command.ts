@@ -24,9 +24,17 @@ const UNSUPPORTED = new Map<string, string>([
     (name) => [name, "use POST /v1/transaction"] as const,
   ),
   ["select", "use ?db="],
-  ...["monitor", "subscribe", "psubscribe", "ssubscribe", "client|reply"].map(
-    (name) => [name, "it requires a persistent RESP connection"] as const,
-  ),
+  ...["kv.consistency", "readonly"].map((name) => [name, "use the Consistency header"] as const),
+  ["client|atomic", 'use POST /v1/transaction with "atomic": true'],
+  ...[
+    "monitor",
+    "subscribe",
+    "psubscribe",
+    "ssubscribe",
+    "client|reply",
+    "client|tracking",
+    "client|no-touch",
+  ].map((name) => [name, "it requires a persistent RESP connection"] as const),
 ]);
 
 const SCRIPTS = new Set(["eval", "evalsha", "fcall", "eval_ro", "evalsha_ro", "fcall_ro"]);

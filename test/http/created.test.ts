@@ -28,7 +28,7 @@ test.each([
   const path = `/v1/keys/${encodeURIComponent(what)}${query}`;
   const statuses: number[] = [];
   for (let time = 0; time < 2; time++) statuses.push(await put(path, body));
-  await fetch(`${url}${path}`, { method: "DELETE" });
+  await fetch(`${url}${path.replace(query, "")}`, { method: "DELETE" });
   statuses.push(await put(path, body));
   expect(statuses).toEqual([201, 204, 201]);
 });

@@ -47,9 +47,9 @@ test("encoded slashes preserve dot segments within a key", async () => {
   expect(await server.with((connection) => connection.send("GET", "x/../y"))).toBe('"1"');
 });
 
-test("a key in the path takes precedence over the query string", async () => {
+test("a request with a key in both the path and the query changes neither", async () => {
   await fetch(`${url}first?key=second`, { method: "PUT", body: "1" });
   expect(await server.with((connection) => connection.send("EXISTS", "first", "second"))).toBe(
-    ":1",
+    ":0",
   );
 });

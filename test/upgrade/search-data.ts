@@ -14,7 +14,7 @@ function vectorBytes(...vector: number[]): Buffer {
   return Buffer.from(Float32Array.from(vector).buffer);
 }
 
-/** Writes documents, and then a hash index and a JSON index with aliases, all named after `part`. */
+/** Writes documents, and then a hash index and a JSON index with aliases, named after `part`. */
 export async function fillSearch(connection: RespConnection, part: DataPart): Promise<void> {
   for (const [at, title] of TITLES.entries()) {
     const [tags, year, vector] = [TAGS.slice(at % 3), 2020 + at, [1 + at, 3 - at]];

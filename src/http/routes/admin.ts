@@ -107,7 +107,7 @@ const slowLog = route({
   path: "/v1/slowlog",
   group: "Node",
   summary: "Get this node's slow log, newest first",
-  query: z.object({ limit: z.coerce.number().int().min(1).max(1000).default(100) }),
+  query: z.object({ limit: z.number().int().min(1).max(1000).default(100) }),
   response: z.array(slowEntrySchema),
   example: "$URL/v1/slowlog",
   run: (call) => localSlowLog(call, call.query.limit),
@@ -120,7 +120,7 @@ const clients = route({
   summary: "List this node's client connections, with the fields of CLIENT LIST",
   notes: "HTTP requests share sessions, which are listed with the address `http:0`.",
   query: z.object({
-    limit: z.coerce
+    limit: z
       .number()
       .int()
       .min(1)
@@ -189,7 +189,15 @@ const changeSettings = route({
   notes:
     "Cluster-wide settings are stored and apply to all nodes. Other settings apply to this node " +
     "until it stops. See `docs/reference/configuration.md`.",
-  body: z.record(z.string(), argSchema),
+  // A record would drop this name.
+  body: z.preprocess(
+    (body, check) => {
+      if (Object.hasOwn(Object(body) as object, "__proto__"))
+        check.addIssue('unknown setting "__proto__"');
+      return body;
+    },
+    z.record(z.string(), argSchema),
+  ),
   response: "none",
   example: `-X PATCH -d '{"maxmemory": "1gb"}' $URL/v1/settings`,
   run: async (call) => {

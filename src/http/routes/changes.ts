@@ -1,7 +1,8 @@
 // The endpoint of the change feed, for change data capture (CDC).
 import * as z from "zod";
+import { bytesParameter } from "../request-input.ts";
 import { type HttpRoute, route } from "../route.ts";
-import { bytesInQuery, databaseSchema } from "./key-request.ts";
+import { databaseSchema } from "./key-request.ts";
 
 /** GET /v1/changes, which streams changes as server-sent events. */
 export const readChanges: HttpRoute = route({
@@ -22,8 +23,7 @@ export const readChanges: HttpRoute = route({
     "`docs/guides/change-data-capture.md`.",
   query: z.object({
     db: databaseSchema,
-    prefix: z
-      .string()
+    prefix: bytesParameter
       .default("")
       .describe("Only keys with this prefix (any bytes, percent-encoded)"),
     from: z
@@ -45,10 +45,9 @@ export const readChanges: HttpRoute = route({
   example: '--max-time 1 -N "$URL/v1/changes?prefix=user:"',
   run: async (call) => {
     const { context, request, query } = call;
-    const prefix = bytesInQuery(request, "prefix");
     const options = [
       ...(query.copy ? ["COPY"] : []),
-      ...(prefix === null ? [] : ["PREFIX", prefix]),
+      ...(query.prefix === "" ? [] : ["PREFIX", query.prefix]),
     ];
     const last = String(request.headers["last-event-id"] ?? "");
     const from = last === "" ? (query.from ?? null) : last;

@@ -2,7 +2,7 @@
 import type { FastifyRequest } from "fastify";
 import * as z from "zod";
 import { jsonBytes, textOf } from "../json-values.ts";
-import { percentDecoded } from "./key-request.ts";
+import { percentDecoded } from "../request-input.ts";
 import { throwIfError, Problem } from "../problem.ts";
 import { route, type HttpRoute } from "../route.ts";
 import { runCommand } from "../run-command.ts";

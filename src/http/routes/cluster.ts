@@ -211,7 +211,7 @@ const transfer = route({
   group: "Cluster",
   summary: "Transfer leadership to another node",
   query: adminQuery.extend({
-    to: z.coerce
+    to: z
       .number()
       .int()
       .min(0)

@@ -1,14 +1,20 @@
 // Maps collections and JSON documents to the JSON of the key endpoints: how each type is read in
 // pages and written as a whole.
+import * as z from "zod";
 import { JsonBudget, JsonCommandError } from "../../commands/json/budget.ts";
 import { parseJson } from "../../commands/json/parse.ts";
 import { parseScore } from "../../commands/sorted-sets/scores.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
+import { requireExactDocument } from "../json-body.ts";
 import { jsonOf, jsonPairs, itemsOf, textOf, argOf, argSchema } from "../json-values.ts";
 import { Problem } from "../problem.ts";
 import type { HttpCommand } from "../run-command.ts";
+import { quotedName, validate } from "../validation.ts";
 
-const ID = /^(\d{1,19})(?:-(\d{1,19}))?$/;
+const ID = /^(\d{1,20})(?:-(\d{1,20}))?$/;
+const ID_PART_MAX = 2n ** 64n - 1n;
+const scoredSchema = z.array(z.strictObject({ member: argSchema, score: argSchema }));
+const entriesSchema = z.array(z.strictObject({ id: argSchema.nullish(), fields: z.unknown() }));
 
 /** One page of a collection. */
 export interface CollectionPage {
@@ -25,10 +31,11 @@ export interface CollectionType {
   readonly read: (key: Buffer, cursor: string, limit: number) => HttpCommand;
   readonly pageOf: (reply: ReplyValue, cursor: string, limit: number) => CollectionPage;
   /**
-   * Returns the commands that write a whole value after DEL.
+   * Returns the commands that write a whole value after DEL. A JSON document is not parsed, and
+   * has {@link documentWrite} instead.
    * @throws Problem
    */
-  readonly write: (key: Buffer, value: unknown) => readonly HttpCommand[];
+  readonly write?: (key: Buffer, value: unknown) => readonly HttpCommand[];
 }
 
 const list: CollectionType = {
@@ -58,7 +65,7 @@ const hash: CollectionType = {
     const [cursor, items] = itemsOf(reply);
     return { value: jsonPairs(itemsOf(items)), cursor: scanCursor(cursor) };
   },
-  write: (key, value) => [["HSET", key, ...pairsOf(value).flat()]],
+  write: (key, value) => [["HSET", key, ...uniquePairsOf(value).flat()]],
 };
 
 const zset: CollectionType = {
@@ -73,14 +80,7 @@ const zset: CollectionType = {
     });
     return { value: members, cursor: nextOffset(members.length, cursor, limit) };
   },
-  write: (key, value) => {
-    if (!Array.isArray(value)) return [["ZADD", key, ...scoresOf(value)]];
-    const scored = value.flatMap((each: { member?: unknown; score?: unknown } | null) => [
-      scoreOf(each?.score),
-      parseArg(each?.member),
-    ]);
-    return [["ZADD", key, ...scored]];
-  },
+  write: (key, value) => [["ZADD", key, ...scoresOf(value)]],
 };
 
 const stream: CollectionType = {
@@ -91,22 +91,29 @@ const stream: CollectionType = {
   pageOf: (reply, _cursor, limit) => {
     const entries = itemsOf(reply).map((entry) => {
       const [id, fields] = itemsOf(entry);
-      return { id: textOf(id), fields: jsonPairs(itemsOf(fields)) };
+      return { id: textOf(id), fields: jsonPairs(itemsOf(fields), true) };
     });
     return { value: entries, cursor: entries.length < limit ? null : entries.at(-1)!.id };
   },
   write: (key, value) => {
-    if (!Array.isArray(value)) throw invalidValue("a list of {id, fields}");
+    const entries = validate(entriesSchema, value, "body");
+    // Unlike other collections, a stream can be empty. Only a consumer group creates one.
+    if (entries.length === 0) {
+      return [
+        ["XGROUP", "CREATE", key, "", "0", "MKSTREAM"],
+        ["XGROUP", "DESTROY", key, ""],
+      ];
+    }
     // The previous entry's ID, or null after an ID of `*`. That ID is generated during the write,
     // so later explicit IDs cannot be checked against it.
     let last: readonly [bigint, bigint] | null = [0n, 0n];
-    return value.map((entry: { id?: unknown; fields?: unknown } | null) => {
-      const id = parseArg(entry?.id ?? "*");
+    return entries.map((entry) => {
+      const id = argOf(entry.id ?? "*");
       if (id === "*") last = null;
       else if (last === null)
         throw invalidValue("entries without IDs to come after all entries with IDs");
       else last = idAfter(last, String(id));
-      return ["XADD", key, id, ...pairsOf(entry?.fields).flat()];
+      return ["XADD", key, id].concat(pairsOf(entry.fields).flat());
     });
   },
 };
@@ -115,7 +122,6 @@ const document: CollectionType = {
   sizeCommand: "JSON.DEBUG MEMORY",
   read: (key) => ["JSON.GET", key],
   pageOf: (reply) => ({ value: jsonOf(reply), cursor: null }),
-  write: (key, value) => [documentWrite(key, Buffer.from(JSON.stringify(value)))],
 };
 
 /**
@@ -130,6 +136,7 @@ export function documentWrite(key: Buffer, text: Buffer): HttpCommand {
     if (error instanceof JsonCommandError) throw invalidValue(`JSON (${error.message})`);
     throw error;
   }
+  requireExactDocument(text);
   return ["JSON.SET", key, "$", text];
 }
 
@@ -186,11 +193,32 @@ export function pairsOf(value: unknown): [string | Buffer, string | Buffer][] {
 }
 
 /**
- * Converts members with scores to alternating scores and members, as ZADD expects.
+ * Like {@link pairsOf}, for names of which only the last value would be kept.
+ * @throws Problem
+ */
+export function uniquePairsOf(value: unknown): [string | Buffer, string | Buffer][] {
+  const pairs = pairsOf(value);
+  // The parser has checked the names of an object.
+  if (!Array.isArray(value)) return pairs;
+  const names = new Set<string>();
+  for (const [name] of pairs) {
+    const bytes = Buffer.from(name).toString("latin1");
+    if (names.has(bytes)) throw new Problem("ERR", `${quotedName(String(name))} occurs twice`);
+    names.add(bytes);
+  }
+  return pairs;
+}
+
+/**
+ * Converts pairs, or a list of `{member, score}`, to alternating scores and members for ZADD.
  * @throws Problem
  */
 export function scoresOf(value: unknown): (string | Buffer)[] {
-  return pairsOf(value).flatMap(([member, score]) => [scoreOf(score), member]);
+  const isScored = Array.isArray(value) && !Array.isArray(value[0]);
+  const pairs = isScored
+    ? validate(scoredSchema, value, "body").map(({ member, score }) => [member, score])
+    : value;
+  return uniquePairsOf(pairs).flatMap(([member, score]) => [scoreOf(score), member]);
 }
 
 /**
@@ -215,6 +243,7 @@ function idAfter(
   const [, ms, number = "0"] = ID.exec(text) ?? [];
   if (ms === undefined) throw invalidValue('IDs such as "1718000000000-0", or no IDs');
   const id = [BigInt(ms), BigInt(number)] as const;
+  if (id.some((part) => part > ID_PART_MAX)) throw invalidValue("IDs of two 64-bit numbers");
   const isGreater = id[0] > lastMs || (id[0] === lastMs && id[1] > lastNumber);
   if (!isGreater) throw invalidValue("increasing IDs");
   return id;

@@ -22,8 +22,8 @@ export const consistencySchema: z.ZodDefault<z.ZodType<Consistency>> = schema
   );
 
 /** Returns the read mode of an endpoint that never reads stale data, such as a transaction. */
-export function latestConsistencyOf({ request }: HttpCall): ReadConsistency {
-  const isQuorum = request.headers["consistency"] === "quorum";
+export function latestConsistencyOf(call: HttpCall): ReadConsistency {
+  const isQuorum = consistencyOf(call, "linearizable").consistency === "quorum";
   return { consistency: isQuorum ? "quorum" : "linearizable", ageMsMax: Infinity };
 }
 

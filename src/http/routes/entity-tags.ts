@@ -5,6 +5,7 @@ import { Problem } from "../problem.ts";
 
 /** Distinguishes the JSON representation of a key from its raw bytes. */
 const JSON_SUFFIX = "-json";
+const TAG = /^(?:\*|(?:W\/)?"[^"*]*")$/;
 
 /** Returns the entity tag of a key version in one representation. */
 export function tagOf(version: string, isJson: boolean): string {
@@ -23,6 +24,9 @@ export function versionIn(text: string): string {
  */
 export function allowsWrite({ request }: HttpCall, version: string | null): boolean {
   const { "if-match": wanted, "if-none-match": unwanted } = request.headers;
+  // A malformed tag would match no version, and so would make the write unconditional.
+  if (unwanted !== undefined && !splitTags(unwanted).every((tag) => TAG.test(tag)))
+    throw new Problem("ERR", "If-None-Match must be * or entity tags in double quotes");
   const names = version === null ? [] : ["*", tagOf(version, false), tagOf(version, true)];
   const isNamed = (tags: string): boolean =>
     splitTags(tags).some((tag) => names.includes(withoutWeakPrefix(tag)));

@@ -1,12 +1,12 @@
 // Helpers for requests on keys: parsing the key from the URL, and running writes with version
 // preconditions and idempotency tokens.
-import type { FastifyRequest } from "fastify";
 import * as z from "zod";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { LocalClient } from "../../server/local-client.ts";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import { textOf, itemsOf } from "../json-values.ts";
 import { throwIfError, Problem } from "../problem.ts";
+import { bytesParameter, percentDecoded } from "../request-input.ts";
 import type { HttpCall } from "../route.ts";
 import {
   inDedicatedSession,
@@ -19,13 +19,11 @@ import { allowsWrite, preconditionFailed } from "./entity-tags.ts";
 /** The URL path that precedes a key. */
 export const KEYS_PATH = "/v1/keys/";
 
-const PERCENT = 0x25;
-
 /** The maximum number of attempts for a write that conflicts with other writes of the same key. */
 export const ATTEMPTS_MAX = 16;
 
 /** The `db` query parameter. */
-export const databaseSchema: z.ZodDefault<z.ZodCoercedNumber> = z.coerce
+export const databaseSchema: z.ZodDefault<z.ZodNumber> = z
   .number()
   .int()
   .min(0)
@@ -36,9 +34,13 @@ export const databaseSchema: z.ZodDefault<z.ZodCoercedNumber> = z.coerce
 /** About 300 years. A longer TTL is a mistake and could overflow. */
 export const TTL_SECONDS_MAX = 1e10;
 
+/** Converts a positive TTL in seconds to milliseconds. A TTL of 0 would delete the key. */
+export function ttlMsOf(seconds: number): string {
+  return String(Math.max(1, Math.round(seconds * 1000)));
+}
+
 /** The `key` query parameter, for keys that cannot be written in a path. */
-export const keyInQuery: z.ZodOptional<z.ZodString> = z
-  .string()
+export const keyInQuery: z.ZodOptional<typeof bytesParameter> = bytesParameter
   .optional()
   .describe(`The key, if the path is \`${KEYS_PATH}\`. Use it for \`.\`, \`..\` and the empty key`);
 
@@ -48,32 +50,22 @@ export const keyInQuery: z.ZodOptional<z.ZodString> = z
  * @throws Problem for a write without a key. That is probably a mistake: URL normalization removes
  *   `.` and `..`, and a variable in the application may be empty.
  */
-export function keyOf(request: FastifyRequest): Buffer {
+export function keyOf({ request, query }: HttpCall<{ key?: string | Buffer | undefined }>): Buffer {
   const url = request.originalUrl;
   // The router also matches a percent-encoded prefix, so the original URL may start differently.
   if (!url.startsWith(KEYS_PATH))
     throw new Problem("NOT_FOUND", `the path must have the form ${KEYS_PATH}{key}`);
   const [path = ""] = url.slice(KEYS_PATH.length).split("?");
+  if (query.key !== undefined) {
+    if (path === "") return Buffer.from(query.key);
+    throw new Problem("ERR", "the key must be either in the path or in the query, not in both");
+  }
   if (path !== "") return percentDecoded(path);
-  const named = bytesInQuery(request, "key");
-  if (named !== null) return named;
   if (request.method === "GET" || request.method === "HEAD") return Buffer.alloc(0);
   const detail =
     `the path contains no key. For the keys \`.\` and \`..\`, use ${KEYS_PATH}?key=. and ` +
     `${KEYS_PATH}?key=.., and for the empty key, use ${KEYS_PATH}?key=`;
   throw new Problem("ERR", detail);
-}
-
-/**
- * Returns a query parameter as bytes, or null if it is absent.
- * @throws Problem
- */
-export function bytesInQuery({ originalUrl }: FastifyRequest, name: string): Buffer | null {
-  const [, query = ""] = originalUrl.split(/\?(.*)/s);
-  const named = query.split("&").find((each) => each.startsWith(`${name}=`));
-  if (named === undefined) return null;
-  // Form encoding writes a space as a plus sign.
-  return percentDecoded(named.slice(name.length + 1).replaceAll("+", " "));
 }
 
 /**
@@ -108,9 +100,7 @@ export function recordOf(reply: ReplyValue | undefined): KeyRecord | null {
  * Runs one request's writes to a key atomically, subject to `If-Match` and `If-None-Match`, and
  * once per `Idempotency-Key`.
  *
- * @param rejectionOf Checks the key's current value and can reject the request in advance. This is
- *   needed because a failed command does not roll back the others. The commands run only if the key
- *   has not changed since the check.
+ * @param isAtomic Whether a failed command rolls back the others.
  * @returns The replies, none of which is an error.
  * @throws Problem `CHANGED` if a precondition fails, or the error of a failed command.
  */
@@ -119,16 +109,16 @@ export async function runWrites(
   database: number,
   key: Buffer,
   commands: readonly HttpCommand[],
-  rejectionOf: ((record: KeyRecord | null) => Problem | null) | null = null,
+  isAtomic = false,
 ): Promise<readonly ReplyValue[]> {
   const { "if-match": ifMatch, "if-none-match": ifNoneMatch } = call.request.headers;
   const token = idempotencyTokenOf(call);
-  if (ifMatch !== undefined || ifNoneMatch !== undefined || rejectionOf !== null) {
+  if (ifMatch !== undefined || ifNoneMatch !== undefined || isAtomic) {
     const checkRecord = ([record = null]: readonly (KeyRecord | null)[]): Problem | null =>
-      allowsWrite(call, record?.version ?? null)
-        ? (rejectionOf?.(record) ?? null)
-        : preconditionFailed();
-    return (await runConditionally(call, database, [key], checkRecord, commands)).map(throwIfError);
+      allowsWrite(call, record?.version ?? null) ? null : preconditionFailed();
+    const keys = (ifMatch ?? ifNoneMatch) === undefined ? [] : [key];
+    const replies = await runConditionally(call, database, keys, checkRecord, commands, isAtomic);
+    return replies.map(throwIfError);
   }
   if (commands.length === 1) {
     const args = commands[0]!;
@@ -237,27 +227,4 @@ export async function runConditionally(
         "request",
     );
   });
-}
-
-/**
- * Decodes a percent-encoded part of a URL to bytes.
- * @throws Problem
- */
-export function percentDecoded(text: string): Buffer {
-  const bytes = Buffer.from(text, "latin1");
-  let to = bytes.indexOf(PERCENT);
-  if (to < 0) return bytes;
-  for (let from = to; from < bytes.length; from++) {
-    let byte = bytes[from]!;
-    if (byte === PERCENT) {
-      const digits = text.slice(from + 1, from + 3);
-      if (!/^[0-9a-f]{2}$/i.test(digits)) {
-        throw new Problem("ERR", "a % must be followed by two hexadecimal digits");
-      }
-      byte = Number.parseInt(digits, 16);
-      from += 2;
-    }
-    bytes[to++] = byte;
-  }
-  return bytes.subarray(0, to);
 }

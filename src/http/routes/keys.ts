@@ -8,7 +8,7 @@ import { parseJson } from "../json-body.ts";
 import { Problem, throwIfError } from "../problem.ts";
 import { callTraced, type HttpCommand, runWrite } from "../run-command.ts";
 import { collectionTypes, documentWrite } from "./collections.ts";
-import { patchCommands, patchSchema, patchRejection } from "./key-patch.ts";
+import { patchCommands, patchSchema } from "./key-patch.ts";
 import {
   databaseSchema,
   type KeyRecord,
@@ -19,6 +19,7 @@ import {
   runWrites,
   runTransaction,
   TTL_SECONDS_MAX,
+  ttlMsOf,
   idempotencyTokenOf,
   ATTEMPTS_MAX,
 } from "./key-request.ts";
@@ -58,7 +59,7 @@ const getQuery = z.object({
     .regex(/^\d+(-\d+)?$/)
     .default("0")
     .describe("For collections, the cursor from the previous page"),
-  limit: z.coerce.number().int().min(1).max(PAGE_SIZE_MAX).default(1000),
+  limit: z.number().int().min(1).max(PAGE_SIZE_MAX).default(1000),
   consistency: consistencySchema,
 });
 
@@ -91,7 +92,7 @@ const getKey = route({
 
 async function readKey(call: GetCall): Promise<unknown> {
   const { request, reply, query, context, user } = call;
-  const key = keyOf(request);
+  const key = keyOf(call);
   const consistency = consistencyOf(call, query.consistency);
   const client = context.sessionPool.reader(user, query.db, consistency);
   const record = recordOf(await callTraced(call, client, ["KV.RECORD", key]));
@@ -168,13 +169,14 @@ const putKey = route({
     "`type` is not `string`, the body must be JSON: an array of elements for `list` and " +
     "`set`, an object for `hash`, an object of members and scores for `zset`, an array of " +
     "`{id, fields}` for `stream`, or any JSON for `ReJSON-RL`. A JSON document is read " +
-    'back as text, so that its numbers stay exact. `If-Match: "VERSION"` writes only if ' +
+    "back as text, so that its numbers stay exact. The `value` that `GET` returns is a valid " +
+    'body for the same type. `If-Match: "VERSION"` writes only if ' +
     "the key has that version, and `If-None-Match: *` only if the key does not exist; " +
     "otherwise the status is 412. `Idempotency-Key` makes retries safe.",
   query: z.object({
     db: databaseSchema,
     key: keyInQuery,
-    ttl: z.coerce
+    ttl: z
       .number()
       .positive()
       .max(TTL_SECONDS_MAX)
@@ -189,8 +191,8 @@ const putKey = route({
   example: `-X PUT --data-binary 'Hello' "$URL/v1/keys/greeting?ttl=60"`,
   run: async (call) => {
     const { db, ttl, type } = call.query;
-    const key = keyOf(call.request);
-    const ttlMs = ttl === undefined ? null : String(Math.max(1, Math.round(ttl * 1000)));
+    const key = keyOf(call);
+    const ttlMs = ttl === undefined ? null : ttlMsOf(ttl);
     if (type === "string") {
       const set = ["SET", key, call.body, ...(ttlMs === null ? [] : ["PX", ttlMs])];
       if (await putString(call, db, key, set)) call.reply.code(201);
@@ -198,7 +200,7 @@ const putKey = route({
     }
     const commands: HttpCommand[] = [["DEL", key]];
     if (type === "ReJSON-RL") commands.push(documentWrite(key, call.body));
-    else commands.push(...collectionTypes.get(type)!.write(key, parseJson(call.body)));
+    else commands.push(...collectionTypes.get(type)!.write!(key, parseJson(call.body)));
     if (ttlMs !== null) commands.push(["PEXPIRE", key, ttlMs]);
     const [deleted] = await runWrites(call, db, key, commands);
     if (textOf(deleted) === "0") call.reply.code(201);
@@ -293,25 +295,14 @@ const patchKey = route({
   response: z.object({ results: z.array(z.unknown()) }),
   example: `-X PATCH -d '{"increment": 5}' $URL/v1/keys/counter`,
   run: async (call) => {
-    const key = keyOf(call.request);
+    const key = keyOf(call);
     const commands = patchCommands(key, call.body);
-    // A single failed command changes nothing, but a TTL after it would still be set. In that case,
-    // check the value first if the user has the permissions for it.
-    const rejectionOf =
-      commands.length > 1 && call.body.ttl !== undefined && mayInspect(call, key)
-        ? (record: KeyRecord | null) => patchRejection(record, call.body)
-        : null;
-    const replies = await runWrites(call, call.query.db, key, commands, rejectionOf);
+    // A failed command changes nothing, but a TTL after it would still be set.
+    const isAtomic = commands.length > 1 && call.body.ttl !== undefined;
+    const replies = await runWrites(call, call.query.db, key, commands, isAtomic);
     return { results: replies.map(jsonOf) };
   },
 });
-
-function mayInspect({ context, user }: HttpCall, key: Buffer): boolean {
-  const { sessionPool } = context;
-  return ["WATCH", "KV.RECORD"].every(
-    (name) => sessionPool.rejectionOf(user, [name, key]) === null,
-  );
-}
 
 const deleteKey = route({
   method: "DELETE",
@@ -326,7 +317,7 @@ const deleteKey = route({
   response: "none",
   example: "-X DELETE $URL/v1/keys/greeting",
   run: async (call) => {
-    const key = keyOf(call.request);
+    const key = keyOf(call);
     const [deleted] = await runWrites(call, call.query.db, key, [["DEL", key]]);
     if (textOf(deleted) === "0") throw new Problem("NOT_FOUND", "there is no such key");
   },

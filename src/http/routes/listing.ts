@@ -4,6 +4,7 @@ import { escapeGlob } from "../../base/escape-glob.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { causeOf } from "../../server/local-client.ts";
 import { bytesSchema, itemsOf, textOf, jsonBytes } from "../json-values.ts";
+import { Problem } from "../problem.ts";
 import { type HttpRoute, route } from "../route.ts";
 import { consistencyOf, consistencySchema } from "./consistency.ts";
 import { databaseSchema } from "./key-request.ts";
@@ -42,9 +43,9 @@ export const listKeys: HttpRoute = route({
     match: z
       .string()
       .default("")
-      .describe("A glob pattern as in SCAN. If it is set, `prefix` is ignored"),
+      .describe("A glob pattern as in SCAN. It cannot be combined with `prefix`"),
     type: z.enum(["string", "list", "set", "hash", "zset", "stream", "ReJSON-RL"]).optional(),
-    limit: z.coerce.number().int().min(1).max(10_000).default(100),
+    limit: z.number().int().min(1).max(10_000).default(100),
     cursor: z.string().regex(/^\d+$/).default("0"),
   }),
   response: z.object({ keys: z.array(listedKeySchema), cursor: z.string().nullable() }),
@@ -52,6 +53,8 @@ export const listKeys: HttpRoute = route({
   run: async (call) => {
     const { context, user, query } = call;
     const { db, prefix, type, limit } = query;
+    if (prefix !== "" && query.match !== "")
+      throw new Problem("ERR", "`prefix` and `match` cannot be combined: send only one of them");
     const consistency = consistencyOf(call, query.consistency);
     const client = context.sessionPool.reader(user, db, consistency);
     const pattern = query.match === "" ? `${escapeGlob(prefix)}*` : query.match;
@@ -60,7 +63,7 @@ export const listKeys: HttpRoute = route({
     const keys: ReplyValue[] = [];
     let { cursor } = query;
     // List a key that equals the prefix first, because the user probably means that key.
-    const exact = cursor === "0" && query.match === "" ? prefix : "";
+    const exact = cursor === "0" ? prefix : "";
     for (let step = 0; step < STEPS_MAX; step++) {
       const reply = await client.call("SCAN", cursor, ...options);
       const [next, found] = itemsOf(reply);

@@ -1,7 +1,9 @@
 // Endpoints that log in and out with session tokens, for browsers and tools.
 import * as z from "zod";
 import { DEFAULT_USER } from "../../server/core/users.ts";
+import type { RequestUser } from "../http-session-pool.ts";
 import { remoteOf, displayUserName } from "../logins.ts";
+import { Problem } from "../problem.ts";
 import { route, type HttpRoute } from "../route.ts";
 
 const identity = z.object({
@@ -22,7 +24,15 @@ const whoAmI = route({
   response: identity,
   example: "$URL/v1/login",
   run: async ({ context, request }) => {
-    const found = await context.logins.userOf(request);
+    let found: RequestUser;
+    try {
+      found = await context.logins.userOf(request);
+    } catch (error) {
+      // A browser sends its cookie and certificate on its own, and must reach the login page.
+      const isStale = Problem.of(error)?.code === "NOAUTH" && !("authorization" in request.headers);
+      if (!isStale) throw error;
+      return { user: null, mustLogIn: true, canLogOut: false };
+    }
     const isPasswordless = context.server.users.isOpen;
     return {
       user: found === null ? (isPasswordless ? DEFAULT_USER : null) : displayUserName(found),

@@ -31,7 +31,7 @@ export const memoryRoute: HttpRoute = route({
     "[Analyze memory](../operations/dashboard.md#analyze-memory).",
   query: z.object({
     db: databaseSchema,
-    samples: z.coerce
+    samples: z
       .number()
       .int()
       .min(100)

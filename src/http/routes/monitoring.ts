@@ -68,7 +68,7 @@ const hotKeys = route({
     "Key accesses are always sampled. The result covers the last one to two minutes. " +
     "Requires the permission for `HOTKEYS GET`.",
   query: z.object({
-    count: z.coerce
+    count: z
       .number()
       .int()
       .min(1)

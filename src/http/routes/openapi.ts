@@ -59,7 +59,9 @@ export function openApi(routes: readonly HttpRoute[], version: string): Json {
     info: {
       title: "Kvorum",
       version,
-      description: "The HTTP API of Kvorum.",
+      description:
+        "The HTTP API of Kvorum. A request gets status 400 if it has a query parameter, a field " +
+        "or a body that its operation does not declare, or if it repeats a parameter or field.",
       license: { name: "MIT", identifier: "MIT" },
     },
     servers: [{ url: "/", description: "The node that served this document" }],
@@ -138,11 +140,14 @@ function parametersOf({ path, query, headers = [] }: HttpRoute): readonly Json[]
     }),
   ];
   if (query === undefined) return own;
-  const { properties = {} } = z.toJSONSchema(query, { io: "input" });
+  const { properties = {}, required = [] } = z.toJSONSchema(query, {
+    io: "input",
+    unrepresentable: "any",
+  });
   const queryParameters = Object.entries(properties).map(([key, form]) => ({
     name: key,
     in: "query",
-    required: false,
+    required: required.includes(key),
     schema: form,
   }));
   return [...own, ...queryParameters];

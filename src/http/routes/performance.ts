@@ -143,7 +143,7 @@ const hotKeys = route({
   summary: "List the hot keys across all nodes",
   notes: "Requires the permission for `HOTKEYS GET`.",
   query: query.extend({
-    count: z.coerce
+    count: z
       .number()
       .int()
       .min(1)
@@ -185,7 +185,7 @@ const slowLog = route({
   group,
   summary: "Get the slow log of all nodes, newest first",
   notes: "Requires the permission for `SLOWLOG GET`.",
-  query: query.extend({ limit: z.coerce.number().int().min(1).max(1000).default(100) }),
+  query: query.extend({ limit: z.number().int().min(1).max(1000).default(100) }),
   response: z.object({ ...coverageShape, entries: z.array(slowEntrySchema.and(ofNode)) }),
   example: "$URL/v1/cluster/slowlog",
   run: async (call) => {
@@ -207,7 +207,7 @@ const clients = route({
   summary: "List the client connections of all nodes, with the fields of CLIENT LIST",
   notes: "Requires the permission for `CLIENT LIST`.",
   query: query.extend({
-    limit: z.coerce
+    limit: z
       .number()
       .int()
       .min(1)

@@ -25,7 +25,7 @@ const scopeQuery = z.object({
     .describe("The `prefix` option of `db.queue`"),
 });
 const idSchema = z.string().regex(/^\d+-\d+$/);
-const limitSchema = z.coerce.number().int().min(1).max(1_000).default(100);
+const limitSchema = z.number().int().min(1).max(1_000).default(100);
 const selectionSchema = z.object({
   ids: z
     .union([z.array(idSchema), z.literal("all")])

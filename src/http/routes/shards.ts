@@ -20,7 +20,7 @@ const NOTES =
   "data in the background while they serve requests. `GET /v1/cluster/shards` shows the " +
   "progress.";
 
-const count = z.coerce.number().int().max(SHARDS_MAX);
+const count = z.number().int().max(SHARDS_MAX);
 
 const shard = z
   .object({
@@ -164,10 +164,8 @@ const reshard = route({
   summary: "Reshard: set the number of shards and distribute the hash slots evenly",
   notes: NOTES,
   query: adminQuery.extend({
-    count: count
-      .default(0)
-      .describe("Required. The number of shards; 1 means a single-shard cluster"),
-    copies: z.coerce
+    count: count.describe("The number of shards; 1 means a single-shard cluster"),
+    copies: z
       .number()
       .int()
       .default(0)
@@ -189,7 +187,7 @@ const replicationFactor = route({
   summary: "Set the replication factor and rebalance the data",
   notes: NOTES,
   query: adminQuery.extend({
-    count: z.string().default("").describe("Required. The replication factor: 1, 3, 5 or `all`"),
+    count: z.string().describe("The replication factor: 1, 3, 5 or `all`"),
   }),
   permissionCheck: SHARD_PERMISSION,
   response: adminResultSchema,
@@ -212,8 +210,8 @@ const migrateSlots = route({
   summary: "Migrate hash slots to a shard",
   notes: NOTES,
   query: adminQuery.extend({
-    to: z.coerce.number().int().default(0).describe("Required. The number of the target shard"),
-    slots: z.string().default("").describe("Required. Slots and slot ranges, such as `7,100-199`"),
+    to: z.number().int().describe("The number of the target shard"),
+    slots: z.string().describe("Slots and slot ranges, such as `7,100-199`"),
   }),
   permissionCheck: SHARD_PERMISSION,
   response: adminResultSchema,
@@ -230,7 +228,7 @@ const split = route({
     "Responds once the nodes have received the new placement plan. The split is complete when " +
     "`GET /v1/cluster/shards` shows no shard with a `splittingFrom` other than 0.",
   query: adminQuery.extend({
-    shard: z.coerce.number().int().default(0).describe("Required. The number of the shard"),
+    shard: z.number().int().describe("The number of the shard"),
     parts: count
       .optional()
       .describe("The number of equal parts, 2 by default. The shard keeps one"),

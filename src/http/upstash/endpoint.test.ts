@@ -50,14 +50,15 @@ describe("formats", () => {
     expect(await send("/set/%FF%00", bytes, BASE64)).toBe(OK);
     const encoded = `200 {"result":"${bytes.toString("base64")}"}`;
     expect(await send("/get/%FF%00", undefined, BASE64)).toBe(encoded);
-    expect(await send("/echo/a%FF")).toBe('200 {"result":"a\uFFFD"}');
+    expect(await send("/echo/a%FF")).toBe('200 {"result":{"base64":"Yf8="}}');
+    expect(await send("", '["ECHO", {"base64": "Yf8="}]', BASE64)).toBe('200 {"result":"Yf8="}');
     expect(await send("/echo/OK", undefined, BASE64)).toBe('200 {"result":"T0s="}');
   });
 
   test("64-bit integers are exact in both directions", async () => {
     await start();
     const sent = await send("", '["INCRBY", "n", 9223372036854775807]');
-    expect(sent).toBe('200 {"result":9223372036854775807}');
+    expect(sent).toBe('200 {"result":"9223372036854775807"}');
   });
 
   test("replies have the shapes of RESP2, while /v1 keeps those of RESP3", async () => {
@@ -78,12 +79,33 @@ describe("formats", () => {
     );
   });
 
+  test("a query, body or header that would be ignored is rejected", async () => {
+    await start();
+    const [command, commands] = ['["SET", "k", 1]', '[["SET", "k", 1]]'];
+    for (const [path, body] of Object.entries({
+      "": command,
+      "/pipeline": commands,
+      "/multi-exec": commands,
+      "/subscribe/a": "[]",
+    }))
+      expect(await send(`${path}?db=1`, body)).toMatch(/^400 .*unknown parameter \\"db/);
+    expect(await send("/subscribe/a", '["b"]')).toMatch(/^400 .*does not accept a body/);
+    expect(await send("/subscribe/a,b")).toMatch(/^400 .*comma/);
+    expect(await send("", command, { ...bearer("x"), "if-match": '"1.0"' })).toMatch(
+      /^400 .*If-Match/,
+    );
+    expect(await send("/exists/k")).toBe('200 {"result":0}');
+  });
+
   test("an invalid command in a pipeline fails alone", async () => {
     await start();
-    const error = "ERR command.1: an argument must be a string, a number or a boolean";
+    const error = "ERR command.1: an argument must be a string, a number, a boolean or {base64}";
     const body = '[["GET", null], ["INCR", "n"], ["GET", {}], ["INCR", "n"]]';
     const outcomes = [{ error }, { result: 1 }, { error }, { result: 2 }];
     expect(await send("/pipeline", body)).toBe(`200 ${JSON.stringify(outcomes)}`);
+    expect(await send("/pipeline", String.raw`[["ECHO", "\ud800"], ["ECHO", "a"]]`)).toMatch(
+      /^200 \[{"error":"[^"]*lone surrogate[^"]*"},{"result":"a"}]$/,
+    );
     expect(await send("/pipeline", "[[]]")).toMatch(/^200 \[{"error":"ERR command: [^}]*}]$/);
   });
 
@@ -174,12 +196,13 @@ describe("access", () => {
     },
   );
 
-  test("any token is accepted if no password is set", async () => {
+  test("without a default password, the wrong token of a named user is still refused", async () => {
     await start();
     await http.setUser("ann", "on", ">pw", "+@all");
-    for (const token of ["", "x", "a:b", "ann:wrong"])
-      expect(await userOf(token)).toBe(named("default"));
+    for (const token of ["", "x", "default:x"]) expect(await userOf(token)).toBe(named("default"));
     expect(await userOf("ann:pw")).toBe(named("ann"));
+    for (const token of ["ann:wrong", "ann:", "deleted:pw"])
+      expect(await userOf(token)).toMatch(/^401 .*WRONGPASS/);
   });
 
   test("a wrong token is one failed login, and ACL LOG does not show it", async () => {

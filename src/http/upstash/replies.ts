@@ -2,8 +2,9 @@
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { unmarkScriptError } from "../../resp/script-error-mark.ts";
 import type { ChannelNames } from "../../resp/values.ts";
+import { jsonBytes } from "../json-values.ts";
 
-/** How strings are written. With `utf8`, invalid bytes become U+FFFD. */
+/** How strings are written. With `utf8`, bytes that are not valid UTF-8 become `{base64}`. */
 export type ResultEncoding = "utf8" | "base64";
 
 /** Returns the JSON text of a command's outcome: `{"result": ...}` or `{"error": ...}`. */
@@ -15,14 +16,14 @@ export function outcomeJson(reply: ReplyValue, encoding: ResultEncoding): string
   return `{"result":${isOk ? '"OK"' : valueJson(reply, encoding)}}`;
 }
 
-/** Builds the text directly, because `JSON.stringify` cannot write all 64-bit integers exactly. */
+/** An integer that a JavaScript client would round is sent as a string, as GET returns it. */
 function valueJson(reply: ReplyValue, encoding: ResultEncoding): string {
   if (reply.kind === "nil") return "null";
-  if (reply.kind === "integer") return reply.text;
+  if (reply.kind === "integer" && Number.isSafeInteger(Number(reply.text))) return reply.text;
   if (reply.kind === "boolean") return reply.value ? "1" : "0";
   if ("items" in reply) return `[${reply.items.map((item) => valueJson(item, encoding)).join()}]`;
   const bytes = "bytes" in reply ? reply.bytes : Buffer.from(reply.text);
-  return JSON.stringify(bytes.toString(encoding));
+  return JSON.stringify(encoding === "utf8" ? jsonBytes(bytes) : bytes.toString(encoding));
 }
 
 /** Returns the events that confirm the subscriptions of a stream. */
@@ -36,14 +37,16 @@ export function confirmationEvents({ channels, patterns }: ChannelNames<Buffer>)
 /** Returns the event for a message. `pattern` is null for a subscription to a channel. */
 export function messageEvent(channel: Buffer, pattern: Buffer | null, data: Buffer): string {
   const head = pattern === null ? "message" : `pmessage,${oneLine(pattern)}`;
-  return `data: ${head},${oneLine(channel)},${oneLine(data)}\n\n`;
+  // A pattern can match a name with a comma, whose rest a client would read as the message.
+  return `data: ${head},${oneLine(channel).replaceAll(",", "%2C")},${oneLine(data)}\n\n`;
 }
 
 /**
  * Clients treat each line as an event, so a line break would let a publisher forge events. Such
- * text is sent as a JSON string, which the clients decode in messages.
+ * text is sent as a JSON string, which the clients decode in messages. Bytes that are not valid
+ * UTF-8 are sent as `{base64}`.
  */
 function oneLine(bytes: Buffer): string {
-  const text = bytes.toString("utf8");
-  return /[\r\n]/.test(text) ? JSON.stringify(text) : text;
+  const text = jsonBytes(bytes);
+  return typeof text === "string" && !/[\r\n]/.test(text) ? text : JSON.stringify(text);
 }
