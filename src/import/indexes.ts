@@ -38,7 +38,7 @@ async function copyIndex(
 
 /**
  * Creates the indexes that Kvorum lacks, or only compares them. It never replaces one. An index
- * that is left behind does not fail the import, because no data is lost.
+ * that is left behind does not stop the import, because no key is lost.
  */
 export async function copyIndexes(plan: ImportPlan): Promise<void> {
   if (!isDatabaseSelected(plan, 0)) return;

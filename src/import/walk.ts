@@ -23,7 +23,7 @@ export type ImportKeyVisitor = (key: Buffer, bytes: number) => Promise<void>;
 export async function* scan(
   link: ServerLink,
   retry: RetryContext,
-  ...options: readonly string[]
+  ...options: readonly (string | Buffer)[]
 ): AsyncGenerator<Buffer[], void> {
   let cursor = "0";
   do {

@@ -1,6 +1,7 @@
 // Bulk operations on all keys with a prefix, as a SCAN in small steps. The client library, the CLI
 // and the HTTP API share this code. It runs with the permissions of the connection that sends its
 // commands.
+import { type BulkMarker, markerKeyOf } from "../base/bulk-marker.ts";
 import { DbError } from "../base/errors.ts";
 import { escapeGlob } from "../base/escape-glob.ts";
 import { limits } from "../base/limits/limits.ts";
@@ -53,8 +54,7 @@ export function prefixSteps(
   if (action.name === "expire" && !(action.ttlMs > 0 && Number.isFinite(action.ttlMs))) {
     throw new DbError("BAD_COMMAND", "the TTL must be a finite number greater than 0");
   }
-  const literal = escapeGlob(Buffer.from(prefix).toString("latin1"));
-  return scanSteps(sendAll, Buffer.from(`${literal}*`, "latin1"), action, cursor);
+  return scanSteps(sendAll, Buffer.from(prefix), action, cursor);
 }
 
 /** Whether an action modifies keys. */
@@ -64,10 +64,12 @@ export function changesKeys({ name }: PrefixAction): boolean {
 
 async function* scanSteps(
   sendAll: SendAll,
-  pattern: Buffer,
+  prefix: Buffer,
   action: PrefixAction,
   from: string,
 ): AsyncGenerator<PrefixProgress, void, undefined> {
+  const pattern = Buffer.from(`${escapeGlob(prefix.toString("latin1"))}*`, "latin1");
+  const markers = new Markers(sendAll, prefix, action);
   let [keys, bytes] = [0, 0];
   for (let cursor: string | null = from; cursor !== null;) {
     const scan: PrefixCommand = [
@@ -82,14 +84,55 @@ async function* scanSteps(
     const [next, found] = page as readonly [Buffer, readonly Buffer[]];
     // Send one command per key, because many long keys could exceed the size limit of a command.
     const commands = found.map((key) => commandFor(action, key));
-    for (const reply of commands.length === 0 ? [] : await sendAll(commands)) {
+    for (const reply of commands.length === 0
+      ? []
+      : await markers.sendStep(commands, from === "0")) {
       // The reply is 0 or null for a key that was deleted after the scan.
       const amount = Number(reply);
       if (amount > 0) keys++;
       if (action.name === "measure") bytes += amount;
     }
     cursor = String(next) === "0" ? null : String(next);
+    if (cursor === null) await markers.finish();
     yield { keys, bytes, done: cursor === null ? 1 : scanProgress(cursor), cursor };
+  }
+}
+
+/** Marks the steps that change keys in the Raft log. See `bulk-marker.ts`. */
+class Markers {
+  readonly #sendAll: SendAll;
+  readonly #command: (step: BulkMarker["step"]) => PrefixCommand;
+  #state: "new" | "started" | "off";
+
+  constructor(sendAll: SendAll, prefix: Buffer, action: PrefixAction) {
+    const name = action.name === "expire" ? "expire" : "delete";
+    this.#sendAll = sendAll;
+    this.#command = (step) => commandFor(action, markerKeyOf({ action: name, step, prefix }));
+    this.#state = changesKeys(action) ? "new" : "off";
+  }
+
+  /** Sends the commands of a step after its marker, and returns their replies. */
+  async sendStep(
+    commands: readonly PrefixCommand[],
+    isWhole: boolean,
+  ): Promise<readonly unknown[]> {
+    if (this.#state === "started")
+      return (await this.#sendAll([this.#command("next"), ...commands])).slice(1);
+    try {
+      if (this.#state === "new") {
+        await this.#sendAll([this.#command(isWhole ? "first" : "next")]);
+        this.#state = "started";
+      }
+    } catch (error) {
+      // A user's key patterns may allow the matching keys, but not the marker.
+      if (!(error instanceof DbError && error.code === "NOPERM")) throw error;
+      this.#state = "off";
+    }
+    return this.#sendAll(commands);
+  }
+
+  async finish(): Promise<void> {
+    if (this.#state === "started") await this.#sendAll([this.#command("last")]);
   }
 }
 
