@@ -12,9 +12,11 @@ const LOW_DESCRIPTOR = /\/(dev|proc\/\w+)\/fd\/([3-9]|[12]\d)$/;
 const needsDescriptors =
   process.send !== undefined ||
   [...argv, ...Object.values(env)].some((word) => LOW_DESCRIPTOR.test(word));
+// Arguments that are not valid UTF-8 would lose their original bytes.
+const hasBinaryArgument = argv.some((word) => word.includes("\uFFFD"));
 
 // The permission model forbids the call.
-if (isNodeOnLinux && !needsDescriptors && process.permission === undefined) {
+if (isNodeOnLinux && !needsDescriptors && !hasBinaryArgument && process.permission === undefined) {
   const args = ["--max-semi-space-size=4", ...execArgv, fileURLToPath(launcher), ...argv.slice(2)];
   process.execve?.(execPath, [execPath, ...args], { MALLOC_MMAP_THRESHOLD_: "65536", ...env });
 }

@@ -15,6 +15,7 @@ import type { Random } from "../platform/random.ts";
 import type { Applier } from "../replica/apply/applier.ts";
 import { LATEST_LEVEL } from "../base/features.ts";
 import type { BackupDirectory } from "./backup-directory.ts";
+import { type BulkChange, BulkChanges } from "./bulk-changes.ts";
 import { bytesOf, distinct, filesOfBase, type RecoveryPoint } from "./recovery-point.ts";
 import { type NewClusterOptions, type CreatedCluster, NewCluster } from "./new-cluster.ts";
 import { ShardReplay } from "./shard-replay.ts";
@@ -51,6 +52,8 @@ export interface RestoreResult extends CreatedCluster {
   readonly timeMs: number;
   /** What the new cluster lacks. Absent if all shards were restored to the same timestamp. */
   readonly losses?: RestoreLosses;
+  /** The bulk operations that were in progress at the time, if one was requested. */
+  readonly bulkChanges?: readonly BulkChange[];
 }
 
 /** The time to restore, its recovery point, and the files of each shard. */
@@ -127,13 +130,15 @@ async function restoreChains(
   let readBytes = 0;
   const onRead = (bytes: number): void =>
     host.onProgress?.(Math.min(1, (readBytes += bytes) / allBytes));
+  const bulk = new BulkChanges();
+  const replayHost = { ...host, onRead, ...(options.atMs !== null && { onEntry: bulk.onEntry }) };
   const sourceOf = (shard: number): RestorableShard => ({
     shard,
     open: async (valueDirectory, files) => {
       const chain = chains.get(shard);
       if (chain === undefined) throw await noSuchTime(directory, timeMs);
       const context = { ...files, directory, chains: [...chains.values()] };
-      const replay = await ShardReplay.of({ ...host, onRead }, context, chain, valueDirectory);
+      const replay = await ShardReplay.of(replayHost, context, chain, valueDirectory);
       const applyLog = async (onCommitted: () => void): Promise<void> => {
         await replay.applyUpTo(timeMs);
         onCommitted();
@@ -158,7 +163,7 @@ async function restoreChains(
       return reconcile(cluster, surveys, { timeMs, isConsistent: true });
     },
   );
-  return { timeMs, ...created, ...(losses !== null && { losses }) };
+  return { timeMs, ...created, bulkChanges: bulk.at(timeMs), ...(losses !== null && { losses }) };
 }
 
 /** The shards of a backup at the time to restore. */

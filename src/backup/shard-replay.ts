@@ -17,6 +17,8 @@ import type { RestoreChain } from "./restore-chain.ts";
 export interface ReplayHost extends StateHost {
   /** Receives the number of additional bytes that have been read from the backup. */
   readonly onRead?: (bytes: number) => void;
+  /** Receives each entry that is read, with its timestamp, even if it is too late to be applied. */
+  readonly onEntry?: (data: Uint8Array, timeMs: number) => void;
 }
 
 /** What the replays of one restore share. */
@@ -114,6 +116,7 @@ export class ShardReplay {
       // Always read to the end of the file, because only then is its digest verified.
       for await (const piece of readStored(directory.store, file)) {
         for (const frame of reader.add(piece)) {
+          this.#host.onEntry?.(frame.data, timestampOf(frame) ?? 0);
           const targets = this.#targets.get(frame.index);
           const isNext = frame.index === state.applier.appliedIndex + 1;
           if (targets !== undefined && isNext && timestampOf(frame)! <= timeMs) {

@@ -1,5 +1,5 @@
 // The confirmation prompt for destructive operations, and the output of results as text or JSON.
-import { createInterface } from "node:readline/promises";
+import { createInterface } from "node:readline";
 import type { Command } from "commander";
 import { DbError } from "../base/errors.ts";
 
@@ -32,7 +32,8 @@ export function addConfirmFlags(command: Command): Command {
  *
  * @param effect A clause such as `node 3 will be removed`.
  * @returns Whether to proceed.
- * @throws DbError `NOT_CONFIRMED` if standard input is not a terminal and `--yes` is not set.
+ * @throws DbError `NOT_CONFIRMED` if the user declines, or if standard input is not a terminal
+ *   and `--yes` is not set.
  */
 export async function confirm(effect: string, flags: ConfirmFlags): Promise<boolean> {
   const { yes, dryRun } = flags;
@@ -46,7 +47,11 @@ export async function confirm(effect: string, flags: ConfirmFlags): Promise<bool
     throw new DbError("NOT_CONFIRMED", `${effect}. ${advice}`);
   }
   const lines = createInterface({ input: process.stdin, output: process.stderr });
-  const answer = await lines.question(`${effect}. Continue? [y/N] `);
+  // Ctrl-C and Ctrl-D close the interface without an answer.
+  const answer = await new Promise<string>((resolve) => {
+    lines.once("close", () => resolve("")).question(`${effect}. Continue? [y/N] `, resolve);
+  });
   lines.close();
-  return /^y(es)?$/i.test(answer.trim());
+  if (/^y(es)?$/i.test(answer.trim())) return true;
+  throw new DbError("NOT_CONFIRMED", "canceled, so nothing was changed");
 }

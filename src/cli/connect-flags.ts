@@ -6,6 +6,7 @@ import type { ClientTls } from "../platform/system/client-socket.ts";
 import { type ClientAddress, type RespClient, withAddress } from "../client/resp-client.ts";
 import { infoFieldsOf } from "../client/replies.ts";
 import { HTTP_PORT_OFFSET, derivedPort } from "../bootstrap/node-config.ts";
+import { CONNECT_GROUP } from "./arguments.ts";
 
 /** The parsed connection flags. */
 export interface ConnectFlags {
@@ -25,7 +26,9 @@ export interface HttpFlags extends ConnectFlags {
   readonly httpPort?: number;
 }
 
-const GROUP = "Connection:";
+/** The flags that `addConnectFlags` adds. */
+export const CONNECT_FLAGS: readonly string[] =
+  "--host --port --pass --user --tls --cacert --cert --key --insecure".split(" ");
 
 /** Adds the connection flags. Help is available only as `--help`, because `-h` sets the host. */
 export function addConnectFlags(command: Command): Command {
@@ -50,17 +53,21 @@ export function addConnectFlags(command: Command): Command {
     ),
   ];
   command.helpOption("--help", "display help for command");
-  for (const option of options) command.addOption(option.helpGroup(GROUP));
+  for (const option of options) command.addOption(option.helpGroup(CONNECT_GROUP));
   return command;
 }
 
 /**
  * Returns the server's address, credentials and TLS options.
  *
- * @throws DbError `BAD_CONFIG` if a TLS file cannot be read.
+ * @throws DbError `BAD_CONFIG` if a TLS file cannot be read, or a user has no password.
  */
 export function addressOf(flags: ConnectFlags): ClientAddress {
   const { host, port, pass: password, user } = flags;
+  if (password === "" && user !== "" && user !== "default") {
+    const why = "so the command would run as the default user. A nopass user accepts any password";
+    throw new DbError("BAD_CONFIG", `the user ${user} was given without a password, ${why}`);
+  }
   return { host, port, password, user, tls: tlsOf(flags) };
 }
 
@@ -70,7 +77,7 @@ export function addHttpFlags(command: Command): Command {
     "--http-port <port>",
     "server HTTP port (default: the port that the server reports)",
   );
-  return addConnectFlags(command).addOption(port.argParser(readPort).helpGroup(GROUP));
+  return addConnectFlags(command).addOption(port.argParser(readPort).helpGroup(CONNECT_GROUP));
 }
 
 /**

@@ -2,6 +2,8 @@
 import { setMaxListeners } from "node:events";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../base/errors.ts";
+import { rejectFlags } from "./arguments.ts";
+import { acceptOmissionsOption, omissionExitCode } from "./exit-codes.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "./connect-flags.ts";
 import { runImport } from "../import/import.ts";
 import type { ImportPlan, TargetPlan } from "../import/context.ts";
@@ -29,7 +31,8 @@ Examples:
   gunzip -c dump.rdb.gz | kvorum import - -p 7000
 
 The exit status is 0 if all keys were imported and no differences were found,
-130 if the command was interrupted, and 1 otherwise.`;
+2 if other data was left behind, such as functions or a search index, 130 if
+the command was interrupted, and 1 otherwise.`;
 
 const LIVE_MIGRATION_GROUP = "Live migration:";
 const SOURCE_TLS_GROUP = "TLS to the source:";
@@ -41,6 +44,7 @@ interface ImportFlags extends ConnectFlags {
   readonly keep: boolean;
   readonly delete: boolean;
   readonly compare: boolean;
+  readonly acceptOmissions: boolean;
   readonly follow: boolean;
   readonly finish: boolean;
   readonly quick: boolean;
@@ -91,6 +95,7 @@ export function addImportCommand(program: Command): void {
     .option("--keep", "import even if Kvorum has keys, and keep the existing keys unchanged", false)
     .option("--delete", "with --replace, delete keys that the source does not have", false)
     .option("--compare", "compare the source with Kvorum without copying anything", false)
+    .addOption(acceptOmissionsOption())
     .addHelpText("after", EXAMPLES);
   const following = [
     new Option("--follow", "keep replicating writes from Redis, and resume after an interruption"),
@@ -119,6 +124,8 @@ export function addImportCommand(program: Command): void {
   command.action(async (source: string | undefined, flags: ImportFlags) => {
     if (source === undefined && !flags.detach)
       command.error("error: missing required argument 'source'");
+    const tlsFlags = tls.map(({ long }) => long!);
+    if (!isUrl(source ?? "")) rejectFlags(command, tlsFlags, "unless the source is a server");
     process.exitCode = await importFrom(source, flags);
   });
 }
@@ -129,7 +136,8 @@ async function importFrom(source: string | undefined, flags: ImportFlags): Promi
   const ended = new AbortController();
   // Lift the listener limit, because every key that waits for a retry adds an abort listener.
   setMaxListeners(0, ended.signal);
-  const { run, advice } = taskOf(source, flags, ended.signal);
+  const target = targetPlanOf(flags, ended.signal);
+  const { run, advice } = taskOf(source, flags, target);
   const end = (): void => {
     // A second signal exits immediately, without waiting for the work in progress.
     if (ended.signal.aborted) process.exit(EXIT_INTERRUPTED);
@@ -139,7 +147,8 @@ async function importFrom(source: string | undefined, flags: ImportFlags): Promi
   try {
     const [isSuccess, summary] = await run();
     process.stdout.write(`${summary}\n`);
-    return isSuccess ? 0 : 1;
+    if (!isSuccess) return 1;
+    return leftBehindSummary(target.omissions).length === 0 ? 0 : omissionExitCode(flags);
   } catch (error) {
     if (!ended.signal.aborted) throw error;
     process.stderr.write(`stopped. ${flags.compare ? "" : advice}\n`);
@@ -183,8 +192,8 @@ function conflictOf(source: string | undefined, flags: ImportFlags): string | nu
   return null;
 }
 
-function taskOf(source: string | undefined, flags: ImportFlags, signal: AbortSignal): ImportTask {
-  const target = targetPlanOf(flags, signal);
+function taskOf(source: string | undefined, flags: ImportFlags, target: TargetPlan): ImportTask {
+  const { signal } = target;
   if (source === undefined) {
     return { run: async () => [true, await detach(target)], advice: "Run the command again." };
   }
@@ -251,6 +260,11 @@ function targetPlanOf(flags: ImportFlags, signal: AbortSignal): TargetPlan {
 
 function planOf(url: string, flags: ImportFlags, target: TargetPlan): ImportPlan {
   const { isEncrypted, password, database, ...place } = parseSource(url);
+  if (database !== null && (target.database ?? database) !== database)
+    throw new DbError(
+      "BAD_CONFIG",
+      `--db differs from the database ${database} in the source's URL`,
+    );
   const { sourceCacert, sourceCert, sourceKey, sourceInsecure } = flags;
   const source = addressOf({
     ...place,

@@ -3,7 +3,11 @@ import { fileURLToPath } from "node:url";
 import { DbError } from "../base/errors.ts";
 import { hideSecrets } from "../base/hide-secrets.ts";
 import { detailOf } from "../resp/values.ts";
+import { programArguments } from "./arguments.ts";
 import { createProgram } from "./program.ts";
+
+/** By shell convention, 128 + SIGPIPE. */
+const EXIT_CLOSED_PIPE = 141;
 
 const name = process.argv[2] ?? "";
 const program = await createProgram(name);
@@ -11,17 +15,18 @@ const program = await createProgram(name);
 const docs = fileURLToPath(new URL("../../docs", import.meta.url));
 program.addHelpText("afterAll", `\nThe documentation (docs/ in messages) is in:\n  ${docs}`);
 
-// On a closed pipe, as in `kvorum status | head`, exit silently. A server keeps running.
+// On a closed pipe, as in `kvorum status | head`, exit silently, but not with 0, because work
+// may remain. A server keeps running.
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (["server", "redis-server", "dev"].includes(name)) return;
   if (error.code !== "EPIPE") throw error;
-  process.exit(0);
+  process.exit(EXIT_CLOSED_PIPE);
 });
 // There is nowhere left to report a failure of standard error.
 process.stderr.on("error", () => {});
 
 try {
-  await program.parseAsync(process.argv);
+  await program.parseAsync(programArguments(), { from: "user" });
 } catch (error) {
   process.stderr.write(`kvorum: ${describe(error)}\n`);
   // Exit explicitly, because a server that failed to start may still have timers and open files.

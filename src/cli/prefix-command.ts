@@ -10,6 +10,8 @@ import {
 } from "../recipes/prefix-scan.ts";
 import type { RespClient } from "../client/resp-client.ts";
 import { valueFrom, valueOrThrow } from "../resp/values.ts";
+import { quoted } from "../terminal/reply-format.ts";
+import { readBytes } from "./arguments.ts";
 import { type ConfirmFlags, addConfirmFlags, confirm, printResult } from "./confirm.ts";
 import { addConnectFlags, type ConnectFlags, withClient } from "./connect-flags.ts";
 import { ProgressLine } from "../terminal/progress-line.ts";
@@ -43,27 +45,27 @@ export function addPrefixCommand(program: Command): void {
   const add = (name: string, summary: string): Command =>
     addConnectFlags(parent.command(name))
       .summary(summary)
-      .argument("<prefix>", "key prefix (literal text, not a pattern)")
+      .argument("<prefix>", "key prefix (literal text, not a pattern)", readBytes)
       .option("--db <number>", "database number", readDatabase, 0)
       .option("--cursor <cursor>", "resume from the cursor that an interrupted run printed", "0")
       .addHelpText("after", EXAMPLES);
   add("count", "count the keys with a prefix")
     .option("--json", "print the result as JSON", false)
-    .action((prefix: string, flags: PrefixFlags) => run(prefix, { name: "count" }, flags));
+    .action((prefix: Buffer, flags: PrefixFlags) => run(prefix, { name: "count" }, flags));
   add("measure", "report the total size of the keys with a prefix")
     .option("--json", "print the result as JSON", false)
-    .action((prefix: string, flags: PrefixFlags) => run(prefix, { name: "measure" }, flags));
+    .action((prefix: Buffer, flags: PrefixFlags) => run(prefix, { name: "measure" }, flags));
   addConfirmFlags(add("expire", "set a TTL on all keys with a prefix"))
     .argument("<seconds>", "time to live in seconds", readSeconds)
-    .action((prefix: string, seconds: number, flags: PrefixFlags) =>
+    .action((prefix: Buffer, seconds: number, flags: PrefixFlags) =>
       run(prefix, { name: "expire", ttlMs: seconds * 1000 }, flags),
     );
   addConfirmFlags(add("delete", "delete all keys with a prefix")).action(
-    (prefix: string, flags: PrefixFlags) => run(prefix, { name: "delete" }, flags),
+    (prefix: Buffer, flags: PrefixFlags) => run(prefix, { name: "delete" }, flags),
   );
 }
 
-async function run(prefix: string, action: PrefixAction, flags: PrefixFlags): Promise<void> {
+async function run(prefix: Buffer, action: PrefixAction, flags: PrefixFlags): Promise<void> {
   // Connect only after the prompt, because the server may close a connection that is idle.
   let client: RespClient;
   const sendAll: SendAll = (commands) =>
@@ -71,7 +73,7 @@ async function run(prefix: string, action: PrefixAction, flags: PrefixFlags): Pr
       commands.map(async (args) => valueOrThrow(valueFrom(await client.send(args), true))),
     );
   const steps = prefixSteps(sendAll, prefix, action, flags.cursor);
-  const which = `all keys in database ${flags.db} that start with ${JSON.stringify(prefix)}`;
+  const which = `all keys in database ${flags.db} that start with ${quoted(prefix)}`;
   const effect =
     action.name === "expire" ? `will expire in ${action.ttlMs / 1000} s` : "will be deleted";
   if (changesKeys(action) && !(await confirm(`${which} ${effect}`, flags))) return;
@@ -79,7 +81,7 @@ async function run(prefix: string, action: PrefixAction, flags: PrefixFlags): Pr
     client = connected;
     if (flags.db !== 0) await callOrThrow(client, "SELECT", `${flags.db}`);
     const keys = await runSteps(steps, action, flags);
-    if (keys === 0 && prefix.endsWith("*")) {
+    if (keys === 0 && String(prefix).endsWith("*")) {
       process.stderr.write(
         "no keys matched. A prefix is literal text, not a pattern, so omit the *\n",
       );

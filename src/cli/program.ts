@@ -3,6 +3,7 @@ import { Command } from "commander";
 import { hideSecrets } from "../base/hide-secrets.ts";
 import { release } from "../base/release.ts";
 import { helpLayout } from "../terminal/help-layout.ts";
+import { rejectRepeats, requireText } from "./arguments.ts";
 
 const EXAMPLES = `
 Examples:
@@ -49,6 +50,7 @@ export async function createProgram(name: string = ""): Promise<Command> {
     .configureOutput({ outputError: (text, write) => write(hideSecrets(text)) })
     .showHelpAfterError("(run with --help for usage)")
     .addHelpText("after", EXAMPLES)
+    .hook("preAction", (_program, command) => requireText(command))
     .enablePositionalOptions();
   // Only the container image uses this subcommand, so no list of subcommands has it.
   if (name === "redis-server") {
@@ -66,5 +68,6 @@ export async function createProgram(name: string = ""): Promise<Command> {
     const addTo = await load();
     addTo(program);
   }
+  rejectRepeats(program);
   return program;
 }

@@ -4,6 +4,7 @@ import { nodeClock } from "../platform/system/node-clock.ts";
 import { NodeDisk } from "../platform/system/node-disk.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { ProgressLine } from "../terminal/progress-line.ts";
+import { quoted, readableText } from "../terminal/reply-format.ts";
 
 /** The size of the value cache during a repair. */
 const CACHE_BYTES = 256 * 1024 * 1024;
@@ -28,7 +29,7 @@ export async function repair(directory: string, isJson: boolean): Promise<LostKe
   const all: LostKeysJson[] = [];
   const onLoss = (loss: LostKeys): void => {
     const values = loss.values.map((value) => value?.toString("base64") ?? null);
-    all.push({ ...loss, keys: loss.keys.map(String), values });
+    all.push({ ...loss, keys: loss.keys.map(readableText), values });
     progress.end();
     (isJson ? process.stderr : process.stdout).write(lossText(loss));
   };
@@ -44,12 +45,12 @@ export async function repair(directory: string, isJson: boolean): Promise<LostKe
 
 function lossText({ database, slot, count, keys, values, elements }: LostKeys): string {
   const lines = keys.map((key, at) => {
-    const line = `key ${JSON.stringify(String(key))} in database ${database}`;
+    const line = `key ${quoted(key)} in database ${database}`;
     if (elements === 0) return `nothing: an index of ${line} was rebuilt`;
     if (elements !== undefined) return `${elements} of the elements of ${line}`;
     const value = values[at]!;
     if (value === null) return line;
-    const shown = JSON.stringify(value.toString("utf8", 0, SHOWN_BYTES_MAX));
+    const shown = quoted(value.subarray(0, SHOWN_BYTES_MAX));
     const more = value.length > SHOWN_BYTES_MAX ? `... (${value.length} bytes)` : "";
     return `${line}; its value may have been ${shown}${more}`;
   });

@@ -1,4 +1,5 @@
 // Formats RESP replies as text, either in the style of redis-cli or raw for other programs.
+import { isUtf8 } from "node:buffer";
 import type { ReplyValue } from "../resp/reply-reader.ts";
 
 const ESCAPED: ReadonlyMap<number, string> = new Map([
@@ -48,6 +49,13 @@ function* quotedParts(bytes: Uint8Array): Generator<Buffer> {
 /** Returns bytes as a quoted string, with everything but printable ASCII escaped. */
 export function quoted(bytes: Uint8Array): string {
   return textOfParts(quotedParts(bytes));
+}
+
+/** Decodes UTF-8 for a JSON result. If that is invalid, bytes above 127 are written as `\xHH`. */
+export function readableText(bytes: Buffer): string {
+  if (isUtf8(bytes)) return bytes.toString();
+  const escape = (byte: string): string => `\\x${byte.codePointAt(0)!.toString(16)}`;
+  return bytes.toString("latin1").replaceAll(/[\u0080-\u00ff]/g, escape);
 }
 
 /**

@@ -248,7 +248,8 @@ test("after corruption, a backup takes a new base and --after skips the bad file
     expect(looked).toEqual({ code: 1, output: expect.stringContaining(name) });
   }
   const after = ["--after", `cp --parents {} ${far}`];
-  const output = await runOk(lab, "backup", directory, "-p", server.port, ...after);
+  const { code, output } = await run(lab, "backup", directory, "-p", server.port, ...after);
+  expect(code).toBe(2);
   expect(output).toContain("fetching a new base snapshot");
   expect(existsSync(join(far, name))).toBe(false);
   const restoring = ["restore", far, "--to", lab.freshDirectory("restored")];

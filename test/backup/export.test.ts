@@ -194,7 +194,7 @@ it.each(REPORT_ENGINES)("reports what it omits or changes: %s", async (engine) =
     `JSON.SET shallow $ ${"[".repeat(127)}${"]".repeat(127)}`,
   );
   await save(client);
-  const current = await exporting();
+  const current = await exporting("--accept-omissions");
   expect(current).toContain("version 14: for Redis 8.8 or later, only with the JSON module");
   for (const line of [
     /delayed stream entries \(1\).*\n {2}in "jobs"\n/,
@@ -213,7 +213,7 @@ it.each(REPORT_ENGINES)("reports what it omits or changes: %s", async (engine) =
   await runCommands(client, "SADDEX online PX 3600000 MEMBERS 1 ann", "JSON.SET huge $ [1e400]");
   await runCommands(client, "ZADDEX ranks PX 3600000 MEMBERS 1 17 ann", "HSET user name ann");
   await runCommands(client, "HPEXPIRE user 3600000 FIELDS 1 name");
-  const older = await exporting("--for", "redis7");
+  const older = await exporting("--for", "redis7", "--accept-omissions");
   for (const line of [
     /version 10: for kvorum import only\n/,
     /entries released with XNACK \(2\)/,

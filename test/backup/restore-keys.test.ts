@@ -154,7 +154,7 @@ describe.each(ENGINES)("keys in three shards, with the %s engine", (engine) => {
     expect((await run(lab, "restore", directory)).output).toMatch(/--to DIR.*--prefix TEXT/);
     const dry = await run(lab, "restore", directory, "--to", to, "--dry-run");
     expect(dry.output).toContain("cannot be used with");
-    const lost = await run(lab, ...restoring("u"), "--work", to);
+    const lost = await run(lab, ...restoring("u").map((word) => (word === work ? to : word)));
     expect(lost.output).toMatch(/--work to choose another.*NOT_WRITABLE/);
   });
 });
@@ -202,8 +202,10 @@ it("restores the real expiration times from a backup taken during an import", as
   const directory = lab.freshDirectory("backup");
   await backUp(lab, server, directory);
   await runCommands(client, "FLUSHALL");
-  const result = await resultOf(lab, "restore", directory, "--prefix", "", "-p", server.port, "-y");
-  expect(result).toMatchObject({ restored: 1, expired: 1, failed: [] });
+  const program = launch(lab, "restore", directory, "--prefix=", "-p", server.port, "-y", "--json");
+  expect((await program.waitForExit()).code).toBe(2);
+  const result: unknown = JSON.parse(program.stdout);
+  expect(result).toMatchObject({ restored: 1, expired: 1, failed: [], isComplete: false });
   expect(await contentsOf(client)).toEqual({ "0 h": `hash ${atMs} 1 f` });
   expect(await client.send("HPEXPIRETIME", "h", "FIELDS", 1, "f")).toBe(`*[:${atMs - 1}]`);
   await server.stop();

@@ -54,6 +54,7 @@ describe.skipIf(!isInstalled("redis-cli"))("kvorum redis-cli", () => {
     "$CLI --scan --pattern 'h*'",
     `$CLI -p $TLS_PORT ${TLS} getrange a 0 -1`,
     `printf 'get none\\nkeys none\\nhgetall h\\n\\nincr h\\necho "a\\necho "a b"\\n' | $CLI`,
+    String.raw`printf 'echo a\343\200\200\374\v\r\necho "a\r\342\200\250"' | $CLI --no-raw`,
     'script -qec "$CLI mget a none" /dev/null',
   ])("matches redis-cli in: %s", (script) => {
     expect(ours(script)).toEqual(run("redis-cli", script));

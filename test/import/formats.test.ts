@@ -147,7 +147,7 @@ describe("the final summary covers more than the keys", () => {
     expect(await importer.run(path, "--compare")).toEqual(
       ended(1, "its code is different in Kvorum"),
     );
-    expect(await importer.run(path, "--keep")).toEqual(ended(0, "except what is listed above"));
+    expect(await importer.run(path, "--keep")).toEqual(ended(2, "except what is listed above"));
     expect(await importer.run(path, "--replace")).toEqual(ended(0, ALL));
   });
 

@@ -229,7 +229,8 @@ describe("importing with failures", () => {
         "Left behind, as listed above: stream state of 1 key.",
     );
     expect(output).not.toContain("the same data");
-    expect(code).toBe(0);
+    expect(code).toBe(2);
+    expect((await run(url, "--compare", "--accept-omissions"))[0]).toBe(0);
   });
 
   test("waits while Kvorum is out of memory", async () => {

@@ -32,7 +32,7 @@ test.each([[[]], [["--finish"]]])(
 
     const [code, output] = await importer.run(url, ...flags);
     expect(output).toContain('created search index "books"');
-    expect(code).toBe(0);
+    expect(code).toBe(2);
     const found = await target.request("FT.SEARCH", "books", "@year:[1965 1965]", "NOCONTENT");
     expect(found).toEqual([1, "b:1"]);
     const definitions = [source, target].map(async (each) =>

@@ -226,7 +226,7 @@ const PATHS: Record<DataPath, () => Promise<Outcome>> = {
   "export and import of the file": () =>
     intoTarget(async () => {
       const file = join(lab.freshDirectory("export"), "dump.rdb");
-      const output = await runOk(lab, "export", file, "--from", backup);
+      const output = await runOk(lab, "export", file, "--from", backup, "--accept-omissions");
       return output + (await runOk(lab, "import", file, "-p", target.port));
     }),
   "import from Kvorum": () =>

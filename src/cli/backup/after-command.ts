@@ -21,6 +21,8 @@ const PAUSE_MS_FIRST = 1000;
 const PAUSE_MS_MAX = 60_000;
 
 export class AfterCommand {
+  /** Whether a missing or corrupt file was skipped. */
+  hasSkipped: boolean = false;
   readonly #command: string;
   readonly #directory: BackupDirectory;
   /** The number of the last complete recovery point. Later ones are not processed yet. */
@@ -82,7 +84,7 @@ export class AfterCommand {
       done = number;
       const recoveryPoint = await recoveryPointOrError(directory, number);
       if (recoveryPoint instanceof DbError) {
-        if (directory.numbers.includes(number)) warnOfSkip(recoveryPoint);
+        if (directory.numbers.includes(number)) this.#warnOfSkip(recoveryPoint);
         includesShared = true;
         continue;
       }
@@ -128,7 +130,7 @@ export class AfterCommand {
           inspection = this.#inspection = await Inspection.of(directory);
         }
         const fault = inspection.faultOf(file);
-        if (fault !== null && !isDeleted()) warnOfSkip(fault);
+        if (fault !== null && !isDeleted()) this.#warnOfSkip(fault);
         return fault !== null;
       });
     }
@@ -160,8 +162,9 @@ export class AfterCommand {
       await pause(pauseMs, null, { signal });
     }
   }
-}
 
-function warnOfSkip({ message }: DbError): void {
-  process.stderr.write(`kvorum: ${message}. The --after command is skipped for this file\n`);
+  #warnOfSkip({ message }: DbError): void {
+    this.hasSkipped = true;
+    process.stderr.write(`kvorum: ${message}. The --after command is skipped for this file\n`);
+  }
 }

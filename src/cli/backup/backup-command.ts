@@ -2,8 +2,9 @@
 import { type Command, Option } from "commander";
 import { isBucketUrl } from "../../backup/backup-store.ts";
 import { DbError } from "../../base/errors.ts";
+import { readBytes, rejectFlags } from "../arguments.ts";
 import { printResult } from "../confirm.ts";
-import { addConnectFlags } from "../connect-flags.ts";
+import { addConnectFlags, CONNECT_FLAGS } from "../connect-flags.ts";
 import { writeNewKey } from "../../bootstrap/backup-encryption.ts";
 import { checkBackupDirectory, listBackup } from "./list-and-check.ts";
 import { databaseOption, workOption } from "./options.ts";
@@ -18,6 +19,10 @@ available during the backup. A backup is a consistent recovery point across all
 shards, and includes every write that was acknowledged before the command
 started. Later backups to the same directory are incremental.
 See docs/operations/backup-and-restore.md.
+
+The exit code is 2 if a single backup was saved, but could not be reported to
+the cluster, or if --keep or --after had to skip files. It is also 2 if
+--history shows only the first changes.
 
 For a bucket, the credentials and the endpoint come from the standard AWS
 environment variables. See docs/operations/backups-in-s3.md.
@@ -36,7 +41,7 @@ interface BackupFlags extends TakeBackupFlags, HistoryFlags {
   readonly list: boolean;
   readonly check: boolean;
   readonly newKey?: string;
-  readonly history?: string;
+  readonly history?: Buffer;
 }
 
 const TAKE_BACKUP_FLAGS = ["follow", "partial", "keep", "after"];
@@ -93,7 +98,7 @@ export function addBackupCommand(program: Command): void {
       "list",
       "check",
       "newKey",
-    ]),
+    ]).argParser(readBytes),
     new Option(
       "--since <time>",
       "start time, such as 12:03:07 or '2h ago' (default: the entire backup)",
@@ -105,8 +110,15 @@ export function addBackupCommand(program: Command): void {
   addConnectFlags(command).action(run);
 }
 
-async function run(directory: string | undefined, flags: BackupFlags): Promise<void> {
+async function run(
+  directory: string | undefined,
+  flags: BackupFlags,
+  command: Command,
+): Promise<void> {
   const { newKey: file, history } = flags;
+  if (flags.list || flags.check || (file ?? history) !== undefined)
+    rejectFlags(command, [...CONNECT_FLAGS, "--spool"], "unless a backup is taken");
+  if (file !== undefined) rejectFlags(command, ["--key-file"], "with --new-key");
   if (history === undefined && (flags.since ?? flags.db ?? flags.work) !== undefined) {
     throw new DbError("BAD_CONFIG", "--since, --db and --work require --history KEY");
   }
@@ -131,7 +143,7 @@ async function run(directory: string | undefined, flags: BackupFlags): Promise<v
     throw new DbError("BAD_CONFIG", "specify the backup directory: kvorum backup DIR");
   } else if (history !== undefined) {
     const backupDir = await openBackup(directory, flags);
-    if (!(await showHistory(backupDir, history, flags))) process.exitCode = 1;
+    process.exitCode = await showHistory(backupDir, history, flags);
   } else if (flags.list || flags.check) {
     const inspect = flags.list ? listBackup : checkBackupDirectory;
     if (!(await inspect(await openBackup(directory, flags), flags))) process.exitCode = 1;

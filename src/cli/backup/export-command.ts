@@ -9,15 +9,16 @@ import { DbError } from "../../base/errors.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { NO_EXPIRY } from "../../storage/keyspace.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
-import { addConnectFlags, type ConnectFlags } from "../connect-flags.ts";
+import { rejectFlags } from "../arguments.ts";
+import { addConnectFlags, CONNECT_FLAGS, type ConnectFlags } from "../connect-flags.ts";
+import { acceptOmissionsOption, EXIT_INCOMPLETE, omissionExitCode } from "../exit-codes.ts";
 import { keysText } from "../../import/import-progress.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
 import { ExportFile, STANDARD_OUTPUT } from "./export-file.ts";
-import { describeExport, type ExportOutcome } from "./export-report.ts";
+import { describeExport, type ExportOutcome, hasOmissions } from "./export-report.ts";
 import { expiriesOption, workOption } from "./options.ts";
 import { TemporaryDatabase } from "./temporary-database.ts";
 import { type ExportSummary, exportRdb } from "./rdb-export.ts";
-import { EXIT_INCOMPLETE } from "./restore-notices.ts";
 import { openSource } from "./restore-source.ts";
 import {
   addBackupStoreFlags,
@@ -36,6 +37,9 @@ available during the export. This host needs free disk space for twice the size
 of the data. With the memory engine, it also needs enough memory for all data.
 See docs/guides/migration.md.
 
+The exit code is 2 if the file was written, but its source is incomplete, or it
+omits or changes data such as delayed stream entries or search indexes.
+
 Examples:
   kvorum export dump.rdb -h 10.0.0.1
   kvorum export - -h 10.0.0.1 | gzip > dump.rdb.gz
@@ -50,6 +54,7 @@ interface ExportFlags extends ConnectFlags, BackupStoreFlags {
   readonly for?: "redis7" | "valkey9";
   readonly expiries: "kept" | "moved";
   readonly work?: string;
+  readonly acceptOmissions: boolean;
 }
 
 /** Adds `kvorum export` to the program. */
@@ -62,6 +67,7 @@ export function addExportCommand(program: Command): void {
     .usage("[options] <file>")
     .argument("[file]", "output file, such as dump.rdb, or - for standard output")
     .addOption(new Option("--for <server>", reader).choices(["redis7", "valkey9"]))
+    .addOption(acceptOmissionsOption())
     .addOption(workOption())
     .addOption(
       new Option(
@@ -80,8 +86,13 @@ export function addExportCommand(program: Command): void {
   addConnectFlags(addBackupStoreFlags(command)).action(run);
 }
 
-async function run(argument: string | undefined, flags: ExportFlags): Promise<void> {
+async function run(
+  argument: string | undefined,
+  flags: ExportFlags,
+  command: Command,
+): Promise<void> {
   const { from } = flags;
+  if (from !== undefined) rejectFlags(command, CONNECT_FLAGS, "with --from");
   // In `export --from DIR FILE`, the variadic option has also consumed the file name.
   const name = argument ?? (from !== undefined && from.length > 1 ? from.pop() : undefined);
   if (name === undefined) {
@@ -123,6 +134,7 @@ async function run(argument: string | undefined, flags: ExportFlags): Promise<vo
     : describeExport(file.name, outcome, flags);
   (name === STANDARD_OUTPUT ? process.stderr : process.stdout).write(`${text}\n`);
   if (!outcome.isComplete) process.exitCode = EXIT_INCOMPLETE;
+  else if (hasOmissions(outcome)) process.exitCode = omissionExitCode(flags);
 }
 
 /**

@@ -30,7 +30,7 @@ export interface ReportFlags {
 }
 
 const ALWAYS_LEFT_OUT =
-  "never exported: ACL users, settings, search indexes, cached scripts, idempotency tokens " +
+  "never exported: ACL users, settings, cached scripts, idempotency tokens " +
   "and the change feed";
 const MOVE_EXPIRIES = "--expiries moved gives keys the TTL that they had at the recovery point";
 
@@ -79,6 +79,22 @@ const TEXTS: Readonly<Record<FindingKind, (count: number, flags: ReportFlags) =>
     "end the import with --finish or kvorum import --detach, and export again",
 };
 
+/**
+ * The findings that lose data. `--for` accepts the other omissions, and the remaining findings make
+ * the target reject the file or a command.
+ */
+const LOSSES: readonly FindingKind[] = [
+  "delayedEntries",
+  "retryPauses",
+  "jsonIntegersRounded",
+  "heldExpiries",
+];
+
+/** Whether the export omits or changes data in a way that no flag has asked for. */
+export function hasOmissions({ findings, indexes }: ExportOutcome): boolean {
+  return indexes.length > 0 || LOSSES.some((kind) => kind in findings);
+}
+
 /** Formats the report as text. */
 export function describeExport(name: string, outcome: ExportOutcome, flags: ReportFlags): string {
   const { timeMs, keys, bytes, version, findings, expired } = outcome;
@@ -90,6 +106,8 @@ export function describeExport(name: string, outcome: ExportOutcome, flags: Repo
     const finding = findings[kind];
     if (finding !== undefined) lines.push(TEXTS[kind](finding.count, flags), keysLine(finding));
   }
+  if (outcome.indexes.length > 0)
+    lines.push(`search indexes are omitted, so create them again: ${outcome.indexes.join(", ")}`);
   // Not reported for a running cluster, because these keys have expired there as well.
   if (flags.from !== undefined && expired > 0) {
     lines.push(`${keysText(expired)} expired since the recovery point: omitted (${MOVE_EXPIRIES})`);

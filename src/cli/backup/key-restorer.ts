@@ -118,8 +118,9 @@ export class KeyRestorer {
       if (atMs === NO_EXPIRY || atMs <= Date.now()) counts.expired++;
     }
     await this.#withLinks(tempDb, async (context) => {
-      const literal = escapeGlob(this.#options.prefix.toString());
-      for await (const keys of scan(context.target, context, "MATCH", `${literal}*`)) {
+      const literal = escapeGlob(this.#options.prefix.toString("latin1"));
+      const pattern = Buffer.from(`${literal}*`, "latin1");
+      for await (const keys of scan(context.target, context, "MATCH", pattern)) {
         const found = await Promise.all(keys.map((key) => context.source.call("EXISTS", key)));
         for (const [at, key] of keys.entries()) {
           const name = key.toString("latin1");

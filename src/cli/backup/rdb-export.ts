@@ -15,7 +15,7 @@ import { RdbValueWriter, RdbWriter } from "../../commands/rdb/rdb-writer.ts";
 import { release } from "../../base/release.ts";
 import { DATABASE_COUNT, RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
-import { textOf } from "../../resp/reply-reader.ts";
+import { itemsOf, textOf } from "../../resp/reply-reader.ts";
 import { ExportFindings, type Findings } from "./export-findings.ts";
 import type { KeyPredicate, TemporaryDatabase } from "./temporary-database.ts";
 
@@ -33,6 +33,8 @@ export interface ExportSummary {
   readonly timedSets: number;
   /** The number of delayed stream entries. They are omitted, because Redis has no equivalent. */
   readonly delayedEntries: number;
+  /** The names of the search indexes, which are omitted. */
+  readonly indexes: readonly string[];
   /** Everything that the file omits or changes, or that the target server may reject. */
   readonly findings: Findings;
 }
@@ -76,7 +78,8 @@ export async function exportRdb(
   file.end();
   const { findings } = found;
   const delayedEntries = findings.delayedEntries?.count ?? 0;
-  return { ...surveyed, delayedEntries, keys: file.keys, bytes: file.bytes, findings };
+  const indexes = await indexesOf(tempDb);
+  return { ...surveyed, delayedEntries, indexes, keys: file.keys, bytes: file.bytes, findings };
 }
 
 /** Determines the RDB version in advance, because it is in the header and a pipe cannot seek. */
@@ -109,6 +112,12 @@ async function librariesOf(tempDb: TemporaryDatabase): Promise<Uint8Array> {
   const reply = await tempDb.connect().call("FUNCTION", "DUMP");
   if (reply.kind === "bulk") return reply.bytes;
   throw new DbError("REFUSED", `cannot read the function libraries: ${textOf(reply)}`);
+}
+
+async function indexesOf(tempDb: TemporaryDatabase): Promise<string[]> {
+  const reply = await tempDb.connect().call("FT._LIST");
+  if (reply.kind !== "error") return itemsOf(reply).map(textOf);
+  throw new DbError("REFUSED", `cannot list the search indexes: ${reply.text}`);
 }
 
 /** Begins a read and returns the record of a key, which must exist. */

@@ -10,14 +10,15 @@ import { DbError } from "../../base/errors.ts";
 import { clusterName } from "../../cluster/names.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
 import type { Applier } from "../../replica/apply/applier.ts";
+import { readBytes, rejectFlags } from "../arguments.ts";
 import { printResult } from "../confirm.ts";
-import { addConnectFlags } from "../connect-flags.ts";
+import { addConnectFlags, CONNECT_FLAGS } from "../connect-flags.ts";
+import { EXIT_INCOMPLETE } from "../exit-codes.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
 import { databaseOption, expiriesOption, slotsOption, workOption } from "./options.ts";
 import { type RestoreKeysFlags, restoreKeys } from "./restore-keys.ts";
 import {
   counted,
-  EXIT_INCOMPLETE,
   restoreResultJson,
   isComplete,
   lockLines,
@@ -39,7 +40,9 @@ After a lost quorum, stop the remaining nodes and specify their data
 directories. They are not modified. The newest replica of each shard is used.
 
 The exit status is 2 if the restore has finished but data is known to be
-missing: a shard, hash slots, or part of a cross-shard transaction.
+missing: a shard, hash slots, part of a cross-shard transaction, or the keys of
+an unfinished import. It is also 2 if --at is within a bulk operation such as
+kvorum prefix delete.
 
 Examples:
   kvorum restore /mnt/backup/prod --to /var/lib/new
@@ -55,7 +58,7 @@ const REPORT_FILE = "restore-report.json";
 
 interface RestoreFlags extends RestoreKeysFlags {
   readonly to?: string;
-  readonly prefix?: string;
+  readonly prefix?: Buffer;
   readonly nodes: number;
   readonly keepLocks?: boolean;
 }
@@ -107,9 +110,9 @@ export function addRestoreCommand(program: Command): void {
     .addHelpText("after", EXAMPLES);
   addBackupStoreFlags(command);
   const keyOptions = [
-    new Option("--prefix <text>", "restore the keys that start with this prefix").conflicts(
-      "nodes",
-    ),
+    new Option("--prefix <text>", "restore the keys that start with this prefix")
+      .argParser(readBytes)
+      .conflicts("nodes"),
     databaseOption("only keys in this database (default: all)"),
     slotsOption(),
     new Option("--keep", "do not overwrite existing keys").default(false).conflicts("delete"),
@@ -125,35 +128,33 @@ export function addRestoreCommand(program: Command): void {
   addConnectFlags(command).action(run);
 }
 
-async function run(paths: string[], flags: RestoreFlags): Promise<void> {
+async function run(paths: string[], flags: RestoreFlags, command: Command): Promise<void> {
   const { to, prefix } = flags;
+  if (to !== undefined) rejectFlags(command, CONNECT_FLAGS, "with --to");
   if (to !== undefined) await restoreCluster(paths, to, flags);
   else if (prefix === undefined) {
     const choices =
       "--to DIR creates a new cluster, and --prefix TEXT restores keys into a running cluster";
     throw new DbError("BAD_CONFIG", `specify where to restore: ${choices}`);
   } else {
-    const isPartial = await checkKeysSource(paths, flags);
-    if (!(await restoreKeys(paths[0]!, prefix, flags))) process.exitCode = 1;
-    else if (isPartial) process.exitCode = EXIT_INCOMPLETE;
+    await checkKeysSource(paths, flags);
+    process.exitCode = await restoreKeys(paths[0]!, prefix, flags);
   }
 }
 
 /**
- * Checks the source of a restore with `--prefix`. Returns whether its recovery point is partial,
- * which means that it lacks some shards.
+ * Checks the source of a restore with `--prefix`.
  *
- * @throws DbError `BAD_CONFIG` if the source is not one backup, or is partial and `--delete` is
- *   set.
+ * @throws DbError `BAD_CONFIG` if the source is not one backup, or lacks some shards and `--delete`
+ *   is set.
  */
-async function checkKeysSource(paths: readonly string[], flags: RestoreFlags): Promise<boolean> {
+async function checkKeysSource(paths: readonly string[], flags: RestoreFlags): Promise<void> {
   if (paths.length > 1 || isDataDirectory(paths[0]!)) {
     const advice = "restore the data directories with --to first, and then back up that cluster";
     throw new DbError("BAD_CONFIG", `--prefix requires a single backup directory: ${advice}`);
   }
   const { recoveryPoint } = await chainsFor(await openBackup(paths[0]!, flags), flags.at ?? null);
-  const isPartial = missingShardsOf(recoveryPoint).length > 0;
-  if (!isPartial || !flags.delete) return isPartial;
+  if (missingShardsOf(recoveryPoint).length === 0 || !flags.delete) return;
   const text =
     "this recovery point is partial, so --delete would remove all matching keys of the missing " +
     "shards: omit --delete, or choose a complete recovery point with --at";
@@ -206,7 +207,7 @@ async function restoreCluster(paths: string[], to: string, flags: RestoreFlags):
     );
   }
   printResult(flags, result, [...lines, ...imports, nextSteps(restored)].join("\n"));
-  if (!isComplete(restored)) process.exitCode = EXIT_INCOMPLETE;
+  if (!isComplete(restored) || imports.length > 0) process.exitCode = EXIT_INCOMPLETE;
 }
 
 function headlineOf(restored: RestoreResult, seconds: number): string {

@@ -7,6 +7,7 @@ import type { SlotRange } from "../../cluster/rebalance/shard-plan.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import { type ConfirmFlags, confirm, printResult } from "../confirm.ts";
 import { addressOf, type ConnectFlags, withClient } from "../connect-flags.ts";
+import { EXIT_INCOMPLETE } from "../exit-codes.ts";
 import { quoted } from "../../terminal/reply-format.ts";
 import { keyText } from "../../import/context.ts";
 import { countText, keysText } from "../../import/import-progress.ts";
@@ -32,20 +33,19 @@ const EXPIRIES_HINT = "--expiries moved gives keys the TTL that they had at the 
 const FENCING_TOKEN_REASON = "its old fencing token would become valid again";
 
 /**
- * Shows the effect, prompts for confirmation, and restores the keys that start with `text`.
+ * Shows the effect, prompts for confirmation, and restores the keys that start with `prefix`.
  *
- * @returns False if the cluster rejected any key.
+ * @returns The exit code.
  */
 export async function restoreKeys(
   directory: string,
-  text: string,
+  prefix: Buffer,
   flags: RestoreKeysFlags,
-): Promise<boolean> {
+): Promise<number> {
   const backupDir = await openBackup(directory, flags);
   // Check the connection and the credentials before the slow part begins.
   await withClient(flags, (client) => callOrThrow(client, "PING"));
   const progress = new ProgressLine();
-  const prefix = Buffer.from(text);
   const all = Array.from({ length: DATABASE_COUNT }, (_, database) => database);
   const databases = flags.db === undefined ? all : [flags.db];
   const reportedReasons = new Set<string>();
@@ -64,15 +64,17 @@ export async function restoreKeys(
   };
   const restorers = new Map(databases.map((each) => [each, new KeyRestorer(job, each)]));
   const options = {
+    prefix,
     atMs: flags.at ?? null,
     shiftsExpiries: flags.expiries === "moved",
     onExpiring: (database: number, key: Buffer, atMs: number) =>
       restorers.get(database)?.recordExpiring(key, atMs),
   };
   return withWorkDirectory(flags.work, (work) =>
-    TemporaryDatabase.with(backupDir, { ...options, directory: work }, progress, (tempDb) =>
-      confirmAndRestore(tempDb, [...restorers.values()], job, flags),
-    ),
+    TemporaryDatabase.with(backupDir, { ...options, directory: work }, progress, async (tempDb) => {
+      if (!(await confirmAndRestore(tempDb, [...restorers.values()], job, flags))) return 1;
+      return tempDb.isComplete ? 0 : EXIT_INCOMPLETE;
+    }),
   ).finally(() => progress.end());
 }
 
@@ -102,6 +104,7 @@ function sumOf(restorers: readonly KeyRestorer[]): KeyRestoreCounts {
   return sum;
 }
 
+/** Returns false if the cluster rejected any key. */
 async function confirmAndRestore(
   tempDb: TemporaryDatabase,
   restorers: readonly KeyRestorer[],
@@ -140,7 +143,11 @@ async function confirmAndRestore(
     ...failed.map((each) => `not restored: ${each}`),
   ];
   const result = { restored, kept, deleted, stayed: done.newer - deleted, expired, failed, locks };
-  printResult(flags, { done: true, time, timeMs: tempDb.timeMs, ...result }, lines.join("\n"));
+  printResult(
+    flags,
+    { done: true, time, timeMs: tempDb.timeMs, isComplete: tempDb.isComplete, ...result },
+    lines.join("\n"),
+  );
   return failed.length === 0;
 }
 

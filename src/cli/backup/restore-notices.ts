@@ -1,5 +1,6 @@
 // Formats the notices of a restore or export: where the data came from, and what is missing.
 import { BackupDirectory } from "../../backup/backup-directory.ts";
+import type { BulkChange } from "../../backup/bulk-changes.ts";
 import type { RestoreResult } from "../../backup/restore.ts";
 import type { RestoreLosses } from "../../backup/salvage/reconcile.ts";
 import type { SalvageResult } from "../../backup/salvage/salvage.ts";
@@ -12,10 +13,9 @@ import { DATABASE_COUNT, RecordType } from "../../storage/keyspace.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import { keyText as keyTextIn } from "../../import/context.ts";
 import { POSITION_KEY } from "../../import/replay/lanes.ts";
+import { quoted, readableText } from "../../terminal/reply-format.ts";
 import type { RestoreSource } from "./restore-source.ts";
 
-/** The exit status of a command that has produced its result, but with known gaps. */
-export const EXIT_INCOMPLETE = 2;
 /** Longer lists are shortened on the terminal. */
 const SHOWN_ITEMS = 10;
 
@@ -29,7 +29,8 @@ export function counted(number: number, noun: string): string {
  * replica may never have received, do not count as lost.
  */
 export function isComplete(restored: RestoreResult | SalvageResult): boolean {
-  const { losses } = restored;
+  const { losses, bulkChanges = [] } = restored;
+  if (bulkChanges.length > 0) return false;
   if (losses === undefined) return true;
   const { missingShards, emptySlots, outdatedSlots, incompleteTransactions } = losses;
   const corrupt =
@@ -43,20 +44,43 @@ export async function noticesOf(
   restored: RestoreResult | SalvageResult,
   source: RestoreSource,
 ): Promise<string[]> {
-  const { losses } = restored;
-  if (losses === undefined) return [];
-  const lines = [...("replicas" in restored ? replicaLines(restored) : []), ...lossLines(losses)];
+  const { losses, bulkChanges = [] } = restored;
+  const lines = bulkChanges.map((each) => `warning: this time is within ${bulkChangeText(each)}`);
+  if (losses === undefined) return lines;
+  lines.push(...("replicas" in restored ? replicaLines(restored) : []), ...lossLines(losses));
   if (!(source instanceof BackupDirectory) || losses.missingShards.length === 0) return lines;
   const complete = await newestCompleteRecoveryPoint(source);
   const other = complete && ` The newest complete one is --at ${timeText(complete.timeMs)}.`;
   return [`This recovery point is partial.${other ?? ""}`, ...lines];
 }
 
+/** Describes a bulk operation, and the time that precedes all of its changes. */
+export function bulkChangeText({ action, prefix, fromMs, isStartKnown }: BulkChange): string {
+  const noun = action === "delete" ? "deletion" : "expiration";
+  const start = isStartKnown ? "" : `, which started before ${timeText(fromMs)}`;
+  const advice = isStartKnown ? `with --at ${timeText(fromMs - 1)}` : "an earlier time";
+  return `a bulk ${noun} of the prefix ${quoted(prefix)}${start}. For all keys, restore ${advice}`;
+}
+
+/** Returns a bulk operation for `--json`. `before` is the time to restore, if it is known. */
+export function bulkChangeJson({ action, prefix, fromMs, isStartKnown }: BulkChange): object {
+  return {
+    action,
+    prefix: readableText(prefix),
+    before: isStartKnown ? timeText(fromMs - 1) : null,
+  };
+}
+
 /** Returns the result for `--json` and the report file, with key names as text. */
 export function restoreResultJson(restored: RestoreResult | SalvageResult): object {
-  const { clusterId: _clusterId, losses, droppedLocks, ...rest } = restored;
-  const details = { ...rest, lockCount: droppedLocks.length, locks: droppedLocks.map(lockText) };
-  if (losses === undefined) return { ...details, isComplete: true };
+  const { clusterId: _clusterId, losses, droppedLocks, bulkChanges, ...rest } = restored;
+  const details = {
+    ...rest,
+    bulkChanges: bulkChanges?.map(bulkChangeJson),
+    lockCount: droppedLocks.length,
+    locks: droppedLocks.map(lockText),
+  };
+  if (losses === undefined) return { ...details, isComplete: isComplete(restored) };
   const incompleteTransactions = losses.incompleteTransactions.map(({ timeMs, parts }) => ({
     timeMs,
     parts: parts.map((part) => ({ ...part, keys: part.keys.map(keyText) })),
@@ -174,12 +198,8 @@ function partText({ shard, state, keys, hasAllKeys, slots = [] }: TransactionPar
   return `${state} in shard ${shard}: ${what}`;
 }
 
-/** Decodes a Latin-1 key as UTF-8. If that is invalid, bytes above 127 are written as `\xNN`. */
 function keyText(key: string): string {
-  const bytes = Buffer.from(key, "latin1");
-  const text = bytes.toString();
-  if (Buffer.from(text).equals(bytes)) return text;
-  return key.replaceAll(/[\u0080-\u00ff]/g, (byte) => `\\x${byte.codePointAt(0)!.toString(16)}`);
+  return readableText(Buffer.from(key, "latin1"));
 }
 
 function slotsText(ranges: readonly SlotRange[]): string {

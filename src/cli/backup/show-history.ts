@@ -2,6 +2,7 @@
 // fixed: `damage` is corruption, the kind `found` is a value that was observed without a change,
 // and `returned` is a cross-shard transaction.
 import type { BackupDirectory } from "../../backup/backup-directory.ts";
+import { type BulkChange, BulkChanges } from "../../backup/bulk-changes.ts";
 import { type KeyHistory, type HistoryHost, historyOf } from "../../backup/history.ts";
 import type { KeyChange } from "../../backup/key-watcher.ts";
 import { timeText } from "../../backup/restore-chain.ts";
@@ -9,10 +10,12 @@ import type { Excerpt, ValueSummary } from "../../backup/value-summary.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { keepAlive } from "../../platform/system/process-hold.ts";
 import { printResult } from "../confirm.ts";
-import { quoted } from "../../terminal/reply-format.ts";
+import { EXIT_INCOMPLETE } from "../exit-codes.ts";
+import { quoted, readableText } from "../../terminal/reply-format.ts";
 import { keyText } from "../../import/context.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
 import { type BackupStoreFlags, restoreHost } from "./open-store.ts";
+import { bulkChangeJson, bulkChangeText } from "./restore-notices.ts";
 import { withWorkDirectory } from "./work-directory.ts";
 
 /** The parsed flags of `kvorum backup --history`. */
@@ -32,23 +35,50 @@ const ELEMENT_NAMES: Readonly<Record<string, readonly [string, string]>> = {
   "ReJSON-RL": ["byte", "bytes"],
 };
 
-/** Prints the history of the key `name`. @returns False if a recovery point is corrupt. */
+/** Prints the history of a key, and returns the exit code. */
 export async function showHistory(
   directory: BackupDirectory,
-  name: string,
+  key: Buffer,
   flags: HistoryFlags,
-): Promise<boolean> {
+): Promise<number> {
+  const bulk = new BulkChanges();
   const progress = new ProgressLine();
   const host: HistoryHost = {
     ...restoreHost(),
+    onEntry: bulk.onEntry,
     withDirectory: (use) => withWorkDirectory(flags.work, use),
     onProgress: (done) => progress.show("reading the backup", done),
   };
-  const query = { database: flags.db ?? 0, key: Buffer.from(name), sinceMs: flags.since ?? 0 };
+  const query = { database: flags.db ?? 0, key, sinceMs: flags.since ?? 0 };
   const history = await keepAlive(historyOf(host, directory, query)).finally(() => progress.end());
-  const result = { key: name, database: query.database, ...historyJson(history) };
-  printResult(flags, result, [keyText(query.database, query.key), ...linesOf(history)].join("\n"));
-  return history.corruption.length === 0;
+  const causes = bulk.all().filter((each) => hasChanged(each, key, history));
+  const result = {
+    key: readableText(key),
+    database: query.database,
+    ...historyJson(history),
+    bulkChanges: causes.map(bulkChangeJson),
+  };
+  const warnings = causes.map((each) => `warning: the key was changed by ${bulkChangeText(each)}`);
+  printResult(
+    flags,
+    result,
+    [keyText(query.database, key), ...linesOf(history), ...warnings].join("\n"),
+  );
+  if (history.corruption.length > 0) return 1;
+  return history.nextMs === null ? 0 : EXIT_INCOMPLETE;
+}
+
+function hasChanged(
+  { prefix, fromMs, toMs }: BulkChange,
+  key: Buffer,
+  history: KeyHistory,
+): boolean {
+  return (
+    key.subarray(0, prefix.length).equals(prefix) &&
+    history.changes.some(
+      ({ kind, timeMs }) => kind === "command" && fromMs <= timeMs && timeMs <= toMs,
+    )
+  );
 }
 
 /**
@@ -133,7 +163,7 @@ function counted(count: number, [one, more]: readonly [string, string]): string 
 
 function historyJson(history: KeyHistory): object {
   const plain = ({ text, isCut }: Excerpt): string =>
-    `${Buffer.from(text, "latin1").toString()}${isCut ? "..." : ""}`;
+    `${readableText(Buffer.from(text, "latin1"))}${isCut ? "..." : ""}`;
   const changes = shownChanges(history).map((change) => {
     const { timeMs, shard, kind, words, moreWords, within, value } = change;
     const command = kind === "command" ? { command: words.map(plain), moreWords, within } : {};

@@ -24,6 +24,7 @@ import { keepAlive } from "../../platform/system/process-hold.ts";
 import { BucketOutage } from "../../s3/outage.ts";
 import { printResult } from "../confirm.ts";
 import { addressOf, type ConnectFlags } from "../connect-flags.ts";
+import { EXIT_INCOMPLETE } from "../exit-codes.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
 import { AfterCommand } from "./after-command.ts";
 import { type BackupStoreFlags, restoreHost, backupStoreOf, warn } from "./open-store.ts";
@@ -87,7 +88,8 @@ async function runBackup(directory: string, flags: TakeBackupFlags): Promise<voi
     const signal = flags.follow ? listenForSignals() : null;
     progress.end();
     await printRecoveryPoint(backup, first, (performance.now() - startedMs) / 1000, flags);
-    await reportAndPrune(backup, first, flags);
+    if (!(await reportAndPrune(backup, first, flags)) && !flags.follow)
+      process.exitCode = EXIT_INCOMPLETE;
     if (signal && !(await backUpContinuously(backup, first, flags, progress, after, signal)))
       process.exitCode = 1;
   } catch (error) {
@@ -98,6 +100,7 @@ async function runBackup(directory: string, flags: TakeBackupFlags): Promise<voi
     await backup.close();
   }
   await after?.finish(backup.completeNumber);
+  if (after?.hasSkipped === true && !flags.follow) process.exitCode = EXIT_INCOMPLETE;
 }
 
 /** Returns the platform services, options and progress callbacks for taking a backup. */
@@ -160,33 +163,44 @@ async function printRecoveryPoint(
   printResult(flags, { ...result, missingShards }, lines.join("\n"));
 }
 
-/** Reports the recovery point to the cluster, and deletes those that are older than `--keep`. */
+/**
+ * Reports the recovery point to the cluster, and deletes those that are older than `--keep`.
+ * Returns whether both have succeeded.
+ */
 async function reportAndPrune(
   backup: Backup,
   recoveryPoint: RecoveryPoint,
   flags: Partial<TakeBackupFlags>,
-): Promise<void> {
+): Promise<boolean> {
+  let isReported = true;
   try {
     const { isRemote, location } = backup.directory.store;
     await backup.report(recoveryPoint, isRemote ? location : `${hostname()}:${location}`);
   } catch (error) {
     if (!(error instanceof DbError)) throw error;
     warn(`the backup was saved, but could not be reported to the cluster: ${error.message}`);
+    isReported = false;
   }
-  await removeOld(backup, flags);
+  return (await removeOld(backup, flags)) && isReported;
 }
 
-async function removeOld({ directory }: Backup, { keep }: Partial<TakeBackupFlags>): Promise<void> {
-  if (keep === undefined || directory.numbers.length === 0) return;
+async function removeOld(
+  { directory }: Backup,
+  { keep }: Partial<TakeBackupFlags>,
+): Promise<boolean> {
+  if (keep === undefined || directory.numbers.length === 0) return true;
   try {
     await removeExpired(directory, keep, Date.now());
+    return true;
   } catch (error) {
-    if (isRefusal(error)) return warn(`old recovery points were not deleted: ${error.message}`);
-    if (!(error instanceof DbError) || error.code !== "BACKUP_DAMAGED") throw error;
-    warn(
-      "old recovery points are not deleted, because one that must be retained is corrupt: " +
-        error.message,
-    );
+    if (isRefusal(error)) warn(`old recovery points were not deleted: ${error.message}`);
+    else if (error instanceof DbError && error.code === "BACKUP_DAMAGED") {
+      warn(
+        "old recovery points are not deleted, because one that must be retained is corrupt: " +
+          error.message,
+      );
+    } else throw error;
+    return false;
   }
 }
 

@@ -43,6 +43,8 @@ export interface TemporaryDatabaseOptions {
   /** The time to restore. Null selects the newest recovery point. */
   readonly atMs: number | null;
   readonly shiftsExpiries: boolean;
+  /** The prefix of the keys that will be used. Bulk operations on other keys do not matter. */
+  readonly prefix?: Buffer;
   /**
    * Called before the database starts, for each key that may have expired since the recovery point.
    *
@@ -68,9 +70,9 @@ export class TemporaryDatabase {
   readonly isComplete: boolean;
   readonly #node: OpenedNode;
 
-  private constructor(restored: RestoreResult, node: OpenedNode) {
+  private constructor(restored: RestoreResult, node: OpenedNode, hasImport: boolean) {
     this.timeMs = restored.timeMs;
-    this.isComplete = isComplete(restored);
+    this.isComplete = isComplete(restored) && !hasImport;
     this.#node = node;
   }
 
@@ -81,7 +83,7 @@ export class TemporaryDatabase {
    */
   static async with<T>(
     source: RestoreSource,
-    { onExpiring, ...options }: TemporaryDatabaseOptions,
+    { onExpiring, prefix = Buffer.alloc(0), ...options }: TemporaryDatabaseOptions,
     progress: ProgressLine,
     use: (tempDb: TemporaryDatabase) => Promise<T>,
   ): Promise<T> {
@@ -100,7 +102,9 @@ export class TemporaryDatabase {
     // The keys of application locks are kept, because this database serves no clients and the
     // caller decides what to do with them.
     const whole = { ...options, nodes: 1, keepsLocks: true };
-    const restored = await keepAlive(restoreFrom(host, source, whole));
+    const result = await keepAlive(restoreFrom(host, source, whole));
+    const bulkChanges = (result.bulkChanges ?? []).filter((each) => overlap(each.prefix, prefix));
+    const restored = { ...result, bulkChanges };
     const notices = [...(await noticesOf(restored, source)), ...imports];
     progress.end();
     for (const line of notices) process.stderr.write(`${line}\n`);
@@ -108,7 +112,7 @@ export class TemporaryDatabase {
     const maxMemory = restored.engine === "disk" ? cacheBytes : 0;
     const node = await openNode(options.directory, { fsync: "no", maxMemory });
     try {
-      return await keepAlive(use(new TemporaryDatabase(restored, node)));
+      return await keepAlive(use(new TemporaryDatabase(restored, node, imports.length > 0)));
     } finally {
       await node.database.close();
     }
@@ -204,6 +208,11 @@ export class TemporaryDatabase {
 export function keyOf(keyspace: Keyspace, ref: Ref): Buffer {
   const { buffer, byteOffset } = keyspace.bytesOf(ref);
   return Buffer.from(buffer, byteOffset + keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref));
+}
+
+/** Whether a key can start with both prefixes. */
+function overlap(left: Buffer, right: Buffer): boolean {
+  return left.subarray(0, right.length).equals(right.subarray(0, left.length));
 }
 
 function indexBytesOf({ keyspace }: ShardState): number {

@@ -1,4 +1,5 @@
 // `kvorum user`: manages ACL users, with the rule syntax of ACL SETUSER.
+import { isUtf8 } from "node:buffer";
 import { buffer } from "node:stream/consumers";
 import type { Command } from "commander";
 import { DbError } from "../../base/errors.ts";
@@ -69,18 +70,23 @@ async function setUser(
 ): Promise<void> {
   const late = rules.find((rule) => rule.startsWith("--"));
   if (late !== undefined) throw new DbError("BAD_CONFIG", `${late} must come before the user name`);
-  const args = [...rules];
-  if (flags.passwordStdin) {
-    const password = (await buffer(process.stdin)).toString().replace(/\r?\n$/, "");
-    if (password === "")
-      throw new DbError("BAD_CONFIG", "--password-stdin was given, but standard input is empty");
-    args.push("resetpass", `>${password}`);
-  }
+  const args = flags.passwordStdin ? [...rules, "resetpass", `>${await readPassword()}`] : rules;
   await withClient(flags, async (client) => {
     await callOrThrow(client, "ACL", "SETUSER", name, ...args);
     const found = (await readUsers(client)).find((user) => user.name === name);
     printResult(flags, found, `${name}: ${found?.rules ?? ""}`);
   });
+}
+
+/** Reads one line of text. A byte order mark and the line ending are not part of the password. */
+async function readPassword(): Promise<string> {
+  const bytes = await buffer(process.stdin);
+  const password = bytes.toString().replaceAll(/^\uFEFF|\r?\n$/g, "");
+  if (password === "")
+    throw new DbError("BAD_CONFIG", "--password-stdin was given, but standard input is empty");
+  if (!isUtf8(bytes) || bytes.includes(0))
+    throw new DbError("BAD_CONFIG", "the password on standard input is not text in UTF-8");
+  return password;
 }
 
 /** Returns the users from ACL LIST, without their password hashes. */

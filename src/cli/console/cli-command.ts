@@ -1,11 +1,13 @@
 // `kvorum cli`: sends commands to a server from the command line, a pipe or an interactive prompt.
-import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
+import type { RespClient } from "../../client/resp-client.ts";
+import { collectBytes, rejectFlags } from "../arguments.ts";
 import { addConnectFlags, addressOf, type ConnectFlags } from "../connect-flags.ts";
 import { splitArgs } from "./split-args.ts";
-import { printReply } from "./print-reply.ts";
+import { inputLines } from "./input-lines.ts";
+import { isStreaming, printMessages, printReply } from "./print-reply.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { runRepl } from "./repl.ts";
 import { CliSession } from "./session.ts";
@@ -21,8 +23,12 @@ Examples:
   cat value.bin | kvorum cli -x SET file  read the last argument from a pipe
   kvorum cli < commands.txt               run one command per line
 
-The exit code is 1 if the connection fails or a reply is an error, and 0
-otherwise.`;
+Lines are split at ASCII white space, and all other bytes are sent unchanged.
+Inside double quotes, write any byte as \\xHH. A line with unbalanced quotes
+ends a pipe. As in redis-cli, each reply is followed by a line feed.
+
+The exit code is 1 if the connection fails, a line is invalid, or a reply is or
+contains an error, and 0 otherwise.`;
 
 interface CliFlags extends ConnectFlags {
   readonly db: number;
@@ -44,33 +50,35 @@ export function addCliCommand(program: Command): void {
       "print replies without type labels and quotes (default if the output is not a terminal)",
     )
     .option("--no-raw", "print formatted replies even if the output is not a terminal")
-    .argument("[command...]", "command to send; if omitted, commands are read from standard input")
+    .argument(
+      "[command...]",
+      "command to send; if omitted, commands are read from standard input",
+      collectBytes,
+    )
     .passThroughOptions()
     .addHelpText("after", EXAMPLES)
-    .action(async (args: readonly string[], flags: CliFlags) => {
+    .action(async (args: readonly Buffer[], flags: CliFlags, command: Command) => {
+      if (args.length === 0) rejectFlags(command, ["-x"], "without a command");
       process.exitCode = await runCli(args, flags);
     });
 }
 
-async function runCli(args: readonly string[], flags: CliFlags): Promise<number> {
+async function runCli(args: readonly Buffer[], flags: CliFlags): Promise<number> {
   const session = new CliSession({
     ...addressOf(flags),
     database: flags.db,
     protocol: flags.resp3 ? 3 : 2,
   });
   const isRaw = flags.raw ?? !process.stdout.isTTY;
-  if (args.length === 0 && process.stdin.isTTY && !flags.x) {
-    await runRepl(session);
+  if (args.length === 0 && process.stdin.isTTY) {
+    await runRepl(session, flags.raw === true);
     return session.everConnected ? 0 : 1;
   }
   try {
-    await session.connect();
-    if (args.length === 0) return await runPipe(session, isRaw);
-    const sent: Buffer[] = args.map((word) => Buffer.from(word));
-    if (flags.x) sent.push(await buffer(process.stdin));
-    const reply = await session.run(sent);
-    await printReply(sent, reply, isRaw);
-    return reply.kind === "error" ? 1 : 0;
+    // The connection is not renewed, because later commands may rely on a MULTI or WATCH.
+    const client = await session.connect();
+    const sent = flags.x ? [...args, await buffer(process.stdin)] : args;
+    return (await runAll(client, args.length === 0 ? pipedCommands() : [sent], isRaw)) ? 0 : 1;
   } catch (error) {
     process.stderr.write(`${error instanceof DbError ? error.message : String(error)}\n`);
     return 1;
@@ -79,32 +87,54 @@ async function runCli(args: readonly string[], flags: CliFlags): Promise<number>
   }
 }
 
-/** Pipelines one command per line of standard input, and prints the replies in order. */
-async function runPipe(session: CliSession, isRaw: boolean): Promise<number> {
+/** Stops at an invalid line, because the next lines may be the rest of its value. */
+async function* pipedCommands(): AsyncGenerator<readonly Buffer[]> {
+  let number = 0;
+  for await (const line of inputLines(process.stdin)) {
+    number++;
+    const args = splitArgs(line);
+    if (args === null) {
+      const text = `unbalanced quotes in line ${number}: it and all later lines were not sent`;
+      throw new DbError("BAD_COMMAND", text);
+    }
+    if (args.length > 0) yield args;
+  }
+}
+
+/** Pipelines commands, and prints the replies in order. Returns whether all have succeeded. */
+async function runAll(
+  client: RespClient,
+  commands: AsyncIterable<readonly Buffer[]> | Iterable<readonly Buffer[]>,
+  isRaw: boolean,
+): Promise<boolean> {
   let failed = false;
   let shown: Promise<void> = Promise.resolve();
   let inFlight = 0;
   const finish = async (args: readonly Buffer[], reply: ReplyValue): Promise<void> => {
     inFlight--;
-    if (reply.kind === "error") failed = true;
+    failed ||= hasError(reply);
     await printReply(args, reply, isRaw);
   };
-  for await (const line of createInterface({ input: process.stdin, crlfDelay: Infinity })) {
-    const args = splitArgs(line);
-    if (args?.length === 0) continue;
-    const reply =
-      args === null
-        ? Promise.resolve<ReplyValue>({ kind: "error", text: `ERR unbalanced quotes: ${line}` })
-        : session.run(args);
-    inFlight++;
-    const before = shown;
-    shown = Promise.all([before, reply]).then(([, value]) => finish(args ?? [], value));
-    // Prevents an unhandled rejection. The error is thrown later, where the promise is awaited.
-    shown.catch(() => {});
-    if (inFlight >= IN_FLIGHT_COMMANDS_MAX) await shown;
+  try {
+    for await (const args of commands) {
+      const streams = isStreaming(args);
+      if (streams) await shown;
+      const reply = streams ? printMessages(client, args, isRaw) : client.send(args);
+      inFlight++;
+      shown = Promise.all([shown, reply]).then(([, value]) => finish(args, value));
+      // Prevents an unhandled rejection. The error is thrown later, where the promise is awaited.
+      shown.catch(() => {});
+      if (streams || inFlight >= IN_FLIGHT_COMMANDS_MAX) await shown;
+    }
+  } finally {
+    await shown;
   }
-  await shown;
-  return failed ? 1 : 0;
+  return !failed;
+}
+
+/** The reply to EXEC contains the errors of the transaction's commands. */
+function hasError(reply: ReplyValue): boolean {
+  return reply.kind === "error" || ("items" in reply && reply.items.some(hasError));
 }
 
 function database(text: string): number {

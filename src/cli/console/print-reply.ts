@@ -1,5 +1,6 @@
 // Writes replies to standard output in chunks, with backpressure.
 import { once } from "node:events";
+import type { RespClient } from "../../client/resp-client.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import { printedParts } from "../../terminal/reply-format.ts";
 
@@ -27,4 +28,22 @@ export async function printReply(
     if (bytes >= FLUSH_BYTES) await flush();
   }
   await flush();
+}
+
+/** Whether the server answers a command with messages until the connection ends. */
+export function isStreaming([name]: readonly Buffer[]): boolean {
+  return /^([ps]?subscribe|monitor)$/i.test(name?.toString() ?? "");
+}
+
+/** Prints messages until the connection ends, which throws. Returns only an error reply. */
+export function printMessages(
+  client: RespClient,
+  args: readonly Buffer[],
+  isRaw: boolean,
+): Promise<ReplyValue> {
+  client.isPush = (reply) => reply.kind !== "error";
+  client.onPush = (push) => {
+    for (const part of printedParts(args, push, isRaw)) process.stdout.write(part);
+  };
+  return client.send(args).finally(() => (client.isPush = (reply) => reply.kind === "push"));
 }

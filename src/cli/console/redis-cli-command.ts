@@ -2,6 +2,7 @@
 import { type Command, InvalidArgumentError } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { release } from "../../base/release.ts";
+import { collectBytes, readBytes, rejectFlags } from "../arguments.ts";
 import { addressOf, type ConnectFlags, readPort } from "../connect-flags.ts";
 import { type ScriptedFlags, runScripted } from "./redis-cli-run.ts";
 import { CliSession } from "./session.ts";
@@ -39,16 +40,24 @@ export function addRedisCliCommand(program: Command): void {
     .option("--no-raw", "print formatted replies")
     .option("--no-auth-warning", "do not warn about a password on the command line")
     .option("--scan", "list keys with SCAN", false)
-    .option("--pattern <pattern>", "keys that --scan lists", "*")
+    .option("--pattern <pattern>", "keys that --scan lists (default: *)", readBytes)
     .option("--count <count>", "keys that --scan requests at a time", numberLike(/^\d+$/), 10)
     .option("--tls", "use TLS", false)
     .option("--cacert <file>", "CA certificate to verify the server")
     .option("--cert <file>", "client certificate")
     .option("--key <file>", "private key for --cert")
     .option("--insecure", "do not verify the server's certificate", false)
-    .argument("[command...]", "command to send; if omitted, commands are read from standard input")
+    .argument(
+      "[command...]",
+      "command to send; if omitted, commands are read from standard input",
+      collectBytes,
+    )
     .passThroughOptions()
-    .action(async (args: readonly string[], flags: RedisCliFlags) => {
+    .action(async (args: readonly Buffer[], flags: RedisCliFlags) => {
+      if (!flags.scan) rejectFlags(command, ["--pattern", "--count"], "without --scan");
+      if (args.length === 0) rejectFlags(command, ["-x", "-r"], "without a command");
+      // redis-cli would ignore the argument, and list all keys for a script to delete.
+      else rejectFlags(command, ["--scan"], "with a command. Put a pattern after --pattern");
       process.exitCode = await run(args, flags);
     });
   // A URI overrides the flags before it, and later flags override the URI.
@@ -59,12 +68,14 @@ export function addRedisCliCommand(program: Command): void {
   });
 }
 
-async function run(args: readonly string[], flags: RedisCliFlags): Promise<number> {
+async function run(args: readonly Buffer[], flags: RedisCliFlags): Promise<number> {
   const { env, stdin, stderr } = process;
   if (flags.pass !== undefined && flags.authWarning) stderr.write(PASSWORD_WARNING);
   const pass = flags.pass ?? env["VALKEYCLI_AUTH"] ?? env["REDISCLI_AUTH"] ?? "";
+  // As in redis-cli, a user without a password is not used, which health checks rely on.
+  const user = pass === "" ? "" : flags.user;
   const options = {
-    ...addressOf({ ...flags, pass }),
+    ...addressOf({ ...flags, pass, user }),
     database: flags.db,
     protocol: flags.resp3 ? 3 : 2,
   };

@@ -1,13 +1,12 @@
 // Runs commands for scripts and health checks, with the output and the exit codes of redis-cli.
 // Unlike in `kvorum cli`, an error reply is a failure only with `-e`.
-import { createInterface } from "node:readline";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { DbError } from "../../base/errors.ts";
 import { RespClient } from "../../client/resp-client.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../resp/reply-reader.ts";
-import { printedParts } from "../../terminal/reply-format.ts";
-import { printReply } from "./print-reply.ts";
+import { inputLines } from "./input-lines.ts";
+import { isStreaming, printMessages, printReply } from "./print-reply.ts";
 import type { SessionOptions } from "./session.ts";
 import { splitArgs } from "./split-args.ts";
 
@@ -19,17 +18,14 @@ export interface ScriptedFlags {
   readonly i: number;
   readonly raw?: boolean;
   readonly scan: boolean;
-  readonly pattern: string;
+  readonly pattern?: Buffer;
   readonly count: number;
 }
-
-/** After these commands, the server sends messages until the connection ends. */
-const STREAMING = /^([ps]?subscribe|monitor)$/;
 
 /** Runs `args`, a scan or the lines of standard input, and returns the exit code. */
 export async function runScripted(
   options: SessionOptions,
-  args: readonly string[],
+  args: readonly Buffer[],
   given: ScriptedFlags,
 ): Promise<number> {
   const flags = { ...given, raw: given.raw ?? !process.stdout.isTTY };
@@ -49,7 +45,7 @@ export async function runScripted(
   }
 }
 
-type Flags = Required<ScriptedFlags>;
+type Flags = ScriptedFlags & { readonly raw: boolean };
 
 async function setUp(client: RespClient, options: SessionOptions): Promise<void> {
   const { user, password, database, protocol } = options;
@@ -63,8 +59,8 @@ async function setUp(client: RespClient, options: SessionOptions): Promise<void>
   if (protocol === 3) orThrow(await client.call("HELLO", "3"));
 }
 
-async function repeat(client: RespClient, words: readonly string[], flags: Flags): Promise<void> {
-  const args: Buffer[] = words.map((word) => Buffer.from(word));
+async function repeat(client: RespClient, words: readonly Buffer[], flags: Flags): Promise<void> {
+  const args = [...words];
   if (flags.x) args.push(await buffer(process.stdin));
   for (let left = flags.r; left !== 0; left--) {
     await runCommand(client, args, flags);
@@ -73,8 +69,9 @@ async function repeat(client: RespClient, words: readonly string[], flags: Flags
 }
 
 async function runLines(client: RespClient, flags: Flags): Promise<void> {
-  for await (const line of createInterface({ input: process.stdin, crlfDelay: Infinity })) {
+  for await (const line of inputLines(process.stdin)) {
     const args = splitArgs(line);
+    if (args === null && flags.e) throw new Error("Invalid argument(s)");
     if (args === null) process.stdout.write("Invalid argument(s)\n");
     else if (/^(quit|exit)$/.test(nameOf(args))) return;
     else if (args.length > 0) await runCommand(client, args, flags);
@@ -83,7 +80,7 @@ async function runLines(client: RespClient, flags: Flags): Promise<void> {
 
 async function runCommand(client: RespClient, args: Buffer[], flags: Flags): Promise<void> {
   const name = nameOf(args);
-  const reply = STREAMING.test(name)
+  const reply = isStreaming(args)
     ? await printMessages(client, args, flags.raw)
     : await client.send(args).catch((error: unknown) => {
         // A server that shuts down closes the connection instead of replying.
@@ -95,18 +92,9 @@ async function runCommand(client: RespClient, args: Buffer[], flags: Flags): Pro
   if (reply.kind === "error" && flags.raw) process.stdout.write("\n");
 }
 
-/** Prints messages until the connection ends, which throws. Returns only an error reply. */
-function printMessages(client: RespClient, args: Buffer[], isRaw: boolean): Promise<ReplyValue> {
-  client.isPush = (reply) => reply.kind !== "error";
-  client.onPush = (push) => {
-    for (const part of printedParts(args, push, isRaw)) process.stdout.write(part);
-  };
-  return client.send(args).finally(() => (client.isPush = (reply) => reply.kind === "push"));
-}
-
 async function scan(client: RespClient, { pattern, count, raw, i }: Flags): Promise<void> {
   for (let cursor = "0"; ;) {
-    const reply = await client.call("SCAN", cursor, "MATCH", pattern, "COUNT", `${count}`);
+    const reply = await client.call("SCAN", cursor, "MATCH", pattern ?? "*", "COUNT", `${count}`);
     const [next, keys] = itemsOf(orThrow(reply));
     if (next === undefined) throw new DbError("BAD_REPLY", "the reply to SCAN has no cursor");
     for (const key of itemsOf(keys)) await printReply([], key, raw);

@@ -4,9 +4,11 @@ import { appendFileSync, existsSync, readFileSync, writeFileSync } from "node:fs
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { createInterface, type Interface } from "node:readline";
+import { Transform } from "node:stream";
+import { REPLACEMENT } from "../arguments.ts";
 import { splitArgs } from "./split-args.ts";
 import { complete, help } from "./completion.ts";
-import { printReply } from "./print-reply.ts";
+import { isStreaming, printMessages, printReply } from "./print-reply.ts";
 import type { CliSession } from "./session.ts";
 
 const HISTORY_LINES_MAX = 1_000;
@@ -16,7 +18,7 @@ export async function runRepl(session: CliSession, isRaw: boolean = false): Prom
   await tryConnect(session);
   const history = new HistoryFile();
   const lines = createInterface({
-    input: process.stdin,
+    input: terminalInput(),
     output: process.stdout,
     completer: complete,
     history: history.load(),
@@ -49,7 +51,19 @@ export async function runRepl(session: CliSession, isRaw: boolean = false): Prom
     lines.prompt();
   }
   lines.close();
+  process.stdin.destroy();
   session.close();
+}
+
+/** Node.js would end a line at a Unicode line separator, and run the first part as a command. */
+function terminalInput(): NodeJS.ReadableStream {
+  const input = new Transform({
+    decodeStrings: false,
+    transform: (text: string, _encoding, done) =>
+      done(null, text.replaceAll(/[\u2028\u2029]/g, REPLACEMENT)),
+  });
+  const setRawMode = (isRaw: boolean): unknown => process.stdin.setRawMode(isRaw);
+  return Object.assign(process.stdin.setEncoding("utf8").pipe(input), { setRawMode });
 }
 
 function clearLine(lines: Interface): void {
@@ -59,6 +73,11 @@ function clearLine(lines: Interface): void {
 
 /** Runs one line. Returns false if the user wants to quit. */
 async function runLine(session: CliSession, line: string, isRaw: boolean): Promise<boolean> {
+  if (line.includes(REPLACEMENT)) {
+    const advice = String.raw`write its bytes as "\xHH"`;
+    process.stdout.write(`The line contains invalid UTF-8 or a line separator: ${advice}\n`);
+    return true;
+  }
   const args = splitArgs(line);
   if (args === null) {
     process.stdout.write("Invalid argument(s)\n");
@@ -91,7 +110,9 @@ async function runCommand(
 ): Promise<void> {
   const startedMs = performance.now();
   try {
-    const reply = await session.run(args);
+    const reply = isStreaming(args)
+      ? await printMessages(await session.connect(), args, isRaw)
+      : await session.run(args);
     const seconds = (performance.now() - startedMs) / 1000;
     const took = seconds >= 0.5 ? `(${seconds.toFixed(2)}s)\n` : "";
     await printReply(args, reply, isRaw);

@@ -49,8 +49,17 @@ export class CliSession {
     return client;
   }
 
-  /** Runs a command. If the connection broke since the last command, it reconnects first. */
-  async run(args: readonly Uint8Array[]): Promise<ReplyValue> {
+  /**
+   * Runs a command. If the connection broke since the last command, it reconnects first.
+   *
+   * @throws DbError `DISCONNECTED` for the rest of a transaction whose connection broke.
+   */
+  async run(args: readonly Buffer[]): Promise<ReplyValue> {
+    if (this.#inTransaction && this.#client?.open !== true) {
+      this.#inTransaction = !/^(exec|discard)$/i.test(String(args[0]));
+      const advice = this.#inTransaction ? ": type DISCARD, and start it again" : "";
+      throw new DbError("DISCONNECTED", `the transaction was lost with its connection${advice}`);
+    }
     const client = await this.connect();
     const reply = await client.send(args);
     if (reply.kind !== "error") this.#trackState(args, reply);

@@ -1,83 +1,44 @@
-// Splits a typed line into command arguments, with the quoting and escaping rules of redis-cli.
+// Splits a line into command arguments, with the quoting and escaping rules of redis-cli.
 
-const ESCAPED: Readonly<Record<string, number>> = { n: 10, r: 13, t: 9, b: 8, a: 7 };
-const SPACE = /[\s\0]/;
+const ESCAPED: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
+const SPACE = " \t\n\v\f\r";
+/** The other white space does not end an unquoted argument in redis-cli either. */
+const SEPARATOR = " \t\n\r";
 
 /**
- * Splits a line at whitespace. Double quotes support the escapes `\n \r \t \b \a \xHH`, and `\`
- * before any other character yields that character. Single quotes support only `\'`. A closing
- * quote ends the argument.
+ * Splits a line at ASCII white space, and keeps all other bytes. Double quotes support the escapes
+ * `\n \r \t \b \a \xHH`, and `\` before any other byte yields that byte. Single quotes support only
+ * `\'`. A closing quote ends the argument.
  *
- * @returns Null if a quote is not closed, or a closing quote is not followed by whitespace.
+ * @returns Null if a quote is not closed, or a closing quote is not followed by white space.
  */
-export function splitArgs(line: string): Buffer[] | null {
+export function splitArgs(line: string | Buffer): Buffer[] | null {
+  const text = (typeof line === "string" ? Buffer.from(line) : line).toString("latin1");
   const args: Buffer[] = [];
-  let at = 0;
-  for (;;) {
-    while (at < line.length && SPACE.test(line[at]!)) at++;
-    if (at >= line.length) return args;
-    const word = new ArgReader(line, at);
-    if (!word.read()) return null;
-    args.push(word.bytes());
-    at = word.at;
+  for (let at = 0; at < text.length; at++) {
+    if (SPACE.includes(text[at]!)) continue;
+    const from = at;
+    while (at < text.length && !`${SEPARATOR}"'`.includes(text[at]!)) at++;
+    let word = text.slice(from, at);
+    const quote = text[at];
+    if (quote === '"' || quote === "'") {
+      const start = ++at;
+      for (; at < text.length && text[at] !== quote; at++) {
+        if (text[at] === "\\" && (quote === '"' || text[at + 1] === "'")) at++;
+      }
+      if (at >= text.length || !SPACE.includes(text[at + 1] ?? " ")) return null;
+      word += unescaped(text.slice(start, at), quote);
+    }
+    args.push(Buffer.from(word, "latin1"));
   }
+  return args;
 }
 
-class ArgReader {
-  at: number;
-  readonly #line: string;
-  #parts: Buffer[] = [];
-
-  constructor(line: string, at: number) {
-    this.#line = line;
-    this.at = at;
-  }
-
-  bytes(): Buffer {
-    return Buffer.concat(this.#parts);
-  }
-
-  read(): boolean {
-    const line = this.#line;
-    while (this.at < line.length && !SPACE.test(line[this.at]!)) {
-      const letter = this.#nextCharacter();
-      if (letter === '"' || letter === "'") {
-        if (!this.#readQuoted(letter)) return false;
-        return this.at >= line.length || SPACE.test(line[this.at]!);
-      }
-      this.#parts.push(Buffer.from(letter));
-    }
-    return true;
-  }
-
-  /** Consumes the next code point, so that surrogate pairs stay together. */
-  #nextCharacter(): string {
-    const letter = String.fromCodePoint(this.#line.codePointAt(this.at)!);
-    this.at += letter.length;
-    return letter;
-  }
-
-  #readQuoted(quote: string): boolean {
-    while (this.at < this.#line.length) {
-      const letter = this.#nextCharacter();
-      if (letter === quote) return true;
-      if (letter === "\\" && quote === '"') this.#readEscape();
-      else if (letter === "\\" && this.#line[this.at] === "'")
-        this.#parts.push(Buffer.from(this.#nextCharacter()));
-      else this.#parts.push(Buffer.from(letter));
-    }
-    return false;
-  }
-
-  #readEscape(): void {
-    const hex = /^x[0-9a-fA-F]{2}/.exec(this.#line.slice(this.at, this.at + 3))?.[0];
-    if (hex !== undefined) {
-      this.at += hex.length;
-      this.#parts.push(Buffer.from([Number.parseInt(hex.slice(1), 16)]));
-    } else if (this.at < this.#line.length) {
-      const letter = this.#nextCharacter();
-      const code = ESCAPED[letter];
-      this.#parts.push(code === undefined ? Buffer.from(letter) : Buffer.from([code]));
-    }
-  }
+function unescaped(text: string, quote: string): string {
+  if (quote === "'") return text.replaceAll("\\'", "'");
+  return text.replaceAll(/\\(x[\da-fA-F]{2}|.)/gs, (_, code: string) =>
+    code.length === 1
+      ? (ESCAPED[code] ?? code)
+      : String.fromCodePoint(Number.parseInt(code.slice(1), 16)),
+  );
 }
