@@ -1,7 +1,17 @@
 // A session store for express-session, exported as `kvorum/express-session`.
+import { DbError } from "../base/errors.ts";
 import type { Database } from "../client/database.ts";
-import { keyBatches } from "./key-batches.ts";
-import { aPositiveNumber, aString } from "../client/input/checks.ts";
+import { ownKeys, writeOwnKey } from "./own-keys.ts";
+import { requireNoSurplus } from "../client/input/argument-limits.ts";
+import {
+  aNumber,
+  aPositiveNumber,
+  aRecord,
+  aString,
+  checked,
+  isRecord,
+} from "../client/input/checks.ts";
+import { decodeJson, encodeJson, tryDecodeJson } from "../client/input/json-text.ts";
 import { checkOptions } from "../client/input/options.ts";
 
 /** Options of {@link sessionStore}. */
@@ -42,7 +52,7 @@ export interface SessionCalls {
   all(done: (error: unknown, sessions?: Record<string, never>) => void): void;
   /** Counts the sessions. This scans the database. */
   length(done: (error: unknown, length?: number) => void): void;
-  /** Deletes all sessions. This scans the database. */
+  /** Deletes the sessions of this store. This scans the database. */
   clear(done?: (error?: unknown) => void): void;
 }
 
@@ -61,52 +71,74 @@ export function sessionStore<T extends object>(
   db: Database,
   options: SessionStoreOptions = {},
 ): T & SessionCalls {
+  requireNoSurplus("sessionStore", 3, ...arguments);
+  checked("the database of sessionStore", db, aRecord);
   checkOptions("sessionStore", options, { prefix: aString, ttlMs: aPositiveNumber });
   const { prefix = "session:", ttlMs = DAY_MS } = options;
-  const ttlOf = (data: SessionFacts): number => Math.max(1, leftMs(data) ?? ttlMs);
-  const all = async (): Promise<Record<string, unknown>> => {
-    const sessions: [string, unknown][] = [];
-    for await (const keys of keyBatches(db, prefix)) {
-      for (const [at, text] of (await db.mget(keys)).entries()) {
-        if (text !== null) sessions.push([keys[at]!.slice(prefix.length), JSON.parse(text)]);
-      }
-    }
-    return Object.fromEntries(sessions);
+  const keyOf = (id: string): string => prefix + checked("a session ID", id, aString);
+  const write = (
+    id: string,
+    data: SessionFacts,
+    send: (key: string, ms: number) => Promise<unknown>,
+  ): Promise<unknown> => {
+    const [key, ms] = [keyOf(id), Math.max(1, checked("maxAge", leftMs(data) ?? ttlMs, aNumber))];
+    if (isElsewhere(prefix, key))
+      throw new DbError("BAD_CALL", "a session ID can contain a colon only if the prefix does");
+    return writeOwnKey(db, prefix, key, ms, () => send(key, ms));
   };
   const calls: SessionCalls = {
-    get: (id, done) => {
-      const found = db.get(`${prefix}${id}`).then((text) => (text ? JSON.parse(text) : null));
-      void settleCallback(found, done as StoreCallback);
-    },
-    set: (id, data, done) => {
-      const text = JSON.stringify(data);
-      void settleCallback(db.set(`${prefix}${id}`, text, { ttlMs: ttlOf(data) }), done);
-    },
-    touch: (id, data, done) => {
-      void settleCallback(db.expire(`${prefix}${id}`, ttlOf(data)), done);
-    },
-    destroy: (id, done) => {
-      void settleCallback(db.del(`${prefix}${id}`), done);
-    },
-    all: (done) => void settleCallback(all(), done as StoreCallback),
-    length: (done) => {
-      const count = async (): Promise<number> => {
+    get: (id, done) =>
+      void settleCallback(done as StoreCallback, async () => {
+        const text = await db.get(keyOf(id));
+        return text ? decodeJson(text) : null;
+      }),
+    set: (id, data, done) =>
+      void settleCallback(done, () => {
+        const text = encodeJson(data);
+        return write(id, data, (key, ms) => db.set(key, text, { ttlMs: ms }));
+      }),
+    touch: (id, data, done) =>
+      void settleCallback(done, () => write(id, data, (key, ms) => db.expire(key, ms))),
+    destroy: (id, done) => void settleCallback(done, () => db.del(keyOf(id))),
+    all: (done) =>
+      void settleCallback(done as StoreCallback, async () => {
+        const all: [string, unknown][] = [];
+        for await (const sessions of sessionsIn(db, prefix))
+          for (const [key, data] of sessions) all.push([key.slice(prefix.length), data]);
+        return Object.fromEntries(all);
+      }),
+    length: (done) =>
+      void settleCallback(done as StoreCallback, async () => {
         let length = 0;
-        for await (const keys of keyBatches(db, prefix)) length += keys.length;
+        for await (const sessions of sessionsIn(db, prefix)) length += sessions.size;
         return length;
-      };
-      void settleCallback(count(), done as StoreCallback);
-    },
-    clear: (done) => {
-      const clear = async (): Promise<void> => {
-        for await (const keys of keyBatches(db, prefix)) await db.del(...keys);
-      };
-      void settleCallback(clear(), done);
-    },
+      }),
+    clear: (done) =>
+      void settleCallback(done, async () => {
+        for await (const sessions of sessionsIn(db, prefix)) await db.del(...sessions.keys());
+      }),
   };
   // `Store` is abstract only in its type declaration. The methods above complete it.
   const Store = session.Store as new () => T;
   return Object.assign(new Store(), calls);
+}
+
+/** Yields the sessions by key, in batches. A value without a cookie is not a session. */
+async function* sessionsIn(db: Database, prefix: string): AsyncGenerator<Map<string, unknown>> {
+  for await (const keys of ownKeys(db, prefix)) {
+    const sessions = new Map<string, unknown>();
+    for (const [at, text] of (await db.mget(keys)).entries()) {
+      const [key, data] = [keys[at]!, tryDecodeJson(text)];
+      if (isRecord(data) && isRecord(data["cookie"]) && !isElsewhere(prefix, key))
+        sessions.set(key, data);
+    }
+    yield sessions;
+  }
+}
+
+/** Whether a key is in a prefix without a marker, as `session:7` is for the prefix `sess`. */
+function isElsewhere(prefix: string, key: string): boolean {
+  return !prefix.includes(":") && key.includes(":");
 }
 
 /** Returns a session's remaining lifetime, or null if its cookie has no expiration. */
@@ -118,19 +150,19 @@ function leftMs({ cookie: { maxAge, expires } }: SessionFacts): number | null {
 }
 
 /**
- * Passes the outcome of a promise to a callback. If the callback throws, the unhandled rejection
+ * Passes the outcome of `run` to a callback. If the callback throws, the unhandled rejection
  * ends the process, which is intended.
  */
 async function settleCallback(
-  promise: Promise<unknown>,
-  done: StoreCallback = () => {},
+  done: StoreCallback | undefined,
+  run: () => Promise<unknown>,
 ): Promise<void> {
   let result: unknown;
   try {
-    result = await promise;
+    result = await run();
   } catch (error) {
-    done(error);
+    done?.(error);
     return;
   }
-  done(null, result);
+  done?.(null, result);
 }

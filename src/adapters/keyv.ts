@@ -5,8 +5,9 @@ import type { Database } from "../client/database.ts";
 import type { Command } from "../client/link.ts";
 import { setCommand } from "../client/set-command.ts";
 import { valueOrThrow } from "../resp/values.ts";
-import { keyBatches } from "./key-batches.ts";
-import { aBoolean, aString } from "../client/input/checks.ts";
+import { ownKeys, writeOwnKey } from "./own-keys.ts";
+import { requireNoSurplus } from "../client/input/argument-limits.ts";
+import { aBoolean, aNonNegativeNumber, aRecord, aString, checked } from "../client/input/checks.ts";
 import { checkOptions } from "../client/input/options.ts";
 
 /** The COUNT of each HSCAN over the hash of key names. */
@@ -26,7 +27,7 @@ export interface KeyvStoreOptions {
   readonly useKeyPrefix?: boolean;
   /**
    * Declares that the database contains only this cache. If there is no namespace, `clear()` then
-   * deletes all string keys instead of throwing. Default: false.
+   * deletes the string keys of the database instead of throwing. Default: false.
    */
   readonly ownsDatabase?: boolean;
 }
@@ -73,7 +74,8 @@ export class KvorumStore {
 
   /** Creates an adapter that stores its entries in `db`. */
   constructor(db: Database, options: KeyvStoreOptions = {}) {
-    this.#db = db;
+    requireNoSurplus("KvorumStore", 2, ...arguments);
+    this.#db = checked("the database of KvorumStore", db, aRecord);
     checkOptions("KvorumStore", options, {
       namespace: aString,
       useKeyPrefix: aBoolean,
@@ -125,6 +127,7 @@ export class KvorumStore {
    */
   async set(key: string, value: string, end?: number): Promise<boolean> {
     const name = this.#storedName(key);
+    if (end !== undefined) checked("the TTL", end, aNonNegativeNumber);
     if (!this.#isKeyv6 || !end) return this.#set(name, value, end);
     const leftMs = end - Date.now();
     if (leftMs > 0) return this.#set(name, value, leftMs);
@@ -133,9 +136,11 @@ export class KvorumStore {
   }
 
   async #set(name: string, value: string, ttlMs: number | undefined): Promise<boolean> {
-    if (Number.isNaN(ttlMs)) throw new DbError("BAD_CALL", "the TTL must be a number, not NaN");
     const options = ttlMs ? { ttlMs } : {};
-    if (this.#isPrefixed(name)) return this.#db.set(name, value, options);
+    if (this.#isPrefixed(name)) {
+      const write = (): Promise<boolean> => this.#db.set(name, value, options);
+      return writeOwnKey(this.#db, this.#prefix, name, ttlMs || Infinity, write);
+    }
     const expiry = ttlMs && ttlMs !== Infinity ? ["PX", Math.ceil(ttlMs)] : [];
     const recordName: Command = ["HSETEX", this.#namesKey, ...expiry, "FIELDS", 1, name, ""];
     await this.#runAtomically([recordName, setCommand(name, value, [options])]);
@@ -171,7 +176,7 @@ export class KvorumStore {
   }
 
   /**
-   * Deletes all keys in this namespace.
+   * Deletes the keys of this namespace, but not those of a longer one such as `NAMESPACE:pages`.
    *
    * @throws DbError `BAD_CALL` if there is no namespace and `ownsDatabase` is not set.
    */
@@ -224,7 +229,7 @@ export class KvorumStore {
 
   /** Yields the stored names of all keys in this namespace, in batches. A name can appear twice. */
   async *#nameBatches(): AsyncGenerator<string[], void, undefined> {
-    yield* keyBatches(this.#db, this.#prefix);
+    yield* ownKeys(this.#db, this.#prefix);
     if (!this.namespace || this.#addsPrefix) return;
     let cursor = "0";
     do {

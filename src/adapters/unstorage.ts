@@ -1,9 +1,18 @@
 // A driver for unstorage, which Nitro and Nuxt use. It is exported as `kvorum/unstorage`.
 import { DbError } from "../base/errors.ts";
 import type { Database } from "../client/database.ts";
-import { keyBatches } from "./key-batches.ts";
-import { aNonNegativeNumber, aString } from "../client/input/checks.ts";
+import { ownKeys, writeOwnKey } from "./own-keys.ts";
+import { limitArguments, requireNoSurplus } from "../client/input/argument-limits.ts";
+import {
+  aBoolean,
+  aNonNegativeNumber,
+  anything,
+  aRecord,
+  aString,
+  checked,
+} from "../client/input/checks.ts";
 import { checkOptions } from "../client/input/options.ts";
+import { encodeWord } from "../client/input/words.ts";
 
 /** Options of {@link kvorumDriver}. */
 export interface DriverOptions {
@@ -11,6 +20,11 @@ export interface DriverOptions {
   readonly base?: string;
   /** The TTL in milliseconds if `setItem` specifies none. By default, keys do not expire. */
   readonly ttlMs?: number;
+  /**
+   * Declares that the database contains only this storage. If there is no `base`, `clear()` then
+   * deletes the string keys of the database instead of throwing. Default: false.
+   */
+  readonly ownsDatabase?: boolean;
 }
 
 /** Options of a single `setItem`. */
@@ -39,9 +53,22 @@ export interface KvorumDriver {
   removeItem(key: string): Promise<void>;
   /** Lists the keys that start with `base`. This scans the database. */
   getKeys(base?: string): Promise<string[]>;
-  /** Deletes the keys that start with `base`. This scans the database. */
+  /**
+   * Deletes this driver's keys that start with `base`. This scans the database.
+   *
+   * @throws DbError `BAD_CALL` if the driver has neither the option `base` nor `ownsDatabase`.
+   */
   clear(base?: string): Promise<void>;
 }
+
+/** unstorage passes the options of its own calls on to the driver, including those it handles. */
+const CALL_CHECKS = {
+  ttl: aNonNegativeNumber,
+  maxDepth: anything,
+  nativeOnly: anything,
+  removeMeta: anything,
+  removeMata: anything,
+};
 
 /**
  * Creates an unstorage driver that stores items in `db`. It does not close the database.
@@ -50,37 +77,56 @@ export interface KvorumDriver {
  * const storage = createStorage({ driver: kvorumDriver(db, { base: "app" }) });
  */
 export function kvorumDriver(db: Database, options: DriverOptions = {}): KvorumDriver {
-  checkOptions("kvorumDriver", options, { base: aString, ttlMs: aNonNegativeNumber });
+  requireNoSurplus("kvorumDriver", 2, ...arguments);
+  checked("the database of kvorumDriver", db, aRecord);
+  checkOptions("kvorumDriver", options, {
+    base: aString,
+    ttlMs: aNonNegativeNumber,
+    ownsDatabase: aBoolean,
+  });
   const prefix = options.base === undefined ? "" : `${options.base}:`;
-  const keysOf = async (base = ""): Promise<string[]> => {
-    const keys: string[] = [];
-    const walk = { prefix: `${prefix}${base}`, type: "string" } as const;
-    for await (const key of db.scan(walk)) keys.push(key.slice(prefix.length));
-    return keys;
+  const keyOf = (call: string, key: string, given: object = {}): string => {
+    checkOptions(`storage.${call}`, given, CALL_CHECKS);
+    return prefix + checked("a key", key, aString);
   };
+  const keysOf = (call: string, base = "", given?: object): AsyncGenerator<string[]> =>
+    ownKeys(db, prefix, keyOf(call, base, given).slice(prefix.length));
   const write = async (
-    key: string,
+    name: string,
     value: string | Uint8Array,
-    { ttl }: ItemOptions = {},
+    given: ItemOptions = {},
   ): Promise<void> => {
-    const ttlMs = ttl === undefined ? options.ttlMs : ttl * 1000;
-    if (Number.isNaN(ttlMs)) throw new DbError("BAD_CALL", "the TTL must be a number, not NaN");
-    await db.set(`${prefix}${key}`, value, ttlMs ? { ttlMs } : {});
+    const key = keyOf("setItem", name, given);
+    const ttlMs = (given.ttl === undefined ? options.ttlMs : given.ttl * 1000) || Infinity;
+    const word = encodeWord(value);
+    await writeOwnKey(db, prefix, key, ttlMs, () => db.set(key, word, { ttlMs }));
   };
-  return {
+  const driver: KvorumDriver = {
     name: "kvorum",
     options,
-    hasItem: async (key) => (await db.exists(`${prefix}${key}`)) > 0,
-    getItem: (key) => db.get(`${prefix}${key}`),
-    getItemRaw: (key) => db.getBytes(`${prefix}${key}`),
+    hasItem: async (key, given?: object) => (await db.exists(keyOf("hasItem", key, given))) > 0,
+    getItem: async (key, given?: object) => db.get(keyOf("getItem", key, given)),
+    getItemRaw: async (key, given?: object) => db.getBytes(keyOf("getItemRaw", key, given)),
     setItem: write,
     setItemRaw: write,
-    removeItem: async (key) => {
-      await db.del(`${prefix}${key}`);
+    removeItem: async (key, given?: object) => {
+      await db.del(keyOf("removeItem", key, given));
     },
-    getKeys: keysOf,
-    clear: async (base) => {
-      for await (const keys of keyBatches(db, `${prefix}${base ?? ""}`)) await db.del(...keys);
+    getKeys: async (base, given?: object) => {
+      const all: string[] = [];
+      for await (const keys of keysOf("getKeys", base, given))
+        all.push(...keys.map((key) => key.slice(prefix.length)));
+      return all;
+    },
+    clear: async (base, given?: object) => {
+      if (prefix === "" && options.ownsDatabase !== true) {
+        const text = "without a base, clear() would delete all string keys in the database";
+        throw new DbError("BAD_CALL", `${text}. Pass base, or ownsDatabase: true, to kvorumDriver`);
+      }
+      for await (const keys of keysOf("clear", base, given)) await db.del(...keys);
     },
   };
+  const reads = { hasItem: 2, getItem: 2, getItemRaw: 2, getKeys: 2 };
+  const writes = { setItem: 3, setItemRaw: 3, removeItem: 2, clear: 2 };
+  return limitArguments("storage", driver, { ...reads, ...writes });
 }

@@ -368,11 +368,13 @@ export class Stream extends CollectionHandle {
   }
 
   /**
-   * Resolves with up to `count` entries (default 1,000) with IDs from `from` through `to`
-   * (`XRANGE`). By default, the range covers the whole stream.
+   * Resolves with the entries with IDs from `from` through `to`, but at most `count` (`XRANGE`). By
+   * default, it returns the whole stream.
    */
-  async range(from = "-", to = "+", count = 1000): Promise<StreamEntry[]> {
-    return (await this.read<RawEntry[]>("XRANGE", [from, to, "COUNT", count])).map(entryOf);
+  async range(from = "-", to = "+", count: number = Infinity): Promise<StreamEntry[]> {
+    if (checked("count", count, orInfinity(aCount)) === 0) return [];
+    const limit = count === Infinity ? [] : ["COUNT", count];
+    return (await this.read<RawEntry[]>("XRANGE", [from, to, ...limit])).map(entryOf);
   }
 
   /**

@@ -127,7 +127,7 @@ const URL_PATTERN =
  * const db = await connect("kvorum://10.0.0.1", { cache: { bytes: 50_000_000 } });
  * await db.cached.get("settings");
  * @param url `kvorum://USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE`. Only one host is required.
- * @throws DbError `BAD_URL`, `BAD_CALL` for invalid cache options, `UNREACHABLE` if no node
+ * @throws DbError `BAD_URL`, `BAD_CALL` for an invalid option, `UNREACHABLE` if no node
  *   responds within `retryMs`, or the server's authentication error.
  */
 export async function connect(url: string, options: CachingOptions): Promise<CachingDatabase>;
@@ -140,8 +140,8 @@ export async function connect(url: string, options: CachingOptions): Promise<Cac
  * @param url `kvorum://USER:PASSWORD@HOST:PORT,HOST:PORT/DATABASE`. Only one host is required. The
  *   default port is 6379, and the default database is 0. Use `kvorums://` for TLS. `redis://` and
  *   `rediss://` are also accepted.
- * @throws DbError `BAD_URL`, `UNREACHABLE` if no node responds within `retryMs`, or the server's
- *   authentication error, such as `WRONGPASS`.
+ * @throws DbError `BAD_URL`, `BAD_CALL` for an invalid option, `UNREACHABLE` if no node responds
+ *   within `retryMs`, or the server's authentication error, such as `WRONGPASS`.
  */
 export async function connect(url: string, options?: ConnectOptions): Promise<Database>;
 export async function connect(

@@ -77,6 +77,10 @@ export interface BatchOptions {
  * not atomic keeps its earlier writes, and a failed `transaction` keeps its other writes if the
  * cluster does not support rollback. The codes are listed in docs/reference/errors.md.
  *
+ * A value is stored as given, or the call fails with `BAD_CALL`, as it does for an unknown option.
+ * What a read returns can be written back: in place of a string, bytes that are not valid UTF-8 are
+ * returned as a `Buffer`, and in place of a number, an integer beyond 2^53 is a `bigint`.
+ *
  * Below, `retryMs` is the option of `connect` that limits how long a call is retried.
  */
 export interface Database extends AsyncDisposable {

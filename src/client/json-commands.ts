@@ -34,6 +34,7 @@ const REDIS_SPELLINGS: ReadonlyMap<string, string> = new Map([
   ["NX", "ifAbsent"],
   ["XX", "ifPresent"],
 ]);
+const anIndex = check("an integer", Number.isSafeInteger);
 const aSegment = check("a string or a number", (name) => isText(name) || Number.isFinite(name));
 
 /** A transaction cannot make the TTL depend on whether the value was written. */
@@ -43,6 +44,14 @@ if not reply or reply.err then return reply end
 if ARGV[1] == 'Infinity' then redis.call('PERSIST', KEYS[1])
 else redis.call('PEXPIRE', KEYS[1], ARGV[1]) end
 return reply`;
+
+/** `JSON.ARRPOP` removes the nearest element if its index is out of range. */
+const POP_IF_PRESENT = `#!lua flags=atomic
+local lengths = redis.pcall('JSON.ARRLEN', KEYS[1], ARGV[1])
+if lengths and lengths.err then return lengths end
+local length, index = lengths and lengths[1], tonumber(ARGV[2])
+if length and (index >= length or index < -length) then return {false} end
+return redis.pcall('JSON.ARRPOP', KEYS[1], ARGV[1], ARGV[2])`;
 
 /**
  * Returns a builder of the commands that set the value at a path. They must run atomically, and the
@@ -83,7 +92,18 @@ function ownOptionsOf(given: string | JsonSetOptions): JsonSetOptions {
 
 /** Returns the JSONPath in which each number is an array index. */
 export function pathOf(steps: readonly JsonPathSegment[]): string {
-  return `$${steps.map((step) => `[${JSON.stringify(step)}]`).join("")}`;
+  // A negative index before the start would select the first element. A slice selects nothing.
+  const selectorOf = (step: JsonPathSegment): string =>
+    typeof step === "number" && step < -1 ? `${step}:${step + 1}` : JSON.stringify(step);
+  return `$${steps.map((step) => `[${selectorOf(step)}]`).join("")}`;
+}
+
+/** Returns the command that removes an array element. It replies as `JSON.ARRPOP` does. */
+export function jsonPopCommand(key: string, path: string, index: number): Command {
+  checked("the index", index, anIndex);
+  return index === 0 || index === -1
+    ? ["JSON.ARRPOP", key, path, index]
+    : ["EVAL", POP_IF_PRESENT, 1, key, path, index];
 }
 
 /** Only an integer can be an array index. */

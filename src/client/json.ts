@@ -5,6 +5,7 @@ import {
   isObjectAt,
   type JsonPathSegment,
   type JsonSetOptions,
+  jsonPopCommand,
   jsonSetCommands,
   pathOf,
   resolvePath,
@@ -142,10 +143,13 @@ export class JsonDocument<T = unknown> {
 
   /**
    * Removes and returns the element at `index` (by default, the last one) of the array at this
-   * path. Resolves with undefined if the array is empty or there is no array.
+   * path. Resolves with undefined if there is no such element or no array.
    */
   async pop(index = -1): Promise<ElementOf<T> | undefined> {
-    const [text = null] = (await this.#write("JSON.ARRPOP", [index])) as (string | null)[];
+    const reply = await this.#atValue(latestOf(this.#link), (path) =>
+      this.#link.call(jsonPopCommand(this.key, path, index), RetryPolicy.ifNotRun, false),
+    );
+    const [text = null] = reply as (string | null)[];
     return text === null ? undefined : (decodeJson(text) as ElementOf<T>);
   }
 

@@ -3,6 +3,7 @@ import {
   isObjectAt,
   type JsonPathSegment,
   type JsonSetOptions,
+  jsonPopCommand,
   jsonSetCommands,
   resolvePath,
   segmentOf,
@@ -107,7 +108,7 @@ export class TransactionJson<T = unknown> {
 
   /** Removes the element at `index` (by default, the last one) of the array at this path. */
   pop(index = -1): void {
-    this.#write((path) => [["JSON.ARRPOP", this.key, path, index]]);
+    this.#write((path) => [jsonPopCommand(this.key, path, index)]);
   }
 
   /** The commands take their place in the order now, and get their final path before the commit. */

@@ -1,7 +1,11 @@
-// Tests the adapters for unstorage and express-session.
-import { Store } from "express-session";
+// Tests the adapters for unstorage and express-session, and what `clear` deletes in all three.
+import { promisify } from "node:util";
+import { Cookie, Store } from "express-session";
+import { Keyv as Keyv5 } from "keyv";
+import { Keyv as Keyv6 } from "keyv-6";
 import { expect, test } from "vitest";
 import { sessionStore } from "../../src/adapters/express-session.ts";
+import { KvorumStore } from "../../src/adapters/keyv.ts";
 import { kvorumDriver } from "../../src/adapters/unstorage.ts";
 import { open } from "../../src/index.ts";
 
@@ -70,4 +74,107 @@ test("the express-session store lists, counts and clears only its sessions", asy
   await answerOf((done) => store.clear(done));
   expect(await answerOf((done) => store.length(done))).toBe(0);
   expect(await db.exists("other")).toBe(1);
+});
+
+/** Each returns functions that write the item `x`, count the adapter's items, and clear them. */
+const ADAPTERS = {
+  "Keyv 5": (db, name) => keyvCalls(new Keyv5({ store: new KvorumStore(db), namespace: name })),
+  "Keyv 6": (db, name) => keyvCalls(new Keyv6({ store: new KvorumStore(db), namespace: name })),
+  unstorage(db, base) {
+    const driver = kvorumDriver(db, { base });
+    const count = async () => (await driver.getKeys()).length;
+    return { write: () => driver.setItem("x", "1"), count, clear: () => driver.clear() };
+  },
+  sessions: (db, name) => sessionCalls(db, `${name}:`),
+  "sessions without a final colon": sessionCalls,
+};
+
+function keyvCalls(keyv) {
+  const count = async () => {
+    let items = 0;
+    for await (const _item of keyv.iterator()) items++;
+    return items;
+  };
+  return { write: () => keyv.set("x", 1), count, clear: () => keyv.clear() };
+}
+
+function sessionCalls(db, prefix) {
+  const store = sessionStore({ Store }, db, { prefix });
+  const [set, count, clear] = ["set", "length", "clear"].map((name) => promisify(store[name]));
+  return { write: () => set("x", { cookie: {} }), count, clear };
+}
+
+const NAMES = ["app", "app2", "app:b", "app:b2", "app:b:c", "a*", "a?p", "[a]pp", "a\\", "lock"];
+
+test.each(Object.keys(ADAPTERS))("%s clears only its own keys, with any prefix", async (kind) => {
+  await using db = await open(":memory:");
+  await using lock = await db.lock("report");
+  await using inside = await db.lock("report", { prefix: "app:" });
+  for (const [otherKind, create] of Object.entries(ADAPTERS)) {
+    for (const name of NAMES) {
+      const own = ADAPTERS[kind](db, name);
+      const others = NAMES.filter((each) => each !== name).map((each) => create(db, each));
+      const all = [own, ...others];
+      const counts = () => Promise.all(all.map((each) => each.count()));
+      await Promise.all(all.map((each) => each.write()));
+      expect(await counts(), `${name} among ${otherKind}`).toEqual(all.map(() => 1));
+      await own.clear();
+      expect(await counts(), `${name} among ${otherKind}`).toEqual([0, ...others.map(() => 1)]);
+      await Promise.all(others.map((each) => each.clear()));
+      expect(await db.exists(lock.key, inside.key, `${lock.key}:fence`)).toBe(3);
+      // The next round uses these names for other adapters.
+      for await (const marker of db.scan({ type: "hash" })) await db.del(marker);
+    }
+  }
+});
+
+test("the marker of a nested prefix outlives its keys, and then expires", async () => {
+  await using db = await open(":memory:", { clock: "virtual" });
+  const inner = kvorumDriver(db, { base: "app:cache" });
+  await inner.setItem("long", "1", { ttl: 3_600 });
+  await inner.setItem("short", "1", { ttl: 1 });
+  await db.advance(3_599_000);
+  await kvorumDriver(db, { base: "app" }).clear();
+  expect(await inner.getKeys()).toEqual(["long"]);
+  await db.advance(3_600_000);
+  expect(await db.command("KEYS", "*")).toEqual([]);
+});
+
+test("without a base, the unstorage driver clears only with ownsDatabase", async () => {
+  await using db = await open(":memory:");
+  await db.set("session:7", "{}");
+  await expect(kvorumDriver(db).clear("")).rejects.toMatchObject({ code: "BAD_CALL" });
+  expect(await db.exists("session:7")).toBe(1);
+  await kvorumDriver(db, { ownsDatabase: true }).clear();
+  expect(await db.exists("session:7")).toBe(0);
+});
+
+test("the session store leaves other values in its prefix alone", async () => {
+  await using db = await open(":memory:");
+  await db.mset({ "session:count": 5, "session:7:cart": '{"items":[]}' });
+  await sessionCalls(db, "session:").clear();
+  expect(await db.exists("session:count", "session:7:cart")).toBe(2);
+});
+
+test("an adapter rejects a key that it could not clear", async () => {
+  await using db = await open(":memory:");
+  const rejection = { code: "BAD_CALL" };
+  await expect(kvorumDriver(db).setItem("lock:{report}", "1")).rejects.toMatchObject(rejection);
+  const store = sessionStore({ Store }, db, { prefix: "sess" });
+  await expect(promisify(store.set.bind(store))("a:b", { cookie: {} })).rejects.toMatchObject(
+    rejection,
+  );
+});
+
+test("the express-session store keeps a real session with its cookie", async () => {
+  await using db = await open(":memory:");
+  const store = sessionStore({ Store }, db);
+  const request = { sessionID: "7", sessionStore: store };
+  const session = store.createSession(request, {
+    cookie: new Cookie({ maxAge: 60_000 }),
+    id64: 2n ** 60n,
+  });
+  await promisify(session.save.bind(session))();
+  const loaded = await promisify(store.load.bind(store))("7");
+  expect([loaded.id64, loaded.cookie.expires]).toEqual([2n ** 60n, session.cookie.expires]);
 });

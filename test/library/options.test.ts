@@ -1,4 +1,6 @@
 // Tests how library calls treat options that they do not have, and the Redis spellings of `set`.
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { afterAll, expect, test } from "vitest";
 import { sessionStore } from "../../src/adapters/express-session.ts";
 import { KvorumStore } from "../../src/adapters/keyv.ts";
@@ -134,4 +136,63 @@ test.each([
   expect([await db.set("text", 1, option), await db.set("text", 2, option)]).toEqual(results);
   const json = db.json("json");
   expect([await json.set(1, option), await json.set(2, option)]).toEqual(results);
+});
+
+const index = db.index("i", { on: "json", prefix: "p:", fields: { n: "number" } });
+
+test.each<[string, () => unknown]>([
+  ['Did you mean "password"?', () => open(":memory:", { listen: { port: 0, requirepass: "x" } })],
+  ["not a URL", () => open(url)],
+  ['Did you mean "servername"?', () => connect(url, { tls: { serverName: "x" } })],
+  ["ca must be PEM", () => connect(url, { tls: { ca: "" } })],
+  ["tls must be an object", () => connect(url, { tls: true })],
+  ['Did you mean "tls"?', () => connect(url, { ssl: {} })],
+  ['Pass the option "tls"', () => connect(`${url}?ssl=true`)],
+  ['parameter "password". Use the form', () => connect(`${url}/0?password=secret`)],
+  ['Did you mean "maxAgeMs"?', () => connect(url, { cache: { bytes: 1, maxAge: 1 } })],
+  ['requires read: "near"', () => connect(url, { maxAgeMs: 5 })],
+  ["retryWrites must be true or false", () => connect(url, { retryWrites: "true" })],
+  ['Did you mean "match"?', () => db.scan({ MATCH: "tmp:*" }).next()],
+  ["must be an object, not this string", () => db.scan("tmp:*").next()],
+  ["must be an object, not a Promise", () => db.scan(Promise.resolve({ match: "a" })).next()],
+  ["atomic must be true or false", () => db.batch([["PING"]], { atomic: 1 })],
+  ['no option "keyFile"', () => db.backup(lab.freshDirectory("plain"), { keyFile: "key" })],
+  ["takes an object or a Map", () => db.mset(["k", "v"])],
+  ["hash.set takes at most one argument", () => db.hash("h").set("name", "Ann")],
+  ["list.pop takes no arguments", () => db.list("l").pop(5)],
+  ["waitMs must be a number of 0 or more", () => db.list("l").take({ waitMs: -1 })],
+  ["min must be a number", () => db.sortedSet("z").delRange({ min: null })],
+  ["the name of a lock", () => db.lock(undefined)],
+  ["the argument of at", () => db.json("doc").at(undefined)],
+  ['no option "ifabsent"', () => db.json("doc").set(1, "ifabsent")],
+  ["cannot be combined", () => db.json("doc").set(1, { ifAbsent: true, XX: true })],
+  ["cannot be combined", () => db.queue("a", { attempts: 1, tries: 2 })],
+  ["cannot be combined", () => failJob({ retry: false, delayMs: 5 })],
+  ["at must be a Date or a number", () => queue.add(1, { at: null })],
+  ["channels must be an array", () => db.subscribe({ channels: "news" })],
+  ["descending needs sortBy", () => index.search({ descending: true })],
+  ['no option "gte"', () => index.search({ where: { n: { gte: 1 } } })],
+  ["the database of KvorumStore", () => new KvorumStore(url)],
+])("a call is rejected with: %s", async (text, run) => {
+  await expect(async () => run()).rejects.toMatchObject({
+    code: "BAD_CALL",
+    message: expect.stringContaining(text),
+  });
+});
+
+test("the option tls never sends anything in clear text", async () => {
+  let received = "";
+  const server = createServer((socket) => {
+    socket.once("data", (data) => {
+      received += data.toString("latin1");
+      socket.destroy();
+    });
+  });
+  lab.onClose(() => void server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const { port } = server.address() as AddressInfo;
+  const connecting = connect(`kvorum://ann:secret@127.0.0.1:${port}`, { tls: {}, retryMs: 0 });
+  await expect(connecting).rejects.toMatchObject({ code: "UNREACHABLE" });
+  // A TLS handshake record starts with this byte.
+  expect([received[0], received.includes("secret")]).toEqual(["\x16", false]);
 });

@@ -1,5 +1,7 @@
 // Tests the library's job queues, embedded and over a socket, with workers that fail, stop, lose
 // their connection or are killed.
+import { once } from "node:events";
+import { Readable } from "node:stream";
 import { getEventListeners } from "node:events";
 import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
@@ -107,6 +109,16 @@ describe.each([
     await loop((job) => rest.push(job.data) === 2 && job.done().then(() => true));
     expect(rest).toEqual([4, 5]);
     await expectStats(queue, { failed: 2 });
+  });
+
+  test("a stream that reads ahead fails, and completes no job", async () => {
+    const queue = fresh({ backoffMs: 3_600_000 });
+    await fill(queue, 3);
+    const stream = Readable.from(queue.work(), { highWaterMark: 16 });
+    stream.read();
+    expect((await once(stream, "error"))[0]).toEqual(code("BAD_CALL"));
+    expect(await queue.list("retrying")).toHaveLength(1);
+    expect(await queue.list("waiting")).toHaveLength(2);
   });
 
   test("loops over one worker run concurrently, each with one job at a time", async () => {

@@ -13,6 +13,8 @@ import type { Message } from "../message.ts";
 import { type ChannelNames, isBytes, type ReplyOrError } from "../../resp/values.ts";
 import { type CachingReader, cacheKeyOf } from "./caching-reader.ts";
 import type { InvalidationHandler, TrackedReads } from "./tracked-reads.ts";
+import { aNumber, isText } from "../input/checks.ts";
+import { encodeWord } from "../input/words.ts";
 
 /** Commands that may change keys that are not among their arguments. */
 const ALL_KEYS_COMMANDS = /^(?:FLUSHALL|FLUSHDB|SWAPDB|EVAL|EVALSHA|FCALL)$/i;
@@ -100,5 +102,9 @@ function affectsAllKeys(arg: Command[number]): boolean {
 }
 
 function cacheKeysIn(args: Command): string[] {
-  return args.flatMap((arg) => cacheKeyOf(isBytes(arg) ? arg : String(arg)) ?? []);
+  // The command may have been rejected because an argument is neither text nor a number nor bytes.
+  const words = args.filter(
+    (arg) => isText(arg) || isBytes(arg) || typeof arg === "bigint" || aNumber(arg) === null,
+  );
+  return words.flatMap((word) => cacheKeyOf(encodeWord(word)) ?? []);
 }

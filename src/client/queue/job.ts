@@ -31,7 +31,7 @@ export interface Job<T> {
   /**
    * Stores the job's progress, which `Queue.progress` returns.
    *
-   * @throws DbError `BAD_CALL` if the value is not JSON-serializable.
+   * @throws DbError `BAD_CALL` if JSON cannot represent the value.
    */
   progress(value: unknown): Promise<void>;
   /**

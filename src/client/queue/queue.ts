@@ -239,7 +239,8 @@ export class Queue<T> {
   /**
    * Returns a worker for a `for await` loop. A job is completed when the loop requests the next
    * one. Leaving the loop with `throw` or `break` stops the worker and fails the current attempt,
-   * unless `job.done()` was called.
+   * unless `job.done()` was called. Requesting the next job without having used the current one
+   * fails with `BAD_CALL`.
    *
    * @example
    * for await (const job of mail.work({ signal })) await send(job.data);

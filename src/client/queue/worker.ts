@@ -67,6 +67,9 @@ export interface QueueWorkerContext {
  * JavaScript notifies an iterator when its loop exits, but not whether an exception caused that.
  */
 const LOOP_EXITED_REASON = "the loop was left, by a throw or a break, before job.done()";
+const READ_AHEAD_TEXT =
+  "the next job was requested before this one was used, as streams such as Readable.from do. Pass " +
+  "a handler to work(), or call job.done() in a loop that ignores its job";
 const END = { done: true, value: undefined } as const;
 
 /** Implements both kinds of worker: with a handler function, and for `for await` loops. */
@@ -135,6 +138,7 @@ export class QueueWorker<T> implements Jobs<T> {
   [Symbol.asyncIterator](): AsyncIterator<Job<T>, undefined> {
     let job: HeldJob<T> | null = null;
     let isWaiting = false;
+    let wasUsed = false;
     const leave = (end: (left: HeldJob<T>) => unknown): void => {
       if (job === null) return;
       end(job);
@@ -149,11 +153,18 @@ export class QueueWorker<T> implements Jobs<T> {
             "BAD_CALL",
             "next() was called while an earlier call is still waiting for a job",
           );
+        if (job !== null && !wasUsed) {
+          // Completing a job that only lies in a buffer would lose it in a crash.
+          leave((left) => left.fail(READ_AHEAD_TEXT));
+          await this.stop();
+          throw new DbError("BAD_CALL", READ_AHEAD_TEXT);
+        }
         leave((left) => left.done());
         isWaiting = true;
         job = await this.#nextJob();
         isWaiting = false;
-        if (job !== null) return { done: false, value: job };
+        wasUsed = false;
+        if (job !== null) return { done: false, value: observed(job, () => (wasUsed = true)) };
         await this.ended;
         return END;
       },
@@ -396,4 +407,15 @@ export class QueueWorker<T> implements Jobs<T> {
       .removeIdleWorkers()
       .catch((error: unknown) => this.#reportError(error, null));
   }
+}
+
+/** Returns a view of a job that reports each access, except for the `then` that `await` reads. */
+function observed<T>(job: Job<T>, onUse: () => void): Job<T> {
+  return new Proxy(job, {
+    get(target, name) {
+      if (name !== "then") onUse();
+      const member: unknown = Reflect.get(target, name);
+      return typeof member === "function" ? (member.bind(target) as unknown) : member;
+    },
+  });
 }

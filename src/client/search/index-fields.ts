@@ -2,6 +2,7 @@
 import { DbError } from "../../base/errors.ts";
 import type { Word } from "../../resp/values.ts";
 import { pathOf } from "../json-commands.ts";
+import { requireNoSurplus } from "../input/argument-limits.ts";
 import {
   aBoolean,
   aName,
@@ -133,11 +134,12 @@ function fieldOf(name: string, given: string | SearchField, isJson: boolean): In
 
 /**
  * Encodes a vector for a hash field, as little-endian 32-bit floating-point numbers. A JSON
- * document holds a plain array instead.
+ * document holds the array or typed array itself.
  *
  * @throws DbError `BAD_CALL` unless all elements are finite numbers.
  */
 export function vectorBytes(vector: ArrayLike<number>): Uint8Array {
+  requireNoSurplus("vectorBytes", 1, ...arguments);
   const numbers = Array.from(vector ?? []);
   const isValid = (each: number) => typeof each === "number" && Number.isFinite(Math.fround(each));
   if (numbers.length === 0 || !numbers.every(isValid)) {

@@ -2,6 +2,7 @@
 /// <reference types="node" preserve="true" />
 /// <reference lib="esnext.disposable" preserve="true" />
 import { InProcessServer } from "./in-process-server.ts";
+import { requireNoSurplus } from "../../client/input/argument-limits.ts";
 
 /** Options of {@link startTestServer}. */
 export interface TestServerOptions {
@@ -51,8 +52,10 @@ export interface TestServer extends AsyncDisposable {
  * @example
  * await using server = await startTestServer();
  * const redis = new Redis(server.url);
- * @throws DbError `BAD_OPTION` for an invalid option. It also fails if the given port is in use.
+ * @throws DbError `BAD_CALL` for an unknown option, or `BAD_OPTION` for an invalid one. It also
+ *   fails if the given port is in use.
  */
-export function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
+export async function startTestServer(options: TestServerOptions = {}): Promise<TestServer> {
+  requireNoSurplus("startTestServer", 1, ...arguments);
   return InProcessServer.start(options);
 }

@@ -16,13 +16,13 @@ function queueThatRejectsForgetting(code: string): StoredQueue {
   });
 }
 
-test.each(["ERR", "TRYAGAIN", "NOPERM"])("remove works if XIDMPFORGET gets %s", async (code) => {
+test.each(["ERR", "TRYAGAIN"])("remove works if XIDMPFORGET gets %s", async (code) => {
   expect(await queueThatRejectsForgetting(code).remove("1-0")).toBe(1);
 });
 
-test("remove fails if it is uncertain whether the key was freed", async () => {
-  const removing = queueThatRejectsForgetting("UNCERTAIN").remove("1-0");
-  await expect(removing).rejects.toMatchObject({ code: "UNCERTAIN" });
+test.each(["UNCERTAIN", "NOPERM"])("remove fails if XIDMPFORGET gets %s", async (code) => {
+  const removing = queueThatRejectsForgetting(code).remove("1-0");
+  await expect(removing).rejects.toMatchObject({ code });
 });
 
 test("without MAXSIZE, delayed jobs are listed one at a time", async () => {

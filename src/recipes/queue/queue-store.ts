@@ -21,10 +21,10 @@ export type QueueEntries = readonly QueueEntry<Buffer>[];
 export type PendingRow = readonly [id: Buffer, worker: Buffer, idleMs: number, tries: number];
 
 /**
- * The codes with which a newer command is rejected: by a server before 0.4.0, by a cluster during
- * its upgrade, and for a user whose ACL rules list only the older commands.
+ * The codes with which a newer command is rejected: by a server before 0.4.0, and by a cluster
+ * during its upgrade.
  */
-const UNAVAILABLE: ReadonlySet<unknown> = new Set(["ERR", "TRYAGAIN", "NOPERM"]);
+const UNAVAILABLE: ReadonlySet<unknown> = new Set(["ERR", "TRYAGAIN"]);
 
 export class QueueStore {
   readonly keys: QueueKeys;
