@@ -197,6 +197,18 @@ const JSON_VALUES: Case[] = [
   ],
 ];
 
+const SCORE: Case = [
+  "a score",
+  (db, v) => db.sortedSet("k").add({ m: v }),
+  (db) => db.sortedSet("k").score("m"),
+];
+
+const FIELDS: Case = [
+  "a collection of fields",
+  (db, v) => db.hash("k").set(v),
+  (db) => db.hash("k").all(),
+];
+
 function withTransactions(cases: Case[]): Case[] {
   const inTransaction = ([name, write, read]: Case): Case => [
     `${name} in a transaction`,
@@ -223,7 +235,7 @@ describe.each(["open", "connect", "connect with retryWrites and a cache"])("%s",
   /** @param check Gets a value, and a function that writes it and resolves with any error code. */
   async function forAll(write: Case[1], check: (value, attempt) => Promise<void>): Promise<void> {
     const property = fc.asyncProperty(values, async (value) => {
-      await db.command("FLUSHALL");
+      await db.del((await db.commandBytes("KEYS", "*")) as Buffer[]);
       const attempt = async () => {
         // A call in flight shows that a rejection leaves the shared connection alone.
         const other = db.exists("none");
@@ -241,8 +253,9 @@ describe.each(["open", "connect", "connect with retryWrites and a cache"])("%s",
     forAll(write, async (value, attempt) => {
       const expected = asWord(value);
       expect(await attempt()).toBe(expected === REJECTED ? "BAD_CALL" : null);
-      if (expected === REJECTED) expect(await db.command("DBSIZE")).toBe(0);
-      else expect(asWord(await read(db))).toBe(expected);
+      const isEmpty = (await db.command("DBSIZE")) === 0;
+      expect(isEmpty ? REJECTED : asWord(await read(db))).toBe(expected);
+      expect(isEmpty).toBe(expected === REJECTED);
     }),
   );
 
@@ -255,16 +268,13 @@ describe.each(["open", "connect", "connect with retryWrites and a cache"])("%s",
       const isRefused = name.startsWith("json") && /\\ud[89a-f]/.test(text ?? "");
       const code = await attempt();
       expect(code).toBe(expected === REJECTED ? "BAD_CALL" : isRefused ? "ERR" : null);
-      if (code === null) expect(entriesIn(await read(db))).toEqual(entriesIn(expected));
-      else expect([await db.command("DBSIZE"), await db.json("d").get()]).toEqual([1, { a: [] }]);
+      const stored =
+        code === null ? await read(db) : [await db.command("DBSIZE"), await db.json("d").get()];
+      expect(entriesIn(stored)).toEqual(entriesIn(code === null ? expected : [1, { a: [] }]));
     }),
   );
 
-  test.each(
-    withTransactions([
-      ["a score", (db, v) => db.sortedSet("k").add({ m: v }), (db) => db.sortedSet("k").score("m")],
-    ]),
-  )("%s", (_name, write, read) =>
+  test.each(withTransactions([SCORE]))("%s", (_name, write, read) =>
     forAll(write, async (value, attempt) => {
       const isScore = typeof value === "number" && !Number.isNaN(value);
       expect(await attempt()).toBe(isScore ? null : "BAD_CALL");
@@ -272,11 +282,7 @@ describe.each(["open", "connect", "connect with retryWrites and a cache"])("%s",
     }),
   );
 
-  test.each(
-    withTransactions([
-      ["a collection of fields", (db, v) => db.hash("k").set(v), (db) => db.hash("k").all()],
-    ]),
-  )("%s", (_name, write, read) =>
+  test.each(withTransactions([FIELDS]))("%s", (_name, write, read) =>
     forAll(write, async (value, attempt) => {
       const given =
         value instanceof Map ? [...value] : isPlain(value) ? Object.entries(value) : null;
@@ -296,8 +302,9 @@ describe.each(["open", "connect", "connect with retryWrites and a cache"])("%s",
       async (value, attempt) => {
         const expected = asWord(value);
         expect(await attempt()).toBe(expected === REJECTED ? "BAD_CALL" : null);
-        if (expected !== REJECTED)
-          expect(asWord((await messages.next()).value!.text)).toBe(expected);
+        if (expected === REJECTED) await db.publish("c", "instead");
+        const { text } = (await messages.next()).value!;
+        expect(asWord(text)).toBe(expected === REJECTED ? asWord("instead") : expected);
       },
     );
     const queue = db.queue("q");

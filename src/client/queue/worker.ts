@@ -68,8 +68,8 @@ export interface QueueWorkerContext {
  */
 const LOOP_EXITED_REASON = "the loop was left, by a throw or a break, before job.done()";
 const READ_AHEAD_TEXT =
-  "the next job was requested before this one was used, as streams such as Readable.from do. Pass " +
-  "a handler to work(), or call job.done() in a loop that ignores its job";
+  "the next job was requested before this one was used, as streams such as Readable.from do. " +
+  "Pass a handler to work(), or call job.done() in a loop that ignores its job";
 const END = { done: true, value: undefined } as const;
 
 /** Implements both kinds of worker: with a handler function, and for `for await` loops. */
