@@ -108,22 +108,31 @@ const NAMES = ["app", "app2", "app:b", "app:b2", "app:b:c", "a*", "a?p", "[a]pp"
 
 test.each(Object.keys(ADAPTERS))("%s clears only its own keys, with any prefix", async (kind) => {
   await using db = await open(":memory:");
-  await using lock = await db.lock("report");
-  await using inside = await db.lock("report", { prefix: "app:" });
+  const stringKeys = async () => {
+    const keys = (await db.command("KEYS", "*")) as string[];
+    const values = await db.mget(keys);
+    return new Set(keys.filter((_key, at) => values[at] !== null));
+  };
   for (const [otherKind, create] of Object.entries(ADAPTERS)) {
     for (const name of NAMES) {
+      await db.del((await db.command("KEYS", "*")) as string[]);
+      await using _lock = await db.lock("report");
+      await using _inside = await db.lock("report", { prefix: "app:" });
+      await Promise.all(
+        NAMES.filter((each) => each !== name).map((each) => create(db, each).write()),
+      );
+      const foreign = await stringKeys();
       const own = ADAPTERS[kind](db, name);
-      const others = NAMES.filter((each) => each !== name).map((each) => create(db, each));
-      const all = [own, ...others];
-      const counts = () => Promise.all(all.map((each) => each.count()));
-      await Promise.all(all.map((each) => each.write()));
-      expect(await counts(), `${name} among ${otherKind}`).toEqual(all.map(() => 1));
+      await own.write();
+      const count = await own.count();
       await own.clear();
-      expect(await counts(), `${name} among ${otherKind}`).toEqual([0, ...others.map(() => 1)]);
-      await Promise.all(others.map((each) => each.clear()));
-      expect(await db.exists(lock.key, inside.key, `${lock.key}:fence`)).toBe(3);
-      // The next round uses these names for other adapters.
-      for await (const marker of db.scan({ type: "hash" })) await db.del(marker);
+      const left = await stringKeys();
+      expect({ name, otherKind, count, left }).toEqual({
+        name,
+        otherKind,
+        count: 1,
+        left: foreign,
+      });
     }
   }
 });

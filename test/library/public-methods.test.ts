@@ -193,12 +193,15 @@ function providersOf(db: library.Database): Record<string, (use: Use) => Promise
   };
 }
 
-/** Passes the option after the arguments, after one or two omitted ones, and in a last object. */
-async function expectRejections(
+/**
+ * Passes the option after the arguments, after one or two omitted ones, and in a last object.
+ * Returns the argument lists that did not fail with `BAD_CALL`.
+ */
+async function acceptedVariants(
   call: (...args) => unknown,
   args: unknown[],
   isData = false,
-): Promise<void> {
+): Promise<unknown[]> {
   const last = args.at(-1);
   const variants = [
     [...args, UNKNOWN],
@@ -207,14 +210,20 @@ async function expectRejections(
   ];
   if (!isData && last?.constructor === Object)
     variants.push([...args.slice(0, -1), { ...last, ...UNKNOWN }]);
+  const accepted: unknown[] = [];
   for (const variant of variants) {
     const run = async (): Promise<unknown> => {
       const result = await call(...variant);
       // A generator does nothing until it is iterated.
       return result?.[Symbol.toStringTag] === "AsyncGenerator" ? result["next"]() : result;
     };
-    await expect(run(), JSON.stringify(variant)).rejects.toMatchObject({ code: "BAD_CALL" });
+    const code = await run().then(
+      () => null,
+      (error) => error.code,
+    );
+    if (code !== "BAD_CALL") accepted.push(variant);
   }
+  return accepted;
 }
 
 test("the declarations have the expected methods", () => {
@@ -235,18 +244,19 @@ describe.each([
   test.each(methods)("%s rejects an unknown option", async (name) => {
     const [type, method] = name.split(".");
     const provide = providersOf(db)[type];
-    expect(provide, `add ${type} to providersOf`).toBeDefined();
+    if (provide === undefined) throw new Error(`add ${type} to providersOf`);
     const args = ARGUMENTS[SAME_ARGUMENTS[type] ?? type]?.[method] ?? [];
-    let hasRun = false;
+    let accepted: unknown[] | null = null;
     const use: Use = async (target) => {
-      await expectRejections(target[method].bind(target), args, /set|add|merge/.test(method));
-      hasRun = true;
+      accepted = await acceptedVariants(
+        target[method].bind(target),
+        args,
+        /set|add|merge/.test(method),
+      );
     };
     // A transaction may also fail as a whole after a rejected read.
-    await provide(use).catch((error) =>
-      expect([hasRun, error.code ?? error]).toEqual([true, "BAD_CALL"]),
-    );
-    expect([hasRun, await db.exists("k")]).toEqual([true, 0]);
+    await provide(use).catch((error) => error.code === "BAD_CALL" || Promise.reject(error));
+    expect([accepted, await db.exists("k")]).toEqual([[], 0]);
   });
 });
 
@@ -271,11 +281,13 @@ const functions = Object.entries({
 
 test.each(functions)("%s rejects an unknown option", async (name, exported) => {
   const invoke = name === "KvorumStore" ? Reflect.construct : (f, args) => f(...args);
-  await expectRejections((...args) => invoke(exported, args), FUNCTION_ARGUMENTS[name]);
+  const call = (...args) => invoke(exported, args);
+  expect(await acceptedVariants(call, FUNCTION_ARGUMENTS[name])).toEqual([]);
 });
 
-test("a script rejects an unknown name in its input", () =>
-  expectRejections(node.script("return 1", { keys: [], args: [] }), [{}]));
+test("a script rejects an unknown name in its input", async () => {
+  expect(await acceptedVariants(node.script("return 1", { keys: [], args: [] }), [{}])).toEqual([]);
+});
 
 test("a method that ends something can be an event handler", async () => {
   const lock = await node.lock("handler");

@@ -1,7 +1,7 @@
 // Sends arbitrary JavaScript values through every call that stores one. Each must be read back
 // equal, or be rejected with nothing written.
 import { Store } from "express-session";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { sessionStore } from "../../src/adapters/express-session.ts";
