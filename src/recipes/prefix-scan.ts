@@ -2,7 +2,7 @@
 // and the HTTP API share this code. It runs with the permissions of the connection that sends its
 // commands.
 import { type BulkMarker, markerKeyOf } from "../base/bulk-marker.ts";
-import { DbError } from "../base/errors.ts";
+import { codeOf, DbError } from "../base/errors.ts";
 import { escapeGlob } from "../base/escape-glob.ts";
 import { limits } from "../base/limits/limits.ts";
 import { scanProgress } from "../base/scan-cursor.ts";
@@ -125,7 +125,7 @@ class Markers {
       }
     } catch (error) {
       // A user's key patterns may allow the matching keys, but not the marker.
-      if (!(error instanceof DbError && error.code === "NOPERM")) throw error;
+      if (codeOf(error) !== "NOPERM") throw error;
       this.#state = "off";
     }
     return this.#sendAll(commands);
