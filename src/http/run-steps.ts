@@ -1,5 +1,5 @@
-// Runs a request that writes in several steps. Status 503 means that nothing was executed, so a
-// rejection after an earlier step has written is reported as UNCERTAIN.
+// Runs a request that writes in several steps. Statuses 403 and 503 mean that nothing was executed,
+// so a rejection after an earlier step has written is reported as UNCERTAIN.
 import { errorCodeOf, NOT_APPLIED_CODES } from "../resp/error-replies.ts";
 import type { LocalClient } from "../server/local-client.ts";
 import { Problem } from "./problem.ts";
@@ -20,8 +20,12 @@ export async function runSteps<T>(
     callAll: async (commands) => {
       const replies = await client.callAll(commands);
       for (const [at, reply] of replies.entries()) {
-        if (reply.kind === "error" && NOT_APPLIED_CODES.has(errorCodeOf(reply.text))) continue;
-        if (table.byName(String(commands[at]![0]).toLowerCase())?.isWrite === true) writes++;
+        const code = reply.kind === "error" ? errorCodeOf(reply.text) : "";
+        if (code === "NOPERM" || NOT_APPLIED_CODES.has(code)) continue;
+        const name = String(commands[at]![0]).toLowerCase();
+        // These commands found no key, as is usual for the markers of a bulk operation.
+        if (/^(unlink|pexpire)$/.test(name) && "text" in reply && reply.text === "0") continue;
+        if (table.byName(name)?.isWrite === true) writes++;
       }
       return replies;
     },
@@ -30,7 +34,7 @@ export async function runSteps<T>(
     return await inDedicatedSession(call, database, (client) => run(counting(client)));
   } catch (error) {
     const problem = Problem.of(error);
-    if (writes === 0 || problem?.status !== 503) throw error;
+    if (writes === 0 || (problem?.status !== 403 && problem?.status !== 503)) throw error;
     const cause = `${problem.code} ${problem.message}`;
     throw new Problem("UNCERTAIN", `the request may be partly applied. A step failed: ${cause}`);
   }
