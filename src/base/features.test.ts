@@ -27,7 +27,8 @@ test("each feature keeps its level", () => {
     14 commandTxns txnMarkers migrationMarkers orderedRetries scanWithType replacedDestinations
       colocation deltaSnapshots leaderQueries clockOnDemand quiescence keylessTokens
     15 clockRewinds expiryBySlot boundedSnapshots evaluationUndo repeatedSources yieldingReads
-      watchedExpiries search pipelineReplies ignoredCursors`;
+      watchedExpiries search pipelineReplies ignoredCursors
+    16 previews`;
   const words = LEVELS.slice(1).flatMap(({ level, features }) => [`${level}`].concat(features));
   expect(words).toEqual(pinned.trim().split(/\s+/));
   expect(Object.keys(LEVEL_OF)).toEqual(LEVELS.flatMap(({ features }) => features));
@@ -36,7 +37,7 @@ test("each feature keeps its level", () => {
 
 test("each level keeps the semantics version of its entries", () => {
   expect(LEVELS.map(({ level }) => semanticsAt(level)).join(" ")).toBe(
-    "1 1 1 3 3 3 4 5 5 6 7 7 8 9 10",
+    "1 1 1 3 3 3 4 5 5 6 7 7 8 9 10 10",
   );
   expect([1, 2].map((version) => entrySupports(version, "limitedWork"))).toEqual([false, true]);
 });

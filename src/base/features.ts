@@ -105,6 +105,7 @@ export const LEVELS = [
       "ignoredCursors",
     ],
   },
+  { level: 16, release: "0.7.0", features: ["previews"] },
 ] as const;
 
 type Level = (typeof LEVELS)[number];

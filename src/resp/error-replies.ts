@@ -23,6 +23,9 @@ export const NOT_APPLIED_CODES: ReadonlySet<string> = new Set([
   ...["MISCONF", "MOVED", "NOSCRIPT", "OOM", "READONLY", "TOKENUSED", "TOO_LARGE", "TRYAGAIN"],
 ]);
 
+/** The error with which KV.EXPECT rolls back its transaction. */
+export const REPLY_DIFFERS = "CONFLICT a reply differs from its preview";
+
 /** Returns the first word of an error, such as `WRONGTYPE`, by which Redis counts errors. */
 export function errorCodeOf(text: string): string {
   const space = text.indexOf(" ");

@@ -5,6 +5,7 @@ import { commitTxnCommand } from "./txn-commit.ts";
 import { endSessionsCommand } from "./end-sessions.ts";
 import { shardCommands } from "./end-shard.ts";
 import { evictKeysCommand } from "./evict-keys.ts";
+import { expectCommand } from "./expect.ts";
 import { expiryCommands } from "./expire-slots.ts";
 import { lastNumberCommand, replicateCommand } from "./standby-changes.ts";
 import { txnCommands } from "./txn-commands.ts";
@@ -56,6 +57,7 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   ...dataCommands,
   execCommand,
   rawReplyCommand,
+  expectCommand,
   watchVersionsCommand,
   recordCommand,
   ...expiryCommands,

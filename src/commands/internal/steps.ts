@@ -8,6 +8,7 @@ import { applyObserved, matchesArity } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { recordCommand } from "../keys/keys.ts";
+import { expectCommand } from "./expect.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { CommandTable, dataCommands } from "../table.ts";
 import { scriptCommand } from "./script.ts";
@@ -72,6 +73,7 @@ const steps: CommandTable<DataCommand> = new CommandTable([
   ...dataCommands,
   recordCommand,
   rawReplyCommand,
+  expectCommand,
   effectsCommand,
   scriptCommand,
 ]);

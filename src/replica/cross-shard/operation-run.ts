@@ -26,7 +26,8 @@ import { RespWriter } from "../../resp/writer.ts";
 import {
   type AtomicFailure,
   commandCulprit,
-  rollbackError,
+  examineReply,
+  replyRollback,
   scriptCulprit,
   takeError,
 } from "../scripts/atomic-failure.ts";
@@ -155,8 +156,7 @@ export class OperationRun implements OperationEffects {
     else this.#runCommand(call);
     if (this.#failure !== null) {
       this.#dropEffects();
-      reply.reset(reply.protocol);
-      reply.error(rollbackError(this.#failure));
+      replyRollback(reply, this.#failure);
     }
     const bytes = reply.length + this.#run.writtenBytes - this.writtenBefore + this.messageBytes;
     if (this.scripts.length > 0 && (reply.overflowed || bytes > limits.scriptEffectsBytesMax))
@@ -172,11 +172,17 @@ export class OperationRun implements OperationEffects {
     }
     this.#sharesWorkLimit = !hasScriptStep(args);
     this.#reply.array(args.count - FIRST_STEP);
+    let replyFrom = 0;
     for (let index = FIRST_STEP; index < args.count; index++) {
       if (this.isAborted || this.#failure !== null) return;
       const call = this.#decode(args.bytesAt(index));
       this.#run.writer = this.#writers[this.#steps] ?? this.#run.writer;
       this.#steps++;
+      if (call.command.id === CommandId.expect) {
+        this.#failure = examineReply(this.#reply, replyFrom, call.args, this.#steps);
+        continue;
+      }
+      replyFrom = this.#reply.length;
       if (call.command.id === CommandId.script) yield* this.#runScript(call);
       else this.#runCommand(call);
     }

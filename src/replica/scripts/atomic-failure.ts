@@ -1,6 +1,9 @@
-// Builds the single error that an atomic transaction or script returns when it is rolled back.
+// Decides whether an atomic transaction or script is rolled back, and builds its single error.
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
+import { sha1Hex } from "../../lua/sha1.ts";
+import type { Args } from "../../resp/args.ts";
+import { REPLY_DIFFERS } from "../../resp/error-replies.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 
 const ERROR_TYPE = 0x2d;
@@ -14,6 +17,29 @@ export interface AtomicFailure {
   readonly culprit: string;
   /** The position in the transaction, starting at 1. It is 0 outside a transaction. */
   readonly position: number;
+}
+
+/** The end of a preview, which is rolled back like a failure, but keeps its replies. */
+export const PREVIEW_END: AtomicFailure = { error: "", culprit: "", position: 0 };
+
+/**
+ * Runs `expectCommand`, and returns the failure or null.
+ *
+ * @param from The offset of the previous reply.
+ */
+export function examineReply(
+  reply: RespWriter,
+  from: number,
+  args: Args,
+  position: number,
+): AtomicFailure | null {
+  const digest = sha1Hex(reply.bytes.subarray(from, reply.length));
+  if (args.length(1) === 0) {
+    reply.bulkText(digest);
+    return PREVIEW_END;
+  }
+  reply.ok();
+  return args.text(1) === digest ? null : { error: REPLY_DIFFERS, culprit: "", position };
 }
 
 /**
@@ -43,8 +69,11 @@ function displayName(name: string): string {
   return name.replace("|", " ").toUpperCase();
 }
 
-/** Formats the error for the client. */
-export function rollbackError({ error, culprit, position }: AtomicFailure): string {
+/** Replaces the replies so far with the error for the client. */
+export function replyRollback(reply: RespWriter, failure: AtomicFailure): void {
+  if (failure === PREVIEW_END) return;
+  const { error, culprit, position } = failure;
   const step = `at command ${position} of the transaction${culprit === "" ? "" : ", "}`;
-  return `${error} (${position === 0 ? "in " : step}${culprit}; nothing was done)`;
+  reply.take();
+  reply.error(`${error} (${position === 0 ? "in " : step}${culprit}; nothing was done)`);
 }

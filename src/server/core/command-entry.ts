@@ -197,7 +197,7 @@ export class CommandEntry {
     this.isOnce = data?.id === CommandId.once;
     // XINFO STREAM can refer to the change feed, as XREAD can.
     const mayWait = data?.waits !== undefined || data?.id === CommandId.xinfoStream;
-    const runsSingly = this.isFlush || this.isOnce || mayWait;
+    const runsSingly = this.isFlush || this.isOnce || mayWait || data?.id === CommandId.expect;
     this.hasRelatedKeys = data === null ? this.operation !== null : hasRelatedKeys(data);
     this.isPlain = data !== null && (!runsSingly || this.mayBeLong);
     this.isSpecial = this.hasRelatedKeys || runsSingly || this.mayBeLong || this.operation !== null;

@@ -25,6 +25,7 @@ import { ReadAhead } from "./reads.ts";
 import { RepeatedCommands } from "./repeated-commands.ts";
 
 const STAR = 0x2a;
+const UNBLOCK_REQUEST = "*1\r\n$10\r\nKV.UNBLOCK\r\n";
 
 /** The state of the current input batch. One instance serves all sessions, one at a time. */
 export class InputBatch {
@@ -122,6 +123,7 @@ export class SessionInput {
       // One more read that was in flight may arrive after the session was paused.
       if (holds.paused) this.#pending = new PendingInput(bytes, 0, length);
       else this.#consume(bytes, view, length);
+      if (holds.blocked) this.#unblockIfRequested();
       return;
     }
     if (!this.#pending.append(bytes, length, holds.inputBytesMax)) {
@@ -129,7 +131,10 @@ export class SessionInput {
       return;
     }
     if (!holds.paused) this.runBuffered();
-    else holds.stopReadingIfFull();
+    else {
+      holds.stopReadingIfFull();
+      if (holds.blocked) this.#unblockIfRequested();
+    }
     if (holds.awaitsDrain && session.output.mayGrow) session.onDrain();
     // Yield, because an unpaused socket may be read many times in one event loop iteration.
     if (this.#pending?.shouldYield(length)) server.batch.yieldedSessions.add(session);
@@ -175,6 +180,16 @@ export class SessionInput {
     if (pending.consumeUpTo(this.#run(parser, bytes, view, start, end, args))) this.#pending = null;
     if (!session.holds.paused || this.#pending === null) session.holds.accessError = null;
     session.server.batch.finish(session);
+    if (session.holds.blocked) this.#unblockIfRequested();
+  }
+
+  /** Ends the wait of a blocking command if the next command is KV.UNBLOCK. */
+  #unblockIfRequested(): void {
+    const pending = this.#pending;
+    if (pending === null || pending.length < UNBLOCK_REQUEST.length) return;
+    const next = pending.bytes.subarray(pending.start, pending.start + UNBLOCK_REQUEST.length);
+    if (String.fromCharCode(...next).toUpperCase() === UNBLOCK_REQUEST)
+      this.#session.server.services.blockedClients?.unblock(this.#session, false);
   }
 
   /**

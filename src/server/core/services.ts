@@ -24,11 +24,16 @@ export class Services {
   readonly redisReplicas: RedisReplicaService | null = null;
   readonly standby: StandbyService | null = null;
   readonly search: SearchService | null = null;
-  readonly blockedClients: Pick<FeaturePart, "blockedCount" | "unblockAll"> | null = null;
+  readonly blockedClients: BlockingService | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
   readonly pause: { readonly holdsWrites: boolean; end(): void } | null = null;
   /** The same applies until a new cluster has set its feature level. */
   readonly startGate: { readonly isClosed: boolean } | null = null;
+}
+
+/** The clients that wait in blocking commands. */
+interface BlockingService extends Pick<FeaturePart, "blockedCount" | "unblockAll"> {
+  unblock(session: Session, withError: boolean): boolean;
 }
 
 /** Submits an operation to the backend. */

@@ -1,10 +1,10 @@
 // The feature that makes blocking commands such as BLPOP wait for data. It also adds CLIENT
-// UNBLOCK.
+// UNBLOCK and KV.UNBLOCK.
 import { integerArgument } from "../../../commands/arguments.ts";
 import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
-import { subcommands } from "../../commands/family.ts";
+import { family, subcommands } from "../../commands/family.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import { Dispatch, type DispatchResult, type Feature } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
@@ -67,6 +67,18 @@ const commands = subcommands("client", "connection", [
 ]);
 
 export const blockingFeature: Feature = {
+  commands: family("connection", [
+    {
+      name: "kv.unblock",
+      flags: ["noscript", "loading", "stale", "fast", "no_auth", "no_multi"],
+      summary:
+        "Cancels the blocking command that directly precedes it on the connection. That command " +
+        "replies as after a timeout, or with the data that it has just consumed.",
+      since: "0.7.0",
+      // `SessionInput` has acted on it while it was waiting behind the blocking command.
+      run: (_session, _args, reply) => reply.ok(),
+    },
+  ]),
   parts: [BlockedClients],
   services: { blockedClients: BlockedClients },
   commandsAfter: { "client|setname": commands },

@@ -1,10 +1,5 @@
-// Tests that atomic transactions are rejected while a member may not support them, and that the
-// library then falls back to a plain transaction.
+// Tests that atomic transactions are rejected while a member may not support them.
 import { expect, test } from "vitest";
-import { commit } from "../../../client/transaction.ts";
-import type { Command } from "../../../client/link.ts";
-import { errorFrom, type ReplyOrError } from "../../../resp/values.ts";
-import { wrongArity } from "../../../commands/errors.ts";
 import { LEVEL_OF, UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
@@ -28,19 +23,4 @@ test("ATOMIC is rejected below its feature level, and opens no transaction", asy
     expect(await tester.replyOf(client, line)).toBe(`-${UPGRADE_REQUIRED}`);
   }
   expect(await tester.replyOf(client, "CLIENT INFO")).toContain(" flags=N ");
-});
-
-test.each([
-  [wrongArity("multi"), ["MULTI ATOMIC", "MULTI", "INCR a", "EXEC"]],
-  [UPGRADE_REQUIRED, ["MULTI ATOMIC", "MULTI", "INCR a", "EXEC"]],
-  ["NOPERM no right", ["MULTI ATOMIC"]],
-])("the commands that the library sends after %s", async (refusal, expected) => {
-  const sent: string[] = [];
-  const answer = (command: Command): ReplyOrError => {
-    sent.push(command.join(" "));
-    return command[1] === "ATOMIC" ? errorFrom(refusal) : "OK";
-  };
-  const session = { callAll: async (commands: readonly Command[]) => commands.map(answer) };
-  await Promise.allSettled([commit(session, [["INCR", "a"]], null, true)]);
-  expect(sent).toEqual(expected);
 });

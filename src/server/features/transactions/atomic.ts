@@ -41,7 +41,6 @@ export function rollbackErrorOf(entry: CommandEntry): string | null {
 export function admitsAtomic(session: Session, reply: ReplyWriter): boolean {
   const { level, systemData } = session.server;
   if (level.supports("atomicTxns")) return true;
-  // After UPGRADE_REQUIRED, the library commits without rollback.
   reply.error(systemData.isLoaded ? UPGRADE_REQUIRED : USERS_NOT_LOADED);
   endAfterFailedSetup(session);
   return false;

@@ -1,4 +1,4 @@
-// MULTI, EXEC, DISCARD, WATCH and UNWATCH. Queued commands are stored in encoded form, and EXEC
+// MULTI, EXEC and DISCARD. Queued commands are stored in encoded form, and EXEC
 // submits them as one operation.
 import { CORRUPT_VALUE_ERROR, unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import { limits } from "../../../base/limits/limits.ts";
@@ -14,14 +14,14 @@ import { execCommand } from "../../../commands/internal/transaction.ts";
 import { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { abortTransaction, isOnceExec, permissionErrorOf } from "../../core/admission.ts";
-import { noteFailedTransaction, noteFailedWatch } from "../../core/setup-commands.ts";
+import { noteFailedTransaction } from "../../core/setup-commands.ts";
 import { argsFrom } from "../../../resp/args-builder.ts";
 import { auditSubmitted } from "../../core/audit.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "../../core/command-entry.ts";
 import { family } from "../../commands/family.ts";
 import { Dispatch, type Feature } from "../../core/feature.ts";
 import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
-import { type OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
+import type { OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
 import {
   atomicCommands,
   canRollBack,
@@ -30,14 +30,17 @@ import {
   rollbackErrorOf,
 } from "./atomic.ts";
 import { onceCommands, tokenErrorOf, wrapExec, submitOnce } from "./once.ts";
+import {
+  endAsPreview,
+  expectErrorOf,
+  NEEDS_ATOMIC,
+  previewCommands,
+  previewErrorOf,
+} from "./preview.ts";
 import { execArguments, withReplies, writeErrorOf } from "./queued-commands.ts";
 import type { Session } from "../../core/session.ts";
-import { SessionRequest } from "./session-request.ts";
 import { WaitingExec } from "./waiting-exec.ts";
-import {
-  WATCH_VERSION_BYTES,
-  watchVersionsCommand,
-} from "../../../commands/internal/watch-versions.ts";
+import { unwatch, watch } from "./watch.ts";
 
 /** The backend, or what stands in for it if the transaction contains a flush. */
 type Submitter = Pick<Session["server"]["backend"], "submit">;
@@ -61,6 +64,9 @@ function queueInTransaction(session: Session, entry: CommandEntry, args: Args): 
     case "kv.once":
       if (isOnceExec(entry, args)) return runOnce(session, entry, transaction, args);
       break;
+    case "kv.preview":
+      runPreview(session, entry, transaction);
+      return true;
     case "discard":
     case "reset":
     case "quit":
@@ -69,13 +75,9 @@ function queueInTransaction(session: Session, entry: CommandEntry, args: Args): 
       return false;
     default:
   }
-  if (entry.notInTransaction) {
-    session.reject("ERR Command not allowed inside a transaction");
-    return true;
-  }
-  const rollbackError = transaction.isAtomic ? rollbackErrorOf(entry) : null;
-  if (rollbackError !== null) {
-    session.reject(rollbackError);
+  const error = queueErrorOf(session, transaction, entry, args);
+  if (error !== null) {
+    session.reject(error);
     return true;
   }
   const { operations, starts } = transaction;
@@ -108,6 +110,36 @@ function queueInTransaction(session: Session, entry: CommandEntry, args: Args): 
   encodeOperation(operations, id, session.state.database, 0, added);
   session.replySimple("QUEUED");
   return true;
+}
+
+function queueErrorOf(
+  session: Session,
+  transaction: OpenTransaction,
+  entry: CommandEntry,
+  args: Args,
+): string | null {
+  if (entry.notInTransaction) return "ERR Command not allowed inside a transaction";
+  if (entry.data?.id === CommandId.expect) return expectErrorOf(session, transaction, args);
+  return transaction.isAtomic ? rollbackErrorOf(entry) : null;
+}
+
+/** Handles KV.PREVIEW, which ends the transaction as EXEC does, but keeps the watched keys. */
+function runPreview(session: Session, entry: CommandEntry, transaction: OpenTransaction): void {
+  const { state } = session;
+  const { watched } = state;
+  state.watched = null;
+  const rejection = transaction.entries.some(({ name }) => NEED_OUTCOME.has(name))
+    ? "ERR KV.PREVIEW does not support transactions that contain SELECT or PUBLISH"
+    : previewErrorOf(session, transaction);
+  if (rejection !== null && !transaction.failed) {
+    state.transaction = null;
+    entry.rejectedCalls++;
+    session.replyError(rejection);
+  } else {
+    endAsPreview(session, transaction);
+    runQueued(session, entry, transaction, null);
+  }
+  state.watched = watched;
 }
 
 /**
@@ -326,70 +358,6 @@ function discard(session: Session, _args: Args, reply: ReplyWriter): void {
   reply.ok();
 }
 
-function watch(session: Session, args: Args, reply: ReplyWriter): void {
-  if (session.state.transaction !== null) reply.error("ERR WATCH inside MULTI is not allowed");
-  else void new WatchRequest(session, args);
-}
-
-function unwatch(session: Session, _args: Args, reply: ReplyWriter): void {
-  session.state.watched = null;
-  reply.ok();
-}
-
-function tooMany(): string {
-  const most = `a connection can watch at most ${limits.watchedBytesMax} bytes of keys`;
-  return `ERR ${most}. EXEC will be rejected unless you send UNWATCH first`;
-}
-
-/**
- * Fetches the versions of the keys to watch from the leader, in order with the session's other
- * operations.
- */
-class WatchRequest extends SessionRequest {
-  readonly #database: number;
-  readonly #args: Args;
-
-  constructor(session: Session, args: Args) {
-    super(session, 2);
-    this.#database = session.state.database;
-    this.#args = args.copy();
-    const { backend } = session.server;
-    const sequence = session.order.last;
-    backend.submit(watchVersionsCommand, false, this.#database, args, this, sequence);
-  }
-
-  protected onFailure(): void {
-    noteFailedWatch(this.session, this.#args);
-  }
-
-  rawReply(_sequence: number, bytes: Uint8Array): void {
-    const start = bytes.indexOf(0x0a) + 1;
-    const args = this.#args;
-    const expected = (args.count - 1) * WATCH_VERSION_BYTES;
-    if (bytes[0] !== 0x24 || bytes.length < start + expected) {
-      const error = Buffer.from(bytes).toString("latin1", 1).trimEnd();
-      this.onFailure();
-      this.finish((reply) => reply.error(error));
-      return;
-    }
-    const view = new DataView(bytes.buffer, bytes.byteOffset + start, expected);
-    const watched = (this.session.state.watched ??= new WatchedKeys());
-    for (let key = 1; key < args.count; key++) {
-      const at = (key - 1) * WATCH_VERSION_BYTES;
-      const version = {
-        database: this.#database,
-        present: view.getUint8(at) === 1,
-        index: view.getFloat64(at + 1, true),
-        position: view.getUint16(at + 9, true),
-      };
-      if (watched.add(version, args, key)) continue;
-      this.finish((reply) => reply.error(tooMany()));
-      return;
-    }
-    this.finish((reply) => reply.ok());
-  }
-}
-
 const commands = family("transactions", [
   {
     name: "multi",
@@ -437,8 +405,12 @@ const commands = family("transactions", [
 ]);
 
 export const transactionsFeature: Feature = {
-  commands: [...commands, ...onceCommands],
+  commands: [...commands, ...onceCommands, ...previewCommands],
   commandsAfter: { "client|no-evict": atomicCommands },
-  runSpecial: (session, entry, args) =>
-    entry.isOnce ? submitOnce(session, entry, args) : Dispatch.proceed,
+  runSpecial(session, entry, args) {
+    if (entry.isOnce) return submitOnce(session, entry, args);
+    if (entry.data?.id !== CommandId.expect) return Dispatch.proceed;
+    session.replyError(NEEDS_ATOMIC);
+    return Dispatch.done;
+  },
 };
