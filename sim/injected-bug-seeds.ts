@@ -2,6 +2,7 @@
 // `npm run sim -- --bug NAME` searches for a new seed and prints the entry for this table.
 import type {
   COMMAND_TXN_BUGS,
+  LIBRARY_BUGS,
   WAL_BUGS,
   ScriptedBug,
   SHARD_BUGS,
@@ -94,7 +95,8 @@ function bySearch(
  */
 type SimulatedBug = Exclude<
   InjectedBug,
-  (typeof SHARD_BUGS | typeof COMMAND_TXN_BUGS | typeof WAL_BUGS)[number] | ScriptedBug
+  | (typeof SHARD_BUGS | typeof COMMAND_TXN_BUGS | typeof WAL_BUGS | typeof LIBRARY_BUGS)[number]
+  | ScriptedBug
 >;
 
 /** The run that finds each bug. */

@@ -67,7 +67,7 @@ export type {
   SearchRange,
 } from "./client/search/search-query.ts";
 export type { Channels, SubscribeOptions, Subscription } from "./client/subscription.ts";
-export type { Transaction, TransactionOptions } from "./client/transaction.ts";
+export type { Transaction, TransactionOptions } from "./client/transactions/transaction.ts";
 export type {
   TransactionHash,
   TransactionList,
@@ -75,8 +75,8 @@ export type {
   TransactionQueue,
   TransactionSortedSet,
   TransactionStream,
-} from "./client/transaction-handles.ts";
-export type { TransactionJson } from "./client/transaction-json.ts";
+} from "./client/transactions/transaction-handles.ts";
+export type { TransactionJson } from "./client/transactions/transaction-json.ts";
 export type { BytesReply, Reply, Word } from "./resp/values.ts";
 export type { WaitOptions } from "./client/blocking-command.ts";
 export type { Watch, WatchOptions } from "./client/watch.ts";

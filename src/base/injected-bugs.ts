@@ -242,6 +242,12 @@ export const injectedBugs = {
   fullCacheKeepsLoading: false,
   /** A modified hash table leaf is offloaded without being written to disk. */
   dirtyLeafNotWritten: false,
+  /** The library delivers the result of a transaction without writes, and ignores its watches. */
+  readsNotValidated: false,
+  /** The reads of the library's transactions do not see the transaction's own writes. */
+  ownWritesNotRead: false,
+  /** The library cancels a blocking pop by closing its session, and drops the reply. */
+  cancelledCallClosesSession: false,
 };
 
 /** The name of an injected bug. */

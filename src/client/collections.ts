@@ -1,8 +1,9 @@
 // The library's handles for hashes, lists, sets, sorted sets and streams. Each is bound to one key.
 import { DbError } from "../base/errors.ts";
-import { type CommandSender, type DatabaseLink, latestOf, RetryPolicy } from "./link.ts";
+import { type CommandSender, latestOf, RetryPolicy } from "./link.ts";
 import type { ReplyOrError, Word } from "../resp/values.ts";
-import { runBlocking, takeWithToken, type WaitOptions } from "./blocking-command.ts";
+import type { WaitOptions } from "./blocking-command.ts";
+import type { OrderedLink } from "./order/ordered-link.ts";
 import {
   boundsOf,
   type RangeOptions,
@@ -50,11 +51,11 @@ const WAIT_CHECKS: OptionChecks<WaitOptions> = { waitMs: aNonNegativeNumber, sig
 class CollectionHandle {
   /** The key that stores the collection. */
   readonly key: string;
-  readonly #link: DatabaseLink;
+  readonly #link: OrderedLink;
   readonly #reader: CommandSender;
 
   /** @internal */
-  constructor(link: DatabaseLink, key: string, reader: CommandSender = link) {
+  constructor(link: OrderedLink, key: string, reader: CommandSender = link) {
     this.#link = link;
     this.#reader = reader;
     this.key = key;
@@ -77,7 +78,7 @@ class CollectionHandle {
   }
 
   /** @internal */
-  protected get link(): DatabaseLink {
+  protected get link(): OrderedLink {
     return this.#link;
   }
 }
@@ -181,7 +182,7 @@ export class List extends CollectionHandle {
   }
 
   /**
-   * Removes and returns the first element, and waits for one if the list is empty (`BLPOP`).
+   * Removes and returns the first element, and waits for one if the list is empty.
    * Resolves with null if `waitMs` elapses first. By default, it waits indefinitely.
    *
    * @example
@@ -189,10 +190,24 @@ export class List extends CollectionHandle {
    */
   async take(options: WaitOptions = {}): Promise<string | null> {
     checkOptions("list.take", options, WAIT_CHECKS);
-    if (this.link.writeRetries !== undefined) return takeWithToken(this.link, this.key, options);
-    const commandFor = (waitMs: number): Word[] => ["BLPOP", this.key, waitMs / 1000];
-    const reply = await runBlocking(this.link, commandFor, options, RetryPolicy.ifNotRun);
-    return reply === null ? null : (reply as [string, string])[1];
+    const { link, key } = this;
+    const { waitMs = 0, signal } = options;
+    const endMs = waitMs > 0 ? link.clock.monotonicMs() + waitMs : Infinity;
+    // A command with a token cannot block, so `retryWrites` waits with a move that changes nothing.
+    const pops = link.writeRetries === undefined;
+    const commandFor = (ms: number): Word[] =>
+      pops ? ["BLPOP", key, ms / 1000] : ["BLMOVE", key, key, "LEFT", "LEFT", ms / 1000];
+    const retry = pops ? RetryPolicy.ifNotRun : RetryPolicy.idempotent;
+    for (;;) {
+      signal?.throwIfAborted();
+      // Unlike a blocking command, this one keeps its place among the calls on the key.
+      const item = await this.shift();
+      const leftMs = endMs - link.clock.monotonicMs();
+      if (item !== null || leftMs <= 0) return item;
+      const reply = await link.block({ ...options, waitMs: leftMs, commandFor, retry });
+      if (reply === null) return null;
+      if (pops) return (reply as [string, string])[1];
+    }
   }
 
   /**
@@ -384,7 +399,8 @@ export class Stream extends CollectionHandle {
    */
   async after(id: string, options: WaitOptions & { count?: number } = {}): Promise<StreamEntry[]> {
     checkOptions("stream.after", options, { count: integerFrom(1), ...WAIT_CHECKS });
-    if (id === "$" && this.link.writeRetries !== undefined) {
+    // `$` would skip the entries that are added before the wait begins, or during a retry.
+    if (id === "$") {
       const command = ["XREVRANGE", this.key, "+", "-", "COUNT", 1];
       const last = await latestOf(this.link).call(command, RetryPolicy.idempotent, false);
       return this.after((last as RawEntry[])[0]?.[0] ?? "0", options);
@@ -393,11 +409,8 @@ export class Stream extends CollectionHandle {
     const commandFor = (waitMs: number): Word[] => {
       return ["XREAD", "COUNT", count, "BLOCK", waitMs, "STREAMS", this.key, id];
     };
-    // `$` is not safe to retry: after an outage, it would skip the entries added in between.
-    const retry = id === "$" ? RetryPolicy.ifNotRun : RetryPolicy.idempotent;
-    const reply = (await runBlocking(this.link, commandFor, options, retry)) as
-      | [[string, RawEntry[]]]
-      | null;
+    const request = { ...options, commandFor, retry: RetryPolicy.idempotent };
+    const reply = (await this.link.block(request)) as [[string, RawEntry[]]] | null;
     return reply === null ? [] : reply[0][1].map(entryOf);
   }
 

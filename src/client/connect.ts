@@ -6,6 +6,7 @@ import type { CachingDatabase, Database } from "./database.ts";
 import type { ConnectionEvent } from "./connection-events.ts";
 import type { DatabaseLink } from "./link.ts";
 import { LinkDatabase } from "./link-database.ts";
+import { RetryingLink } from "./retrying-link.ts";
 import { RemoteLink } from "./remote-link.ts";
 import { requireNoSurplus } from "./input/argument-limits.ts";
 import {
@@ -41,12 +42,12 @@ export interface ConnectOptions {
   /** Called when the client connects to a node, loses it or fails to connect, until `close`. */
   readonly onConnection?: (event: ConnectionEvent) => void;
   /**
-   * The read mode. With `"latest"` (the default), reads are linearizable. With `"near"`, the node
-   * at the first address serves reads from its local data without contacting the leader. Such a
-   * stale read can miss recent writes, including this application's own. Transactions and writes
-   * are not affected.
+   * The read mode. With `"latest"` (the default), reads are linearizable. With `"quorum"`, they
+   * are also independent of clocks. With `"near"`, the node at the first address serves reads from
+   * its local data without contacting the leader. Such a stale read can miss recent writes,
+   * including this application's own. Transactions and writes are not affected.
    */
-  readonly read?: "latest" | "near";
+  readonly read?: "latest" | "quorum" | "near";
   /**
    * The maximum staleness for `read: "near"`, in milliseconds. If the node's data is older, the
    * read goes to the leader. Default: 2,000.
@@ -89,7 +90,7 @@ const CHECKS: OptionChecks<CachingOptions> = {
   retryMs: aNonNegativeNumber,
   retryWrites: aBoolean,
   onConnection: aFunction,
-  read: oneOf("latest", "near"),
+  read: oneOf("latest", "quorum", "near"),
   maxAgeMs: aCount,
   tls: aRecord,
   cache: aRecord,
@@ -165,8 +166,7 @@ export async function connect(
   try {
     await link.open();
     if (options.retryWrites === true) {
-      const { RetryingLink } = await import("./retrying-link.ts");
-      const retrying = new RetryingLink(link, link.retryMs);
+      const retrying = new RetryingLink(link);
       await retrying.requirePermission();
       outer = retrying;
     }

@@ -23,7 +23,7 @@ import type { Script, ScriptOptions } from "./script.ts";
 import type { SearchIndexOptions } from "./search/index-fields.ts";
 import type { FoundHash, SearchIndex } from "./search/search-index.ts";
 import type { Channels, SubscribeOptions, Subscription } from "./subscription.ts";
-import type { Transaction, TransactionOptions } from "./transaction.ts";
+import type { Transaction, TransactionOptions } from "./transactions/transaction.ts";
 import type { BytesReply, Reply, Word } from "../resp/values.ts";
 import type { Watch, WatchOptions } from "./watch.ts";
 import type { Fields } from "./input/fields.ts";
@@ -70,12 +70,12 @@ export interface BatchOptions {
  * A Kvorum database, either embedded (`open`) or remote (`connect`).
  *
  * Any number of calls can be in flight. By default, each call is linearizable: it sees every write
- * that was acknowledged before the call started. Concurrent calls have no defined order.
+ * that was acknowledged before the call started. Calls on the same key take effect in the order in
+ * which they were made.
  *
  * Calls fail with a `DbError` that has a stable `code`. After `UNCERTAIN`, the write may or may not
  * have been applied. After any other code, it was not applied, except that a failed script that is
- * not atomic keeps its earlier writes, and a failed `transaction` keeps its other writes if the
- * cluster does not support rollback. The codes are listed in docs/reference/errors.md.
+ * not atomic keeps its earlier writes. The codes are listed in docs/reference/errors.md.
  *
  * A value is stored as given, or the call fails with `BAD_CALL`, as it does for an unknown option.
  * What a read returns can be written back: in place of a string, bytes that are not valid UTF-8 are
@@ -240,9 +240,10 @@ export interface Database extends AsyncDisposable {
    */
   batch(commands: readonly Command[], options?: BatchOptions): Promise<(Reply | DbError)[]>;
   /**
-   * Runs an optimistic transaction, and resolves with the result of `run`. Writes are buffered and
-   * committed atomically after `run` resolves. If a key that `run` read has changed by then, `run`
-   * is called again, so it should have no other side effects. If `run` throws, nothing is written.
+   * Runs a serializable transaction, and resolves with the result of `run`. Writes are buffered and
+   * committed atomically after `run` resolves, and reads see the earlier ones. If a key that `run`
+   * read has changed by then, `run` is called again, so it should have no other side effects. If
+   * `run` throws, nothing is written.
    *
    * If a write fails, the other writes are rolled back and its error is thrown. Rollback requires
    * feature level 10, which a cluster reaches once all its nodes run release 0.3.0 or later (see

@@ -114,19 +114,20 @@ export function segmentOf(name: string | number): JsonPathSegment {
 
 /** Returns the path with each number that applies to an object turned into a member name. */
 export async function resolvePath(
+  link: CommandSender,
+  key: string,
   given: readonly JsonPathSegment[],
-  isObject: (steps: readonly JsonPathSegment[]) => Promise<boolean>,
 ): Promise<string> {
   const steps: JsonPathSegment[] = [];
   for (const step of given) {
-    const isName = typeof step === "string" || (await isObject(steps));
+    const isName = typeof step === "string" || (await isObjectAt(link, key, steps));
     steps.push(isName ? String(step) : step);
   }
   return pathOf(steps);
 }
 
 /** Whether the stored document has an object at a path. */
-export async function isObjectAt(
+async function isObjectAt(
   link: CommandSender,
   key: string,
   steps: readonly JsonPathSegment[],

@@ -1,8 +1,7 @@
 // The library's handle for a JSON document. It is bound to one key, and typed at compile time only.
-import { type ReplyOrError, valueOrThrow, type Word } from "../resp/values.ts";
-import type { AtomicBatches } from "./atomic-batches.ts";
+import type { ReplyOrError, Word } from "../resp/values.ts";
+import { textOfWord } from "./command-keys.ts";
 import {
-  isObjectAt,
   type JsonPathSegment,
   type JsonSetOptions,
   jsonPopCommand,
@@ -12,6 +11,7 @@ import {
   segmentOf,
 } from "./json-commands.ts";
 import { type Command, type CommandSender, latestOf, RetryPolicy } from "./link.ts";
+import type { OrderedLink } from "./order/ordered-link.ts";
 import { limitArguments } from "./input/argument-limits.ts";
 import { aString, checked } from "./input/checks.ts";
 import { decodeJson, encodeJson } from "./input/json-text.ts";
@@ -45,8 +45,9 @@ export class JsonDocument<T = unknown> {
   readonly key: string;
   /** The JSONPath of this handle. It is `$` for the whole document. */
   readonly path: string;
-  readonly #link: CommandSender;
-  readonly #atomic: AtomicBatches;
+  readonly #link: OrderedLink;
+  /** The transaction that runs the reads, if there is one. */
+  readonly #reader: CommandSender | undefined;
   readonly #steps: readonly JsonPathSegment[];
 
   static {
@@ -58,14 +59,15 @@ export class JsonDocument<T = unknown> {
     );
   }
 
+  /** @internal */
   constructor(
-    link: CommandSender,
-    atomic: AtomicBatches,
+    link: OrderedLink,
     key: string,
     steps: readonly JsonPathSegment[] = [],
+    reader?: CommandSender,
   ) {
     this.#link = link;
-    this.#atomic = atomic;
+    this.#reader = reader;
     this.key = key;
     this.#steps = steps;
     this.path = pathOf(steps);
@@ -80,7 +82,7 @@ export class JsonDocument<T = unknown> {
   /** Returns a handle for an object member or array element of an untyped document. */
   at(name: unknown extends T ? string | number : never): JsonDocument;
   at(name: string | number): JsonDocument {
-    return new JsonDocument(this.#link, this.#atomic, this.key, [...this.#steps, segmentOf(name)]);
+    return new JsonDocument(this.#link, this.key, [...this.#steps, segmentOf(name)]);
   }
 
   /** Resolves with the value at this path, or with undefined if there is none. */
@@ -94,9 +96,11 @@ export class JsonDocument<T = unknown> {
    */
   async select<Found = unknown>(steps: string): Promise<Found[]> {
     checked("the path of select", steps, aString);
-    const text = await this.#atValue(this.#link, (path) =>
-      this.#link.call(["JSON.GET", this.key, path + steps], RetryPolicy.idempotent, false),
-    );
+    const read = (link: CommandSender): Promise<ReplyOrError> =>
+      this.#atValue(link, (path) =>
+        link.call(["JSON.GET", this.key, path + steps], RetryPolicy.idempotent, false),
+      );
+    const text = await (this.#reader ? read(this.#reader) : this.#inTurn(false, read));
     return text === null ? [] : (decodeJson(text as string) as Found[]);
   }
 
@@ -155,17 +159,30 @@ export class JsonDocument<T = unknown> {
 
   /** Runs a command that changes an existing value. */
   #write(name: string, args: readonly Word[]): Promise<ReplyOrError> {
-    return this.#atValue(latestOf(this.#link), (path) =>
-      this.#link.call([name, this.key, path, ...args], RetryPolicy.ifNotRun, false),
+    return this.#inTurn(true, (link) =>
+      this.#atValue(latestOf(link), (path) =>
+        link.call([name, this.key, path, ...args], RetryPolicy.ifNotRun, false),
+      ),
     );
   }
 
   /** Runs commands that may create the value. */
-  async #put(commandsFor: (path: string) => Command[]): Promise<ReplyOrError> {
-    const path = this.#hasNumbers ? await this.#resolvedPath(latestOf(this.#link)) : this.path;
-    const commands = commandsFor(path);
-    if (commands.length === 1) return this.#link.call(commands[0]!, RetryPolicy.ifNotRun, false);
-    return (await this.#atomic.run(commands, { rollsBack: true })).map(valueOrThrow)[0]!;
+  #put(commandsFor: (path: string) => Command[]): Promise<ReplyOrError> {
+    return this.#inTurn(true, async (link) => {
+      const path = this.#hasNumbers ? await this.#resolvedPath(latestOf(link)) : this.path;
+      const commands = commandsFor(path);
+      if (commands.length === 1) return link.call(commands[0]!, RetryPolicy.ifNotRun, false);
+      return (await link.atomic(commands, { rollsBack: true }))![0]!;
+    });
+  }
+
+  /** A path with numbers can take several commands, which later calls must not overtake. */
+  #inTurn(
+    isWrite: boolean,
+    run: (link: OrderedLink) => Promise<ReplyOrError>,
+  ): Promise<ReplyOrError> {
+    if (!this.#hasNumbers) return run(this.#link);
+    return this.#link.inTurn({ keys: [textOfWord(this.key)], isWrite }, run);
   }
 
   /** Treats numbers as indexes first, so that an array element costs only one round trip. */
@@ -184,7 +201,7 @@ export class JsonDocument<T = unknown> {
   }
 
   #resolvedPath(link: CommandSender): Promise<string> {
-    return resolvePath(this.#steps, (steps) => isObjectAt(link, this.key, steps));
+    return resolvePath(link, this.key, this.#steps);
   }
 }
 

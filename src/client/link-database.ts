@@ -1,7 +1,6 @@
 // Implements the `Database` interface by sending commands over a `DatabaseLink`, which is either
 // in-process or remote.
 import { DbError } from "../base/errors.ts";
-import { AtomicBatches } from "./atomic-batches.ts";
 import { Changes, type ChangesOptions, type OpenFeeds } from "./changefeed/changes.ts";
 import { type HashFields, HashMap, List, Members, SortedSet, Stream } from "./collections.ts";
 import { JsonDocument } from "./json.ts";
@@ -18,18 +17,13 @@ import type { SearchIndexOptions } from "./search/index-fields.ts";
 import { SearchIndex } from "./search/search-index.ts";
 import { msetArguments, type SetArguments, setCommand, type SetValues } from "./set-command.ts";
 import { type Channels, type SubscribeOptions, Subscription } from "./subscription.ts";
-import { transact, type Transaction, type TransactionOptions } from "./transaction.ts";
-import {
-  type BytesReply,
-  type Reply,
-  type ReplyOrError,
-  valueOrThrow,
-  type Word,
-} from "../resp/values.ts";
-import { mayBlock, runBlocking } from "./blocking-command.ts";
+import { transact } from "./transactions/transact.ts";
+import type { Transaction, TransactionOptions } from "./transactions/transaction.ts";
+import { OrderedLink } from "./order/ordered-link.ts";
+import { type BytesReply, type Reply, type ReplyOrError, type Word } from "../resp/values.ts";
 import { type Watch, Watches, type WatchOptions } from "./watch.ts";
 import { HANDLER, limitArguments } from "./input/argument-limits.ts";
-import { checkedBatch, checkedCommand } from "./input/raw-commands.ts";
+import { runBatch, runCommand } from "./raw-calls.ts";
 
 type KeyArgument = string | Uint8Array;
 
@@ -37,8 +31,7 @@ const NO_OPTIONS = {};
 
 /** A `Database` that sends its commands over a link. */
 export class LinkDatabase implements Database {
-  protected readonly link: DatabaseLink;
-  readonly #atomic: AtomicBatches;
+  protected readonly link: OrderedLink;
   readonly #subscriptions = new Set<Subscription>();
   readonly #watches: Watches;
   readonly #feeds: OpenFeeds = new Set();
@@ -83,8 +76,7 @@ export class LinkDatabase implements Database {
   }
 
   constructor(link: DatabaseLink) {
-    this.link = link;
-    this.#atomic = new AtomicBatches(link);
+    this.link = new OrderedLink(link);
     this.#watches = new Watches(link);
   }
 
@@ -169,7 +161,7 @@ export class LinkDatabase implements Database {
   }
 
   json<T = unknown>(key: string): JsonDocument<T> {
-    return new JsonDocument(this.link, this.#atomic, key);
+    return new JsonDocument(this.link, key);
   }
 
   index<T, Value>(name: string, options: SearchIndexOptions<T>): SearchIndex<T, Value> {
@@ -177,16 +169,16 @@ export class LinkDatabase implements Database {
   }
 
   queue<T>(name: string, options: QueueOptions = NO_OPTIONS): Queue<T> {
-    const context = { link: latestOf(this.link), atomic: this.#atomic, workers: this.#workers };
+    const context = { link: latestOf(this.link), workers: this.#workers };
     return new Queue(context, name, options);
   }
 
   async command(...words: readonly Word[]): Promise<Reply> {
-    return (await this.#run(words, false)) as Reply;
+    return (await runCommand(this.link, words, false)) as Reply;
   }
 
   async commandBytes(...words: readonly Word[]): Promise<BytesReply> {
-    return (await this.#run(words, true)) as BytesReply;
+    return (await runCommand(this.link, words, true)) as BytesReply;
   }
 
   async once(token: string, ...words: readonly Word[]): Promise<Reply> {
@@ -200,22 +192,18 @@ export class LinkDatabase implements Database {
     return scriptOf(this.link, source, options);
   }
 
-  async batch(
-    given: readonly Command[],
+  batch(
+    commands: readonly Command[],
     options: BatchOptions = NO_OPTIONS,
   ): Promise<(Reply | DbError)[]> {
-    const commands = checkedBatch(given, options);
-    if (commands.length === 0) return [];
-    const replies =
-      options.atomic === true ? await this.#atomic.run(commands) : await this.#runAll(commands);
-    return replies as (Reply | DbError)[];
+    return runBatch(this.link, commands, options) as Promise<(Reply | DbError)[]>;
   }
 
   transaction<T>(
     run: (tx: Transaction) => Promise<T> | T,
     options: TransactionOptions = NO_OPTIONS,
   ): Promise<T> {
-    return transact(this.link, this.#atomic, run, options);
+    return transact(this.link, run, options);
   }
 
   scan(options: ScanOptions = NO_OPTIONS): AsyncGenerator<string, void, undefined> {
@@ -269,56 +257,12 @@ export class LinkDatabase implements Database {
     this.#watches.close();
     const endings = [...this.#feeds].map((end) => end());
     for (const worker of this.#workers) endings.push(worker.abandon());
-    const busy = [...endings, this.#atomic.whenOver()].filter((each) => each !== null);
+    const busy = endings.filter((each) => each !== null);
     return busy.length === 0 ? this.link.close() : Promise.all(busy).then(() => this.link.close());
   }
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  async #run(given: Command, asBytes: boolean): Promise<ReplyOrError> {
-    const command = checkedCommand(given);
-    if (queriesTopology(command))
-      return valueOrThrow((await this.#runOnOwnConnection([command], asBytes))[0]!);
-    if (!mayBlock(command)) return this.link.call(command, RetryPolicy.ifNotRun, asBytes);
-    return runBlocking(this.link, () => command, NO_OPTIONS, RetryPolicy.ifNotRun, asBytes);
-  }
-
-  #runAll(commands: readonly Command[]): Promise<readonly ReplyOrError[]> {
-    const end = commands.findIndex(queriesTopology) + 1;
-    if (end > 0 && end < commands.length) return this.#runInTwoParts(commands, end);
-    const needsOwnConnection = commands.some(
-      (command) => mayBlock(command) || queriesTopology(command),
-    );
-    return needsOwnConnection
-      ? this.#runOnOwnConnection(commands, false)
-      : this.link.callAll(commands, false);
-  }
-
-  /** Keeps the commands after a topology query off its connection, which may be redirected. */
-  async #runInTwoParts(commands: readonly Command[], end: number): Promise<ReplyOrError[]> {
-    const first = await this.#runAll(commands.slice(0, end));
-    const rest = commands.slice(end);
-    try {
-      return [...first, ...(await this.#runAll(rest))];
-    } catch (error) {
-      if (!(error instanceof DbError)) throw error;
-      return [...first, ...rest.map(() => error)];
-    }
-  }
-
-  /** Runs commands on a connection that is closed afterwards. */
-  async #runOnOwnConnection(
-    commands: readonly Command[],
-    asBytes: boolean,
-  ): Promise<readonly ReplyOrError[]> {
-    const session = await this.link.session();
-    try {
-      return await session.callAll(commands, asBytes);
-    } finally {
-      session.destroy();
-    }
   }
 
   #read<T extends ReplyOrError>(command: Command): Promise<T> {
@@ -328,12 +272,4 @@ export class LinkDatabase implements Database {
   #write<T extends ReplyOrError>(command: Command): Promise<T> {
     return this.link.call(command, RetryPolicy.ifNotRun, false) as Promise<T>;
   }
-}
-
-/**
- * After these commands, a node replies with MOVED instead of forwarding commands, so they must not
- * run on the shared connection.
- */
-function queriesTopology([name, first]: Command): boolean {
-  return /^cluster$/i.test(String(name)) && /^(slots|shards|nodes)$/i.test(String(first));
 }

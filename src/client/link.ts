@@ -26,9 +26,14 @@ export const RetryPolicy = {
    * A write with an idempotency token. It is retried even if it may have run, and is applied once.
    */
   token: 2,
+  /** Like `token`, for a write that may already have run. */
+  sentToken: 3,
 } as const;
 /** One of {@link RetryPolicy}. */
 export type RetryPolicy = (typeof RetryPolicy)[keyof typeof RetryPolicy];
+
+/** The default time for which a call is retried during an outage. */
+export const RETRY_MS = 10_000;
 
 /** Error codes which mean that the command did not run, and may succeed later. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set([
@@ -42,6 +47,11 @@ const TRANSIENT_CODES: ReadonlySet<string> = new Set([
 /** Whether a command failed without running, for a temporary reason. */
 export function isTransientError(error: unknown): boolean {
   return TRANSIENT_CODES.has(rejectionCodeOf(error));
+}
+
+/** Whether a command failed without running, because no node could serve it. */
+export function isOutage(error: unknown): boolean {
+  return isTransientError(error) || rejectionCodeOf(error) === "UNREACHABLE";
 }
 
 /** Whether the connection or the leader was lost before the reply arrived. */
@@ -81,7 +91,6 @@ export interface LinkSubscription {
 
 /** The state of `retryWrites`, for the calls that use a session and so must retry by themselves. */
 export interface WriteRetries {
-  readonly retryMs: number;
   /** Whether a transaction with these commands gets an idempotency token now. */
   covers(commands: readonly Command[]): boolean;
   /** Reports that a write was rejected with a token, and then accepted without one. */
@@ -96,6 +105,8 @@ export interface DatabaseLink {
   readonly scheduler: Scheduler;
   readonly clock: Clock;
   readonly random: Random;
+  /** How long a call is retried during an outage. */
+  readonly retryMs: number;
   /** If this link's reads can be stale, a link whose reads are not. Use {@link latestOf}. */
   readonly latest?: DatabaseLink | undefined;
   /** Present if the link gives writes an idempotency token, and retries them. */
@@ -130,7 +141,9 @@ export interface DatabaseLink {
 }
 
 /** Returns a link with linearizable reads, for those reads that decide what the library writes. */
-export function latestOf<Link extends CommandSender>(link: Link): Link | DatabaseLink {
+export function latestOf<Link extends { readonly latest?: unknown }>(
+  link: Link,
+): Link | NonNullable<Link["latest"]> {
   return link.latest ?? link;
 }
 

@@ -3,7 +3,7 @@
 // each other.
 import { DbError } from "../base/errors.ts";
 import type { Command, DatabaseLink, LinkSession } from "./link.ts";
-import { commit } from "./transaction.ts";
+import { commit } from "./transactions/commit.ts";
 import { valueOrThrow } from "../resp/values.ts";
 
 /** A request for a lock. */

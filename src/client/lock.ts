@@ -2,13 +2,7 @@
 // greater than those of all earlier holders.
 import { DbError } from "../base/errors.ts";
 import type { Timer } from "../platform/clock.ts";
-import {
-  type Command,
-  isConnectionLost,
-  isTransientError,
-  type DatabaseLink,
-  RetryPolicy,
-} from "./link.ts";
+import { type Command, isConnectionLost, isTransientError, RetryPolicy } from "./link.ts";
 import {
   type LockRequest,
   tryAcquireLock,
@@ -17,9 +11,9 @@ import {
   hasLockCommands,
   lockCommand,
 } from "./lock-protocol.ts";
-import { commit, randomToken } from "./transaction.ts";
+import { commit, randomToken } from "./transactions/commit.ts";
 import { valueOrThrow } from "../resp/values.ts";
-import { runBlocking } from "./blocking-command.ts";
+import type { OrderedLink } from "./order/ordered-link.ts";
 import { HANDLER, limitArguments } from "./input/argument-limits.ts";
 import { aDurationMs, aNumber, aSignal, aString, checked } from "./input/checks.ts";
 import { checkOptions } from "./input/options.ts";
@@ -72,7 +66,7 @@ export class Lock implements AsyncDisposable {
   /** The fencing token. It is greater than that of every earlier holder of this lock. */
   readonly fence: number;
   readonly #lost = new AbortController();
-  readonly #link: DatabaseLink;
+  readonly #link: OrderedLink;
   readonly #grant: LockGrant;
   readonly #ttlMs: number;
   #renewal: Timer | null = null;
@@ -85,7 +79,7 @@ export class Lock implements AsyncDisposable {
     limitArguments("lock", this.prototype, { release: HANDLER });
   }
 
-  constructor(link: DatabaseLink, name: string, lease: LockLease, { key, ttlMs }: LockRequest) {
+  constructor(link: OrderedLink, name: string, lease: LockLease, { key, ttlMs }: LockRequest) {
     this.#link = link;
     this.name = name;
     this.key = key;
@@ -144,7 +138,7 @@ export class Lock implements AsyncDisposable {
     const endMs = this.#link.clock.monotonicMs() + this.#ttlMs;
     try {
       const isOurs = Boolean(
-        await this.#link.call(this.#grant.renewal, RetryPolicy.idempotent, false),
+        await this.#link.unordered.call(this.#grant.renewal, RetryPolicy.idempotent, false),
       );
       if (!this.#isHeld) return;
       if (!isOurs) {
@@ -182,7 +176,7 @@ export class Lock implements AsyncDisposable {
 
 /** See `Database.lock`. */
 export async function acquireLock(
-  link: DatabaseLink,
+  link: OrderedLink,
   name: string,
   options: LockOptions,
 ): Promise<Lock> {
@@ -208,7 +202,8 @@ export async function acquireLock(
   try {
     for (;;) {
       signal?.throwIfAborted();
-      const outcome = await attempt(link, request, triedUntilMs);
+      const access = { keys: [key], isWrite: true };
+      const outcome = await link.inTurn(access, () => attempt(link, request, triedUntilMs));
       if (typeof outcome === "object") return new Lock(link, name, outcome, request);
       if (outcome === "changed") continue;
       const leftMs = startedMs + waitMs - clock.monotonicMs();
@@ -228,7 +223,7 @@ export async function acquireLock(
  * tries again, and throws once `untilMs` has passed.
  */
 async function attempt(
-  link: DatabaseLink,
+  link: OrderedLink,
   request: LockRequest,
   untilMs: number,
 ): Promise<LockLease | "held" | "changed"> {
@@ -260,34 +255,31 @@ function withLockKeys(error: unknown, { key }: LockRequest): unknown {
  * fencing token.
  */
 async function waitAtNode(
-  link: DatabaseLink,
+  link: OrderedLink,
   request: LockRequest,
   waitMs: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
   const commandFor = (ms: number): Command => [...lockCommand(request), "WAIT", ms];
   try {
-    await runBlocking(
-      link,
-      commandFor,
-      { waitMs, ...(signal && { signal }) },
-      RetryPolicy.idempotent,
-    );
+    const retry = RetryPolicy.idempotent;
+    await link.block({ commandFor, retry, waitMs, ...(signal && { signal }) });
   } catch (error) {
-    if (signal?.aborted === true) {
-      // The lock may have been granted just now. If this release fails, its lease expires anyway.
-      await Promise.allSettled([
-        link.call(["KV.UNLOCK", request.key, request.owner], RetryPolicy.idempotent, false),
-      ]);
-    } else if (!isTransientError(error) && !isConnectionLost(error)) throw error;
+    if (signal?.aborted !== true && !isTransientError(error) && !isConnectionLost(error))
+      throw error;
   }
+  if (signal?.aborted !== true) return;
+  // The lock may have been granted just now. If this release fails, its lease expires anyway.
+  await Promise.allSettled([
+    link.call(["KV.UNLOCK", request.key, request.owner], RetryPolicy.idempotent, false),
+  ]);
 }
 
 /**
  * Runs `writes` atomically with a check of the lock. Returns false, without writing, if it is lost.
  */
 export async function writeIfHeld(
-  link: DatabaseLink,
+  link: OrderedLink,
   lock: Lock,
   writes: readonly Command[],
 ): Promise<boolean> {
@@ -328,19 +320,19 @@ function keyOf(name: string): string {
 }
 
 /** The FIFO queue of local waiters, by link and lock key. */
-const queues = new WeakMap<DatabaseLink, Map<string, LockWaiter[]>>();
+const queues = new WeakMap<OrderedLink, Map<string, LockWaiter[]>>();
 
 /**
  * One call's entry in the local queue for a lock. Only the first waiter polls or blocks on the
  * server.
  */
 class LockWaiter {
-  readonly #link: DatabaseLink;
+  readonly #link: OrderedLink;
   readonly #key: string;
   /** Ends the current `wait`. */
   wake = (): void => {};
 
-  constructor(link: DatabaseLink, key: string) {
+  constructor(link: OrderedLink, key: string) {
     this.#link = link;
     this.#key = key;
     let ofLink = queues.get(link);
@@ -393,6 +385,6 @@ class LockWaiter {
 /**
  * Wakes the first local waiter after a local release, so that it need not wait for its next poll.
  */
-function wakeFirst(link: DatabaseLink, key: string): void {
+function wakeFirst(link: OrderedLink, key: string): void {
   queues.get(link)?.get(key)?.[0]?.wake();
 }

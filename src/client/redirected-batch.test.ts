@@ -6,9 +6,6 @@ import { RedirectedBatch } from "./redirected-batch.ts";
 const MOVED = errorFrom("MOVED 15495 127.0.0.1:7001");
 const ABORTED = errorFrom("EXECABORT Transaction discarded because of previous errors.");
 
-// Otherwise the first test would spend its time loading the command table.
-await import("./command-keys.ts");
-
 test.each<[string, string[], ReplyOrError[], number[]]>([
   ["does not resend a write to another key", ["SET a 1", "SADD b a"], [MOVED, 1], [0]],
   ["does not resend an earlier read", ["GET a", "SET a 1"], [null, MOVED], [1]],
@@ -47,19 +44,19 @@ test.each<[string, string[], ReplyOrError[], number[]]>([
   ["treats a script as an overtaking write", ["SET a 1", "EVAL x 2 b a"], [MOVED, null], []],
   ["treats a flush as overtaking every write", ["SET a 1", "FLUSHDB"], [MOVED, "OK"], []],
   ["resends a whole transaction", ["MULTI", "INCR a", "EXEC"], ["OK", MOVED, ABORTED], [0, 1, 2]],
-])("%s", async (_title, lines, replies, again) => {
+])("%s", (_title, lines, replies, again) => {
   const commands = lines.map((line) => line.split(" "));
   const batch = new RedirectedBatch(commands);
-  await batch.recordReplies(replies);
+  batch.recordReplies(replies);
   expect(batch.pending).toEqual(again.map((at) => commands[at]));
   expect(batch.replies).toEqual(replies);
 });
 
-test("a later failure affects only the redirected commands", async () => {
+test("a later failure affects only the redirected commands", () => {
   const batch = new RedirectedBatch(["a", "b", "c"].map((key) => ["INCR", key]));
-  await batch.recordReplies([MOVED, 1, MOVED]);
+  batch.recordReplies([MOVED, 1, MOVED]);
   expect([batch.hasBegun, batch.address]).toEqual([true, { host: "127.0.0.1", port: 7001 }]);
-  await batch.recordReplies([2, MOVED]);
+  batch.recordReplies([2, MOVED]);
   const failure = errorFrom("UNCERTAIN the connection broke");
   batch.fail(failure);
   expect(batch.replies).toEqual([2, 1, failure]);

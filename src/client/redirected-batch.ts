@@ -3,6 +3,7 @@
 // release 0.4.0 or earlier, redirect a batch.
 import { DbError } from "../base/errors.ts";
 import type { ReplyOrError } from "../resp/values.ts";
+import { accessOf } from "./command-keys.ts";
 import type { Command } from "./link.ts";
 import { redirectionIn } from "./slot-router.ts";
 import type { HostPort } from "./remote-connection.ts";
@@ -29,10 +30,10 @@ export class RedirectedBatch {
   }
 
   /** Records the replies to the pending commands. */
-  async recordReplies(replies: readonly ReplyOrError[]): Promise<void> {
+  recordReplies(replies: readonly ReplyOrError[]): void {
     for (const [at, reply] of replies.entries()) this.replies[this.#positions[at]!] = reply;
     this.address = redirectionIn(replies.find(isMoved))?.address ?? null;
-    const again = this.address === null ? [] : await toResend(this.pending, replies);
+    const again = this.address === null ? [] : toResend(this.pending, replies);
     this.pending = again.map((at) => this.pending[at]!);
     this.#positions = again.map((at) => this.#positions[at]!);
   }
@@ -54,14 +55,10 @@ export function isMoved(reply: ReplyOrError): boolean {
  * if a later write to a key of these commands has already run, because the order can no longer be
  * restored. The redirected commands then keep their error, and have no effect.
  */
-async function toResend(
-  commands: readonly Command[],
-  replies: readonly ReplyOrError[],
-): Promise<number[]> {
+function toResend(commands: readonly Command[], replies: readonly ReplyOrError[]): number[] {
   if (commands[0]?.[0] === "MULTI") {
     return replies.at(-1) instanceof DbError ? commands.map((_, at) => at) : [];
   }
-  const { accessOf } = await import("./command-keys.ts");
   const again: number[] = [];
   const keys = new Set<string>();
   let usesAllKeys = false;

@@ -94,7 +94,8 @@ export class RemoteConnection {
 
   /** Whether commands can be sent. */
   get isUsable(): boolean {
-    return !this.#isQuitting && this.#client.open;
+    // When a connection ends, the socket stops being writable shortly before the client reports it.
+    return !this.#isQuitting && this.#client.open && this.#client.writable;
   }
 
   /**
@@ -104,8 +105,7 @@ export class RemoteConnection {
    */
   async send(commands: readonly Command[], asBytes: boolean): Promise<ReplyOrError[]> {
     const encoded = commands.map(encode);
-    // When a connection ends, the socket stops being writable shortly before the client reports it.
-    if (!this.isUsable || !this.#client.writable) throw new ConnectionError(null, false);
+    if (!this.isUsable) throw new ConnectionError(null, false);
     if (encoded.length === 0) return [];
     const bytes = encoded.length === 1 ? encoded[0]! : Buffer.concat(encoded);
     this.#inFlight++;
@@ -200,6 +200,7 @@ export class RemoteConnection {
 
   /** Closes the connection immediately. */
   close(): void {
+    this.#isQuitting = true;
     this.#client.end(DISCONNECT_MS_MAX);
   }
 }
@@ -207,7 +208,7 @@ export class RemoteConnection {
 async function openClient(
   { host, port }: HostPort,
   target: ConnectionTarget,
-  { connectTimeoutMs = limits.connectMsMax, tls }: ConnectOptions,
+  { connectTimeoutMs = limits.connectMsMax, tls, read }: ConnectOptions,
 ): Promise<RespClient> {
   let client: RespClient | undefined;
   let limit: Timer | undefined;
@@ -225,7 +226,7 @@ async function openClient(
       client?.end(socket.connecting ? 0 : DISCONNECT_MS_MAX);
     });
     await settled;
-    const rejection = await handshake(client, target);
+    const rejection = await handshake(client, target, read === "quorum");
     if (rejection !== null) throw new ConnectionError(rejection, false, rejection);
     return client;
   } catch (error) {
@@ -243,6 +244,7 @@ async function openClient(
 async function handshake(
   client: RespClient,
   { user, password = "", database }: ConnectionTarget,
+  readsByQuorum: boolean,
 ): Promise<DbError | null> {
   const errorOf = async (...args: readonly string[]): Promise<DbError | null> => {
     const reply = await client.send(args);
@@ -261,7 +263,8 @@ async function handshake(
   // The version tells the node that this library understands the mark on a script's error.
   else if (error === null) error = await errorOf("CLIENT", "SETINFO", "LIB-VER", release);
   if (error !== null && NOT_ADMITTED_CODES.has(error.code)) return error;
-  return database === 0 ? null : errorOf("SELECT", String(database));
+  error = readsByQuorum ? await errorOf("KV.CONSISTENCY", "quorum") : null;
+  return error ?? (database === 0 ? null : errorOf("SELECT", String(database)));
 }
 
 /** Whether a reply on a subscribed RESP2 connection is a Pub/Sub message. */

@@ -16,9 +16,12 @@ import {
   type DatabaseLink,
   type LinkSession,
   type LinkSubscription,
+  RETRY_MS,
   RetryPolicy,
   tokenExpiryCheck,
 } from "./link.ts";
+import { isSlow, nameOf } from "./command-keys.ts";
+import { ConnectionLimit } from "./connection-limit.ts";
 import { ConnectionEvents } from "./connection-events.ts";
 import { SessionPool } from "./session-pool.ts";
 import { SubscriberConnections } from "./subscriber-connections.ts";
@@ -30,6 +33,7 @@ import {
   errorFrom,
   rejectionCodeOf,
   type ReplyOrError,
+  valueOrThrow,
 } from "../resp/values.ts";
 import {
   ConnectionError,
@@ -47,7 +51,6 @@ import { type InvalidationHandler, TrackedReads } from "./cache/tracked-reads.ts
 import { TrackingSockets } from "./cache/tracking-sockets.ts";
 import { sealed } from "./input/words.ts";
 
-const RETRY_MS = 10_000;
 /** The delay before the first retry. It doubles with each attempt. */
 const PAUSE_MS_MIN = 10;
 const PAUSE_MS_MAX = 500;
@@ -89,12 +92,9 @@ export class RemoteLink implements DatabaseLink {
   readonly retryMs: number;
   readonly #target: ConnectionTarget;
   readonly #options: ConnectOptions;
-  readonly #idle = new SessionPool<RemoteConnection>(
-    this.clock,
-    this.scheduler,
-    (wire) => wire.isUsable && !this.#isClosed,
-    (wire) => this.#end(wire),
-  );
+  readonly #idle = this.#newPool();
+  readonly #idleQueries = this.#newPool();
+  readonly #queryLimit = new ConnectionLimit();
   readonly #subscribers = new SubscriberConnections(
     () => this.#open(),
     (wire) => this.#end(wire),
@@ -105,7 +105,7 @@ export class RemoteLink implements DatabaseLink {
   /** The target of the last MOVED redirection, or null. */
   #movedTo: HostPort | null = null;
   #shared: Promise<RemoteConnection> | null = null;
-  /** Connections for redirected batches, by address. */
+  /** Connections for redirected batches and for search cursors, by address. */
   readonly #redirected = new Map<string, Promise<RemoteConnection>>();
   /** Routes commands by hash slot once the cluster is sharded. */
   readonly #router: SlotRouter;
@@ -157,6 +157,8 @@ export class RemoteLink implements DatabaseLink {
 
   async call(command: Command, retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
     sealed(command);
+    if (isSlow(command))
+      return this.#queryLimit.run(() => this.#retry(retry, () => this.#query(command, asBytes)));
     const [reply] = await this.#retry(retry, async () => {
       const main = await this.#connection();
       const isNear = this.#options.read === "near";
@@ -170,6 +172,20 @@ export class RemoteLink implements DatabaseLink {
       return replies;
     });
     return reply!;
+  }
+
+  /** Runs a slow command on a connection that no other kind of call uses. */
+  async #query(command: Command, asBytes: boolean): Promise<ReplyOrError> {
+    // Only the node that has created a cursor knows it, and a new connection may reach another.
+    if (usesCursor(command)) {
+      const wire = await this.#connectionTo((await this.#connection()).address);
+      return valueOrThrow((await wire.send([command], asBytes))[0]!);
+    }
+    const wire = this.#idleQueries.acquire() ?? (await this.#openForReads());
+    const [reply] = await wire.send([command], asBytes);
+    if (isTransientError(reply)) this.#end(wire);
+    else this.#idleQueries.release(wire);
+    return valueOrThrow(reply!);
   }
 
   async callAll(
@@ -205,7 +221,7 @@ export class RemoteLink implements DatabaseLink {
           throw last;
         if (retry === RetryPolicy.token && isOutcomeUnknown(last)) throw last;
       }
-      await batch.recordReplies(replies);
+      batch.recordReplies(replies);
       // The nodes disagree about the leader, so the next attempt comes after a pause.
       const isStuck = address !== null && batch.pending.length === pending.length;
       if (isStuck && moved instanceof DbError) throw moved;
@@ -260,6 +276,7 @@ export class RemoteLink implements DatabaseLink {
     this.#isClosed = true;
     this.#events.close();
     this.#idle.clear();
+    this.#idleQueries.clear();
     const shared = [this.#shared, ...this.#redirected.values()].map((each) =>
       this.#closeGracefully(each),
     );
@@ -268,6 +285,15 @@ export class RemoteLink implements DatabaseLink {
   }
 
   // ---- connections
+
+  #newPool(): SessionPool<RemoteConnection> {
+    return new SessionPool<RemoteConnection>(
+      this.clock,
+      this.scheduler,
+      (wire) => wire.isUsable && !this.#isClosed,
+      (wire) => this.#end(wire),
+    );
+  }
 
   #connection(): Promise<RemoteConnection> {
     const known = this.#shared;
@@ -282,7 +308,7 @@ export class RemoteLink implements DatabaseLink {
         return this.#connection();
       });
     }
-    const opening = this.#options.read === "near" ? this.#openNear() : this.#open();
+    const opening = this.#openForReads();
     this.#shared = opening;
     opening.catch(() => {
       if (this.#shared === opening) this.#shared = null;
@@ -306,9 +332,10 @@ export class RemoteLink implements DatabaseLink {
     }
   }
 
-  /** Opens a connection on which the node serves stale reads from its local data. */
-  async #openNear(): Promise<RemoteConnection> {
+  /** Opens a connection on which, with `read: "near"`, the node serves stale reads. */
+  async #openForReads(): Promise<RemoteConnection> {
     const wire = await this.#open();
+    if (this.#options.read !== "near") return wire;
     const { maxAgeMs = NEAR_AGE_MS_MAX } = this.#options;
     const [reply] = await wire.send([["KV.CONSISTENCY", "stale", String(maxAgeMs)]], false);
     if (!(reply instanceof DbError)) return wire;
@@ -419,14 +446,14 @@ export class RemoteLink implements DatabaseLink {
   /** Calls `run` until it succeeds, is not safe to retry, or `retryMs` has elapsed. */
   async #retry<T>(retry: RetryPolicy, run: () => Promise<T>): Promise<T> {
     const { retryMs } = this;
-    const mayHaveExpired = retry === RetryPolicy.token ? tokenExpiryCheck(this.clock) : null;
-    const limitMs =
-      retry === RetryPolicy.token ? Math.min(retryMs, limits.tokenRetryMsMax) : retryMs;
+    const hasToken = retry === RetryPolicy.token || retry === RetryPolicy.sentToken;
+    const mayHaveExpired = hasToken ? tokenExpiryCheck(this.clock) : null;
+    const limitMs = hasToken ? Math.min(retryMs, limits.tokenRetryMsMax) : retryMs;
     let isTimedOut = false;
     const end = nodeScheduler.after(limitMs, () => {
       isTimedOut = true;
     });
-    let mayHaveRun = false;
+    let mayHaveRun = retry === RetryPolicy.sentToken;
     holdProcess();
     try {
       for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
@@ -437,7 +464,7 @@ export class RemoteLink implements DatabaseLink {
           return await run();
         } catch (error) {
           this.#switchNodeIfNeeded(error);
-          mayHaveRun ||= retry === RetryPolicy.token && isOutcomeUnknown(error);
+          mayHaveRun ||= hasToken && isOutcomeUnknown(error);
           if (isTimedOut || !mayRetry(error, retry))
             throw this.#errorForCaller(error, mayHaveRun, retry);
         }
@@ -501,6 +528,12 @@ function mayRetry(error: unknown, retry: RetryPolicy): boolean {
     return retry !== RetryPolicy.ifNotRun || !error.wasSent;
   }
   return isTransientError(error) || (retry !== RetryPolicy.ifNotRun && isOutcomeUnknown(error));
+}
+
+function usesCursor(command: Command): boolean {
+  const name = nameOf(command[0]);
+  if (name !== "FT.AGGREGATE") return name === "FT.CURSOR";
+  return command.some((word) => nameOf(word) === "WITHCURSOR");
 }
 
 function isFullDisk(reply: unknown): boolean {

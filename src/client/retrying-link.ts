@@ -1,32 +1,21 @@
 // A `DatabaseLink` decorator for `retryWrites`. It gives each write an idempotency token, so that
-// the write can be resent after a lost reply. It is imported lazily, because it loads the command
-// table.
+// the write can be resent after a lost reply.
 import { codeOf, DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import { OPTIONAL_TOKEN_PREFIX } from "../base/optional-token.ts";
-import type { Clock, Scheduler } from "../platform/clock.ts";
-import type { Random } from "../platform/random.ts";
-import {
-  type ChannelNames,
-  errorFrom,
-  rejectionCodeOf,
-  type ReplyOrError,
-} from "../resp/values.ts";
-import { AtomicBatches } from "./atomic-batches.ts";
-import type { InvalidationHandler, TrackedReads } from "./cache/tracked-reads.ts";
+import { errorFrom, rejectionCodeOf, type ReplyOrError } from "../resp/values.ts";
+import { AtomicBatches } from "./transactions/atomic-batches.ts";
 import { kindOf } from "./command-keys.ts";
 import {
   type Command,
   type DatabaseLink,
   isConnectionLost,
   isTransientError,
-  type LinkSession,
-  type LinkSubscription,
   RetryPolicy,
   type WriteRetries,
 } from "./link.ts";
-import type { Message } from "./message.ts";
-import { randomToken, wasDiscarded } from "./transaction.ts";
+import { LinkDecorator } from "./link-decorator.ts";
+import { randomToken, wasDiscarded } from "./transactions/commit.ts";
 import { warnOnce } from "../platform/system/process-warning.ts";
 
 /** How long writes carry no idempotency tokens after the memory for tokens was full. */
@@ -36,28 +25,19 @@ const NO_TOKEN_WARNING =
   "The cluster had no memory for an idempotency token, so retryWrites sent a write without one. " +
   "Such a write can fail with UNCERTAIN. Check used_memory_tokens in INFO.";
 
-export class RetryingLink implements DatabaseLink {
-  readonly scheduler: Scheduler;
-  readonly clock: Clock;
-  readonly random: Random;
+export class RetryingLink extends LinkDecorator {
   readonly latest: DatabaseLink | undefined;
-  readonly writeRetries: WriteRetries;
-  readonly #link: DatabaseLink;
+  override readonly writeRetries: WriteRetries;
   readonly #atomic = new AtomicBatches(this);
-  readonly #batches = new Set<Promise<unknown>>();
   readonly #tokenPrefix: string;
   #tokenCount = 0;
   #pausedUntilMs = 0;
 
-  constructor(link: DatabaseLink, retryMs: number) {
-    this.scheduler = link.scheduler;
-    this.clock = link.clock;
-    this.random = link.random;
-    this.latest = link.latest && new RetryingLink(link.latest, retryMs);
-    this.#link = link;
+  constructor(link: DatabaseLink) {
+    super(link);
+    this.latest = link.latest && new RetryingLink(link.latest);
     this.#tokenPrefix = `${OPTIONAL_TOKEN_PREFIX}${randomToken(link.random)}:`;
     this.writeRetries = {
-      retryMs,
       covers: (commands) => !this.#isPaused && commands.every((each) => kindOf(each) !== "other"),
       pauseTokens: () => {
         this.#pausedUntilMs = this.clock.monotonicMs() + TOKEN_PAUSE_MS;
@@ -70,53 +50,30 @@ export class RetryingLink implements DatabaseLink {
   async requirePermission(): Promise<void> {
     // The server checks the permission before it rejects PING for not being a write.
     const probe = this.#withToken(["PING"]);
-    const [reply] = await this.#link.callAll([probe], false, RetryPolicy.idempotent);
+    const [reply] = await this.inner.callAll([probe], false, RetryPolicy.idempotent);
     if (reply instanceof DbError && reply.code === "NOPERM")
       throw errorFrom("NOPERM retryWrites requires the ACL rule +kv.once", reply);
   }
 
   call(command: Command, retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
     const kind = retry === RetryPolicy.ifNotRun ? kindOf(command) : "other";
-    if (kind === "read") return this.#link.call(command, RetryPolicy.idempotent, asBytes);
-    if (kind === "other" || this.#isPaused) return this.#link.call(command, retry, asBytes);
+    if (kind === "read") return this.inner.call(command, RetryPolicy.idempotent, asBytes);
+    if (kind === "other" || this.#isPaused) return this.inner.call(command, retry, asBytes);
     return this.#write(command, asBytes);
   }
 
-  async callAll(
+  callAll(
     commands: readonly Command[],
     asBytes: boolean,
     retry: RetryPolicy = RetryPolicy.ifNotRun,
   ): Promise<ReplyOrError[]> {
-    if (retry !== RetryPolicy.ifNotRun) return this.#link.callAll(commands, asBytes, retry);
-    const batch = this.#runParts(partsOf(commands), asBytes);
-    this.#batches.add(batch);
-    return batch.finally(() => this.#batches.delete(batch));
-  }
-
-  session(): Promise<LinkSession> {
-    return this.#link.session();
-  }
-
-  listen(names: ChannelNames, onMessage: (message: Message) => void): Promise<LinkSubscription> {
-    return this.#link.listen(names, onMessage);
-  }
-
-  track(onInvalidate: InvalidationHandler): TrackedReads {
-    return this.#link.track(onInvalidate);
-  }
-
-  keepAlive<T>(waiting: Promise<T>): Promise<T> {
-    return this.#link.keepAlive(waiting);
-  }
-
-  pause(ms: number): Promise<void> {
-    return this.#link.pause(ms);
+    if (retry !== RetryPolicy.ifNotRun) return this.inner.callAll(commands, asBytes, retry);
+    return this.#runParts(partsOf(commands), asBytes);
   }
 
   async close(): Promise<void> {
-    if (this.#batches.size > 0) await Promise.allSettled(this.#batches);
     await this.latest?.close();
-    await this.#link.close();
+    await this.inner.close();
   }
 
   get #isPaused(): boolean {
@@ -129,7 +86,7 @@ export class RetryingLink implements DatabaseLink {
 
   async #write(command: Command, asBytes: boolean): Promise<ReplyOrError> {
     try {
-      return await this.#link.call(this.#withToken(command), RetryPolicy.token, asBytes);
+      return await this.inner.call(this.#withToken(command), RetryPolicy.token, asBytes);
     } catch (error) {
       if (codeOf(error) === "UNCERTAIN") {
         // The original message advises a retry with the token, which the caller does not have.
@@ -139,7 +96,7 @@ export class RetryingLink implements DatabaseLink {
       // The link reports OOM only if no earlier attempt can have run.
       if (rejectionCodeOf(error) !== "OOM" || (await this.#isOwnError(command))) throw error;
     }
-    const reply = await this.#link.call(command, RetryPolicy.ifNotRun, asBytes);
+    const reply = await this.inner.call(command, RetryPolicy.ifNotRun, asBytes);
     this.writeRetries.pauseTokens();
     return reply;
   }
@@ -152,7 +109,7 @@ export class RetryingLink implements DatabaseLink {
   async #isOwnError(command: Command): Promise<boolean> {
     if (kindOf(command) !== "script") return false;
     const probe = this.#withToken(["EVAL", "return 0", ...command.slice(2)]);
-    const [reply] = await this.#link.callAll([probe], false, RetryPolicy.idempotent);
+    const [reply] = await this.inner.callAll([probe], false, RetryPolicy.idempotent);
     return !(reply instanceof DbError && reply.code === "OOM");
   }
 
@@ -180,10 +137,10 @@ export class RetryingLink implements DatabaseLink {
    * a write that was rejected the first time would run after them.
    */
   async #runPart(part: readonly Command[], asBytes: boolean): Promise<readonly ReplyOrError[]> {
-    if (kindOf(part[0]!) === "other") return this.#link.callAll(part, asBytes);
+    if (kindOf(part[0]!) === "other") return this.inner.callAll(part, asBytes);
     if (part.length === 1) return [await this.call(part[0]!, RetryPolicy.ifNotRun, asBytes)];
     if (part.every((command) => kindOf(command) === "read"))
-      return this.#link.callAll(part, asBytes, RetryPolicy.idempotent);
+      return this.inner.callAll(part, asBytes, RetryPolicy.idempotent);
     try {
       return await this.#atomic.run(part, { asBytes });
     } catch (error) {

@@ -4,6 +4,7 @@ import { DbError } from "../base/errors.ts";
 import { sha1Hex } from "../lua/sha1.ts";
 import { type Command, type DatabaseLink, RetryPolicy } from "./link.ts";
 import { rejectionCodeOf, type Reply, type ReplyOrError, type Word } from "../resp/values.ts";
+import type { OrderedLink } from "./order/ordered-link.ts";
 import { limitArguments, requireNoSurplus } from "./input/argument-limits.ts";
 import { aBoolean, aFunction, anything, aString, checked, someStrings } from "./input/checks.ts";
 import { checkOptions } from "./input/options.ts";
@@ -57,7 +58,7 @@ type NamedScriptValues = Readonly<Record<string, Word | readonly Word[]>>;
 
 /** See `Database.script`. */
 export function scriptOf<Keys extends string, Args extends string, Result>(
-  link: DatabaseLink,
+  link: OrderedLink,
   source: string,
   options: ScriptOptions<Keys, Args, Result>,
 ): Script<Keys, Args, Result> {
@@ -93,13 +94,16 @@ export function scriptOf<Keys extends string, Args extends string, Result>(
     requireNoSurplus("a script", 1, input, ...surplus);
     if (link.writeRetries !== undefined && !readOnly) return send(command(input), retry);
     const scriptArgs = sealed(scriptArgsOf(input));
-    let reply: ReplyOrError;
-    try {
-      reply = await link.call([`EVALSHA${suffix}`, digest, ...scriptArgs], retry, false);
-    } catch (error) {
-      if (rejectionCodeOf(error) !== "NOSCRIPT") throw error;
-      return send([`EVAL${suffix}`, source, ...scriptArgs], retry);
-    }
+    const withSource = [`EVAL${suffix}`, source, ...scriptArgs];
+    // In a pipeline with other calls, a retry after NOSCRIPT would lose its place.
+    const byDigest = (inner: DatabaseLink): Promise<ReplyOrError> =>
+      inner
+        .call([`EVALSHA${suffix}`, digest, ...scriptArgs], retry, false)
+        .catch((error: unknown) => {
+          if (rejectionCodeOf(error) !== "NOSCRIPT") throw error;
+          return inner.call(withSource, retry, false);
+        });
+    const reply = await link.call(withSource, retry, false, { mayMiss: false, run: byDigest });
     return decode(reply as Reply);
   };
   const once = async (token: string, input: NamedScriptValues): Promise<Result> =>

@@ -4,7 +4,7 @@ import { DbError } from "../base/errors.ts";
 import { slotOfKey } from "../base/slot.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { Command } from "./link.ts";
-import type { firstKeyOf } from "./command-keys.ts";
+import { keysIn } from "./command-keys.ts";
 import { isBytes, rejectionCodeOf, type ReplyOrError, type Word } from "../resp/values.ts";
 import type { HostPort, RemoteConnection } from "./remote-connection.ts";
 import { infoFieldsIn } from "../resp/info-fields.ts";
@@ -41,8 +41,6 @@ interface NodeRoute {
 export class SlotRouter {
   /** The leader's address for each slot. Null while one node leads all slots. */
   #leaders: HostPort[] | null = null;
-  /** Loaded only for a sharded cluster, because the command table takes a while to import. */
-  #keyOf: typeof firstKeyOf = () => null;
   readonly #routes = new Map<string, NodeRoute>();
   readonly #open: (address: HostPort | null) => Promise<RemoteConnection>;
   readonly #close: (connection: RemoteConnection) => void;
@@ -76,8 +74,8 @@ export class SlotRouter {
       this.#refreshAtMs = nowMs + REFRESH_MS;
       void this.#refresh(main);
     }
-    const key = this.#leaders === null ? null : this.#keyOf(command);
-    if (key === null) return null;
+    const key = this.#leaders === null ? undefined : keysIn(command)[0];
+    if (key === undefined) return null;
     const address = this.#leaders![slotOfArg(key)];
     return address === undefined ? null : this.#connectionTo(address, nowMs);
   }
@@ -152,7 +150,6 @@ export class SlotRouter {
   }
 
   async #readLeaders(): Promise<HostPort[] | null> {
-    this.#keyOf = (await import("./command-keys.ts")).firstKeyOf;
     const known = [...this.#routes.values()].find(
       ({ connection }) => connection?.isUsable === true,
     )?.connection;

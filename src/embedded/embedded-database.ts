@@ -7,6 +7,7 @@ import { LinkDatabase } from "../client/link-database.ts";
 import { WRONG_TYPE } from "../commands/errors.ts";
 import { type Keyspace, RecordType } from "../storage/keyspace.ts";
 import type { NodeLink } from "./node-link.ts";
+import { textOfWord } from "../client/command-keys.ts";
 import { limitArguments } from "../client/input/argument-limits.ts";
 import { aNonNegativeNumber, checked } from "../client/input/checks.ts";
 
@@ -107,7 +108,9 @@ export class NodeDatabase extends LinkDatabase implements EmbeddedDatabase {
   }
 
   override async get(key: string | Uint8Array): Promise<string | null> {
-    const canReadSync = this.#node.readContext(key) !== null && !this.#node.needsDiskRead(key);
+    const isFree = this.link.isFree(textOfWord(key));
+    const canReadSync =
+      isFree && this.#node.readContext(key) !== null && !this.#node.needsDiskRead(key);
     return canReadSync ? this.getSync(key) : super.get(key);
   }
 

@@ -3,22 +3,16 @@
 // commands go through a `LocalClient`, an in-process session.
 import { DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
-import { SessionPool } from "../client/session-pool.ts";
-import type {
-  Command,
-  DatabaseLink,
-  LinkSession,
-  LinkSubscription,
-  RetryPolicy,
+import {
+  type Command,
+  type DatabaseLink,
+  type LinkSession,
+  type LinkSubscription,
+  RETRY_MS,
+  type RetryPolicy,
 } from "../client/link.ts";
 import { type Message, ReceivedMessage } from "../client/message.ts";
-import {
-  type ChannelNames,
-  errorFrom,
-  type ReplyOrError,
-  valueFrom,
-  valueOrThrow,
-} from "../resp/values.ts";
+import { type ChannelNames, errorFrom, type ReplyOrError } from "../resp/values.ts";
 import { wrongArity } from "../commands/errors.ts";
 import type { CommandContext, KeyRequirements } from "../commands/command.ts";
 import { isValueCorruption } from "../storage/disk/value-log.ts";
@@ -31,11 +25,11 @@ import type { ReplyWriter } from "../resp/reply-writer.ts";
 import type { Backend } from "../server/core/backend.ts";
 import type { CommandEntry } from "../server/core/command-entry.ts";
 import { subscribeLocally } from "../server/local-subscriber.ts";
-import { LocalClient, OWNER } from "../server/local-client.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
+import { LocalSessions } from "./local-sessions.ts";
 import { PendingCalls } from "./pending-calls.ts";
 import { ValueReply } from "./value-reply.ts";
-import { ArgumentBuffer, encodeForSession } from "./argument-buffer.ts";
+import { ArgumentBuffer } from "./argument-buffer.ts";
 import type { Failure } from "../replica/outcome.ts";
 import {
   type InvalidationHandler,
@@ -55,6 +49,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   readonly clock: Clock;
   readonly random: DatabaseLink["random"];
   readonly keepAlive: DatabaseLink["keepAlive"] = keepAlive;
+  readonly retryMs: number = RETRY_MS;
   readonly protocol = 2;
   readonly isUnordered = true;
   readonly sessionId: number;
@@ -67,10 +62,8 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   readonly #emptyArgs = new Args();
   readonly #reply = new ValueReply();
   readonly #calls = new PendingCalls();
-  readonly #idle: SessionPool<LocalClient>;
-  readonly #sessions = new Set<LocalClient>();
+  readonly #sessions: LocalSessions;
   readonly #closeNode: () => Promise<void>;
-  #shared: LocalClient | null = null;
   /** The error for all further calls, once the database is closed or has failed. */
   #closedError: DbError | null = null;
   #closing: Promise<void> | null = null;
@@ -89,12 +82,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     this.#backend = server.backend;
     this.scheduler = server.scheduler;
     this.clock = server.clock;
-    this.#idle = new SessionPool<LocalClient>(
-      server.clock,
-      server.scheduler,
-      (client) => client.open,
-      (client) => this.#end(client),
-    );
+    this.#sessions = new LocalSessions(server);
     this.sessionId = sessionId;
     this.#get = server.commands.byName("get")!;
     this.#closeNode = closeNode;
@@ -124,8 +112,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
    * True if every call has completed, or is blocked waiting for another client or for a timeout.
    */
   get isQuiet(): boolean {
-    const open = [...this.#sessions].filter((client) => !client.isIdle);
-    return this.#calls.isEmpty && open.length <= this.#server.parts.blockedCount;
+    return this.#calls.isEmpty && this.#sessions.busyCount <= this.#server.parts.blockedCount;
   }
 
   /**
@@ -167,16 +154,27 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   }
 
   call(command: Command, _retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
-    const entry = this.#direct.get(command[0] as string);
     if (this.#closedError !== null) return Promise.reject(this.#closedError);
+    return this.#callDirect(command, asBytes, true) ?? this.#sessions.call(command, asBytes);
+  }
+
+  /**
+   * Returns null if the command needs a session.
+   *
+   * @param mayReadNow Whether a read may overtake the pending calls.
+   */
+  #callDirect(
+    command: Command,
+    asBytes: boolean,
+    mayReadNow: boolean,
+  ): Promise<ReplyOrError> | null {
+    const entry = this.#direct.get(command[0] as string);
     const { services, standby } = this.#server;
     // The gate opens shortly after the level is set, and `open` may return in between.
     const awaitsLevel =
       services.startGate?.isClosed === true && !this.#server.level.supports("hybridTimestamps");
     const isHeld = awaitsLevel || services.pause?.holdsWrites === true;
-    if (entry === undefined || isHeld || standby !== null) {
-      return this.#callShared(command, asBytes);
-    }
+    if (entry === undefined || isHeld || standby !== null) return null;
     if (command.length < entry.argumentsMin || command.length > entry.argumentsMax) {
       return Promise.reject(errorFrom(wrongArity(entry.name)));
     }
@@ -185,15 +183,11 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     // No argument can be too long if the whole buffer is within the limit, which is the usual case.
     const tooLong = args.bytes.length > this.#valueBytesMax ? this.#oversizeError(args) : null;
     if (tooLong !== null) return Promise.reject(tooLong);
-    if (entry.mayBeLong && this.#backend.isLong(data, DATABASE, args)) {
-      return this.#callShared(command, asBytes);
-    }
-    if (entry.need !== null && this.#needsDiskRead(entry.need, args)) {
-      return this.#callShared(command, asBytes);
-    }
+    if (entry.mayBeLong && this.#backend.isLong(data, DATABASE, args)) return null;
+    if (entry.need !== null && this.#needsDiskRead(entry.need, args)) return null;
     entry.calls++;
     if (entry.hasRelatedKeys) services.crossSlotUse?.checkCommand(entry, args);
-    const time = entry.isLogged ? null : this.#backend.leaseReadTime();
+    const time = entry.isLogged || !mayReadNow ? null : this.#backend.leaseReadTime();
     const context = time === null ? null : this.#backend.readContext(time, DATABASE, data, args);
     if (context !== null) {
       this.#reply.asBytes = asBytes;
@@ -227,43 +221,24 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
 
   async callAll(commands: readonly Command[], asBytes: boolean): Promise<ReplyOrError[]> {
     if (this.#closedError !== null) throw this.#closedError;
-    return callLocal(this.#sharedClient(), commands, asBytes);
-  }
-
-  async #callShared(command: Command, asBytes: boolean): Promise<ReplyOrError> {
-    const [reply] = await callLocal(this.#sharedClient(), [command], asBytes);
-    return valueOrThrow(reply!);
-  }
-
-  #sharedClient(): LocalClient {
-    if (this.#shared?.open !== true) this.#shared = this.#newClient();
-    return this.#shared;
-  }
-
-  #newClient(): LocalClient {
-    const client = new LocalClient(this.#server, {
-      remote: "embedded",
-      isEmbedded: true,
-      user: OWNER,
-    });
-    this.#sessions.add(client);
-    return client;
+    const direct: Promise<ReplyOrError>[] = [];
+    // Only a session keeps the order across shards.
+    for (const command of this.#backend.isSharded ? [] : commands) {
+      const reply = this.#callDirect(command, asBytes, direct.length === 0 || this.#calls.isEmpty);
+      if (reply === null) break;
+      direct.push(reply.catch((error: unknown) => error as DbError));
+    }
+    if (direct.length === 0) return this.#sessions.callAll(commands, asBytes);
+    const replies = await Promise.all(direct);
+    const rest = commands.slice(replies.length);
+    if (rest.length === 0) return replies;
+    const failAll = (error: unknown): DbError[] => rest.map(() => error as DbError);
+    return replies.concat(await this.callAll(rest, asBytes).catch(failAll));
   }
 
   async session(): Promise<LinkSession> {
     if (this.#closedError !== null) throw this.#closedError;
-    const own = this.#idle.acquire() ?? this.#newClient();
-    return {
-      callAll: (commands, asBytes) => callLocal(own, commands, asBytes),
-      release: () => this.#idle.release(own),
-      destroy: () => this.#end(own),
-      leaveNode: () => this.#end(own),
-    };
-  }
-
-  #end(client: LocalClient): void {
-    this.#sessions.delete(client);
-    client.close();
+    return this.#sessions.dedicated();
   }
 
   async listen(
@@ -271,10 +246,10 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     onMessage: (message: Message) => void,
   ): Promise<LinkSubscription> {
     if (this.#closedError !== null) throw this.#closedError;
-    const client = this.#newClient();
+    const client = this.#sessions.open();
     const ended = new Promise<void>((resolve) => {
       client.onEnd = () => {
-        this.#sessions.delete(client);
+        this.#sessions.end(client);
         resolve();
       };
     });
@@ -298,9 +273,9 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     return new TrackedReads({
       connect: async () => {
         if (this.#closedError !== null) throw this.#closedError;
-        const client = this.#newClient();
+        const client = this.#sessions.open();
         await startTracking(client, [], (keys) => {
-          if (!client.open) this.#sessions.delete(client);
+          if (!client.open) this.#sessions.end(client);
           onInvalidate(keys);
         });
         return client;
@@ -344,8 +319,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     // Closing the node answers the sessions' pending commands before they end. A failed node is
     // closed too, which releases its directory.
     await keepAlive(this.#closeNode());
-    this.#idle.clear();
-    for (const client of this.#sessions) client.close();
+    this.#sessions.endAll();
     // End all retry delays so that their callers fail immediately. A virtual clock would never end
     // them.
     this.#isClosed = true;
@@ -361,7 +335,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
       {},
       cause,
     );
-    for (const client of this.#sessions) client.close();
+    this.#sessions.endAll();
     this.#calls.failAll(
       errorFrom(
         "UNCERTAIN the database failed before it replied, so the command may or may not have run",
@@ -392,24 +366,5 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   rawReply(sequence: number, bytes: Uint8Array): void {
     this.openReply(sequence).raw(bytes);
     this.closeReply(sequence);
-  }
-}
-
-async function callLocal(
-  client: LocalClient,
-  commands: readonly Command[],
-  asBytes: boolean,
-): Promise<ReplyOrError[]> {
-  const textCommands = commands.map(encodeForSession);
-  try {
-    const replies = await keepAlive(client.callAll(textCommands));
-    return replies.map((reply) => valueFrom(reply, asBytes));
-  } catch (error) {
-    if (!(error instanceof DbError) || error.code !== "DISCONNECTED") throw error;
-    throw errorFrom(
-      "UNCERTAIN the database was closed or stalled before it replied, so the command may or " +
-        "may not have run",
-      error,
-    );
   }
 }

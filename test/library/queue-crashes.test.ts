@@ -124,7 +124,7 @@ test.each(["monotonicMs", "wallMs"] as const)(
     const name = `paused ${clock}`;
     const queue = owner.queue<number>(name, { claimMs: CLAIM_MS });
     const [lost] = await queue.addAll([{ data: 0 }, { data: 1 }]);
-    const { link } = db as unknown as { link: DatabaseLink };
+    const link: DatabaseLink = db.link.unordered;
     const openSession = link.session.bind(link);
     let pausedMs = 0;
     /**

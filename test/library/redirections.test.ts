@@ -1,5 +1,6 @@
 // Tests the library in a sharded cluster whose nodes reply to other clients with MOVED.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { RetryPolicy } from "../../src/client/link.ts";
 import { connect, type Database } from "../../src/index.ts";
 import type { Word } from "../../src/resp/values.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
@@ -38,7 +39,7 @@ test("CLUSTER SLOTS does not make the node redirect later calls", async () => {
 test.each([0, 1])("batches follow MOVED from node %i and preserve per-key order", async (place) => {
   await using db = await connectTo(place, "clusterPort");
   // Under another name, the connection is redirected, as it is by a node of an earlier release.
-  await db.command("CLIENT", "SETINFO", "LIB-NAME", "other");
+  await db.link.call(["CLIENT", "SETINFO", "LIB-NAME", "other"], RetryPolicy.ifNotRun, false);
   // A node redirects only the first read of a slot, so later rounds mix replies and redirections.
   for (const round of [1, 2, 3]) {
     const commands = NAMES.flatMap((name) => [

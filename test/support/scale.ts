@@ -63,6 +63,8 @@ const TABLE = {
   serverKills: { full: 5, nightly: 50 },
   /** Leader kills under `retryWrites`, each during 1,000 increments. */
   retriedWriteKills: { full: 2, nightly: 10 },
+  /** Random programs of library calls on each kind of database, each with its own faults. */
+  libraryPrograms: { full: 2, release: 5, nightly: 40 },
   leaderKills: { full: 3, nightly: 20 },
   searchLeaderKills: { full: 2, nightly: 20 },
   leaseRounds: { full: 3, nightly: 6 },

@@ -6,6 +6,7 @@ export type LibraryLimit =
   | "connectMsMax"
   | "tokenRetryMsMax"
   | "retriedBatchMax"
+  | "dedicatedConnectionsMax"
   | "idleSessionPoolSize"
   | "queueBatchMax"
   | "queueBatchBytesMax"
@@ -46,6 +47,14 @@ export const libraryLimits: Record<LibraryLimit, Limit> = {
     unit: "number",
     description: "Commands of a batch that `retryWrites` sends as one transaction.",
     whenExceeded: "The remaining commands follow when that transaction has its replies.",
+  },
+  dedicatedConnectionsMax: {
+    value: 64,
+    unit: "number",
+    description:
+      "Searches that one `db` runs at a time. The same limit applies separately to " +
+      "atomic batches and transactions without reads.",
+    whenExceeded: "Further calls of that kind wait.",
   },
   idleSessionPoolSize: {
     value: 8,

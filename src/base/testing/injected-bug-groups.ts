@@ -64,3 +64,10 @@ export type ScriptedBug =
 
 /** Bugs in the write-ahead log (WAL), which random crashes of the WAL in isolation find. */
 export const WAL_BUGS = ["tornTailAccepted"] as const;
+
+/** Bugs in the library, which random programs of library calls find. */
+export const LIBRARY_BUGS = [
+  "readsNotValidated",
+  "ownWritesNotRead",
+  "cancelledCallClosesSession",
+] as const;

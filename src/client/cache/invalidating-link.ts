@@ -1,45 +1,27 @@
 // A `DatabaseLink` decorator that invalidates the client-side cache after each write, so that the
 // application sees its own writes through `db.cached`.
-import type { Clock, Scheduler } from "../../platform/clock.ts";
-import type { Random } from "../../platform/random.ts";
-import {
-  type Command,
-  type DatabaseLink,
-  type LinkSession,
-  type LinkSubscription,
-  RetryPolicy,
-} from "../link.ts";
-import type { Message } from "../message.ts";
-import { type ChannelNames, isBytes, type ReplyOrError } from "../../resp/values.ts";
+import { LinkDecorator } from "../link-decorator.ts";
+import { type Command, type DatabaseLink, type LinkSession, RetryPolicy } from "../link.ts";
+import { isBytes, type ReplyOrError } from "../../resp/values.ts";
 import { type CachingReader, cacheKeyOf } from "./caching-reader.ts";
-import type { InvalidationHandler, TrackedReads } from "./tracked-reads.ts";
 import { aNumber, isText } from "../input/checks.ts";
 import { encodeWord } from "../input/words.ts";
 
 /** Commands that may change keys that are not among their arguments. */
 const ALL_KEYS_COMMANDS = /^(?:FLUSHALL|FLUSHDB|SWAPDB|EVAL|EVALSHA|FCALL)$/i;
 
-export class InvalidatingLink implements DatabaseLink {
-  readonly scheduler: Scheduler;
-  readonly clock: Clock;
-  readonly random: Random;
+export class InvalidatingLink extends LinkDecorator {
   readonly latest: DatabaseLink | undefined;
-  readonly writeRetries: DatabaseLink["writeRetries"];
-  readonly #link: DatabaseLink;
   readonly #reads: CachingReader;
 
   constructor(link: DatabaseLink, reads: CachingReader) {
-    this.scheduler = link.scheduler;
-    this.clock = link.clock;
-    this.random = link.random;
+    super(link);
     this.latest = link.latest && new InvalidatingLink(link.latest, reads);
-    this.writeRetries = link.writeRetries;
-    this.#link = link;
     this.#reads = reads;
   }
 
   call(command: Command, retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
-    const reply = this.#link.call(command, retry, asBytes);
+    const reply = this.inner.call(command, retry, asBytes);
     return retry === RetryPolicy.idempotent ? reply : this.#invalidateAfter(reply, [command]);
   }
 
@@ -48,11 +30,11 @@ export class InvalidatingLink implements DatabaseLink {
     asBytes: boolean,
     retry?: RetryPolicy,
   ): Promise<ReplyOrError[]> {
-    return this.#invalidateAfter(this.#link.callAll(commands, asBytes, retry), commands);
+    return this.#invalidateAfter(this.inner.callAll(commands, asBytes, retry), commands);
   }
 
-  async session(): Promise<LinkSession> {
-    const session = await this.#link.session();
+  override async session(): Promise<LinkSession> {
+    const session = await this.inner.session();
     return {
       callAll: (commands, asBytes) =>
         this.#invalidateAfter(session.callAll(commands, asBytes), commands),
@@ -62,25 +44,9 @@ export class InvalidatingLink implements DatabaseLink {
     };
   }
 
-  listen(names: ChannelNames, onMessage: (message: Message) => void): Promise<LinkSubscription> {
-    return this.#link.listen(names, onMessage);
-  }
-
-  track(onInvalidate: InvalidationHandler): TrackedReads {
-    return this.#link.track(onInvalidate);
-  }
-
-  keepAlive<T>(waiting: Promise<T>): Promise<T> {
-    return this.#link.keepAlive(waiting);
-  }
-
-  pause(ms: number): Promise<void> {
-    return this.#link.pause(ms);
-  }
-
   close(): Promise<void> {
     this.#reads.close();
-    return this.#link.close();
+    return this.inner.close();
   }
 
   /**

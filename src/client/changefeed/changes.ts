@@ -3,7 +3,8 @@
 import { DbError } from "../../base/errors.ts";
 import { Fifo } from "../../base/fifo.ts";
 import { limits } from "../../base/limits/limits.ts";
-import type { Command, DatabaseLink } from "../link.ts";
+import type { Command } from "../link.ts";
+import type { OrderedLink } from "../order/ordered-link.ts";
 import type { Change } from "./change.ts";
 import { FeedConsumer, CONSUMER_KEYS, isConsumerKey } from "./feed-consumer.ts";
 import { FeedReader } from "./feed-reader.ts";
@@ -72,7 +73,7 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
    * `consumer`, it resolves when this process becomes the active reader.
    */
   readonly ready: Promise<void>;
-  readonly #link: DatabaseLink;
+  readonly #link: OrderedLink;
   readonly #options: ChangesOptions;
   readonly #args: Command;
   readonly #hidesConsumers: boolean;
@@ -96,7 +97,7 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
   #previousNext: Promise<unknown>;
 
   /** @param open The database's open feeds. This one is in the set until it ends. */
-  constructor(link: DatabaseLink, options: ChangesOptions, open: OpenFeeds) {
+  constructor(link: OrderedLink, options: ChangesOptions, open: OpenFeeds) {
     checkOptions("db.changes", options, CHECKS);
     const { prefix = "", from = null, copy = false, consumer, signal } = options;
     this.#link = link;

@@ -3,7 +3,8 @@
 import { DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Timer } from "../../platform/clock.ts";
-import { isConnectionLost, isTransientError, type DatabaseLink, RetryPolicy } from "../link.ts";
+import { isConnectionLost, isTransientError, RetryPolicy } from "../link.ts";
+import type { OrderedLink } from "../order/ordered-link.ts";
 import { type Lock, lockKeyPrefix, acquireLock, writeIfHeld, LOCK_POLL_MS } from "../lock.ts";
 
 /** The prefix of the keys that store consumer positions. */
@@ -16,7 +17,7 @@ export function isConsumerKey(key: string): boolean {
 }
 
 export class FeedConsumer {
-  readonly #link: DatabaseLink;
+  readonly #link: OrderedLink;
   readonly #key: string;
   readonly #fail: (error: unknown) => void;
   /** The position after the last processed change, as far as this process has seen. */
@@ -36,7 +37,7 @@ export class FeedConsumer {
    * @param fail Called if the position cannot be stored because of a permanent error.
    */
   constructor(
-    link: DatabaseLink,
+    link: OrderedLink,
     name: string,
     from: string | null,
     fail: (error: unknown) => void,

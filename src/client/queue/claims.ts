@@ -27,7 +27,7 @@ import {
   type DatabaseLink,
   RetryPolicy,
 } from "../link.ts";
-import { randomToken } from "../transaction.ts";
+import { randomToken } from "../transactions/commit.ts";
 import type { ReplyOrError, Word } from "../../resp/values.ts";
 import { type FailOptions, HeldJob, type Instant, type JobResultStore } from "./job.ts";
 import { delayOf } from "./options.ts";

@@ -9,8 +9,8 @@ import {
   WORKER_GROUP,
 } from "../../recipes/queue/queue-keys.ts";
 import type { Word } from "../../resp/values.ts";
-import type { AtomicBatches } from "../atomic-batches.ts";
-import { type Command, type DatabaseLink, RetryPolicy } from "../link.ts";
+import { type Command, RetryPolicy } from "../link.ts";
+import type { OrderedLink } from "../order/ordered-link.ts";
 import { checkQueueOptions, delayOf, wholeNumber } from "./options.ts";
 import type { AddOptions, NewJob, QueueOptions } from "./queue.ts";
 import {
@@ -45,19 +45,18 @@ const QUEUE_CHECKS: OptionChecks<QueueOptions> = {
 
 export class QueueProducer {
   readonly keys: QueueKeys;
-  readonly #link: DatabaseLink;
-  readonly #atomic: AtomicBatches;
+  /** It is unordered, because its commands are steps of a call that has its turn. */
+  readonly #link: OrderedLink;
   readonly #name: string;
   /** The key of the set that lists this queue. */
   readonly #names: string;
   #creating: Promise<void> | null = null;
 
-  constructor(link: DatabaseLink, atomic: AtomicBatches, name: string, options: QueueOptions) {
+  constructor(link: OrderedLink, name: string, options: QueueOptions) {
     checkQueueOptions("db.queue", options, QUEUE_CHECKS);
     const { prefix = "" } = options;
     this.keys = queueKeys(name, prefix);
-    this.#link = link;
-    this.#atomic = atomic;
+    this.#link = link.unordered;
     this.#name = name;
     this.#names = prefix + QUEUE_NAMES;
   }
@@ -104,11 +103,11 @@ export class QueueProducer {
     // List the name first, so that a crash cannot leave an unlisted queue.
     await this.updateNames("SADD");
     const seconds = Math.ceil(limits.queueKeyMs / 1000);
-    const replies = await this.#atomic.run([
+    const replies = await this.#link.atomic([
       ["XGROUP", "CREATE", jobs, WORKER_GROUP, 0, "MKSTREAM"],
       ["XCFGSET", jobs, "IDMP-DURATION", seconds, "IDMP-MAXSIZE", limits.queueRetriedMax],
     ]);
-    replies.filter((reply) => reply instanceof DbError).forEach(throwUnless("BUSYGROUP"));
+    replies!.filter((reply) => reply instanceof DbError).forEach(throwUnless("BUSYGROUP"));
   }
 
   /**

@@ -8,7 +8,7 @@ import {
   type StoredJob,
   StoredQueue,
 } from "../../recipes/queue/stored-queue.ts";
-import type { AtomicBatches } from "../atomic-batches.ts";
+import type { OrderedLink } from "../order/ordered-link.ts";
 import { type Command, type DatabaseLink, RetryPolicy } from "../link.ts";
 import { valueOrThrow } from "../../resp/values.ts";
 import type { QueueRules } from "./claims.ts";
@@ -108,8 +108,8 @@ export interface ListedJob<T> extends Omit<StoredJob, "progress"> {
 }
 
 /** The state that all queues of one database share. */
-export interface QueueContext extends Pick<QueueWorkerContext, "link" | "workers"> {
-  readonly atomic: AtomicBatches;
+export interface QueueContext extends Pick<QueueWorkerContext, "workers"> {
+  readonly link: OrderedLink;
 }
 
 const ADD_AND_RESULT_CHECKS = { ...ADD_CHECKS, detailed: aBoolean };
@@ -127,7 +127,7 @@ const DEFAULT_RULES: QueueRules = {
 export class Queue<T> {
   /** The name that was passed to `Database.queue`. */
   readonly name: string;
-  readonly #link: DatabaseLink;
+  readonly #link: OrderedLink;
   readonly #context: QueueContext;
   readonly #stored: StoredQueue;
   readonly #rules: QueueRules;
@@ -157,12 +157,13 @@ export class Queue<T> {
   }
 
   constructor(context: QueueContext, name: string, options: QueueOptions) {
-    this.#producer = new QueueProducer(context.link, context.atomic, name, options);
+    this.#producer = new QueueProducer(context.link, name, options);
     this.name = name;
     this.#context = context;
     this.#link = context.link;
+    const { unordered } = context.link;
     this.#stored = new StoredQueue(this.#producer.keys, (commands, isRead) =>
-      context.link.callAll(commands, true, isRead ? RetryPolicy.idempotent : RetryPolicy.ifNotRun),
+      unordered.callAll(commands, true, isRead ? RetryPolicy.idempotent : RetryPolicy.ifNotRun),
     );
     const rule = (
       own: keyof QueueRules,
@@ -206,11 +207,14 @@ export class Queue<T> {
     const command = this.#producer.addCommand(data, options);
     if (options.detailed === true) return (await this.#addDetailed([command]))[0]!;
     const retry = options.key === undefined ? RetryPolicy.ifNotRun : RetryPolicy.token;
-    for (;;) {
-      const id = await this.#link.call(command, retry, false);
-      if (id !== null) return id as string;
-      await this.#producer.create();
-    }
+    const run = async (link: DatabaseLink, policy: RetryPolicy): Promise<string> => {
+      for (;;) {
+        const id = await link.call(command, policy, false);
+        if (id !== null) return id as string;
+        await this.#producer.create();
+      }
+    };
+    return (await this.#link.call(command, retry, false, { mayMiss: true, run })) as string;
   }
 
   /** Adds jobs atomically and in order, and resolves with their IDs. */
@@ -251,7 +255,7 @@ export class Queue<T> {
     const { link, workers } = this.#context;
     const { keys } = this.#stored;
     const workerContext = {
-      link,
+      link: link.unordered,
       workers,
       keys,
       rules: this.#rules,
@@ -264,17 +268,17 @@ export class Queue<T> {
 
   /** Pauses the queue for all workers until `resume`. Jobs that were already fetched still run. */
   pause(): Promise<void> {
-    return this.#stored.setPaused(true);
+    return this.#inTurn(true, () => this.#stored.setPaused(true));
   }
 
   /** Resumes a paused queue for all workers. */
   resume(): Promise<void> {
-    return this.#stored.setPaused(false);
+    return this.#inTurn(true, () => this.#stored.setPaused(false));
   }
 
   /** Resolves with the number of jobs in each state, and whether the queue is paused. */
   stats(): Promise<QueueStats> {
-    return this.#stored.stats(this.#link.clock.wallMs());
+    return this.#inTurn(false, () => this.#stored.stats(this.#link.clock.wallMs()));
   }
 
   /** @deprecated Use {@link Queue.stats}. */
@@ -292,7 +296,9 @@ export class Queue<T> {
     checkQueueOptions("queue.list", options, { count: aNumber, after: aName });
     const count =
       options.count === undefined ? {} : { count: wholeNumber("count", options.count, 1) };
-    return (await this.#stored.list(state, { ...options, ...count })).jobs.map(listed<T>);
+    return (
+      await this.#inTurn(false, () => this.#stored.list(state, { ...options, ...count }))
+    ).jobs.map(listed<T>);
   }
 
   /**
@@ -304,7 +310,7 @@ export class Queue<T> {
    * if (job?.state === "retrying") console.log(job.reason, job.nextAttemptAtMs);
    */
   async get(id: string): Promise<ListedJob<T> | undefined> {
-    const job = await this.#stored.get(id);
+    const job = await this.#inTurn(false, () => this.#stored.get(id));
     return job && listed<T>(job);
   }
 
@@ -319,7 +325,7 @@ export class Queue<T> {
    * with the number of removed jobs. The signal of a running job is aborted.
    */
   remove(ids: string | readonly string[]): Promise<number> {
-    return this.#stored.remove(ids);
+    return this.#inTurn(true, () => this.#stored.remove(ids));
   }
 
   /**
@@ -328,7 +334,7 @@ export class Queue<T> {
    * @param ids IDs from `add` or `list`, or `"all"`.
    */
   retryFailed(ids: FailedSelection): Promise<number> {
-    return this.#stored.failed.retry(ids);
+    return this.#inTurn(true, () => this.#stored.failed.retry(ids));
   }
 
   /**
@@ -337,16 +343,23 @@ export class Queue<T> {
    * @param ids IDs from `add` or `list`, or `"all"`.
    */
   removeFailed(ids: FailedSelection): Promise<number> {
-    return this.#stored.failed.remove(ids);
+    return this.#inTurn(true, () => this.#stored.failed.remove(ids));
   }
 
   /** Deletes the queue and all its jobs. Adding a job or running a worker creates it again. */
   async delete(): Promise<void> {
     const { jobs, failed, state, progress } = this.#stored.keys;
-    // Remove the name from the set of queues first, so that a queue that is recreated concurrently
-    // stays listed.
-    await this.#producer.updateNames("SREM");
-    await this.#link.call(["UNLINK", jobs, failed, state, progress], RetryPolicy.ifNotRun, false);
+    await this.#inTurn(true, async (link) => {
+      // Remove the name from the set of queues first, so that a queue that is recreated
+      // concurrently stays listed.
+      await this.#producer.updateNames("SREM");
+      await link.call(["UNLINK", jobs, failed, state, progress], RetryPolicy.ifNotRun, false);
+    });
+  }
+
+  /** The key of the jobs stands for the whole queue in the order of calls. */
+  #inTurn<Result>(isWrite: boolean, run: (link: OrderedLink) => Promise<Result>): Promise<Result> {
+    return this.#link.inTurn({ keys: [this.#stored.keys.jobs], isWrite }, run);
   }
 
   /** A job was added if the number of visible and delayed jobs grew during its command. */
@@ -367,12 +380,14 @@ export class Queue<T> {
     });
   }
 
-  async #addAtomically(commands: readonly Command[]): Promise<unknown[]> {
-    for (;;) {
-      const replies = (await this.#context.atomic.run(commands)).map(valueOrThrow);
-      if (!replies.includes(null)) return replies;
-      await this.#producer.create();
-    }
+  #addAtomically(commands: readonly Command[]): Promise<unknown[]> {
+    return this.#inTurn(true, async (link) => {
+      for (;;) {
+        const replies = (await link.atomic(commands))!.map(valueOrThrow);
+        if (!replies.includes(null)) return replies;
+        await this.#producer.create();
+      }
+    });
   }
 }
 

@@ -1,6 +1,6 @@
 // The typed handles of a transaction. Their reads are those of the database's handles, sent through
 // the transaction. Their writes are buffered until the commit, so they have no result.
-import type { AtomicBatches } from "./atomic-batches.ts";
+import type { Attempt } from "./attempt.ts";
 import {
   appendArguments,
   type CollectionItem,
@@ -13,31 +13,20 @@ import {
   Members,
   SortedSet,
   Stream,
-} from "./collections.ts";
-import { type Command, type CommandSender, type DatabaseLink, latestOf } from "./link.ts";
-import { checkQueueOptions } from "./queue/options.ts";
-import { ADD_CHECKS, QueueProducer } from "./queue/producer.ts";
-import type { AddOptions, NewJob, QueueOptions } from "./queue/queue.ts";
+} from "../collections.ts";
+import { type Command, latestOf } from "../link.ts";
+import { checkQueueOptions } from "../queue/options.ts";
+import { ADD_CHECKS, QueueProducer } from "../queue/producer.ts";
+import type { AddOptions, NewJob, QueueOptions } from "../queue/queue.ts";
 import {
   boundsOf,
   scoreArguments,
   type ScoreRange,
   type Scores,
   scoreText,
-} from "./score-range.ts";
-import { limitArguments } from "./input/argument-limits.ts";
-import type { Fields } from "./input/fields.ts";
-
-/** What a handle uses of its transaction. */
-export interface TransactionScope {
-  readonly link: DatabaseLink;
-  readonly atomic: AtomicBatches;
-  /** Runs a read, and watches its first argument. */
-  readonly reader: CommandSender;
-  write(command: Command): void;
-  /** Adds a step that runs after the callback. Of the steps with one `id`, only one runs. */
-  beforeCommit(id: unknown, step: () => Promise<void>): void;
-}
+} from "../score-range.ts";
+import { limitArguments } from "../input/argument-limits.ts";
+import type { Fields } from "../input/fields.ts";
 
 /** A hash in a transaction. */
 export interface TransactionHash<T = HashFields> extends Pick<
@@ -104,80 +93,82 @@ export interface TransactionQueue<T> {
 }
 
 /** See `Transaction.hash`. */
-export function hashIn<T>(scope: TransactionScope, key: string): TransactionHash<T> {
-  const reads = new HashMap<T>(scope.link, key, scope.reader);
+export function hashIn<T>(attempt: Attempt, key: string): TransactionHash<T> {
+  const reads = new HashMap<T>(attempt.link, key, attempt.reader());
   const handle: TransactionHash<T> = {
     key,
     ...methodsOf(reads, ["get", "has", "all", "toObject", "size"]),
     set(fields) {
       const args = fieldArguments(fields);
-      if (args.length > 0) scope.write(["HSET", key, ...args]);
+      if (args.length > 0) attempt.write(["HSET", key, ...args]);
     },
-    del: (...fields) => scope.write(["HDEL", key, ...fields]),
-    incr: (field, by = 1) => scope.write(["HINCRBY", key, field, by]),
+    del: (...fields) => void attempt.write(["HDEL", key, ...fields]),
+    incr: (field, by = 1) => void attempt.write(["HINCRBY", key, field, by]),
   };
   return limitArguments("hash", handle, {}, { set: 1, incr: 2 });
 }
 
 /** See `Transaction.list`. */
-export function listIn(scope: TransactionScope, key: string): TransactionList {
+export function listIn(attempt: Attempt, key: string): TransactionList {
   const handle: TransactionList = {
     key,
-    ...methodsOf(new List(scope.link, key, scope.reader), ["range", "size"]),
-    push: (...items) => scope.write(["RPUSH", key, ...items]),
-    unshift: (...items) => scope.write(["LPUSH", key, ...items]),
-    pop: () => scope.write(["RPOP", key]),
-    shift: () => scope.write(["LPOP", key]),
+    ...methodsOf(new List(attempt.link, key, attempt.reader()), ["range", "size"]),
+    push: (...items) => void attempt.write(["RPUSH", key, ...items]),
+    unshift: (...items) => void attempt.write(["LPUSH", key, ...items]),
+    pop: () => void attempt.write(["RPOP", key]),
+    shift: () => void attempt.write(["LPOP", key]),
   };
   return limitArguments("list", handle, {}, { pop: 0, shift: 0 });
 }
 
 /** See `Transaction.members`. */
-export function membersIn(scope: TransactionScope, key: string): TransactionMembers {
+export function membersIn(attempt: Attempt, key: string): TransactionMembers {
   return {
     key,
-    ...methodsOf(new Members(scope.link, key, scope.reader), ["has", "all", "size"]),
-    add: (...items) => scope.write(["SADD", key, ...items]),
-    del: (...items) => scope.write(["SREM", key, ...items]),
+    ...methodsOf(new Members(attempt.link, key, attempt.reader()), ["has", "all", "size"]),
+    add: (...items) => void attempt.write(["SADD", key, ...items]),
+    del: (...items) => void attempt.write(["SREM", key, ...items]),
   };
 }
 
 /** See `Transaction.sortedSet`. */
-export function sortedSetIn(scope: TransactionScope, key: string): TransactionSortedSet {
-  const reads = new SortedSet(scope.link, key, scope.reader);
+export function sortedSetIn(attempt: Attempt, key: string): TransactionSortedSet {
+  const reads = new SortedSet(attempt.link, key, attempt.reader());
   const handle: TransactionSortedSet = {
     key,
     ...methodsOf(reads, ["score", "rank", "rankFromLowest", "top", "range", "count", "size"]),
-    add: (scores) => scope.write(["ZADD", key, ...scoreArguments(scores)]),
-    incr: (item, by = 1) => scope.write(["ZINCRBY", key, scoreText(by), item]),
-    del: (...items) => scope.write(["ZREM", key, ...items]),
-    delRange: (range) => scope.write(["ZREMRANGEBYSCORE", key, ...boundsOf("delRange", range)]),
+    add: (scores) => void attempt.write(["ZADD", key, ...scoreArguments(scores)]),
+    incr: (item, by = 1) => void attempt.write(["ZINCRBY", key, scoreText(by), item]),
+    del: (...items) => void attempt.write(["ZREM", key, ...items]),
+    delRange: (range) =>
+      void attempt.write(["ZREMRANGEBYSCORE", key, ...boundsOf("delRange", range)]),
   };
   return limitArguments("sortedSet", handle, {}, { add: 1, incr: 2, delRange: 1 });
 }
 
 /** See `Transaction.stream`. */
-export function streamIn(scope: TransactionScope, key: string): TransactionStream {
+export function streamIn(attempt: Attempt, key: string): TransactionStream {
   const handle: TransactionStream = {
     key,
-    ...methodsOf(new Stream(scope.link, key, scope.reader), ["range", "size"]),
-    append: (fields, sizeMax) => scope.write(["XADD", key, ...appendArguments(fields, sizeMax)]),
+    ...methodsOf(new Stream(attempt.link, key, attempt.reader()), ["range", "size"]),
+    append: (fields, sizeMax) =>
+      void attempt.write(["XADD", key, ...appendArguments(fields, sizeMax)]),
   };
   return limitArguments("stream", handle, {}, { append: 2 });
 }
 
 /** See `Transaction.queue`. */
 export function queueIn<T>(
-  scope: TransactionScope,
+  attempt: Attempt,
   name: string,
   options: QueueOptions,
 ): TransactionQueue<T> {
-  const producer = new QueueProducer(latestOf(scope.link), scope.atomic, name, options);
+  const producer = new QueueProducer(latestOf(attempt.link), name, options);
   // Watching the queue would conflict with all its producers and workers. If it is deleted just
   // before the commit, XADD creates its stream, and the next worker creates the rest.
   const write = (command: Command): void => {
-    scope.write(command);
-    scope.beforeCommit(producer.keys.jobs, () => producer.createIfMissing());
+    attempt.write(command);
+    attempt.steps.set(producer.keys.jobs, () => producer.createIfMissing());
   };
   const handle: TransactionQueue<T> = {
     name,

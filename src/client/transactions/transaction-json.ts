@@ -1,25 +1,18 @@
 // The handle for a JSON document in a transaction.
 import {
-  isObjectAt,
   type JsonPathSegment,
   type JsonSetOptions,
   jsonPopCommand,
   jsonSetCommands,
+  pathOf,
   resolvePath,
   segmentOf,
-} from "./json-commands.ts";
-import { type ElementOf, JsonDocument, type JsonPatch } from "./json.ts";
-import type { Command } from "./link.ts";
-import type { TransactionScope } from "./transaction-handles.ts";
-import { limitArguments } from "./input/argument-limits.ts";
-import { decodeJson, encodeJson } from "./input/json-text.ts";
-
-/** A value or patch that a transaction has buffered. */
-export interface BufferedJson {
-  readonly key: string;
-  readonly steps: readonly JsonPathSegment[];
-  readonly text: string;
-}
+} from "../json-commands.ts";
+import { type ElementOf, JsonDocument, type JsonPatch } from "../json.ts";
+import type { Command } from "../link.ts";
+import type { Attempt } from "./attempt.ts";
+import { limitArguments } from "../input/argument-limits.ts";
+import { encodeJson } from "../input/json-text.ts";
 
 /** Like `JsonDocument`, but reads watch the key, and writes are buffered until the commit. */
 export class TransactionJson<T = unknown> {
@@ -27,10 +20,8 @@ export class TransactionJson<T = unknown> {
   readonly key: string;
   /** The JSONPath of this handle. It is `$` for the whole document. */
   readonly path: string;
-  readonly #scope: TransactionScope;
-  readonly #buffered: BufferedJson[];
+  readonly #attempt: Attempt;
   readonly #steps: readonly JsonPathSegment[];
-  readonly #reads: JsonDocument<T>;
 
   static {
     limitArguments(
@@ -41,18 +32,12 @@ export class TransactionJson<T = unknown> {
     );
   }
 
-  constructor(
-    scope: TransactionScope,
-    buffered: BufferedJson[],
-    key: string,
-    steps: readonly JsonPathSegment[] = [],
-  ) {
-    this.#scope = scope;
-    this.#buffered = buffered;
+  /** @internal */
+  constructor(attempt: Attempt, key: string, steps: readonly JsonPathSegment[] = []) {
+    this.#attempt = attempt;
     this.#steps = steps;
-    this.#reads = new JsonDocument(scope.reader, scope.atomic, key, steps);
     this.key = key;
-    this.path = this.#reads.path;
+    this.path = pathOf(steps);
   }
 
   /** Returns a handle for a member or element. A write through an index also watches the key. */
@@ -63,7 +48,7 @@ export class TransactionJson<T = unknown> {
   at(name: unknown extends T ? string | number : never): TransactionJson;
   at(name: string | number): TransactionJson {
     const steps = [...this.#steps, segmentOf(name)];
-    return new TransactionJson(this.#scope, this.#buffered, this.key, steps);
+    return new TransactionJson(this.#attempt, this.key, steps);
   }
 
   /** Resolves with the value at this path, or with undefined if there is none. */
@@ -80,14 +65,12 @@ export class TransactionJson<T = unknown> {
   set(value: T, options?: JsonSetOptions | "ifAbsent" | "ifPresent"): void {
     const text = encodeJson(value);
     this.#write(jsonSetCommands(this.key, text, options));
-    this.#buffered.push({ key: this.key, steps: this.#steps, text });
   }
 
   /** Applies a merge patch at this path. */
   merge(patch: JsonPatch<T>): void {
     const text = encodeJson(patch);
     this.#write((path) => [["JSON.MERGE", this.key, path, text]]);
-    this.#buffered.push({ key: this.key, steps: this.#steps, text });
   }
 
   /** Removes the value at this path. */
@@ -111,31 +94,26 @@ export class TransactionJson<T = unknown> {
     this.#write((path) => [jsonPopCommand(this.key, path, index)]);
   }
 
-  /** The commands take their place in the order now, and get their final path before the commit. */
+  /** A read can take several steps, which must all see the same writes. */
+  get #reads(): JsonDocument<T> {
+    const attempt = this.#attempt;
+    return new JsonDocument(
+      attempt.link,
+      this.key,
+      this.#steps,
+      attempt.reader(attempt.writes.length),
+    );
+  }
+
+  /** The commands take their place in the order now, and get their final path before they run. */
   #write(commandsFor: (path: string) => Command[]): void {
-    const commands = commandsFor(this.path);
-    for (const command of commands) this.#scope.write(command);
+    const attempt = this.#attempt;
+    const earlier = attempt.writes.length;
+    const writes = commandsFor(this.path).map((command) => attempt.write(command));
     if (this.#steps.every((step) => typeof step === "string")) return;
-    const earlier = this.#buffered.length;
-    this.#scope.beforeCommit(commands, async () => {
-      const path = await resolvePath(this.#steps, (steps) => this.#isObject(steps, earlier));
-      for (const [at, final] of commandsFor(path).entries()) Object.assign(commands[at]!, final);
+    attempt.prepare(earlier, async (reader) => {
+      const path = await resolvePath(reader, this.key, this.#steps);
+      for (const [at, command] of commandsFor(path).entries()) writes[at]!.command = command;
     });
   }
-
-  /** Looks at the transaction's `earlier` values first, because they may create the object. */
-  async #isObject(wanted: readonly JsonPathSegment[], earlier: number): Promise<boolean> {
-    for (let index = earlier - 1; index >= 0; index--) {
-      const { key, steps, text } = this.#buffered[index]!;
-      if (key !== this.key || steps.some((step, at) => `${step}` !== `${wanted[at]}`)) continue;
-      const value = wanted.slice(steps.length).reduce<unknown>(childOf, decodeJson(text));
-      if (value !== undefined) return typeof value === "object" && !Array.isArray(value);
-    }
-    return isObjectAt(this.#scope.reader, this.key, wanted);
-  }
-}
-
-function childOf(value: unknown, step: JsonPathSegment): unknown {
-  if (Array.isArray(value)) return value.at(Number(step));
-  return (value as Readonly<Record<string, unknown>> | null | undefined)?.[step];
 }
