@@ -3,11 +3,13 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { checkDirectory, type CheckReport } from "../cluster/data-dir/check-directory.ts";
 import { clusterName } from "../cluster/names.ts";
+import { workerDirectories } from "../daemon/workers/worker-configs.ts";
 import { NodeDisk } from "../platform/system/node-disk.ts";
 import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { ProgressLine } from "../terminal/progress-line.ts";
 import { repair, REPAIR_HELP } from "./repair.ts";
 import { bytesText } from "../base/sizes.ts";
+import { counted } from "./backup/restore-notices.ts";
 import { printResult } from "./confirm.ts";
 
 interface CheckFlags {
@@ -25,14 +27,25 @@ export function addCheckCommand(program: Command): void {
     .summary("verify a data directory offline")
     .description(
       "Verifies every checksum in a data directory, and checks that its files are consistent " +
-        "with each other. The exit code is 1 if it finds a problem.",
+        "with each other. This includes the data of all workers. The exit code is 1 if it " +
+        "finds a problem.",
     )
     .action(async (directory: string, options: CheckFlags) => {
       const json = options.json === true;
       const lost = options.repair === true ? await repair(resolve(directory), json) : null;
       const report = await check(resolve(directory));
-      printResult({ json }, lost === null ? report : { ...report, lost }, describe(report));
-      if (report.findings.length > 0) process.exitCode = 1;
+      const workers: (CheckReport & { readonly directory: string })[] = [];
+      for (const each of workerDirectories(resolve(directory)).values())
+        workers.push({ directory: each, ...(await check(each)) });
+      const findings = [report, ...workers].flatMap((each) => each.findings);
+      const lines = [
+        ...linesOf(report),
+        ...workers.flatMap((each) => [`${each.directory}:`].concat(linesOf(each))),
+        findings.length === 0 ? "ok" : counted(findings.length, "finding"),
+      ];
+      const result = { ...report, findings, workers, ...(lost !== null && { lost }) };
+      printResult({ json }, result, lines.join("\n"));
+      if (findings.length > 0) process.exitCode = 1;
     });
 }
 
@@ -47,7 +60,7 @@ async function check(directory: string): Promise<CheckReport> {
   }
 }
 
-function describe(report: CheckReport): string {
+function linesOf(report: CheckReport): string[] {
   const { identity, log, snapshots, values, findings } = report;
   const lines: string[] = [];
   if (identity !== null)
@@ -73,7 +86,5 @@ function describe(report: CheckReport): string {
     );
   }
   for (const { code, message } of findings) lines.push(`DAMAGED ${code}: ${message}`);
-  const noun = findings.length === 1 ? "finding" : "findings";
-  lines.push(findings.length === 0 ? "ok" : `${findings.length} ${noun}`);
-  return lines.join("\n");
+  return lines;
 }

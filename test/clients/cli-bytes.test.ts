@@ -172,3 +172,14 @@ test.each([
 test("a pipe whose output is closed does not exit with 0", () => {
   expect(shell("yes PING | $K cli $P | head -1; exit ${PIPESTATUS[1]}")[0]).toBe(141);
 });
+
+test("check verifies the data of every worker", async () => {
+  const stopped = await KvorumServer.start(lab, { fsync: "no" });
+  await stopped.stop();
+  const worker = join(stopped.data, "worker-2");
+  const copy = `mkdir ${worker} && cp -r ${stopped.data}/{kvorum.json,log} ${worker}`;
+  const damage = `for f in ${worker}/log/*; do echo garbage | dd of=$f conv=notrunc; done`;
+  const [code, output] = shell(`${copy} && ${damage} && $K check ${stopped.data}`);
+  expect(output).toMatch(/worker-2:\n[^]*DAMAGED/);
+  expect(code).toBe(1);
+});

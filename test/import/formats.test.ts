@@ -153,7 +153,7 @@ describe("the final summary covers more than the keys", () => {
 
   test("module data", async () => {
     const path = rdbFile(`f7 81bde72da2bb1eb401 0202 00`, "00 01'k' 01'v'");
-    expect(await importer.run(path)).toEqual(ended(0, "except what is listed above"));
+    expect(await importer.run(path)).toEqual(ended(2, "except what is listed above"));
   });
 
   test("keys that Kvorum evicts during the import", async () => {
