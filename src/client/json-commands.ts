@@ -60,8 +60,9 @@ return redis.pcall('JSON.ARRPOP', KEYS[1], ARGV[1], ARGV[2])`;
 export function jsonSetCommands(
   key: string,
   text: string,
-  options: JsonSetOptions | string = {},
+  options: JsonSetOptions | string | undefined,
 ): (path: string) => Command[] {
+  if (options === undefined) return (path) => [["JSON.SET", key, path, text]];
   const own = ownOptionsOf(options);
   checkOptions("json.set", own, SET_CHECKS);
   if (own.ifAbsent && own.ifPresent) throw contradiction("json.set", "ifAbsent", "ifPresent");

@@ -73,6 +73,9 @@ describe("three nodes with certificates", () => {
       const db = await connect(`kvorums://localhost:${first + 2}`, { tls: { ca } });
       expect(await db.get("greeting")).toBe("hello");
       await db.close();
+      const options = { tls: { ca, minVersion: "TLSv1.2" }, cache: { bytes: 1_000 } };
+      await using byOption = await connect(`kvorum://localhost:${first + 2}`, options);
+      expect(await byOption.cached.get("greeting")).toBe("hello");
       await expect(connect(`kvorums://localhost:${first}`)).rejects.toMatchObject({
         code: "UNREACHABLE",
       });

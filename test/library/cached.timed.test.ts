@@ -63,13 +63,14 @@ test("modifying a returned buffer does not change the cached value", async () =>
 });
 
 test("does not cache keys that are not valid text or are very long", async () => {
-  for (const key of [Buffer.from([0xff]), Buffer.from([0xfe]), "\ud800", "x".repeat(2000)]) {
+  for (const key of [Buffer.from([0xff]), Buffer.from([0xfe]), "\ufffd", "x".repeat(2000)]) {
     await owner.set(key, "1");
     expect(await db.cached.get(key)).toBe("1");
     await owner.set(key, "2");
     expect(await db.cached.get(key)).toBe("2");
     await owner.del(key);
   }
+  await expect(db.cached.get("\ud800")).rejects.toMatchObject({ code: "BAD_CALL" });
 });
 
 test("evicts cached values by size and by age", async () => {

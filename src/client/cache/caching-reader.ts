@@ -193,7 +193,7 @@ export class CachingReader implements CachedReads {
 export function cacheKeyOf(key: CachedKey): string | null {
   if (key.length > NAME_BYTES_MAX) return null;
   const name = typeof key === "string" ? key : Buffer.from(key).toString("utf8");
-  // Lone surrogates and invalid UTF-8 both become U+FFFD, so different keys would share a name.
-  const isPlain = !name.includes("\ufffd") && !/\p{Surrogate}/u.test(name);
+  // Invalid UTF-8 becomes U+FFFD, so different keys would share a name.
+  const isPlain = !name.includes("\ufffd");
   return isPlain && Buffer.byteLength(name) <= NAME_BYTES_MAX ? name : null;
 }

@@ -8,6 +8,7 @@ import { showsItsData } from "./fields.ts";
 const DEPTH_MAX = 1_000;
 /** Finds every integer that may be unsafe, and a few strings that look like one. */
 const LONG_INTEGER = /(?:^|[:,[\s])-?\d{16}/;
+const MAY_NEED_ESCAPES = /[^ !#-[\]-~]/;
 const ESCAPE_QUOTE_OR_NUMBER = /\\.|"|-?\d[\d.eE+-]*/g;
 
 /**
@@ -26,7 +27,7 @@ class JsonWriter {
 
   write(given: unknown): string {
     const value = hasJsonForm(given) ? this.#jsonFormOf(given) : given;
-    if (typeof value === "string") return JSON.stringify(value);
+    if (typeof value === "string") return stringText(value);
     if (typeof value === "number" && Number.isFinite(value)) return numberText(value);
     if (value === null || typeof value === "boolean" || typeof value === "bigint")
       return String(value);
@@ -58,7 +59,7 @@ class JsonWriter {
     for (const name of Object.keys(object)) {
       const member = object[name];
       if (member === undefined) continue;
-      text += `${text === "" ? "" : ","}${JSON.stringify(name)}:${this.#child(name, member)}`;
+      text += `${text === "" ? "" : ","}${stringText(name)}:${this.#child(name, member)}`;
     }
     return `{${text}}`;
   }
@@ -84,6 +85,11 @@ function hasJsonForm(value: unknown): value is { toJSON(name: string): unknown }
 
 function isList(value: object): value is ArrayLike<unknown> {
   return Array.isArray(value) || (ArrayBuffer.isView(value) && "length" in value);
+}
+
+/** For the short strings that most documents have, the test is faster than the call into C++. */
+function stringText(value: string): string {
+  return value.length < 100 && !MAY_NEED_ESCAPES.test(value) ? `"${value}"` : JSON.stringify(value);
 }
 
 /** An unsafe integer gets an exponent, so that it is read back as a number, not as a `bigint`. */
