@@ -38,7 +38,9 @@ const SLOW = /^(FT\.(SEARCH|AGGREGATE|INFO|CURSOR|DROP|DROPINDEX)|KEYS|SAVE)$/i;
 /** Returns an argument as text. Different bytes can give the same text, which is harmless here. */
 export function textOfWord(word: Word | undefined): string {
   if (typeof word === "string") return word;
-  return isBytes(word) ? Buffer.from(word).toString() : String(word);
+  if (isBytes(word)) return Buffer.from(word).toString();
+  // `String` can throw for an object, which the encoder will reject with a better message.
+  return typeof word === "object" ? "" : String(word);
 }
 
 /** Returns a command's name or option in uppercase. */

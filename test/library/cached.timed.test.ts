@@ -121,6 +121,6 @@ test("rejects a user without tracking permission, and a cache size of 0", async 
     "NOPERM User ann has no permissions to run the 'client|tracking' command",
   );
   await expect(connect(url(owner.port!), { cache: { bytes: 0 } })).rejects.toThrow(
-    "cache.bytes must be a number greater than 0, not 0",
+    "cache: bytes must be a number greater than 0, not 0",
   );
 });
