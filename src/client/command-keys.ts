@@ -87,8 +87,10 @@ export function accessOf(command: Command): CommandAccess {
     if (isOnce(command)) return accessOf(command.slice(2));
     return FOLLOWS_WRITES.test(nameOf(command[0])) ? READS_ALL : NO_ACCESS;
   }
+  const isWrite = row[0][0] === "w";
+  if (row[2] === 1 && row[4] === 0 && !row[0].includes("o") && command.length > 1)
+    return { keys: [textOfWord(command[1])], isWrite };
   const keys = keysByRow(command, row).map(textOfWord);
-  const isWrite = row[0].includes("w");
   if (keys.length > 0) return { keys, isWrite };
   return isWrite && !row[0].includes("s") ? { keys: "all", isWrite } : READS_ALL;
 }

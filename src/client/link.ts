@@ -116,6 +116,8 @@ export interface DatabaseLink {
    * @throws DbError for an error reply, `UNCERTAIN`, `UNREACHABLE` or `CLOSED`.
    */
   call(command: Command, retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError>;
+  /** Runs a read synchronously, and returns its settled result. Null if the read has to wait. */
+  readNow?(command: Command, asBytes: boolean): Promise<ReplyOrError> | null;
   /**
    * Like `LinkSession.callAll`, but on the shared connection.
    *

@@ -155,18 +155,22 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
 
   call(command: Command, _retry: RetryPolicy, asBytes: boolean): Promise<ReplyOrError> {
     if (this.#closedError !== null) return Promise.reject(this.#closedError);
-    return this.#callDirect(command, asBytes, true) ?? this.#sessions.call(command, asBytes);
+    return this.#callDirect(command, asBytes, "either") ?? this.#sessions.call(command, asBytes);
+  }
+
+  readNow(command: Command, asBytes: boolean): Promise<ReplyOrError> | null {
+    return this.#closedError === null ? this.#callDirect(command, asBytes, "now") : null;
   }
 
   /**
-   * Returns null if the command needs a session.
+   * Returns null if the command needs a session, or cannot run at the required time.
    *
-   * @param mayReadNow Whether a read may overtake the pending calls.
+   * @param when Whether a read runs now, after the pending calls, or at either time.
    */
   #callDirect(
     command: Command,
     asBytes: boolean,
-    mayReadNow: boolean,
+    when: "now" | "after" | "either",
   ): Promise<ReplyOrError> | null {
     const entry = this.#direct.get(command[0] as string);
     const { services, standby } = this.#server;
@@ -185,10 +189,11 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     if (tooLong !== null) return Promise.reject(tooLong);
     if (entry.mayBeLong && this.#backend.isLong(data, DATABASE, args)) return null;
     if (entry.need !== null && this.#needsDiskRead(entry.need, args)) return null;
+    const time = entry.isLogged || when === "after" ? null : this.#backend.leaseReadTime();
+    const context = time === null ? null : this.#backend.readContext(time, DATABASE, data, args);
+    if (context === null && when === "now") return null;
     entry.calls++;
     if (entry.hasRelatedKeys) services.crossSlotUse?.checkCommand(entry, args);
-    const time = entry.isLogged || !mayReadNow ? null : this.#backend.leaseReadTime();
-    const context = time === null ? null : this.#backend.readContext(time, DATABASE, data, args);
     if (context !== null) {
       this.#reply.asBytes = asBytes;
       data.apply(context, args, this.#reply);
@@ -224,7 +229,11 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     const direct: Promise<ReplyOrError>[] = [];
     // Only a session keeps the order across shards.
     for (const command of this.#backend.isSharded ? [] : commands) {
-      const reply = this.#callDirect(command, asBytes, direct.length === 0 || this.#calls.isEmpty);
+      const reply = this.#callDirect(
+        command,
+        asBytes,
+        direct.length === 0 || this.#calls.isEmpty ? "either" : "after",
+      );
       if (reply === null) break;
       direct.push(reply.catch((error: unknown) => error as DbError));
     }

@@ -3,6 +3,7 @@
 import { Fifo } from "../../base/fifo.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { CommandAccess } from "../command-keys.ts";
+import { sealed } from "../input/words.ts";
 import { type Command, isOutage } from "../link.ts";
 
 /** The result or the error of a call. */
@@ -30,28 +31,35 @@ export interface Lane {
 const WAVE_SIZE_MAX = 1000;
 const BYTES_PER_UNIT = 8192;
 
-/** The writes between two reads of all keys. */
-interface Epoch {
-  openWrites: number;
-  /** Starts the read that follows them. */
-  start: (() => void) | null;
+/**
+ * V8 keeps a long-lived `Map` in the old generation, where its outgrown tables retain the calls that
+ * have ended. A copy after about this many calls halves the cost of a write.
+ */
+const CALLS_PER_MAP = 256;
+
+/** Counts the calls of a period, such as the writes between two reads of all keys. */
+class Epoch {
+  open = 0;
+  /** Is called when the period is over and its calls have ended. */
+  onEnd: (() => void) | null = null;
 }
 
 /** The place of one call in the order. */
 class Turn {
   readonly call: OrderedCall;
-  readonly epoch: Epoch | null;
+  writes: Epoch | null = null;
+  unsent: Epoch | null = null;
   /** The number of direct predecessors that have not ended. */
   waitingFor = 0;
   followers: Turn[] | null = null;
-  /** These two are set only if the call has had to wait. */
-  settle: ((outcome: Outcome) => void) | null = null;
+  /** These three are set only if the call has had to wait. */
+  resolve: ((value: unknown) => void) | null = null;
+  reject: ((error: unknown) => void) | null = null;
   sinceMs = 0;
   isStarted = false;
 
-  constructor(call: OrderedCall, epoch: Epoch | null) {
+  constructor(call: OrderedCall) {
     this.call = call;
-    this.epoch = epoch;
   }
 
   follow(earlier: Turn | null | undefined): void {
@@ -69,10 +77,13 @@ class Turn {
 export class CallOrder {
   readonly #clock: Clock;
   readonly #retryMs: number;
-  readonly #lastByKey = new Map<string, Turn>();
+  #lastByKey = new Map<string, Turn>();
+  #callsSinceCopy = 0;
   #lastOfAll: Turn | null = null;
-  #epoch: Epoch = { openWrites: 0, start: null };
-  readonly #earlierEpochs = new Fifo<Epoch>();
+  #writes = new Epoch();
+  readonly #earlierWrites = new Fifo<Epoch>();
+  /** The calls that have had to wait, or have several steps. */
+  #unsent = new Epoch();
 
   /** @param retryMs How long a call waits behind others that fail because of an outage. */
   constructor(clock: Clock, retryMs: number) {
@@ -89,49 +100,61 @@ export class CallOrder {
   delays({ keys, isWrite }: CommandAccess): boolean {
     if (keys !== "all") return keys.some((key) => !this.isFree(key));
     if (isWrite) return this.#lastOfAll !== null || this.#lastByKey.size > 0;
-    return this.#epoch.openWrites > 0 || this.#earlierEpochs.length > 0;
+    return this.#writes.open > 0 || this.#earlierWrites.length > 0;
   }
 
-  /** Runs a call in its turn. */
-  run<T>(call: OrderedCall<T>): Promise<T> {
+  /**
+   * Runs a call in its turn.
+   *
+   * @param hasSteps Whether {@link whenSent} must wait for it even if it starts immediately.
+   */
+  run<T>(call: OrderedCall<T>, hasSteps: boolean): Promise<T> {
     const { keys, isWrite } = call.access;
-    if (keys === "all" ? !isWrite : keys.length === 0) {
-      if (!this.delays(call.access)) return call.run();
-      return new Promise((resolve) => this.#afterWrites(() => resolve(start(call))));
+    const mustWait = this.delays(call.access);
+    // The caller may reuse its buffers, and one invalid argument must not fail a whole wave.
+    if (mustWait || hasSteps) for (const command of call.commands) sealed(command);
+    const turn = new Turn(call);
+    if (mustWait || hasSteps) (turn.unsent = this.#unsent).open++;
+    if (keys !== "all" || isWrite) this.#enter(turn);
+    else if (mustWait) {
+      this.#writes.onEnd = () => void this.#runWave([turn]);
+      this.#earlierWrites.push(this.#writes);
+      this.#writes = new Epoch();
     }
-    const turn = this.#enter(call);
-    if (turn.waitingFor === 0) return this.#runAlone(turn) as Promise<T>;
+    if (!mustWait) return this.#runAlone(turn) as Promise<T>;
     turn.sinceMs = this.#clock.monotonicMs();
     return new Promise((resolve, reject) => {
-      turn.settle = (outcome) =>
-        outcome.status === "fulfilled"
-          ? resolve(outcome.value as T)
-          : reject(outcome.reason as Error);
+      turn.resolve = resolve as (value: unknown) => void;
+      turn.reject = reject;
     });
   }
 
-  #afterWrites(then: () => void): void {
-    this.#epoch.start = then;
-    this.#earlierEpochs.push(this.#epoch);
-    this.#epoch = { openWrites: 0, start: null };
+  /** Resolves when the link below has all calls so far. Returns null if it has them now. */
+  whenSent(): Promise<void> | null {
+    const unsent = this.#unsent;
+    if (unsent.open === 0) return null;
+    this.#unsent = new Epoch();
+    return new Promise((resolve) => (unsent.onEnd = resolve));
   }
 
-  #enter(call: OrderedCall): Turn {
-    const { keys, isWrite } = call.access;
-    const turn = new Turn(call, isWrite ? this.#epoch : null);
-    if (isWrite) this.#epoch.openWrites++;
+  #enter(turn: Turn): void {
+    const { keys, isWrite } = turn.call.access;
+    if (isWrite) (turn.writes = this.#writes).open++;
+    if (++this.#callsSinceCopy > CALLS_PER_MAP + 4 * this.#lastByKey.size) {
+      this.#lastByKey = new Map(this.#lastByKey);
+      this.#callsSinceCopy = 0;
+    }
     turn.follow(this.#lastOfAll);
     if (keys === "all") {
       for (const earlier of this.#lastByKey.values()) turn.follow(earlier);
       this.#lastByKey.clear();
       this.#lastOfAll = turn;
-      return turn;
+      return;
     }
     for (const key of keys) {
       turn.follow(this.#lastByKey.get(key));
       this.#lastByKey.set(key, turn);
     }
-    return turn;
   }
 
   /** The result is a new promise, so that the error of a call that is not awaited is reported. */
@@ -154,24 +177,28 @@ export class CallOrder {
     // The list grows, because each call would otherwise wait through the same outage again.
     for (const turn of ended) {
       this.#leave(turn);
-      if (turn.followers === null) continue;
-      for (const next of turn.followers) {
+      const { followers } = turn;
+      if (followers === null) continue;
+      // Otherwise one turn in the old generation would keep all later ones from being collected.
+      turn.followers = null;
+      for (const next of followers) {
         if (--next.waitingFor > 0 || next.isStarted) continue;
         if (outage === null || this.#clock.monotonicMs() - next.sinceMs < this.#retryMs) {
           ready.push(next);
           continue;
         }
-        next.settle!({ status: "rejected", reason: outage });
+        next.reject!(outage);
         ended.push(next);
       }
     }
-    while (this.#earlierEpochs.first?.openWrites === 0) this.#earlierEpochs.shift()!.start!();
+    while (this.#earlierWrites.first?.open === 0) this.#earlierWrites.shift()!.onEnd!();
     if (ready.length > 0) for (const wave of wavesFrom(ready)) void this.#runWave(wave);
   }
 
   #leave(turn: Turn): void {
     const { keys } = turn.call.access;
-    if (turn.epoch !== null) turn.epoch.openWrites--;
+    if (turn.writes !== null) turn.writes.open--;
+    if (turn.unsent !== null && --turn.unsent.open === 0) turn.unsent.onEnd?.();
     if (this.#lastOfAll === turn) this.#lastOfAll = null;
     if (keys === "all") return;
     for (const key of keys) if (this.#lastByKey.get(key) === turn) this.#lastByKey.delete(key);
@@ -183,8 +210,14 @@ export class CallOrder {
     const outcomes = await (calls.length === 1
       ? Promise.allSettled([start(first)])
       : first.lane!.run(calls));
-    for (const [at, turn] of wave.entries()) turn.settle!(outcomes[at]!);
-    this.#end(wave, outcomes.map(errorOf).find(isOutage) ?? null);
+    let outage: unknown = null;
+    for (let at = 0; at < wave.length; at++) {
+      const outcome = outcomes[at]!;
+      if (outcome.status === "fulfilled") wave[at]!.resolve!(outcome.value);
+      else wave[at]!.reject!(outcome.reason);
+      if (isOutage(errorOf(outcome))) outage = errorOf(outcome);
+    }
+    this.#end(wave, outage);
   }
 }
 

@@ -3,7 +3,6 @@
 import type { ReplyOrError } from "../../resp/values.ts";
 import { BlockingCalls, type BlockingRequest } from "../blocking-command.ts";
 import { accessOf, accessOfAll, type CommandAccess, isSlow } from "../command-keys.ts";
-import { sealed } from "../input/words.ts";
 import { LinkDecorator } from "../link-decorator.ts";
 import { type Command, type DatabaseLink, RetryPolicy } from "../link.ts";
 import { AtomicBatches } from "../transactions/atomic-batches.ts";
@@ -17,8 +16,6 @@ interface SharedState {
   readonly blocking: BlockingCalls;
   /** The lanes for `once` undefined, false and true. */
   readonly atomicLanes: readonly AtomicLane[];
-  /** The calls that `close` must wait for, because the link below does not have all of them. */
-  readonly unfinished: Set<Promise<unknown>>;
 }
 
 /** The form that a command has if it runs alone. */
@@ -39,6 +36,7 @@ export class OrderedLink extends LinkDecorator {
   /** The lanes for text and for bytes, first without and then with idempotency tokens. */
   readonly #lanes: readonly PipelineLane[];
   #unordered: OrderedLink | null = null;
+  #closing: Promise<void> | null = null;
 
   constructor(link: DatabaseLink, state: SharedState = stateFor(link), isOrdered = true) {
     super(link);
@@ -65,8 +63,14 @@ export class OrderedLink extends LinkDecorator {
     alternative?: Alternative,
   ): Promise<ReplyOrError> {
     const { inner } = this;
+    const access = accessOf(command);
+    // A read that ends at once needs no place in the order.
+    if (!access.isWrite && inner.readNow && this.#order?.delays(access) !== true) {
+      const reply = inner.readNow(command, asBytes);
+      if (reply !== null) return reply;
+    }
     const call: PipelinedCall = {
-      access: accessOf(command),
+      access,
       lane: this.#laneFor(retry, asBytes),
       commands: [command],
       isBatch: false,
@@ -131,8 +135,12 @@ export class OrderedLink extends LinkDecorator {
   }
 
   override close(): Promise<void> {
-    const { blocking, unfinished } = this.#state;
-    const busy = [...blocking.close(), ...unfinished];
+    return (this.#closing ??= this.#close());
+  }
+
+  #close(): Promise<void> {
+    const { blocking, order } = this.#state;
+    const busy = [...blocking.close(), order.whenSent()].filter((each) => each !== null);
     if (busy.length === 0) return this.inner.close();
     return Promise.allSettled(busy).then(() => this.inner.close());
   }
@@ -142,18 +150,11 @@ export class OrderedLink extends LinkDecorator {
   }
 
   #run<T>(call: OrderedCall<T>, hasSteps: boolean): Promise<T> {
-    const order = this.#order;
-    if (order === null) return call.run();
-    if (!hasSteps && !order.delays(call.access)) return order.run(call);
     try {
-      for (const command of call.commands) sealed(command);
+      return this.#order === null ? call.run() : this.#order.run(call, hasSteps);
     } catch (error) {
       return Promise.reject(error);
     }
-    const { unfinished } = this.#state;
-    const result = order.run(call);
-    unfinished.add(result);
-    return result.finally(() => unfinished.delete(result));
   }
 }
 
@@ -163,6 +164,5 @@ function stateFor(link: DatabaseLink): SharedState {
     order: new CallOrder(link.clock, link.retryMs),
     blocking: new BlockingCalls(),
     atomicLanes: [0, 1, 2].map(() => new AtomicLane(batches)),
-    unfinished: new Set(),
   };
 }

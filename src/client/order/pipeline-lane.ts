@@ -3,6 +3,7 @@
 import { codeOf, DbError } from "../../base/errors.ts";
 import { errorFrom, type ReplyOrError } from "../../resp/values.ts";
 import {
+  type Command,
   type DatabaseLink,
   isOutage,
   isTransientError,
@@ -37,10 +38,12 @@ export class PipelineLane implements Lane {
   async run(calls: readonly PipelinedCall[]): Promise<Outcome[]> {
     const isIdempotent = calls.every(({ retry }) => retry === RetryPolicy.idempotent);
     const mayHaveExpired = tokenExpiryCheck(this.#link.clock);
+    const commands: Command[] = [];
+    for (const call of calls) for (const command of call.commands) commands.push(command);
     let outcomes: Outcome[];
     try {
       const replies = await this.#link.callAll(
-        calls.flatMap(({ commands }) => commands),
+        commands,
         this.#asBytes,
         isIdempotent ? RetryPolicy.idempotent : RetryPolicy.ifNotRun,
       );
