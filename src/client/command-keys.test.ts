@@ -2,13 +2,15 @@
 // `npm run test:unit -- command-keys --update` rewrites the extract.
 import { expect, test } from "vitest";
 import { SAMPLE_CALLS } from "../commands/testing/sample-commands.ts";
-import { visitKeys } from "../commands/table.ts";
+import { recordCommand } from "../commands/keys/keys.ts";
+import { dataCommands, visitKeys } from "../commands/table.ts";
 import { argsOf } from "../resp/args-builder.ts";
 import type { CommandEntry } from "../server/core/command-entry.ts";
 import { ServerTester } from "../server/testing/server-tester.ts";
 import { accessOf, accessOfAll, keysIn } from "./command-keys.ts";
 
 const { server } = await ServerTester.start();
+const clientCommands = new Set([...dataCommands, recordCommand]);
 
 function traitsOf({ name, description, operation }: CommandEntry): string {
   const { flags, keys, tips = [], derivedKeyAccess } = description;
@@ -20,13 +22,14 @@ function traitsOf({ name, description, operation }: CommandEntry): string {
     (keys.keyword ?? keys.namedBy ?? keys.storeAt) ? "o" : "",
     derivedKeyAccess ? "d" : "",
     varies || /ttl$|expiretime$|memory/.test(name) ? "v" : "",
+    { hash: "H", set: "S", "sorted-set": "Z", geo: "Z" }[description.group] ?? "",
   ].join("");
 }
 
 test("the extract matches the server's command table", async () => {
   const rows = server.commands.all
-    .filter(({ data, operation }) => data !== null || operation !== null)
-    .filter(({ name }) => !/^(kv\.once|kv\.expect|pfselftest)$/.test(name))
+    .filter(({ data, operation }) => operation !== null || clientCommands.has(data))
+    .filter(({ name }) => name !== "pfselftest")
     .map((entry) => {
       const { first, last, step, countAt = 0, countStep = 1 } = entry.description.keys;
       const row = [`"${traitsOf(entry)}"`, first, last, step, countAt, countStep].join(", ");

@@ -7,7 +7,8 @@ import type { Command } from "./link.ts";
 /**
  * A data command or script: its traits, and the positions of its keys as in `KeySpecification`. The
  * traits are `w` (may write), `s` (a script), `o` (options can name keys), `d` (derives keys from
- * data) and `v` (its reply varies with time or chance).
+ * data) and `v` (its reply varies with time or chance). They end with `H`, `S` or `Z` for a
+ * command of hashes, sets or sorted sets.
  */
 export type CommandRow = readonly [
   traits: string,

@@ -2,7 +2,7 @@
 import { DbError } from "../base/errors.ts";
 import { type ReplyOrError, valueOrThrow } from "../resp/values.ts";
 import { mayBlock } from "./blocking-command.ts";
-import { isSlow, nameOf } from "./command-keys.ts";
+import { accessOfAll, isSlow, nameOf } from "./command-keys.ts";
 import type { BatchOptions } from "./database.ts";
 import { checkedBatch, checkedCommand } from "./input/raw-commands.ts";
 import { type Command, isConnectionLost, RetryPolicy } from "./link.ts";
@@ -36,6 +36,15 @@ export async function runBatch(
   if (commands.length === 0) return [];
   if (options.atomic === true) return (await link.atomic(commands))!;
   if (!commands.some(needsOwnConnection)) return link.callAll(commands, false);
+  if (commands.some(mayBlock)) return runInParts(link, commands);
+  return link.inTurn(accessOfAll(commands), (unordered) => runInParts(unordered, commands));
+}
+
+/** Runs each command that needs a connection of its own separately, after those before it. */
+async function runInParts(
+  link: OrderedLink,
+  commands: readonly Command[],
+): Promise<ReplyOrError[]> {
   const replies: ReplyOrError[] = [];
   while (replies.length < commands.length) {
     const from = replies.length;

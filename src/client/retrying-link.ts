@@ -3,7 +3,7 @@
 import { codeOf, DbError } from "../base/errors.ts";
 import { limits } from "../base/limits/limits.ts";
 import { OPTIONAL_TOKEN_PREFIX } from "../base/optional-token.ts";
-import { errorFrom, rejectionCodeOf, type ReplyOrError } from "../resp/values.ts";
+import { errorFrom, markAsExecuted, rejectionCodeOf, type ReplyOrError } from "../resp/values.ts";
 import { AtomicBatches } from "./transactions/atomic-batches.ts";
 import { kindOf } from "./command-keys.ts";
 import {
@@ -15,7 +15,7 @@ import {
   type WriteRetries,
 } from "./link.ts";
 import { LinkDecorator } from "./link-decorator.ts";
-import { randomToken, wasDiscarded } from "./transactions/commit.ts";
+import { isCausedByCommand, randomToken } from "./transactions/commit.ts";
 import { warnOnce } from "../platform/system/process-warning.ts";
 
 /** How long writes carry no idempotency tokens after the memory for tokens was full. */
@@ -142,10 +142,12 @@ export class RetryingLink extends LinkDecorator {
     if (part.every((command) => kindOf(command) === "read"))
       return this.inner.callAll(part, asBytes, RetryPolicy.idempotent);
     try {
-      return await this.#atomic.run(part, { asBytes });
+      const replies = (await this.#atomic.run(part, { asBytes }))!;
+      replies.forEach(markAsExecuted);
+      return replies;
     } catch (error) {
-      if (!wasDiscarded(error) || isTransientError(error)) throw error;
-      // In a pipeline, an invalid or forbidden command does not stop the others.
+      if (!isCausedByCommand(error)) throw error;
+      // In a pipeline, a command that is rejected or aborted does not stop the others.
       const singles = part.map((command) => [command]);
       return this.#runParts(singles, asBytes);
     }

@@ -49,6 +49,11 @@ export function errorFrom(text: string, cause?: unknown): DbError {
   return error;
 }
 
+/** Records that an error is the reply of a command that has run, whatever its code. */
+export function markAsExecuted(reply: ReplyOrError): void {
+  if (reply instanceof DbError) errorsAfterWrites.add(reply);
+}
+
 /**
  * Returns the code by which to decide whether a command was rejected. It is empty for a value that
  * is not a `DbError`, and for the error of a script that has written.

@@ -38,6 +38,14 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     ["a path with a number", () => [db.json("k").set({}), db.json("k").at(7).set(1)]],
     ["a script that is not cached", () => db.script("redis.call('SET', KEYS[1], 1)")(K)],
     ["an atomic batch", () => db.batch([["SET", "k", 1]], { atomic: true })],
+    [
+      "a batch with a slow command",
+      () =>
+        db.batch([
+          ["KEYS", "*"],
+          ["SET", "k", 1],
+        ]),
+    ],
     ["a synchronous transaction", () => db.transaction((tx) => tx.set("k", 1))],
     ["a transaction that awaits nothing", () => db.transaction(async (tx) => tx.set("k", 1))],
     ["a write with the key as bytes", () => [db.get("k"), db.set(Buffer.from("k"), 1)]],
@@ -67,6 +75,15 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     const results = (await Promise.allSettled(calls)).map((one) => one.value ?? one.reason.code);
     const sums = range(2_998).map((at) => at + 1);
     expect(results).toEqual(sums.toSpliced(500, 0, "WRONGTYPE").toSpliced(2_500, 0, "WRONGTYPE"));
+  });
+
+  test("a script that fails runs once, and does not affect the calls beside it", async () => {
+    const source = "redis.call('INCR', KEYS[1]) return redis.error_reply('TRYAGAIN busy')";
+    const [plain, atomic] = [db.script(source), db.script(`#!lua flags=atomic\n${source} .. 1`)];
+    const calls = [db.set("k", 0), db.incr("k"), plain(K)];
+    await Promise.allSettled(calls);
+    const results = await Promise.allSettled([db.get("k"), db.incr("k"), atomic(K), db.get("k")]);
+    expect(results.map(({ value }) => value)).toEqual(["2", 3, undefined, "3"]);
   });
 
   test("the jobs of a new queue keep their order", async () => {

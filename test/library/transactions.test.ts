@@ -3,6 +3,8 @@
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from "vitest";
 import { RemoteConnection } from "../../src/client/remote-connection.ts";
 import { connect, type Database, open, type Transaction } from "../../src/index.ts";
+import { Expirer } from "../../src/replica/expiry/expirer.ts";
+import { LocalClient } from "../../src/server/local-client.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 
@@ -61,6 +63,28 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     expect(await db.get("users")).toBe("1");
   });
 
+  test("a flush that is only previewed keeps the search indexes", async () => {
+    await db.command("FT.CREATE", "docs", "SCHEMA", "text", "TEXT");
+    const abandoned = db.transaction(async (tx) => {
+      tx.write("FLUSHDB");
+      throw new Error(`found ${await tx.get("a")}`);
+    });
+    await expect(abandoned).rejects.toThrow("found null");
+    expect(await db.command("FT._LIST")).toEqual(["docs"]);
+  });
+
+  test("a move to another database commits only as it was previewed", async () => {
+    await db.set("k", "moved");
+    let attempts = 0;
+    const seen = await db.transaction(async (tx) => {
+      tx.write("MOVE", "k", 1);
+      const value = await tx.get("k");
+      if (attempts++ === 0) await db.command("COPY", "k", "k", "DB", 1);
+      return value;
+    });
+    expect([seen, await db.get("k")]).toEqual(["moved", "moved"]);
+  });
+
   test("two transfers from one account keep the total", async () => {
     await db.mset({ a: 100, b: 0, c: 0 });
     await db.transaction(async (tx) => {
@@ -113,6 +137,7 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     const [entries, members] = await db.transaction(
       async (tx) => {
         tx.stream("x").append({ f: 1 }, 100);
+        tx.write("XADD", "x", "KEEPREF", "MAXLEN", "~", 100, "LIMIT", 10, "*", "f", 2);
         tx.write("SPOP", "s", 100);
         const reads = [await tx.stream("x").range(), await tx.members("s").all()];
         await new Promise((resolve) => setTimeout(resolve, 5));
@@ -160,6 +185,7 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     ["BAD_CALL", (tx) => tx.read(["n"], "EVAL", "redis.call('INCR', 'n')", 0)],
     ["BAD_CALL", (tx) => tx.read(["n"], "FT.SEARCH", "index", "*")],
     ["BAD_CALL", (tx) => tx.read(["n"], "UNWATCH")],
+    ["BAD_CALL", (tx) => tx.read(["n"], "RANDOMKEY")],
     ["BAD_COMMAND", (tx) => tx.write("DISCARD")],
     ["BAD_COMMAND", (tx) => tx.write("KV.ONCE", "token", "EXEC")],
     ["BAD_COMMAND", (tx) => tx.write("SELECT", 1)],
@@ -189,4 +215,29 @@ test("needs few round trips", async () => {
     twoReads: await roundTripsOf(async (tx) => [await tx.get("a"), await tx.get("b")]),
     reread: await roundTripsOf(async (tx) => [tx.set("a", 1), await tx.get("a")]),
   }).toEqual({ writes: 2, readThenWrite: 3, readOfOtherKey: 3, twoReads: 3, reread: 5 });
+});
+
+test("notices a field that expires between two reads, before it is removed", async () => {
+  await using db = await open(":memory:");
+  await db.hash("h").set({ f: 1, g: 2 });
+  using _noRemoval = vi.spyOn(Expirer.prototype, "run").mockReturnValue();
+  await db.command("HPEXPIRE", "h", 300, "FIELDS", 1, "f");
+  const seen = await db.transaction(async (tx) => {
+    const first = await tx.hash("h").get("f");
+    await expect.poll(() => db.hash("h").get("f"), { timeout: 5_000 }).toBeNull();
+    return [first, await tx.hash("h").get("f")];
+  });
+  expect(seen).toEqual([null, null]);
+});
+
+test("a transaction that is cancelled during an outage is not committed later", async () => {
+  await using db = await open(":memory:");
+  const controller = new AbortController();
+  using _failing = vi.spyOn(LocalClient.prototype, "callAll").mockImplementationOnce(async () => {
+    controller.abort(new Error("enough"));
+    return [{ kind: "error", text: "CLUSTERDOWN no leader" }];
+  });
+  const cancelled = db.transaction((tx) => tx.set("k", 1), { signal: controller.signal });
+  await expect(cancelled).rejects.toThrow("enough");
+  expect(await db.exists("k")).toBe(0);
 });

@@ -1,10 +1,8 @@
 // Runs a wave of atomic batches, and of transactions without reads, as one transaction. If that is
 // rejected or rolled back, it runs the halves of the wave, so an error reaches only its own call.
-import { DbError } from "../../base/errors.ts";
 import type { ReplyOrError } from "../../resp/values.ts";
-import { isOutage } from "../link.ts";
 import type { AtomicBatches } from "../transactions/atomic-batches.ts";
-import type { CommitMode } from "../transactions/commit.ts";
+import { type CommitMode, isCausedByCommand } from "../transactions/commit.ts";
 import type { Lane, OrderedCall, Outcome } from "./call-order.ts";
 
 /** Work that must precede a commit, by an ID. Of the steps with one ID, only one runs. */
@@ -13,7 +11,7 @@ export type CommitSteps = ReadonlyMap<string, () => Promise<void>>;
 /** How atomic commands run. */
 export interface AtomicOptions extends CommitMode {
   readonly steps?: CommitSteps;
-  /** If this returns true when the call's turn has come, nothing runs, and the result is null. */
+  /** If this returns true before an attempt, nothing runs, and the result is null. */
   readonly isWithdrawn?: () => boolean;
 }
 
@@ -35,7 +33,7 @@ export class AtomicLane implements Lane {
   }
 
   async run(calls: readonly AtomicCall[]): Promise<Outcome[]> {
-    const wanted = calls.filter(({ options }) => options.isWithdrawn?.() !== true);
+    const wanted = calls.filter((call) => !isWithdrawn(call));
     const outcomes = await this.#runTogether(wanted);
     const byCall = new Map(wanted.map((call, at) => [call, outcomes[at]!]));
     return calls.map((call) => byCall.get(call) ?? WITHDRAWN);
@@ -46,7 +44,7 @@ export class AtomicLane implements Lane {
     await Promise.resolve();
     if (options.isWithdrawn?.() === true) return null;
     for (const step of options.steps?.values() ?? []) await step();
-    return this.#batches.run(commands, options);
+    return this.#batches.run(commands, options, options.isWithdrawn);
   }
 
   async #runTogether(calls: readonly AtomicCall[]): Promise<Outcome[]> {
@@ -55,21 +53,23 @@ export class AtomicLane implements Lane {
       const steps = new Map(calls.flatMap(({ options }) => [...(options.steps ?? [])]));
       for (const step of steps.values()) await step();
       const all = calls.flatMap(({ commands }) => commands);
-      const replies = await this.#batches.run(all, {
-        rollsBack: true,
-        once: calls[0]!.options.once,
-      });
+      const mode = { rollsBack: true, once: calls[0]!.options.once };
+      const replies = await this.#batches.run(all, mode, () => calls.some(isWithdrawn));
+      if (replies === null) return await this.run(calls);
       let end = 0;
       return calls.map(({ commands: { length } }) => ({
         status: "fulfilled",
         value: replies.slice(end, (end += length)),
       }));
     } catch (reason) {
-      if (!(reason instanceof DbError) || reason.code === "UNCERTAIN" || isOutage(reason))
-        return calls.map(() => ({ status: "rejected", reason }));
+      if (!isCausedByCommand(reason)) return calls.map(() => ({ status: "rejected", reason }));
     }
     const half = calls.length >> 1;
     const first = await this.#runTogether(calls.slice(0, half));
     return [...first, ...(await this.#runTogether(calls.slice(half)))];
   }
+}
+
+function isWithdrawn({ options }: AtomicCall): boolean {
+  return options.isWithdrawn?.() === true;
 }

@@ -32,8 +32,8 @@ const WAVE_SIZE_MAX = 1000;
 const BYTES_PER_UNIT = 8192;
 
 /**
- * V8 keeps a long-lived `Map` in the old generation, where its outgrown tables retain the calls that
- * have ended. A copy after about this many calls halves the cost of a write.
+ * V8 keeps a long-lived `Map` in the old generation, where its outgrown tables retain the calls
+ * that have ended. A copy after about this many calls halves the cost of a write.
  */
 const CALLS_PER_MAP = 256;
 

@@ -9,6 +9,7 @@ import { checkedCommand } from "../input/raw-commands.ts";
 import { sealed } from "../input/words.ts";
 import { type Command, type CommandSender, isOutage, type LinkSession } from "../link.ts";
 import type { OrderedLink } from "../order/ordered-link.ts";
+import { CollectionSizes } from "./collection-sizes.ts";
 import { commit, type Committer, resultOf, wasDiscarded, withoutEffect } from "./commit.ts";
 import { type BufferedWrite, knownKeysOf, pinChoice, WriteBuffer } from "./write-buffer.ts";
 
@@ -25,6 +26,7 @@ export class Attempt {
   failure: Error | null = null;
   /** The number of reads that have been started. */
   reads = 0;
+  readonly #sizes = new CollectionSizes();
   #opening: Promise<LinkSession> | null = null;
   #session: LinkSession | null = null;
   /** The last work that needs the session for itself, and the plain reads after it. */
@@ -93,7 +95,7 @@ export class Attempt {
     const commands = this.writes.toCommit();
     await this.link.after(accessOfAll(commands));
     for (const step of this.steps.values()) await step();
-    const replies = await committer.commit(await this.#connect(), commands);
+    const replies = await committer.commit(this.#sizes.checking(await this.#connect()), commands);
     this.#release();
     return replies !== null;
   }
@@ -116,7 +118,8 @@ export class Attempt {
     // The watched keys stay unchanged until after the checks, so all reads hold at that instant.
     if (writes.hasChecks && (await this.#preview(writes.toValidate(), false)) === null)
       return false;
-    const replies = resultOf(await withoutEffect(session.callAll([["MULTI"], ["EXEC"]], false)));
+    const validation = this.#sizes.checking(session).callAll([["MULTI"], ["EXEC"]], false);
+    const replies = resultOf(await withoutEffect(validation));
     this.#release();
     return replies !== null;
   }
@@ -180,7 +183,9 @@ export class Attempt {
       const watched = [...new Set([...extraKeys, ...commands().flatMap(keysIn)])];
       const first = watched.length === 0 ? [] : [["WATCH", ...watched]];
       const replies = await withoutEffect(
-        session.callAll(isPreview ? first : [...first, command], asBytes).then(allOrThrow),
+        this.#sizes
+          .measuring(session, commands(), isPreview ? first : [...first, command], asBytes)
+          .then(allOrThrow),
       );
       if (!isPreview) return replies.at(-1)!;
       const previewed = (await this.#preview(commands(), asBytes))!;
@@ -210,7 +215,7 @@ function requireRead(command: Command): void {
     const advice = traits.includes("s") ? "a read-only script, or tx.write" : "tx.write";
     throw new DbError("BAD_CALL", `tx.read cannot run ${name}, which may write. Use ${advice}`);
   }
-  if (traits === null && !HARMLESS.test(name)) {
+  if ((traits === null && !HARMLESS.test(name)) || name === "RANDOMKEY") {
     const text = `tx.read cannot run ${name}, because a transaction cannot validate its reply`;
     throw new DbError("BAD_CALL", text);
   }

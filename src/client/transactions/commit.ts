@@ -166,6 +166,11 @@ export async function withoutEffect<T>(work: Promise<T>): Promise<T> {
   }
 }
 
+/** Whether a transaction had no effect, and may succeed without one of its commands. */
+export function isCausedByCommand(error: unknown): boolean {
+  return error instanceof DbError && !isOutage(error) && !/^(UNCERTAIN|CLOSED)$/.test(error.code);
+}
+
 /** Whether an error is the rejection of MULTI or of a queued command, so that nothing has run. */
 export function wasDiscarded(error: unknown): boolean {
   return error instanceof DbError && discardErrors.has(error);

@@ -4,6 +4,7 @@ import { aBoolean, aFunction, aSignal, checked, integerFrom, orInfinity } from "
 import { checkOptions } from "../input/options.ts";
 import type { OrderedLink } from "../order/ordered-link.ts";
 import { Attempt } from "./attempt.ts";
+import { SIZE_CHANGED } from "./collection-sizes.ts";
 import { Committer } from "./commit.ts";
 import { Transaction, type TransactionOptions } from "./transaction.ts";
 
@@ -35,7 +36,7 @@ export async function transact<T>(
         continue;
       }
     } catch (error) {
-      await committer.afterError(error);
+      await (error === SIZE_CHANGED ? committer.afterConflict() : committer.afterError(error));
       continue;
     } finally {
       attempt.close();

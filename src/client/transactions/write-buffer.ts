@@ -13,6 +13,9 @@ export interface BufferedWrite {
   isRepeatable: boolean;
 }
 
+/** The options of XADD that also work with an explicit ID. */
+const XADD_OPTION = /^(NOMKSTREAM|KEEPREF|DELREF|ACKED|MAXLEN|MINID|LIMIT)$/;
+
 export class WriteBuffer {
   readonly #writes: BufferedWrite[] = [];
   readonly #keys = new Set<string>();
@@ -31,9 +34,11 @@ export class WriteBuffer {
   add(command: Command): BufferedWrite {
     const traits = traitsOf(command);
     const keys = traits?.includes("w") === true ? knownKeysOf(command) : [];
-    // Stream commands store the time, and compare it.
+    // Stream commands store and compare the time. MOVE and COPY can use other databases.
     const isRepeatable =
-      keys !== null && traits?.includes("v") === false && !nameOf(command[0]).startsWith("X");
+      keys !== null &&
+      traits?.includes("v") === false &&
+      !/^(X|MOVE$|COPY$)/.test(nameOf(command[0]));
     const write = { command, keys, isRepeatable };
     this.#writes.push(write);
     if (keys === null) this.#hasUnknownKeys = true;
@@ -100,9 +105,11 @@ export function pinChoice(write: BufferedWrite, reply: ReplyOrError): void {
   if (chosen.length === 0) return;
   if (name === "SPOP") write.command = ["SREM", command[1]!, ...chosen];
   else if (name === "XADD") {
-    let at = nameOf(command[2]) === "NOMKSTREAM" ? 3 : 2;
-    if (/^(MAXLEN|MINID)$/.test(nameOf(command[at])))
-      at += /^[~=]$/.test(nameOf(command[at + 1])) ? 3 : 2;
+    let at = 2;
+    for (let option = nameOf(command[at]); XADD_OPTION.test(option); option = nameOf(command[at])) {
+      const hasValue = /^(MAXLEN|MINID|LIMIT)$/.test(option);
+      at += hasValue ? 2 + Number(/^[~=]$/.test(nameOf(command[at + 1]))) : 1;
+    }
     if (!nameOf(command[at]).endsWith("*")) return;
     write.command = command.with(at, chosen[0]!);
   } else return;

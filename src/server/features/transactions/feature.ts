@@ -195,7 +195,7 @@ function runQueued(
     }
     for (const queued of entries) {
       queued.calls++;
-      if (!queued.isFlush) continue;
+      if (!queued.isFlush || entry.name === "kv.preview") continue;
       auditSubmitted(session, queued);
       submitter = server.services.search?.submitterOf(session, transaction) ?? submitter;
     }
