@@ -83,6 +83,7 @@ test("a restore reports an unfinished import", async () => {
   const directory = lab.freshDirectory("backup");
   await backUp(lab, server, directory);
   await server.stop();
-  const output = await runOk(lab, "restore", directory, "--to", lab.freshDirectory("new"));
+  const { code, output } = await run(lab, "restore", directory, "--to", lab.freshDirectory("new"));
+  expect(code).toBe(2);
   expect(output).toContain("kvorum import --detach --db 2");
 });
