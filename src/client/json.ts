@@ -150,18 +150,20 @@ export class JsonDocument<T = unknown> {
    * path. Resolves with undefined if there is no such element or no array.
    */
   async pop(index = -1): Promise<ElementOf<T> | undefined> {
-    const reply = await this.#atValue(latestOf(this.#link), (path) =>
-      this.#link.call(jsonPopCommand(this.key, path, index), RetryPolicy.ifNotRun, false),
-    );
+    const reply = await this.#change((path) => jsonPopCommand(this.key, path, index));
     const [text = null] = reply as (string | null)[];
     return text === null ? undefined : (decodeJson(text) as ElementOf<T>);
   }
 
-  /** Runs a command that changes an existing value. */
   #write(name: string, args: readonly Word[]): Promise<ReplyOrError> {
+    return this.#change((path) => [name, this.key, path, ...args]);
+  }
+
+  /** Runs a command that changes an existing value. */
+  #change(commandFor: (path: string) => Command): Promise<ReplyOrError> {
     return this.#inTurn(true, (link) =>
       this.#atValue(latestOf(link), (path) =>
-        link.call([name, this.key, path, ...args], RetryPolicy.ifNotRun, false),
+        link.call(commandFor(path), RetryPolicy.ifNotRun, false),
       ),
     );
   }

@@ -86,6 +86,12 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     expect(results.map(({ value }) => value)).toEqual(["2", 3, undefined, "3"]);
   });
 
+  test("a pop through a numeric member precedes a later push", async () => {
+    const items = db.json<Record<number, string[]>>("k").at(5);
+    await db.json("k").set({ 5: ["a"] });
+    expect(await Promise.all([items.pop(), items.push("b")])).toEqual(["a", 1]);
+  });
+
   test("the jobs of a new queue keep their order", async () => {
     const queue = db.queue<number>("mail");
     const [, , , , , , jobs] = await Promise.all([

@@ -117,6 +117,7 @@ test("a stream reader continues after a reset, and new IDs follow the clock", as
     expect(Number.parseInt(id)).toBeLessThanOrEqual(Date.now() + ms);
     expect(await reading).toEqual([["events", [[id, ["ms", `${ms}`]]]]]);
     expect(await reader.xread("STREAMS", "events", id)).toBeNull();
+    expect(await reader.xrange("events", `(${position}`, "+")).toEqual([[id, ["ms", `${ms}`]]]);
     position = id;
     await server.reset();
     if (ms === 500) await server.restart();

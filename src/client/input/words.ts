@@ -25,6 +25,9 @@ export function encodeWord(word: unknown): string | Uint8Array {
   );
 }
 
+/** The bytes that {@link sealed} has copied, which the application cannot change. */
+const copies = new WeakSet<Uint8Array>();
+
 /**
  * Prepares a command that is not encoded at once. It checks the arguments now, and replaces bytes
  * in place by copies, because the application may reuse its buffers.
@@ -35,7 +38,8 @@ export function sealed(command: Command): Command {
   for (let at = 0; at < command.length; at++) {
     const word = command[at];
     const encoded = encodeWord(word);
-    if (typeof encoded !== "string") (command as Word[])[at] = Buffer.from(encoded);
+    if (typeof encoded === "string" || copies.has(encoded)) continue;
+    copies.add(((command as Word[])[at] = Buffer.from(encoded)));
   }
   return command;
 }

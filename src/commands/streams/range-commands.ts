@@ -136,6 +136,8 @@ function rangeArguments(
 function range(context: CommandContext, args: Args, reply: ReplyWriter, isBackward: boolean): void {
   const countMax = rangeArguments(args, isBackward, reply);
   if (Number.isNaN(countMax)) return;
+  const { streamPositions } = context.keyspace;
+  if (streamPositions?.isWithdrawn(args.text(isBackward ? 3 : 2).replace("(", ""))) start.setMin();
   const ref = readKey(context, args, 1);
   if (!openStream(stream, context, args, 1, ref, reply)) return;
   if (ref !== 0 && countMax === 0) {
