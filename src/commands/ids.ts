@@ -150,6 +150,6 @@ export const CommandId = {
   search: 281,
   /** See `once.ts`. */
   hasToken: 282,
-  /** Examines the previous reply of an atomic transaction. See `expect.ts`. */
+  /** Examines the previous reply of an atomic transaction. See `steps.ts`. */
   expect: 283,
 } as const;

@@ -8,7 +8,6 @@ import { applyObserved, matchesArity } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
 import { recordCommand } from "../keys/keys.ts";
-import { expectCommand } from "./expect.ts";
 import { decodeOperation, operationCommandId, operationDatabase } from "./operation.ts";
 import { CommandTable, dataCommands } from "../table.ts";
 import { scriptCommand } from "./script.ts";
@@ -27,6 +26,23 @@ export const rawReplyCommand: DataCommand = internalCommand("transactions", {
   summary: "Internal: returns a reply that is already encoded.",
   complexity: "O(N) for N bytes",
   apply: (_context, args, reply) => reply.raw(args.bytesAt(1)),
+});
+
+/**
+ * The step of an atomic transaction that examines the reply before it. The argument is the expected
+ * digest, or is empty at the end of a preview. The leader decides before it logs the transaction
+ * (see `atomic-failure.ts`), so a step that is applied has passed.
+ */
+export const expectCommand: DataCommand = internalCommand("transactions", {
+  name: "kv.expect",
+  arity: 2,
+  flags: ["noscript", "fast"],
+  summary:
+    "Rolls back an atomic transaction unless the previous reply has a digest that KV.PREVIEW " +
+    "returned.",
+  since: "0.7.0",
+  complexity: "O(N) where N is the length of the previous reply",
+  apply: (_context, _args, reply) => reply.ok(),
 });
 
 /** The index of the first effect among the arguments of {@link effectsCommand}. */

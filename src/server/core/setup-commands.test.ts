@@ -53,8 +53,8 @@ test("the list has every connection command, except those that set no state", ()
     .filter(({ group, name }) => group === "connection" && !SETUP_COMMANDS.has(name))
     .map(({ name }) => name.replace("client|", ""));
   expect(others.toSorted().join(" ")).toBe(
-    "client echo getname getredir help id info kill list pause ping quit trackinginfo unblock " +
-      "unpause",
+    "client echo getname getredir help id info kill kv.unblock list pause ping quit trackinginfo " +
+      "unblock unpause",
   );
 });
 

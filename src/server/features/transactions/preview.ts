@@ -3,7 +3,7 @@
 // uncommitted writes.
 import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import type { DataCommand } from "../../../commands/command.ts";
-import { expectCommand } from "../../../commands/internal/expect.ts";
+import { expectCommand } from "../../../commands/internal/steps.ts";
 import { encodeOperation } from "../../../commands/internal/operation.ts";
 import type { Args } from "../../../resp/args.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
