@@ -38,7 +38,9 @@ export class RetryingLink extends LinkDecorator {
     this.latest = link.latest && new RetryingLink(link.latest);
     this.#tokenPrefix = `${OPTIONAL_TOKEN_PREFIX}${randomToken(link.random)}:`;
     this.writeRetries = {
-      covers: (commands) => !this.#isPaused && commands.every((each) => kindOf(each) !== "other"),
+      covers: (commands) =>
+        !this.#isPaused &&
+        commands.every((each) => kindOf(each) !== "other" || each[0] === "KV.EXPECT"),
       pauseTokens: () => {
         this.#pausedUntilMs = this.clock.monotonicMs() + TOKEN_PAUSE_MS;
         warnOnce("KVORUM_NO_TOKEN", "retryWrites", () => NO_TOKEN_WARNING);

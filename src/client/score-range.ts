@@ -66,8 +66,22 @@ export function scoreText(score: number): string {
   return score === -Infinity ? "-inf" : String(score);
 }
 
+/** The field names of one member, here and in other libraries. */
+const ONE_MEMBER = /^(item,score|member,score|score,value)$/;
+
 /** Returns the arguments of `ZADD` after the key. */
 export function scoreArguments(scores: Scores): Word[] {
+  if (
+    ONE_MEMBER.test(
+      Object.keys(scores ?? {})
+        .slice(0, 3)
+        .toSorted()
+        .join(),
+    )
+  ) {
+    const text = "sortedSet.add takes { name: score } or [{ item, score }], not one such member";
+    throw new DbError("BAD_CALL", text);
+  }
   const entries = Array.isArray(scores)
     ? Array.from(scores as readonly ScoredMember[], (member) => {
         checkOptions("a member of sortedSet.add", member, { item: anything, score: anything });

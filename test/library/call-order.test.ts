@@ -134,9 +134,11 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     const taking = own.list("l").take();
     const rejection = taking.catch(({ code }) => code);
     await untilBlocked(own);
+    const added = own.queue("new").add(1);
     const calls = [own.incr("n"), own.transaction((tx) => tx.incr("n")), own.incr("n")];
     await own.close();
     expect([await rejection, await Promise.all(calls)]).toEqual(["CLOSED", [1, undefined, 3]]);
+    expect(await added).toMatch(/^\d+-0$/);
   });
 
   test("a search sees earlier writes, and runs on a connection of its own", async () => {

@@ -93,6 +93,9 @@ describe.each(layouts)("%s with %d shards", (release, shards) => {
         expect(await losing("INCR", () => db.batch(batch, { atomic: true }))).toEqual(["4", 5, 2]);
         const keyless = ["EVAL", "return redis.call('INCR', 'a')", 0];
         expect(await losing("INCR", () => db.command(...keyless))).toBe(3);
+        await db.json("doc").set({ n: 0 });
+        await losing("INCR", () => db.transaction((tx) => tx.json("doc").at("n").incr()));
+        expect(await db.json("doc").get()).toEqual({ n: 1 });
 
         const queue = db.queue("mail");
         const id = await queue.add(0);

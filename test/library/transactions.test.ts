@@ -169,6 +169,34 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     expect(await db.exists("other")).toBe(0);
   });
 
+  test.each([
+    ["incr of a missing member", (user) => user.at("none").incr()],
+    ["incr of a string", (user) => user.at("name").incr()],
+    ["push to a missing member", (user) => user.at("none").push(1)],
+    ["push to a string", (user) => user.at("name").push(1)],
+    ["set below a missing member", (user) => user.at("x").at("y").set(5)],
+    ["set with a TTL", (user) => user.at("x").at("y").set(5, { ttlMs: 60_000 })],
+    ["merge below a missing member", (user) => user.at("x").at("y").merge({ z: 1 })],
+    ["incr beyond an array", (user) => user.at("scores").at(3).incr()],
+  ])("rolls back after a JSON %s", async (_name, write) => {
+    await db.json("user").set({ name: "Ann", scores: [1] });
+    const failing = db.transaction((tx) => [tx.incr("n"), write(tx.json("user"))]);
+    await expect(failing).rejects.toMatchObject({ code: "ERR" });
+    expect(await db.exists("n")).toBe(0);
+  });
+
+  test("fails if the callback uses the result of a buffered write", async () => {
+    await db.list("jobs").push("job");
+    const sell = async (tx) => {
+      if ((await tx.incr("stock", -5)) < 0) throw new Error("sold out");
+    };
+    const move = async (tx) => tx.list("done").push((await tx.list("jobs").pop()) ?? "none");
+    for (const run of [sell, move])
+      await expect(db.transaction(run)).rejects.toMatchObject({ code: "BAD_CALL" });
+    expect([await db.exists("stock"), await db.list("jobs").size()]).toEqual([0, 1]);
+    expect(await db.transaction(async (tx) => tx.incr("stock"))).toBeUndefined();
+  });
+
   test("includes work that the callback has not awaited, and rejects later work", async () => {
     let leaked: Transaction;
     await db.transaction((tx) => {

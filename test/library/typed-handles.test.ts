@@ -103,6 +103,15 @@ describe.each([
     expect(await db.transaction((tx) => tx.hash("h").toObject())).toStrictEqual({ a: "1" });
   });
 
+  test("a sorted set does not take one member's fields for two members", async () => {
+    for (const member of [
+      { item: 42, score: 10 },
+      { score: 10, value: 42 },
+    ])
+      await expect(db.sortedSet("z").add(member)).rejects.toMatchObject({ code: "BAD_CALL" });
+    expect(await db.sortedSet("z").add(new Map(Object.entries({ item: 42, score: 10 })))).toBe(2);
+  });
+
   test("ranks count from either end", async () => {
     const set = db.sortedSet("z");
     await set.add({ a: 1, b: 2, c: 3 });

@@ -79,8 +79,8 @@ export class OrderedLink extends LinkDecorator {
       run: (policy = retry) =>
         alternative ? alternative.run(inner, policy) : inner.call(command, policy, asBytes),
     };
-    const usesOwnConnection = call.access.keys === "all" && isSlow(command);
-    return this.#run(call, usesOwnConnection) as Promise<ReplyOrError>;
+    const hasSteps = alternative !== undefined || (access.keys === "all" && isSlow(command));
+    return this.#run(call, hasSteps) as Promise<ReplyOrError>;
   }
 
   override callAll(

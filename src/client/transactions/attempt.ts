@@ -11,6 +11,7 @@ import { type Command, type CommandSender, isOutage, type LinkSession } from "..
 import type { OrderedLink } from "../order/ordered-link.ts";
 import { CollectionSizes } from "./collection-sizes.ts";
 import { commit, type Committer, resultOf, wasDiscarded, withoutEffect } from "./commit.ts";
+import { NO_RESULT } from "./no-result.ts";
 import { type BufferedWrite, knownKeysOf, pinChoice, WriteBuffer } from "./write-buffer.ts";
 
 const PREVIEW: Command = ["KV.PREVIEW"];
@@ -43,6 +44,12 @@ export class Attempt {
   write(command: Command): BufferedWrite {
     this.#requireOpen();
     return this.writes.add(checkedCommand(command));
+  }
+
+  /** Buffers a write whose counterpart outside a transaction returns a value. */
+  writeWithoutResult(command: Command): void {
+    this.write(command);
+    return NO_RESULT;
   }
 
   /** Runs a read that sees the first `count` writes, and also watches `keys`. */
@@ -111,8 +118,8 @@ export class Attempt {
     const session = this.#session;
     // A single command reads one state.
     if (this.reads === 1 || injectedBugs.readsNotValidated) {
-      valueOrThrow((await withoutEffect(session.callAll([["UNWATCH"]], false)))[0]!);
-      this.#release();
+      const [reply] = await withoutEffect(session.callAll([["UNWATCH"]], false));
+      if (reply === "OK") this.#release();
       return true;
     }
     // The watched keys stay unchanged until after the checks, so all reads hold at that instant.

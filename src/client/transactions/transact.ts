@@ -6,6 +6,7 @@ import type { OrderedLink } from "../order/ordered-link.ts";
 import { Attempt } from "./attempt.ts";
 import { SIZE_CHANGED } from "./collection-sizes.ts";
 import { Committer } from "./commit.ts";
+import { NO_RESULT } from "./no-result.ts";
 import { Transaction, type TransactionOptions } from "./transaction.ts";
 
 /** See `Database.transaction`. */
@@ -60,7 +61,8 @@ async function runCallback<T>(
   let outcome = null as PromiseSettledResult<T> | null;
   const running = (async (): Promise<void> => {
     try {
-      outcome = { status: "fulfilled", value: await run(new Transaction(attempt)) };
+      const value = await run(new Transaction(attempt));
+      outcome = { status: "fulfilled", value: (value === NO_RESULT ? undefined : value) as T };
     } catch (reason) {
       outcome = { status: "rejected", reason };
     }

@@ -103,7 +103,7 @@ export function hashIn<T>(attempt: Attempt, key: string): TransactionHash<T> {
       if (args.length > 0) attempt.write(["HSET", key, ...args]);
     },
     del: (...fields) => void attempt.write(["HDEL", key, ...fields]),
-    incr: (field, by = 1) => void attempt.write(["HINCRBY", key, field, by]),
+    incr: (field, by = 1) => attempt.writeWithoutResult(["HINCRBY", key, field, by]),
   };
   return limitArguments("hash", handle, {}, { set: 1, incr: 2 });
 }
@@ -115,8 +115,8 @@ export function listIn(attempt: Attempt, key: string): TransactionList {
     ...methodsOf(new List(attempt.link, key, attempt.reader()), ["range", "size"]),
     push: (...items) => void attempt.write(["RPUSH", key, ...items]),
     unshift: (...items) => void attempt.write(["LPUSH", key, ...items]),
-    pop: () => void attempt.write(["RPOP", key]),
-    shift: () => void attempt.write(["LPOP", key]),
+    pop: () => attempt.writeWithoutResult(["RPOP", key]),
+    shift: () => attempt.writeWithoutResult(["LPOP", key]),
   };
   return limitArguments("list", handle, {}, { pop: 0, shift: 0 });
 }
@@ -138,7 +138,7 @@ export function sortedSetIn(attempt: Attempt, key: string): TransactionSortedSet
     key,
     ...methodsOf(reads, ["score", "rank", "rankFromLowest", "top", "range", "count", "size"]),
     add: (scores) => void attempt.write(["ZADD", key, ...scoreArguments(scores)]),
-    incr: (item, by = 1) => void attempt.write(["ZINCRBY", key, scoreText(by), item]),
+    incr: (item, by = 1) => attempt.writeWithoutResult(["ZINCRBY", key, scoreText(by), item]),
     del: (...items) => void attempt.write(["ZREM", key, ...items]),
     delRange: (range) =>
       void attempt.write(["ZREMRANGEBYSCORE", key, ...boundsOf("delRange", range)]),

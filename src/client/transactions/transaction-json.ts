@@ -10,11 +10,15 @@ import {
 } from "../json-commands.ts";
 import { type ElementOf, JsonDocument, type JsonPatch } from "../json.ts";
 import type { Command } from "../link.ts";
+import { NO_RESULT } from "./no-result.ts";
 import type { Attempt } from "./attempt.ts";
 import { limitArguments } from "../input/argument-limits.ts";
 import { encodeJson } from "../input/json-text.ts";
 
-/** Like `JsonDocument`, but reads watch the key, and writes are buffered until the commit. */
+/**
+ * Like `JsonDocument`, but reads watch the key, and writes are buffered until the commit. The
+ * transaction fails if the path of `set`, `merge`, `incr` or `push` selects nothing to write to.
+ */
 export class TransactionJson<T = unknown> {
   /** The key that stores the document. */
   readonly key: string;
@@ -64,13 +68,15 @@ export class TransactionJson<T = unknown> {
   /** Sets the value. If a condition is not met, the other writes are still committed. */
   set(value: T, options?: JsonSetOptions | "ifAbsent" | "ifPresent"): void {
     const text = encodeJson(value);
-    this.#write(jsonSetCommands(this.key, text, options));
+    const commandsFor = jsonSetCommands(this.key, text, options);
+    const isConditional = /^(NX|XX)$/.test(commandsFor(this.path)[0]!.at(-1) as string);
+    this.#write(commandsFor, !isConditional && this.#steps.length > 0);
   }
 
   /** Applies a merge patch at this path. */
   merge(patch: JsonPatch<T>): void {
     const text = encodeJson(patch);
-    this.#write((path) => [["JSON.MERGE", this.key, path, text]]);
+    this.#write((path) => [["JSON.MERGE", this.key, path, text]], this.#steps.length > 0);
   }
 
   /** Removes the value at this path. */
@@ -80,18 +86,20 @@ export class TransactionJson<T = unknown> {
 
   /** Adds `by` (default 1) to the number at this path. */
   incr(by: number | bigint = 1): void {
-    this.#write((path) => [["JSON.NUMINCRBY", this.key, path, encodeJson(by)]]);
+    this.#write((path) => [["JSON.NUMINCRBY", this.key, path, encodeJson(by)]], true);
+    return NO_RESULT;
   }
 
   /** Appends to the array at this path. */
   push(...values: readonly ElementOf<T>[]): void {
     const texts = values.map(encodeJson);
-    this.#write((path) => [["JSON.ARRAPPEND", this.key, path, ...texts]]);
+    this.#write((path) => [["JSON.ARRAPPEND", this.key, path, ...texts]], true);
   }
 
   /** Removes the element at `index` (by default, the last one) of the array at this path. */
   pop(index = -1): void {
     this.#write((path) => [jsonPopCommand(this.key, path, index)]);
+    return NO_RESULT;
   }
 
   /** A read can take several steps, which must all see the same writes. */
@@ -105,11 +113,16 @@ export class TransactionJson<T = unknown> {
     );
   }
 
-  /** The commands take their place in the order now, and get their final path before they run. */
-  #write(commandsFor: (path: string) => Command[]): void {
+  /**
+   * The commands take their place in the order now, and get their final path before they run.
+   *
+   * @param mustMatch Whether the transaction fails if the path selects nothing to write to.
+   */
+  #write(commandsFor: (path: string) => Command[], mustMatch = false): void {
     const attempt = this.#attempt;
     const earlier = attempt.writes.length;
     const writes = commandsFor(this.path).map((command) => attempt.write(command));
+    if (mustMatch) attempt.writes.add(["KV.EXPECT", "MATCH"]);
     if (this.#steps.every((step) => typeof step === "string")) return;
     attempt.prepare(earlier, async (reader) => {
       const path = await resolvePath(reader, this.key, this.#steps);

@@ -132,7 +132,7 @@ export class Transaction {
 
   /** Buffers an `INCRBY` for the commit. */
   incr(key: string, by: number | bigint = 1): void {
-    this.#attempt.write(["INCRBY", key, by]);
+    return this.#attempt.writeWithoutResult(["INCRBY", key, by]);
   }
 
   /** Buffers a new TTL for the commit. The forms of the TTL are those of `Database.expire`. */

@@ -30,7 +30,7 @@ export const rawReplyCommand: DataCommand = internalCommand("transactions", {
 
 /**
  * The step of an atomic transaction that examines the reply before it. The argument is the expected
- * digest, or is empty at the end of a preview. The leader decides before it logs the transaction
+ * digest or MATCH, or is empty at the end of a preview. The leader decides before it logs the transaction
  * (see `atomic-failure.ts`), so a step that is applied has passed.
  */
 export const expectCommand: DataCommand = internalCommand("transactions", {
@@ -39,7 +39,7 @@ export const expectCommand: DataCommand = internalCommand("transactions", {
   flags: ["noscript", "fast"],
   summary:
     "Rolls back an atomic transaction unless the previous reply has a digest that KV.PREVIEW " +
-    "returned.",
+    "returned. With MATCH, the previous JSON write must have found its path.",
   since: "0.7.0",
   complexity: "O(N) where N is the length of the previous reply",
   apply: (_context, _args, reply) => reply.ok(),

@@ -8,6 +8,9 @@ import type { RespWriter } from "../../resp/writer.ts";
 
 const ERROR_TYPE = 0x2d;
 const LINE_END_BYTES = 2;
+/** Null, or an array with nothing else in RESP or JSON: the replies of JSON writes that miss. */
+const NO_MATCH = /^(\*0|(\*1\r\n)?(\$-1|_)|\$2\r\n\[\]|\$6\r\n\[null\])\r\n$/;
+const NO_MATCH_ERROR = "ERR the path does not exist, or its value has another type";
 
 /** The failure that causes a rollback. */
 export interface AtomicFailure {
@@ -33,7 +36,13 @@ export function examineReply(
   args: Args,
   position: number,
 ): AtomicFailure | null {
-  const digest = sha1Hex(reply.bytes.subarray(from, reply.length));
+  const previous = reply.bytes.subarray(from, reply.length);
+  if (args.is(1, "MATCH")) {
+    const isEmpty = NO_MATCH.test(String.fromCharCode(...previous.subarray(0, 16)));
+    reply.ok();
+    return isEmpty ? { error: NO_MATCH_ERROR, culprit: "", position: position - 1 } : null;
+  }
+  const digest = sha1Hex(previous);
   if (args.length(1) === 0) {
     reply.bulkText(digest);
     return PREVIEW_END;

@@ -30,7 +30,7 @@ export function expectErrorOf(
   transaction: OpenTransaction,
   args: Args,
 ): string | null {
-  if (DIGEST.test(args.text(1))) return previewErrorOf(session, transaction);
+  if (DIGEST.test(args.text(1)) || args.is(1, "MATCH")) return previewErrorOf(session, transaction);
   return "ERR invalid digest: use the last element of a reply to KV.PREVIEW";
 }
 
@@ -56,5 +56,5 @@ export const previewCommands: readonly (SessionCommand | DataCommand)[] = [
       run: (_session, _args, reply) => reply.error(NEEDS_ATOMIC),
     },
   ]),
-  { ...expectCommand, syntax: "digest" },
+  { ...expectCommand, syntax: "digest|MATCH" },
 ];
