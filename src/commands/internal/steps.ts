@@ -30,8 +30,8 @@ export const rawReplyCommand: DataCommand = internalCommand("transactions", {
 
 /**
  * The step of an atomic transaction that examines the reply before it. The argument is the expected
- * digest or MATCH, or is empty at the end of a preview. The leader decides before it logs the transaction
- * (see `atomic-failure.ts`), so a step that is applied has passed.
+ * digest or MATCH, or is empty at the end of a preview. The leader decides before it logs the
+ * transaction (see `atomic-failure.ts`), so a step that is applied has passed.
  */
 export const expectCommand: DataCommand = internalCommand("transactions", {
   name: "kv.expect",
