@@ -22,8 +22,6 @@ const DIGIT_0 = 0x30;
 const DIGIT_9 = 0x39;
 /** Without an exponent, a shorter number is always exact in JavaScript. */
 const INEXACT_LENGTH_MIN = 16;
-/** The significant digits that identify any double. C and PHP write this many. */
-const DOUBLE_DIGITS = 17;
 const NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:e[+-]?\d+)?$/i;
 const INTEGER = /^-?\d+$/;
 const LONE_SURROGATE = /[\ud800-\udfff]/u;
@@ -57,23 +55,9 @@ export function parseJson(bytes: Buffer, allowsLoneSurrogates = false): unknown 
   return parseText(withQuotes(bytes, rounded).toString());
 }
 
-/**
- * Checks a valid JSON document, whose type stores 64-bit integers and doubles.
- * @throws Problem if it would lose a member, or digits of a number.
- */
-export function requireExactDocument(bytes: Buffer): void {
-  const { rounded } = scan(bytes, Infinity, Infinity);
-  for (let at = 0; at < rounded.length; at += 2) {
-    const text = bytes.toString("latin1", rounded[at], rounded[at + 1]);
-    const value = Number(text);
-    const isInteger = INTEGER.test(text);
-    if (isInteger && Math.abs(value) < 1e20) {
-      if (BigInt(text) >= -(2n ** 63n) && BigInt(text) < 2n ** 64n) continue;
-    } else if (!isInteger && digitsOf(value.toPrecision(DOUBLE_DIGITS)) === digitsOf(text))
-      continue;
-    const why = "is neither a 64-bit integer nor a double. Send it as a string";
-    throw new Problem("ERR", `the number at byte ${rounded[at]} of the document ${why}`);
-  }
+/** @throws Problem if a valid JSON document would lose a member, because its name is repeated. */
+export function requireUniqueNames(bytes: Buffer): void {
+  scan(bytes, Infinity, Infinity);
 }
 
 function parseText(text: string): unknown {

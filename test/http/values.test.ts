@@ -76,6 +76,15 @@ test("numbers keep their digits", async () => {
   expect(items.map(({ text }) => text)).toEqual(numbers);
 });
 
+test.each(["[3.14159265358979323846]", "[100000000000000000000]", "[1e400]"])(
+  "the document %s is stored as written",
+  async (body) => {
+    expect(await write("PUT", "document?type=ReJSON-RL", body)).toMatch(/^20[14]/);
+    expect((await connection.call("JSON.GET", "document")).text).toBe(body);
+    expect(await (await fetch(`${url}/document`)).json()).toMatchObject({ value: body });
+  },
+);
+
 test.each([
   ["list", Buffer.from('["\xFF"]', "latin1"), "not valid UTF-8"],
   ["set", String.raw`["\ud800"]`, "lone surrogate"],
@@ -86,8 +95,6 @@ test.each([
   ["stream", '[{"ID": "1-1", "fields": {"a": 1}}]', "Did you mean"],
   ["stream", '[{"id": "18446744073709551616-1", "fields": {"a": 1}}]', "64-bit"],
   ["ReJSON-RL", '[{"a": 1, "a": 2}]', "occurs twice"],
-  ["ReJSON-RL", "[18446744073709551616]", "neither a 64-bit integer nor a double"],
-  ["ReJSON-RL", "[0.1234567890123456789012]", "neither a 64-bit integer nor a double"],
 ])("the %s %s is rejected, and the old value stays", async (type, body, detail) => {
   await connection.call("SET", "kept", "old");
   expect(await write("PUT", `kept?type=${type}`, body)).toMatch(new RegExp(`^400 .*${detail}`));

@@ -5,7 +5,7 @@ import { JsonBudget, JsonCommandError } from "../../commands/json/budget.ts";
 import { parseJson } from "../../commands/json/parse.ts";
 import { parseScore } from "../../commands/sorted-sets/scores.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
-import { requireExactDocument } from "../json-body.ts";
+import { requireUniqueNames } from "../json-body.ts";
 import { jsonOf, jsonPairs, itemsOf, textOf, argOf, argSchema } from "../json-values.ts";
 import { Problem } from "../problem.ts";
 import type { HttpCommand } from "../run-command.ts";
@@ -136,7 +136,7 @@ export function documentWrite(key: Buffer, text: Buffer): HttpCommand {
     if (error instanceof JsonCommandError) throw invalidValue(`JSON (${error.message})`);
     throw error;
   }
-  requireExactDocument(text);
+  requireUniqueNames(text);
   return ["JSON.SET", key, "$", text];
 }
 
