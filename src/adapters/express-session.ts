@@ -1,7 +1,9 @@
 // A session store for express-session, exported as `kvorum/express-session`.
 import { DbError } from "../base/errors.ts";
 import type { Database } from "../client/database.ts";
-import { ownKeys, writeOwnKey } from "./own-keys.ts";
+import type { Command } from "../client/link.ts";
+import { setCommand } from "../client/set-command.ts";
+import { clearOwnKeys, ownKeys, writeOwnKey } from "./own-keys.ts";
 import { requireNoSurplus } from "../client/input/argument-limits.ts";
 import {
   aNumber,
@@ -79,12 +81,12 @@ export function sessionStore<T extends object>(
   const write = (
     id: string,
     data: SessionFacts,
-    send: (key: string, ms: number) => Promise<unknown>,
+    commandFor: (key: string, ms: number) => Command,
   ): Promise<unknown> => {
     const [key, ms] = [keyOf(id), Math.max(1, checked("maxAge", leftMs(data) ?? ttlMs, aNumber))];
     if (isElsewhere(prefix, key))
       throw new DbError("BAD_CALL", "a session ID can contain a colon only if the prefix does");
-    return writeOwnKey(db, prefix, key, ms, () => send(key, ms));
+    return writeOwnKey(db, prefix, key, ms, commandFor(key, ms));
   };
   const calls: SessionCalls = {
     get: (id, done) =>
@@ -95,10 +97,14 @@ export function sessionStore<T extends object>(
     set: (id, data, done) =>
       void settleCallback(done, () => {
         const text = encodeJson(data);
-        return write(id, data, (key, ms) => db.set(key, text, { ttlMs: ms }));
+        return write(id, data, (key, ms) => setCommand(key, text, [{ ttlMs: ms }]));
       }),
     touch: (id, data, done) =>
-      void settleCallback(done, () => write(id, data, (key, ms) => db.expire(key, ms))),
+      void settleCallback(done, () =>
+        write(id, data, (key, ms) =>
+          ms === Infinity ? ["PERSIST", key] : ["PEXPIRE", key, Math.ceil(ms)],
+        ),
+      ),
     destroy: (id, done) => void settleCallback(done, () => db.del(keyOf(id))),
     all: (done) =>
       void settleCallback(done as StoreCallback, async () => {
@@ -114,9 +120,11 @@ export function sessionStore<T extends object>(
         return length;
       }),
     clear: (done) =>
-      void settleCallback(done, async () => {
-        for await (const sessions of sessionsIn(db, prefix)) await db.del(...sessions.keys());
-      }),
+      void settleCallback(done, () =>
+        clearOwnKeys(db, prefix, async () => {
+          for await (const sessions of sessionsIn(db, prefix)) await db.del(...sessions.keys());
+        }),
+      ),
   };
   // `Store` is abstract only in its type declaration. The methods above complete it.
   const Store = session.Store as new () => T;

@@ -5,7 +5,7 @@ import type { Database } from "../client/database.ts";
 import type { Command } from "../client/link.ts";
 import { setCommand } from "../client/set-command.ts";
 import { valueOrThrow } from "../resp/values.ts";
-import { ownKeys, writeOwnKey } from "./own-keys.ts";
+import { clearOwnKeys, ownKeys, writeOwnKey } from "./own-keys.ts";
 import { requireNoSurplus } from "../client/input/argument-limits.ts";
 import { aBoolean, aNonNegativeNumber, aRecord, aString, checked } from "../client/input/checks.ts";
 import { checkOptions } from "../client/input/options.ts";
@@ -136,14 +136,14 @@ export class KvorumStore {
   }
 
   async #set(name: string, value: string, ttlMs: number | undefined): Promise<boolean> {
-    const options = ttlMs ? { ttlMs } : {};
+    const write = setCommand(name, value, [ttlMs ? { ttlMs } : {}]);
     if (this.#isPrefixed(name)) {
-      const write = (): Promise<boolean> => this.#db.set(name, value, options);
-      return writeOwnKey(this.#db, this.#prefix, name, ttlMs || Infinity, write);
+      await writeOwnKey(this.#db, this.#prefix, name, ttlMs || Infinity, write);
+      return true;
     }
     const expiry = ttlMs && ttlMs !== Infinity ? ["PX", Math.ceil(ttlMs)] : [];
     const recordName: Command = ["HSETEX", this.#namesKey, ...expiry, "FIELDS", 1, name, ""];
-    await this.#runAtomically([recordName, setCommand(name, value, [options])]);
+    await this.#runAtomically([recordName, write]);
     return true;
   }
 
@@ -188,7 +188,9 @@ export class KvorumStore {
         `${text}. Set a namespace, or pass ownsDatabase: true to KvorumStore`,
       );
     }
-    for await (const names of this.#nameBatches()) await this.#delete(names);
+    await clearOwnKeys(this.#db, this.#prefix, async () => {
+      for await (const names of this.#nameBatches()) await this.#delete(names);
+    });
   }
 
   /** Iterates over the `[key, value]` pairs in this namespace, in no particular order. */

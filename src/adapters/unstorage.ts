@@ -1,7 +1,8 @@
 // A driver for unstorage, which Nitro and Nuxt use. It is exported as `kvorum/unstorage`.
 import { DbError } from "../base/errors.ts";
 import type { Database } from "../client/database.ts";
-import { ownKeys, writeOwnKey } from "./own-keys.ts";
+import { setCommand } from "../client/set-command.ts";
+import { clearOwnKeys, ownKeys, writeOwnKey } from "./own-keys.ts";
 import { limitArguments, requireNoSurplus } from "../client/input/argument-limits.ts";
 import {
   aBoolean,
@@ -99,7 +100,7 @@ export function kvorumDriver(db: Database, options: DriverOptions = {}): KvorumD
     const key = keyOf("setItem", name, given);
     const ttlMs = (given.ttl === undefined ? options.ttlMs : given.ttl * 1000) || Infinity;
     const word = encodeWord(value);
-    await writeOwnKey(db, prefix, key, ttlMs, () => db.set(key, word, { ttlMs }));
+    await writeOwnKey(db, prefix, key, ttlMs, setCommand(key, word, [{ ttlMs }]));
   };
   const driver: KvorumDriver = {
     name: "kvorum",
@@ -123,7 +124,11 @@ export function kvorumDriver(db: Database, options: DriverOptions = {}): KvorumD
         const text = "without a base, clear() would delete all string keys in the database";
         throw new DbError("BAD_CALL", `${text}. Pass base, or ownsDatabase: true, to kvorumDriver`);
       }
-      for await (const keys of keysOf("clear", base, given)) await db.del(...keys);
+      const batches = keysOf("clear", base, given);
+      const clear = async (): Promise<void> => {
+        for await (const keys of batches) await db.del(...keys);
+      };
+      await (base ? clear() : clearOwnKeys(db, prefix, clear));
     },
   };
   const reads = { hasItem: 2, getItem: 2, getItemRaw: 2, getKeys: 2 };

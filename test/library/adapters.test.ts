@@ -7,7 +7,7 @@ import { expect, test } from "vitest";
 import { sessionStore } from "../../src/adapters/express-session.ts";
 import { KvorumStore } from "../../src/adapters/keyv.ts";
 import { kvorumDriver } from "../../src/adapters/unstorage.ts";
-import { open } from "../../src/index.ts";
+import { connect, open } from "../../src/index.ts";
 
 test("the unstorage driver stores text and bytes under its base prefix", async () => {
   await using db = await open(":memory:");
@@ -147,6 +147,54 @@ test("the marker of a nested prefix outlives its keys, and then expires", async 
   expect(await inner.getKeys()).toEqual(["long"]);
   await db.advance(3_600_000);
   expect(await db.command("KEYS", "*")).toEqual([]);
+});
+
+test.each(Object.keys(ADAPTERS))("%s stores nothing if it cannot mark its prefix", async (kind) => {
+  await using owner = await open(":memory:", { listen: { port: 0 } });
+  await owner.command("ACL", "SETUSER", "ann", "on", ">pw", "~*", "+@all", "-hsetex");
+  await using db = await connect(`kvorum://ann:pw@127.0.0.1:${owner.port}`);
+  // Keyv reports some errors as the result false.
+  const written = ADAPTERS[kind](db, "app:cache").write();
+  expect([false, "NOPERM"]).toContain(await written.catch(({ code }) => code));
+  expect(await db.command("KEYS", "*")).toEqual([]);
+});
+
+test("later calls do not overtake a write with a marker", async () => {
+  await using db = await open(":memory:");
+  const driver = kvorumDriver(db, { base: "app:cache" });
+  const calls = [driver.setItem("x", "1"), driver.getItem("x"), driver.removeItem("x")];
+  expect([(await Promise.all(calls))[1], await driver.getItem("x")]).toEqual(["1", null]);
+  await Promise.all([driver.setItem("x", "1"), driver.clear()]);
+  expect(await db.command("KEYS", "*")).toEqual([]);
+});
+
+test.each(Object.keys(ADAPTERS))("%s removes its marker when it is cleared", async (kind) => {
+  await using db = await open(":memory:");
+  const inner = ADAPTERS[kind](db, "app:cache");
+  await inner.write();
+  await inner.clear();
+  expect(await db.command("KEYS", "*")).toEqual([]);
+});
+
+test("a partial clear keeps the marker", async () => {
+  await using db = await open(":memory:");
+  const inner = kvorumDriver(db, { base: "app:cache" });
+  await inner.setItem("x", "1");
+  await inner.clear("other:");
+  expect(await kvorumDriver(db, { base: "app" }).getKeys()).toEqual([]);
+});
+
+test("a key keeps its marker if another client clears between the two writes", async () => {
+  await using db = await open(":memory:", { listen: { port: 0 } });
+  await using other = await connect(`kvorum://127.0.0.1:${db.port}`);
+  // An earlier call on the key delays the write, but not its marker.
+  const clearing = db["link"].inTurn({ keys: ["app:cache:x"], isWrite: true }, async () => {
+    await expect.poll(() => other.exists("app:cache:kvorum:prefix")).toBe(1);
+    await kvorumDriver(other, { base: "app:cache" }).clear();
+  });
+  await Promise.all([clearing, kvorumDriver(db, { base: "app:cache" }).setItem("x", "1")]);
+  await kvorumDriver(db, { base: "app" }).clear();
+  expect(await db.get("app:cache:x")).toBe("1");
 });
 
 test("without a base, the unstorage driver clears only with ownsDatabase", async () => {
