@@ -60,13 +60,15 @@ export function addConnectFlags(command: Command): Command {
 /**
  * Returns the server's address, credentials and TLS options.
  *
+ * @param advice Is appended to the error for a user without a password.
  * @throws DbError `BAD_CONFIG` if a TLS file cannot be read, or a user has no password.
  */
-export function addressOf(flags: ConnectFlags): ClientAddress {
+export function addressOf(flags: ConnectFlags, advice = ""): ClientAddress {
   const { host, port, pass: password, user } = flags;
   if (password === "" && user !== "" && user !== "default") {
     const why = "so the command would run as the default user. A nopass user accepts any password";
-    throw new DbError("BAD_CONFIG", `the user ${user} was given without a password, ${why}`);
+    // The name is omitted, because it may be a password in the wrong place.
+    throw new DbError("BAD_CONFIG", `a user was given without a password, ${why}${advice}`);
   }
   return { host, port, password, user, tls: tlsOf(flags) };
 }

@@ -266,15 +266,18 @@ function planOf(url: string, flags: ImportFlags, target: TargetPlan): ImportPlan
       `--db differs from the database ${database} in the source's URL`,
     );
   const { sourceCacert, sourceCert, sourceKey, sourceInsecure } = flags;
-  const source = addressOf({
-    ...place,
-    pass: password === "" ? (process.env["REDISCLI_AUTH"] ?? "") : password,
-    tls: isEncrypted,
-    insecure: sourceInsecure,
-    ...(sourceCacert !== undefined && { cacert: sourceCacert }),
-    ...(sourceCert !== undefined && { cert: sourceCert }),
-    ...(sourceKey !== undefined && { key: sourceKey }),
-  });
+  const source = addressOf(
+    {
+      ...place,
+      pass: password === "" ? (process.env["REDISCLI_AUTH"] ?? "") : password,
+      tls: isEncrypted,
+      insecure: sourceInsecure,
+      ...(sourceCacert !== undefined && { cacert: sourceCacert }),
+      ...(sourceCert !== undefined && { cert: sourceCert }),
+      ...(sourceKey !== undefined && { key: sourceKey }),
+    },
+    ". For a password without a user, write redis://:PASSWORD@host",
+  );
   return { ...target, source, sourceName: "Redis", database: target.database ?? database };
 }
 

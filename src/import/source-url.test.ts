@@ -25,7 +25,7 @@ test("parses a URL in which everything but the host is optional", () => {
 test.each(["", "localhost", "http://localhost", "redis://", "redis://h:0", "redis://h:70000"])(
   "rejects the invalid URL %j",
   (url) => {
-    expect(() => parseSource(url)).toThrow("URL: use redis://user:password@host:port/database");
+    expect(() => parseSource(url)).toThrow("URL: use redis://USER:PASSWORD@HOST:PORT/DATABASE");
   },
 );
 

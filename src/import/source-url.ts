@@ -43,7 +43,7 @@ function decoded(text: string): string {
 }
 
 function badUrl(): DbError {
-  const form = "redis://user:password@host:port/database, or rediss:// for TLS";
+  const form = "redis://USER:PASSWORD@HOST:PORT/DATABASE, or rediss:// for TLS";
   return new DbError(
     "BAD_URL",
     `invalid source URL: use ${form}. In a password, write % as %25 and @ as %40`,

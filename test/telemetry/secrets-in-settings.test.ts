@@ -8,6 +8,10 @@ test.each([
   ["--trace-endpoint=http://localhost/v1/traces?key=hunter2", {}, "/v1/traces?(secret)"],
   ["--trace-endpoint=http://ann:a@hunter2@localhost", {}, "http://ann:(secret)@localhost"],
   ["--json", { KVORUM_TRACE_ENDPOINT: "http://:hunter2@localhost" }, "http://:(secret)@localhost"],
+  ["--trace-endpoint=http://hunter2@localhost", {}, "http://(secret)@localhost"],
+  ["--trace-endpoint=http://ann:a hunter2@localhost", {}, "http://ann:(secret)@localhost"],
+  ["--trace-endpoint=http://hunter2 a@localhost", {}, "http://(secret)@localhost"],
+  ["--join=localhost:1,hunter2@localhost:2", {}, "localhost:2"],
   ["--join=localhost:1,ann:hunter2@localhost:2", {}, "localhost:2"],
   ["--requirepas=hunter2", {}, "'--requirepas=(secret)'"],
 ])("config print %s hides the secret", (flag, variables, shown) => {
