@@ -154,6 +154,10 @@ test.each([
   ["$K redis-cli $P", Buffer.from("SET a 1\n", "utf16le").swap16(), "UTF-16"],
   ["$K cli $P", 'MULTI\nSET a "1\nSET b 2\nEXEC\n', "unbalanced quotes in line 2"],
   ["$K cli $P 1>&2", "MULTI\nLSET a 0 1\nEXEC\n", "no such key"],
+  ["$K cli $P", "MULTI\nSET a 1\n", "without EXEC"],
+  ["$K cli $P", "MULTI\nSET a 1\nDISCARD\nmulti\nSET a 1\n", "without EXEC"],
+  ["$K cli $P", "WATCH a\nSET a 1\nDEL a\nMULTI\nSET b 1\nEXEC\n", "watched key"],
+  ["$K cli $P -3", "WATCH a\nSET a 1\nDEL a\nMULTI\nSET b 1\nEXEC\n", "watched key"],
   ["$K user set $P --password-stdin ann", binary("\xfc"), "not text in UTF-8"],
   ["$K check $'\\xfc'", "", "dir is not valid UTF-8"],
   ["$K cli $P -x", "SET a 1\n", "-x has no effect"],
@@ -167,6 +171,21 @@ test.each([
   const [code, , errors] = shell(script, input);
   expect({ code, errors }).toEqual({ code: 1, errors: expect.stringContaining(cause) });
   expect(await client.request("DBSIZE")).toBe(0);
+});
+
+test.each([
+  ["cli", "MULTI\nGET a\nEXEC\n"],
+  ["cli", "MULTI\nSET a 1\nDISCARD\n"],
+  ["cli", "MULTI\nSET a 1\nRESET\n"],
+  ["redis-cli", "MULTI\nSET a 1\n"],
+])("%s exits with 0 after %j", (command, input) => {
+  expect(shell(`$K ${command} $P`, input)[0]).toBe(0);
+});
+
+test("an import does not print a password in the place of the user name", () => {
+  const [code, output, errors] = shell("$K import redis://s3cret@127.0.0.1:1 $P");
+  expect([code, errors]).toEqual([1, expect.stringContaining("redis://:PASSWORD@")]);
+  expect(output + errors).not.toContain("s3cret");
 });
 
 test("a pipe whose output is closed does not exit with 0", () => {

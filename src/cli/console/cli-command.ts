@@ -27,8 +27,9 @@ Lines are split at ASCII white space, and all other bytes are sent unchanged.
 Inside double quotes, write any byte as \\xHH. A line with unbalanced quotes
 ends a pipe. As in redis-cli, each reply is followed by a line feed.
 
-The exit code is 1 if the connection fails, a line is invalid, or a reply is or
-contains an error, and 0 otherwise.`;
+The exit code is 1 if the connection fails, a line is invalid, a reply is or
+contains an error, WATCH aborts a transaction, or the input ends before EXEC.
+Otherwise it is 0.`;
 
 interface CliFlags extends ConnectFlags {
   readonly db: number;
@@ -110,10 +111,20 @@ async function runAll(
   let failed = false;
   let shown: Promise<void> = Promise.resolve();
   let inFlight = 0;
+  let isInTransaction = false;
+  const fail = (message: string): void => {
+    failed = true;
+    process.stderr.write(`${message}\n`);
+  };
   const finish = async (args: readonly Buffer[], reply: ReplyValue): Promise<void> => {
     inFlight--;
     failed ||= hasError(reply);
     await printReply(args, reply, isRaw);
+    const name = String(args[0]).toLowerCase();
+    if (name === "exec" && reply.kind === "nil")
+      fail("a transaction did not run, because a watched key has changed");
+    if (reply.kind === "error") isInTransaction &&= name !== "exec";
+    else isInTransaction = name === "multi" || (reply.kind === "simple" && reply.text === "QUEUED");
   };
   try {
     for await (const args of commands) {
@@ -129,6 +140,7 @@ async function runAll(
   } finally {
     await shown;
   }
+  if (isInTransaction) fail("the input ended without EXEC, so its last transaction did not run");
   return !failed;
 }
 
