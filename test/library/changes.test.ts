@@ -288,6 +288,43 @@ describe("embedded", () => {
     const seenNames = (): string[] => seen.map(({ key, event }) => key ?? event);
     await expect.poll(seenNames, POLL_OPTIONS).toEqual(["1", "flushall", "2", "3"]);
   });
+
+  test.each(["reads the flush", "stops", "is busy"])(
+    "a consumer stores its position again after a flush if it %s",
+    async (action) => {
+      await using db = await open(":memory:", { logKeep, clock: "virtual" });
+      await using changes = db.changes({ consumer: "all" });
+      await changes.ready;
+      const position = await db.get("kvorum:consumer:all");
+      await db.command("FLUSHALL");
+      if (action === "reads the flush") await take(changes, 1);
+      else if (action === "stops") await changes.return();
+      else await db.advance(5_000);
+      await expect.poll(() => db.get("kvorum:consumer:all")).toBe(position);
+    },
+  );
+
+  test("a restarted consumer finds a flushed position, but not a deleted one", async () => {
+    await using db = await open(":memory:", { logKeep });
+    const start = async (): Promise<Changes> => {
+      const changes = db.changes({ consumer: "all" });
+      await changes.ready;
+      return changes;
+    };
+    await db.set("0", "x");
+    await (await start()).return();
+    await db.set("1", "x");
+    await db.command("FLUSHALL");
+    await db.set("2", "x");
+    const second = await start();
+    await setAll(db, "3", "4", "5");
+    expect(await take(second, 3)).toEqual(["1", "flushall", "2"]);
+    await second.return();
+    await db.del("kvorum:consumer:all");
+    await using third = await start();
+    await db.set("6", "x");
+    expect(await take(third, 1)).toEqual(["6"]);
+  });
 });
 
 describe("over sockets", () => {

@@ -1,6 +1,6 @@
 // `db.changes`: the change feed as an async iterator. It fetches more only when the application has
 // consumed all buffered changes, so nothing piles up for a slow application.
-import { DbError } from "../../base/errors.ts";
+import { codeOf, DbError } from "../../base/errors.ts";
 import { Fifo } from "../../base/fifo.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Command } from "../link.ts";
@@ -64,6 +64,8 @@ const CHECKS: OptionChecks<ChangesOptions> = {
   onPosition: aFunction,
   signal: aSignal,
 };
+/** The events that remove a consumer's key from its database. */
+const DELETES_ALL = new Set(["flushdb", "flushall", "swapdb"]);
 const DONE = { done: true, value: undefined } as const;
 
 /** An async iterator over the change feed. Create it with `Database.changes`. */
@@ -144,8 +146,10 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
     given?.throwIfAborted();
     const stopped = this.#stopped.signal;
     const grant = await this.#consumer?.acquire(stopped);
+    let from = (grant ?? this.#options).from ?? null;
+    if (this.#consumer !== null && this.#options.copy !== true)
+      from ??= await this.#consumer.findLostPosition(stopped);
     stopped.throwIfAborted();
-    const from = (grant ?? this.#options).from ?? null;
     const reading = (this.#reading = new AbortController());
     grant?.lost.addEventListener("abort", () => reading.abort(grant.lost.reason));
     if (grant?.lost.aborted === true) reading.abort(grant.lost.reason);
@@ -153,7 +157,8 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
     this.#events.takeAll();
     await this.#read(false);
     const first = this.#events.first;
-    if (from === null && first?.event === "position") await this.#consumer?.begin(first.id);
+    const start = from ?? (first?.event === "position" ? first.id : null);
+    if (start !== null) await this.#consumer?.begin(start);
     stopped.throwIfAborted();
     if (reading.signal.aborted) await this.#begin();
   }
@@ -161,7 +166,9 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
   async #read(blocks: boolean): Promise<void> {
     const { signal } = this.#reading;
     try {
-      for (const event of await this.#reader!.read(blocks)) this.#events.push(event);
+      const events = await this.#reader!.read(blocks);
+      for (const event of events) this.#events.push(event);
+      if (events.some(({ event }) => DELETES_ALL.has(event))) await this.#consumer?.restore();
     } catch (error) {
       // After an abort, the code that aborted the reader decides what happens next.
       if (!signal.aborted) throw error;
@@ -243,7 +250,7 @@ export class Changes implements AsyncIterableIterator<Change, undefined>, AsyncD
 
   #leave(): Promise<void> {
     this.#leaving ??= this.#beginning
-      .then(() => this.#consumer?.leave())
+      .then(() => this.#consumer?.leave(codeOf(this.#failure?.error) !== "NO_FEED"))
       .catch((error: unknown) => {
         this.#failure ??= { error };
       })

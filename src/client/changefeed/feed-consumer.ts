@@ -1,8 +1,9 @@
 // A named consumer of the change feed. An ordinary key stores its position, and a lock selects the
 // one process that reads. The server has no special support for either.
-import { DbError } from "../../base/errors.ts";
+import { codeOf, DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Timer } from "../../platform/clock.ts";
+import { FeedReader } from "./feed-reader.ts";
 import { isConnectionLost, isTransientError, RetryPolicy } from "../link.ts";
 import type { OrderedLink } from "../order/ordered-link.ts";
 import { type Lock, lockKeyPrefix, acquireLock, writeIfHeld, LOCK_POLL_MS } from "../lock.ts";
@@ -24,6 +25,8 @@ export class FeedConsumer {
   #position: string | null;
   /** The position that is stored in the key. */
   #stored: string | null = null;
+  /** The position that `restore` has stored. This process may have advanced since. */
+  #restored: string | null = null;
   #lock: Lock | null = null;
   /** True once the key was read under the current lock. Only then may `#position` overwrite it. */
   #isAcquired = false;
@@ -63,15 +66,61 @@ export class FeedConsumer {
         // this process can then continue from the last position that it has seen.
         const stored = await this.#link.call(["GET", this.#key], RetryPolicy.idempotent, false);
         this.#stored = stored as string | null;
-        this.#position = this.#stored ?? this.#position;
+        if (stored !== null && stored !== this.#restored) this.#position = this.#stored;
         if (this.#lock === null) continue;
         this.#isAcquired = true;
+        this.#lock.lost.addEventListener("abort", this.#onLost);
         return { from: this.#position, lost: this.#lock.lost };
       } catch (error) {
         if (!isTransientError(error)) throw error;
         await this.#link.pause(LOCK_POLL_MS);
       }
     }
+  }
+
+  /** A flush deletes the lock too, so this notices it even while the loop body is busy. */
+  readonly #onLost = (): void => void this.restore().catch(this.#fail);
+
+  /** Stores the position again if its key is gone. It needs no lock, as it overwrites nothing. */
+  async restore(): Promise<void> {
+    if (!this.#isAcquired || this.#stored === null) return;
+    const position = this.#position!;
+    try {
+      const write = ["SET", this.#key, position, "NX"];
+      const reply = await this.#link.call(write, RetryPolicy.idempotent, false);
+      if (reply !== null) this.#restored = position;
+    } catch (error) {
+      throwUnlessOutage(error);
+    }
+  }
+
+  /**
+   * Searches the retained changes for a position that a flush or an eviction has deleted. Returns
+   * null if there is none, or if the user has deleted the key.
+   */
+  async findLostPosition(signal: AbortSignal): Promise<string | null> {
+    const ended = new AbortController();
+    const end = (): void => ended.abort(signal.reason);
+    signal.throwIfAborted();
+    signal.addEventListener("abort", end);
+    try {
+      const reader = new FeedReader(this.#link, ["PREFIX", this.#key], "0", ended.signal);
+      for (let position: string | null = null; ;) {
+        const events = await reader.read(false);
+        if (events.length === 0) return position;
+        for (const { key, event, command } of events) {
+          if (key === this.#key && event === "set") position = command?.[2] ?? null;
+          else if (key === this.#key && event === "del") position = null;
+        }
+      }
+    } catch (error) {
+      if (codeOf(error) !== "TOO_OLD") throw error;
+    } finally {
+      signal.removeEventListener("abort", end);
+      end();
+    }
+    // The oldest changes were deleted during the search.
+    return this.findLostPosition(signal);
   }
 
   async #tryLock(signal: AbortSignal): Promise<Lock | null> {
@@ -93,23 +142,30 @@ export class FeedConsumer {
   }
 
   /**
-   * Stores a new consumer's start position immediately. Otherwise a process that takes over would
+   * Stores the start position immediately, if it is new. Otherwise a process that takes over would
    * start at a later position and miss changes.
    */
   async begin(position: string): Promise<void> {
     this.#position = position;
+    if (position === this.#stored) return;
     for (await this.#store(); this.#needsStore; await this.#store()) {
       await this.#link.pause(LOCK_POLL_MS);
     }
   }
 
-  /** Stores the position and releases the lock. */
-  async leave(): Promise<void> {
+  /**
+   * Stores the position and releases the lock.
+   *
+   * @param hasFeed False if the feed was disabled, so that a deleted position is of no more use.
+   */
+  async leave(hasFeed: boolean): Promise<void> {
     this.#hasLeft = true;
     this.#cooldown?.cancel();
+    this.#lock?.lost.removeEventListener("abort", this.#onLost);
     await this.#storing;
     try {
       if (this.#needsStore) await this.#store();
+      if (hasFeed) await this.restore();
     } finally {
       await this.#lock?.release().catch(throwUnlessOutage);
     }

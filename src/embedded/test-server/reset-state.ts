@@ -35,10 +35,11 @@ export async function resetState(node: TestNode, settings: InitialSettings): Pro
   const { server } = node;
   const { systemData } = server;
   server.services.pause?.end();
-  await node.write(0, "flushall");
   // A password can only be restored after the rules of the default user are gone.
   await Promise.all(systemData.entries(USER).map(([name]) => systemData.set(name, null)));
   await restoreSettings(server, settings);
+  // The change feed is disabled by now, or its consumers would store their positions again.
+  await node.write(0, "flushall");
   const tokens = tokenKeysOf(server);
   while (tokens.length > 0)
     await node.write(SYSTEM_DATABASE, "del", ...tokens.splice(-KEYS_PER_WRITE));
