@@ -52,6 +52,6 @@ export class BulkChanges {
   }
 }
 
-function nameOf({ action, prefix }: Omit<BulkMarker, "step">): string {
-  return `${action} ${prefix.toString("latin1")}`;
+function nameOf({ action, database, prefix }: Omit<BulkMarker, "step">): string {
+  return `${action} ${database} ${prefix.toString("latin1")}`;
 }

@@ -6,16 +6,21 @@
 export interface BulkMarker {
   readonly action: "delete" | "expire";
   readonly step: "first" | "next" | "last";
+  readonly database: number;
   readonly prefix: Buffer;
 }
 
 const TAG = Buffer.from("\0kvorum-bulk:");
-const FIELDS = /^(delete|expire):(first|next|last):(\d+);/;
+const FIELDS = /^(delete|expire):(first|next|last):(\d+):(\d+);/;
 const FIELDS_BYTES_MAX = 32;
 
 /** Returns a marker key. It starts with the prefix, so that the same key patterns allow it. */
-export function markerKeyOf({ action, step, prefix }: BulkMarker): Buffer {
-  return Buffer.concat([prefix, TAG, Buffer.from(`${action}:${step}:${prefix.length};`)]);
+export function markerKeyOf({ action, step, database, prefix }: BulkMarker): Buffer {
+  return Buffer.concat([
+    prefix,
+    TAG,
+    Buffer.from(`${action}:${step}:${database}:${prefix.length};`),
+  ]);
 }
 
 /** Returns the markers in the bytes of a log entry. */
@@ -24,11 +29,11 @@ export function markersIn({ buffer, byteOffset, length }: Uint8Array): BulkMarke
   const markers: BulkMarker[] = [];
   for (let at = bytes.indexOf(TAG); at !== -1; at = bytes.indexOf(TAG, at + 1)) {
     const from = at + TAG.length;
-    const [, action, step, prefixBytes] =
+    const [, action, step, database, prefixBytes] =
       FIELDS.exec(bytes.toString("latin1", from, from + FIELDS_BYTES_MAX)) ?? [];
     if (!(Number(prefixBytes) <= at)) continue;
     const prefix = Buffer.from(bytes.subarray(at - Number(prefixBytes), at));
-    markers.push({ action, step, prefix } as BulkMarker);
+    markers.push({ action, step, database: Number(database), prefix } as BulkMarker);
   }
   return markers;
 }

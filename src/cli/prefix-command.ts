@@ -72,7 +72,7 @@ async function run(prefix: Buffer, action: PrefixAction, flags: PrefixFlags): Pr
     Promise.all(
       commands.map(async (args) => valueOrThrow(valueFrom(await client.send(args), true))),
     );
-  const steps = prefixSteps(sendAll, prefix, action, flags.cursor);
+  const steps = prefixSteps(sendAll, flags.db, prefix, action, flags.cursor);
   const which = `all keys in database ${flags.db} that start with ${quoted(prefix)}`;
   const effect =
     action.name === "expire" ? `will expire in ${action.ttlMs / 1000} s` : "will be deleted";

@@ -18,6 +18,7 @@ export abstract class LinkDecorator implements DatabaseLink {
   readonly clock: Clock;
   readonly random: Random;
   readonly retryMs: number;
+  readonly database: number;
   abstract readonly latest: DatabaseLink | undefined;
   readonly writeRetries: WriteRetries | undefined;
   protected readonly inner: DatabaseLink;
@@ -27,6 +28,7 @@ export abstract class LinkDecorator implements DatabaseLink {
     this.clock = inner.clock;
     this.random = inner.random;
     this.retryMs = inner.retryMs;
+    this.database = inner.database;
     this.writeRetries = inner.writeRetries;
     this.inner = inner;
   }

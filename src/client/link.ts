@@ -107,6 +107,8 @@ export interface DatabaseLink {
   readonly random: Random;
   /** How long a call is retried during an outage. */
   readonly retryMs: number;
+  /** The number of the logical database. */
+  readonly database: number;
   /** If this link's reads can be stale, a link whose reads are not. Use {@link latestOf}. */
   readonly latest?: DatabaseLink | undefined;
   /** Present if the link gives writes an idempotency token, and retries them. */

@@ -85,6 +85,7 @@ export class Prefix {
     const steps = prefixSteps(
       async (commands) =>
         (await this.#link.callAll(commands, true, RetryPolicy.idempotent)).map(valueOrThrow),
+      this.#link.database,
       this.#prefix,
       action,
       cursor,

@@ -90,6 +90,7 @@ export class RemoteLink implements DatabaseLink {
   /** It connects when it is first used. */
   readonly latest: RemoteLink | undefined;
   readonly retryMs: number;
+  readonly database: number;
   readonly #target: ConnectionTarget;
   readonly #options: ConnectOptions;
   readonly #idle = this.#newPool();
@@ -120,6 +121,7 @@ export class RemoteLink implements DatabaseLink {
     events: ConnectionEvents = new ConnectionEvents(options.onConnection),
   ) {
     this.retryMs = options.retryMs ?? RETRY_MS;
+    this.database = target.database;
     this.#events = events;
     this.#target = target;
     this.#options = options;

@@ -50,6 +50,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   readonly random: DatabaseLink["random"];
   readonly keepAlive: DatabaseLink["keepAlive"] = keepAlive;
   readonly retryMs: number = RETRY_MS;
+  readonly database: number = DATABASE;
   readonly protocol = 2;
   readonly isUnordered = true;
   readonly sessionId: number;

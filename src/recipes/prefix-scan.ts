@@ -35,10 +35,12 @@ export type SendAll = (commands: readonly PrefixCommand[]) => Promise<readonly u
 /**
  * Runs a bulk operation and yields its progress after each step. To stop it, stop iterating.
  *
+ * @param database The database that `sendAll` uses.
  * @throws DbError immediately if the arguments are invalid, or from a step if a command fails.
  */
 export function prefixSteps(
   sendAll: SendAll,
+  database: number,
   prefix: string | Uint8Array,
   action: PrefixAction,
   cursor = "0",
@@ -54,7 +56,7 @@ export function prefixSteps(
   if (action.name === "expire" && !(action.ttlMs > 0 && Number.isFinite(action.ttlMs))) {
     throw new DbError("BAD_COMMAND", "the TTL must be a finite number greater than 0");
   }
-  return scanSteps(sendAll, Buffer.from(prefix), action, cursor);
+  return scanSteps(sendAll, database, Buffer.from(prefix), action, cursor);
 }
 
 /** Whether an action modifies keys. */
@@ -64,12 +66,13 @@ export function changesKeys({ name }: PrefixAction): boolean {
 
 async function* scanSteps(
   sendAll: SendAll,
+  database: number,
   prefix: Buffer,
   action: PrefixAction,
   from: string,
 ): AsyncGenerator<PrefixProgress, void, undefined> {
   const pattern = Buffer.from(`${escapeGlob(prefix.toString("latin1"))}*`, "latin1");
-  const markers = new Markers(sendAll, prefix, action);
+  const markers = new Markers(sendAll, database, prefix, action);
   let [keys, bytes] = [0, 0];
   for (let cursor: string | null = from; cursor !== null;) {
     const scan: PrefixCommand = [
@@ -104,10 +107,11 @@ class Markers {
   readonly #command: (step: BulkMarker["step"]) => PrefixCommand;
   #state: "new" | "started" | "off";
 
-  constructor(sendAll: SendAll, prefix: Buffer, action: PrefixAction) {
+  constructor(sendAll: SendAll, database: number, prefix: Buffer, action: PrefixAction) {
     const name = action.name === "expire" ? "expire" : "delete";
     this.#sendAll = sendAll;
-    this.#command = (step) => commandFor(action, markerKeyOf({ action: name, step, prefix }));
+    this.#command = (step) =>
+      commandFor(action, markerKeyOf({ action: name, step, database, prefix }));
     this.#state = changesKeys(action) ? "new" : "off";
   }
 

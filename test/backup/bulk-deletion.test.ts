@@ -1,6 +1,7 @@
 // Tests the recovery from `kvorum prefix delete`, and the exit codes of commands that omit data.
 import { join } from "node:path";
 import { afterAll, expect, test } from "vitest";
+import { connect } from "../../src/index.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { backUp, resultOf, run, runCommands, runOk } from "./helpers.ts";
@@ -41,6 +42,27 @@ test("the history gives the time before a bulk deletion, and a time within it fa
   expect(results).toMatchObject([warned, warned, { code: 0 }, { code: 0 }]);
   expect(await restore(before, "--prefix", "t:", "-y", ...port)).toMatchObject({ code: 0 });
   expect(await client.request("DBSIZE")).toBe(KEYS + 1);
+  await server.stop();
+});
+
+test("a bulk deletion concerns only its own database", async () => {
+  const server = await KvorumServer.start(lab, { shards: 2 });
+  const sets = Array.from({ length: KEYS }, (_, at) => `SET t:${at} 1`);
+  await runCommands(await server.connect(), "SET t:0 1", "SELECT 1", ...sets);
+  const [directory, port] = [lab.freshDirectory("backup"), ["-p", server.port]];
+  await backUp(lab, server, directory);
+  await using db = await connect(`kvorum://127.0.0.1:${server.port}/1`);
+  expect(await db.prefix("t:").delete()).toBe(KEYS);
+  await backUp(lab, server, directory);
+  const history = await resultOf(lab, "backup", directory, "--history", "t:0", "--db", 1);
+  const at = Date.parse((history as History).bulkChanges[0]!.before) + 1;
+  const restore = (database: number): ReturnType<typeof run> =>
+    run(lab, "restore", directory, "--at", at, "--prefix", "t:", "--db", database, "-y", ...port);
+  expect(await Promise.all([restore(0), restore(1)])).toMatchObject([
+    { code: 0, output: expect.not.stringContaining("bulk") },
+    { code: 2, output: expect.stringContaining('"t:" in database 1') },
+  ]);
+  await db.close();
   await server.stop();
 });
 

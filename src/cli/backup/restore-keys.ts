@@ -65,6 +65,7 @@ export async function restoreKeys(
   const restorers = new Map(databases.map((each) => [each, new KeyRestorer(job, each)]));
   const options = {
     prefix,
+    database: flags.db,
     atMs: flags.at ?? null,
     shiftsExpiries: flags.expiries === "moved",
     onExpiring: (database: number, key: Buffer, atMs: number) =>

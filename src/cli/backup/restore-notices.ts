@@ -55,17 +55,26 @@ export async function noticesOf(
 }
 
 /** Describes a bulk operation, and the time that precedes all of its changes. */
-export function bulkChangeText({ action, prefix, fromMs, isStartKnown }: BulkChange): string {
+export function bulkChangeText(change: BulkChange): string {
+  const { action, database, prefix, fromMs, isStartKnown } = change;
+  const keys = `${quoted(prefix)}${database === 0 ? "" : ` in database ${database}`}`;
   const noun = action === "delete" ? "deletion" : "expiration";
   const start = isStartKnown ? "" : `, which started before ${timeText(fromMs)}`;
   const advice = isStartKnown ? `with --at ${timeText(fromMs - 1)}` : "an earlier time";
-  return `a bulk ${noun} of the prefix ${quoted(prefix)}${start}. For all keys, restore ${advice}`;
+  return `a bulk ${noun} of the prefix ${keys}${start}. For all keys, restore ${advice}`;
 }
 
 /** Returns a bulk operation for `--json`. `before` is the time to restore, if it is known. */
-export function bulkChangeJson({ action, prefix, fromMs, isStartKnown }: BulkChange): object {
+export function bulkChangeJson({
+  action,
+  database,
+  prefix,
+  fromMs,
+  isStartKnown,
+}: BulkChange): object {
   return {
     action,
+    database,
     prefix: readableText(prefix),
     before: isStartKnown ? timeText(fromMs - 1) : null,
   };

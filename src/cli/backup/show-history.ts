@@ -51,7 +51,9 @@ export async function showHistory(
   };
   const query = { database: flags.db ?? 0, key, sinceMs: flags.since ?? 0 };
   const history = await keepAlive(historyOf(host, directory, query)).finally(() => progress.end());
-  const causes = bulk.all().filter((each) => hasChanged(each, key, history));
+  const causes = bulk
+    .all()
+    .filter((each) => each.database === query.database && hasChanged(each, key, history));
   const result = {
     key: readableText(key),
     database: query.database,

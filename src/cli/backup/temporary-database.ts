@@ -45,6 +45,8 @@ export interface TemporaryDatabaseOptions {
   readonly shiftsExpiries: boolean;
   /** The prefix of the keys that will be used. Bulk operations on other keys do not matter. */
   readonly prefix?: Buffer;
+  /** The database of those keys. Default: all. */
+  readonly database?: number | undefined;
   /**
    * Called before the database starts, for each key that may have expired since the recovery point.
    *
@@ -83,7 +85,7 @@ export class TemporaryDatabase {
    */
   static async with<T>(
     source: RestoreSource,
-    { onExpiring, prefix = Buffer.alloc(0), ...options }: TemporaryDatabaseOptions,
+    { onExpiring, prefix = Buffer.alloc(0), database, ...options }: TemporaryDatabaseOptions,
     progress: ProgressLine,
     use: (tempDb: TemporaryDatabase) => Promise<T>,
   ): Promise<T> {
@@ -103,7 +105,9 @@ export class TemporaryDatabase {
     // caller decides what to do with them.
     const whole = { ...options, nodes: 1, keepsLocks: true };
     const result = await keepAlive(restoreFrom(host, source, whole));
-    const bulkChanges = (result.bulkChanges ?? []).filter((each) => overlap(each.prefix, prefix));
+    const bulkChanges = (result.bulkChanges ?? []).filter(
+      (each) => each.database === (database ?? each.database) && overlap(each.prefix, prefix),
+    );
     const restored = { ...result, bulkChanges };
     const notices = [...(await noticesOf(restored, source)), ...imports];
     progress.end();

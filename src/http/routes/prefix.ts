@@ -62,7 +62,7 @@ export const prefixRoute: HttpRoute = route({
         return (await client.callAll(commands)).map(plainReply);
       };
       let last: PrefixProgress | undefined;
-      for await (last of prefixSteps(sendAll, argOf(prefix), action, cursor)) {
+      for await (last of prefixSteps(sendAll, call.query.db, argOf(prefix), action, cursor)) {
         if (clock.monotonicMs() >= untilMs) break;
       }
       return last;
