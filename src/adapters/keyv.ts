@@ -61,8 +61,10 @@ export class KvorumStore {
     dialect: "redis",
     url: "",
   };
-  /** The current namespace. Keyv 5 always sets it, and Keyv 6 sets it if it has one. */
-  namespace: string | undefined;
+  #namespace: string | undefined;
+  /** Each Keyv instance registers a listener, and then sets its namespace if it has one. */
+  #isAttached = false;
+  #isShared = false;
   readonly #db: Database;
   readonly #options: KeyvStoreOptions;
   readonly #onError: ((error: unknown) => void)[] = [];
@@ -82,7 +84,21 @@ export class KvorumStore {
       ownsDatabase: aBoolean,
     });
     this.#options = options;
-    this.namespace = options.namespace ?? "keyv";
+    this.#namespace = options.namespace ?? "keyv";
+  }
+
+  /** The current namespace. Keyv 5 always sets it, and Keyv 6 sets it if it has one. */
+  get namespace(): string | undefined {
+    return this.#namespace;
+  }
+
+  set namespace(namespace: string | undefined) {
+    if (this.#isShared && namespace !== this.#namespace) {
+      const text = "Keyv instances with different namespaces need separate KvorumStore objects";
+      throw new DbError("BAD_CALL", text);
+    }
+    this.#isAttached = true;
+    this.#namespace = namespace;
   }
 
   /**
@@ -99,6 +115,8 @@ export class KvorumStore {
 
   /** Registers a listener for errors of `get`, which Keyv 5 does not emit itself. */
   on(event: string, listener: (error: unknown) => void): this {
+    this.#isShared ||= this.#isAttached;
+    this.#isAttached ||= this.#isKeyv6;
     if (event === "error" && !this.#isKeyv6) this.#onError.push(listener);
     return this;
   }

@@ -114,6 +114,8 @@ test.each([
   ["GET", "/v1/keys?prefix=%FF", "", {}, "not valid UTF-8"],
   ["DELETE", "/v1/keys/a?key=b", "", {}, "not in both"],
   ["PUT", "/v1/keys/a", "1", { "if-none-match": "1.0" }, "in double quotes"],
+  ["PUT", "/v1/keys/a", "1", { "kvorum-ttl": "50" }, "the Kvorum-Ttl header"],
+  ["PUT", "/v1/keys/a", "1", { "content-range": "bytes 0-0/9" }, "the Content-Range header"],
   ["POST", "/v1/transaction", '{"commands": [["GET", "a"]]}', { consistency: "all" }, "one of"],
   ["POST", "/v1/command", '{"command": ["KV.CONSISTENCY", "QUORUM"]}', {}, "not supported"],
   ["POST", "/v1/cluster/shards/spread", "", {}, "query.count"],

@@ -18,6 +18,10 @@ export const bytesParameter: z.ZodType<string | Buffer> = z
   .custom<string | Buffer>()
   .meta({ type: "string" });
 
+/** Headers that would change what a write stores, if they were supported. */
+const NOT_FOR_WRITES = ["Kvorum-Ttl", "Content-Range"];
+const NOT_FOR_WRITES_ADVICE = "Send the whole value, and give a TTL in the query";
+
 /** Returns a function that reads an endpoint's query and body, and throws a `Problem`. */
 export function inputReader(
   route: HttpRoute,
@@ -28,6 +32,7 @@ export function inputReader(
   const ignored = method === "GET" ? [] : writeHeaders.filter((name) => !headers.includes(name));
   return (request) => {
     rejectHeaders(request, ignored);
+    if (method !== "GET") rejectHeaders(request, NOT_FOR_WRITES, NOT_FOR_WRITES_ADVICE);
     const text = queryTextOf(request);
     const query = text === "" ? (defaults ?? parseQuery(schema, "")) : parseQuery(schema, text);
     const bytes = bodyOf(request);
@@ -39,10 +44,13 @@ export function inputReader(
 }
 
 /** @throws Problem if the request has one of these headers. */
-export function rejectHeaders({ headers }: FastifyRequest, names: readonly string[]): void {
+export function rejectHeaders(
+  { headers }: FastifyRequest,
+  names: readonly string[],
+  instead = "For a conditional or idempotent write, use POST /v1/transaction",
+): void {
   for (const name of names) {
     if (headers[name.toLowerCase()] === undefined) continue;
-    const instead = "For a conditional or idempotent write, use POST /v1/transaction";
     throw new Problem("ERR", `this endpoint does not support the ${name} header. ${instead}`);
   }
 }

@@ -29,6 +29,16 @@ describe.each([
     expect([await pages.get("/"), await other.get("/")]).toEqual([undefined, 1]);
   });
 
+  test.each(["a", undefined])("a store of the namespace %s rejects another", async (namespace) => {
+    await using db = await open(":memory:");
+    const store = new KvorumStore(db);
+    const create = (name) => new Keyv({ store, ...(name && { namespace: name }) });
+    const [first, second] = [create(namespace), create(namespace)];
+    expect(() => create("b")).toThrow("separate KvorumStore objects");
+    await first.set("k", 1);
+    expect([await second.get("k"), await keysOf(db)]).toEqual([1, [`${namespace ?? "keyv"}:k`]]);
+  });
+
   test("without a namespace, does not clear the application's keys", async () => {
     await using db = await open(":memory:");
     for (let at = 0; at < 5; at++) await db.set(`app:${at}`, "important");

@@ -14,6 +14,8 @@ import { CliSession } from "./session.ts";
 
 /** The maximum number of piped commands in flight. */
 const IN_FLIGHT_COMMANDS_MAX = 1_000;
+/** If one of these fails, later commands would run in another database, user or transaction. */
+const SETUP_COMMAND = /^(auth|hello|multi|select|watch)$/i;
 
 const EXAMPLES = `
 Examples:
@@ -25,7 +27,8 @@ Examples:
 
 Lines are split at ASCII white space, and all other bytes are sent unchanged.
 Inside double quotes, write any byte as \\xHH. A line with unbalanced quotes
-ends a pipe. As in redis-cli, each reply is followed by a line feed.
+ends a pipe, and so does a failed AUTH, HELLO, SELECT, MULTI or WATCH. As in
+redis-cli, each reply is followed by a line feed.
 
 The exit code is 1 if the connection fails, a line is invalid, a reply is or
 contains an error, WATCH aborts a transaction, or the input ends before EXEC.
@@ -93,9 +96,11 @@ async function* pipedCommands(): AsyncGenerator<readonly Buffer[]> {
   let number = 0;
   for await (const line of inputLines(process.stdin)) {
     number++;
-    const args = splitArgs(line);
+    // A file whose lines end with only a carriage return would become one long command.
+    const args = splitArgs(line, true);
     if (args === null) {
-      const text = `unbalanced quotes in line ${number}: it and all later lines were not sent`;
+      const cause = splitArgs(line) === null ? "unbalanced quotes" : "a carriage return";
+      const text = `${cause} in line ${number}: it and all later lines were not sent`;
       throw new DbError("BAD_COMMAND", text);
     }
     if (args.length > 0) yield args;
@@ -136,6 +141,10 @@ async function runAll(
       // Prevents an unhandled rejection. The error is thrown later, where the promise is awaited.
       shown.catch(() => {});
       if (streams || inFlight >= IN_FLIGHT_COMMANDS_MAX) await shown;
+      if (!SETUP_COMMAND.test(String(args[0])) || (await reply).kind !== "error") continue;
+      await shown;
+      fail(`${String(args[0])} failed, so no later command was sent`);
+      break;
     }
   } finally {
     await shown;

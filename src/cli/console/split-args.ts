@@ -10,13 +10,16 @@ const SEPARATOR = " \t\n\r";
  * `\n \r \t \b \a \xHH`, and `\` before any other byte yields that byte. Single quotes support only
  * `\'`. A closing quote ends the argument.
  *
+ * @param rejectsReturns Whether to also return null for a carriage return between two arguments.
  * @returns Null if a quote is not closed, or a closing quote is not followed by white space.
  */
-export function splitArgs(line: string | Buffer): Buffer[] | null {
+export function splitArgs(line: string | Buffer, rejectsReturns = false): Buffer[] | null {
   const text = (typeof line === "string" ? Buffer.from(line) : line).toString("latin1");
   const args: Buffer[] = [];
+  let lastEnd = 0;
   for (let at = 0; at < text.length; at++) {
     if (SPACE.includes(text[at]!)) continue;
+    if (rejectsReturns && lastEnd > 0 && text.slice(lastEnd, at).includes("\r")) return null;
     const from = at;
     while (at < text.length && !`${SEPARATOR}"'`.includes(text[at]!)) at++;
     let word = text.slice(from, at);
@@ -30,6 +33,7 @@ export function splitArgs(line: string | Buffer): Buffer[] | null {
       word += unescaped(text.slice(start, at), quote);
     }
     args.push(Buffer.from(word, "latin1"));
+    lastEnd = at;
   }
   return args;
 }
