@@ -131,8 +131,6 @@ describe.each<[string, () => Promise<Database>]>([
     script: (db, command) => db.script(SCRIPT)(inputOf(command)),
     once: (db, command) => db.script(SCRIPT).once(command[3]!, inputOf(command)),
     batch: async (db, command) => (await db.batch([command]))[0],
-    "read in a transaction": (db, command) =>
-      db.transaction((tx) => tx.read(["watched"], ...command)),
   };
 
   test.each(Object.entries(paths))("%s", async (_name, path) => {

@@ -31,7 +31,7 @@ export async function runScripted(
   const flags = { ...given, raw: given.raw ?? !process.stdout.isTTY };
   let client: RespClient | undefined;
   try {
-    client = await RespClient.connect({ ...options, password: "" }, 0);
+    client = await RespClient.connect({ ...options, user: "", password: "" }, 0);
     await setUp(client, options);
     if (flags.scan) await scan(client, flags);
     else if (args.length === 0) await runLines(client, flags);
