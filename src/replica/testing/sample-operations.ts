@@ -100,7 +100,7 @@ export class SampleClient {
   }
 
   #internal(name: string, args: Args | TestArgument[]): Uint8Array {
-    const { id } = appliedCommands.byName(name === "exec" ? name : `kvorum.${name}`)!;
+    const { id } = (appliedCommands.byName(`kvorum.${name}`) ?? appliedCommands.byName(name))!;
     return encodedOperation(id, this.database, args instanceof Args ? args : argsOf(args));
   }
 
@@ -144,6 +144,7 @@ export class SampleClient {
     const stamp = Buffer.alloc(STAMP_BYTES, protocol);
     return Object.entries({
       "raw-reply": ["+OK\r\n"],
+      "kv.expect": ["MATCH"],
       "watch-versions": ["l", "h"],
       "expire-keys": ["h", "s", "z"],
       "release-entries": ["x", 2e12, 1e6],
