@@ -39,7 +39,6 @@ export type {
   ListOptions,
   NewJob,
   Queue,
-  QueueFigures,
   QueueOptions,
   QueueStats,
 } from "./client/queue/queue.ts";

@@ -55,12 +55,12 @@ async function addKeys(db: Database): Promise<void> {
 }
 
 async function addJobs(db: Database): Promise<void> {
-  const mail = db.queue<{ to: string }>("mail", { tries: 1 });
+  const mail = db.queue<{ to: string }>("mail", { attempts: 1 });
   for (const name of ["ann", "ben"]) await mail.add({ to: `${name}@example.com` });
   const worker = mail.work(({ data }) => Promise.reject(new Error(`550 no mailbox ${data.to}`)));
   while ((await mail.list("failed")).length < 2) await pause(100);
   await worker.stop();
-  await mail.add({ to: "eve@example.com" }, { delay: 600_000 });
+  await mail.add({ to: "eve@example.com" }, { delayMs: 600_000 });
   for (const image of ["a.png", "b.png", "c.png"]) await db.queue("thumbnails").add({ image });
 }
 

@@ -261,7 +261,7 @@ test("the only replica of an abandoned shard serves nothing when its node return
 
 test("the change feed reports a gap, and the lost node can be removed", async () => {
   const site = await start(3, 1);
-  await site.command("CONFIG SET log-keep 10mb");
+  await site.command("CONFIG SET changefeed-retention 10mb");
   await site.world.advance(1_000);
   const { voterIds } = site.shardingReport.shards.find((it) => it.id > 1)!;
   const lost = site.shardingReport.shards.filter(

@@ -195,7 +195,7 @@ describe("a restored cluster", () => {
 
   test("rejects change feed positions from the history that was rolled back", async () => {
     const site = await Site.of(1);
-    await site.send("CONFIG", "SET", "log-keep", "1mb");
+    await site.send("CONFIG", "SET", "changefeed-retention", "1mb");
     await site.send("SET", "kept", "1");
     await site.backUp();
     await site.advance(1_000);

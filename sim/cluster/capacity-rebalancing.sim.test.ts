@@ -40,5 +40,8 @@ test("a node near capacity sheds data, and an operator can undo that", async () 
   expect(site.leader.server!.resp.node.sharding.shortage!.waitingShards).not.toEqual([]);
   machines[SMALL]!.server!.resp.node.sharding.capacityBytes = 8 * MIB;
   await site.waitFor(() => site.isSettled && slotFractionsOf(site).every((part) => part === 1));
-  expect(await site.sendTo(machines[0]!, "CONFIG", "GET", "copies")).toEqual(["copies", "all"]);
+  expect(await site.sendTo(machines[0]!, "CONFIG", "GET", "replication-factor")).toEqual([
+    "replication-factor",
+    "all",
+  ]);
 });

@@ -1,4 +1,4 @@
-// Counts the work that change retention (`log-keep`) adds to pipelined writes.
+// Counts the work that change retention (`changefeed-retention`) adds to pipelined writes.
 // The benchmark scenario `changefeed-retention-set` measures the time.
 import { afterEach, expect, test, vi } from "vitest";
 import { limits } from "../../src/base/limits/limits.ts";
@@ -41,7 +41,7 @@ test.each([
   async (name, who) => {
     const site = await ClusterFixture.of(NODES);
     const leader = site.fleet.leader!;
-    expect(await site.sendTo(leader, "CONFIG", "SET", "log-keep", "64mb")).toBe("OK");
+    expect(await site.sendTo(leader, "CONFIG", "SET", "changefeed-retention", "64mb")).toBe("OK");
     if (who === "a reader") {
       void site
         .clientAt(leader)

@@ -121,9 +121,9 @@ test("invalid requests are rejected with a specific error", async () => {
   expect(await site.send("KV.CHANGES", "FROM", "yesterday")).toMatch(/invalid change ID/);
   expect(await site.send("KV.CHANGES", "COUNT", "0")).toMatch(/^ERR value is not an integer/);
   for (const wrong of ["1kb", "5m", "1gb 2gb", "0h", "yes"]) {
-    expect(await site.send("CONFIG", "SET", "log-keep", wrong)).toMatch(/"4gb 24h"/);
+    expect(await site.send("CONFIG", "SET", "changefeed-retention", wrong)).toMatch(/"4gb 24h"/);
   }
-  await site.send("CONFIG", "SET", "log-keep", "no");
+  await site.send("CONFIG", "SET", "changefeed-retention", "no");
   expect(await site.send("KV.CHANGES")).toMatch(/^NOFEED .*CONFIG SET changefeed-retention/);
   await site.advance(100);
   const { environment, options } = site.fleet.leader!.server!.cluster.node;

@@ -8,12 +8,14 @@ import { findParameter, setParameters } from "../../src/server/config/parameters
 import { CURRENT_CODE, type ServerCode } from "./server.ts";
 import { type PlainValue, ClusterFixture } from "./testing/cluster-fixture.ts";
 
-/** Servers that are started with `--log-keep`. */
+/** Servers that are started with `--changefeed-retention`. */
 const CODE: ServerCode = {
   ...CURRENT_CODE,
   serveNode(...given) {
     const server = CURRENT_CODE.serveNode(...given);
-    setParameters(server, [{ parameter: findParameter(server, "log-keep")!, text: "1mb" }]);
+    setParameters(server, [
+      { parameter: findParameter(server, "changefeed-retention")!, text: "1mb" },
+    ]);
     return server;
   },
 };

@@ -20,7 +20,7 @@ async function sharded(): Promise<[site: BackupFixture, owner: Machine]> {
   const site = await BackupFixture.of(3);
   const { machines } = site.fleet;
   const nodes = machines.map(({ server }) => server!.cluster.node);
-  await site.send("CONFIG", "SET", "copies", "1");
+  await site.send("CONFIG", "SET", "replication-factor", "1");
   const { sharding } = site.fleet.leader!.server!.cluster.node;
   await site.run(sharding.change((plan) => ({ ...reshardedPlan(plan, 3, [1, 2, 3]), copies: 1 })));
   await site.advance(15_000);

@@ -22,13 +22,13 @@ test.skipIf(!isInstalled("promtool"))("the alert fires while replication is bloc
   await replicate("1");
   const scrapes = [scrapeFleet(standby.fleet)];
 
-  expect(await primary.send("CONFIG", "SET", "log-keep", "no")).toBe("OK");
+  expect(await primary.send("CONFIG", "SET", "changefeed-retention", "no")).toBe("OK");
   await standby.poll("replication is blocked", async () => {
     return (await standby.replicationField("following_connected")) === "0";
   });
   scrapes.push(scrapeFleet(standby.fleet));
 
-  expect(await primary.send("CONFIG", "SET", "log-keep", "1mb")).toBe("OK");
+  expect(await primary.send("CONFIG", "SET", "changefeed-retention", "1mb")).toBe("OK");
   await replicate("2");
   scrapes.push(scrapeFleet(standby.fleet));
 

@@ -343,7 +343,7 @@ test.each([
     valuePartArgumentsMax: 1,
   });
   const { primary, standby } = await duringTransfer(1);
-  await run(primary, ["CONFIG SET log-keep 1mb"]);
+  await run(primary, ["CONFIG SET changefeed-retention 1mb"]);
   let transfers = 0;
   failpoints.reached = (name) => void (transfers += Number(name === "standby.value.staged"));
   for (let turn = 0; turn < 100 && hasPins(primary); turn++) {

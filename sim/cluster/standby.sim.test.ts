@@ -144,9 +144,9 @@ test("during a resync no node serves partial data, and a down node is not awaite
   const late = standby.fleet.machines.find((machine) => machine !== standby.fleet.leader)!;
   late.kill();
   await standby.advance(4_000);
-  await primary.send("CONFIG", "SET", "log-keep", "no");
+  await primary.send("CONFIG", "SET", "changefeed-retention", "no");
   await primary.send("SET", KEYS[0]!, "new");
-  await primary.send("CONFIG", "SET", "log-keep", "10mb");
+  await primary.send("CONFIG", "SET", "changefeed-retention", "10mb");
   const loadingMs: number[] = [];
   const isNewAt = async (machine: Machine): Promise<boolean> => {
     const reply = await standby.sendTo(machine, "MGET", ...KEYS);
@@ -369,9 +369,9 @@ test("a node that lags in the system shard serves no partial data during a resyn
   const { raft } = internalsOf(late.server!.cluster.node.system.replica);
   const untilMs = standby.world.nowMs + 3_000;
   raft.pauseApplying();
-  await primary.send("CONFIG", "SET", "log-keep", "no");
+  await primary.send("CONFIG", "SET", "changefeed-retention", "no");
   await primary.send("SET", KEYS[0]!, "new");
-  await primary.send("CONFIG", "SET", "log-keep", "10mb");
+  await primary.send("CONFIG", "SET", "changefeed-retention", "10mb");
   const seen = new Set<PlainValue>();
   while (!seen.has("new") && standby.world.nowMs < untilMs + 5_000) {
     if (standby.world.nowMs > untilMs) raft.resumeApplying();

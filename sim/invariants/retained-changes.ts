@@ -1,6 +1,5 @@
 // Monitors the changes that nodes retain for the change feed. It reads them as they are written, so
-// that the checker can compare them, and checks their size against `changefeed-retention` (whose
-// alias is `log-keep`).
+// that the checker can compare them, and checks their size against `changefeed-retention`.
 import { readSelectedChanges } from "../../src/cluster/changefeed/selected-changes.ts";
 import {
   amongShards,

@@ -66,7 +66,7 @@ export class ChangeFeedRun {
   /** Starts the readers. */
   start(): void {
     const { fleet, plan } = this.#phase;
-    this.#phase.log(`log-keep is "${this.#workload.retention}"`);
+    this.#phase.log(`changefeed-retention is "${this.#workload.retention}"`);
     // Backups are restored by real time, so runs with backups do not set the hybrid logical clock
     // ahead.
     if (this.#random.chance(AHEAD_CHANCE) && !plan.workloads.includes("backup")) {

@@ -51,7 +51,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
   }
 
   async prepare(client: WorkloadClient): Promise<void> {
-    await client.sendUntilOk(["CONFIG", "SET", "log-keep", this.retention]);
+    await client.sendUntilOk(["CONFIG", "SET", "changefeed-retention", this.retention]);
     this.startId = await currentFeedId(client);
   }
 

@@ -13,7 +13,7 @@ import {
   resolveServerConfig,
 } from "../daemon/config/server-config.ts";
 import { addServerFlags, gatherSettings, plainValues } from "../daemon/config/setting-sources.ts";
-import { explainSettings, settingsText, withFormerNames } from "./settings-report.ts";
+import { explainSettings, settingsText } from "./settings-report.ts";
 import { callOrThrow, fieldsOf } from "../client/replies.ts";
 import { printResult } from "./confirm.ts";
 import { reportRedisConfig } from "../daemon/startup-messages.ts";
@@ -52,7 +52,7 @@ export function addConfigCommand(program: Command): void {
     .action(async (flags: JsonFlag & Record<string, unknown>) => {
       const { values, configFile, redis, warnings } = await gatherSettings(flags, process.env);
       const lines = explainSettings(values);
-      printResult(flags, withFormerNames(lines), settingsText(lines));
+      printResult(flags, lines, settingsText(lines));
       reportRedisConfig(redis, (_level, message, fields) => {
         process.stderr.write(`${message}: ${Object.values(fields).join(" ")}\n`);
       });
@@ -120,9 +120,7 @@ async function setParameter(
  * @throws DbError `BAD_CONFIG`.
  */
 function checkValue(name: string, value: string): void {
-  const setting = serverSettings.find(({ parameter, formerName }) =>
-    [parameter, formerName].includes(name),
-  );
+  const setting = serverSettings.find(({ parameter }) => parameter === name);
   try {
     setting?.parse(value);
   } catch (error) {

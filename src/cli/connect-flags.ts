@@ -106,7 +106,7 @@ async function queryHttpPort(flags: ConnectFlags): Promise<number> {
       "this command requires the HTTP API, but the server was started without HTTP",
     );
   }
-  // Older servers do not report the port, and current ones do not report it to every user.
+  // The server does not report the port to every user.
   return reported === undefined ? derivedPort(flags.port, HTTP_PORT_OFFSET) : Number(reported);
 }
 

@@ -36,24 +36,14 @@ export function explainSettings(given: ReadonlyMap<string, GivenValue>): Explain
     });
 }
 
-/** Also lists each renamed setting under its former name, which existing scripts may rely on. */
-export function withFormerNames(lines: readonly ExplainedSetting[]): ExplainedSetting[] {
-  return lines.flatMap((line) => {
-    const former = serverSettings.find(({ name }) => name === line.name)?.formerName;
-    return former === undefined ? [line] : [line, { ...line, name: former, parameter: former }];
-  });
-}
-
 /** Maps the CONFIG name of each explicitly set setting to the source of its value. */
 export function sourcesByParameter(
   given: ReadonlyMap<string, GivenValue>,
 ): ReadonlyMap<string, string> {
   const sources = new Map<string, string>();
-  for (const { name, formerName, parameter } of serverSettings) {
+  for (const { name, parameter } of serverSettings) {
     const source = given.get(name)?.source;
-    if (source === undefined) continue;
-    sources.set(parameter ?? name, source);
-    if (formerName !== undefined) sources.set(formerName, source);
+    if (source !== undefined) sources.set(parameter ?? name, source);
   }
   return sources;
 }

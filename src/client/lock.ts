@@ -3,14 +3,6 @@
 import { DbError } from "../base/errors.ts";
 import type { Timer } from "../platform/clock.ts";
 import { type Command, isConnectionLost, isTransientError, RetryPolicy } from "./link.ts";
-import {
-  type LockRequest,
-  tryAcquireLock,
-  counterOf,
-  type LockGrant,
-  hasLockCommands,
-  lockCommand,
-} from "./lock-protocol.ts";
 import { commit, randomToken } from "./transactions/commit.ts";
 import { valueOrThrow } from "../resp/values.ts";
 import type { OrderedLink } from "./order/ordered-link.ts";
@@ -18,7 +10,7 @@ import { HANDLER, limitArguments } from "./input/argument-limits.ts";
 import { aDurationMs, aNumber, aSignal, aString, checked } from "./input/checks.ts";
 import { checkOptions } from "./input/options.ts";
 
-/** The polling interval during an outage, or if the cluster does not support `KV.LOCK`. */
+/** The polling interval during an outage, and of waiters that do not block on the server. */
 export const LOCK_POLL_MS = 50;
 
 /** Options of `Database.lock`. */
@@ -46,8 +38,17 @@ const RENEW_FRACTION = 1 / 3;
 /** During an outage, acquisition is retried for at least this long, even if `waitMs` is shorter. */
 const OUTAGE_MS_MAX = 10_000;
 
+/** A request for a lock. */
+interface LockRequest {
+  readonly key: string;
+  /** A random ID. It lets a retry recognize a lock that it acquired although the reply was lost. */
+  readonly owner: string;
+  readonly ttlMs: number;
+}
+
 /** A granted lock with its local deadline. */
-interface LockLease extends LockGrant {
+interface LockLease {
+  readonly fence: number;
   /** The local monotonic time after which the holder must consider the lock expired. */
   readonly endMs: number;
 }
@@ -67,7 +68,7 @@ export class Lock implements AsyncDisposable {
   readonly fence: number;
   readonly #lost = new AbortController();
   readonly #link: OrderedLink;
-  readonly #grant: LockGrant;
+  readonly #owner: string;
   readonly #ttlMs: number;
   #renewal: Timer | null = null;
   /** Marks the lock as lost unless it is renewed. It is due before the server's lease expires. */
@@ -79,12 +80,17 @@ export class Lock implements AsyncDisposable {
     limitArguments("lock", this.prototype, { release: HANDLER });
   }
 
-  constructor(link: OrderedLink, name: string, lease: LockLease, { key, ttlMs }: LockRequest) {
+  constructor(
+    link: OrderedLink,
+    name: string,
+    lease: LockLease,
+    { key, owner, ttlMs }: LockRequest,
+  ) {
     this.#link = link;
     this.name = name;
     this.key = key;
     this.fence = lease.fence;
-    this.#grant = lease;
+    this.#owner = owner;
     this.#ttlMs = ttlMs;
     this.#endMs = lease.endMs;
     this.#expiryTimer = this.#scheduleExpiry(lease.endMs);
@@ -114,7 +120,7 @@ export class Lock implements AsyncDisposable {
   async release(): Promise<void> {
     if (!this.#isHeld) return;
     this.#stop();
-    await this.#link.call(this.#grant.release, RetryPolicy.idempotent, false);
+    await this.#link.call(["KV.UNLOCK", this.key, this.#owner], RetryPolicy.idempotent, false);
     wakeFirst(this.#link, this.key);
   }
 
@@ -136,9 +142,10 @@ export class Lock implements AsyncDisposable {
 
   async #renew(): Promise<void> {
     const endMs = this.#link.clock.monotonicMs() + this.#ttlMs;
+    const renewal = ["KV.RENEW", this.key, this.#owner, this.#ttlMs];
     try {
       const isOurs = Boolean(
-        await this.#link.unordered.call(this.#grant.renewal, RetryPolicy.idempotent, false),
+        await this.#link.unordered.call(renewal, RetryPolicy.idempotent, false),
       );
       if (!this.#isHeld) return;
       if (!isOurs) {
@@ -205,12 +212,12 @@ export async function acquireLock(
       const access = { keys: [key], isWrite: true };
       const outcome = await link.inTurn(access, () => attempt(link, request, triedUntilMs));
       if (typeof outcome === "object") return new Lock(link, name, outcome, request);
-      if (outcome === "changed") continue;
+      if (outcome === "outage") continue;
       const leftMs = startedMs + waitMs - clock.monotonicMs();
       if (leftMs <= 0)
         throw new DbError("LOCKED", "another holder has the lock. Retry later, or increase waitMs");
       waiter ??= new LockWaiter(link, key);
-      if (waiter.isFirst && hasLockCommands(link)) await waitAtNode(link, request, leftMs, signal);
+      if (waiter.isFirst) await waitAtNode(link, request, leftMs, signal);
       else await waiter.wait(LOCK_POLL_MS, leftMs, signal);
     }
   } finally {
@@ -219,27 +226,37 @@ export async function acquireLock(
 }
 
 /**
- * Tries once, on a dedicated session. During an outage, it returns `changed` so that the caller
+ * Tries once, on a dedicated session. During an outage, it returns `outage` so that the caller
  * tries again, and throws once `untilMs` has passed.
  */
 async function attempt(
   link: OrderedLink,
   request: LockRequest,
   untilMs: number,
-): Promise<LockLease | "held" | "changed"> {
+): Promise<LockLease | "held" | "outage"> {
   const session = await link.session();
   try {
     const sentMs = link.clock.monotonicMs();
-    const result = await tryAcquireLock(link, session, request);
+    const [reply] = await session.callAll([lockCommand(request)], false);
+    const fence = valueOrThrow(reply!) as number | null;
     session.release();
-    return typeof result === "string" ? result : { ...result, endMs: sentMs + result.leftMs };
+    return fence === null ? "held" : { fence, endMs: sentMs + request.ttlMs };
   } catch (error) {
     session.destroy();
     const isTransient = isTransientError(error) || isConnectionLost(error);
     if (!isTransient || link.clock.monotonicMs() >= untilMs) throw withLockKeys(error, request);
     await link.pause(LOCK_POLL_MS);
-    return "changed";
+    return "outage";
   }
+}
+
+function lockCommand({ key, owner, ttlMs }: LockRequest): Command {
+  return ["KV.LOCK", key, owner, ttlMs, "COUNTER", counterOf(key)];
+}
+
+/** The key that stores the last fencing token of a lock, also for other versions of the library. */
+function counterOf(key: string): string {
+  return `${key}:fence`;
 }
 
 /** The server's `NOPERM` does not name the keys, and the caller gave only the lock's name. */

@@ -1,6 +1,6 @@
 // Collects the replies of a batch whose commands may be redirected with MOVED, and tracks the
-// commands that must be sent again. Only nodes that do not recognize the library, or that run
-// release 0.4.0 or earlier, redirect a batch.
+// commands that must be sent again. A node redirects a batch only if it does not recognize the
+// library, as when a user without `+client|setinfo` has renamed the connection.
 import { DbError } from "../base/errors.ts";
 import type { ReplyOrError } from "../resp/values.ts";
 import { accessOf } from "./command-keys.ts";

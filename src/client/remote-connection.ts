@@ -260,7 +260,7 @@ async function handshake(
   let error = await errorOf("CLIENT", "SETINFO", "LIB-NAME", LIBRARY_NAME);
   if (error?.code === "NOPERM")
     error = await errorOf("HELLO", "2", "SETNAME", LIBRARY_CONNECTION_NAME);
-  // The version tells the node that this library understands the mark on a script's error.
+  // A node of 0.6.0 sends the mark on every error of a script only if it knows the version.
   else if (error === null) error = await errorOf("CLIENT", "SETINFO", "LIB-VER", release);
   if (error !== null && NOT_ADMITTED_CODES.has(error.code)) return error;
   error = readsByQuorum ? await errorOf("KV.CONSISTENCY", "quorum") : null;

@@ -96,23 +96,11 @@ export class RetryingLink extends LinkDecorator {
         throw errorFrom(text, error);
       }
       // The link reports OOM only if no earlier attempt can have run.
-      if (rejectionCodeOf(error) !== "OOM" || (await this.#isOwnError(command))) throw error;
+      if (rejectionCodeOf(error) !== "OOM") throw error;
     }
     const reply = await this.inner.call(command, RetryPolicy.ifNotRun, asBytes);
     this.writeRetries.pauseTokens();
     return reply;
-  }
-
-  /**
-   * Whether `OOM` may have come from a script itself, which in release 0.4.0 can follow its writes.
-   * That is assumed unless the server also rejects an empty script with the same keys.
-   * COMPAT(beside 0.4.0)
-   */
-  async #isOwnError(command: Command): Promise<boolean> {
-    if (kindOf(command) !== "script") return false;
-    const probe = this.#withToken(["EVAL", "return 0", ...command.slice(2)]);
-    const [reply] = await this.inner.callAll([probe], false, RetryPolicy.idempotent);
-    return !(reply instanceof DbError && reply.code === "OOM");
   }
 
   /** Runs each part after the previous one has its outcome, and stops at a lasting outage. */

@@ -35,8 +35,6 @@ export interface SubscribeOptions {
    * messages are dropped. Default: 32 MiB.
    */
   readonly maxBufferBytes?: number;
-  /** @deprecated Use {@link SubscribeOptions.maxBufferBytes}. */
-  readonly bufferBytesMax?: number;
 }
 
 /** An async iterator over Pub/Sub messages. Create it with `Database.subscribe`. */
@@ -71,14 +69,11 @@ export class Subscription implements AsyncIterableIterator<Message, undefined>, 
       signal: aSignal,
       onGap: aFunction,
       maxBufferBytes: aNonNegativeNumber,
-      bufferBytesMax: aNonNegativeNumber,
     });
     const names = namesOf(channels);
     this.#link = link;
     this.#options = options;
-    this.#queue = new MessageQueue(
-      options.bufferBytesMax ?? options.maxBufferBytes ?? BUFFER_BYTES_MAX,
-    );
+    this.#queue = new MessageQueue(options.maxBufferBytes ?? BUFFER_BYTES_MAX);
     this.#open = open;
     open.add(this);
     this.ready = new Promise((resolve, reject) => {

@@ -32,7 +32,7 @@ const listenChecks: OptionChecks<ListenOptions> = {
 };
 
 const retention = setting(
-  "log-keep",
+  "changefeed-retention",
   'a size and a duration such as "1gb 24h", one of the two, or "no"',
 );
 
@@ -42,11 +42,8 @@ const openChecks: OptionChecks<OpenOptions> = {
   engine: oneOf("memory", "disk"),
   compression: oneOf(...COMPRESSIONS),
   listen: check("an object, such as { port: 6379 }", isRecord),
-  maxMemoryBytes: aNonNegativeNumber,
-  memoryMax: memorySize,
   maxMemory: memorySize,
   changefeedRetention: retention,
-  logKeep: retention,
   waitMs: aNonNegativeNumber,
   report: aFunction,
 };
@@ -58,8 +55,6 @@ const openChecks: OptionChecks<OpenOptions> = {
  */
 export function requireOptions(options: OpenOptions): void {
   checkOptions("open", options, openChecks, REPORTING);
-  if (options.memoryMax !== undefined && options.maxMemoryBytes !== undefined)
-    throw contradiction("open", "memoryMax", "maxMemoryBytes", REPORTING.code);
   if (options.engine === "memory" && (options.compression ?? "no") !== "no")
     throw contradiction("open", 'engine: "memory"', "compression", REPORTING.code);
   if (options.listen === undefined) return;
@@ -78,8 +73,8 @@ export function requireTestServerOptions(
 }
 
 /** Returns the memory limit in bytes from validated options, or 0 if none is set. */
-export function memoryMaxOf({ maxMemory, memoryMax, maxMemoryBytes }: OpenOptions): number {
-  return bytesOf(memoryMax ?? maxMemoryBytes ?? maxMemory) ?? 0;
+export function memoryMaxOf({ maxMemory }: OpenOptions): number {
+  return bytesOf(maxMemory) ?? 0;
 }
 
 /** Returns null if the value is not a valid memory size. */

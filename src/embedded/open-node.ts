@@ -87,7 +87,7 @@ export async function openNode(path: string, options: OpenOptions): Promise<Open
 async function openOn(
   platform: HostPlatform,
   config: NodeConfig,
-  { report = () => {}, waitMs = WAIT_MS, changefeedRetention, logKeep }: OpenOptions,
+  { report = () => {}, waitMs = WAIT_MS, changefeedRetention: retention }: OpenOptions,
   time: VirtualTime | null,
   held: HeldPort | null,
 ): Promise<OpenedNode> {
@@ -119,7 +119,6 @@ async function openOn(
   try {
     await whenServing(cluster, waitMs);
     await server.level.whenRaised();
-    const retention = changefeedRetention ?? logKeep;
     if (retention !== undefined) await setChangefeedRetention(nodeLink, retention);
     // Listen last, so that an open port implies that the database is ready.
     if (held === null) for (const host of config.bind) await server.listen(host, config.port);
@@ -156,7 +155,15 @@ async function advanceNode(
  * still opens.
  */
 async function setChangefeedRetention(link: NodeLink, retention: string): Promise<void> {
-  const present = await link.call(["CONFIG", "GET", "log-keep"], RetryPolicy.idempotent, false);
+  const present = await link.call(
+    ["CONFIG", "GET", "changefeed-retention"],
+    RetryPolicy.idempotent,
+    false,
+  );
   if ((present as readonly string[])[1] === retention.toLowerCase()) return;
-  await link.call(["CONFIG", "SET", "log-keep", retention], RetryPolicy.idempotent, false);
+  await link.call(
+    ["CONFIG", "SET", "changefeed-retention", retention],
+    RetryPolicy.idempotent,
+    false,
+  );
 }

@@ -54,18 +54,12 @@ export interface OpenOptions {
    * the disk engine, it is the cache size, and 0 means a quarter of the host's memory.
    */
   readonly maxMemory?: number | string;
-  /** @deprecated Use {@link OpenOptions.maxMemory}. */
-  readonly memoryMax?: number | string;
-  /** @deprecated Use {@link OpenOptions.maxMemory}. */
-  readonly maxMemoryBytes?: number;
   /**
    * The retention of the change feed (`db.changes`): a size and a duration such as `"1gb 24h"`, one
    * of the two, or `"no"` to disable the feed. The value is stored in the database. Default: the
    * stored value, or `"no"` for a new database.
    */
   readonly changefeedRetention?: string;
-  /** @deprecated Use {@link OpenOptions.changefeedRetention}. Do not pass both. */
-  readonly logKeep?: string;
   /** How long to wait for a quorum if other nodes have joined, in milliseconds. Default: 30,000. */
   readonly waitMs?: number;
   /** Receives the node's log messages and their fields. By default, they are discarded. */

@@ -21,7 +21,7 @@ const PERIOD_MS = 1_000;
 interface NodeSecond {
   readonly id: number;
   readonly usage: NodeUsage | undefined;
-  /** Empty if the node is silent or runs an earlier release. */
+  /** Empty if the node is silent. */
   readonly intervals: readonly TrafficInterval[];
   /** Whether the node has reported nothing since the previous sample. */
   readonly isRepeated: boolean;

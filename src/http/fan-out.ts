@@ -1,5 +1,5 @@
 // Fans a request out to the HTTP ports of the other nodes, as the same user. Each node therefore
-// checks permissions itself, and nodes on earlier releases can respond too.
+// checks permissions itself.
 import * as z from "zod";
 import { limits } from "../base/limits/limits.ts";
 import { sleep } from "../platform/clock.ts";

@@ -3,7 +3,7 @@
 import { expect, test } from "vitest";
 import { LatencyHistogram } from "../telemetry/latency-histogram.ts";
 import { mergedCommands, mergedHotKeys, mergedBuckets, stageLatencies } from "./merged-stats.ts";
-import { bucketsOfMetrics, countsOfInfo } from "../server/report/legacy-reports.ts";
+import { bucketsOfMetrics } from "../server/report/metric-buckets.ts";
 
 function timed(usec: number, runs: number) {
   const latency = new LatencyHistogram();
@@ -28,9 +28,7 @@ test("a few slow calls on one node raise the tail latency but not the median", (
 });
 
 test("a node without histograms contributes only to the counts", () => {
-  const old = countsOfInfo({
-    cmdstat_keys: "calls=5,usec=70,usec_per_call=14.00,rejected_calls=9,failed_calls=2",
-  });
+  const old = [{ name: "keys", calls: 5, failedCalls: 2, timedCalls: 0, usec: 70, histogram: [] }];
   expect(mergedCommands(old)).toMatchObject([{ calls: 5, failedCalls: 2, usec: 70, p50: null }]);
   expect(mergedCommands([...old, timed(10, 1).counts])).toMatchObject([{ calls: 6, usec: 80 }]);
 });

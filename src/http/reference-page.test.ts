@@ -91,7 +91,7 @@ function page(): string {
   ];
   const groups = [...new Set(allRoutes.map(({ group }) => group))];
   const parts = groups.map((group) => {
-    const own = allRoutes.filter((route) => route.group === group && route.isDeprecated !== true);
+    const own = allRoutes.filter((route) => route.group === group);
     return `## ${HEADINGS[group] ?? group}\n\n${own.map(entry).join("\n\n")}`;
   });
   const all = ["# HTTP API", INTRODUCTION.trim(), table.join("\n"), LIMITS, ...parts, UPSTASH];

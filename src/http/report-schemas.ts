@@ -113,9 +113,7 @@ const sums = Object.fromEntries(SUMMED_STATS.map((name) => [name, z.number()]));
 
 const totals = z
   .object({
-    nodes: z
-      .array(z.number())
-      .describe("IDs of the included nodes; offline nodes and older releases are left out"),
+    nodes: z.array(z.number()).describe("IDs of the included nodes; offline nodes are left out"),
     ...(sums as Record<(typeof SUMMED_STATS)[number], z.ZodNumber>),
     loopBusyRatio: z.number().describe("Event loop utilization of the busiest node, from 0 to 1"),
     busiestNode: z.number(),

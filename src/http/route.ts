@@ -101,8 +101,6 @@ export interface HttpRoute {
   readonly creates?: boolean;
   /** Whether the endpoint is served without authentication. */
   readonly isOpen?: boolean;
-  /** Whether this is a deprecated alias. OpenAPI marks it, and the reference page omits it. */
-  readonly isDeprecated?: boolean;
   /**
    * A command without side effects that is run first to check the user's permissions, for endpoints
    * that run no command themselves. It is skipped if the endpoint needs no authentication.

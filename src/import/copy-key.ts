@@ -7,7 +7,6 @@ import { expiryOf, ServerRejection, type ServerLink } from "./server-link.ts";
 import { isRejection, withRetries, type ImportContext } from "./context.ts";
 import { hasNewerLock, NEWER_LOCK, tokenOfPayload } from "./held-lock.ts";
 import { type ValueElement, STRING_PAGE_BYTES, type ValueType } from "./pages.ts";
-import { hasQueues } from "./stream-reads.ts";
 import { valueTypes } from "./value-types.ts";
 import { numberOf } from "../client/replies.ts";
 
@@ -116,10 +115,12 @@ async function copyInPages(
   const staging = new StagingKey(target, key);
   await staging.discard();
   try {
-    const unlisted = (await type.unlistedState?.(source, key)) ?? null;
-    const outcome =
-      unlisted === null ? null : await copyUnlisted(context, key, bytes, keepsExisting, unlisted);
-    if (outcome !== null) return outcome;
+    // If DUMP cannot copy such state either, the comparison reports it as left behind.
+    const bytesMax = defaultLimits.argumentBytesMax;
+    if (bytes <= bytesMax && (await type.hasUnlistedState?.(source, key)) === true) {
+      const outcome = await copyWhole(context, key, keepsExisting, bytesMax);
+      if (outcome !== null) return outcome;
+    }
     const pageSize = await pageSizeFor(source, key, type, bytes);
     const endPage = async (elements: readonly ValueElement[]): Promise<void> => {
       context.signal.throwIfAborted();
@@ -138,23 +139,4 @@ async function copyInPages(
   } finally {
     await staging.discard();
   }
-}
-
-/**
- * Copies a value with state that only DUMP returns. If its payload cannot be used, the key fails if
- * the source is a Kvorum. For a Redis, this returns null: the value is then copied in pages, and
- * the comparison reports the state as left behind.
- */
-async function copyUnlisted(
-  context: ImportContext,
-  key: Buffer,
-  bytes: number,
-  keepsExisting: boolean,
-  state: string,
-): Promise<CopyOutcome | null> {
-  const bytesMax = defaultLimits.argumentBytesMax;
-  const outcome = bytes > bytesMax ? null : await copyWhole(context, key, keepsExisting, bytesMax);
-  if (outcome !== null || !(await hasQueues(context.source))) return outcome;
-  const reason = `its ${state} cannot be read in pages from this release: upgrade the source first`;
-  return { kind: "failed", reason };
 }

@@ -39,10 +39,8 @@ export interface ValueType {
    * @throws DbError `REFUSED` if Kvorum evicts or deletes a part that was already written.
    */
   readonly copy: (copy: PagedCopy) => Promise<void>;
-  /**
-   * Describes state of the value that this server returns only through DUMP. Null if there is none.
-   */
-  readonly unlistedState?: (link: ServerLink, key: Buffer) => Promise<string | null>;
+  /** Whether the value has state that only DUMP can read from this server. */
+  readonly hasUnlistedState?: (link: ServerLink, key: Buffer) => Promise<boolean>;
   /** Whether a key has the page's elements, at the same positions if the type is ordered. */
   readonly has: (link: ServerLink, key: Buffer, page: ValuePage) => Promise<boolean>;
   /** Compares what a value has in addition to its elements. */

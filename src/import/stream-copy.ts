@@ -14,7 +14,6 @@ import {
   groupsOf,
   hasQueues,
   idOf,
-  listsState,
   namesOf,
   partsOf,
   type PendingStreamEntry,
@@ -23,17 +22,10 @@ import {
   releasedOf,
 } from "./stream-reads.ts";
 
-/** Describes state of a stream that only DUMP can read from this server, or returns null. */
-export async function unlistedStateOf(link: ServerLink, key: Buffer): Promise<string | null> {
-  if (await listsState(link, key)) return null;
-  if (numberOf((await streamInfoOf(link, key)).get("pids-tracked")) > 0) return "producer names";
-  if (!(await hasQueues(link))) return null;
-  for (const group of await groupsOf(link, key)) {
-    for await (const page of pendingOf(link, key, bytesOf(group.get("name")))) {
-      if (page.some(({ idleMs }) => idleMs < 0)) return "retry delays";
-    }
-  }
-  return null;
+/** Whether a stream has producer names that only DUMP can read, because the server is a Redis. */
+export async function hasUnlistedNames(link: ServerLink, key: Buffer): Promise<boolean> {
+  if (await hasQueues(link)) return false;
+  return numberOf((await streamInfoOf(link, key)).get("pids-tracked")) > 0;
 }
 
 /**
@@ -43,7 +35,7 @@ export async function unlistedStateOf(link: ServerLink, key: Buffer): Promise<st
  */
 export async function copyStream(copy: PagedCopy): Promise<void> {
   const { source, target, key, pageSize, staging } = copy;
-  const isListed = await listsState(source, key);
+  const isListed = await hasQueues(source);
   // Only a group can create an empty stream.
   await target.call("XGROUP", "CREATE", staging.name, "import", "0", "MKSTREAM");
   await target.call("XGROUP", "DESTROY", staging.name, "import");

@@ -1,10 +1,10 @@
-// Reads the entries and the other state of a stream in pages, from Redis or Kvorum of any release.
+// Reads the entries and the other state of a stream in pages, from Redis or Kvorum.
 import { SEQUENCE_STEP } from "../commands/streams/delayed-entries.ts";
 import { itemsOf, type ReplyValue, textOf } from "../resp/reply-reader.ts";
 import { levelSupports } from "../base/features.ts";
 import { fieldsOf, infoFieldsOf, numberOf } from "../client/replies.ts";
 import { bytesOf, type ServerLink } from "./server-link.ts";
-import { callIfSupported, type ValueElement } from "./pages.ts";
+import type { ValueElement } from "./pages.ts";
 
 /** The fields of an XINFO reply. */
 export type XinfoFields = ReadonlyMap<string, ReplyValue>;
@@ -39,20 +39,13 @@ const ID_PART_BITS = 64n;
 
 const queueSupport = new WeakMap<ServerLink, boolean>();
 
-/** Whether the server is a Kvorum that supports delayed entries and retry delays. */
+/** Whether the server is a Kvorum that lists delayed entries, retry delays and producer names. */
 export async function hasQueues(link: ServerLink): Promise<boolean> {
   if (!queueSupport.has(link)) {
     const level = infoFieldsOf(await link.call("INFO", "kvorum")).get("level");
     queueSupport.set(link, levelSupports(Number(level), "queuesAndLocks"));
   }
   return queueSupport.get(link)!;
-}
-
-// COMPAT(beside 0.3.0)
-/** Whether the server lists producer names and retry delays. Redis and Kvorum 0.3.0 do not. */
-export async function listsState(link: ServerLink, key: Buffer): Promise<boolean> {
-  if (!(await hasQueues(link))) return false;
-  return (await callIfSupported(link, "XINFO", "STREAM", key, "PRODUCERS", "1")) !== null;
 }
 
 /** The reply to XINFO STREAM. */
@@ -146,7 +139,7 @@ export async function* pendingOf(
 
 /**
  * The entries that XNACK returned to a group, in the order of their next delivery.
- * {@link listsState} must be true.
+ * {@link hasQueues} must be true.
  */
 export async function* releasedOf(
   link: ServerLink,
@@ -163,7 +156,7 @@ export async function* releasedOf(
 }
 
 /**
- * The names of each producer, in the order in which it sent them. {@link listsState} must be true.
+ * The names of each producer, in the order in which it sent them. {@link hasQueues} must be true.
  */
 export async function* namesOf(
   link: ServerLink,

@@ -6,7 +6,7 @@ import { numberOf } from "../client/replies.ts";
 import { countText } from "./import-progress.ts";
 import { bytesOf, type ServerLink } from "./server-link.ts";
 import type { ValueElement, RestComparison, ValueType } from "./pages.ts";
-import { copyStream, idmpSettingsOf, unlistedStateOf } from "./stream-copy.ts";
+import { copyStream, idmpSettingsOf, hasUnlistedNames } from "./stream-copy.ts";
 import {
   delayedCountOf,
   entriesOf,
@@ -15,7 +15,6 @@ import {
   groupsOf,
   hasQueues,
   idOf,
-  listsState,
   namesOf,
   partsOf,
   pendingOf,
@@ -39,7 +38,7 @@ export const streams: ValueType = {
   },
   has: (link, key, { elements }) => hasEntries(link, "XRANGE", key, elements),
   copy: copyStream,
-  unlistedState: unlistedStateOf,
+  hasUnlistedState: hasUnlistedNames,
   compareRest,
 };
 
@@ -64,8 +63,7 @@ interface ComparedStream {
   readonly delayed: number;
   /** A digest of the groups and their pending entries, without delivery times. */
   readonly groups: string;
-  /** The retry delays. Null if the server may have some but cannot list them. */
-  readonly retryDelays: Digest | null;
+  readonly retryDelays: Digest;
   readonly names: Digest | null;
 }
 
@@ -127,9 +125,7 @@ function otherDifferences(
   const found: string[] = [];
   const both = (first: number, second: number): string =>
     `${countText(first)} ${there}, ${countText(second)} ${here}`;
-  if (left.retryDelays === null || right.retryDelays === null) {
-    found.push("retry delays, if there are any: Kvorum 0.3.0 cannot list them for a comparison");
-  } else if (left.retryDelays.sum !== right.retryDelays.sum) {
+  if (left.retryDelays.sum !== right.retryDelays.sum) {
     found.push(`retry delays differ (${both(left.retryDelays.count, right.retryDelays.count)})`);
   }
   const settings = [left, right].map(({ info }) => idmpSettingsOf(info));
@@ -156,7 +152,7 @@ function otherDifferences(
 }
 
 async function stateOf(link: ServerLink, key: Buffer, horizonMs: number): Promise<ComparedStream> {
-  const [info, isListed] = await Promise.all([streamInfoOf(link, key), listsState(link, key)]);
+  const [info, isListed] = await Promise.all([streamInfoOf(link, key), hasQueues(link)]);
   const groups = createHash("sha1");
   const retryDelays = new Digest();
   let hasReleased = false;
@@ -174,12 +170,11 @@ async function stateOf(link: ServerLink, key: Buffer, horizonMs: number): Promis
         if (untilMs > horizonMs) retryDelays.add(name, id, `${untilMs}`);
     }
   }
-  const isKvorum = await hasQueues(link);
   return {
     info,
     delayed: await delayedCountOf(link, key),
     groups: groups.digest("hex"),
-    retryDelays: isKvorum && hasReleased && !isListed ? null : retryDelays,
+    retryDelays,
     names: isListed ? await namesDigestOf(link, key, info, horizonMs) : null,
   };
 }

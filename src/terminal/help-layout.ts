@@ -1,19 +1,12 @@
 // The layout of `--help`. A long flag gets a line of its own, so that descriptions stay wide
 // enough.
-import { type Command, Help, type HelpConfiguration } from "commander";
+import { Help, type HelpConfiguration } from "commander";
 
 /** The maximum width of the flag column, which leaves enough of 80 columns for the description. */
 const TERM_CHARACTERS_MAX = 24;
 
-/** Aliases are former names. They keep working, but help shows only the current name. */
-function withoutAlias(text: string, command: Command): string {
-  return text.replace(`${command.name()}|${command.alias()}`, command.name());
-}
-
 /** The argument for commander's `configureHelp`. Subcommands inherit it. */
 export const helpLayout: HelpConfiguration = {
-  commandUsage: (command) => withoutAlias(new Help().commandUsage(command), command),
-  subcommandTerm: (command) => withoutAlias(new Help().subcommandTerm(command), command),
   commandDescription(command) {
     const summary = command.summary();
     if (command.description() !== "" || summary === "") return command.description();

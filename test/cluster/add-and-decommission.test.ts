@@ -28,7 +28,7 @@ test("a node is added, is decommissioned, and rejoins with its old directory", a
   expect(added.output).toContain(`--join 127.0.0.1:${first.peerPort} --engine disk`);
   expect(existsSync(join(data, "values"))).toBe(true);
 
-  const leave = run("node", "leave", "--yes", "-p", port);
+  const leave = run("node", "decommission", "--yes", "-p", port);
   expect([await leave.waitForExit(), leave.output]).toEqual([
     { code: 0, signal: null },
     "node 2 is decommissioned. You can now stop its service\n",

@@ -27,21 +27,21 @@ test.skipIf(defaultShards > 1)(
       return sizes.toSorted((left, right) => left - right);
     };
     await expect.poll(capacities).toEqual([4, 8, 8, 8, 8]);
-    expect(await cluster.send(3, "CONFIG", "GET", "copies")).toContain('"3"');
-    await runShardCli(port, "spread 4 --copies 3 --yes");
+    expect(await cluster.send(3, "CONFIG", "GET", "replication-factor")).toContain('"3"');
+    await runShardCli(port, "reshard 4 --copies 3 --yes");
     await expect.poll(() => runCli(port, "status")).toContain("replication factor 3 on 5 hosts");
 
-    expect(await runCli(port, "cluster copies all --dry-run")).toContain(
+    expect(await runCli(port, "cluster replication-factor all --dry-run")).toContain(
       "every host stores all data",
     );
-    expect(await cluster.send(0, "CONFIG", "GET", "copies")).toContain('"3"');
-    await runCli(port, "cluster copies all --yes");
+    expect(await cluster.send(0, "CONFIG", "GET", "replication-factor")).toContain('"3"');
+    await runCli(port, "cluster replication-factor all --yes");
     const isEverywhere = async (): Promise<boolean> => {
       const shards = shardsIn(await connection.call("KV.SHARD", "LIST"));
       return shards.every(({ isThere, voters }) => isThere && voters.length === 5);
     };
     await expect.poll(isEverywhere).toBe(true);
-    expect(await cluster.send(0, "CONFIG", "GET", "copies")).toContain('"all"');
+    expect(await cluster.send(0, "CONFIG", "GET", "replication-factor")).toContain('"all"');
     connection.close();
   },
 );

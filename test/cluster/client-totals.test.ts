@@ -25,7 +25,7 @@ let nodes: readonly { readonly host: string; readonly port: number }[];
 
 async function reshard(...flags: string[]): Promise<void> {
   const { port } = cluster.nodes[0]!;
-  const args = ["shard", "spread", `${NODES}`, "--yes", "-p", `${port}`, ...flags];
+  const args = ["shard", "reshard", `${NODES}`, "--yes", "-p", `${port}`, ...flags];
   const { code } = await lab
     .start(process.execPath, [cluster.command, ...args])
     .waitForExit(60_000);

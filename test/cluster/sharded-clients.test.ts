@@ -18,7 +18,7 @@ let cluster: ProcessCluster;
 
 async function reshard(count: number): Promise<void> {
   const { port } = cluster.nodes[0]!;
-  const args = ["shard", "spread", `${count}`, "--yes", "-p", `${port}`];
+  const args = ["shard", "reshard", `${count}`, "--yes", "-p", `${port}`];
   const program = lab.start(process.execPath, [cluster.command, ...args]);
   const { code } = await program.waitForExit(60_000);
   expect(code === 0 ? "" : `exit code ${code}: ${program.output}`).toBe("");

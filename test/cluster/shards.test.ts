@@ -39,7 +39,7 @@ test("one server reshards to four shards under load, restarts, and merges back",
   const server = await KvorumServer.start(lab, { shards: 1, fsync: "no" });
   const { port } = server;
   await fill(port);
-  expect(await runShardCli(port, "spread 4 --dry-run")).toMatch(
+  expect(await runShardCli(port, "reshard 4 --dry-run")).toMatch(
     /^dry run: 4 shards in total, 3 of them new, 12288 slots to migrate, about \d+ MiB\n$/,
   );
   let load = new SteadyLoad([port, port]);
@@ -99,7 +99,7 @@ test("a command fails if the placement plan changes while it waits", async () =>
   const { port } = await KvorumServer.start(lab, { shards: 1, fsync: "no" });
   const failure = runShardCli(
     await startInterferingProxy(port, "move 1 16000-16383"),
-    "spread 2 --yes",
+    "reshard 2 --yes",
   );
   await expect(failure).rejects.toMatchObject({
     code: 1,
@@ -115,7 +115,7 @@ test("an oversized slot migrates only after it shrinks, and does not block other
   await server.with(async (connection) => {
     for (const name of names) expect(await connection.send("SET", name, value)).toBe("+OK");
   });
-  await expect(runShardCli(port, "spread 4 --yes")).rejects.toThrow("larger than 64 MiB");
+  await expect(runShardCli(port, "reshard 4 --yes")).rejects.toThrow("larger than 64 MiB");
   const list = async (): Promise<number[]> =>
     slotCounts(JSON.parse(await runShardCli(port, "list --json")) as ShardList);
   expect(await list()).toEqual([4097, 4095, 4096, 4096]);
@@ -149,7 +149,7 @@ test("five nodes with a replication factor of 3 tolerate the loss of a node", as
   const ports = cluster.nodes.map(({ port }) => port);
   await fill(ports[0]!);
   const load = new SteadyLoad(ports);
-  await runShardCli(ports[1]!, "spread 4 --copies 3 --yes");
+  await runShardCli(ports[1]!, "reshard 4 --copies 3 --yes");
   await load.stop();
   expect(load.anomalies).toEqual([]);
   for (const port of ports) expect(await missing(port)).toEqual([]);

@@ -60,7 +60,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the Backups page", (
       .getByText('CONFIG SET changefeed-retention "4gb 24h"')
       .waitFor();
     const connection = await server.connect();
-    await connection.call("CONFIG", "SET", "log-keep", "4gb 24h");
+    await connection.call("CONFIG", "SET", "changefeed-retention", "4gb 24h");
     await runCommands(connection, "KV.CHANGES");
     // Changes are written in blocks, and a snapshot finishes the current block.
     await runCommands(connection, "SET key value");

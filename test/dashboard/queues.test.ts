@@ -33,11 +33,11 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the Queues page", ()
   afterAll(() => browser?.close());
 
   test("shows why jobs failed, retries one, removes the rest, and pauses", async () => {
-    const mail = db.queue<{ to: string }>("mail/eu", { tries: 1 });
+    const mail = db.queue<{ to: string }>("mail/eu", { attempts: 1 });
     const ids = await mail.addAll(["ann", "ben"].map((to) => ({ data: { to } })));
-    await mail.add({ to: "eve" }, { delay: 600_000 });
+    await mail.add({ to: "eve" }, { delayMs: 600_000 });
     const worker = mail.work(({ data }) => Promise.reject(new Error(`${data.to} is unknown`)));
-    await expect.poll(() => mail.figures(), POLL_OPTIONS).toMatchObject({ failed: 2 });
+    await expect.poll(() => mail.stats(), POLL_OPTIONS).toMatchObject({ failed: 2 });
     await worker.stop();
     const { page, problems } = await openTab(browser, `${url}/#/queues`);
     await page.getByRole("link", { name: "Delayed in mail/eu: 1" }).click();
@@ -52,7 +52,7 @@ describe.skipIf(chromiumPath === undefined && !isRequired)("the Queues page", ()
     await page.getByRole("button", { name: "Remove all" }).click();
     await page.getByRole("dialog").getByRole("button", { name: "Remove" }).click();
     await page.getByText("No failed jobs").waitFor();
-    expect(await mail.figures()).toMatchObject({ waiting: 1, failed: 0, isPaused: true });
+    expect(await mail.stats()).toMatchObject({ waiting: 1, failed: 0, isPaused: true });
     expect(await mail.list("waiting")).toMatchObject([{ data: { to: "ann" } }]);
     await page.setViewportSize({ width: 390, height: 780 });
     expect(await page.evaluate("document.documentElement.scrollWidth")).toBe(390);

@@ -89,7 +89,7 @@ test("the memory used for 1,000 stalled consumers stays bounded", async () => {
     fsync: "no",
     http: true,
     // I/O threads would have separate heaps.
-    flags: ["--log-keep", "4gb", "--io-threads", "0"],
+    flags: ["--changefeed-retention", "4gb", "--io-threads", "0"],
     nodeOptions: ["--expose-gc", "--import", join(repository, "test", "support", "tell-held.mjs")],
   });
   const connection = await server.connect();

@@ -96,7 +96,7 @@ async function readers(): Promise<number> {
 
 test("returns 409 until retention is enabled", async () => {
   expect(await failureOf("")).toMatchObject({ status: 409, code: "NOFEED" });
-  await db.command("CONFIG", "SET", "log-keep", "256mb");
+  await db.command("CONFIG", "SET", "changefeed-retention", "256mb");
   expect((await fetch(`${url}/v1/changes`, { method: "HEAD" })).status).toBe(200);
 });
 

@@ -31,7 +31,7 @@ describe("docs/reference/http-api.md", () => {
     const server = await KvorumServer.start(lab, { fsync: "no", http: true });
     url = `http://127.0.0.1:${server.port + HTTP_PORT_DISTANCE}`;
     client = await server.connect();
-    await client.call("CONFIG", "SET", "log-keep", "64mb");
+    await client.call("CONFIG", "SET", "changefeed-retention", "64mb");
     clientId = (await client.call("CLIENT", "ID")).text;
     second = await server.connect();
     secondId = (await second.call("CLIENT", "ID")).text;

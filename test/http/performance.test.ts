@@ -1,5 +1,5 @@
 // Tests that any node can report the statistics of all nodes: with authentication, with TLS, and
-// with nodes that hang, have HTTP disabled or run an earlier release.
+// with nodes that hang or have HTTP disabled.
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from "vitest";
@@ -9,16 +9,14 @@ import { ProcessCluster } from "../support/process-cluster.ts";
 import { defaultShards } from "../support/sharded-mode.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab, repository } from "../support/lab.ts";
-import { commandOf, missingHistory, RELEASES, SAMPLED_RELEASES } from "../support/releases.ts";
 
-const PATHS = ["writes", "commands", "hotkeys", "slowlog", "clients"];
+const PATHS = ["writes", "commands", "hotkeys", "slowlog", "clients", "transfers"];
 const POLL_OPTIONS = { timeout: 30_000 };
 
 interface StatsResponse {
   readonly status: number;
   readonly nodes: number[];
   readonly missing: { node: number; why: string }[];
-  readonly withoutHistograms: number[];
   readonly stages: { count: number }[];
   readonly commands: { name: string; calls: number; p50: number | null }[];
   readonly keys: { key: string; nodes: number[] }[];
@@ -140,37 +138,9 @@ describe("three nodes", () => {
   });
 });
 
-describe("nodes with different releases or settings", () => {
+describe("nodes with different settings", () => {
   let lab: Lab;
   afterEach(() => lab.close());
-
-  test.for(SAMPLED_RELEASES)("includes nodes that run %s", async (release, { skip }) => {
-    lab = new Lab();
-    const old = commandOf(release);
-    if (old === null) return skip(missingHistory(release));
-    const cluster = await ProcessCluster.start(lab, { http: true, command: old });
-    cluster.command = kvorumPath;
-    await cluster.kill(0);
-    await cluster.restart(0);
-    const url = cluster.url(0);
-    await cluster.send(0, "ACL", "SETUSER", "ann", "on", ">pw", "~*", "+@all");
-    for (const place of [0, 1, 2]) await cluster.send(place, "ECHO", "x");
-    for (const path of PATHS) {
-      const nodes = async (): Promise<number[]> => (await fetchStats(url, path)).nodes;
-      await expect.poll(nodes, POLL_OPTIONS).toHaveLength(3);
-    }
-    expect(await callsOf(url, "echo")).toBe(3);
-    // The first two releases report no histograms.
-    const withoutHistograms = RELEASES.indexOf(release) < 2 ? 2 : 0;
-    expect((await fetchStats(url, "commands")).withoutHistograms).toHaveLength(withoutHistograms);
-    // The first release verifies session tokens differently.
-    const refusal = { why: "refused", status: 401 };
-    const missing = release === RELEASES[0] ? [refusal, refusal] : [];
-    await expect
-      .poll(() => fetchStats(url, "slowlog", "ann:pw"), POLL_OPTIONS)
-      .toMatchObject({ missing });
-    return undefined;
-  });
 
   test("works with a password, mutual TLS, I/O threads and a node without HTTP", async () => {
     lab = new Lab();

@@ -19,13 +19,20 @@ const FUTURE_MS = 4_000_000_000_000;
 
 const lab = new Lab();
 let context: ImportContext;
+let sourcePort: number;
+
+function linkTo(port: number): ServerLink {
+  return new ServerLink(
+    "Kvorum",
+    { host: "127.0.0.1", port, password: "", user: "", tls: null },
+    0,
+  );
+}
 
 beforeAll(async () => {
   const servers = await Promise.all([KvorumServer.start(lab), KvorumServer.start(lab)]);
-  const [source, target] = servers.map(({ port }) => {
-    const address = { host: "127.0.0.1", port, password: "", user: "", tls: null };
-    return new ServerLink("Kvorum", address, 0);
-  });
+  sourcePort = servers[0].port;
+  const [source, target] = servers.map(({ port }) => linkTo(port));
   const onWait = (reason: string): void => expect.fail(reason);
   context = {
     source: source!,
@@ -200,17 +207,18 @@ test("copies a stream with the greatest possible IDs", async () => {
   expect(await copyAndCompare("greatest")).toBeNull();
 });
 
-test("producer names that cannot be listed are copied by DUMP, or the key fails", async () => {
+test("producer names that cannot be listed are copied by DUMP", async () => {
   const key = Buffer.from("earlier");
   await runOnSource(["XADD", "earlier", "IDMP", "shop", "order", "*", "f", "v"]);
   await context.target.call("SET", key, "old");
-  intercept(context.source, (words) => {
-    if (words.includes("PRODUCERS")) throw new ServerRejection("Redis", "ERR unknown subcommand");
+  // Like Redis, this source has no Kvorum section in INFO.
+  const source = linkTo(sourcePort);
+  onTestFinished(() => source.close());
+  const send = source.send.bind(source);
+  source.send = (words) => send(words[0] === "INFO" ? ["INFO", "server"] : words);
+  expect(await copyKey({ ...context, source }, key, 9 * 2 ** 20, false)).toEqual({
+    kind: "copied",
   });
-  const reason = expect.stringContaining("producer names");
-  expect(await copyKey(context, key, HUGE, false)).toEqual({ kind: "failed", reason });
-  expect(textOf(await context.target.call("GET", key))).toBe("old");
-  expect(await copyKey(context, key, 9 * 2 ** 20, false)).toEqual({ kind: "copied" });
   const facts = fieldsOf(await context.target.call("XINFO", "STREAM", key));
   expect(textOf(facts.get("iids-tracked"))).toBe("1");
 });

@@ -25,7 +25,7 @@ test.each(["memory", "disk"] as const)(
       lab.freshDirectory("data"),
       join(lab.freshDirectory("copy"), "of", "today"),
     ];
-    await using db = await open(data, { engine, memoryMax: engine === "disk" ? "1mb" : 0 });
+    await using db = await open(data, { engine, maxMemory: engine === "disk" ? "1mb" : 0 });
     const keys = Array.from({ length: 3000 }, (_, at) => `key:${at}`);
     await Promise.all(keys.map((key) => db.set(key, key.repeat(200))));
     await db.backup(to);

@@ -17,7 +17,7 @@ import { Lab } from "../support/lab.ts";
 
 const lab = new Lab();
 const POLL_OPTIONS = { timeout: 30_000, interval: 10 };
-const logKeep = "64mb";
+const changefeedRetention = "64mb";
 
 afterAll(() => lab.close());
 afterEach(() => changeLimits({}));
@@ -62,7 +62,7 @@ describe.each(["open()", "connect()"])("%s", (kind) => {
     );
 
   beforeAll(async () => {
-    owner = await open(":memory:", { listen: { port: 0 }, logKeep });
+    owner = await open(":memory:", { listen: { port: 0 }, changefeedRetention });
     db = kind === "open()" ? owner : await connect(urlOf(owner.port!));
   });
 
@@ -218,10 +218,13 @@ describe("embedded", () => {
       const message = expect.stringContaining("changefeedRetention");
       await expect(db.changes().next()).rejects.toMatchObject({ code: "NO_FEED", message });
     }
-    const bad = { code: "BAD_OPTION", message: expect.stringContaining("logKeep must be") };
-    await expect(open(directory, { logKeep: "long" })).rejects.toMatchObject(bad);
+    const bad = {
+      code: "BAD_OPTION",
+      message: expect.stringContaining("changefeedRetention must be"),
+    };
+    await expect(open(directory, { changefeedRetention: "long" })).rejects.toMatchObject(bad);
     {
-      await using db = await open(directory, { fsync: "no", logKeep });
+      await using db = await open(directory, { fsync: "no", changefeedRetention });
       const changes = db.changes({ consumer: "all" });
       await changes.ready;
       await setAll(db, "1", "2");
@@ -236,7 +239,7 @@ describe("embedded", () => {
   });
 
   test("consumers without a prefix go idle, but keep their positions fresh", async () => {
-    await using db = await open(":memory:", { clock: "virtual", logKeep });
+    await using db = await open(":memory:", { clock: "virtual", changefeedRetention });
     await using writes = db.changes({ prefix: "kvorum:consumer:one" });
     const feeds = ["one", "two"].map((consumer) => db.changes({ consumer }));
     await Promise.all([writes, ...feeds].map(({ ready }) => ready));
@@ -252,7 +255,7 @@ describe("embedded", () => {
 
   test("a consumer stores its position periodically and after its last change", async () => {
     changeLimits({ consumerCheckpointMs: 200 });
-    await using db = await open(":memory:", { clock: "virtual", logKeep });
+    await using db = await open(":memory:", { clock: "virtual", changefeedRetention });
     await using changes = db.changes({ prefix: "n", consumer: "n" });
     await changes.ready;
     await using writes = db.changes({ prefix: "kvorum:consumer:n" });
@@ -276,7 +279,7 @@ describe("embedded", () => {
   });
 
   test("a consumer survives a flush that deletes its position and lock", async () => {
-    await using db = await open(":memory:", { logKeep });
+    await using db = await open(":memory:", { changefeedRetention });
     const changes = db.changes({ consumer: "all" });
     await changes.ready;
     await db.set("1", "x");
@@ -292,7 +295,7 @@ describe("embedded", () => {
   test.each(["reads the flush", "stops", "is busy"])(
     "a consumer stores its position again after a flush if it %s",
     async (action) => {
-      await using db = await open(":memory:", { logKeep, clock: "virtual" });
+      await using db = await open(":memory:", { changefeedRetention, clock: "virtual" });
       await using changes = db.changes({ consumer: "all" });
       await changes.ready;
       const position = await db.get("kvorum:consumer:all");
@@ -305,7 +308,7 @@ describe("embedded", () => {
   );
 
   test("a restarted consumer finds a flushed position, but not a deleted one", async () => {
-    await using db = await open(":memory:", { logKeep });
+    await using db = await open(":memory:", { changefeedRetention });
     const start = async (): Promise<Changes> => {
       const changes = db.changes({ consumer: "all" });
       await changes.ready;
@@ -329,7 +332,7 @@ describe("embedded", () => {
 
 describe("over sockets", () => {
   test("a consumer needs the documented permissions, and fails without them", async () => {
-    await using owner = await open(":memory:", { listen: { port: 0 }, logKeep });
+    await using owner = await open(":memory:", { listen: { port: 0 }, changefeedRetention });
     const keys = ["%R~user:*", "~kvorum:consumer:*", "~lock:{kvorum:consumer:*"];
     const rights = ["+@read", "+@write", "+@transaction", "+time"];
     await owner.command("ACL", "SETUSER", "ann", "on", ">pw", ...keys, ...rights);
@@ -353,7 +356,7 @@ describe("over sockets", () => {
     onTestFinished(() => void stuck.close());
     await new Promise<void>((resolve) => void stuck.listen(0, "127.0.0.1", resolve));
     const { port } = stuck.address() as { port: number };
-    await using owner = await open(":memory:", { listen: { port: 0 }, logKeep });
+    await using owner = await open(":memory:", { listen: { port: 0 }, changefeedRetention });
     await using db = await connect(urlOf(port, owner.port!), { retryMs: 100 });
     const changes = db.changes();
     await changes.ready;
@@ -366,7 +369,7 @@ describe("over sockets", () => {
 
   test("fails over from a silent node, and loses no change on an idle feed", async () => {
     changeLimits({ feedUnresponsiveMsMax: 30 });
-    await using owner = await open(":memory:", { listen: { port: 0 }, logKeep });
+    await using owner = await open(":memory:", { listen: { port: 0 }, changefeedRetention });
     await using first = owner.changes();
     await first.ready;
     await owner.set("1", "x");
@@ -397,7 +400,9 @@ describe("over sockets", () => {
   });
 
   test("delivers each change once and in order when the leader is killed", async () => {
-    const cluster = await ProcessCluster.start(lab, { flags: ["--log-keep", logKeep] });
+    const cluster = await ProcessCluster.start(lab, {
+      flags: ["--changefeed-retention", changefeedRetention],
+    });
     const leader = await cluster.leader();
     const ports = [0, 1, 2].map((at) => cluster.nodes[(leader + at) % 3]!.port);
     await using db = await connect(urlOf(...ports));

@@ -83,7 +83,7 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
   test("a slow subscriber loses the oldest messages and is notified of the gap", async () => {
     const events: string[] = [];
     const onGap = (): void => void events.push("gap");
-    const slow = db.subscribe("slow", { bufferBytesMax: 10_000, onGap });
+    const slow = db.subscribe("slow", { maxBufferBytes: 10_000, onGap });
     await slow.ready;
     for (let at = 0; at < 100; at++) await db.publish("slow", `${at}`.padEnd(1000));
     await expect

@@ -133,12 +133,10 @@ test("a database can be closed and reopened after a disk failure", async () => {
 
 test.each([
   [{ fsync: "sometimes" }, 'fsync must be "always" or "everysec" or "no"'],
-  [{ maxMemoryBytes: "1gb" }, "maxMemoryBytes must be a number of 0 or more"],
   [{ engine: "disc" }, 'engine must be "memory" or "disk"'],
   [{ engine: "disk" }, 'engine: "disk" needs a directory'],
-  [{ memoryMax: "256 megs" }, 'memoryMax must be a number of bytes, or a string such as "256mb"'],
-  [{ memoryMax: -1 }, "memoryMax must be a number of bytes"],
-  [{ memoryMax: 1, maxMemoryBytes: 1 }, "memoryMax and maxMemoryBytes cannot be combined"],
+  [{ maxMemory: "256 megs" }, 'maxMemory must be a number of bytes, or a string such as "256mb"'],
+  [{ maxMemory: -1 }, "maxMemory must be a number of bytes"],
   [{ listen: { port: 70_000 } }, "listen: port must be an integer from 0 to 65535"],
   [{ listen: { host: "127.0.0.1" } }, "listen.port is required"],
   [{ listen: 6379 }, "listen must be an object"],
@@ -150,12 +148,12 @@ test.each([
   });
 });
 
-test("the disk engine stores more than memoryMax, and the directory records it", async () => {
+test("the disk engine stores more than maxMemory, and the directory records it", async () => {
   const data = lab.freshDirectory("on-disk");
   const value = (at: number): string => `${at}`.repeat(1000);
   const keys = Array.from({ length: 2000 }, (_, at) => `key:${at}`);
   {
-    await using db = await open(data, { engine: "disk", memoryMax: "1mb" });
+    await using db = await open(data, { engine: "disk", maxMemory: "1mb" });
     await db.mset(Object.fromEntries(keys.map((key, at) => [key, value(at)])));
     expect(await db.mget(keys)).toEqual(keys.map((_, at) => value(at)));
     const [values] = readdirSync(join(data, "values", "shard-1"));

@@ -34,7 +34,7 @@ beforeAll(async () => {
   const server = await KvorumServer.start(lab);
   url = `kvorum://127.0.0.1:${server.port}`;
   const client = await server.connect();
-  await client.call("CONFIG", "SET", "log-keep", "64mb");
+  await client.call("CONFIG", "SET", "changefeed-retention", "64mb");
   client.close();
 });
 

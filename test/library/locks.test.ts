@@ -1,5 +1,4 @@
-// Tests the library's locks and rate limits, including compatibility with lock holders that cannot
-// use the lock commands.
+// Tests the library's locks and rate limits.
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { connect, type Database } from "../../src/index.ts";
 import { defaultNodes } from "../support/sharded-mode.ts";
@@ -9,35 +8,30 @@ import { Lab } from "../support/lab.ts";
 const lab = new Lab();
 let address: string;
 let db: Database;
-/**
- * A client that may not run the lock commands. It falls back to WATCH, which is how earlier
- * releases acquire locks.
- */
-let legacy: Database;
+/** A user who may run only the lock commands. */
+let locker: Database;
 
 beforeAll(async () => {
   const { port } = await KvorumServer.start(lab);
   address = `127.0.0.1:${port}`;
   db = await connect(`kvorum://${address}`);
-  // Only the permissions that earlier releases need.
-  const rights = "hello ping watch unwatch get pttl time multi exec set delex".split(" ");
-  const rules = ["on", ">secret", "~*", ...rights.map((name) => `+${name}`)];
-  await db.command("ACL", "SETUSER", "earlier", ...rules);
-  legacy = await connect(`kvorum://earlier:secret@127.0.0.1:${port}`);
+  const rules = ["on", ">secret", "~*", "+ping", "+kv.lock", "+kv.renew", "+kv.unlock"];
+  await db.command("ACL", "SETUSER", "locker", ...rules);
+  locker = await connect(`kvorum://locker:secret@127.0.0.1:${port}`);
 });
 
 afterAll(async () => {
-  await Promise.all([db.close(), legacy.close()]);
+  await Promise.all([db.close(), locker.close()]);
   await lab.close();
 });
 
-test("native and WATCH-based locks exclude each other, and fencing tokens rise", async () => {
+test("holders exclude each other, and fencing tokens rise", async () => {
   // Start ahead of the clock, so that only the counter determines the fencing tokens.
   const ahead = Date.now() + 3_600_000;
   await db.set("lock:{both}:fence", ahead);
-  let holder = await legacy.lock("both");
+  let holder = await locker.lock("both");
   expect(holder.fence).toBe(ahead + 1);
-  for (const next of [db, legacy, db, db, legacy]) {
+  for (const next of [db, locker, db, db, locker]) {
     await expect(next.lock("both")).rejects.toMatchObject({ code: "LOCKED" });
     const waiting = next.lock("both", { waitMs: 60_000 });
     const { fence } = holder;
@@ -49,8 +43,13 @@ test("native and WATCH-based locks exclude each other, and fencing tokens rise",
   // In a cluster, the library connects to the key's leader, which has separate command statistics.
   if (defaultNodes > 1) return;
   const calls = String(await db.command("INFO", "commandstats"));
-  expect(calls).toContain("cmdstat_kv.unlock:calls=3,");
-  expect(calls).toContain("cmdstat_delex:calls=3,");
+  expect(calls).toContain("cmdstat_kv.unlock:calls=6,");
+});
+
+test("a user who may not run KV.LOCK cannot take a lock", async () => {
+  await db.command("ACL", "SETUSER", "other", "on", ">secret", "~*", "+@all", "-kv.lock");
+  await using other = await connect(`kvorum://other:secret@${address}`);
+  await expect(other.lock("denied")).rejects.toThrow(/^NOPERM .*'kv\.lock'/);
 });
 
 test("a caller that waits longer than its TTL still gets a full lease", async () => {
@@ -103,7 +102,7 @@ test("a user who is restricted to a key prefix can lock with that prefix", async
   const prefix = "app:";
   const lock = await app.lock("report", { prefix });
   expect(lock).toMatchObject({ name: "report", key: "app:lock:{report}" });
-  await expect(legacy.lock("report", { prefix })).rejects.toMatchObject({ code: "LOCKED" });
+  await expect(locker.lock("report", { prefix })).rejects.toMatchObject({ code: "LOCKED" });
   await (await db.lock("report")).release();
   const write = (text: string): Promise<void> =>
     app.transaction(async (tx) => {

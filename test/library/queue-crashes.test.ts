@@ -35,12 +35,12 @@ async function drainQueue(
   tries: number,
   concurrencies: number[],
 ): Promise<number[][]> {
-  const options = { tries, claimMs: CLAIM_MS };
+  const options = { attempts: tries, claimMs: CLAIM_MS };
   const queue = owner.queue<number>(name, options);
   const attempts = Array.from({ length: JOBS }, (): number[] => []);
   await queue.addAll(attempts.map((_, data) => ({ data })));
   const isEmpty = async (): Promise<boolean> => {
-    const { waiting, running, retrying } = await queue.figures();
+    const { waiting, running, retrying } = await queue.stats();
     return waiting + running + retrying === 0;
   };
   for (let start = 0; !(await isEmpty()); start++) {
@@ -97,7 +97,7 @@ test.each([
 );
 
 test("a job that must run alone waits for running jobs, and reports the crash", async () => {
-  const queue = owner.queue<number>("alone", { tries: 2, claimMs: CLAIM_MS });
+  const queue = owner.queue<number>("alone", { attempts: 2, claimMs: CLAIM_MS });
   const [suspect] = await queue.addAll([{ data: 0 }, { data: 1 }]);
   const key = "queue:{alone}";
   await owner.command("XREADGROUP", "GROUP", "workers", "dead", "COUNT", 1, "STREAMS", key, ">");
@@ -111,7 +111,7 @@ test("a job that must run alone waits for running jobs, and reports the crash", 
   expect(await queue.get(suspect!)).toMatchObject(waiting);
   const third = one.next();
   expect((await second).value).toMatchObject({ data: 0, attempt: 2 });
-  expect(await queue.figures()).toMatchObject({ running: 1, waiting: 1 });
+  expect(await queue.stats()).toMatchObject({ running: 1, waiting: 1 });
   const end = other.next();
   expect((await third).value!.data).toBe(2);
   await Promise.all([end, one.next(), jobs.stop()]);
@@ -146,9 +146,7 @@ test.each(["monotonicMs", "wallMs"] as const)(
     const handle = ({ data, attempt }: Job<number>): number => begun.push([data, attempt]);
     const remote = db.queue<number>(name, { claimMs: CLAIM_MS });
     await using _worker = remote.work(handle, { concurrency: 2 });
-    await expect
-      .poll(() => queue.figures(), POLL_OPTIONS)
-      .toMatchObject({ waiting: 0, running: 0 });
+    await expect.poll(() => queue.stats(), POLL_OPTIONS).toMatchObject({ waiting: 0, running: 0 });
     expect(begun).toEqual([[1, 1]]);
   },
 );

@@ -33,7 +33,7 @@ const numbers = (count: number): number[] => Array.from({ length: count }, (_, a
 const fill = (queue: Queue<number>, count: number): Promise<string[]> =>
   queue.addAll(numbers(count).map((data) => ({ data })));
 const expectStats = async (queue: Queue<number>, stats: object): Promise<void> => {
-  await expect.poll(() => queue.figures(), POLL_OPTIONS).toMatchObject({ ...NONE, ...stats });
+  await expect.poll(() => queue.stats(), POLL_OPTIONS).toMatchObject({ ...NONE, ...stats });
 };
 const code = (expected: string): unknown => expect.objectContaining({ code: expected });
 
@@ -90,7 +90,7 @@ describe.each([
   });
 
   test("a loop completes a job by continuing, and fails it by a throw or break", async () => {
-    const queue = fresh({ tries: 1 });
+    const queue = fresh({ attempts: 1 });
     await fill(queue, 6);
     const loop = async (body: (job: Job<number>) => unknown): Promise<void> => {
       for await (const job of queue.work({ concurrency: 4 })) if (await body(job)) break;
@@ -136,7 +136,7 @@ describe.each([
 
   test("keeps a failed job with its reason, for retry or removal", async () => {
     changeLimits({ queueBatchMax: 2, queueReasonLengthMax: 6 });
-    const queue = fresh({ tries: 3, backoffMs: 1 });
+    const queue = fresh({ attempts: 3, backoffMs: 1 });
     await fill(queue, 6);
     const errors: unknown[] = [];
     const failing = queue.work(
@@ -165,7 +165,7 @@ describe.each([
   test("a key deduplicates jobs, and jobs can be canceled", async () => {
     const queue = fresh();
     const ids = await Promise.all([1, 2].map((data) => queue.add(data, { key: "a" })));
-    const later = await queue.add(3, { key: "b", delay: 600_000 });
+    const later = await queue.add(3, { key: "b", delayMs: 600_000 });
     expect(ids[1]).toBe(ids[0]);
     expect(await queue.addAll([{ data: 4, key: "b" }])).toEqual([later]);
     await expectStats(queue, { waiting: 1, delayed: 1 });
@@ -176,9 +176,9 @@ describe.each([
   });
 
   test("add reports whether it added a job, and removing a job frees its key", async () => {
-    const queue = fresh({ tries: 1 });
-    const add = (key: string, delay = 0): Promise<AddResult> =>
-      queue.add(1, { key, delay, detailed: true });
+    const queue = fresh({ attempts: 1 });
+    const add = (key: string, delayMs = 0): Promise<AddResult> =>
+      queue.add(1, { key, delayMs, detailed: true });
     const first = await add("a", 600_000);
     expect([first.isAdded, await add("a")]).toEqual([true, { id: first.id, isAdded: false }]);
     const jobs = [...["b", "a", "b"].map((key) => ({ data: 2, key })), { data: 2 }];
@@ -198,8 +198,8 @@ describe.each([
   });
 
   test("get tracks a job through all states by the ID from add", async () => {
-    const queue = fresh({ tries: 2, backoffMs: 600_000 });
-    const later = await queue.add(0, { delay: 600_000 });
+    const queue = fresh({ attempts: 2, backoffMs: 600_000 });
+    const later = await queue.add(0, { delayMs: 600_000 });
     const due = { state: "delayed", nextAttemptAtMs: Number.parseInt(later, 10) };
     expect(await queue.get(later)).toMatchObject(due);
     const id = await queue.add(1);
@@ -237,7 +237,7 @@ describe.each([
   });
 
   test("remove finds a retried job by its original ID", async () => {
-    const queue = fresh({ tries: 1 });
+    const queue = fresh({ attempts: 1 });
     const ids = await fill(queue, 3);
     const worker = queue.work(() => Promise.reject(new Error("no")));
     await expectStats(queue, { failed: 3 });
@@ -249,7 +249,7 @@ describe.each([
   });
 
   test("a worker survives anything that its handler throws", async () => {
-    const queue = fresh({ tries: 1 });
+    const queue = fresh({ attempts: 1 });
     const thrown = [Object.create(null), Object.assign(new Error("x"), { message: { code: 5 } })];
     await fill(queue, 3);
     await using _worker = queue.work(({ data }) => data === 2 || Promise.reject(thrown[data]));
@@ -269,7 +269,7 @@ describe.each([
   });
 
   test("pausing also stops blocked workers, and uses up no attempt", async () => {
-    const queue = fresh({ tries: 1 });
+    const queue = fresh({ attempts: 1 });
     const attempts: number[] = [];
     await using _one = queue.work(({ attempt }) => attempts.push(attempt));
     await using _other = queue.work(({ attempt }) => attempts.push(attempt));
@@ -278,7 +278,7 @@ describe.each([
     await queue.add(1);
     await pause(50);
     await expectStats(queue, { waiting: 1, isPaused: true });
-    expect((await queue.figures()).lateMs).toBeGreaterThan(0);
+    expect((await queue.stats()).lateMs).toBeGreaterThan(0);
     expect(await queue.list("waiting")).toMatchObject([{ data: 1, state: "waiting" }]);
     expect(await queue.list("retrying")).toEqual([]);
     expect(attempts).toEqual([]);
@@ -301,7 +301,7 @@ describe.each([
     expect(await Promise.race([worker.ended, pause(30, "runs")])).toBe("runs");
     end.open();
     await worker.ended;
-    expect(await queue.figures()).toMatchObject(NONE);
+    expect(await queue.stats()).toMatchObject(NONE);
     expect(await queue.progress(id!)).toBeUndefined();
     expect(await db.command("XINFO", "CONSUMERS", `queue:{${queue.name}}`, "workers")).toEqual([]);
     expect(getEventListeners(stop.signal, "abort")).toEqual([]);
@@ -327,12 +327,12 @@ describe.each([
   test("rejects invalid arguments and a key of the wrong type", async () => {
     const queue = db.queue("refused");
     expect(() => db.queue("a}b")).toThrow(code("BAD_CALL"));
-    expect(() => db.queue("a", { tries: 0 })).toThrow(code("BAD_CALL"));
+    expect(() => db.queue("a", { attempts: 0 })).toThrow(code("BAD_CALL"));
     expect(() => queue.work({ concurrency: Number.NaN })).toThrow(code("BAD_CALL"));
     for (const adding of [
       queue.add(undefined),
       queue.add(new Map()),
-      queue.add(1, { delay: Number.NaN }),
+      queue.add(1, { delayMs: Number.NaN }),
     ]) {
       await expect(adding).rejects.toEqual(code("BAD_CALL"));
     }
@@ -346,10 +346,10 @@ describe("on a virtual clock", () => {
 
   test("no job runs early, and the backoff between attempts grows", async () => {
     await using db = await start();
-    const queue = db.queue<number>("q", { tries: 4, backoffMs: 1_000, backoffMsMax: 3_000 });
+    const queue = db.queue<number>("q", { attempts: 4, backoffMs: 1_000, maxBackoffMs: 3_000 });
     let tries = 0;
     queue.work(() => Promise.reject(new Error(`try ${++tries}`)));
-    await queue.add(1, { delay: 5_000 });
+    await queue.add(1, { delayMs: 5_000 });
     for (const [before, ms] of [5_000, 1_000, 2_000, 3_000].entries()) {
       await db.advance(ms - 200);
       expect(tries).toBe(before);
@@ -386,7 +386,7 @@ describe("on a virtual clock", () => {
     await db.command("XREADGROUP", "GROUP", "workers", "dead", "STREAMS", "queue:{q}", ">");
     await queue.add(2);
     await db.advance(3_000);
-    expect((await queue.figures()).lateMs).toBeGreaterThan(2_000);
+    expect((await queue.stats()).lateMs).toBeGreaterThan(2_000);
     const startedIds: string[] = [];
     queue.work((job) =>
       job.progress(1).then(() => new Promise(() => void startedIds.push(job.id))),
@@ -433,7 +433,7 @@ describe("worker failures", () => {
   });
 
   test("close() abandons running jobs, and an abandoned job uses up its attempts", async () => {
-    const options = { claimMs: 100, tries: 1 };
+    const options = { claimMs: 100, attempts: 1 };
     const db = await connect(url);
     const begun: Job<number>[] = [];
     const queue = owner.queue<number>("closed", options);
@@ -469,7 +469,7 @@ describe("worker failures", () => {
     const rules = ["on", ">secret", "~app:*", "+@read", "+@write", "+@transaction"];
     await owner.command("ACL", "SETUSER", "ben", ...rules);
     await using db = await connect(url.replace("//", "//ben:secret@"));
-    const queue = db.queue<number>("mail", { prefix: "app:", tries: 2, backoffMs: 1 });
+    const queue = db.queue<number>("mail", { prefix: "app:", attempts: 2, backoffMs: 1 });
     const { id } = await queue.add(1, { key: "a", detailed: true });
     const worker = queue.work(() => Promise.reject(new Error("no")));
     await expectStats(queue, { failed: 1 });
@@ -478,7 +478,7 @@ describe("worker failures", () => {
     expect([await queue.retryFailed(id), await queue.remove(id)]).toEqual([1, 1]);
     expect(await queue.add(1, { key: "a" })).not.toBe(id);
     expect(await owner.command("SMEMBERS", "app:kvorum:queues")).toEqual(["mail"]);
-    expect(await owner.queue("mail").figures()).toMatchObject(NONE);
+    expect(await owner.queue("mail").stats()).toMatchObject(NONE);
     await queue.delete();
     expect(await owner.command("KEYS", "app:*")).toEqual([]);
   });
@@ -488,10 +488,10 @@ describe("worker failures", () => {
     await using node = await open(":memory:", { listen: { port: 0 } });
     await node.command("CONFIG", "SET", "client-output-buffer-limit", "normal 1mb 0 0");
     await using db = await connect(`kvorum://127.0.0.1:${node.port}`);
-    const queue = db.queue<string>("large", { tries: 2, backoffMs: 600_000 });
+    const queue = db.queue<string>("large", { attempts: 2, backoffMs: 600_000 });
     const data = "x".repeat(100_000);
-    for (const delay of [0, 600_000]) {
-      for (const _ of numbers(30)) await queue.add(data, { delay });
+    for (const delayMs of [0, 600_000]) {
+      for (const _ of numbers(30)) await queue.add(data, { delayMs });
     }
     const ids = async (state: JobState): Promise<string[]> =>
       (await queue.list(state)).map(({ originalId }) => originalId);

@@ -38,7 +38,7 @@ test("CLUSTER SLOTS does not make the node redirect later calls", async () => {
 
 test.each([0, 1])("batches follow MOVED from node %i and preserve per-key order", async (place) => {
   await using db = await connectTo(place, "clusterPort");
-  // Under another name, the connection is redirected, as it is by a node of an earlier release.
+  // Under another name, the node does not recognize the library, and redirects it.
   await db.link.call(["CLIENT", "SETINFO", "LIB-NAME", "other"], RetryPolicy.ifNotRun, false);
   // A node redirects only the first read of a slot, so later rounds mix replies and redirections.
   for (const round of [1, 2, 3]) {
@@ -53,7 +53,7 @@ test.each([0, 1])("batches follow MOVED from node %i and preserve per-key order"
   }
   const queues = NAMES.map((name) => db.queue(name));
   await Promise.all(queues.map((queue) => queue.pause()));
-  for (const queue of queues) expect(await queue.figures()).toMatchObject({ isPaused: true });
+  for (const queue of queues) expect(await queue.stats()).toMatchObject({ isPaused: true });
 });
 
 test.each([0, 1])("blocking calls, locks and watches work on node %i", async (place) => {

@@ -8,7 +8,6 @@ import { nodeClock } from "../../src/platform/system/node-clock.ts";
 import { KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
-import { commandOf } from "../support/releases.ts";
 import { counts, repeats } from "../support/scale.ts";
 import { timeLimit } from "../support/time-limit.ts";
 
@@ -40,17 +39,14 @@ async function startProxy(port: number): Promise<string> {
   return `kvorum://127.0.0.1:${(proxy.address() as AddressInfo).port}`;
 }
 
-const layouts = [["this build", 3], ...repeats(["this build", 1], ["0.4.0", 3])] as const;
-
-describe.each(layouts)("%s with %d shards", (release, shards) => {
-  const command = release === "this build" ? undefined : commandOf(release);
+describe.each([3, ...repeats(1)])("with %d shards", (shards) => {
   let db: Database;
   let admin: Database;
   let url: string;
 
-  describe.skipIf(command === null)("through a proxy", () => {
+  describe("through a proxy", () => {
     beforeAll(async () => {
-      const server = await KvorumServer.start(lab, { shards, ...(command && { command }) });
+      const server = await KvorumServer.start(lab, { shards });
       url = await startProxy(server.port);
       admin = await connect(`kvorum://127.0.0.1:${server.port}`);
       // Without the topology, the client cannot route around the proxy.
@@ -158,7 +154,7 @@ describe.each(layouts)("%s with %d shards", (release, shards) => {
       expect(await db.get("n")).toBe("1");
     });
 
-    test.runIf(command === undefined)("a script's BUSY survives a lost reply", async () => {
+    test("a script's BUSY survives a lost reply", async () => {
       const source = "redis.call('INCR', KEYS[1]) return redis.error_reply('BUSY own')";
       fault = { text: "INCR", loses: "reply" };
       await expect(db.command("EVAL", source, 1, "n")).rejects.toMatchObject({ code: "BUSY" });
@@ -180,7 +176,7 @@ describe.each(layouts)("%s with %d shards", (release, shards) => {
       ).toEqual([1, 2]);
     });
 
-    test.runIf(command === undefined)("automatic tokens leave room for explicit ones", async () => {
+    test("automatic tokens leave room for explicit ones", async () => {
       await admin.command("CONFIG", "SET", "maxmemory", "64mb");
       await admin.set("large", "x".repeat(1_000_000));
       await using single = await connect(url, { retryWrites: true });

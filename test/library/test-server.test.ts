@@ -43,7 +43,7 @@ test("a reset removes all state, and keeps the connections", async () => {
     const sha = (await redis.script("LOAD", "return 1")) as string;
     await redis.function("LOAD", LIBRARY);
     await redis.config("SET", "notify-keyspace-events", "KEA", "maxmemory", "1gb", "timeout", "99");
-    await redis.config("SET", "log-keep", "1gb", "requirepass", "other");
+    await redis.config("SET", "changefeed-retention", "1gb", "requirepass", "other");
     await redis.acl("SETUSER", "ann", "on");
     await redis.acl("SETUSER", "default", ">third", "-get");
     await redis.client("PAUSE", HOUR_MS);

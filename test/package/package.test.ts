@@ -43,7 +43,7 @@ export async function typed(on: Database, field: string): Promise<unknown> {
   const all: Map<string, string> = await untyped.all();
   await on.hash("h").set({ [field]: 1, bytes: new Uint8Array(1) });
   await untyped.incr(field);
-  await on.queue("q", { tries: 1, backoffMsMax: 1 }).add(1, { delay: 1 });
+  await on.queue("q", { attempts: 1, maxBackoffMs: 1 }).add(1, { delayMs: 1 });
   await on.json("j").set(1, "ifAbsent");
   const plan: User["plan"] | null = await on.hash<User>("u").get("plan");
   // @ts-expect-error The field is not a number.

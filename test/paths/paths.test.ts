@@ -63,7 +63,7 @@ async function readAll(connection: RespConnection, laterMs = 0): Promise<Outcome
 
 beforeAll(async () => {
   [source, target] = await Promise.all([
-    KvorumServer.start(lab, { ...OPTIONS, http: true, flags: ["--log-keep", "1gb"] }),
+    KvorumServer.start(lab, { ...OPTIONS, http: true, flags: ["--changefeed-retention", "1gb"] }),
     KvorumServer.start(lab, OPTIONS),
   ]);
   [from, to] = await Promise.all([source.connect(), target.connect()]);

@@ -110,15 +110,6 @@ describe.each([0, 1])("through node %i", (place) => {
   });
 });
 
-test("a library up to 0.5.0 does not get the codes after which it resends", async () => {
-  const client = await cluster.connect(0);
-  await client.call("CLIENT", "SETINFO", "LIB-NAME", "kvorum");
-  expect(await client.send("EVAL", SCRIPT, 1, "old", "BUSY x")).toBe("-BUSY x");
-  for (const code of ["TRYAGAIN", "MISCONF", "NOSCRIPT", "OOM"])
-    expect(await client.send("EVAL", SCRIPT, 1, "old", `${code} x`)).toMatch(`-ERR ${code} x`);
-  client.close();
-});
-
 const url = (): string => `kvorum://${cluster.ports.map((port) => `127.0.0.1:${port}`).join()}`;
 
 describe.each<[string, () => Promise<Database>]>([

@@ -21,7 +21,7 @@ import { RespConnection } from "../support/resp-connection.ts";
 import { save } from "../support/save.ts";
 import { Transfers, transfersIn } from "./transfers.ts";
 
-const RETENTION_FLAGS = ["--log-keep", "1gb"];
+const RETENTION_FLAGS = ["--changefeed-retention", "1gb"];
 const SOON = { timeout: 60_000, interval: 20 };
 const { REDIS8_SERVER: redis8, VALKEY9_SERVER: valkey9 } = process.env;
 const hasRedis = isInstalled("redis-server") && isInstalled("redis-cli");
@@ -262,7 +262,7 @@ describe.skipIf(!hasRedis)("a sharded cluster", () => {
     await ensureShards(ports[0]!, 3);
     await runCommands(client, ...Array.from({ length: 2000 }, (_, at) => `SET still:${at} ${at}`));
     const transfers = new Transfers(ports);
-    await runCommands(client, "CONFIG SET log-keep 1gb");
+    await runCommands(client, "CONFIG SET changefeed-retention 1gb");
     const moved = ensureShards(ports[0]!, 4);
     const replica = await startReplica(ports[1]!);
     const files: [string, number][] = [];

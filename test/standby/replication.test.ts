@@ -56,7 +56,7 @@ test("rejects each invalid standby setup with a specific error", async () => {
   expect(await start()).toContain("no permission to run SELECT");
   await runCommands(onPrimary, "ACL SETUSER copier +select");
   expect(await start()).toContain('CONFIG SET changefeed-retention "4gb 24h"');
-  await runCommands(onPrimary, "CONFIG SET log-keep 1gb");
+  await runCommands(onPrimary, "CONFIG SET changefeed-retention 1gb");
   expect(await send(`KV.FOLLOW START 127.0.0.1:${standby.port}`)).toContain(
     "cannot be its own standby",
   );
@@ -151,9 +151,9 @@ test("a value that is too large for the change feed is fetched separately", asyn
 });
 
 test("a standby that has missed changes does a full resync", async () => {
-  await runCommands(onPrimary, "CONFIG SET log-keep no", "DEL jobs", "SET missed 1");
+  await runCommands(onPrimary, "CONFIG SET changefeed-retention no", "DEL jobs", "SET missed 1");
   await expect.poll(() => send("INFO report"), SOON).toContain("the change feed is disabled");
-  await runCommands(onPrimary, "CONFIG SET log-keep 1gb");
+  await runCommands(onPrimary, "CONFIG SET changefeed-retention 1gb");
   await untilReplicated();
   expect(await contentsOf(onStandby)).toEqual(await contentsOf(onPrimary));
 });
@@ -209,7 +209,9 @@ test("a change that fails on the standby stops replication and is reported", asy
 test("a standby replicates over TLS", async () => {
   const file = (name: string): string => join(repository, "test", "support", "certificates", name);
   const files = ["--tls-cert-file", file("node.pem"), "--tls-key-file", file("node.key")];
-  const secure = await KvorumServer.prepare(lab, { flags: ["--log-keep", "1gb", ...files] });
+  const secure = await KvorumServer.prepare(lab, {
+    flags: ["--changefeed-retention", "1gb", ...files],
+  });
   await secure.launch().waitFor(/ready/);
   await runCommands(onStandby, "FLUSHALL");
   expect(await send(`KV.FOLLOW START 127.0.0.1:${secure.port}`)).toContain("write kvorums://");

@@ -23,7 +23,7 @@ function unlessUncertain(error: unknown): null {
 }
 
 async function startBoth() {
-  const flags = ["--log-keep", "1gb"];
+  const flags = ["--changefeed-retention", "1gb"];
   const [primary, standby] = await Promise.all([
     KvorumServer.start(lab, { flags, shards: 2, nodes: 1 }),
     ProcessCluster.start(lab),

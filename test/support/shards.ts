@@ -37,7 +37,7 @@ export async function runCli(port: number, line: string): Promise<string> {
 
 /** Reshards a cluster to `count` shards, and resolves when the slot migrations are complete. */
 export async function reshard(port: number, count: number): Promise<ShardList> {
-  return JSON.parse(await runShardCli(port, `spread ${count} --yes --json`)) as ShardList;
+  return JSON.parse(await runShardCli(port, `reshard ${count} --yes --json`)) as ShardList;
 }
 
 /**

@@ -47,7 +47,7 @@ export async function fillWithDeltas(connection: RespConnection): Promise<void> 
   // A large value makes its slot move to the shard of the other key.
   await call(connection, "SET", "{c}large", "x".repeat(30_000));
   await run(connection, "RENAME {c}large {d}large");
-  await run(connection, "CONFIG SET log-keep 64mb");
+  await run(connection, "CONFIG SET changefeed-retention 64mb");
   await saveWhenOffloaded();
   await writeAcross(connection, "delta");
   for (let at = 0; at < 4; at++) {

@@ -38,7 +38,9 @@ export async function call(connection: RespConnection, ...command: Argument[]): 
 
 /** Turns the change feed on, without a time limit. */
 export async function startFeed(connection: RespConnection): Promise<void> {
-  await call(connection, "CONFIG", "SET", "log-keep", "64mb");
+  // Release 0.3.0 has another name for the setting.
+  const reply = await connection.call("CONFIG", "SET", "changefeed-retention", "64mb");
+  if (reply.kind === "error") await call(connection, "CONFIG", "SET", "log-keep", "64mb");
 }
 
 /** Writes one part of the data. Returns the last fencing token of its released lock. */

@@ -169,7 +169,7 @@ describe.each(SAMPLED_RELEASES)("from %s", (release) => {
     await verify(cluster, load);
     // The upgrade keeps the replication factor that the cluster had.
     const copies = level < REPLICATION_FACTOR_LEVEL ? '"all"' : '"3"';
-    expect(await cluster.send(1, "CONFIG", "GET", "copies")).toContain(copies);
+    expect(await cluster.send(1, "CONFIG", "GET", "replication-factor")).toContain(copies);
     // An old node is harmless: it is rejected if the feature level has risen, and otherwise
     // rejoins.
     await cluster.nodes[2]!.program.terminate();

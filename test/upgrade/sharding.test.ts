@@ -21,7 +21,7 @@ test.each(FIRST_RELEASES)("data of %s is sharded and merged back", async (releas
   execFileSync("tar", ["-xzf", join(import.meta.dirname, `data-${release}.tar.gz`), "-C", data]);
   const first = await KvorumServer.start(lab, { data });
   const before = await first.with(describeAll);
-  expect(await runShardCli(first.port, "spread 4 --yes --no-wait")).toContain("started: 4 shards");
+  expect(await runShardCli(first.port, "reshard 4 --yes --no-wait")).toContain("started: 4 shards");
   const early = JSON.parse(await runShardCli(first.port, "list --json")) as ShardList;
   const waitMs = early.movesFromMs - Date.now();
   expect(waitMs).toBeGreaterThan(10 * MINUTE_MS);

@@ -157,7 +157,6 @@ type Command = CommandCounts & ReportedPercentiles;
 
 interface CommandsResponse {
   readonly commands: readonly Command[];
-  readonly withoutHistograms: readonly number[];
 }
 
 const COMMAND_COLUMNS = [
@@ -175,32 +174,24 @@ function Commands({ loaded }: { loaded: Loaded<CommandsResponse & Coverage> }) {
   const note = "execution time since startup; fast commands are sampled";
   return (
     <GatheredPanel title="Commands" note={note} loaded={loaded}>
-      {({ commands, withoutHistograms }) => (
-        <>
-          {withoutHistograms.map((id) => (
-            <p key={id} class="lacking">
-              Node {nodeName(id)} runs an earlier release, so it is included in the counts but not
-              in the percentiles.
-            </p>
-          ))}
-          <Table
-            max={12}
-            hasCards
-            columns={COMMAND_COLUMNS}
-            rows={commands.map((command) => [
-              <b key="name" class="code">
-                {command.name.replace("|", " ")}
-              </b>,
-              formatCount(command.calls),
-              formatCount(command.failedCalls),
-              formatCount(command.timedCalls),
-              timeOf(command.timedCalls === 0 ? null : command.usec / command.timedCalls),
-              timeOf(command.p50),
-              timeOf(command.p99),
-              timeOf(command.p999),
-            ])}
-          />
-        </>
+      {({ commands }) => (
+        <Table
+          max={12}
+          hasCards
+          columns={COMMAND_COLUMNS}
+          rows={commands.map((command) => [
+            <b key="name" class="code">
+              {command.name.replace("|", " ")}
+            </b>,
+            formatCount(command.calls),
+            formatCount(command.failedCalls),
+            formatCount(command.timedCalls),
+            timeOf(command.timedCalls === 0 ? null : command.usec / command.timedCalls),
+            timeOf(command.p50),
+            timeOf(command.p99),
+            timeOf(command.p999),
+          ])}
+        />
       )}
     </GatheredPanel>
   );

@@ -39,7 +39,7 @@ export class ChangeFeedFixture extends ClusterFixture {
     const { voters } = system.replica.conf;
     await this.world.settle(sharding.change((plan) => reshardedPlan(plan, shards, voters)));
     await this.advance(shards > 1 ? 5_000 : 0);
-    assert.equal(await this.send("CONFIG", "SET", "log-keep", retention), "OK");
+    assert.equal(await this.send("CONFIG", "SET", "changefeed-retention", retention), "OK");
     return this;
   }
 

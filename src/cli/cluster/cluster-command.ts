@@ -143,14 +143,8 @@ async function readStandbyReport(client: RespClient, flags: ConnectFlags): Promi
 }
 
 async function startStandby(client: RespClient, args: string[], flags: FollowFlags): Promise<void> {
-  const features = await client.call("KV.FOLLOW", "HELP");
-  // Probe with HELP first, because an older server's error would echo the password argument.
-  if (features.kind === "error" && features.text.startsWith("ERR ")) {
-    throw new DbError(
-      "REFUSED",
-      `${nameOf(flags)} runs a release that cannot be a standby. Upgrade it first`,
-    );
-  }
+  // Probe with HELP first, because the error for an unknown command would echo the password.
+  await callOrThrow(client, "KV.FOLLOW", "HELP");
   await callOrThrow(client, "KV.FOLLOW", "START", ...args);
   const progress = new ProgressLine();
   let report = await readStandbyReport(client, flags);

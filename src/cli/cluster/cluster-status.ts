@@ -5,12 +5,6 @@ import { RUNBOOK } from "../../base/runbook.ts";
 import { type ClientAddress, type RespClient, withAddress } from "../../client/resp-client.ts";
 import { nodeName } from "../../cluster/names.ts";
 import { itemsOf, textOf } from "../../resp/reply-reader.ts";
-import {
-  type ReportedPeerAddress,
-  peersOfNodes,
-  STATUS_SECTIONS,
-  statusOfInfo,
-} from "../../server/report/legacy-reports.ts";
 import type { ClusterReport, StatusReport } from "../../server/report/types.ts";
 import { callOrThrow, fieldsOf, infoFieldsOf, numberOf, readInfo } from "../../client/replies.ts";
 import { durationText } from "../../base/durations.ts";
@@ -49,10 +43,7 @@ interface NodeQueryResult {
  * A node's own status, combined with what the seed node (the one queried first) reports about it.
  */
 export interface QueriedNode extends ListedNode, NodeQueryResult {
-  /**
-   * Null if the node did not reply, and the seed node runs an older release whose report does not
-   * map node names to IDs.
-   */
+  /** Null if the node did not reply, and the seed node's report does not list it. */
   readonly nodeId: number | null;
   readonly zone: string;
   /**
@@ -117,17 +108,15 @@ export function idByName({ clusterId, nodes }: StatusReport, name: string): numb
 export async function readStatus(client: RespClient): Promise<StatusReport | StartupStatus> {
   const report = (await readInfo(client, "report")).get("report");
   if (report !== undefined) return JSON.parse(report) as StatusReport;
-  const fields = await readInfo(client, ...STATUS_SECTIONS);
-  if (fields.has("node_id")) return statusOfInfo(fields);
-  if (fields.get("loading") !== "1") {
-    throw new DbError(
-      "NO_STATUS",
-      "this is not a Kvorum server: its INFO reply has no kvorum section",
-    );
-  }
+  const fields = await readInfo(client, "persistence");
+  if (fields.get("loading") !== "1") throw noReport();
   const percent = Number(fields.get("loading_loaded_perc"));
   const leftMs = Number(fields.get("loading_eta_seconds")) * 1000;
   return { percent, leftMs, isJoining: fields.get("loading_total_bytes") === "0" };
+}
+
+function noReport(): DbError {
+  return new DbError("NO_STATUS", "this is not a Kvorum server: its INFO reply has no report");
 }
 
 /** Returns a node's status. @throws DbError `NO_STATUS` if the node is still starting. */
@@ -194,10 +183,10 @@ export async function listNodes(client: RespClient): Promise<ListedNode[]> {
 }
 
 /** Returns the peer address of each node. @throws DbError `REFUSED`. */
-export async function readPeers(client: RespClient): Promise<readonly ReportedPeerAddress[]> {
+export async function readPeers(client: RespClient): Promise<ClusterReport["nodes"]> {
   const report = infoFieldsOf(await callOrThrow(client, "INFO", "cluster-report")).get("report");
-  if (report !== undefined) return (JSON.parse(report) as ClusterReport).nodes;
-  return peersOfNodes(textOf(await callOrThrow(client, "CLUSTER", "NODES")));
+  if (report === undefined) throw noReport();
+  return (JSON.parse(report) as ClusterReport).nodes;
 }
 
 function listedNodeOf({ host, port }: Pick<ListedNode, "host" | "port">, name: string): ListedNode {

@@ -21,7 +21,7 @@ import {
   withClient,
 } from "../connect-flags.ts";
 import { callApi } from "../http-client.ts";
-import { readMemberSettings } from "./member-settings.ts";
+import { memberSettingsOf } from "./member-settings.ts";
 import { drain, type DrainFlags } from "./node-drain.ts";
 import { decommission } from "./node-decommission.ts";
 import { ProgressLine } from "../../terminal/progress-line.ts";
@@ -86,7 +86,7 @@ export function addNodeCommand(program: Command): void {
     .option("--json", "print the result as JSON", false)
     .addHelpText("after", ADD_EXAMPLES)
     .action(add);
-  addConnectFlags(addConfirmFlags(node.command("decommission").alias("leave")))
+  addConnectFlags(addConfirmFlags(node.command("decommission")))
     .summary("drain a node and remove it from the cluster")
     .argument("[node]", OPTIONAL_NODE_ARGUMENT)
     .addHelpText("after", DECOMMISSION_EXAMPLES)
@@ -174,17 +174,14 @@ async function add(serverFlags: readonly string[], flags: AddFlags): Promise<voi
   }
   const [members, { peerTls, diskBytes }, settings] = await withClient(flags, async (client) => {
     const [peers, status] = [await readPeers(client), await readRunningStatus(client)];
-    return [peers, status, await readMemberSettings(client, status, flags)] as const;
+    return [peers, status, memberSettingsOf(status)] as const;
   });
   const peers = members.flatMap(({ host, peerPort }) => (host === "" ? [] : `${host}:${peerPort}`));
-  // Older nodes do not report their peer TLS mode. Usually it is the same as for clients.
-  // COMPAT(beside 0.2.0)
-  const tls = peerTls ?? (addressOf(flags).tls === null ? "none" : "shared");
-  const command = joinCommand(peers, tls, diskBytes !== null, settings);
+  const command = joinCommand(peers, peerTls, diskBytes !== null, settings);
   const text =
     "Run this on the new host. Set KVORUM_REQUIREPASS and KVORUM_CLUSTER_SECRET to the\n" +
     "cluster's password and secret first (see kvorum server --help):\n\n" +
-    `  ${command}\n${tls === "none" ? "" : CERTIFICATE_HINT}`;
+    `  ${command}\n${peerTls === "none" ? "" : CERTIFICATE_HINT}`;
   printResult(flags, { command, peers }, text);
   if (flags.wait) await waitForNode(flags);
 }

@@ -14,7 +14,7 @@ import { serve } from "../server-command.ts";
 import type { GivenValue, SettingValue } from "../../daemon/config/setting.ts";
 import { addServerFlags, type GivenSettings } from "../../daemon/config/setting-sources.ts";
 import { readPeers, readRunningStatus } from "./cluster-status.ts";
-import { readMemberSettings } from "./member-settings.ts";
+import { memberSettingsOf } from "./member-settings.ts";
 
 const SOURCE = "kvorum node add";
 
@@ -35,7 +35,7 @@ async function fillInSettings(
 ): Promise<GivenSettingValues> {
   const [peers, { diskBytes }, localHost, settings] = await withClient(flags, async (client) => {
     const [members, status] = [await readPeers(client), await readRunningStatus(client)];
-    const shared = await readMemberSettings(client, status, flags);
+    const shared = memberSettingsOf(status);
     return [members, status, client.localHost, shared] as const;
   });
   const join = peers.map(({ host, peerPort }) => {

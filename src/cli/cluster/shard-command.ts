@@ -94,8 +94,7 @@ Examples:
 
 type ShardFlags = ConnectFlags & ConfirmFlags & { readonly wait: boolean };
 
-/** `--copies` is the former name of `--replication-factor`. */
-type ReshardFlags = ShardFlags & { readonly replicationFactor?: number; readonly copies?: number };
+type ReshardFlags = ShardFlags & { readonly replicationFactor?: number };
 
 /** Adds `kvorum shard` with its subcommands. */
 export function addShardCommand(program: Command): void {
@@ -153,16 +152,13 @@ function addReshardCommand(shard: Command): void {
     "--replication-factor <count>",
     "number of replicas of each shard: 1, 3 or 5",
   );
-  const formerFactor = new Option("--copies <count>").conflicts("replicationFactor").hideHelp();
   addChangeCommand(shard, "reshard")
-    .alias("spread")
     .summary("set the number of shards and distribute the slots evenly")
     .argument("<count>", "number of shards; 1 merges all shards", readNumber)
     .addOption(factor.argParser(readNumber))
-    .addOption(formerFactor.argParser(readNumber))
     .addHelpText("after", RESHARD_ABOUT)
     .action((count: number, flags: ReshardFlags) => {
-      const replicas = flags.replicationFactor ?? flags.copies;
+      const replicas = flags.replicationFactor;
       const copies = replicas === undefined ? [] : ["COPIES", `${replicas}`];
       return confirmAndChange(flags, ["SPREAD", `${count}`, ...copies], reshardGoal(count));
     });
@@ -205,7 +201,6 @@ function addAbandonCommand(shard: Command): void {
 export function addReplicationFactorCommand(cluster: Command): void {
   const factor = new Argument("<count>", "number of hosts that store each key");
   addChangeCommand(cluster, "replication-factor")
-    .alias("copies")
     .summary("set the replication factor and rebalance the data")
     .addArgument(factor.choices(["1", "3", "5", "all"]))
     .addHelpText("after", REPLICATION_FACTOR_ABOUT)

@@ -1,5 +1,5 @@
-// Combines the problems that the queried nodes report. The server's rules also run here, for the
-// reports of earlier releases, and for nodes that hang but are not yet seen as down by their peers.
+// Combines the problems that the queried nodes report. The server's rules also run here, for
+// nodes that hang but are not yet seen as down by their peers.
 import { lagText } from "../../base/durations.ts";
 import { nodeRules } from "../../server/report/health/node-rules.ts";
 import type { Problem } from "../../server/report/health/problem.ts";
@@ -16,10 +16,6 @@ import type { StatusReport } from "../../server/report/types.ts";
 import type { QueriedNode } from "./cluster-status.ts";
 
 type QueriedNodes = readonly QueriedNode[];
-
-// COMPAT(beside 0.2.0)
-/** The tolerated lag in entries, for older releases that report only log indexes. */
-const LAG_ENTRIES = 100;
 
 interface Health {
   readonly problems: readonly Problem[];
@@ -145,7 +141,7 @@ export function seenBy(
 
 /** Prefers the leader's view, because a node that has just joined may not know its role yet. */
 export function isVoting({ nodeId, role }: StatusReport, leader: StatusReport | null): boolean {
-  if (leader === null || leader.nodes.length === 0) return role !== "learner";
+  if (leader === null) return role !== "learner";
   return seenBy(leader, nodeId)?.isVoter === true;
 }
 
@@ -160,10 +156,6 @@ interface Lag {
 /** Returns null if there is no leader. */
 export function lagOf(report: StatusReport, leader: StatusReport | null): Lag | null {
   if (leader === null) return null;
-  if (leader.nodes.length === 0) {
-    const entries = Math.max(0, leader.lastIndex - report.appliedIndex);
-    return { text: `${entries} entries`, isBehind: entries > LAG_ENTRIES };
-  }
   const { lagBytes = null, lagMs, isBehind } = seenBy(leader, report.nodeId) ?? {};
   if (lagBytes === null) return { text: "unknown", isBehind: true };
   return { text: lagText(lagBytes, lagMs!), isBehind: isBehind! };

@@ -87,8 +87,7 @@ function reportedCells(report: StatusReport, leader: StatusReport | null): Row {
     APPLIED: String(report.appliedIndex),
     // A node that leads some shards is a follower in others, so it can lag too.
     LAG: role === "leader" && shards.length === 0 ? "-" : (lagOf(report, leader)?.text ?? "-"),
-    // Earlier releases report only the total of the cluster. COMPAT(beside 0.4.0)
-    KEYS: String(report.localKeys ?? (hasDifferentShards(report) ? "?" : report.keys)),
+    KEYS: String(report.localKeys),
     MEMORY: bytesText(report.residentBytes),
     DISK: diskBytes === null ? "" : bytesText(diskBytes),
   };

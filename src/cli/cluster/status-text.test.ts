@@ -36,6 +36,8 @@ function node(
       residentBytes: 3 * 1024 * 1024,
       diskBytes: null,
       keys: 17,
+      localKeys: 17,
+      joinSettings: {},
       writeRefusal: "",
       isLogFull: false,
       nodes: [],
@@ -64,8 +66,17 @@ function down(nodeId: number): QueriedNode {
   };
 }
 
+/** A report that lists no members gets a list in which all of them have caught up. */
 function cluster(...nodes: QueriedNode[]): readonly QueriedNode[] {
-  return nodes;
+  const members = nodes.map(({ nodeId, report }) => {
+    const [isOnline, isVoter] = [report !== null, report?.role !== "learner"];
+    return { id: nodeId!, isOnline, isVoter, zone: "", lagBytes: 0, lagMs: 0, isBehind: false };
+  });
+  const completed = (each: QueriedNode): QueriedNode =>
+    each.report?.nodes.length === 0
+      ? { ...each, report: { ...each.report, nodes: members } }
+      : each;
+  return nodes.map(completed);
 }
 
 /** Builds a leader's view of its members from `[lagBytes, lagMs, isBehind]` by node ID. */
@@ -454,19 +465,6 @@ test.each([
     ],
   },
   {
-    name: "a follower far behind a leader of an older release",
-    status: cluster(
-      node(1, "leader", { lastIndex: 5_000 }),
-      node(2, "follower", { appliedIndex: 10 }),
-      node(3, "follower", { appliedIndex: 5_000 }),
-    ),
-    says: [
-      "degraded: [node-lagging] node 2 is behind (4990 entries). If it does not catch up and " +
-        "is not receiving a snapshot, check its disk and network",
-      "3 voters, 1 behind: one more failure will block writes",
-    ],
-  },
-  {
     name: "several shards, one of them without a leader",
     status: cluster(
       ...[1, 2, 3].map((id) =>
@@ -555,9 +553,9 @@ test("shows the ZONE column if any node has a zone", () => {
 test("shows the DISK column if any node stores values on disk", () => {
   const status = cluster(node(1, "leader", { diskBytes: 5 * 1024 ** 3 }), node(2, "follower"));
   expect(statusText(status).split("\n").slice(0, 3)).toEqual([
-    "NODE  ADDRESS         ROLE      TERM  APPLIED        LAG  KEYS   MEMORY     DISK  VERSION",
-    "   1  127.0.0.1:7001  leader       4      500          -    17  3.0 MiB  5.0 GiB  0.1.0",
-    "   2  127.0.0.1:7002  follower     4      500  0 entries    17  3.0 MiB        -  0.1.0",
+    "NODE  ADDRESS         ROLE      TERM  APPLIED  LAG  KEYS   MEMORY     DISK  VERSION",
+    "   1  127.0.0.1:7001  leader       4      500    -    17  3.0 MiB  5.0 GiB  0.1.0",
+    "   2  127.0.0.1:7002  follower     4      500    0    17  3.0 MiB        -  0.1.0",
   ]);
 });
 

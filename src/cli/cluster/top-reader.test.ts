@@ -27,7 +27,8 @@ async function serve(modes: readonly Mode[]): Promise<number[]> {
       const pages: Record<string, unknown> = {
         "/v1/cluster": cluster,
         "/v1/state": { cluster },
-        "/v1/hotkeys": { keys: [] },
+        "/v1/hotkeys": { keys: [], shards: [] },
+        "/v1/cluster/writes?node=self": { buckets: {} },
       };
       if (modes[at] === "starts") {
         reply.statusCode = 503;

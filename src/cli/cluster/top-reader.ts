@@ -3,31 +3,29 @@ import { DbError } from "../../base/errors.ts";
 import type {
   ClusterReport,
   NodeReport,
-  ShardReport,
   StateReport,
   StageBuckets,
 } from "../../server/report/types.ts";
 import { callApi, readReadiness, readText } from "../http-client.ts";
 import type { ClientAddress } from "../../client/resp-client.ts";
-import { bucketsOfMetrics } from "../../server/report/legacy-reports.ts";
+import { bucketsOfMetrics } from "../../server/report/metric-buckets.ts";
 
 /** The timeout per node, so that a hung node does not block the display. */
 const QUERY_MS_MAX = 1_000;
 
-/** Makes fields optional that older releases do not report. COMPAT(beside 0.4.0) */
-type WithOptional<T, Name extends keyof T> = Omit<T, Name> & Partial<Pick<T, Name>>;
-
-/** The cluster report, as any release may return it. */
-export interface TopCluster extends Omit<ClusterReport, "shards"> {
-  readonly shards: readonly WithOptional<ShardReport, "number" | "slots">[];
-}
-
 /** The displayed part of a node's `/v1/state`. */
-type TopNodeStats = Pick<StateReport, "keys" | "clients" | "commandsPerSecond" | "loopBusyRatio"> &
-  Partial<Pick<StateReport, "writeRefusal" | "transfers">> & {
-    readonly cluster: TopCluster;
-    readonly memory: Pick<StateReport["memory"], "residentBytes">;
-  };
+type TopNodeStats = Pick<
+  StateReport,
+  | "keys"
+  | "clients"
+  | "commandsPerSecond"
+  | "loopBusyRatio"
+  | "writeRefusal"
+  | "transfers"
+  | "cluster"
+> & {
+  readonly memory: Pick<StateReport["memory"], "residentBytes">;
+};
 
 /** A frequently accessed key. */
 export interface TopHotKey {
@@ -38,13 +36,13 @@ export interface TopHotKey {
 /** One sample of all nodes. */
 export interface TopSample {
   /** The cluster as reported by one of the nodes that replied. */
-  readonly cluster: TopCluster;
+  readonly cluster: ClusterReport;
   /** The statistics by node ID. Nodes that did not reply are absent. */
   readonly stats: ReadonlyMap<number, TopNodeStats>;
   /** The startup progress of the nodes that are starting, by node ID. */
   readonly starts: ReadonlyMap<number, string>;
   readonly hotKeys: readonly TopHotKey[];
-  /** The commands per second by shard number. Empty if a node does not report them. */
+  /** The commands per second by shard number. */
   readonly shardLoads: ReadonlyMap<number, number>;
   /** A cumulative histogram of write latency since startup: counts by upper bound in seconds. */
   readonly writes: ReadonlyMap<number, number>;
@@ -54,8 +52,7 @@ export interface TopSample {
 interface TopNodeReply {
   readonly stats: TopNodeStats;
   readonly hotKeys: readonly TopHotKey[];
-  /** Undefined in earlier releases. */
-  readonly shards: readonly { readonly shard: number; readonly perSecond: number }[] | undefined;
+  readonly shards: readonly { readonly shard: number; readonly perSecond: number }[];
   readonly buckets: StageBuckets;
 }
 
@@ -64,7 +61,7 @@ export class TopReader {
   readonly #seed: ClientAddress;
   #seedId = 0;
   /** The last known member list. Null before the first read. */
-  #cluster: TopCluster | null = null;
+  #cluster: ClusterReport | null = null;
 
   /** @param seed The seed node, from which the other nodes are discovered. */
   constructor(seed: ClientAddress) {
@@ -93,8 +90,8 @@ export class TopReader {
     return sampleOf(cluster, replies);
   }
 
-  async #begin(): Promise<TopCluster> {
-    const cluster = (await callApi(this.#seed, "GET", "/v1/cluster")) as unknown as TopCluster;
+  async #begin(): Promise<ClusterReport> {
+    const cluster = (await callApi(this.#seed, "GET", "/v1/cluster")) as unknown as ClusterReport;
     this.#seedId = cluster.self;
     return cluster;
   }
@@ -105,9 +102,9 @@ export class TopReader {
 
   /** Returns the cluster report of the same node as before, or of any other if that one is down. */
   #latestCluster(
-    { self }: TopCluster,
+    { self }: ClusterReport,
     replies: ReadonlyMap<number, TopNodeReply | string | null>,
-  ): TopCluster {
+  ): ClusterReport {
     const reply = [replies.get(self), ...replies.values()].find(isReply);
     if (reply === undefined) throw new DbError("CONNECT_FAILED", "no node responds");
     return reply.stats.cluster;
@@ -115,7 +112,7 @@ export class TopReader {
 }
 
 function sampleOf(
-  cluster: TopCluster,
+  cluster: ClusterReport,
   replies: ReadonlyMap<number, TopNodeReply | string | null>,
 ): TopSample {
   const found = [...replies.values()].filter(isReply);
@@ -124,10 +121,8 @@ function sampleOf(
     keys.set(key, (keys.get(key) ?? 0) + perSecond);
   }
   const shardLoads = new Map<number, number>();
-  if (found.every(({ shards }) => shards !== undefined)) {
-    for (const { shard, perSecond } of found.flatMap(({ shards }) => shards!))
-      shardLoads.set(shard, (shardLoads.get(shard) ?? 0) + perSecond);
-  }
+  for (const { shard, perSecond } of found.flatMap(({ shards }) => shards))
+    shardLoads.set(shard, (shardLoads.get(shard) ?? 0) + perSecond);
   return {
     cluster,
     shardLoads,
@@ -166,11 +161,11 @@ async function queryNode(address: ClientAddress): Promise<TopNodeReply | string 
 async function readBuckets(address: ClientAddress): Promise<StageBuckets> {
   try {
     const { buckets } = await callApi(address, "GET", "/v1/cluster/writes?node=self", QUERY_MS_MAX);
-    if (buckets !== undefined) return buckets as StageBuckets;
+    return buckets as StageBuckets;
   } catch (error) {
     if (!(error instanceof DbError) || error.code === "CONNECT_FAILED") throw error;
   }
-  // Older releases lack that endpoint, and a user who may not call it may still read `/metrics`.
+  // A user who may not call that endpoint may still read `/metrics`.
   return bucketsOfMetrics(await readText(address, "/metrics", QUERY_MS_MAX));
 }
 

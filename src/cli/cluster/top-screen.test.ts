@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { NodeReport } from "../../server/report/types.ts";
 import { type TopSample, writeLatencyQuantile, writeHistogramOf } from "./top-reader.ts";
 import { topScreen } from "./top-screen.ts";
-import { bucketsOfMetrics } from "../../server/report/legacy-reports.ts";
+import { bucketsOfMetrics } from "../../server/report/metric-buckets.ts";
 
 const SIZE = { columns: 80, rows: 24 };
 const FRESH = { writes: new Map<number, number>(), rates: [], ageMs: 300, problem: "" };
@@ -33,6 +33,7 @@ function sampleOf(down: readonly number[], shardCount: number): TopSample {
     number: at + 1,
     firstSlot: at * 100,
     lastSlot: at * 100 + 99,
+    slots: [[at * 100, at * 100 + 99] as const],
     leader: down.includes(1) ? null : 1,
     nodes: [1, 2, 3],
     role: "leader" as const,

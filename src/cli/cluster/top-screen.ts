@@ -3,8 +3,9 @@ import { quoted } from "../../terminal/reply-format.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { lagText } from "../../base/durations.ts";
 import { listText } from "../../server/report/health/problem-text.ts";
+import type { NodeReport, ShardReport } from "../../server/report/types.ts";
 import { type Column, textTable } from "../../terminal/text-table.ts";
-import { type TopCluster, type TopSample, writeLatencyQuantile } from "./top-reader.ts";
+import { type TopSample, writeLatencyQuantile } from "./top-reader.ts";
 import { transferLines } from "./transfer-text.ts";
 
 const BARS = "▁▂▃▄▅▆▇█";
@@ -101,7 +102,7 @@ function headline({ cluster, stats, starts }: TopSample, { ageMs, problem }: Top
 }
 
 /** Describes a node that did not reply. It is not down if its peers can reach it. */
-function absenceOf({ isOnline, downMs }: TopCluster["nodes"][number]): "down" | "unreachable" {
+function absenceOf({ isOnline, downMs }: NodeReport): "down" | "unreachable" {
   return !isOnline || typeof downMs === "number" ? "down" : "unreachable";
 }
 
@@ -153,8 +154,7 @@ function nodeRows({ cluster, stats, starts }: TopSample): string[][] {
       String(found.clients),
       String(found.keys),
       bytesText(found.memory.residentBytes),
-      // The column fits only one value: the lag in bytes, or in seconds from one second on. Older
-      // nodes report neither. COMPAT(beside 0.2.0)
+      // The column fits only one value: the lag in bytes, or in seconds from one second on.
       typeof lagBytes === "number" && typeof lagMs === "number"
         ? lagText(lagMs < 1000 ? lagBytes : 0, lagMs)
         : "-",
@@ -164,15 +164,14 @@ function nodeRows({ cluster, stats, starts }: TopSample): string[][] {
 
 /** Lists the busiest shards in the order of their numbers. */
 function shardRows({ cluster, shardLoads }: TopSample): string[][] {
-  const loadOf = ({ number }: TopCluster["shards"][number]) => shardLoads.get(number || 1);
+  const loadOf = ({ number }: ShardReport) => shardLoads.get(number);
   const byLoad = cluster.shards.toSorted(
     (left, right) => (loadOf(right) ?? 0) - (loadOf(left) ?? 0),
   );
   const busiest = new Set(byLoad.slice(0, SHARDS_MAX));
   const shown = cluster.shards.filter((shard) => busiest.has(shard));
   return shown.map((shard) => [
-    // The first release has only one shard and does not report its number.
-    String(shard.number || 1),
+    String(shard.number),
     slotsText(shard),
     shard.leader === null ? "none" : String(shard.leader),
     shard.nodes.join(" "),
@@ -184,10 +183,10 @@ function shardRows({ cluster, shardLoads }: TopSample): string[][] {
 }
 
 /** Returns text such as `0-99` or `0-99 and 2 more`. A new shard has no slots. */
-function slotsText({ firstSlot, lastSlot, slots }: TopCluster["shards"][number]): string {
-  if (lastSlot < firstSlot) return "none";
-  const [first, last] = slots?.[0] ?? [firstSlot, lastSlot];
-  const more = (slots?.length ?? 1) - 1;
+function slotsText({ slots }: ShardReport): string {
+  if (slots.length === 0) return "none";
+  const [first, last] = slots[0]!;
+  const more = slots.length - 1;
   return `${first}-${last}${more === 0 ? "" : ` and ${more} more`}`;
 }
 

@@ -33,17 +33,6 @@ const SYNONYMS: ReadonlyMap<string, readonly string[]> = new Map([
   ["tries", ["attempts"]],
 ]);
 
-/** Former names with the current ones. They are accepted, but never suggested. */
-const FORMER_NAMES: ReadonlyMap<string, string> = new Map([
-  ["backoffMsMax", "maxBackoffMs"],
-  ["bufferBytesMax", "maxBufferBytes"],
-  ["delay", "delayMs"],
-  ["logKeep", "changefeedRetention"],
-  ["maxMemoryBytes", "maxMemory"],
-  ["memoryMax", "maxMemory"],
-  ["tries", "attempts"],
-]);
-
 /** @throws DbError unless `options` is an object with only known options and valid values. */
 export function checkOptions<Options extends object>(
   call: string,
@@ -63,9 +52,6 @@ export function checkOptions<Options extends object>(
     const expected = checks[name](value);
     if (expected !== null)
       throw new DbError(code, `${call}: ${name} must be ${expected}, not ${kindOf(value)}`);
-    const current = FORMER_NAMES.get(name);
-    if (current !== undefined && values[current] !== undefined)
-      throw contradiction(call, current, name, code);
   }
 }
 
@@ -79,10 +65,9 @@ export function requireOptionsObject(call: string, options: unknown): void {
 export function unknownOption(
   call: string,
   name: string,
-  accepted: readonly string[],
+  known: readonly string[],
   advice = "",
 ): DbError {
-  const known = accepted.filter((each) => !FORMER_NAMES.has(each));
   const meant = meantBy(name, known);
   const list = known.length === 0 ? "It has none" : `Its options are ${known.join(", ")}`;
   const hint = advice || (meant === "" ? list : `Did you mean "${meant}"?`);

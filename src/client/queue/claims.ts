@@ -36,9 +36,9 @@ import { tryDecodeJson } from "../input/json-text.ts";
 
 /** The retry and claim settings of a queue: `QueueOptions` after validation, with defaults. */
 export interface QueueRules {
-  readonly tries: number;
+  readonly attempts: number;
   readonly backoffMs: number;
-  readonly backoffMsMax: number;
+  readonly maxBackoffMs: number;
   readonly claimMs: number;
 }
 
@@ -56,7 +56,7 @@ type PendingJobEntry = readonly [id: string, worker: string, idleMs: number, tri
  */
 const RENEW_FRACTION = 1 / 4;
 /**
- * The server must deliver a job twice more than its `tries`, because workers decide whether a crash
+ * The server must deliver a job twice more than `attempts`, because workers decide whether a crash
  * fails it: once to run it alone, and once to fail it (see `job-crash-recovery.ts`). The server's
  * own limit still stops a job whose mere fetch crashes workers.
  */
@@ -120,8 +120,8 @@ export class Claims<T> implements JobResultStore {
    */
   fetchCommand(count: number): Command {
     const { jobs, failed } = this.#keys;
-    const { claimMs, tries } = this.#rules;
-    const deliveries = Math.min(tries + SPARE_DELIVERIES, Number.MAX_SAFE_INTEGER);
+    const { claimMs, attempts } = this.#rules;
+    const deliveries = Math.min(attempts + SPARE_DELIVERIES, Number.MAX_SAFE_INTEGER);
     const wait = [...batchOf(count), "BLOCK", limits.queueWaitMs];
     const claim = ["CLAIM", claimMs, "TRIES", deliveries, "DEADLETTER", failed];
     return [
@@ -330,17 +330,17 @@ export class Claims<T> implements JobResultStore {
   }
 
   async #fail(job: HeldJob<unknown>, reason: unknown, options: FailOptions): Promise<void> {
-    const { tries, backoffMs, backoffMsMax } = this.#rules;
+    const { attempts, backoffMs, maxBackoffMs } = this.#rules;
     const { retry = true } = options;
     const text = reasonOf(reason);
-    const backoff = Math.min(backoffMsMax, backoffMs * 2 ** Math.min(job.attempt - 1, 63));
+    const backoff = Math.min(maxBackoffMs, backoffMs * 2 ** Math.min(job.attempt - 1, 63));
     const pauseMs = delayOf(options) ?? backoff;
     const args = [
       ...[retry ? "FAIL" : "FATAL", ...idArgs([job.id])],
       ...(retry ? ["DELAY", pauseMs] : ["RETRYCOUNT", job.countedAttempts]),
-      ...["TRIES", tries, "DEADLETTER", this.#keys.failed, "REASON", text],
+      ...["TRIES", attempts, "DEADLETTER", this.#keys.failed, "REASON", text],
     ];
-    const isFinal = !retry || job.attempt >= tries;
+    const isFinal = !retry || job.attempt >= attempts;
     try {
       if (!isFinal && this.isOurs(job)) {
         const retryAtMs = Math.round(this.#link.clock.wallMs()) + pauseMs;

@@ -12,8 +12,6 @@ export interface FailOptions {
   readonly retry?: boolean;
   /** The delay before the next attempt, in milliseconds. Default: the queue's backoff. */
   readonly delayMs?: number;
-  /** @deprecated Use {@link FailOptions.delayMs}. */
-  readonly delay?: number;
 }
 
 /** A job that was delivered to a worker. Only the first call of `done` or `fail` has an effect. */
@@ -132,7 +130,7 @@ export class HeldJob<T> implements Job<T> {
   }
 
   fail(reason: unknown, options: FailOptions = {}): Promise<void> {
-    checkQueueOptions("job.fail", options, { retry: aBoolean, delayMs: aNumber, delay: aNumber });
+    checkQueueOptions("job.fail", options, { retry: aBoolean, delayMs: aNumber });
     if (delayOf(options) !== undefined && options.retry === false)
       throw contradiction("job.fail", "retry: false", "delayMs");
     return (this.#ending ??= this.#store.fail(this, reason, options));

@@ -34,12 +34,7 @@ export function wholeNumber(name: string, value: number, least: number): number 
 }
 
 /** A negative delay means now, so that `runAt - Date.now()` works. @throws DbError `BAD_CALL` */
-export function delayOf(options: {
-  readonly delayMs?: number;
-  readonly delay?: number;
-}): number | undefined {
-  const name = options.delay === undefined ? "delayMs" : "delay";
-  const ms = options[name];
-  if (ms === undefined) return undefined;
-  return Number.isFinite(ms) && ms < 0 ? 0 : wholeNumber(name, ms, 0);
+export function delayOf({ delayMs }: { readonly delayMs?: number }): number | undefined {
+  if (delayMs === undefined) return undefined;
+  return Number.isFinite(delayMs) && delayMs < 0 ? 0 : wholeNumber("delayMs", delayMs, 0);
 }

@@ -29,17 +29,14 @@ import type { OptionChecks } from "../input/options.ts";
 /** The options of one job. */
 export const ADD_CHECKS: OptionChecks<AddOptions> = {
   delayMs: aNumber,
-  delay: aNumber,
   at: check("a Date or a number", (at) => typeof at === "number" || tagOf(at) === "Date"),
   key: check("a non-empty string", (key) => aName(key) === null || Number.isSafeInteger(key)),
 };
 const QUEUE_CHECKS: OptionChecks<QueueOptions> = {
   prefix: aString,
   attempts: aNumber,
-  tries: aNumber,
   backoffMs: aNumber,
   maxBackoffMs: aNumber,
-  backoffMsMax: aNumber,
   claimMs: aNumber,
 };
 

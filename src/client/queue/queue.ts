@@ -31,9 +31,6 @@ export type { JobState, ListOptions };
 /** The number of jobs in each state, as {@link Queue.stats} returns it. */
 export type QueueStats = StoredStats;
 
-/** @deprecated Use {@link QueueStats}. */
-export type QueueFigures = QueueStats;
-
 /** Options of `Database.queue`. Workers enforce them, so use the same ones in all workers. */
 export interface QueueOptions {
   /**
@@ -43,8 +40,6 @@ export interface QueueOptions {
   readonly prefix?: string;
   /** The number of attempts after which a job fails permanently. Default: 5. */
   readonly attempts?: number;
-  /** @deprecated Use {@link QueueOptions.attempts}. */
-  readonly tries?: number;
   /** The delay before the first retry, in milliseconds. It doubles each time. Default: 1,000. */
   readonly backoffMs?: number;
   /**
@@ -52,8 +47,6 @@ export interface QueueOptions {
    * longer.
    */
   readonly maxBackoffMs?: number;
-  /** @deprecated Use {@link QueueOptions.maxBackoffMs}. */
-  readonly backoffMsMax?: number;
   /**
    * The visibility timeout in milliseconds. If a worker does not renew its claim on a job for this
    * long, the job is delivered to another worker. Default: 30,000.
@@ -65,8 +58,6 @@ export interface QueueOptions {
 export interface AddOptions {
   /** Delays the job by this many milliseconds. A negative delay counts as 0. Default: 0. */
   readonly delayMs?: number;
-  /** @deprecated Use {@link AddOptions.delayMs}. */
-  readonly delay?: number;
   /**
    * Delays the job until a date, or a Unix time in milliseconds. Do not combine it with `delayMs`.
    */
@@ -114,9 +105,9 @@ export interface QueueContext extends Pick<QueueWorkerContext, "workers"> {
 
 const ADD_AND_RESULT_CHECKS = { ...ADD_CHECKS, detailed: aBoolean };
 const DEFAULT_RULES: QueueRules = {
-  tries: 5,
+  attempts: 5,
   backoffMs: 1_000,
-  backoffMsMax: 3_600_000,
+  maxBackoffMs: 3_600_000,
   claimMs: 30_000,
 };
 
@@ -143,7 +134,6 @@ export class Queue<T> {
         pause: 0,
         resume: 0,
         stats: 0,
-        figures: 0,
         list: 2,
         get: 1,
         progress: 1,
@@ -165,20 +155,13 @@ export class Queue<T> {
     this.#stored = new StoredQueue(this.#producer.keys, (commands, isRead) =>
       unordered.callAll(commands, true, isRead ? RetryPolicy.idempotent : RetryPolicy.ifNotRun),
     );
-    const rule = (
-      own: keyof QueueRules,
-      least: number,
-      newer?: "attempts" | "maxBackoffMs",
-    ): number => {
-      const option = options[own] === undefined ? (newer ?? own) : own;
-      return wholeNumber(option, options[option] ?? Math.max(least, DEFAULT_RULES[own]), least);
-    };
+    const rule = (option: keyof QueueRules, least: number): number =>
+      wholeNumber(option, options[option] ?? Math.max(least, DEFAULT_RULES[option]), least);
     const backoffMs = rule("backoffMs", 0);
-    const backoffMsMax = rule("backoffMsMax", backoffMs, "maxBackoffMs");
     this.#rules = {
-      tries: rule("tries", 1, "attempts"),
+      attempts: rule("attempts", 1),
       backoffMs,
-      backoffMsMax,
+      maxBackoffMs: rule("maxBackoffMs", backoffMs),
       claimMs: rule("claimMs", 1),
     };
   }
@@ -279,11 +262,6 @@ export class Queue<T> {
   /** Resolves with the number of jobs in each state, and whether the queue is paused. */
   stats(): Promise<QueueStats> {
     return this.#inTurn(false, () => this.#stored.stats(this.#link.clock.wallMs()));
-  }
-
-  /** @deprecated Use {@link Queue.stats}. */
-  figures(): Promise<QueueStats> {
-    return this.stats();
   }
 
   /**

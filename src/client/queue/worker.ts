@@ -116,7 +116,7 @@ export class QueueWorker<T> implements Jobs<T> {
     this.#concurrency = wholeNumber("concurrency", options.concurrency ?? 1, 1);
     this.#isStarted = handle !== null;
     this.#claims = new Claims(context.link, context.keys, context.rules, this.#onCommandError);
-    this.#recovery = new JobCrashRecovery(this.#claims, context.rules.tries, this.#concurrency);
+    this.#recovery = new JobCrashRecovery(this.#claims, context.rules.attempts, this.#concurrency);
     this.ended = this.#run();
   }
 

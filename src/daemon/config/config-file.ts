@@ -3,10 +3,8 @@ import { readFileSync } from "node:fs";
 import { InvalidArgumentError } from "commander";
 import { parse, TomlError } from "smol-toml";
 import {
-  addValue,
   type GivenValue,
   closestName,
-  namesOf,
   type ServerSetting,
   type SettingValue,
   badConfig,
@@ -28,13 +26,10 @@ export function parseConfig(
   const lines = linesOf(text);
   for (const [key, value] of Object.entries(found)) {
     const location = `${path}:${lines.get(key)!}`;
-    const setting = settings.find((each) => namesOf(each).includes(key));
+    const setting = settings.find(({ name }) => name === key);
     if (setting === undefined)
       throw badConfig(`${location}: unknown setting "${key}"`, hintFor(key, settings));
-    addValue(values, setting, {
-      value: readValue({ ...setting, name: key }, value, location),
-      source: location,
-    });
+    values.set(key, { value: readValue(setting, value, location), source: location });
   }
   return values;
 }

@@ -5,10 +5,8 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { DbError } from "../../base/errors.ts";
 import { helpLayout } from "../../terminal/help-layout.ts";
 import {
-  addValue,
   type GivenValue,
   closestName,
-  namesOf,
   type ServerSetting,
   type SettingValue,
   variableOf,
@@ -52,23 +50,12 @@ export interface GivenSettings {
 /** Adds a flag for each setting, `--config`, and the arguments of `redis-server`. */
 export function addServerFlags(command: Command): void {
   command.configureHelp({ ...helpLayout, optionDescription: (option) => option.description });
-  for (const {
-    name,
-    formerName,
-    value,
-    text,
-    group,
-    defaultValue,
-    parse,
-    hidden,
-  } of serverSettings) {
+  for (const { name, value, text, group, defaultValue, parse, hidden } of serverSettings) {
     const suffix = defaultValue === undefined ? "" : ` (default: ${defaultValue})`;
     const option = new Option(`--${name} <${value}>`, text + suffix)
       .helpGroup(`${group}:`)
       .argParser(parse);
     command.addOption(hidden === true ? option.hideHelp() : option);
-    if (formerName === undefined) continue;
-    command.addOption(new Option(`--${formerName} <${value}>`).argParser(parse).hideHelp());
   }
   command.option("--config <file>", "read settings from this TOML file or redis.conf");
   acceptRedisArguments(command);
@@ -152,12 +139,10 @@ async function readConfigFile(path: string): Promise<Map<string, GivenValue> | s
 
 function flagValues(flags: Readonly<Record<string, unknown>>): Map<string, GivenValue> {
   const values = new Map<string, GivenValue>();
-  for (const setting of serverSettings) {
-    for (const name of namesOf(setting)) {
-      const source = `--${name}`;
-      const value = flags[new Option(source).attributeName()] as SettingValue | undefined;
-      if (value !== undefined) addValue(values, setting, { value, source });
-    }
+  for (const { name } of serverSettings) {
+    const source = `--${name}`;
+    const value = flags[new Option(source).attributeName()] as SettingValue | undefined;
+    if (value !== undefined) values.set(name, { value, source });
   }
   return values;
 }
@@ -174,9 +159,9 @@ function environmentValues(
     if (CLIENT_VARIABLE.test(variable) || SERVICE_NAME.test(variable) || SERVICE_VALUE.test(text))
       continue;
     const plain = PREFIX + variable.slice(prefix.length);
-    const setting = serverSettings.find((each) => namesOf(each).map(variableOf).includes(plain));
+    const setting = serverSettings.find(({ name }) => variableOf(name) === plain);
     if (setting === undefined) throw unknownVariable(variable, prefix);
-    addValue(values, setting, { value: readVariable(setting, variable, text), source: variable });
+    values.set(setting.name, { value: readVariable(setting, variable, text), source: variable });
   }
   return values;
 }

@@ -1,7 +1,6 @@
 // The definition of a `kvorum server` setting, and the parsers for each kind of value.
 import { InvalidArgumentError } from "commander";
 import { DbError } from "../../base/errors.ts";
-import { isSameText } from "../../server/config/values.ts";
 import { closestOf } from "../../base/closest-name.ts";
 
 /** The heading under which the help text lists a setting. */
@@ -20,8 +19,6 @@ export type SettingGroup =
 export interface ServerSetting {
   /** The flag without its leading dashes, such as `peer-port`. */
   readonly name: string;
-  /** The name in earlier releases. Every source accepts it, and the help text omits it. */
-  readonly formerName?: string | undefined;
   /** The placeholder for the value in the help text, such as `port`. */
   readonly value: string;
   readonly text: string;
@@ -61,32 +58,6 @@ export interface GivenValue {
   readonly isDefault?: true;
 }
 
-/** All names that a setting accepts, starting with the current one. */
-export function namesOf({ name, formerName }: ServerSetting): string[] {
-  return formerName === undefined ? [name] : [name, formerName];
-}
-
-/**
- * Adds a value to the values from one source (flags, environment or file), by its current name.
- *
- * @throws DbError `BAD_CONFIG` if the source has a different value under the setting's other name.
- */
-export function addValue(
-  values: Map<string, GivenValue>,
-  { name, formerName }: ServerSetting,
-  given: GivenValue,
-): void {
-  const other = values.get(name);
-  if (other === undefined) values.set(name, given);
-  else if (!isSameText(String(other.value), String(given.value))) {
-    throw badConfig(
-      `${other.source} and ${given.source} set different values for the same setting, because ` +
-        `"${formerName}" is the old name of "${name}". Remove one of them`,
-    );
-  }
-}
-
-/** The maximum edit distance at which a name is suggested. */
 /** Returns the setting name that is closest to a mistyped one, or "" if none is close. */
 export function closestName(typed: string, settings: readonly ServerSetting[]): string {
   return closestOf(

@@ -113,7 +113,7 @@ function page(): string {
     ];
     return [`## ${group}`, "", ...head, ...rows, ""].join("\n");
   });
-  return `${INTRODUCTION}\n${sections.join("\n")}\n${formerNames()}`;
+  return `${INTRODUCTION}\n${sections.join("\n")}`;
 }
 
 /** Where a change with CONFIG SET applies. */
@@ -121,23 +121,6 @@ function scopeOf(name: string): string {
   const { isShared, isHostWide } = findParameter({ parameters }, name)!;
   if (isShared === true) return "cluster";
   return isHostWide === true ? "all workers" : "node";
-}
-
-function formerNames(): string {
-  const rows = serverSettings.flatMap(({ name, formerName }) =>
-    formerName === undefined ? [] : [`| \`${formerName}\` | \`${name}\` |`],
-  );
-  return `## Renamed settings
-
-The old names still work as flags, environment variables, keys in the configuration file and with
-\`CONFIG SET\`. \`CONFIG GET\` returns both names. Setting both names to different values in the
-same source is an error. Nodes that run version 0.3.0 or earlier accept only the old names, so keep
-using those until you no longer need to roll back.
-
-| Old name | Current name |
-| - | - |
-${rows.join("\n")}
-`;
 }
 
 const INTRODUCTION = `# Configuration

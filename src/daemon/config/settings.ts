@@ -444,12 +444,12 @@ export const serverSettings: readonly ServerSetting[] = [
     parse: parseSegmentSize,
     hidden: true,
   },
-  ...parameters.flatMap(({ name, newName, formerName, summary, startup }) => {
-    if (startup === undefined || newName !== undefined) return [];
+  ...parameters.flatMap(({ name, summary, startup }) => {
+    if (startup === undefined) return [];
     const { value, defaultValue, check } = startup;
     const text = summary.charAt(0).toLowerCase() + summary.slice(1, -1);
     const setting = { name, value, text, defaultValue, parameter: name, parse: checkedBy(check) };
-    return [{ ...setting, formerName, group: "Tuning" as const }];
+    return [{ ...setting, group: "Tuning" as const }];
   }),
 ];
 

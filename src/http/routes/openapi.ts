@@ -85,7 +85,6 @@ function operationOf(each: HttpRoute, schemas: Record<string, unknown>): Json {
     operationId: `${each.method.toLowerCase()}${name}`,
     tags: [each.group],
     summary: each.summary,
-    ...(each.isDeprecated === true ? { deprecated: true } : {}),
     ...(notes === undefined ? {} : { description: notes }),
     parameters: parametersOf(each),
     ...(body === undefined

@@ -30,7 +30,7 @@ import {
   type ChartsReport,
 } from "../../telemetry/charts.ts";
 import { HOT_KEYS_MAX, localHotKeys, hotKeysSchema, METRICS_PERMISSION } from "./monitoring.ts";
-import { bucketsOfMetrics, countsOfInfo } from "../../server/report/legacy-reports.ts";
+import { bucketsOfMetrics } from "../../server/report/metric-buckets.ts";
 import { stageBuckets } from "../../server/report/state-report.ts";
 import type { StageBuckets, CommandCounts } from "../../server/report/types.ts";
 
@@ -53,8 +53,7 @@ async function bucketsOf(other: NodeHttpClient): Promise<NodeResult<StageBuckets
   const outcome = await other.json("/v1/cluster/writes?node=self", z.object({ buckets }));
   if ("value" in outcome) return { value: outcome.value.buckets };
   if (outcome.why !== "refused" && outcome.why !== "unreadable") return outcome;
-  // Fall back to `/metrics`: earlier releases lack this endpoint, and `/metrics` may need no
-  // authentication on a node that rejects the token.
+  // `/metrics` may need no authentication on a node that rejects the token.
   const metrics = await other.text("GET", "/metrics");
   return "value" in metrics ? { value: bucketsOfMetrics(metrics.value) } : metrics;
 }
@@ -85,22 +84,7 @@ const writes = route({
   },
 });
 
-interface NodeCommands {
-  readonly commands: readonly CommandCounts[];
-  readonly isOlder?: boolean;
-}
-
 const nodeCommands = z.object({ commands: z.array(commandCountsSchema) });
-const nodeInfo = z.object({ commandstats: texts.default({}) });
-
-async function commandsOf(other: NodeHttpClient): Promise<NodeResult<NodeCommands>> {
-  const outcome = await other.json("/v1/cluster/commands?node=self", nodeCommands);
-  if ("value" in outcome || outcome.status !== 404) return outcome;
-  // Earlier releases lack this endpoint. COMPAT(beside 0.2.0)
-  const info = await other.json("/v1/info", nodeInfo);
-  if (!("value" in info)) return info;
-  return { value: { commands: countsOfInfo(info.value.commandstats), isOlder: true } };
-}
 
 const commands = route({
   method: "GET",
@@ -114,9 +98,8 @@ const commands = route({
   permissionCheck: ["INFO", "modules"],
   response: z.object({
     ...coverageShape,
-    withoutHistograms: z
-      .array(z.number())
-      .describe("Nodes on an older release, which are included in counts but not in percentiles"),
+    // The dashboard of 0.6.0 fails without this field. COMPAT(beside 0.6.0)
+    withoutHistograms: z.array(z.number()).describe("Always empty"),
     commands: z.array(commandCountsSchema.and(z.object(percentilesShape))),
   }),
   example: "$URL/v1/cluster/commands",
@@ -127,10 +110,14 @@ const commands = route({
         const histogram = latency?.rawBuckets() ?? [];
         return { name, calls, failedCalls, timedCalls: latency?.count ?? 0, usec, histogram };
       });
-    const { results, covered } = await gather<NodeCommands>(call, { commands: own }, commandsOf);
+    const { results, covered } = await gather<{ commands: readonly CommandCounts[] }>(
+      call,
+      { commands: own },
+      (other) => other.json("/v1/cluster/commands?node=self", nodeCommands),
+    );
     return {
       ...covered,
-      withoutHistograms: results.filter(({ value }) => value.isOlder).map(({ node }) => node),
+      withoutHistograms: [],
       commands: mergedCommands(results.flatMap(({ value }) => value.commands)),
     };
   },
@@ -304,7 +291,7 @@ const charts = route({
   notes:
     "Rates are per second, and percentiles are in microseconds. A point has the highest value " +
     "of any second in its step (`succeededMin` has the lowest), or null if nothing was measured. " +
-    "`charts` is null if the selected node does not respond or runs an earlier release. " +
+    "`charts` is null if the selected node does not respond. " +
     "Requires the permission for `INFO` or `CLUSTER INFO`.",
   query: query.extend({
     range: z

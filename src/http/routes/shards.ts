@@ -195,14 +195,6 @@ const replicationFactor = route({
   run: (call) => runShardCommand(call, "COPIES", call.query.count),
 });
 
-const legacyReplicationFactor: HttpRoute = {
-  ...replicationFactor,
-  path: "/v1/cluster/copies",
-  summary: "Deprecated alias of POST /v1/cluster/replication-factor",
-  isDeprecated: true,
-  example: '-X POST "$URL/v1/cluster/copies?count=3&dryRun=true"',
-};
-
 const migrateSlots = route({
   method: "POST",
   path: "/v1/cluster/shards/move",
@@ -308,7 +300,6 @@ export const shardRoutes: readonly HttpRoute[] = [
   add,
   reshard,
   replicationFactor,
-  legacyReplicationFactor,
   migrateSlots,
   split,
   remove,

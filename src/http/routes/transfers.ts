@@ -6,7 +6,7 @@ import { transferSchema } from "../report-schemas.ts";
 import { route, type HttpRoute } from "../route.ts";
 import { VIEW_CLUSTER_PERMISSION } from "./cluster.ts";
 
-const nodeTransfers = z.object({ transfers: z.array(transferSchema).default([]) });
+const nodeTransfers = z.object({ transfers: z.array(transferSchema) });
 
 const list = route({
   method: "GET",
@@ -34,10 +34,8 @@ const list = route({
   example: "$URL/v1/cluster/transfers",
   run: async (call) => {
     const own = { transfers: [...call.context.server.node.report.transfers()] };
-    // Earlier releases lack this endpoint, but report their transfers in their state.
-    // COMPAT(beside 0.3.0)
     const { results, covered } = await gather(call, own, (other) =>
-      other.json("/v1/state", nodeTransfers),
+      other.json("/v1/cluster/transfers?node=self", nodeTransfers),
     );
     const transfers = uniqueTransfers(results.flatMap(({ value }) => value.transfers));
     return { ...covered, ...summarizeTransfers(transfers), transfers };

@@ -1,6 +1,6 @@
 // Sends the commands for one queue. No reply contains more than one batch of jobs, and a batch is
 // limited by count and by bytes.
-import { codeOf, DbError } from "../../base/errors.ts";
+import { DbError } from "../../base/errors.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { compareIds, idBefore } from "./job-ids.ts";
 import { type QueueEntry, type QueueKeys, WORKER_GROUP } from "./queue-keys.ts";
@@ -19,12 +19,6 @@ export type QueueEntries = readonly QueueEntry<Buffer>[];
 
 /** A row of `XPENDING`. The worker is empty if the job was released. */
 export type PendingRow = readonly [id: Buffer, worker: Buffer, idleMs: number, tries: number];
-
-/**
- * The codes with which a newer command is rejected: by a server before 0.4.0, and by a cluster
- * during its upgrade.
- */
-const UNAVAILABLE: ReadonlySet<unknown> = new Set(["ERR", "TRYAGAIN"]);
 
 export class QueueStore {
   readonly keys: QueueKeys;
@@ -56,12 +50,7 @@ export class QueueStore {
   /** Reads the next batch of delayed jobs after an ID. */
   async delayedAfter(id: string, count: number): Promise<QueueEntries> {
     const range = ["XDELAYED", this.keys.jobs, `(${id}`, "+"];
-    const [entries] = await this.read([[...range, ...batchOf(count)]]).catch((error: unknown) => {
-      if (codeOf(error) !== "ERR") throw error;
-      // Before feature level 11 (release 0.4.0), XDELAYED has no MAXSIZE, so only a single entry is
-      // certain to fit into a reply. COMPAT(beside 0.3.0)
-      return this.read([[...range, "COUNT", 1]]);
-    });
+    const [entries] = await this.read([[...range, ...batchOf(count)]]);
     return entries as QueueEntries;
   }
 
@@ -100,22 +89,9 @@ export class QueueStore {
     }
   }
 
-  /**
-   * Frees the deduplication keys of jobs. If the command is unavailable, the keys remain as they
-   * did before 0.4.0, so that jobs can still be removed.
-   */
+  /** Frees the deduplication keys of jobs. */
   async freeKeys(ids: readonly string[]): Promise<void> {
-    const { jobs } = this.keys;
-    try {
-      // The library retries a pipeline in which every command fails with TRYAGAIN. XLEN succeeds,
-      // which prevents that during an upgrade.
-      await this.write([
-        ["XIDMPFORGET", jobs, ...ids],
-        ["XLEN", jobs],
-      ]);
-    } catch (error) {
-      if (!UNAVAILABLE.has(codeOf(error))) throw error;
-    }
+    await this.write([["XIDMPFORGET", this.keys.jobs, ...ids]]);
   }
 }
 

@@ -5,7 +5,6 @@ import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { Parameter } from "../config/parameter.ts";
 import { SharedSettings } from "../config/shared-settings.ts";
-import { isSameText } from "../config/values.ts";
 import { writeAuditRecord } from "../core/audit.ts";
 import {
   type Assignment,
@@ -73,19 +72,7 @@ function assignments(server: RespServer, args: Args): Assignment[] | string {
     if (seen.has(parameter.name)) return failed(parameter.name, "duplicate parameter");
     seen.add(parameter.name);
   }
-  return aliasConflict(given) ?? given;
-}
-
-/** Returns an error reply if a renamed parameter is given different values under its two names. */
-function aliasConflict(given: readonly Assignment[]): string | null {
-  for (const { parameter, text } of given) {
-    const { name, formerName } = parameter;
-    const alias = given.find((each) => each.parameter.name === formerName);
-    if (alias === undefined || isSameText(alias.text, text)) continue;
-    const why = `'${formerName}' is the old name of '${name}', and their values differ`;
-    return failed(name, `${why}. Set only '${name}'`);
-  }
-  return null;
+  return given;
 }
 
 /** Returns a value as text, or null if it is too long or not valid UTF-8. */

@@ -15,8 +15,7 @@ const NOTES = new Map<string, string>([
     "config|get",
     "Also returns the Redis settings that tools commonly query, even if they have no effect " +
       "in Kvorum. For `requirepass`, returns `(secret)` if clients need a password, and an " +
-      "empty string otherwise. A renamed setting is returned under both its current name and " +
-      "its old name.",
+      "empty string otherwise.",
   ],
   [
     "config|set",

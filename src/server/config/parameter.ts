@@ -33,11 +33,8 @@ export interface Parameter {
   readonly isHostWide?: boolean;
   /** If present, this parameter is an alias of the parameter with that name. */
   readonly newName?: string;
-  /**
-   * The name that earlier releases use for a renamed parameter. The replicated state stores the
-   * value under this name, so that mixed versions and rollbacks work.
-   */
-  readonly formerName?: string;
+  /** The name under which the replicated state stores the value, if that differs from `name`. */
+  readonly storedName?: string;
   /**
    * Present if the parameter can also be set at startup, by a flag, environment variable or file.
    */
@@ -125,21 +122,15 @@ export function hostWide(parameter: Parameter): Parameter {
   return { ...parameter, isHostWide: true };
 }
 
-/** Creates an alias with a parameter's old name. The alias cannot be used at startup. */
+/** Creates an alias with Redis's old name for a parameter. The alias cannot be used at startup. */
 export function oldNameOf(parameter: Parameter, name: string): Parameter {
   const { name: newName, get, prepare, isShared = false } = parameter;
   return { name, summary: `Old name of ${newName}.`, get, prepare, isShared, newName };
 }
 
-/** Returns a renamed parameter, followed by an alias with the name that earlier releases use. */
-export function withFormerName(parameter: Parameter, formerName: string): [Parameter, Parameter] {
-  const renamed = { ...parameter, formerName };
-  return [renamed, { ...renamed, ...oldNameOf(parameter, formerName) }];
-}
-
 /** Returns the name under which the replicated state stores a cluster-wide parameter. */
-export function storedNameOf({ name, newName, formerName }: Parameter): string {
-  return formerName ?? newName ?? name;
+export function storedNameOf({ name, newName, storedName }: Parameter): string {
+  return storedName ?? newName ?? name;
 }
 
 /**

@@ -12,7 +12,6 @@ import {
   type Parameter,
   shared,
   tunable,
-  withFormerName,
 } from "./parameter.ts";
 import { singleValueParameters } from "./single-value.ts";
 import { tlsParameters } from "./tls-parameters.ts";
@@ -391,10 +390,8 @@ const replicationFactor = shared(
   }),
 );
 
-const replicationFactorNames = withFormerName(replicationFactor, "copies");
-
-/** The `replication-factor` setting, which is stored under its former name "copies". */
-export const replicationFactorParameter: Parameter = replicationFactorNames[0];
+/** The `replication-factor` setting. */
+export const replicationFactorParameter: Parameter = { ...replicationFactor, storedName: "copies" };
 
 const capacity = hostWide(
   tunable({
@@ -470,7 +467,7 @@ export const baseParameters: readonly Parameter[] = [
   ...nodeParameters,
   ...tlsParameters,
   balance,
-  ...replicationFactorNames,
+  replicationFactorParameter,
   capacity,
   transferRateMax,
   shardSplitSize,

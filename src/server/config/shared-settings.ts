@@ -62,11 +62,13 @@ export class SharedSettings implements FeaturePart {
     this.#text = text;
     this.#values = decodeSettings(text);
     for (const [storedName, value] of this.#values) {
-      const parameter = findParameter(server, storedName);
+      const parameter = server.parameters.find(
+        (each) => each.newName === undefined && storedNameOf(each) === storedName,
+      );
       // Skip unchanged values, and parameters of a later release that this one does not have.
       if (before.get(storedName) === value || parameter?.isShared !== true) continue;
       const failure = setParameters(server, [{ parameter, text: value }]);
-      const name = parameter.newName ?? storedName;
+      const { name } = parameter;
       if (failure === null) server.report("info", "cluster setting applied", { name, value });
       else server.report("warn", "cluster setting not applied", { ...failure, name });
     }

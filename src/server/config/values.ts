@@ -36,12 +36,6 @@ function withinBounds(value: number, min: number, max: number): ParsedValue<numb
   return { error: `argument must be between ${min} and ${max} inclusive` };
 }
 
-/** Returns true if two values are equal, ignoring case and extra whitespace. */
-export function isSameText(left: string, right: string): boolean {
-  const normalize = (text: string): string => text.toLowerCase().trim().replaceAll(/\s+/g, " ");
-  return normalize(left) === normalize(right);
-}
-
 /** Parses one of the given keywords, ignoring case. */
 export function readWord<T extends string>(text: string, words: readonly T[]): ParsedValue<T> {
   const value = words.find((word) => word === text.toLowerCase());

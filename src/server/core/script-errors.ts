@@ -1,15 +1,9 @@
 // Gives a client the error that its script has raised or returned, without the leader's mark.
-import { errorCodeOf } from "../../resp/error-replies.ts";
 import { unmarkScriptError } from "../../resp/script-error-mark.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import { isKvorumLibrary, type SessionState } from "./session-state.ts";
 
 const MINUS = 0x2d;
-
-/** The codes after which a library without `lib-ver` may resend a script. COMPAT(beside 0.5.0) */
-const RESENT_CODES: ReadonlySet<string> = new Set([
-  ...["CLUSTERDOWN", "LOADING", "MASTERDOWN", "MISCONF", "MOVED", "NOSCRIPT", "OOM", "TRYAGAIN"],
-]);
 
 /** Whether a reply in several pieces must pass through {@link restoreScriptError}. */
 export function mayBeScriptError(state: SessionState, pieces: readonly Buffer[]): boolean {
@@ -21,14 +15,12 @@ export function restoreScriptError(state: SessionState, writer: RespWriter, from
   const { bytes, length } = writer;
   if (from >= length || bytes[from] !== MINUS) return;
   const error = unmarkScriptError(bytes.toString("latin1", from + 1, length - 2));
-  if (error === null || needsMark(state, error)) return;
+  if (error === null || needsMark(state)) return;
   writer.length = from;
   writer.raw(Buffer.from(`-${error}\r\n`, "latin1"));
 }
 
 /** The library and the HTTP API learn from the mark that the script must not run again. */
-function needsMark(state: SessionState, error: string): boolean {
-  if (state.isInProcess) return true;
-  if (!isKvorumLibrary(state)) return false;
-  return state.libraryVersion !== "" || RESENT_CODES.has(errorCodeOf(error));
+function needsMark(state: SessionState): boolean {
+  return state.isInProcess || isKvorumLibrary(state);
 }

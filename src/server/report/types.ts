@@ -187,7 +187,7 @@ export interface DiskSpaceReport {
 
 /** The state of the change feed on one node. */
 export interface FeedReport {
-  /** The `changefeed-retention` setting (formerly `log-keep`), or null if the feed is disabled. */
+  /** The `changefeed-retention` setting, or null if the feed is disabled. */
   readonly logKeep: string | null;
   readonly keptBytes: number;
   readonly readers: number;
@@ -480,9 +480,7 @@ export interface StatusReport extends LogProgress {
   readonly leaderId: number;
   readonly voters: number;
   readonly members: number;
-  /**
-   * The number of hosts with nodes that may vote, or 0 if an earlier release does not report it.
-   */
+  /** The number of hosts with nodes that may vote. */
   readonly hosts: number;
   readonly clusterId: string;
   readonly version: string;
@@ -501,8 +499,8 @@ export interface StatusReport extends LogProgress {
   readonly busyValues?: BusyValuesReport;
   /** The number of keys in the whole cluster. */
   readonly keys: number;
-  /** The number of keys in this node's replicas. Absent in earlier releases. */
-  readonly localKeys?: number;
+  /** The number of keys in this node's replicas. */
+  readonly localKeys: number;
   /** The problems of the whole cluster, the most severe first. Absent in earlier releases. */
   readonly problems?: readonly Problem[];
   /** The error that a write would receive, or empty if writes are accepted. */
@@ -511,10 +509,8 @@ export interface StatusReport extends LogProgress {
   readonly transfers: readonly TransferReport[];
   /** The Unix time at which the node's first certificate expires, or null if it has none. */
   readonly certificateEndMs: number | null;
-  /** Null if an earlier release does not report it. */
-  readonly peerTls: PeerTls | null;
-  /** Absent in earlier releases. */
-  readonly joinSettings?: JoinSettings;
+  readonly peerTls: PeerTls;
+  readonly joinSettings: JoinSettings;
   /** Present if the node lacks the password or the secret that other nodes need to join it. */
   readonly isAlone?: true;
   /** Newest first. Absent in earlier releases, which do not support backups. */
@@ -523,7 +519,6 @@ export interface StatusReport extends LogProgress {
   readonly isRemoved?: true;
   /** The standby state. Absent if the cluster is not a standby. */
   readonly following?: StandbyReport;
-  /** Empty in the first release, which reports only indexes. */
   readonly nodes: readonly (Pick<
     NodeReport,
     "id" | "isOnline" | "isVoter" | "zone" | "lagBytes" | "lagMs" | "isBehind"

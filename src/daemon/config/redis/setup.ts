@@ -11,7 +11,7 @@ import { CommandEntry } from "../../../server/core/command-entry.ts";
 import { features, serverCommands } from "../../../server/server.ts";
 import { splitAddress } from "../addresses.ts";
 import { readText } from "../config-file.ts";
-import { badConfig, type GivenValue, namesOf, type ServerSetting } from "../setting.ts";
+import { badConfig, type GivenValue, type ServerSetting } from "../setting.ts";
 import { serverSettings } from "../settings.ts";
 import { DEFAULT_REDIS_FILES, type RedisFiles } from "./data-files.ts";
 import { ANNOUNCE_DIRECTIVES, directiveNames, ruleOf } from "./directives.ts";
@@ -130,7 +130,7 @@ export class RedisSetup {
     const rule = ruleOf(name);
     const text = words.join(" ");
     if (rule === undefined && settingOf(name) === undefined) {
-      const near = closestOf(name, [...directiveNames, ...serverSettings.flatMap(namesOf)]);
+      const near = closestOf(name, [...directiveNames, ...serverSettings.map((each) => each.name)]);
       const hint = near === "" ? "See docs/reference/redis-conf.md." : `Did you mean "${near}"?`;
       throw new InvalidArgumentError(`Unknown directive. ${hint}`);
     }
@@ -262,5 +262,5 @@ export class RedisSetup {
 }
 
 function settingOf(name: string): ServerSetting | undefined {
-  return serverSettings.find((setting) => namesOf(setting).includes(name));
+  return serverSettings.find((setting) => setting.name === name);
 }

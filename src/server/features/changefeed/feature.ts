@@ -9,7 +9,7 @@ import { family } from "../../commands/family.ts";
 import type { Feature } from "../../core/feature.ts";
 import type { Session } from "../../core/session.ts";
 import { readsOnlyFeed, runOnFeed, DEFAULT_COUNT, writeBytes } from "./feed-stream.ts";
-import { FeedRetention, retentionParameters } from "./feed-retention.ts";
+import { FeedRetention, retentionParameter } from "./feed-retention.ts";
 import { FeedReaders } from "./feed-readers.ts";
 import { releaseParameter } from "./release-setting.ts";
 import { StartGate } from "./start-gate.ts";
@@ -106,7 +106,7 @@ export const changeFeedFeature: Feature = {
   parts: [FeedRetention, FeedReaders, StartGate],
   services: { feed: FeedRetention, startGate: StartGate },
   commands,
-  parameters: [...retentionParameters, releaseParameter],
+  parameters: [retentionParameter, releaseParameter],
   runSpecial: runOnFeed,
   checksOwnKeys: readsOnlyFeed,
   metricsAfter: {

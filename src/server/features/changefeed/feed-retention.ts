@@ -5,7 +5,7 @@ import {
   type ChangeRetention,
   RETAIN_ALL,
 } from "../../../cluster/changefeed/retained-changes.ts";
-import { type Parameter, shared, tunable, withFormerName } from "../../config/parameter.ts";
+import { type Parameter, shared, tunable } from "../../config/parameter.ts";
 import { type ParsedValue, readMemory, UNBOUNDED } from "../../config/values.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -108,5 +108,5 @@ const retention = shared(
   }),
 );
 
-/** The setting and its alias `log-keep`. */
-export const retentionParameters: readonly Parameter[] = withFormerName(retention, "log-keep");
+/** The `changefeed-retention` setting. */
+export const retentionParameter: Parameter = { ...retention, storedName: "log-keep" };

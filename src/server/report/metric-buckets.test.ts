@@ -1,5 +1,4 @@
-// Checks that parsing a node's INFO and metrics text, as for an earlier release, gives the same
-// reports that the node builds itself.
+// Checks that a node's metrics and CLUSTER NODES agree with its reports.
 import { expect, test } from "vitest";
 import { infoFieldsOf } from "../../client/replies.ts";
 import { FAMILIES } from "../../commands/description/families.ts";
@@ -10,7 +9,7 @@ import { LocalClient } from "../local-client.ts";
 import { serverMetricsText } from "../metrics/metrics.ts";
 import { fakeMember, fakeValues } from "../testing/fake-node.ts";
 import { ServerTester } from "../testing/server-tester.ts";
-import { bucketsOfMetrics, peersOfNodes, STATUS_SECTIONS, statusOfInfo } from "./legacy-reports.ts";
+import { bucketsOfMetrics } from "./metric-buckets.ts";
 import { stageBuckets } from "./state-report.ts";
 import type { ClusterReport } from "./types.ts";
 import { type ReplyValue, textOf } from "../../resp/reply-reader.ts";
@@ -23,7 +22,7 @@ async function infoOf(tester: ServerTester, ...sections: string[]): Promise<Map<
   return infoFieldsOf(await reply);
 }
 
-test("the INFO lines agree with INFO report", async () => {
+test("INFO report describes the node, and is not part of INFO everything", async () => {
   const tester = await ServerTester.start();
   const { node } = tester;
   const [shard] = node.shardList;
@@ -39,20 +38,6 @@ test("the INFO lines agree with INFO report", async () => {
   node.valuesNow = fakeValues;
   const report: unknown = JSON.parse((await infoOf(tester, "report")).get("report")!);
   expect(report).toMatchObject({ keys: 7, voters: 2, diskBytes: fakeValues.diskBytes });
-  // The releases that need this parser have no backups, scrub, distribution or health report.
-  const fields = await infoOf(tester, ...STATUS_SECTIONS);
-  // In those releases, used_memory had the value of the current allocator_active.
-  const told = statusOfInfo(new Map([...fields, ["used_memory", fields.get("allocator_active")!]]));
-  expect({
-    ...told,
-    nodes: told.nodes.map((each): unknown => expect.objectContaining(each)),
-    localKeys: 7,
-    problems: expect.any(Array),
-    backups: [],
-    joinSettings: {},
-    scrub: fakeValues.scrub,
-    sharing: expect.anything(),
-  }).toEqual(report);
   expect((await infoOf(tester, "everything")).has("report")).toBe(false);
 });
 
@@ -70,7 +55,7 @@ test("INFO cluster-report matches CLUSTER NODES and requires the same permission
     infoFieldsOf(await ask("INFO cluster-report")).get("report")!,
   ) as ClusterReport;
   expect(nodes[1]).toMatchObject({ host: "fd00::2", peerPort: 9 });
-  expect(nodes).toMatchObject(peersOfNodes(textOf(await ask("CLUSTER NODES"))));
+  expect(textOf(await ask("CLUSTER NODES"))).toContain(`fd00::2:${nodes[1]!.port}@9`);
   const ann = tester.connect();
   expect(await tester.replyOf(ann, "ACL SETUSER ann on nopass +info")).toBe("+OK");
   ann.ask("AUTH ann any");
