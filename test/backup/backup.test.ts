@@ -165,7 +165,7 @@ test("rejects an unusable directory or recovery point with a specific error code
 test("a backup fails if a shard is lost, and --partial reports the missing shard", async () => {
   const cluster = await ProcessCluster.start(lab);
   const ports = cluster.nodes.map(({ clusterPort }) => clusterPort);
-  const spread = ["shard", "reshard", 3, "--copies", 1, "--yes", "-p", ports[0]!];
+  const spread = ["shard", "reshard", 3, "--replication-factor", 1, "--yes", "-p", ports[0]!];
   await vi.waitUntil(async () => (await run(lab, ...spread)).code === 0, SOON);
   // The command waits only for the slots. Replicas can move later, so two may still share a node.
   const owner = await vi.waitUntil(async () => {

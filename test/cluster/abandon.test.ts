@@ -15,7 +15,7 @@ test("the slots of a lost shard come back empty, and the lost node can be remove
     http: true,
   });
   const first = cluster.nodes[0]!;
-  await runOk(lab, "shard", "reshard", 3, "--copies", 1, "--yes", "-p", first.port);
+  await runOk(lab, "shard", "reshard", 3, "--replication-factor", 1, "--yes", "-p", first.port);
   const keys = Array.from({ length: 30 }, (_, at) => `key:${at}`);
   await cluster.send(0, "MSET", ...keys.flatMap((key) => [key, "1"]));
   const { shards } = (await resultOf(lab, "shard", "list", "-p", first.port)) as {

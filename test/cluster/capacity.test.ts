@@ -28,7 +28,7 @@ test.skipIf(defaultShards > 1)(
     };
     await expect.poll(capacities).toEqual([4, 8, 8, 8, 8]);
     expect(await cluster.send(3, "CONFIG", "GET", "replication-factor")).toContain('"3"');
-    await runShardCli(port, "reshard 4 --copies 3 --yes");
+    await runShardCli(port, "reshard 4 --replication-factor 3 --yes");
     await expect.poll(() => runCli(port, "status")).toContain("replication factor 3 on 5 hosts");
 
     expect(await runCli(port, "cluster replication-factor all --dry-run")).toContain(

@@ -167,7 +167,7 @@ async function keyLedElsewhere(place: number): Promise<string> {
 }
 
 test("new clients start while one shard is unavailable, and use the other shards", async () => {
-  await reshard("--copies", "1");
+  await reshard("--replication-factor", "1");
   // Replicas are removed one at a time. A shard that still has two would lose its quorum with
   // either node.
   const copies = async (): Promise<number[]> => (await shards()).map(({ voters }) => voters.length);

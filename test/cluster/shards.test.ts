@@ -149,7 +149,7 @@ test("five nodes with a replication factor of 3 tolerate the loss of a node", as
   const ports = cluster.nodes.map(({ port }) => port);
   await fill(ports[0]!);
   const load = new SteadyLoad(ports);
-  await runShardCli(ports[1]!, "reshard 4 --copies 3 --yes");
+  await runShardCli(ports[1]!, "reshard 4 --replication-factor 3 --yes");
   await load.stop();
   expect(load.anomalies).toEqual([]);
   for (const port of ports) expect(await missing(port)).toEqual([]);

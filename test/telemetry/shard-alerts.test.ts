@@ -23,7 +23,7 @@ test("real nodes report their CPU time, and a shard whose only replica is lost",
   const { port } = cluster.nodes[0]!;
   // The balancer derives how busy a node is from this measurement.
   expect(await cluster.send(0, "INFO", "stats")).toMatch(/eventloop_duration_sum:[1-9]/);
-  await runShardCli(port, "reshard 3 --copies 1 --yes");
+  await runShardCli(port, "reshard 3 --replication-factor 1 --yes");
   const ids = await Promise.all(cluster.nodes.map((_, place) => cluster.field(place, "node_id")));
   const connection = await cluster.connect(0);
   const list = async (): Promise<ListedShard[]> =>
