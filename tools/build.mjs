@@ -66,7 +66,7 @@ export function build() {
 function sourceStamp() {
   const hash = createHash("sha256").update(`${process.version} ${hasSourceMaps}`);
   const single = ["package.json", "tsconfig.base.json", "tsconfig.build.json"];
-  single.push("tools/build.mjs", "tools/constant-bindings.mjs");
+  single.push("tools/build.mjs", "tools/constant-bindings.mjs", "tools/no-proxy-extras.mjs");
   single.push("tools/module-edits.mjs", "tools/shorter-code.mjs");
   const files = [...single.map((name) => join(root, name)), ...filesUnder("src")];
   for (const file of [...files, ...filesUnder("dashboard")]) {
@@ -142,6 +142,17 @@ const ES_MODULE_OPTIONS = {
 };
 
 /**
+ * Puts https-proxy-agent into a chunk, without the two packages that import optional modules, about
+ * which users' bundlers would warn. esbuild bundles these paths even though packages are external.
+ */
+const PROXY_AGENT = {
+  "https-proxy-agent": "./node_modules/https-proxy-agent/dist/index.js",
+  "agent-base": "./node_modules/agent-base/dist/index.js",
+  debug: "./tools/no-proxy-extras.mjs",
+  "proxy-agent-negotiate": "./tools/no-proxy-extras.mjs",
+};
+
+/**
  * Bundles the command, the library and the threads into ES modules that share their chunks; see
  * docs/decisions/0008-bundle-cli-into-few-files.md. Chunks must be two levels below the package,
  * because the sources find bin/, the dashboard and the threads relative to their own location.
@@ -156,6 +167,7 @@ function bundleModules(manifest) {
     chunkNames: "command/[name]-[hash]",
     splitting: true,
     packages: "external",
+    alias: PROXY_AGENT,
   }).metafile.outputs;
 }
 
@@ -184,6 +196,7 @@ function inlineDevDependencies({ dependencies, devDependencies }, outputs) {
     });
     return Object.keys(metafile.inputs);
   });
+  inputs.push(...files.flatMap((file) => Object.keys(outputs[file].inputs)));
   writeFileSync(join(dist, "command", "LICENSES.txt"), licensesOf(inputs));
   return importers;
 }
@@ -211,6 +224,7 @@ function bundleCommonJs(manifest) {
     outdir: dist,
     outExtension: { ".js": ".cjs" },
     chunkNames: "commonjs/[name]-[hash]",
+    alias: PROXY_AGENT,
     splitting: true,
     // Inline the dependencies that are ES modules.
     external: Object.keys(dependencies).filter((name) => !isModule(name)),

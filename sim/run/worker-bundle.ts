@@ -12,8 +12,8 @@ const CACHE = fileURLToPath(new URL("../../.build/sim-workers/", import.meta.url
 
 /** Returns the path of the module that a worker runs. */
 export async function prepareWorker(): Promise<string> {
-  // `npm run coverage` instruments each source file when it is loaded.
-  if (process.env["COVERAGE_RECORDS"] !== undefined) return SOURCE;
+  // c8 reports on the source files that a process has loaded.
+  if (process.env["NODE_V8_COVERAGE"] !== undefined) return SOURCE;
   const { outputFiles } = await build({
     entryPoints: [SOURCE],
     outdir: CACHE,

@@ -18,7 +18,7 @@ export function openBucket(
   clock: Clock = nodeClock,
 ): Bucket {
   const http = new NodeHttpClient(
-    (target) => proxyOf(target, environment, warn),
+    (target) => proxyOf(target, warn),
     authoritiesOf(environment, warn),
   );
   return new Bucket(url, environment, {

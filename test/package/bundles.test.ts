@@ -86,6 +86,19 @@ test("the chunks that the built library imports contain no part of the server", 
   expect(modules.filter((file) => /^(cluster|commands|raft|wal)\//.test(file))).toEqual([]);
 });
 
+test("the S3 client loads no proxy library until it needs one", () => {
+  const dist = join(repository, "dist", "command");
+  const texts = readdirSync(dist)
+    .filter((name) => name.endsWith(".js"))
+    .map((name) => readFileSync(join(dist, name), "utf8"));
+  const client = texts.find((text) => text.includes("system/node-http-client.js"))!;
+  expect(client).toContain('import("proxy-from-env")');
+  expect(client).toMatch(/HttpsProxyAgent \} = await import\("\.\//);
+  // Bundlers warn about the optional imports of these packages.
+  const unwanted = /(?:from |import\()"(?:https-proxy-agent|debug|proxy-agent-negotiate|kerberos)"/;
+  expect(texts.flatMap((text) => unwanted.exec(text) ?? [])).toEqual([]);
+});
+
 test("the CommonJS bundle does not import() ioredis, and includes license notices", () => {
   const text = readdirSync(join(repository, "dist"), { recursive: true, encoding: "utf8" })
     .filter((name) => name.endsWith(".cjs"))

@@ -1,4 +1,5 @@
 // Runs before each file of in-process tests.
+import { takeCoverage } from "node:v8";
 import { configureGlobal } from "fast-check";
 import { changeLimits } from "../../src/base/limits/limits.ts";
 import { enableStrictChecks } from "../../src/base/testing/strict-checks.ts";
@@ -11,3 +12,10 @@ const PROPERTY_RUNS = 100;
 changeLimits({});
 enableStrictChecks();
 configureGlobal(propertyRuns(PROPERTY_RUNS));
+
+// Vitest kills a worker after this message. Without c8, `takeCoverage` does nothing.
+if (!process.listeners("message").some(({ name }) => name === "saveCoverage")) {
+  process.prependListener("message", function saveCoverage(message: { type?: string }) {
+    if (message.type === "stop") takeCoverage();
+  });
+}

@@ -1,37 +1,38 @@
 // Reads the proxies and the certificate authorities for outgoing requests from the environment.
 // Other programs share these variables, so a value that is unusable here causes only a warning.
 import { readFileSync } from "node:fs";
-import { BlockList, isIP } from "node:net";
+import { isIP } from "node:net";
 import tls from "node:tls";
 import { codeOf } from "../../base/errors.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 type Warn = (text: string) => void;
 
-/** A proxy would connect to its own host for these. */
-const LOOPBACK = ["localhost", "127.0.0.0/8", "::1", "0.0.0.0", "::"];
-const PRIVATE_DOMAINS = ["svc", "local", "internal", "lan", "home.arpa"];
-const PRIVATE_RANGES = [
-  "10.0.0.0/8",
-  "100.64.0.0/10",
-  "172.16.0.0/12",
-  "192.168.0.0/16",
-  "fc00::/7",
-];
+/** Names without a dot, and the domains of private networks. */
+const PRIVATE_NAME = /^[^.]*$|\.(?:svc|local|internal|lan|home\.arpa)$/;
 
-/** Returns the proxy for a URL, or null for a direct connection. */
-export function proxyOf(url: URL, environment: Environment, warn: Warn): URL | null {
+/** Returns the proxy that this process's environment gives for a URL, or null if there is none. */
+export async function proxyOf(url: URL, warn: Warn): Promise<URL | null> {
   const read = (name: string): string =>
-    (environment[name.toLowerCase()] || environment[name] || "").trim();
+    (process.env[name.toLowerCase()] || process.env[name] || "").trim();
+  const host = hostOf(url);
+  // A proxy would connect to its own host for loopback, and proxy-from-env knows no CIDR ranges.
+  if (isIP(host) !== 0 || `.${host}`.endsWith(".localhost")) return null;
   const isRequested =
     read("NODE_USE_ENV_PROXY") === "1" || read("NODE_OPTIONS").includes("--use-env-proxy");
   // Docker and many hosts set a proxy for every process. It could read the data and tokens of a
   // request without TLS, and usually cannot reach a private host.
-  if (!isRequested && (url.protocol === "http:" || isPrivate(url))) return null;
+  if (!isRequested && (url.protocol === "http:" || PRIVATE_NAME.test(host))) return null;
+  // The library's own result could be `ALL_PROXY`, and would assume TLS for a bare `HOST:PORT`.
   const variable = url.protocol === "https:" ? "HTTPS_PROXY" : "HTTP_PROXY";
   const text = read(variable);
-  const exceptions = [...LOOPBACK, ...(read("NO_PROXY").match(/[^\s,]+/g) ?? [])];
-  if (text === "" || exceptions.some((entry) => covers(entry.toLowerCase(), url))) return null;
+  if (text === "") return null;
+  const { getProxyForUrl } = await import("proxy-from-env");
+  // The library matches a plain entry of `NO_PROXY` exactly, but it must also cover subdomains.
+  const names = host.split(".").map((_, at, labels) => labels.slice(at).join("."));
+  const isExempt = (name: string): boolean =>
+    getProxyForUrl(`${url.protocol}//${name}:${url.port}`) === "";
+  if ([`.${host}`, ...names].some(isExempt)) return null;
   const href = text.includes("://") ? text : `http://${text}`;
   if (/^https?:/i.test(href) && URL.canParse(href)) return new URL(href);
   // The value is not repeated, because it may contain a password.
@@ -42,33 +43,6 @@ export function proxyOf(url: URL, environment: Environment, warn: Warn): URL | n
 /** Returns a URL's host name or address, without brackets. */
 export function hostOf(url: URL): string {
   return url.hostname.replaceAll(/^\[|[\].]$/g, "");
-}
-
-function isPrivate(url: URL): boolean {
-  const isShortName = !/[.:]/.test(hostOf(url));
-  return isShortName || [...PRIVATE_DOMAINS, ...PRIVATE_RANGES].some((entry) => covers(entry, url));
-}
-
-/** An entry is `*`, a CIDR range, or an address or domain with an optional port. */
-function covers(entry: string, url: URL): boolean {
-  const [, name = entry, port] =
-    /^\[(.+)\](?::(\d+))?$/.exec(entry) ?? /^([^:]+):(\d+)$/.exec(entry) ?? [];
-  const ownPort = url.port || (url.protocol === "https:" ? "443" : "80");
-  if (port !== undefined && port !== ownPort) return false;
-  if (name === "*") return true;
-  const host = hostOf(url);
-  if (isIP(host) === 0) return `.${host}`.endsWith(`.${name.replaceAll(/^\*?\.|\.$/g, "")}`);
-  const [, address = name, length] = /^(.+)\/(\d+)$/.exec(name) ?? [];
-  const bitsMax = isIP(address) === 4 ? 32 : 128;
-  const bits = Number(length ?? bitsMax);
-  if (isIP(address) === 0 || bits > bitsMax) return false;
-  const range = new BlockList();
-  range.addSubnet(address, bits, familyOf(address));
-  return range.check(host, familyOf(host));
-}
-
-function familyOf(address: string): "ipv4" | "ipv6" {
-  return isIP(address) === 4 ? "ipv4" : "ipv6";
 }
 
 /**

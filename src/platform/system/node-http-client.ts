@@ -4,8 +4,7 @@ import http, { type ClientRequest } from "node:http";
 import https, { type RequestOptions } from "node:https";
 import { isIP } from "node:net";
 import { unescape } from "node:querystring";
-import type { Duplex } from "node:stream";
-import { connect, createSecureContext, type SecureContext } from "node:tls";
+import { createSecureContext, type SecureContext } from "node:tls";
 import { codeOf, DbError } from "../../base/errors.ts";
 import { limitText } from "../../base/limits/limit.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -33,21 +32,21 @@ interface Route {
 }
 
 export class NodeHttpClient implements HttpClient {
-  readonly #proxyOf: (url: URL) => URL | null;
+  readonly #proxyOf: (url: URL) => Promise<URL | null>;
   readonly #trust: Trust;
-  readonly #routes = new Map<string, Route>();
+  readonly #routes = new Map<string, Promise<Route>>();
 
   /** @param ca The certificates to trust instead of the runtime's. */
-  constructor(proxyOf: (url: URL) => URL | null, ca?: string[]) {
+  constructor(proxyOf: (url: URL) => Promise<URL | null>, ca?: string[]) {
     this.#proxyOf = proxyOf;
     // Without a shared context, each connection would parse all certificates again.
     this.#trust = ca === undefined ? {} : { ca, secureContext: createSecureContext({ ca }) };
   }
 
-  send({ method, url, headers, body }: HttpRequest): Promise<HttpReply> {
+  async send({ method, url, headers, body }: HttpRequest): Promise<HttpReply> {
     const route = this.#routes.get(url.origin) ?? this.#newRoute(url);
     this.#routes.set(url.origin, route);
-    const { proxy, agent } = route;
+    const { proxy, agent } = await route;
     const all = { ...headers, ...(body && { "content-length": `${body.length}` }) };
     const options = { method, agent, ...this.#trust };
     // A request without TLS goes to the proxy itself, because many allow tunnels only to port 443.
@@ -55,54 +54,25 @@ export class NodeHttpClient implements HttpClient {
       proxy !== null && url.protocol === "http:"
         ? askProxy(proxy, { ...options, path: url.href }, { ...all, host: url.host })
         : moduleFor(url).request(url, { ...options, headers: all });
+    // The agent would present the proxy's refusal as a reply of the server, such as "not found".
+    request.on("proxyConnect", ({ statusCode }: { statusCode: number }) => {
+      if (statusCode === 200) return;
+      request.destroy(new Error(`the proxy refused the connection (HTTP ${statusCode})`));
+    });
     const peer = proxy === null ? url.origin : `${url.origin} through the proxy ${proxy.origin}`;
     return exchange(request, body ?? new Uint8Array(0), peer);
   }
 
-  #newRoute(url: URL): Route {
-    const proxy = this.#proxyOf(url);
-    const agent =
-      proxy !== null && url.protocol === "https:"
-        ? new TunnelAgent(proxy, url, this.#trust)
-        : new (moduleFor(proxy ?? url).Agent)(POOL);
+  async #newRoute(url: URL): Promise<Route> {
+    const proxy = await this.#proxyOf(url);
+    if (proxy === null || url.protocol === "http:")
+      return { proxy, agent: new (moduleFor(proxy ?? url).Agent)(POOL) };
+    const { HttpsProxyAgent } = await import("https-proxy-agent");
+    const headers = authorizationOf(proxy);
+    const agent = new HttpsProxyAgent(proxy.origin, { ...POOL, ...this.#trust, headers });
+    // Opening a tunnel may take longer than an unused connection is kept.
+    agent.connectOpts.timeout = limits.s3IdleMsMax;
     return { proxy, agent };
-  }
-}
-
-/** Makes TLS connections to one origin through the tunnels of a proxy. */
-class TunnelAgent extends https.Agent {
-  readonly #proxy: URL;
-  readonly #target: URL;
-  readonly #trust: Trust;
-
-  constructor(proxy: URL, target: URL, trust: Trust) {
-    super(POOL);
-    this.#proxy = proxy;
-    this.#target = target;
-    this.#trust = trust;
-  }
-
-  override createConnection(
-    _options: RequestOptions,
-    done?: (error: Error | null, socket: Duplex) => void,
-  ): undefined {
-    const [target, trust] = [this.#target, this.#trust];
-    const path = `${target.hostname}:${target.port || 443}`;
-    const options = { method: "CONNECT", path, agent: false, timeout: limits.s3IdleMsMax };
-    const headers = { host: path, connection: "keep-alive" };
-    const request = askProxy(this.#proxy, { ...options, ...trust }, headers);
-    request.on("timeout", () => request.destroy(new Error("the proxy does not reply")));
-    request.on("error", done as (error: Error) => void);
-    request.on("connect", ({ statusCode }, socket) => {
-      socket.setTimeout(0);
-      if (statusCode === 200) {
-        const names = { host: hostOf(target), servername: serverNameOf(target) };
-        done!(null, connect({ socket, ...names, ...trust }));
-      } else {
-        done!(new Error(`the proxy refused the connection (HTTP ${statusCode})`), socket.destroy());
-      }
-    });
-    request.end();
   }
 }
 
