@@ -8,7 +8,7 @@ import { integerArgument, type ReadValue } from "./arguments.ts";
 import type { CommandContext } from "./command.ts";
 import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "./errors.ts";
 import { globMatches, isMatchAll } from "./glob.ts";
-import { parseCursor } from "./keys/scan.ts";
+import { isLegacyBadCursor, parseCursor } from "./keys/scan.ts";
 import { SCAN_WORK_MAX, patternWorkOf } from "./long-reads.ts";
 
 const DEFAULT_COUNT = 10;
@@ -60,7 +60,7 @@ export function replyScan<Value extends HashedValue>(
   format: ScanFormat<Value>,
 ): void {
   const cursor = parseCursor(args, 2);
-  if (Number.isNaN(cursor)) {
+  if (Number.isNaN(cursor) || isLegacyBadCursor(context, args, 2)) {
     reply.error(BAD_CURSOR);
     return;
   }

@@ -10,7 +10,7 @@ import { defineCommands } from "../define.ts";
 import { BAD_CURSOR, NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { globMatches, isMatchAll } from "../glob.ts";
 import { SCAN_WORK_MAX, longKeys, patternWorkOf } from "../long-reads.ts";
-import { entrySupports, LATEST_SEMANTICS } from "../../base/features.ts";
+import { commandSupports, entrySupports, LATEST_SEMANTICS } from "../../base/features.ts";
 import { TYPE_NAMES } from "./keys.ts";
 import { HASH_RANGE, decodeScanCursor } from "../../base/scan-cursor.ts";
 
@@ -209,8 +209,15 @@ function supportsWithType({ index, semantics, cluster }: CommandContext): boolea
   return entrySupports(version, "scanWithType");
 }
 
+/** In log entries of release 0.1.0, a cursor has only digits. COMPAT(data 0.1.0) */
+export function isLegacyBadCursor(context: CommandContext, args: Args, index: number): boolean {
+  return !commandSupports(context, "limitedWork") && /\D/.test(args.text(index));
+}
+
 function scan(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  const error = beginScan(args, supportsWithType(context));
+  const error = isLegacyBadCursor(context, args, 1)
+    ? BAD_CURSOR
+    : beginScan(args, supportsWithType(context));
   if (error !== undefined) {
     reply.error(error);
     return;

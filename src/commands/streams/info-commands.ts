@@ -1,4 +1,5 @@
 // The subcommands of XINFO, which describe a stream, its consumer groups and their consumers.
+import { commandSupports } from "../../base/features.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { integerArgument, readKey } from "../arguments.ts";
@@ -112,8 +113,8 @@ function info(context: CommandContext, args: Args, reply: ReplyWriter): void {
   }
   const count = hasCount ? integerArgument(args, 5) : COUNT_DEFAULT;
   if (Number.isNaN(count)) reply.error(NOT_AN_INTEGER);
-  else if (count === 0) replyFull(context.nowMs, Infinity, reply);
-  else replyFull(context.nowMs, count < 0 ? COUNT_DEFAULT : count, reply);
+  else if (count === 0) replyFull(context, Infinity, reply);
+  else replyFull(context, count < 0 ? COUNT_DEFAULT : count, reply);
 }
 
 function replyShort(nowMs: number, reply: ReplyWriter): void {
@@ -155,8 +156,8 @@ function replyCommonFields(nowMs: number, pairs: number, reply: ReplyWriter): vo
   duplicates.reply(reply);
 }
 
-function replyFull(nowMs: number, countMax: number, reply: ReplyWriter): void {
-  replyCommonFields(nowMs, 15, reply);
+function replyFull(context: CommandContext, countMax: number, reply: ReplyWriter): void {
+  replyCommonFields(context.nowMs, 15, reply);
   reply.bulkText("entries");
   const count = Math.min(countMax, stream.length);
   stream.first();
@@ -164,17 +165,17 @@ function replyFull(nowMs: number, countMax: number, reply: ReplyWriter): void {
   reply.bulkText("groups");
   reply.array(stream.groupCount);
   for (let more = groupWalk.groups(); more; more = groupWalk.next())
-    replyFullGroup(countMax, reply);
+    replyFullGroup(context, countMax, reply);
 }
 
 /** Replies with the group at the position of `groupWalk`. */
-function replyFullGroup(countMax: number, reply: ReplyWriter): void {
+function replyFullGroup(context: CommandContext, countMax: number, reply: ReplyWriter): void {
   walkedGroup.readMetadata();
   group.copy(walkedGroup);
   reply.map(8);
   reply.bulkText("name");
   groupWalk.replyName(reply);
-  replyProgress(reply);
+  replyProgress(context, reply);
   replyCount("pel-count", pending.count, reply);
   replyCount("nacked-count", pending.countOf(RELEASED), reply);
   collectPending(countMax);
@@ -249,7 +250,7 @@ function groups(context: CommandContext, args: Args, reply: ReplyWriter): void {
     groupWalk.replyName(reply);
     replyCount("consumers", group.consumerCount, reply);
     replyCount("pending", pending.count, reply);
-    replyProgress(reply);
+    replyProgress(context, reply);
   }
 }
 
@@ -275,14 +276,14 @@ function consumers(context: CommandContext, args: Args, reply: ReplyWriter): voi
 }
 
 /** Replies with the group's last delivered ID, its count of entries read, and its lag. */
-function replyProgress(reply: ReplyWriter): void {
+function replyProgress(context: CommandContext, reply: ReplyWriter): void {
   reply.bulkText("last-delivered-id");
   replyId(group.lastId, reply);
   reply.bulkText("entries-read");
   if (group.entriesRead.isMinusOne) reply.nil();
   else group.entriesRead.reply(reply);
   reply.bulkText("lag");
-  if (findLag(group, lag)) lag.reply(reply);
+  if (findLag(group, lag, commandSupports(context, "limitedWork"))) lag.reply(reply);
   else reply.nil();
 }
 

@@ -36,15 +36,18 @@ export function estimateRead(group: ConsumerGroup): void {
 /**
  * Sets `lag` to the number of entries that the group has not read. Returns false if that is
  * unknown. Moves the stream's cursor.
+ *
+ * @param isExact False in log entries of release 0.1.0, which also counts the entries that were
+ *   trimmed unread. COMPAT(data 0.1.0)
  */
-export function findLag(group: ConsumerGroup, lag: Int64): boolean {
+export function findLag(group: ConsumerGroup, lag: Int64, isExact: boolean): boolean {
   const { entriesRead, lastId, stream } = group;
-  if (stream.length === 0) {
+  if (isExact && stream.length === 0) {
     lag.setNumber(0);
     return true;
   }
   stream.readFirstId(firstId);
-  const isContiguous = !hasGap(stream);
+  const isContiguous = isExact && !hasGap(stream);
   if (isContiguous && lastId.compare(firstId) < 0) {
     lag.setNumber(stream.length);
     return true;
