@@ -74,7 +74,7 @@ const PROJECTS = [
   {
     ...COMPUTING,
     name: "slow",
-    include: [`${IN_PROCESS}/${SLOW}`],
+    include: [`${IN_PROCESS}/${SLOW}`, `test/upgrade/${SLOW}`],
     execArgv: [...LONG_RUN_FLAGS, ...STRIP_TYPES],
   },
   { ...WITH_PROCESSES, name: "smoke", include: [SMOKE], sequence: { groupOrder: 1 } },
@@ -83,7 +83,7 @@ const PROJECTS = [
     ...WITH_PROCESSES,
     name: "process",
     include: ["test/**/*.test.ts"],
-    exclude: [`${IN_PROCESS}/**`, SMOKE, TIMED, RELEASE, ...BULK],
+    exclude: [`${IN_PROCESS}/**`, SLOW, SMOKE, TIMED, RELEASE, ...BULK],
     sequence: { groupOrder: 2 },
   },
   {

@@ -2,9 +2,10 @@
 //
 //   npx tsx test/upgrade/make-data.ts VERSION COMMAND
 //
-// COMMAND is the path of bin/kvorum in a checkout of that release, built with `npm ci`.
+// COMMAND is the path of bin/kvorum in a checkout of that release, built with `npm ci`. Archives
+// that exist are kept.
 import { execFileSync } from "node:child_process";
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { KvorumServer } from "../support/kvorum-server.ts";
@@ -12,7 +13,7 @@ import { Lab } from "../support/lab.ts";
 import { FIRST_RELEASES, releaseOf } from "../support/releases.ts";
 import type { RespConnection } from "../support/resp-connection.ts";
 import { describeAll, fill } from "./all-data.ts";
-import { archivePath } from "./archives.ts";
+import { archivePath, backUp, pack, packedPath } from "./archives.ts";
 import {
   DELTA_SHARDS,
   DELTAS_LEVEL,
@@ -28,6 +29,7 @@ import {
   fillFeatures,
   startFeed,
 } from "./features.ts";
+import { makeClusterArchives } from "./make-cluster.ts";
 import { fillSearch, SEARCH_LEVEL } from "./search-data.ts";
 import { fillAndSplit, SPLITS_LEVEL } from "./split-data.ts";
 
@@ -35,7 +37,8 @@ const [version, path] = process.argv.slice(2);
 if (version === undefined || path === undefined) {
   throw new Error("Usage: npx tsx test/upgrade/make-data.ts VERSION COMMAND");
 }
-const { commit, level } = releaseOf(version);
+const release = releaseOf(version);
+const { commit, level } = release;
 const command = resolve(path);
 const hasFeatures = level >= FEATURES_LEVEL;
 const hasSearch = level >= SEARCH_LEVEL;
@@ -43,12 +46,6 @@ const lab = new Lab();
 
 function record(name: string, replies: unknown): void {
   writeFileSync(archivePath(`${name}.json`), `${JSON.stringify(replies, null, 2)}\n`);
-}
-
-function pack(name: string, directory: string): void {
-  // The disk engine's `reserve` file is large and incompressible, and a server recreates it.
-  const options = ["--sparse", "--exclude=./LOCK", "--exclude=./reserve", "--owner=0", "--group=0"];
-  execFileSync("tar", ["-czf", archivePath(`${name}.tar.gz`), ...options, "-C", directory, "."]);
 }
 
 /** Writes more than fits into memory, so that the earlier values are offloaded to the value log. */
@@ -104,7 +101,7 @@ async function makeDeltaArchives(): Promise<void> {
   const [backup, data] = [lab.freshDirectory("first"), lab.freshDirectory("restored")];
   const first = await KvorumServer.start(lab, options);
   await first.with(fillProducer);
-  run("backup", backup, "-p", `${first.port}`);
+  await backUp(command, first.port, backup);
   await first.kill();
   run("restore", backup, "--to", data, "--expiries", "moved");
   const nodeOptions = ["--import", new URL("small-limits.mjs", import.meta.url).href];
@@ -126,20 +123,24 @@ async function archive(
 ): Promise<void> {
   if (hasFeatures) {
     const backup = lab.freshDirectory("backup");
-    execFileSync(command, ["backup", backup, "-p", `${server.port}`], { stdio: "inherit" });
-    pack(`backup-${name}`, backup);
+    await backUp(command, server.port, backup);
+    pack(lab, `backup-${name}`, backup);
   }
   record(`data-${name}`, await describeAll(connection));
   connection.close();
   await server.kill();
-  pack(`data-${name}`, server.data);
+  pack(lab, `data-${name}`, server.data);
 }
 
+const isMissing = (name: string): boolean => !existsSync(packedPath(name));
+
 try {
-  await makeArchives("memory");
-  if (!FIRST_RELEASES.includes(commit)) await makeArchives("disk");
-  if (level >= SPLITS_LEVEL) await makeSplitArchives();
-  if (level >= DELTAS_LEVEL) await makeDeltaArchives();
+  if (isMissing(`data-${commit}`)) await makeArchives("memory");
+  const hasDiskEngine = !FIRST_RELEASES.includes(commit);
+  if (hasDiskEngine && isMissing(`data-${commit}-disk`)) await makeArchives("disk");
+  if (level >= SPLITS_LEVEL && isMissing(`data-${commit}-split`)) await makeSplitArchives();
+  if (level >= DELTAS_LEVEL && isMissing(`data-${commit}-delta`)) await makeDeltaArchives();
+  if (isMissing(`cluster-${commit}`)) await makeClusterArchives(lab, release, command);
 } finally {
   await lab.close();
 }
