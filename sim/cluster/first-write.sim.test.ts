@@ -1,7 +1,6 @@
 // The settings that a new cluster starts with apply to its very first write.
 import { afterEach, expect, test, vi } from "vitest";
 import { LATEST_LEVEL } from "../../src/base/features.ts";
-import { limits } from "../../src/base/limits/limits.ts";
 import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { ClusterView } from "../../src/server/cluster-view.ts";
 import { findParameter, setParameters } from "../../src/server/config/parameters.ts";
@@ -54,53 +53,28 @@ test.each([1, 3])("the change feed of %i new nodes has the first write", async (
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** Starts a cluster that cannot set its level, as if a member had failed right after joining. */
-async function startWithMissingMember(connectedLevel = LATEST_LEVEL) {
-  const level = vi
-    .spyOn(ClusterView.prototype, "commonLevel")
-    .mockImplementation((onlyConnected) => (onlyConnected === true ? connectedLevel : 0));
-  return { site: await NewCluster.start(3, 1), level };
-}
-
-test("the feed has every acknowledged write if the level is set late", async () => {
-  const { site, level } = await startWithMissingMember();
-  const sinceMs = site.world.nowMs;
-  expect(await site.ask("SET", "first", "1")).toMatch(/^CLUSTERDOWN the change feed/);
-  expect(site.world.nowMs - sinceMs).toBeLessThan(limits.firstLevelWaitMsMax + 100);
-  await site.world.advance(10_000);
-  expect(await site.ask("SET", "first", "1")).toMatch(/^CLUSTERDOWN the change feed/);
-  expect(await site.ask("GET", "first")).toBeNull();
-  level.mockRestore();
-  await site.world.advance(1_000);
-  expect(await site.ask("SET", "second", "2")).toBe("OK");
-  expect(JSON.stringify(await site.ask("XREAD", "STREAMS", "__changes@0__:*", "0"))).toMatch(
-    /"second"/,
-  );
-});
-
-test("a cluster with data or without a feed accepts writes while a member is down", async () => {
-  const { site } = await startWithMissingMember();
-  expect(await site.ask("CONFIG", "SET", "changefeed-retention", "no")).toBe("OK");
+test("a new cluster is at the newest level before that level is stored", async () => {
+  vi.spyOn(ClusterView.prototype, "targetLevel").mockReturnValue(0);
+  const site = await NewCluster.start(3, 1);
   expect(await site.ask("SET", "first", "1")).toBe("OK");
-  expect(await site.ask("CONFIG", "SET", "changefeed-retention", "1mb")).toBe("OK");
-  expect(await site.ask("SET", "second", "2")).toBe("OK");
+  expect(await site.ask("FT.CREATE", "notes", "SCHEMA", "title", "TEXT")).toBe("OK");
+  const changes = await site.ask("XREAD", "STREAMS", "__changes@0__:*", "0");
+  expect(JSON.stringify(changes)).toMatch(/"first"/);
+  const joiner = site.fleet.add();
+  joiner.join = site.fleet.names.slice(0, 3);
+  joiner.start();
+  await site.until(() => joiner.server?.resp.systemData.isLoaded === true);
+  for (const { server } of site.fleet.serving)
+    expect(server!.resp.level.current).toBe(LATEST_LEVEL);
 });
 
-test("a new cluster with an older release accepts writes while a member is missing", async () => {
-  const { site } = await startWithMissingMember(6);
-  expect(await site.ask("SET", "first", "1")).toBe("OK");
+test("a node stops if a newer release has raised the level", async () => {
+  const site = await NewCluster.start(1, 1);
+  const { node } = site.fleet.machines[0]!.server!.cluster;
+  const onFatal = vi.spyOn(node.environment, "onFatal").mockReturnValue();
+  node.level.observe(LATEST_LEVEL + 1);
+  expect(onFatal.mock.calls[0]![0].message).toMatch(/a newer release has raised the feature level/);
 });
-
-test.each([1, 6, 12])(
-  "a new cluster that stays at level %i does not delay writes",
-  async (level) => {
-    vi.spyOn(ClusterView.prototype, "commonLevel").mockReturnValue(level);
-    const site = await NewCluster.start(3, 1);
-    const sinceMs = site.world.nowMs;
-    expect(await site.ask("SET", "first", "1")).toBe("OK");
-    expect(site.world.nowMs - sinceMs).toBeLessThan(1_000);
-  },
-);
 
 test("a new node does not reject its first command as if an upgrade were pending", async () => {
   const site = await NewCluster.start(1, 1);

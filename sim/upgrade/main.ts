@@ -1,17 +1,15 @@
-// The entry point of `npm run sim:upgrade`. Simulates and checks a rolling upgrade from each
-// earlier release.
+// The entry point of `npm run sim:upgrade`. Simulates and checks a rolling upgrade from the
+// previous release.
 import { parseArgs } from "node:util";
-import { missingHistory, releaseOf } from "../../test/support/releases.ts";
+import { missingHistory, PREVIOUS_RELEASE } from "../../test/support/releases.ts";
 import { NoTranscript, PrintedTranscript } from "../run/transcript.ts";
-import { LEGACY_RELEASES, loadLegacyCode } from "./legacy-code.ts";
+import { loadPreviousCode } from "./previous-code.ts";
 import { RollingUpgrade } from "./rolling-upgrade.ts";
 
-const VERSIONS = LEGACY_RELEASES.map((commit) => releaseOf(commit).version);
 const HELP = `Usage: npm run sim:upgrade -- [OPTIONS]
 
-Simulates a rolling upgrade of three machines from an earlier release to the current source.
+Simulates a rolling upgrade of three machines from the previous release to the current source.
 
-  --from X     release to start from: ${VERSIONS.join(" or ")} (default: each in turn)
   --minutes N  simulated minutes between the first and the last machine's upgrade (default: 5)
   --seed N     seed that determines the whole run (default: 1)
   --calm N     seconds of light load between bursts of load, migrations and faults (default: 30)
@@ -34,7 +32,6 @@ function numberOf(name: string, text: string): number {
 
 const { values } = parseArgs({
   options: {
-    from: { type: "string" },
     minutes: { type: "string", default: "5" },
     seed: { type: "string", default: "1" },
     calm: { type: "string", default: "30" },
@@ -43,29 +40,24 @@ const { values } = parseArgs({
   },
 });
 
-async function upgradeFrom(from: string): Promise<void> {
-  if (!VERSIONS.includes(from))
-    exitWithError(`--from must be ${VERSIONS.join(" or ")}, not "${from}"`);
+async function upgrade(): Promise<void> {
   const plan = {
-    from,
     seed: numberOf("seed", values.seed),
     minutes: numberOf("minutes", values.minutes),
     calmSeconds: numberOf("calm", values.calm),
   };
-  const legacyCode = (await loadLegacyCode(from)) ?? exitWithError(missingHistory(from));
+  const previous = (await loadPreviousCode()) ?? exitWithError(missingHistory(PREVIOUS_RELEASE));
   const transcript = values.trace ? new PrintedTranscript(print) : new NoTranscript();
-  const report = await new RollingUpgrade(plan, legacyCode, transcript).run();
+  const report = await new RollingUpgrade(plan, previous, transcript).run();
   const { findings, answered, faults, moves, inherited } = report;
   for (const finding of findings) print(finding);
-  print(`upgrade from ${from}`);
   print(`seed ${plan.seed}, ${plan.minutes} minutes mixed: ${answered} replies, ${faults} faults`);
   print(
-    `${moves} migrations requested from old nodes; new leaders found ${inherited.size} half done`,
+    `${moves} migrations requested from old nodes; upgraded leaders worked on ${inherited.size}`,
   );
   print(`${findings.length} findings`);
   if (findings.length > 0) process.exitCode = 1;
 }
 
 if (values.help) print(HELP);
-else
-  for (const from of values.from === undefined ? VERSIONS : [values.from]) await upgradeFrom(from);
+else await upgrade();

@@ -1,7 +1,6 @@
-// Simulates a rolling upgrade of three machines from an earlier release, under load, slot
+// Simulates a rolling upgrade of three machines from the previous release, under load, slot
 // migrations and faults. See docs/internals/simulation.md.
 import { SLOT_COUNT } from "../../src/base/slot.ts";
-import { legacyMigrationOf } from "../../src/cluster/rebalance/migration/legacy-migrations.ts";
 import { preparedTxns, committedTxns } from "../../src/commands/internal/txn-records.ts";
 import { isTxnLock } from "../../src/storage/ownership.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
@@ -9,7 +8,6 @@ import { SimWorld } from "../../src/platform/simulated/sim-world.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { LATEST_LEVEL } from "../../src/base/features.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
-import { releaseOf } from "../../test/support/releases.ts";
 import { Fleet } from "../cluster/fleet.ts";
 import type { ServerExit, Machine } from "../cluster/machine.ts";
 import { CLIENT_PORT, CURRENT_CODE, type ServerCode, type ServerKnobs } from "../cluster/server.ts";
@@ -17,18 +15,16 @@ import { FaultScheduler } from "../faults/fault-scheduler.ts";
 import { FaultContext } from "../faults/fault-context.ts";
 import { pendingWorkOf } from "../invariants/idle.ts";
 import { BankWorkload } from "../workloads/bank.ts";
-import { allSucceeded, type ClientEnvironment, type WorkloadClient } from "../workloads/client.ts";
+import { allSucceeded, type ClientEnvironment, WorkloadClient } from "../workloads/client.ts";
 import { CounterWorkload } from "../workloads/counters.ts";
 import { SessionWorkload } from "../workloads/sessions.ts";
 import { TokenWorkload } from "../workloads/tokens.ts";
 import type { Workload } from "../workloads/workload.ts";
 import type { Transcript } from "../run/transcript.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
-import { UncertainErrorClient, CrossShardCounterWorkload } from "./workload.ts";
+import { CrossShardCounterWorkload } from "./workload.ts";
 
 const SHARDS = 4;
-/** The order of pipelines is checked in upgrades from this feature level (release 0.4.0) on. */
-const SESSION_CHECK_LEVEL = 12;
 const CLIENTS = 4;
 /** The duration of a storm, which is a period of heavy load, migrations and faults. */
 const STORM_MS = 5_000;
@@ -76,9 +72,6 @@ const KNOBS: ServerKnobs = {
 
 /** The settings of an upgrade run. */
 export interface UpgradePlan {
-  /** The version or commit of the release that the machines start with. */
-  readonly from: string;
-  readonly seed: number;
   /** The simulated time from the upgrade of the first machine to that of the last. */
   readonly minutes: number;
   /** The time between two storms. */
@@ -93,7 +86,7 @@ export interface UpgradeReport {
   faults: number;
   /** The number of slot migrations that were accepted while old nodes remained. */
   moves: number;
-  /** The migrations that a leader with the old release started and an upgraded leader inherited. */
+  /** The migrations that upgraded leaders have worked on. */
   readonly inherited: Set<string>;
 }
 
@@ -153,8 +146,7 @@ export class RollingUpgrade {
     const work = Array.from({ length: CLIENTS }, () => this.#work(this.#newClient()));
     const [first, second, last] = this.#fleet.machines;
     await this.#storm(first);
-    if (releaseOf(this.#plan.from).level >= SESSION_CHECK_LEVEL)
-      work.push(this.#work(this.#newClient([first!.name]), [this.#sessions]));
+    work.push(this.#work(this.#newClient([first!.name]), [this.#sessions]));
     const mixedMs = this.#plan.minutes * 60_000;
     const sinceMs = this.#world.nowMs;
     await this.#stormsUntil(sinceMs + mixedMs / 2);
@@ -246,11 +238,6 @@ export class RollingUpgrade {
     );
   }
 
-  /**
-   * Requests a slot migration. While the cluster is below feature level 8, only nodes with the old
-   * release accept the request. Shards are not removed, because those nodes could lose slots in
-   * that case.
-   */
   async #requestMigration(): Promise<void> {
     const client = this.#operator;
     const first = this.#random.between(0, SLOT_COUNT - 1);
@@ -283,8 +270,8 @@ export class RollingUpgrade {
       for (const { id, replica } of server.cluster.node.shards.values()) {
         const { keyspace } = internalsOf(replica).applier;
         if (!replica.serving || !keyspace.ownership.hasLocks) continue;
-        const lock = legacyMigrationOf(keyspace);
-        if (lock !== undefined) this.#report.inherited.add(`${id}/${lock.move}`);
+        for (const { move } of keyspace.ownership.locks)
+          if (!isTxnLock(move)) this.#report.inherited.add(`${id}/${move}`);
       }
     }
   }
@@ -351,9 +338,7 @@ export class RollingUpgrade {
         if (allSucceeded(result)) this.#report.answered++;
       },
     };
-    // Only release 0.2.0 replies with an error to some commands that it has executed.
-    const hasFalseErrors = releaseOf(this.#plan.from).version === "0.2.0";
-    return new UncertainErrorClient(setting, () => hasFalseErrors && this.#hasOldNodes());
+    return new WorkloadClient(setting);
   }
 
   #onExit(machine: Machine, { error }: ServerExit): void {

@@ -1,42 +1,13 @@
-// The client and the workload that are specific to the rolling upgrade simulation.
+// The workload that is specific to the rolling upgrade simulation.
 import type { InvariantName } from "../invariants/names.ts";
 import { type CounterOperation, checkCounters } from "../checkers/counters.ts";
 import type { Finding, CheckResult } from "../checkers/history.ts";
-import {
-  type SendResult,
-  type ClientEnvironment,
-  WorkloadClient,
-  outcomeOf,
-  plainReply,
-} from "../workloads/client.ts";
+import { type WorkloadClient, outcomeOf, plainReply } from "../workloads/client.ts";
 import type { Workload } from "../workloads/workload.ts";
 
 const KEYS = ["a", "b", "c", "d"].map((name) => `joint:${name}`);
 const ATTEMPTS_MAX = 20;
 const RETRY_MS = 200;
-
-/**
- * A client that treats every error as indeterminate while `hasOldNodes` returns true. Nodes of
- * release 0.2.0 reply with an error to some commands that they have executed.
- */
-export class UncertainErrorClient extends WorkloadClient {
-  readonly #hasOldNodes: () => boolean;
-
-  constructor(setting: ClientEnvironment, hasOldNodes: () => boolean) {
-    super(setting);
-    this.#hasOldNodes = hasOldNodes;
-  }
-
-  override async send(...commands: readonly (readonly string[])[]): Promise<SendResult> {
-    const isUncertain = this.#hasOldNodes();
-    const result = await super.send(...commands);
-    if (!isUncertain || result.replies === null) return result;
-    const replies = result.replies.map((reply) =>
-      reply.kind === "error" ? { ...reply, text: `UNCERTAIN ${reply.text}` } : reply,
-    );
-    return { ...result, replies };
-  }
-}
 
 /**
  * Increments counters in several shards in one transaction, half of the time with an idempotency

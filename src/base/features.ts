@@ -126,9 +126,17 @@ export const SEMANTICS_OF = Object.fromEntries(
 ) as Readonly<Record<EntryFeature, number>>;
 
 export const FIRST_LEVEL: number = LEVELS[0].level;
+/**
+ * The level of the previous release. This release writes no older format, and connects only to
+ * nodes whose cluster has reached this level.
+ */
+export const BASE_LEVEL = 15;
 export const LATEST_LEVEL: number = LEVELS.at(-1)!.level;
 export const FIRST_SEMANTICS: number = LEVELS[0].semantics;
 export const LATEST_SEMANTICS: number = semanticsAt(LATEST_LEVEL);
+
+/** The name of the level in the system data. A cluster of release 0.1.0 has none. */
+export const LEVEL_NAME = "level";
 
 /** The error for a command or option that members with an older release could not apply. */
 export const UPGRADE_REQUIRED =
@@ -154,7 +162,5 @@ export function commandSupports(
 
 /** Returns the semantics version of the entries that are written at `level`. */
 export function semanticsAt(level: number): number {
-  // An entry gets the version of `limitedWork` only if its header has a limit.
-  if (!levelSupports(level, "hashInsertionOrder")) return FIRST_SEMANTICS;
   return WITH_SEMANTICS.findLast((row) => row.level <= level)!.semantics;
 }

@@ -394,6 +394,7 @@ class NodeStartup implements PeerHandler {
 
   onPeerUp(id: number): void {
     this.#rejectionFilter.onPeerUp();
+    this.#node?.level.observe(this.transport.levelAt(id));
     this.#node?.peers.onPeerUp(id);
   }
 

@@ -22,7 +22,6 @@ import { type RecoveredShard, WalRecovery } from "./data-dir/wal-recovery.ts";
 import { originOf, loadShards } from "./data-dir/shard-list.ts";
 import { lockDirectory } from "./data-dir/lock-directory.ts";
 import { readLastRun, LogTrust } from "./data-dir/log-trust.ts";
-import { FeatureLevel } from "./feature-level.ts";
 import type { NodeEnvironment, NodeOptions, NodeOpenOptions } from "./node-environment.ts";
 import { openReserve } from "./resources/disk-space.ts";
 import type { ReserveFile } from "./resources/reserve-file.ts";
@@ -49,7 +48,6 @@ export interface RecoveredNode {
   readonly reserve: ReserveFile | null;
   readonly wal: Wal;
   readonly trust: LogTrust;
-  readonly level: FeatureLevel;
   readonly hlc: HybridClock;
   readonly signals: KeySignals;
   readonly retainedChanges: RetainedChanges;
@@ -98,8 +96,7 @@ export async function recoverNode(
   const reserve = await openReserve(environment.disk, options);
   const recovery = new WalRecovery();
   const { wal, trust } = await recoverLog(environment, options, recovery);
-  const level = new FeatureLevel();
-  const hlc = new HybridClock(environment.clock, level);
+  const hlc = new HybridClock(environment.clock);
   const signals = new KeySignals();
   const shards = new LocalShards();
   const retainedChanges = new RetainedChanges(environment, options, hlc, shards);
@@ -108,7 +105,6 @@ export async function recoverNode(
     environment,
     identity,
     options,
-    level,
     wal,
     trust,
     signals,
@@ -121,7 +117,6 @@ export async function recoverNode(
     reserve,
     wal,
     trust,
-    level,
     hlc,
     signals,
     retainedChanges,

@@ -1,6 +1,9 @@
 // The root object of one database node. It owns the data directory, the WAL and the local replicas,
 // creates the components that work on them, and drives their ticks. No component receives the node.
 // Each gets its collaborators, and reports to later components through the callbacks given here.
+import { DbError } from "../base/errors.ts";
+import { LATEST_LEVEL, LEVEL_NAME, semanticsAt } from "../base/features.ts";
+import { readSystemValue } from "../commands/internal/system.ts";
 import { invariant } from "../base/invariant.ts";
 import type { KeySignals } from "../storage/key-signals.ts";
 import type { ClusterClock } from "../replica/cluster-clock.ts";
@@ -14,7 +17,7 @@ import type { RetainedChanges } from "./changefeed/retained-changes.ts";
 import { Balancer } from "./rebalance/planner/balancing.ts";
 import { LoadStats } from "./rebalance/planner/load-stats.ts";
 import { stopOnWalFailure } from "./data-dir/log-opening.ts";
-import type { FeatureLevel } from "./feature-level.ts";
+import { FeatureLevel } from "./feature-level.ts";
 import { Heartbeats } from "./heartbeats.ts";
 import { type NodeEnvironment, type NodeOptions, TICK_MS } from "./node-environment.ts";
 import type { Identity } from "./data-dir/identity.ts";
@@ -83,7 +86,7 @@ export class KvorumNode {
   readonly identity: Identity;
   /** Called when the node starts or stops resting. The node rests only if this is set. */
   onRest: ((isResting: boolean) => void) | null = null;
-  /** The features that all members support. The server sets the level from the system data. */
+  /** The features that all members support. */
   readonly level: FeatureLevel;
   readonly peers: Peers;
   readonly heartbeats: Heartbeats;
@@ -163,7 +166,7 @@ export class KvorumNode {
     membership: MembershipOptions,
   ) {
     const { options, identity } = directory;
-    const { level, hlc, wal, signals, shards, loader, retainedChanges, startedAt } = recovered;
+    const { hlc, wal, signals, shards, loader, retainedChanges, startedAt } = recovered;
     const [{ clock }, { nodeId }] = [environment, identity];
     this.transport = transport;
     this.environment = environment;
@@ -171,7 +174,7 @@ export class KvorumNode {
     this.identity = identity;
     this.#lock = directory.lock;
     const counterBase = (this.counterBase = recovered.incarnation * 2 ** 20);
-    this.level = level;
+    const level = (this.level = new FeatureLevel((reached) => this.#useLevel(reached)));
     this.wal = wal;
     this.#trust = recovered.trust;
     this.signals = signals;
@@ -182,6 +185,8 @@ export class KvorumNode {
     const replicas = (this.replicas = this.#newReplicas(recovered, directory.restarted));
     replicas.attach(wal);
     transport.caller = replicas;
+    const isFounder = !directory.restarted && identity.firstVoters.includes(nodeId);
+    if (isFounder) level.observe(LATEST_LEVEL);
     const applyWaiters = (this.applyWaiters = new ApplyWaiters(environment.scheduler));
     const removal = new RemovalState(environment, identity, options, membership.rejoins);
     const members = new MemberDirectory(
@@ -264,7 +269,7 @@ export class KvorumNode {
     const newShard = (loaded: LoadedShard): Shard => {
       const shard = new Shard(
         {
-          environment, identity, options, counterBase, level, wal, signals, transport, replicas,
+          environment, identity, options, counterBase, wal, signals, transport, replicas,
           shards, retainedChanges, loader, cache, diskSpace, logSpace, heartbeats, sickness,
           transferQueue: this.transferQueue, search,
           transferPacer, corruption, splits, forwards, remoteShards, inheritedFiles, applyWaiters,
@@ -294,32 +299,32 @@ export class KvorumNode {
       environment, level, transport, shards, members, heartbeats, remoteShards, slotMap,
     }));
     const policy = (this.policy = new ShardingPolicy({
-      environment, level, shards, members, logs, loadStats,
+      environment, shards, members, logs, loadStats,
     }));
     const guard = (this.guard = new CapacityGuard({
-      level, shards, members, cache, capacity, heartbeats, sickness, slotMap, loadStats,
+      shards, members, cache, capacity, heartbeats, sickness, slotMap, loadStats,
       memory: this.system.memory,
     }));
     const joining = new JoiningNodes({
       environment, transport, shards, members, loadStats, quorum, policy,
     });
     const planWriter = (this.planWriter = new PlanWriter({
-      environment, level, shards, members, logs, policy, guard, joining,
+      environment, shards, members, logs, policy, guard, joining,
     }));
     const meter = new SlotMeter({
       environment, identity, shards, slotMap, loadStats, leaderQueries,
     });
     const gathers = new LargeGathers({
-      environment, level, shards, slotMap, loadStats, policy, guard, planWriter, meter,
+      environment, shards, slotMap, loadStats, policy, guard, planWriter, meter,
     });
     const crossShard = (this.crossShard = new CrossShardPolicy({
-      environment, level, shards, loadStats, policy, guard, planWriter, meter,
+      environment, shards, loadStats, policy, guard, planWriter, meter,
     }));
     const throttle = new CapacityThrottle({
       environment, shards, members, cache, heartbeats, policy,
     });
     this.balancer = new Balancer({
-      environment, nodeId, level, transport, shards, slotMap, loadStats, policy, guard, joining,
+      environment, nodeId, transport, shards, slotMap, loadStats, policy, guard, joining,
       planWriter, gathers, crossShard, throttle,
       systemReplica: this.system.replica,
     });
@@ -353,7 +358,7 @@ export class KvorumNode {
     });
     const splitProposals = new SplitProposals(environment, replicas, shards, splits);
     this.sharding = new Sharding({
-      environment, level, hlc, replicas, shards, members, heartbeats, remoteShards, endpoints,
+      environment, hlc, replicas, shards, members, heartbeats, remoteShards, endpoints,
       slotMap, rejections, logs, migrationSources, transactions, policy, guard, joining, planWriter,
       fence, recoveries, splitProposals,
     });
@@ -426,7 +431,21 @@ export class KvorumNode {
     });
   }
 
+  /** Writes the formats of a level from now on, and rejects peers that do not support it. */
+  #useLevel(level: number): void {
+    if (level > LATEST_LEVEL) {
+      const text = `a newer release has raised the feature level to ${level}. Start that release`;
+      return this.environment.onFatal(new DbError("BAD_ENTRY", text, { known: LATEST_LEVEL }));
+    }
+    this.transport.requireVersion(level);
+    this.replicas.semantics = semanticsAt(level);
+    this.environment.report("info", "feature level in effect", { clusterLevel: level });
+  }
+
   #tick(): void {
+    // The server may need a quorum to load the system data, and a quorum may need the level.
+    if (!this.level.isKnown)
+      this.level.observe(Number(readSystemValue(this.system.replica.keyspace, LEVEL_NAME) ?? 0));
     if (this.replicas.isResting) this.transferPacer.ignoreDelay();
     for (const shard of this.shards.values()) {
       if (this.replicas.isTicked(shard.replica)) shard.tick();

@@ -1,6 +1,5 @@
 // The local replica of one shard, together with the components that serve only that replica:
 // forwarding, expiration, memory limits, snapshots, snapshot transfers and maintenance.
-import { levelSupports } from "../base/features.ts";
 import { viewOf } from "../base/bytes.ts";
 import { invariant } from "../base/invariant.ts";
 import type { DataCommand } from "../commands/command.ts";
@@ -39,7 +38,6 @@ import type { TransferPacer } from "./catch-up/transfer-pacer.ts";
 import type { TransferQueue } from "./catch-up/transfer-queue.ts";
 import type { RetainedChanges } from "./changefeed/retained-changes.ts";
 import type { Identity } from "./data-dir/identity.ts";
-import type { FeatureLevel } from "./feature-level.ts";
 import type { Heartbeats } from "./heartbeats.ts";
 import type { LocalShards } from "./local-shards.ts";
 import { EntryRepair } from "./maintenance/entry-repair.ts";
@@ -70,7 +68,6 @@ interface ShardDeps {
   readonly identity: Identity;
   readonly options: NodeOptions;
   readonly counterBase: number;
-  readonly level: FeatureLevel;
   readonly wal: Wal;
   readonly signals: KeySignals;
   readonly transport: PeerTransport;
@@ -178,12 +175,9 @@ export class Shard implements ShardEndpoint {
       scheduler,
       sessionId: replicas.identities.allocateForReplica("expirer", id),
       isSuspended: isExpirySuspended,
-      maySleep: () => deps.level.supports("clockOnDemand"),
       // The disk engine's snapshots are small enough to shorten the log with all keys in place.
       sweepsDownTo: () =>
-        values === null && deps.level.supports("expiryBySlot") && deps.logSpace.maySweep
-          ? diskSpace.snapshotBytesMax
-          : null,
+        values === null && deps.logSpace.maySweep ? diskSpace.snapshotBytesMax : null,
     });
     this.#releaser = new Releaser(this.replica, {
       scheduler,
@@ -193,7 +187,6 @@ export class Shard implements ShardEndpoint {
     });
     this.longReads = new LongReads(this.replica, environment, appliedCommands);
     replica.clock.isStandby = deps.isStandby;
-    replica.clock.mayRewind = () => deps.level.supports("clockRewinds");
     const limitDeps = { environment, replicas, shards, cache, heartbeats, isExpirySuspended };
     const memory = (this.memory = new MemoryLimit({ ...limitDeps, replica }));
     this.indexes = deps.search.add(replica, memory.indexes);
@@ -419,7 +412,7 @@ export class Shard implements ShardEndpoint {
   }
 
   #snapshotHost(): SnapshotHost {
-    const { wal, replicas, level, splits, diskSpace } = this.#deps;
+    const { wal, replicas, splits, diskSpace } = this.#deps;
     return {
       appendSnapshotMetadata: (shard, index, term) =>
         wal.appendSnapshotMetadata(shard, index, term),
@@ -427,16 +420,14 @@ export class Shard implements ShardEndpoint {
       sync: () => replicas.syncLog(),
       beforeSave: () => splits.beforeSave(this),
       flushPages: () => this.valueMaintenance?.flushPages() ?? null,
-      allowsDeltas: () => level.supports("deltaSnapshots"),
       freeBytesIfShort: () =>
         this.values === null ? diskSpace.measureIfBelow(this.maintenance.snapshotBytes) : null,
     };
   }
 
-  /** Whether both nodes use the disk engine, and the peer accepts value log entries. */
+  /** Whether both nodes use the disk engine, so that the peer accepts value log entries. */
   #sendsLeavesTo(id: number): boolean {
-    const isOnDisk = this.values !== null && this.#deps.heartbeats.isPeerOnDisk(id);
-    return isOnDisk && levelSupports(this.#deps.transport.versionOf(id), "leafTransfers");
+    return this.values !== null && this.#deps.heartbeats.isPeerOnDisk(id);
   }
 
   #newTransfers(store: LoadedShard["store"]): SnapshotTransfers {

@@ -1,6 +1,6 @@
 // The types that define a command: its description, the function that applies it to the data, and
 // the context in which that function runs.
-import type { EntryFeature } from "../base/features.ts";
+import type { ClusterFeature } from "../base/features.ts";
 import type { TxnId } from "./internal/txn-format.ts";
 import type { DbError } from "../base/errors.ts";
 import type { Keyspace, KeySpan } from "../storage/keyspace.ts";
@@ -474,7 +474,7 @@ export interface DataCommand extends CommandDescription, OptionalRules {
    * The feature that introduced the command, if older releases lack it. The command is
    * rejected until the cluster has that feature, because an unknown ID would stop an older member.
    */
-  readonly requires?: EntryFeature | undefined;
+  readonly requires?: ClusterFeature | undefined;
   /**
    * Whether the run time depends on the size of values. If so, the run time is measured even if the
    * arguments are short. "counted" means that this applies only if a count follows the key.

@@ -175,10 +175,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
   ): Promise<ReplyOrError> | null {
     const entry = this.#direct.get(command[0] as string);
     const { services, standby } = this.#server;
-    // The gate opens shortly after the level is set, and `open` may return in between.
-    const awaitsLevel =
-      services.startGate?.isClosed === true && !this.#server.level.supports("hybridTimestamps");
-    const isHeld = awaitsLevel || services.pause?.holdsWrites === true;
+    const isHeld = services.pause?.holdsWrites === true;
     if (entry === undefined || isHeld || standby !== null) return null;
     if (command.length < entry.argumentsMin || command.length > entry.argumentsMax) {
       return Promise.reject(errorFrom(wrongArity(entry.name)));

@@ -3,20 +3,13 @@
 // clock that advances them does not expire any key.
 import type { Clock } from "../platform/clock.ts";
 
-/** Reports whether all members can apply entries that have hybrid logical timestamps. */
-export interface TimestampSupport {
-  supports(feature: "hybridTimestamps"): boolean;
-}
-
 /** The HLC of one node. Forwarded operations and their replies carry the sender's `latestMs`. */
 export class HybridClock {
   /** The latest timestamp that this node has issued or received, in Unix ms. 0 if there is none. */
   latestMs = 0;
   readonly #clock: Clock & { readonly isSettling?: boolean };
-  readonly #level: TimestampSupport;
 
-  constructor(clock: Clock, level: TimestampSupport) {
-    this.#level = level;
+  constructor(clock: Clock) {
     this.#clock = clock;
   }
 
@@ -33,15 +26,11 @@ export class HybridClock {
     if (this.latestMs > 0) this.latestMs++;
   }
 
-  /**
-   * Returns the timestamp for a new entry, or 0 until all members support timestamps. A received
-   * timestamp proves that they do, even if `TimestampSupport` does not report it yet.
-   */
+  /** Returns the timestamp for a new entry. */
   next(): number {
     // A clock that no peer has checked yet may be far ahead, and timestamps never go back.
     if (this.latestMs > 0 && this.#clock.isSettling === true) return this.latestMs;
-    if (this.#level.supports("hybridTimestamps") || this.latestMs > 0)
-      this.observe(Math.floor(this.#clock.wallMs()));
+    this.observe(Math.floor(this.#clock.wallMs()));
     return this.latestMs;
   }
 }

@@ -77,8 +77,6 @@ export class ShardClock {
   #rewindIndex = 0;
   /** Makes the next entry such an entry, however small the lead is. Test servers set this. */
   mustRewind = false;
-  /** Whether the cluster's feature level allows such entries. */
-  mayRewind: () => boolean = () => false;
   /**
    * The local time if the last `peekMs` lagged it by more than `expiryLagMsMax`, and keys may have
    * expired in between. Otherwise 0.
@@ -171,7 +169,7 @@ export class ShardClock {
     // The time of the peers is only an estimate, which delayed heartbeats lower.
     const { isAgreed, correctionMs } = this.#clock;
     const isCertain = isAgreed && (correctionMs === 0 || aheadMs > ESTIMATE_ERROR_MS_MAX);
-    return isCertain && !this.#isRewinding && this.mayRewind();
+    return isCertain && !this.#isRewinding;
   }
 
   /** Requests the entry that sets the clock back, if one is needed. */

@@ -33,7 +33,6 @@ import {
   withSlotsAt,
 } from "../cluster/rebalance/shard-plan.ts";
 import { DATABASE_COUNT } from "../storage/keyspace.ts";
-import { type ClusterFeature, FIRST_LEVEL, levelSupports } from "../base/features.ts";
 import type {
   BalanceReport,
   CapacityReport,
@@ -51,9 +50,6 @@ const PREFIX_SHARE_MIN = 0.01;
  * After this much uptime, a node has received a message from every shard leader that it can reach.
  */
 const LEADER_DISCOVERY_MS = 5_000;
-const LEVEL_TOO_LOW =
-  "TRYAGAIN replica placement requires a higher feature level. Upgrade all nodes, make sure " +
-  "that they are running, and retry";
 
 /**
  * A change of the shard layout that an operator requests. Each `kind` is the name of a `KV.SHARD`
@@ -82,10 +78,6 @@ export class ClusterSharding {
   constructor(cluster: ClusterNode) {
     this.#cluster = cluster;
     this.#startedMs = cluster.node.environment.clock.monotonicMs();
-  }
-
-  get #level(): number {
-    return this.#cluster.node.level.current;
   }
 
   state(): ShardingReport {
@@ -161,25 +153,17 @@ export class ClusterSharding {
    * The number of hosts that store each shard, if the cluster has that many. `Infinity` means all.
    */
   get replicationFactor(): number {
-    const { level, shardSet, policy } = this.#cluster.node;
-    // The setting has no effect until all members support it (see
-    // docs/internals/feature-levels.md). Level 1 counts as supported, because a node that has just
-    // started reports that level until it has read the actual one.
-    const isInForce = level.supports("replicationFactor") || this.#level === FIRST_LEVEL;
-    return (isInForce ? policy.replicationFactor : null) ?? shardSet.plan.copies ?? Infinity;
+    const { shardSet, policy } = this.#cluster.node;
+    return policy.replicationFactor ?? shardSet.plan.copies ?? Infinity;
   }
 
   set replicationFactor(replicationFactor: number) {
     this.#cluster.node.policy.replicationFactor = replicationFactor;
   }
 
-  /**
-   * Returns the replication factor that a cluster keeps if it was created before the setting
-   * existed (feature level 9). Returns null if this node does not have the setting.
-   */
-  legacyReplicationFactor(): number | null {
-    const { shardSet, policy } = this.#cluster.node;
-    return policy.replicationFactor === null ? null : (shardSet.plan.copies ?? Infinity);
+  /** The replication factor of the current plan, whatever the setting is. */
+  get plannedReplicationFactor(): number {
+    return this.#cluster.node.shardSet.plan.copies ?? Infinity;
   }
 
   /** What waits for free capacity, or would after a failure. Null if no data can move. */
@@ -281,9 +265,6 @@ export class ClusterSharding {
    * @throws DbError with the text of an error reply.
    */
   async change(request: ShardingRequest, isDryRun: boolean): Promise<string> {
-    if (request.kind === "split") this.#requireLevel("shardSplits", "splitting a shard");
-    this.#requireLevel("nodeId" in request ? "slotMigration" : "leaderCoordination");
-    if (request.kind === "copies") this.#requireLevel("replicationFactor");
     const { sharding, shardSet, policy } = this.#cluster.node;
     let effect = "";
     const update = (plan: ShardPlan): ShardPlan | string => {
@@ -300,9 +281,7 @@ export class ClusterSharding {
       const warning = node.guard.warningFor(changed);
       if (warning !== null) effect = `${effect}; ${warning}`;
       if ("nodeId" in request) return changed;
-      const chosen = node.level.supports("colocation")
-        ? choiceOf(request, plan, changed)
-        : undefined;
+      const chosen = choiceOf(request, plan, changed);
       // The balancer would not undo these changes, so it stays in charge of growth.
       if (request.kind === "copies" || (request.kind === "split" && isDistributed(plan)))
         return { ...changed, chosen };
@@ -328,11 +307,6 @@ export class ClusterSharding {
    */
   async abandon(request: AbandonRequest, isDryRun: boolean): Promise<string> {
     const { node } = this.#cluster;
-    if (!levelSupports(this.#level, "lostShards")) {
-      const why =
-        "abandoning a shard requires feature level 11. Restore from the data directories instead";
-      throw new DbError("REFUSED", `ERR ${why}`);
-    }
     if (node.environment.clock.monotonicMs() - this.#startedMs < LEADER_DISCOVERY_MS) {
       const why =
         "this node has just started and does not know yet which shards have a leader. Retry in " +
@@ -372,40 +346,17 @@ export class ClusterSharding {
     return this.#cluster.node.router.map.table.slice();
   }
 
-  /**
-   * Throws if the cluster's feature level lacks `feature`. Older releases support only one shard,
-   * or migrate slots with a different protocol.
-   */
-  #requireLevel(feature: ClusterFeature, subject: string = "sharding"): void {
-    if (levelSupports(this.#level, feature)) return;
-    const { membership, transport } = this.#cluster;
-    const { nameOf } = this.#cluster.node.memberDirectory;
-    const others = membership.memberList.members.filter(({ id }) => id !== membership.self.id);
-    const reasons = others.flatMap(({ id }) => {
-      const version = transport.versionOf(id);
-      if (levelSupports(version, feature)) return [];
-      return [`${nameOf(id)} ${version === 0 ? "is unreachable" : "runs an older release"}`];
-    });
-    const why =
-      reasons.length === 0
-        ? "the upgrade is being finalized, so retry shortly"
-        : reasons.join(", ");
-    const text = `${subject} requires a feature level that the cluster has not reached yet: ${why}`;
-    throw new DbError("REFUSED", `TRYAGAIN ${text}`);
-  }
-
   /** Returns the plan with the request applied, or the error reply that rejects the request. */
   #apply(request: ShardingRequest, plan: ShardPlan): ShardPlan | string {
     const { voters } = this.#cluster.node.system.replica.conf;
     const staying = plan.shards.filter(({ leaves }) => leaves !== true);
     if ("nodeId" in request) return this.#applyDrain(request, plan);
     if (request.kind === "copies") {
-      const { level, policy, crossShard } = this.#cluster.node;
+      const { policy, crossShard } = this.#cluster.node;
       const view = policy.sizeView(policy.withReplicationFactor(plan, request.copies));
       if (!hasSpareHosts(view)) return view.plan;
       // If no shard can be split now, the balancer does that later.
-      const maySplit = level.supports("shardSplits") && pendingSplitsOf(plan).length === 0;
-      if (!maySplit) return { ...view.plan, isOwn: true };
+      if (pendingSplitsOf(plan).length > 0) return { ...view.plan, isOwn: true };
       return distributedPlan({ ...view, plan: crossShard.withCurrentSets(view.plan) });
     }
     if (request.kind === "split") return planOperatorSplit(plan, request, this.#owners());
@@ -416,10 +367,7 @@ export class ClusterSharding {
     }
     if (request.kind === "spread") {
       const spread = reshardedPlan(plan, request.count, voters);
-      if (request.copies === undefined) return spread;
-      if (levelSupports(this.#level, "replicaPlacement"))
-        return { ...spread, copies: request.copies };
-      return LEVEL_TOO_LOW;
+      return request.copies === undefined ? spread : { ...spread, copies: request.copies };
     }
     const { id } = request;
     if (staying.every((shard) => shard.id !== id))
@@ -435,7 +383,6 @@ export class ClusterSharding {
 
   #applyDrain({ kind, nodeId }: NodeDrainRequest, plan: ShardPlan): ShardPlan | string {
     const members = this.#cluster.node.members();
-    if (!levelSupports(this.#level, "replicaPlacement")) return LEVEL_TOO_LOW;
     if (!members.includes(nodeId)) return `ERR node ${nodeId} is not a member of the cluster`;
     const others = (plan.drained ?? []).filter((id) => id !== nodeId && members.includes(id));
     if (kind === "refill") return { ...plan, drained: others };

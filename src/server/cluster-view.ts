@@ -17,7 +17,8 @@ import type {
 import type { DiskSpaceReport } from "./report/types.ts";
 import type { ClusterNode } from "../cluster/cluster-node.ts";
 import { memberOf } from "../cluster/membership/member-list.ts";
-import { LATEST_LEVEL, semanticsAt } from "../base/features.ts";
+import { LATEST_LEVEL } from "../base/features.ts";
+import type { FeatureLevel } from "../cluster/feature-level.ts";
 import { SourceReader } from "../replica/scripts/source-reader.ts";
 import type { ScriptLibrary } from "../lua/script-engine.ts";
 import { ClusterSharding, type ShardingView } from "./cluster-sharding.ts";
@@ -99,24 +100,18 @@ export class ClusterView {
     return this.#cluster.node.sickness.diskStalledMs > 0;
   }
 
-  /**
-   * Returns the highest feature level (see docs/internals/feature-levels.md) that all members
-   * support, or 0 while a member is unreachable. With `onlyConnected`, such members are ignored.
-   */
-  commonLevel(onlyConnected = false): number {
+  get level(): Pick<FeatureLevel, "current" | "supports" | "observe"> {
+    return this.#cluster.node.level;
+  }
+
+  /** Returns the feature level that the system data should have. */
+  targetLevel(): number {
     const { node, membership, transport } = this.#cluster;
     const listedIds = membership.memberList.members.map(({ id }) => id);
     const ids = new Set([...listedIds, ...node.system.replica.members()]);
     ids.delete(node.identity.nodeId);
-    const levels = [...ids].map((id) => transport.versionOf(id));
-    return Math.min(LATEST_LEVEL, ...levels.filter((level) => level > 0 || !onlyConnected));
-  }
-
-  /** Applies the cluster's feature level, and rejects peers that do not support it. */
-  useLevel(level: number): void {
-    this.#cluster.node.level.set(level);
-    this.#cluster.transport.requireVersion(level);
-    this.#applySettings();
+    const versions = [...ids].map((id) => transport.versionOf(id));
+    return node.level.target(Math.min(LATEST_LEVEL, ...versions));
   }
 
   keyspace(): KeyspaceView {
@@ -265,15 +260,12 @@ export class ClusterView {
   }
 
   /**
-   * Returns how to learn that replicas have synced a write: from their acknowledgments, from
-   * `syncReplicas`, or not at all. Nodes of 0.4.0 neither report their mode nor answer the query,
-   * so their rule applies until the upgrade is complete. COMPAT(beside 0.4.0)
+   * Returns how to learn that replicas have synced a write: from their acknowledgments, or from
+   * `syncReplicas`.
    */
-  syncEvidence(): "acknowledgment" | "query" | "none" {
+  syncEvidence(): "acknowledgment" | "query" {
     const { node } = this.#cluster;
     const modes = node.members().map((id) => node.heartbeats.defersSyncs(id));
-    if (!node.level.supports("leaderQueries") && modes.length > 1)
-      return this.#settings.fsync === "always" ? "acknowledgment" : "none";
     return modes.every((defers) => defers === false) ? "acknowledgment" : "query";
   }
 
@@ -323,11 +315,7 @@ export class ClusterView {
     this.#cluster.node.search.setLimit(this.#settings.searchMaxMemoryBytes);
     this.#options.setLogLevel(this.#settings.logLevel);
     const { commandWorkMax } = this.#settings;
-    const { level, replicas } = this.#cluster.node;
-    // Nodes below this feature level cannot read entries that carry a work limit.
-    const isLimited = commandWorkMax > 0 && level.supports("limitedWork");
-    replicas.workMax = isLimited ? commandWorkMax : Infinity;
-    replicas.semantics = semanticsAt(level.current);
+    this.#cluster.node.replicas.workMax = commandWorkMax > 0 ? commandWorkMax : Infinity;
   }
 
   /** Resets the counters that INFO reports. */

@@ -70,6 +70,7 @@ const PRINTABLE = /^[!-~]*$/;
 /** The first record of each side. It identifies the sender, which is not authenticated yet. */
 export interface Hello {
   readonly version: number;
+  /** The cluster's feature level, or 1 if the sender does not know it yet. */
   readonly versionMin: number;
   readonly role: ConnectionRole;
   readonly kind: LinkKind;

@@ -3,7 +3,7 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import type { HandshakeOptions } from "./handshake.ts";
-import { LATEST_LEVEL } from "../base/features.ts";
+import { BASE_LEVEL, LATEST_LEVEL } from "../base/features.ts";
 import {
   decodeHello,
   encodeHello,
@@ -16,7 +16,7 @@ import { runHandshake, identity, SECRET, HandshakeSide } from "./testing/handsha
 import { propertyRuns } from "../../test/support/scale.ts";
 
 const HELLO: Hello = {
-  version: 1,
+  version: LATEST_LEVEL,
   versionMin: 1,
   role: "dialer",
   kind: "control",
@@ -176,18 +176,31 @@ describe("handshake", () => {
     expect(far.takeSent()).toEqual(Buffer.from([2, 1, 0, 0]));
   });
 
-  test("rejects a version below the required minimum, in both roles", () => {
-    const raised = { identity: identity(2, { versionMin: 2 }) };
-    const far = acceptor(raised);
-    far.receive(encodeHello({ ...HELLO, version: 1, versionMin: 1 }));
-    expect(far.handshake).toMatchObject({ state: "refused", rejection: "version" });
-    const near = dialer({ identity: identity(1, { versionMin: 2 }) });
-    near.handshake.start();
-    near.receive(encodeHello({ ...HELLO, role: "acceptor", nodeId: 2, version: 1 }));
-    expect(near.handshake).toMatchObject({ state: "refused", rejection: "version" });
-    // The hello announces the raised minimum, so older nodes reject this node too.
-    expect(decodeHello(near.sent[0]!)).toMatchObject({ version: LATEST_LEVEL, versionMin: 2 });
-  });
+  test.each([
+    { level: 1, version: BASE_LEVEL - 1, versionMin: BASE_LEVEL - 1, isAccepted: false },
+    { level: 1, version: BASE_LEVEL, versionMin: 1, isAccepted: false },
+    { level: 1, version: BASE_LEVEL, versionMin: BASE_LEVEL - 1, isAccepted: false },
+    { level: 1, version: BASE_LEVEL, versionMin: BASE_LEVEL, isAccepted: true },
+    { level: BASE_LEVEL, version: BASE_LEVEL, versionMin: 1, isAccepted: true },
+    { level: BASE_LEVEL, version: BASE_LEVEL - 1, versionMin: 1, isAccepted: false },
+    { level: LATEST_LEVEL, version: BASE_LEVEL, versionMin: BASE_LEVEL, isAccepted: false },
+  ])(
+    "at level $level, accepting version $version at level $versionMin is $isAccepted in both roles",
+    ({ level, version, versionMin, isAccepted }) => {
+      const expected = isAccepted ? { state: "proof" } : { state: "refused", rejection: "version" };
+      const far = acceptor({ identity: identity(2, { versionMin: level }) });
+      far.receive(encodeHello({ ...HELLO, version, versionMin }));
+      expect(far.handshake).toMatchObject(expected);
+      const near = dialer({ identity: identity(1, { versionMin: level }) });
+      near.handshake.start();
+      near.receive(encodeHello({ ...HELLO, role: "acceptor", nodeId: 2, version, versionMin }));
+      expect(near.handshake).toMatchObject(expected);
+      expect(decodeHello(near.sent[0]!)).toMatchObject({
+        version: LATEST_LEVEL,
+        versionMin: level,
+      });
+    },
+  );
 
   test("accepts a newer peer that still supports this version", () => {
     const far = acceptor();

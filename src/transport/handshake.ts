@@ -1,7 +1,7 @@
 // The state machine of the peer handshake, in which both sides prove that they have the cluster
 // secret before any frame is sent. It does no I/O itself.
 import type { Authenticator } from "../platform/authenticator.ts";
-import { FIRST_LEVEL, LATEST_LEVEL } from "../base/features.ts";
+import { BASE_LEVEL, FIRST_LEVEL, LATEST_LEVEL } from "../base/features.ts";
 import {
   decodeHello,
   decodeProof,
@@ -35,7 +35,7 @@ export interface PeerIdentity {
   readonly incarnation: number;
   /** The HMAC key. An empty secret proves nothing, and is only for loopback addresses. */
   readonly secret: Uint8Array;
-  /** The lowest protocol version to accept. The default is the lowest supported version. */
+  /** The cluster's feature level, which is the lowest protocol version to accept, if it is known. */
   readonly versionMin?: number;
 }
 
@@ -187,7 +187,10 @@ export class Handshake {
   /** Checks the version, cluster and node ID of a well-formed hello. Returns null if they match. */
   #checkHello(peer: Hello): RejectionReason | null {
     const { identity, role, kind, expectedNodeId } = this.#options;
-    if (peer.version < versionMinOf(identity)) return "version";
+    const level = Math.max(versionMinOf(identity), peer.versionMin);
+    // A node of the previous release announces the same version before its upgrade is finalized,
+    // when it still uses older protocols.
+    if (peer.version < (level < BASE_LEVEL ? BASE_LEVEL + 1 : level)) return "version";
     if (role === "dialer" && peer.kind !== kind) return "malformed";
     const bothInClusters = peer.clusterId !== "" && identity.clusterId !== "";
     if (peer.clusterId !== identity.clusterId && (peer.kind !== "call" || bothInClusters)) {

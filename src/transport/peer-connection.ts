@@ -355,8 +355,14 @@ export class PeerConnection implements ConnectionHandler, FrameSink {
 }
 
 /** The description of each handshake failure, for transport events. */
+/** What an operator must do about a handshake that failed with "version". */
+export const RELEASE_RULE: string =
+  "Only a cluster that has finalized the previous release upgrades node by node, and that " +
+  "release cannot return after the upgrade. Stop every node of an older release, and start it " +
+  "with the newest one";
+
 const HANDSHAKE_FAULTS: Readonly<Record<RejectionReason, string>> = {
-  version: "incompatible protocol versions",
+  version: `the releases are incompatible. ${RELEASE_RULE}`,
   cluster: "the peer belongs to another cluster",
   secret: "the cluster secrets do not match",
   node: "unexpected node ID",

@@ -24,9 +24,11 @@ export const RELEASE_TABLE: readonly Release[] = JSON.parse(
 );
 /** The commits of all releases, oldest first. */
 export const RELEASES: readonly string[] = RELEASE_TABLE.map(({ commit }) => commit);
+/** The commit of the release whose clusters upgrade node by node. */
+export const PREVIOUS_RELEASE: string = RELEASES.at(-1)!;
 /** For costly tests: the oldest and the newest release, and in the release tier all of them. */
 export const SAMPLED_RELEASES: readonly string[] =
-  counts.repeats > 0 ? RELEASES : [RELEASES[0]!, RELEASES.at(-1)!];
+  counts.repeats > 0 ? RELEASES : [RELEASES[0]!, PREVIOUS_RELEASE];
 /** The commits of the releases that have neither shards nor the disk engine. */
 export const FIRST_RELEASES: readonly string[] = RELEASES.filter(
   (commit) => releaseOf(commit).level < SHARDING_LEVEL,
@@ -36,10 +38,8 @@ export const FIRST_RELEASES: readonly string[] = RELEASES.filter(
 export const SIMULATED_MODULES: readonly string[] = [
   "cluster/cluster-node",
   "server/serve-node",
-  "server/server-options",
   "server/core/server-options",
   "server/drain",
-  "scripts/loaded-engine",
   "lua/loaded-engine",
 ];
 /** A server starts these modules as threads or processes, by their paths. */

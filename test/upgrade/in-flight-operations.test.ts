@@ -1,6 +1,5 @@
 // Upgrades a sharded cluster to this build while cross-shard transactions and slot migrations are
-// in progress. The two releases use different protocol steps for them. Also splits a shard after an
-// upgrade under the same load.
+// in progress.
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, test, vi } from "vitest";
 import { LATEST_LEVEL } from "../../src/base/features.ts";
@@ -9,12 +8,11 @@ import { ProcessCluster } from "../support/process-cluster.ts";
 import { type ListedShard, shardsIn } from "../support/sharded-mode.ts";
 import { kvorumPath } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
-import { commandOf, missingHistory } from "../support/releases.ts";
+import { commandOf, missingHistory, PREVIOUS_RELEASE } from "../support/releases.ts";
 import type { Reply } from "../support/reply.ts";
 import { RespConnection } from "../support/resp-connection.ts";
 import { reshard } from "../support/shards.ts";
 
-const RELEASE = "0.2.0";
 const CLIENTS = 4;
 const ACCOUNTS = Array.from({ length: 12 }, (_, at) => `account:${at}`);
 /** Enough data that a slot migration takes several steps. */
@@ -105,8 +103,7 @@ async function call(cluster: ProcessCluster, place: number, ...words: string[]):
 
 async function change(cluster: ProcessCluster, place: number, ...words: string[]): Promise<void> {
   await vi.waitFor(async () => {
-    // Earlier releases reply "in all" instead of "in total".
-    expect((await call(cluster, place, "KV.SHARD", ...words)).text).toMatch(/in (all|total)/);
+    expect((await call(cluster, place, "KV.SHARD", ...words)).text).toMatch(/in total/);
   }, SOON);
 }
 
@@ -135,8 +132,8 @@ async function verify(cluster: ProcessCluster, load: Transfers): Promise<void> {
 test("operations in progress complete when nodes upgrade after SIGTERM or kill -9", async ({
   skip,
 }) => {
-  const old = commandOf(RELEASE);
-  skip(old === null, missingHistory(RELEASE));
+  const old = commandOf(PREVIOUS_RELEASE);
+  skip(old === null, missingHistory(PREVIOUS_RELEASE));
   const cluster = await ProcessCluster.start(lab, { command: old! });
   await reshard(cluster.nodes[0]!.port, 3);
   const ballast = FILLER_KEYS.flatMap((key) => [key, key.padEnd(FILLER_BYTES)]);
@@ -146,9 +143,6 @@ test("operations in progress complete when nodes upgrade after SIGTERM or kill -
   cluster.command = kvorumPath;
   for (const [place, move] of MIGRATIONS.entries()) {
     await load.more();
-    // Node 0 runs the old release only in the first iteration.
-    const trial = await cluster.send(0, "KV.SHARD", "REMOVE", "3", "DRYRUN");
-    expect(trial).toMatch(place === 0 ? /will go/ : /^-TRYAGAIN/);
     await change(cluster, place, "MOVE", ...move);
     // Leaders start the migration at their next tick.
     await pause(80);
@@ -172,32 +166,5 @@ test("operations in progress complete when nodes upgrade after SIGTERM or kill -
   await load.more();
   await load.stop();
   await untilMigrated(cluster, 1);
-  await verify(cluster, load);
-});
-
-test("a cluster of 0.3.0 splits a shard only after its last node is upgraded", async ({ skip }) => {
-  const old = commandOf("0.3.0");
-  skip(old === null, missingHistory("0.3.0"));
-  const cluster = await ProcessCluster.start(lab, { command: old! });
-  const ballast = FILLER_KEYS.flatMap((key) => [key, key.padEnd(FILLER_BYTES)]);
-  const accounts = ACCOUNTS.flatMap((key) => [key, "0"]);
-  expect((await call(cluster, 0, "MSET", ...accounts, ...ballast)).text).toBe("OK");
-  const load = new Transfers(cluster);
-  cluster.command = kvorumPath;
-  for (const place of [0, 1, 2]) {
-    await load.more();
-    expect((await call(cluster, 0, "KV.SHARD", "SPLIT", "1")).text).toMatch(
-      place === 0 ? /^ERR unknown subcommand/ : /^TRYAGAIN splitting a shard .* an older release/,
-    );
-    await cluster.nodes[place]!.program.terminate();
-    await cluster.restart(place);
-    await cluster.untilCaughtUp(place);
-  }
-  await change(cluster, 0, "SPLIT", "1", "PARTS", "3");
-  expect((await untilMigrated(cluster, 3)).map(({ slotCount }) => slotCount)).toEqual([
-    5462, 5461, 5461,
-  ]);
-  await load.more();
-  await load.stop();
   await verify(cluster, load);
 });

@@ -1,7 +1,8 @@
-// Tests a rolling upgrade of three nodes from each release to this build, under load. The cluster
-// is sharded before the upgrade or, if the release has no shards, after it and also under load.
+// Upgrades three nodes to this build under load: node by node from the previous release, and with a
+// full stop from older ones. The cluster is sharded before the upgrade or, if the release has no
+// shards, after it and also under load.
 import { setTimeout as pause } from "node:timers/promises";
-import { afterAll, describe, expect, test } from "vitest";
+import { afterAll, expect, test } from "vitest";
 import { LATEST_LEVEL } from "../../src/base/features.ts";
 import { Failover } from "../support/failover.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
@@ -10,6 +11,7 @@ import { Lab } from "../support/lab.ts";
 import {
   commandOf,
   missingHistory,
+  PREVIOUS_RELEASE,
   releaseOf,
   SAMPLED_RELEASES,
   SHARDING_LEVEL,
@@ -26,6 +28,7 @@ const CLOCK_JUMP = `const now = Date.now; let ms = 0; Date.now = () => now() + m
   process.on("SIGUSR2", () => { ms = 16 * 60_000; });`;
 /** Clusters created at this feature level or later have a replication factor of 3. */
 const REPLICATION_FACTOR_LEVEL = 10;
+const REFUSAL = /the releases are incompatible.*Stop every node of an older release/;
 const lab = new Lab();
 afterAll(() => lab.close());
 
@@ -145,47 +148,83 @@ async function restartWith(cluster: ProcessCluster, place: number, command: stri
   await cluster.untilCaughtUp(place);
 }
 
-describe.each(SAMPLED_RELEASES)("from %s", (release) => {
-  const { level } = releaseOf(release);
-  test("upgrades node by node under load, and can roll back until the last", async ({ skip }) => {
-    const old = commandOf(release);
+async function startUnderLoad(
+  release: string,
+  command: string,
+): Promise<[ProcessCluster, Workload]> {
+  const cluster = await ProcessCluster.start(lab, { command });
+  cluster.nodeOptions = ["--import", `data:text/javascript,${encodeURIComponent(CLOCK_JUMP)}`];
+  // Shard the cluster first, so that the upgrade also covers the messages between shards.
+  if (releaseOf(release).level >= SHARDING_LEVEL) await reshard(cluster.nodes[0]!.port, 3);
+  const load = new Workload(cluster);
+  await load.more(100);
+  return [cluster, load];
+}
+
+async function untilFinalized(cluster: ProcessCluster, places: readonly number[]): Promise<void> {
+  for (const place of places) {
+    while ((await cluster.field(place, "level")) !== `${LATEST_LEVEL}`) await pause(20);
+  }
+}
+
+/** Starts the stopped node 2 with an old release, which the others refuse, and then upgrades it. */
+async function startLateNode(cluster: ProcessCluster, old: string): Promise<void> {
+  cluster.command = old;
+  const late = cluster.launch(2);
+  // An old release exits if it finds entries that it cannot apply.
+  await Promise.race([late.exited, cluster.nodes[0]!.program.waitFor(REFUSAL)]);
+  expect(await cluster.send(0, "INCR", "after")).toBe(":1");
+  await late.kill();
+  cluster.command = kvorumPath;
+  await cluster.restart(2);
+  await cluster.untilCaughtUp(2);
+  expect(await cluster.send(2, "GET", "after")).toBe('"1"');
+}
+
+test("the previous release upgrades node by node, and can roll back until the last", async ({
+  skip,
+}) => {
+  const old = commandOf(PREVIOUS_RELEASE);
+  skip(old === null, missingHistory(PREVIOUS_RELEASE));
+  const [cluster, load] = await startUnderLoad(PREVIOUS_RELEASE, old!);
+  await restartWith(cluster, 0, kvorumPath);
+  await restartWith(cluster, 1, kvorumPath);
+  expect(await cluster.field(0, "level")).toBe(`${releaseOf(PREVIOUS_RELEASE).level}`);
+  await restartWith(cluster, 1, old!);
+  await restartWith(cluster, 0, old!);
+  await load.more(100);
+  for (const place of [0, 1, 2]) await restartWith(cluster, place, kvorumPath);
+  await untilFinalized(cluster, [0, 1, 2]);
+  await load.more(100);
+  await load.stop();
+  await verify(cluster, load);
+  await cluster.nodes[2]!.program.terminate();
+  await startLateNode(cluster, old!);
+  await Promise.all(cluster.nodes.map(({ program }) => program.kill()));
+});
+
+test.for(SAMPLED_RELEASES.filter((release) => release !== PREVIOUS_RELEASE))(
+  "release %s is refused as a peer, and upgrades with a full stop",
+  async (release, { skip }) => {
+    const [old, { level }] = [commandOf(release), releaseOf(release)];
     skip(old === null, missingHistory(release));
-    const cluster = await ProcessCluster.start(lab, { command: old! });
-    cluster.nodeOptions = ["--import", `data:text/javascript,${encodeURIComponent(CLOCK_JUMP)}`];
-    // Shard the cluster first, so that the upgrade also covers the messages between shards.
-    if (level >= SHARDING_LEVEL) await reshard(cluster.nodes[0]!.port, 3);
-    const load = new Workload(cluster);
-    await restartWith(cluster, 0, kvorumPath);
-    await restartWith(cluster, 1, kvorumPath);
-    expect(await cluster.field(0, "level")).toBe(`${level}`);
-    await restartWith(cluster, 1, old!);
-    await restartWith(cluster, 1, kvorumPath);
-    await restartWith(cluster, 2, kvorumPath);
-    for (const place of [0, 1, 2]) {
-      while ((await cluster.field(place, "level")) !== `${LATEST_LEVEL}`) await pause(20);
-    }
+    const [cluster, load] = await startUnderLoad(release, old!);
+    await cluster.nodes[0]!.program.terminate();
+    cluster.command = kvorumPath;
+    await cluster.launch(0).waitFor(REFUSAL);
+    await load.more(100);
+    await Promise.all(cluster.nodes.map(({ program }) => program.kill()));
+    // A quorum is enough, although one of its nodes has missed the latest writes.
+    await Promise.all([cluster.restart(0), cluster.restart(1)]);
+    await untilFinalized(cluster, [0, 1]);
+    await startLateNode(cluster, old!);
     await load.more(100);
     await load.stop();
     await verify(cluster, load);
     // The upgrade keeps the replication factor that the cluster had.
     const copies = level < REPLICATION_FACTOR_LEVEL ? '"all"' : '"3"';
     expect(await cluster.send(1, "CONFIG", "GET", "replication-factor")).toContain(copies);
-    // An old node is harmless: it is rejected if the feature level has risen, and otherwise
-    // rejoins.
-    await cluster.nodes[2]!.program.terminate();
-    cluster.command = old!;
-    const late = cluster.launch(2);
-    if (level === LATEST_LEVEL) {
-      await late.waitFor(/\bready\b/);
-      await cluster.untilCaughtUp(2);
-    } else await Promise.race([late.exited, pause(2_000)]);
-    expect(await cluster.send(0, "INCR", "after")).toBe(":1");
-    await late.kill();
-    cluster.command = kvorumPath;
-    await cluster.restart(2);
-    await cluster.untilCaughtUp(2);
-    expect(await cluster.send(2, "GET", "after")).toBe('"1"');
     if (level < SHARDING_LEVEL) await shardUnderLoad(cluster, load);
     await Promise.all(cluster.nodes.map(({ program }) => program.kill()));
-  });
-});
+  },
+);

@@ -92,8 +92,9 @@ function violationOf(from: string, to: string): string | null {
   return `${upper}/ imports ${lower}/, which is not lower; use an interface in ${upper}/`;
 }
 
+/** A subfolder of src/old-data/ belongs to the layer of the same name. */
 function layerOf(path: string): string {
-  return path.split("/")[1] ?? "";
+  return path.replace("src/old-data/", "src/").split("/")[1] ?? "";
 }
 
 function rankOf(layer: string): number {

@@ -16,8 +16,7 @@ export type FeedLimit =
   | "feedUnavailableMsMax"
   | "feedHoldIdleMsMax"
   | "feedHeldBytesFallback"
-  | "removedShardsMax"
-  | "firstLevelWaitMsMax";
+  | "removedShardsMax";
 
 /** The value and documentation of each change feed limit. */
 export const feedLimits: Record<FeedLimit, Limit> = {
@@ -138,14 +137,5 @@ export const feedLimits: Record<FeedLimit, Limit> = {
     whenExceeded:
       "A position from before the removal of a shard that is no longer listed fails with `TOOOLD`.",
     simulatedRange: [1, 3],
-  },
-  firstLevelWaitMsMax: {
-    value: 3_000,
-    unit: "ms",
-    description:
-      "Time that the first writes to a new cluster wait for its feature level to be set.",
-    whenExceeded:
-      "They run at the current feature level. If the change feed is enabled, they fail with " +
-      "`CLUSTERDOWN` instead, because it could not record them.",
   },
 };

@@ -20,7 +20,6 @@ import type { Identity } from "./identity.ts";
 import { RecoveredShard } from "./wal-recovery.ts";
 import type { ShardOrigin } from "./shard-list.ts";
 import { loadSkipRecords, type StoredSkips } from "./skip-record.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import type { RetainedChanges } from "../changefeed/retained-changes.ts";
 import type { LogTrust } from "./log-trust.ts";
 
@@ -47,7 +46,6 @@ interface ShardLoaderDeps {
   readonly environment: NodeEnvironment;
   readonly identity: Identity;
   readonly options: NodeOptions;
-  readonly level: FeatureLevel;
   readonly wal: Wal;
   readonly trust: LogTrust;
   readonly signals: KeySignals;
@@ -149,7 +147,7 @@ export class ShardLoader {
    * @param source The shard whose split may give this replica its first state.
    */
   async #openValues(shard: number, source: number | undefined): Promise<ValueFiles | null> {
-    const { environment, options, level, wal } = this.#deps;
+    const { environment, options, wal } = this.#deps;
     if (options.engine === "memory") return null;
     const directoryOf = (id: number): string => `${options.directory}/values/shard-${id}`;
     // Use the size of the WAL's segments, which is already adapted to the size of the disk.
@@ -160,7 +158,6 @@ export class ShardLoader {
       source === undefined ? null : directoryOf(source),
     );
     files.compression = options.compression;
-    files.allowsPages = () => level.supports("pagedCollections");
     return files;
   }
 

@@ -7,6 +7,7 @@ import { JoinOutcome } from "../../transport/generated/messages.ts";
 import type { NodeAddress } from "../../transport/generated/messages.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
 import type { JoinReply, JoinRequest } from "../../transport/peer-message.ts";
+import { RELEASE_RULE } from "../../transport/peer-connection.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { MemberAddress } from "./member-list.ts";
@@ -20,7 +21,7 @@ const TWO_POW_32 = 2 ** 32;
 const HANDSHAKE_ERRORS: ReadonlyMap<string, string> = new Map([
   ["secret", "it uses a different cluster secret"],
   ["cluster", "it belongs to another cluster"],
-  ["version", "its release uses an incompatible protocol version"],
+  ["version", `its release is incompatible. ${RELEASE_RULE}`],
   ["node", "it is this node itself, or has the same node ID"],
 ]);
 

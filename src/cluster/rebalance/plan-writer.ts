@@ -5,7 +5,6 @@ import { readSystemValue, systemSetCommand } from "../../commands/internal/syste
 import { argsOf } from "../../resp/args-builder.ts";
 import { SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { MemberDirectory } from "../membership/member-directory.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -44,7 +43,6 @@ export type PlanChange = (plan: ShardPlan) => ShardPlan | string;
 
 interface PlanWriterDeps {
   readonly environment: NodeEnvironment;
-  readonly level: FeatureLevel;
   readonly shards: LocalShards;
   readonly members: MemberDirectory;
   readonly logs: ShardLogs;
@@ -99,8 +97,7 @@ export class PlanWriter {
 
   #withOrigin(plan: ShardPlan, present: ShardPlan): ShardPlan {
     const isFirstSplit = !hasSeveralOwners(present) && hasSeveralOwners(plan);
-    const isOriginKnown = isFirstSplit && this.#deps.level.supports("colocation");
-    return isOriginKnown ? { ...plan, isOriginKnown } : plan;
+    return isFirstSplit ? { ...plan, isOriginKnown: true } : plan;
   }
 
   place(
@@ -108,8 +105,7 @@ export class PlanWriter {
     { lastId }: ShardPlan,
     budget: PlacementBudget = this.#deps.guard.budgetFor(plan),
   ): ShardPlan {
-    const { level, shards, joining } = this.#deps;
-    if (!level.supports("replicaPlacement")) return plan;
+    const { shards, joining } = this.#deps;
     const members = [...shards.system.replica.members()];
     const evensOut = plan.lastId > lastId || !joining.defersMoves;
     return placeReplicas(

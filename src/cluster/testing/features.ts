@@ -3,15 +3,11 @@
 import type { ClusterFeature } from "../../base/features.ts";
 import { FeatureLevel } from "../feature-level.ts";
 
-/** Overrides the result of `supports` for some features until the node's level is set again. */
+/** Overrides the result of `supports` for some features. */
 export function overrideFeatures(
   level: FeatureLevel,
   features: Readonly<Partial<Record<ClusterFeature, boolean>>>,
 ): void {
   const before = level.supports.bind(level);
   level.supports = (feature) => features[feature] ?? before(feature);
-  level.set = (value) => {
-    level.supports = FeatureLevel.prototype.supports.bind(level);
-    FeatureLevel.prototype.set.call(level, value);
-  };
 }

@@ -237,13 +237,6 @@ export class SimCluster {
     ClusterNode.open(environment, this.#options(machine, options)).then(
       (node) => {
         machine.node = node;
-        // These nodes have no server to raise the feature level, and all of them run the current
-        // release.
-        overrideFeatures(node.node.level, {
-          leaderCoordination: true,
-          loggedReads: true,
-          ...this.features,
-        });
         node.start();
         return node;
       },

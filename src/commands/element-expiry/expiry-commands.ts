@@ -42,7 +42,7 @@ export interface ExpiringFamily<Value extends ExpiringValue = ExpiringValue> {
   readonly setter: ExpiryCommandSpec;
   readonly nameAt: number;
   /** The fields that all of the type's command declarations (rows) share. */
-  readonly row: Pick<DataRow, "since" | "requires" | "complexity">;
+  readonly row: Pick<DataRow, "since" | "complexity">;
 }
 
 /**

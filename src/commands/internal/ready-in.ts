@@ -21,7 +21,6 @@ export const readyInCommand: DataCommand = internalCommand("generic", {
   keys: { ...NO_KEYS, countAt: 1 },
   summary:
     "Internal: returns the time at which a blocked command becomes ready, and the current time.",
-  requires: "queuesAndLocks",
   reportsElapsedTime: true,
   apply: readyIn,
 });

@@ -21,7 +21,6 @@ export const releaseEntriesCommand: DataCommand = internalCommand("stream", {
   arity: 4,
   flags: ["write"],
   keys: { first: 1, last: 1, step: 1 },
-  requires: "queuesAndLocks",
   summary: "Internal: makes the delayed entries of a stream visible when they are due.",
   complexity: "O(log N) per entry",
   events: { class: "t", name: "xadd" },

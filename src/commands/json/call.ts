@@ -170,7 +170,6 @@ export function defineJsonCommands(rows: readonly (JsonRow & RequiredRules)[]): 
     defineCommand("json", {
       since: "8.0.0",
       complexity: "O(log N) per step of a simple path, plus O(M) for M values searched or returned",
-      requires: "json",
       costsByValue: true,
       memory: ["collects", "decodes"],
       ...row,

@@ -38,7 +38,6 @@ const shared = {
   since: "8.10.0",
   complexity: "O(N) for N elements moved",
   costsByValue: true,
-  requires: "queuesAndLocks",
   events: { class: "l", name: pushEventOf, keys: "all" },
   feed: "movesElements",
   replay: "unchanged",

@@ -49,7 +49,7 @@ const waits: BlockingSpec = {
   endsOnWrongType: true,
 };
 
-const common = { since: "0.3.0", requires: "queuesAndLocks" } as const;
+const common = { since: "0.3.0" } as const;
 
 export const lockCommands: readonly DataCommand[] = defineCommands("string", [
   {

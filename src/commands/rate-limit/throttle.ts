@@ -25,7 +25,6 @@ export const throttleCommand: DataCommand = defineCommand("string", {
     "remains.",
   syntax: "key max-burst:integer count:integer period:integer [quantity:integer] [MS]",
   since: "0.3.0",
-  requires: "queuesAndLocks",
   events: { class: "$", name: "set" },
   feed: "stores",
   replay: "unchanged",

@@ -26,7 +26,6 @@ export const EXPIRING_SETS: ExpiringFamily<SetValue> = {
   nameAt: 0,
   row: {
     since: "8.12.0",
-    requires: "queuesAndLocks",
     complexity: "O(N) for N members given",
   },
 };

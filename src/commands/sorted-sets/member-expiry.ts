@@ -28,7 +28,6 @@ export const EXPIRING_SORTED_SETS: ExpiringFamily<SortedSetValue> = {
   nameAt: 1,
   row: {
     since: "0.3.0",
-    requires: "queuesAndLocks",
     complexity: "O(log N) per member, with N members in the set",
   },
 };

@@ -59,7 +59,6 @@ export const rangeCommands: readonly DataCommand[] = defineCommands("stream", [
       "two IDs.",
     syntax: "key [start end [COUNT count:integer] [MAXSIZE maxsize:integer]]",
     since: "0.3.0",
-    requires: "queuesAndLocks",
     complexity: "O(log N + M), with N entries in the stream and M returned",
     costsByValue: true,
     apply: xdelayed,

@@ -35,7 +35,6 @@ export const xnackCommand: DataCommand = defineCommand("stream", {
     "[TRIES tries:integer DEADLETTER destination:key] [REASON text]",
   since: "8.8.0",
   complexity: "O(M log N) for M IDs and N entries",
-  requires: "queuesAndLocks",
   events: "invalidatesKey",
   feed: "alreadyRecorded",
   replay: "unchanged",

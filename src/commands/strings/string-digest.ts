@@ -56,7 +56,6 @@ export const stringDigestCommands: readonly DataCommand[] = defineCommands("stri
     syntax: "key value",
     since: "9.0.0",
     complexity: "O(N) for N bytes in the value",
-    requires: "queuesAndLocks",
     events: { class: "g", name: "del" },
     feed: "removes",
     replay: "unchanged",

@@ -16,11 +16,13 @@ test.each([
   [0x0123_89ab_cdef, "0205000003000000TIMEe803efcdab8923010100000002000000"],
 ])("a header with timestamp %i matches the golden bytes", (hlcMs, golden) => {
   const header = { ...HEADER, timeMs: TIME_MS, upperBoundMs: TIME_MS + 1000, hlcMs };
-  const bytes = Buffer.alloc(ENTRY_HEADER_BYTES);
-  writeEntryHeader(viewOf(bytes), header);
   const hexOf = (ms: number): string => Buffer.from(Float64Array.of(ms).buffer).toString("hex");
   const times = golden.replace("TIME", hexOf(TIME_MS)).replace("CEILING", hexOf(TIME_MS + 1000));
-  expect(bytes.toString("hex")).toBe(times);
+  const bytes = Buffer.from(times, "hex");
+  const written = Buffer.alloc(ENTRY_HEADER_BYTES);
+  writeEntryHeader(viewOf(written), header);
+  // The format without a timestamp is only read.
+  expect(written.equals(bytes)).toBe(hlcMs > 0);
   const read = { ...emptyHeader(), hlcMs: 7 };
   readEntryHeader(viewOf(bytes), read);
   expect(read).toEqual(header);

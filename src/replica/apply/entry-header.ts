@@ -3,11 +3,11 @@
 import { WIDE_ZERO } from "../../base/zero.ts";
 import { DbError } from "../../base/errors.ts";
 import { invariant } from "../../base/invariant.ts";
-import { FIRST_SEMANTICS, LATEST_SEMANTICS, SEMANTICS_OF } from "../../base/features.ts";
+import { FIRST_SEMANTICS, LATEST_SEMANTICS } from "../../base/features.ts";
 
 /** The offset of the first operation in an entry. */
 export const ENTRY_HEADER_BYTES = 32;
-/** The header formats without and with a hybrid logical timestamp. */
+/** The format without a hybrid logical timestamp. COMPAT(data 0.6.0) */
 const PLAIN_FORMAT = 1;
 const HLC_FORMAT = 2;
 /** With a timestamp, the upper bound is stored as a 16-bit distance from the entry's time. */
@@ -33,7 +33,7 @@ export interface EntryHeader {
   seed2: number;
   /**
    * The number of elements that one command may process. See {@link roundWorkMax}. `Infinity` means
-   * no limit, as in the entries of feature level 1 (docs/internals/feature-levels.md).
+   * no limit.
    */
   workMax: number;
   /** The command semantics version. See `base/features.ts`. */
@@ -67,23 +67,19 @@ export function roundWorkMax(elements: number): number {
 /** Writes a header to the start of `view`. */
 export function writeEntryHeader(view: DataView, header: EntryHeader): void {
   const { timeMs, upperBoundMs, hlcMs } = header;
-  view.setUint8(0, hlcMs === 0 ? PLAIN_FORMAT : HLC_FORMAT);
+  view.setUint8(0, HLC_FORMAT);
   const isLimited = header.workMax !== Infinity;
   const units = header.workMax / WORK_UNIT_ELEMENTS;
   invariant(!isLimited || Number.isInteger(units), "the work limit is a whole number of units");
-  const least = isLimited ? SEMANTICS_OF.limitedWork : FIRST_SEMANTICS;
-  view.setUint8(1, Math.max(header.semantics, least));
+  view.setUint8(1, header.semantics);
   view.setUint16(2, isLimited ? units : 0, true);
   view.setUint32(4, header.operations, true);
   view.setFloat64(8, timeMs, true);
-  if (hlcMs === 0) view.setFloat64(16, upperBoundMs, true);
-  else {
-    // The distance can be negative, because `adoptTimeOfSteps` can raise the time of an entry with
-    // scripts to that of another shard.
-    view.setUint16(16, Math.min(Math.max(0, upperBoundMs - timeMs), HEADROOM_MS_MAX), true);
-    view.setUint32(18, hlcMs >>> 0, true);
-    view.setUint16(22, hlcMs / 2 ** 32, true);
-  }
+  // The distance can be negative, because `adoptTimeOfSteps` can raise the time of an entry with
+  // scripts to that of another shard.
+  view.setUint16(16, Math.min(Math.max(0, upperBoundMs - timeMs), HEADROOM_MS_MAX), true);
+  view.setUint32(18, hlcMs >>> 0, true);
+  view.setUint16(22, hlcMs / 2 ** 32, true);
   view.setUint32(24, header.seed1, true);
   view.setUint32(28, header.seed2, true);
 }

@@ -38,8 +38,6 @@ export interface ExpirerOptions {
   readonly sessionId: number;
   /** Returns true on a standby cluster, whose primary cluster removes the keys. */
   readonly isSuspended: () => boolean;
-  /** Returns false while a member may need regular clock entries for its stale reads. */
-  readonly maySleep: () => boolean;
   /** Returns how much data may remain after a sweep, or null if none may be proposed now. */
   readonly sweepsDownTo: () => number | null;
 }
@@ -103,7 +101,7 @@ export class Expirer implements ReplyTarget {
   get isIdle(): boolean {
     const { state, clock } = this.#replica;
     if (!state.holdsExpiries) return true;
-    return this.#options.maySleep() && !clock.isExpiryNear(WAKE_AHEAD_MS);
+    return !clock.isExpiryNear(WAKE_AHEAD_MS);
   }
 
   /** Finds expired keys and proposes their removal, unless earlier removals are still in flight. */
@@ -113,7 +111,7 @@ export class Expirer implements ReplyTarget {
     if (!serving || this.#options.isSuspended()) return this.#followClock();
     const { keyspace } = state;
     const { ownership } = keyspace;
-    const isAsleep = this.#options.maySleep() && !clock.isExpiryNear();
+    const isAsleep = !clock.isExpiryNear();
     keyspace.nowMs = isAsleep ? clock.peekMs() : clock.readMs();
     const spaceBytes = expiryUsesReserve() ? Infinity : logSpace.spaceBytes;
     // Without space, there are no clock entries either, so the time of reads may lag.
@@ -177,7 +175,7 @@ export class Expirer implements ReplyTarget {
     // No removals advance a standby's clock, so request the entries that its stale reads need.
     if (serving && clock.isStandby() && clock.isExpiryNear()) clock.readMs();
     const nowMs = clock.nowMs();
-    if (nowMs <= state.upperBoundMs || !this.#options.maySleep() || this.isIdle) return;
+    if (nowMs <= state.upperBoundMs || this.isIdle) return;
     if (refineEarliestExpiry(state.keyspace.store, nowMs)) this.#scheduleScan();
   }
 

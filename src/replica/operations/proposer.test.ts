@@ -59,7 +59,7 @@ test("a long script starts over if a waiting write is requeued ahead of it", asy
     scheduleIterationIn() {},
     workMax: emptyHeader().workMax,
     semantics: emptyHeader().semantics,
-    hlc: new HybridClock(clock, { supports: () => true }),
+    hlc: new HybridClock(clock),
   };
   const proposer = new Proposer(
     raft,

@@ -28,7 +28,6 @@ class SnapshotFixture {
       appendSnapshotMetadata: (_shard, index) => this.marks.push(index),
       beforeSave: () => null,
       flushPages: () => null,
-      allowsDeltas: () => false,
       freeBytesIfShort: () => null,
       setFloor: (_shard, index) => this.floors.push(index),
       sync: () => new Promise((resolve) => this.syncs.push(() => resolve(true))),

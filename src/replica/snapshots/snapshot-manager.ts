@@ -34,8 +34,6 @@ export interface SnapshotHost {
   beforeSave(): Promise<void> | null;
   /** Writes the changed pages of large collections. Returns null if there can be none. */
   flushPages(): Promise<void> | null;
-  /** Returns whether snapshots may be saved as deltas. */
-  allowsDeltas(): boolean;
   /** Measures the free disk space if a snapshot may not fit. Returns null otherwise. */
   freeBytesIfShort(): Promise<number> | null;
 }
@@ -429,7 +427,6 @@ export class SnapshotManager {
 
   /** Returns the base file for the next snapshot, or null if it should be self-contained. */
   #chooseBase(): SnapshotBase | "new" | null {
-    if (!this.#host.allowsDeltas()) return null;
     const { coldLeaves } = this.#replica.keyspace.store.tableGrowth;
     if (coldLeaves < limits.deltaLeavesMin) return null;
     const base = this.#newest?.base;

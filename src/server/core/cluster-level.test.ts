@@ -1,7 +1,6 @@
-// Tests when slot migration becomes possible: immediately in a new cluster, and after a delay in a
-// cluster that was already in use.
+// Tests how the feature level is stored, and when slot migration becomes possible.
 import { beforeEach, expect, test, vi } from "vitest";
-import { LEVEL_OF } from "../../base/features.ts";
+import { BASE_LEVEL, LATEST_LEVEL } from "../../base/features.ts";
 import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { FakeSharding } from "../testing/fake-sharding.ts";
 import { ServerTester } from "../testing/server-tester.ts";
@@ -19,41 +18,52 @@ beforeEach(async () => {
 });
 
 async function raiseTo(level: number): Promise<void> {
-  tester.node.levelNow = level;
+  tester.node.levelToStore = level;
   tester.advance(MINUTE_MS);
   const raised = tester.server.level.whenRaised();
-  await tester.replyOf(tester.connect(), "SET other 1");
+  while (tester.server.systemData.get("level") !== `${level}`) {
+    expect(sharding.movesFromMs).not.toBe(0);
+    await tester.replyOf(tester.connect(), "SET other 1");
+  }
   await raised;
   expect(tester.server.level.current).toBe(level);
 }
 
-test("a new cluster can migrate slots immediately", async () => {
-  await raiseTo(LEVEL_OF.slotMigration);
+async function store(name: string, value: string): Promise<void> {
+  const stored = tester.server.systemData.set(name, value);
+  await tester.replyOf(tester.connect(), "SET other 1");
+  await stored;
+}
+
+test("a new cluster can migrate slots immediately, also if a write was first", async () => {
+  tester.node.level.observe(LATEST_LEVEL);
+  await tester.replyOf(tester.connect(), "KV.ONCE one INCR paid");
+  await raiseTo(LATEST_LEVEL);
   expect(sharding.movesFromMs).toBe(0);
+  expect(tester.server.systemData.get("settings")).toBeNull();
 });
 
 test("an idle cluster rises to the level that its members support", async () => {
-  await raiseTo(LEVEL_OF.slotMigration);
+  await store("level", `${BASE_LEVEL}`);
   tester.server.cron.start(tester.server);
-  const change = vi.spyOn(tester.server.systemData, "update");
-  tester.node.levelNow = LEVEL_OF.slotMigration + 1;
+  const change = vi.spyOn(tester.server.systemData, "compareAndSet");
+  tester.node.levelToStore = LATEST_LEVEL;
   tester.advance(1_000);
-  expect(change).toHaveBeenCalledWith("level", expect.any(Function));
+  await vi.waitFor(() =>
+    expect(change).toHaveBeenCalledWith("level", `${BASE_LEVEL}`, `${LATEST_LEVEL}`, {}),
+  );
 });
 
-test("slot migration waits until earlier idempotency tokens have expired", async () => {
-  await raiseTo(LEVEL_OF.slotMigration - 1);
-  expect(sharding.movesFromMs).toBe(Infinity);
+test("a used cluster of 0.1.0 keeps its replicas, and its tokens expire first", async () => {
   await tester.replyOf(tester.connect(), "KV.ONCE one INCR paid");
-  tester.node.levelNow = LEVEL_OF.slotMigration;
-  tester.advance(MINUTE_MS);
-  const raised = tester.server.level.whenRaised();
-  // Between the steps of raising the level, the start time is still undecided.
-  await tester.replyOf(tester.connect(), "SET other 1");
-  expect(sharding.movesFromMs).toBe(Infinity);
-  while (sharding.movesFromMs === Infinity) {
-    await tester.replyOf(tester.connect(), "SET other 1");
-  }
-  await raised;
+  await raiseTo(LATEST_LEVEL);
+  expect(sharding.movesFromMs).toBe(tester.server.nowMs() + 15 * MINUTE_MS);
+  expect(tester.server.systemData.get("settings")).toBe('[["copies","all"]]');
+});
+
+test("a start of migrations that an earlier release left undecided is set", async () => {
+  await store("moves-from", "undecided");
+  await store("level", `${BASE_LEVEL}`);
+  await raiseTo(LATEST_LEVEL);
   expect(sharding.movesFromMs).toBe(tester.server.nowMs() + 15 * MINUTE_MS);
 });

@@ -1,6 +1,6 @@
 // The rows of the server's command table. Each row precomputes the properties of a command that
 // dispatch needs, as plain fields.
-import type { EntryFeature } from "../../base/features.ts";
+import type { ClusterFeature } from "../../base/features.ts";
 import { WIDE_ZERO } from "../../base/zero.ts";
 import type { CommandDescription, DataCommand, KeyRequirements } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
@@ -89,7 +89,7 @@ export class CommandEntry {
   readonly name: string;
   readonly isWrite: boolean;
   /** The feature that the cluster must support before the command may run. */
-  readonly requires: EntryFeature | null;
+  readonly requires: ClusterFeature | null;
   /**
    * Whether the command goes through the Raft log: a write, or a read that reports elapsed time.
    */

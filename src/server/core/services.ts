@@ -27,8 +27,6 @@ export class Services {
   readonly blockedClients: BlockingService | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
   readonly pause: { readonly holdsWrites: boolean; end(): void } | null = null;
-  /** The same applies until a new cluster has set its feature level. */
-  readonly startGate: { readonly isClosed: boolean } | null = null;
 }
 
 /** The clients that wait in blocking commands. */

@@ -287,7 +287,7 @@ function kvorumFields(server: RespServer): InfoField[] {
     ["event_loop_stall_ms_max", node.process().eventLoopStallMsMax.toFixed(1)],
     ...members.map(memberField),
     ...status.transfers.map(transferField),
-    ["peer_tls", status.peerTls!],
+    ["peer_tls", status.peerTls],
     ...node.certificates().map(certificateField),
     ...(status.shards.length === 0 ? [] : node.report.shards().map(shardField)),
   ];

@@ -1,4 +1,5 @@
 // A fake node for tests of server commands. Tests set its state and inspect the calls it received.
+import { FeatureLevel } from "../../cluster/feature-level.ts";
 import { SINGLE_SHARD_PLAN } from "../../cluster/rebalance/shard-plan.ts";
 import type { EventFacts } from "../events/observation.ts";
 import { TxnCounts } from "../../cluster/transactions/txn-host.ts";
@@ -162,7 +163,9 @@ export class FakeNode implements NodeView, ClusterReports {
   slotKeys: Uint8Array[] = [];
   loopIterations = 0;
   stages: ReplicaStats["stages"] = [];
-  levelNow = 1;
+  level: FeatureLevel = new FeatureLevel(() => {});
+  /** The level that the server stores in the system data. With 0, it stores none. */
+  levelToStore = 0;
   stalls: StallView = { loopMs: 0, logWriteMs: 0 };
   /** If set, {@link change} fails with this reason. */
   changeRejection: string | null = null;
@@ -374,12 +377,8 @@ export class FakeNode implements NodeView, ClusterReports {
     return stalls;
   }
 
-  commonLevel(): number {
-    return this.levelNow;
-  }
-
-  useLevel(level: number): void {
-    this.calls.push(`level ${level}`);
+  targetLevel(): number {
+    return this.levelToStore;
   }
 
   countKeys(firstSlot: number, lastSlot: number): readonly number[] {
@@ -392,7 +391,7 @@ export class FakeNode implements NodeView, ClusterReports {
     return slot === 1 ? this.slotKeys.slice(0, count) : [];
   }
 
-  syncEvidence(): "acknowledgment" | "query" | "none" {
+  syncEvidence(): "acknowledgment" | "query" {
     return this.settings.fsync === "always" ? "acknowledgment" : "query";
   }
 

@@ -65,9 +65,7 @@ export class FakeSharding implements ShardingView {
     return [];
   }
 
-  legacyReplicationFactor(): number | null {
-    return null;
-  }
+  plannedReplicationFactor: number = Infinity;
 
   advice(): BalanceAdvice {
     return this.recommendation;

@@ -40,7 +40,7 @@ export type EntryGroup = (typeof EntryGroup)[keyof typeof EntryGroup];
 export interface ValueLog {
   /** The compression for new entries. Each entry records its own compression. */
   readonly compression: Compression;
-  /** Returns whether collections may be stored in pages, which earlier releases cannot read. */
+  /** Returns whether collections may be stored in pages. An offline check writes none. */
   allowsPages(): boolean;
   /**
    * Reads an entry synchronously, and verifies its checksum.

@@ -1,7 +1,6 @@
 // Brings the slots of a command together in one shard, if it would otherwise have to gather too
 // much data from several. The client's node changes the placement plan, and the command waits.
 import { limits } from "../../../base/limits/limits.ts";
-import type { FeatureLevel } from "../../feature-level.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import { pendingSplitsOf, plannedOwners, type ShardPlan } from "../shard-plan.ts";
 import { withSlotsTogether } from "./slot-moves.ts";
@@ -21,7 +20,6 @@ interface WaitingCommand {
 
 interface LargeGathersDeps {
   readonly environment: NodeEnvironment;
-  readonly level: FeatureLevel;
   readonly shards: LocalShards;
   readonly slotMap: SlotMap;
   readonly loadStats: LoadStats;
@@ -63,10 +61,9 @@ export class LargeGathers {
   }
 
   #obstacle({ slots }: WaitingCommand): string | null {
-    const { level, policy } = this.#deps;
+    const { policy } = this.#deps;
     if (policy.mode !== "on") return `the setting balance is ${policy.mode}`;
-    if (!level.supports("colocation") || !policy.isMigrationEnabled)
-      return "the upgrade of the cluster is not complete";
+    if (!policy.isMigrationEnabled) return "slot migration is not available yet";
     const { slotSetSlotsMax } = limits;
     return slots.length > slotSetSlotsMax ? `it uses more than ${slotSetSlotsMax} slots` : null;
   }

@@ -20,7 +20,10 @@ import { readLeavesAhead, readSlotsAhead } from "../../../storage/slots/slot-rea
 import type { ShardState } from "../../../replica/apply/applier.ts";
 import { slotExportBytesOf } from "../../../replica/apply/slot-export.ts";
 import type { LogPort } from "../../transactions/log-port.ts";
-import { legacyMigrationOf, finishLegacyMigration } from "./legacy-migrations.ts";
+import {
+  legacyMigrationOf,
+  finishLegacyMigration,
+} from "../../../old-data/cluster/slot-migrations.ts";
 
 /**
  * The ticks after which an oversized slot is measured again. Measuring takes a few milliseconds.

@@ -24,7 +24,6 @@ export async function copyQueryTokens(
     const page = await pageAt(cursor);
     if (page === null) return false;
     const { tokens, nextCursor } = readTokenPage(page);
-    // Below feature level 14, there are no such tokens, and replicas would not accept the step.
     if (tokens.length === 0) break;
     const outcome = await logs.run(target, importSlotsCommand, tokenImportArguments(tokens));
     if (numberOf(outcome) !== MIGRATION_DONE) return false;

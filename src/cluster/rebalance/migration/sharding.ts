@@ -24,7 +24,6 @@ import type { ShardRecoveries } from "./shard-recoveries.ts";
 import { type SlotPlan, MigrationTarget } from "./migration-target.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { ShardLogs } from "../../transactions/shard-logs.ts";
-import type { FeatureLevel } from "../../feature-level.ts";
 import type { HybridClock } from "../../../replica/hybrid-clock.ts";
 import type { ReplicaSet } from "../../../replica/replica-set.ts";
 import type { Heartbeats } from "../../heartbeats.ts";
@@ -56,7 +55,6 @@ interface PlacementInputs {
 
 interface ShardingDeps {
   readonly environment: NodeEnvironment;
-  readonly level: FeatureLevel;
   readonly hlc: HybridClock;
   readonly replicas: ReplicaSet;
   readonly shards: LocalShards;
@@ -137,7 +135,7 @@ export class Sharding {
 
   /** Drives migrations and maintains the plan. Called on every node tick. */
   tick(): void {
-    const { environment, replicas, shards, migrationSources, policy, level } = this.#deps;
+    const { environment, replicas, shards, migrationSources, policy } = this.#deps;
     this.#deps.planWriter.tick();
     if (!shards.isSharded && migrationSources.isEmpty) return;
     this.checkRecovered();
@@ -148,10 +146,7 @@ export class Sharding {
       this.#planned = { plan, owners: plannedOwners(plan), version: slotVersionOf(plan) };
     }
     migrationSources.prune();
-    // Migrations wait for feature level 8, because earlier releases do not support their
-    // operations.
-    const activePlan =
-      policy.mayMigrate && level.supports("leaderCoordination") ? this.#planned : null;
+    const activePlan = policy.mayMigrate ? this.#planned : null;
     if (activePlan !== this.#activePlan) replicas.tickAll();
     this.#activePlan = activePlan;
     if (activePlan !== null) this.#deps.splitProposals.tick();
@@ -184,9 +179,9 @@ export class Sharding {
 
   /** Updates the plan's list of lost nodes. Changing the plan also places the replicas again. */
   #updateLostNodes(): void {
-    const { environment, shards, heartbeats, level } = this.#deps;
+    const { environment, shards, heartbeats } = this.#deps;
     const { copies: replicationFactor, lost: noted = [] } = shards.plan;
-    if (!level.supports("replicaPlacement") || this.#isChanging) return;
+    if (this.#isChanging) return;
     const members = [...shards.system.replica.members()];
     // Every node has a replica of every shard, so no node could take over a lost node's replicas.
     if (
@@ -215,14 +210,11 @@ export class Sharding {
    * Places the replicas again, so that added nodes get their share and removed ones are replaced.
    */
   #updatePlacement(): void {
-    const { shards, members, level, policy, environment, guard, joining } = this.#deps;
+    const { shards, members, policy, environment, guard, joining } = this.#deps;
     const { conf } = shards.system.replica;
     const { plan } = shards;
-    if (!level.supports("replicaPlacement") || this.#isChanging) return;
-    const [placed, replicationFactor] = [
-      this.#placed,
-      level.supports("replicationFactor") ? policy.replicationFactor : null,
-    ];
+    if (this.#isChanging) return;
+    const [placed, replicationFactor] = [this.#placed, policy.appliedReplicationFactor];
     const { defersMoves } = joining;
     const nowMs = environment.clock.monotonicMs();
     const isSame =

@@ -31,7 +31,6 @@ function guardOf({
       isDiskFull: () => isDiskFull,
       isLogFull: () => false,
     },
-    level: { supports: () => true },
     loadStats: {
       sizeOf: () => ({ bytes, isSplitting: false, addressedPermille, largeSlots: [] }),
       groupOf: (id) => ({ leader: id, members: [id] }),

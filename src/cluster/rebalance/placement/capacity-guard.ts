@@ -3,7 +3,6 @@
 import { limits } from "../../../base/limits/limits.ts";
 import { evictionRules } from "../../../replica/expiry/eviction-policy.ts";
 import type { NodeCapacity } from "../../../transport/generated/messages.ts";
-import type { FeatureLevel } from "../../feature-level.ts";
 import type { ShardPlan } from "../shard-plan.ts";
 import { type DataFlow, DataLayout } from "./data-layout.ts";
 import { countHosts } from "./failure-domains.ts";
@@ -35,7 +34,6 @@ export interface CapacityShortage {
 }
 
 interface CapacityGuardDeps {
-  readonly level: Pick<FeatureLevel, "supports">;
   readonly shards: Pick<LocalShards, "plan">;
   readonly members: Pick<MemberDirectory, "failureDomainOf" | "ids">;
   readonly memory: Pick<MemoryLimit, "settings">;
@@ -185,8 +183,7 @@ export class CapacityGuard {
 
   /** Whether all members report their capacity while they are up. */
   get #hasCapacities(): boolean {
-    const { level, capacity } = this.#deps;
-    return capacity.host !== null && level.supports("replicationFactor");
+    return this.#deps.capacity.host !== null;
   }
 
   get isCache(): boolean {

@@ -20,7 +20,6 @@ import {
   type SizeView,
   fitsInOneShard,
 } from "./size-recommendations.ts";
-import type { FeatureLevel } from "../../feature-level.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { PeerTransport } from "../../../transport/peer-transport.ts";
 import type { LocalShards } from "../../local-shards.ts";
@@ -60,7 +59,6 @@ const PAUSE_MS = 20_000;
 interface BalancerDeps {
   readonly environment: Pick<NodeEnvironment, "clock" | "onFatal" | "report">;
   readonly nodeId: number;
-  readonly level: FeatureLevel;
   readonly transport: Pick<PeerTransport, "versionOf">;
   readonly shards: Pick<LocalShards, "plan">;
   readonly slotMap: Pick<SlotMap, "ownerOf">;
@@ -123,12 +121,12 @@ export class Balancer {
 
   /** Returns the current recommendation, or the reason why there is none. */
   recommendation(): PlanRecommendation | string {
-    const { shards, policy, level, guard, crossShard } = this.#deps;
+    const { shards, policy, guard, crossShard } = this.#deps;
     if (!policy.isMigrationEnabled) return "slot migration is not available yet";
     if (this.#isSplitting) return "a shard split is in progress";
     const plan = crossShard.withCurrentSets(policy.withReplicationFactor(shards.plan));
     const view = policy.sizeView(plan);
-    const bySize = level.supports("replicationFactor") && policy.replicationFactor !== null;
+    const bySize = policy.replicationFactor !== null;
     const fit = bySize ? recommendWeights(view) : null;
     if (fit !== null) return fit;
     if (this.#slotsLeft() > 0) return "a slot migration is in progress";
@@ -137,11 +135,9 @@ export class Balancer {
     const recommendation = (bySize ? recommend(view) : null) ?? this.#recommendByLoad(view);
     if (typeof recommendation === "string") return unshardedReason ?? recommendation;
     const sick = guard.sickTargetOf(recommendation.plan);
-    if (sick !== undefined) return `${recommendation.reason}, but node ${sick} is sick`;
-    if (level.supports("shardSplits")) return recommendation;
-    return recommendation.plan.lastId === view.plan.lastId && recommendation.kind !== "grow"
+    return sick === undefined
       ? recommendation
-      : `${recommendation.reason}, but shards can be split only after all nodes are upgraded`;
+      : `${recommendation.reason}, but node ${sick} is sick`;
   }
 
   /**
@@ -192,16 +188,13 @@ export class Balancer {
    * tick.
    */
   tick(): void {
-    const { environment, shards, policy, joining, level, planWriter, gathers } = this.#deps;
+    const { environment, shards, policy, joining, planWriter, gathers } = this.#deps;
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#progressUpdatedMs >= CHECK_MS) {
       this.#updateProgress(nowMs);
       policy.updateHistory(CHECK_MS);
     }
-    this.#deps.throttle.tick(
-      this.progress.slotsLeft + this.#replicasLeft,
-      policy.mode === "on" && level.supports("replicationFactor"),
-    );
+    this.#deps.throttle.tick(this.progress.slotsLeft + this.#replicasLeft, policy.mode === "on");
     joining.tick();
     gathers.tick(nowMs);
     const { joinedMs } = policy;

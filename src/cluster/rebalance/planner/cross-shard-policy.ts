@@ -15,7 +15,6 @@ import {
 } from "./load-recommendations.ts";
 import type { SizeView } from "./size-recommendations.ts";
 import { isShardingCostly, recommendUndo, undonePlan } from "./undo-splits.ts";
-import type { FeatureLevel } from "../../feature-level.ts";
 import type { LocalShards } from "../../local-shards.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import type { SlotMeter } from "../colocation/slot-sizes.ts";
@@ -32,7 +31,6 @@ const USE_HASH_TAG = "Give keys that are used together the same hash tag, such a
 
 interface CrossShardPolicyDeps {
   readonly environment: NodeEnvironment;
-  readonly level: FeatureLevel;
   readonly shards: LocalShards;
   readonly loadStats: LoadStats;
   readonly policy: ShardingPolicy;
@@ -52,8 +50,7 @@ export class CrossShardPolicy {
   }
 
   #pairs(): SlotPair[] {
-    const { level, loadStats } = this.#deps;
-    if (!level.supports("colocation")) return [];
+    const { loadStats } = this.#deps;
     const use = loadStats.clusterKeyUse();
     return use.pairs.length === 0 ? [] : relatedPairsOf(use, loadStats.demand().loads);
   }
@@ -71,8 +68,8 @@ export class CrossShardPolicy {
 
   /** Returns a merge, or its obstacle as a clause, or null if the sharding does not hurt. */
   recommendUndo(view: SizeView): PlanRecommendation | string | null {
-    const { environment, level, loadStats } = this.#deps;
-    if (!level.supports("colocation") || slotOwnersIn(view.plan).length === 1) return null;
+    const { environment, loadStats } = this.#deps;
+    if (slotOwnersIn(view.plan).length === 1) return null;
     const use = loadStats.clusterKeyUse();
     if (!isShardingCostly(use)) return null;
     const { reason, untilMs } = this.#undoObstacle;

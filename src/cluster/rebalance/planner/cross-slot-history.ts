@@ -6,7 +6,6 @@ import { readSystemValue, systemSetCommand } from "../../../commands/internal/sy
 import { argsOf } from "../../../resp/args-builder.ts";
 import { SYSTEM_DATABASE } from "../../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
-import type { FeatureLevel } from "../../feature-level.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
 import type { ShardLogs } from "../../transactions/shard-logs.ts";
 import type { LocalShards } from "../../local-shards.ts";
@@ -33,7 +32,6 @@ interface StoredUse {
 
 export class CrossSlotHistory {
   readonly #environment: NodeEnvironment;
-  readonly #level: FeatureLevel;
   readonly #shards: LocalShards;
   readonly #logs: ShardLogs;
   readonly #name: string;
@@ -47,13 +45,11 @@ export class CrossSlotHistory {
 
   constructor(
     environment: NodeEnvironment,
-    level: FeatureLevel,
     shards: LocalShards,
     logs: ShardLogs,
     kind: CrossSlotKind,
   ) {
     this.#environment = environment;
-    this.#level = level;
     this.#shards = shards;
     this.#logs = logs;
     this.#name = `cross-slot-${kind}`;
@@ -75,7 +71,7 @@ export class CrossSlotHistory {
    * @param commands The number of commands that this node has served since the last call.
    */
   tick(commands: number): void {
-    if (this.#isSaving || !this.#level.supports("crossSlotHistory")) return;
+    if (this.#isSaving) return;
     const text = this.#read();
     const isNew = text !== this.#text;
     this.#commands = isNew ? 0 : this.#commands + commands;

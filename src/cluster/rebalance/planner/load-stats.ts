@@ -1,6 +1,5 @@
 // Collects the load statistics that the balancer uses. Each busy node sends its statistics to all
 // others, so that any node can compute the balancer's recommendation.
-import { levelSupports } from "../../../base/features.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import type { KeyUse, NodeCapacity } from "../../../transport/generated/messages.ts";
 import type { NodeLoad } from "../../../transport/peer-message.ts";
@@ -134,11 +133,7 @@ export class LoadStats {
     const { identity, transport, members } = this.#deps;
     const keyUse = this.keyUse.report();
     if (this.busyPermille < SEND_PERMILLE_MIN && !this.#isOfInterest(keyUse)) return;
-    const others = members
-      .ids()
-      .filter(
-        (id) => id !== identity.nodeId && levelSupports(transport.versionOf(id), "loadReports"),
-      );
+    const others = members.ids().filter((id) => id !== identity.nodeId && transport.isUp(id));
     if (others.length === 0) return;
     const { commands, crossSlotCommands, slots } = this.loads.rates();
     const message: NodeLoad = {

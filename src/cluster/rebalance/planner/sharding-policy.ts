@@ -4,7 +4,6 @@ import { isUnsharded, reasonToStayUnsharded } from "./growth-policy.ts";
 import { backoffReason } from "./undo-splits.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { ConfState } from "../../../raft/types.ts";
-import type { FeatureLevel } from "../../feature-level.ts";
 import type { LocalShards } from "../../local-shards.ts";
 import type { MemberDirectory } from "../../membership/member-directory.ts";
 import type { NodeEnvironment } from "../../node-environment.ts";
@@ -23,7 +22,6 @@ export type BalanceMode = "on" | "advise" | "off";
 
 interface ShardingPolicyDeps {
   readonly environment: NodeEnvironment;
-  readonly level: FeatureLevel;
   readonly shards: LocalShards;
   readonly members: MemberDirectory;
   readonly logs: ShardLogs;
@@ -31,12 +29,12 @@ interface ShardingPolicyDeps {
 }
 
 export class ShardingPolicy {
-  /**
-   * True if slots may migrate: all members support it, and every stored idempotency token and reply
-   * has a recorded slot, so that it can migrate too.
-   */
+  /** True once `migratesFromMs` has passed. */
   mayMigrate = false;
-  /** The Unix time in milliseconds at which `mayMigrate` becomes true. The server sets it. */
+  /**
+   * The Unix time in milliseconds from which slots may migrate. The server sets it when it has
+   * loaded the cluster's settings and migrated those of an older release.
+   */
   migratesFromMs: number = Infinity;
   /**
    * The setting `replication-factor`. `Infinity` means all hosts. Null if it is not set, in which
@@ -60,10 +58,10 @@ export class ShardingPolicy {
 
   constructor(deps: ShardingPolicyDeps) {
     this.#deps = deps;
-    const { environment, level, shards, logs } = deps;
+    const { environment, shards, logs } = deps;
     this.crossSlotUse = {
-      related: new CrossSlotHistory(environment, level, shards, logs, "related"),
-      bulk: new CrossSlotHistory(environment, level, shards, logs, "bulk"),
+      related: new CrossSlotHistory(environment, shards, logs, "related"),
+      bulk: new CrossSlotHistory(environment, shards, logs, "bulk"),
     };
   }
 
@@ -72,15 +70,18 @@ export class ShardingPolicy {
     return this.mayMigrate || this.#deps.environment.clock.wallMs() >= this.migratesFromMs;
   }
 
+  /** Null until the settings are final, so that this node's default removes no replica. */
+  get appliedReplicationFactor(): number | null {
+    return this.mayMigrate || this.migratesFromMs < Infinity ? this.replicationFactor : null;
+  }
+
   /**
    * Returns the plan with the configured replication factor. A plan that has none is left unchanged
    * as long as there are no more hosts than that factor.
    */
   withReplicationFactor(
     plan: ShardPlan,
-    replicationFactor: number | null = this.#deps.level.supports("replicationFactor")
-      ? this.replicationFactor
-      : null,
+    replicationFactor: number | null = this.appliedReplicationFactor,
   ): ShardPlan {
     const { members } = this.#deps;
     if (replicationFactor === null || replicationFactor === (plan.copies ?? Infinity)) return plan;
@@ -109,10 +110,10 @@ export class ShardingPolicy {
    * just joined counts before it is connected.
    */
   get distributesData(): boolean {
-    const { environment, level, shards, loadStats } = this.#deps;
+    const { environment, shards, loadStats } = this.#deps;
     const { replicationFactor, isMigrationEnabled } = this;
     const { plan } = shards;
-    if (this.mode !== "on" || !level.supports("shardSplits") || !isMigrationEnabled) return false;
+    if (this.mode !== "on" || !isMigrationEnabled) return false;
     if (replicationFactor === null || !isAutomatic(plan)) return false;
     const isRecent = environment.clock.monotonicMs() - this.joinedMs < JOIN_SETTLE_MS;
     const members = this.#deps.members.ids();

@@ -12,7 +12,6 @@ import { readsOnlyFeed, runOnFeed, DEFAULT_COUNT, writeBytes } from "./feed-stre
 import { FeedRetention, retentionParameter } from "./feed-retention.ts";
 import { FeedReaders } from "./feed-readers.ts";
 import { releaseParameter } from "./release-setting.ts";
-import { StartGate } from "./start-gate.ts";
 
 interface KvChangesOptions {
   from: string | null;
@@ -103,8 +102,8 @@ const commands = family("generic", [
 ]);
 
 export const changeFeedFeature: Feature = {
-  parts: [FeedRetention, FeedReaders, StartGate],
-  services: { feed: FeedRetention, startGate: StartGate },
+  parts: [FeedRetention, FeedReaders],
+  services: { feed: FeedRetention },
   commands,
   parameters: [retentionParameter, releaseParameter],
   runSpecial: runOnFeed,
@@ -128,7 +127,6 @@ export const changeFeedFeature: Feature = {
   attach: (server, { node }) => {
     server.get(FeedRetention).attach(node.retainedChanges);
     server.get(FeedReaders).attach(node.changeFeed);
-    server.get(StartGate).close();
     node.isReleaseTimerOff = () => server.options.delayRelease === "feed";
   },
 };

@@ -14,7 +14,6 @@ import { SyncedWrites } from "./synced-writes.ts";
 const POLL_MS = 5;
 /** The interval between queries to other leaders grows to this during a long wait. */
 const QUERY_INTERVAL_MS = 100;
-const NOT_SYNCED = "ERR WAITAOF requires --fsync always until the cluster has feature level 14";
 
 function wait(session: Session, args: Args, reply: ReplyWriter): void {
   const wanted = integerArgument(args, 1);
@@ -35,7 +34,6 @@ function waitForDisks(session: Session, args: Args, reply: ReplyWriter): void {
   else if (local < 0 || local > 1) {
     reply.error("ERR value is out of range, value must between 0 and 1");
   } else if (others < 0) reply.error("ERR value is out of range, must be positive");
-  else if (evidence === "none") reply.error(NOT_SYNCED);
   else {
     const isEnough = (replicas: ReplicaCounts): boolean =>
       replicas.local >= local && replicas.others >= others;

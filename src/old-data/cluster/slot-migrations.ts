@@ -1,9 +1,9 @@
 // Finishes slot migrations that were started before the cluster reached feature level 8. In that
 // protocol, the source shard drives all steps, and its slot lock is the only record. See
-// docs/internals/slot-migration.md. COMPAT(data 0.2.0)
-import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
-import { limits } from "../../../base/limits/limits.ts";
-import { preparedTxns } from "../../../commands/internal/txn-records.ts";
+// docs/internals/slot-migration.md.
+import { unlessCorrupt } from "../../storage/disk/value-log.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { preparedTxns } from "../../commands/internal/txn-records.ts";
 import {
   abortMigrationArguments,
   abortMigrationCommand,
@@ -14,12 +14,12 @@ import {
   importArguments,
   importSlotsCommand,
   unlockSlotsCommand,
-} from "../../../commands/internal/migration-steps.ts";
-import type { Keyspace } from "../../../storage/keyspace.ts";
-import { isTxnLock, type SlotLock } from "../../../storage/ownership.ts";
-import { SHARD_REMOVED, type LogPort, numberOf } from "../../transactions/log-port.ts";
-import type { SourceReplica } from "./migration-source.ts";
-import { invariant } from "../../../base/invariant.ts";
+} from "../../commands/internal/migration-steps.ts";
+import type { Keyspace } from "../../storage/keyspace.ts";
+import { isTxnLock, type SlotLock } from "../../storage/ownership.ts";
+import { SHARD_REMOVED, type LogPort, numberOf } from "../../cluster/transactions/log-port.ts";
+import type { SourceReplica } from "../../cluster/rebalance/migration/migration-source.ts";
+import { invariant } from "../../base/invariant.ts";
 
 /**
  * Returns the lock of a legacy migration, which is a migration lock that has no transaction record.
