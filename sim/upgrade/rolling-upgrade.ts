@@ -72,6 +72,7 @@ const KNOBS: ServerKnobs = {
 
 /** The settings of an upgrade run. */
 export interface UpgradePlan {
+  readonly seed: number;
   /** The simulated time from the upgrade of the first machine to that of the last. */
   readonly minutes: number;
   /** The time between two storms. */

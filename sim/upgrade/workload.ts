@@ -2,7 +2,12 @@
 import type { InvariantName } from "../invariants/names.ts";
 import { type CounterOperation, checkCounters } from "../checkers/counters.ts";
 import type { Finding, CheckResult } from "../checkers/history.ts";
-import { type WorkloadClient, outcomeOf, plainReply } from "../workloads/client.ts";
+import {
+  type SendResult,
+  type WorkloadClient,
+  outcomeOf,
+  plainReply,
+} from "../workloads/client.ts";
 import type { Workload } from "../workloads/workload.ts";
 
 const KEYS = ["a", "b", "c", "d"].map((name) => `joint:${name}`);

@@ -19,7 +19,7 @@ beforeEach(async () => {
 
 async function raiseTo(level: number): Promise<void> {
   tester.node.levelToStore = level;
-  tester.advance(MINUTE_MS);
+  tester.advance(1_000);
   const raised = tester.server.level.whenRaised();
   while (tester.server.systemData.get("level") !== `${level}`) {
     expect(sharding.movesFromMs).not.toBe(0);
