@@ -7,7 +7,8 @@ import type { Cut, ShardEnd } from "../cluster/backup/backup-types.ts";
 import { newClusterId } from "../cluster/data-dir/identity.ts";
 import { type Clock, type Scheduler, sleep, type Timer } from "../platform/clock.ts";
 import type { Random } from "../platform/random.ts";
-import { LATEST_LEVEL, LEVEL_OF } from "../base/features.ts";
+import { LATEST_LEVEL } from "../base/features.ts";
+import { requireServerLevel } from "../base/old-server.ts";
 import { isNoSpace } from "../wal/segment-pool.ts";
 import { diskFullError } from "./fetch-base.ts";
 import { BackupDirectory } from "./backup-directory.ts";
@@ -340,6 +341,7 @@ export class Backup {
   }
 
   #requireCompatible({ previous }: RecoveryPointDraft, { level, timeMs }: Cut): void {
+    requireServerLevel(level);
     if (level > LATEST_LEVEL) {
       throw new DbError(
         "BACKUP_NEWER",
@@ -440,7 +442,7 @@ export class Backup {
       timeMs,
       firstMs: draft.first?.timeMs ?? timeMs,
       takenAtMs: clock.wallMs(),
-      level: levelOf(cut),
+      level: cut.level,
       hashSeed,
       shards,
       ...(missingShards !== undefined && { missingShards }),
@@ -473,16 +475,6 @@ export class Backup {
     if (await this.directory.has(draft.number)) return;
     await this.#removeLeftovers((_name, number) => number >= draft.number);
   }
-}
-
-/**
- * Returns the feature level of a recovery point. Earlier releases would ignore its missing shards
- * and its splits, so a level above theirs makes them reject it. COMPAT(beside 0.3.0)
- */
-function levelOf({ level, missingShards, shards }: Cut): number {
-  const hasSplit = shards.some(({ splitFrom }) => splitFrom !== undefined);
-  const partial = missingShards === undefined ? 0 : LEVEL_OF.lostShards;
-  return Math.max(level, partial, hasSplit ? LEVEL_OF.shardSplits : 0);
 }
 
 /** Retries an attempt after transient errors, until it has made no progress for too long. */

@@ -41,7 +41,7 @@ export interface BaseSnapshot {
   readonly fromMs: number;
   /**
    * Present in a *derived* base, which has no files. Its state results from replaying this shard
-   * through the split at `index`, whose timestamp is `orderMs`. It requires feature level 12.
+   * through the split at `index`, whose timestamp is `orderMs`.
    */
   readonly splitFrom?: number;
 }

@@ -51,15 +51,8 @@ export class SourceNode {
    * @param without For a partial cut, the shards that are known to be unavailable. Otherwise null.
    */
   async cut(without: readonly number[] | null): Promise<Cut> {
-    if (without === null) return (await this.#json("CUT")) as Cut;
-    try {
-      return (await this.#json("CUT", "PARTIAL", ...without)) as Cut;
-    } catch (error) {
-      if (!(error instanceof DbError) || error.facts["reply"] !== "ERR") throw error;
-      // COMPAT(beside 0.3.0)
-      const text = `a partial backup requires a node newer than release 0.3.0: ${error.message}`;
-      throw new DbError("REFUSED", text);
-    }
+    const partial = without === null ? [] : ["PARTIAL", ...without];
+    return (await this.#json("CUT", ...partial)) as Cut;
   }
 
   async begin(name: string, clusterId: string): Promise<void> {

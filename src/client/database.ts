@@ -245,9 +245,7 @@ export interface Database extends AsyncDisposable {
    * read has changed by then, `run` is called again, so it should have no other side effects. If
    * `run` throws, nothing is written.
    *
-   * If a write fails, the other writes are rolled back and its error is thrown. Rollback requires
-   * feature level 10, which a cluster reaches once all its nodes run release 0.3.0 or later (see
-   * docs/operations/upgrades.md). Below that level, the other writes remain.
+   * If a write fails, the other writes are rolled back and its error is thrown.
    * @example
    * await db.transaction(async (tx) => {
    *   const stock = Number(await tx.get("stock"));

@@ -1,7 +1,7 @@
 // Reads the entries and the other state of a stream in pages, from Redis or Kvorum.
 import { SEQUENCE_STEP } from "../commands/streams/delayed-entries.ts";
 import { itemsOf, type ReplyValue, textOf } from "../resp/reply-reader.ts";
-import { levelSupports } from "../base/features.ts";
+import { requireServerLevel } from "../base/old-server.ts";
 import { fieldsOf, infoFieldsOf, numberOf } from "../client/replies.ts";
 import { bytesOf, type ServerLink } from "./server-link.ts";
 import type { ValueElement } from "./pages.ts";
@@ -39,11 +39,12 @@ const ID_PART_BITS = 64n;
 
 const queueSupport = new WeakMap<ServerLink, boolean>();
 
-/** Whether the server is a Kvorum that lists delayed entries, retry delays and producer names. */
+/** Whether the server is Kvorum, which lists delayed entries, retry delays and producer names. */
 export async function hasQueues(link: ServerLink): Promise<boolean> {
   if (!queueSupport.has(link)) {
     const level = infoFieldsOf(await link.call("INFO", "kvorum")).get("level");
-    queueSupport.set(link, levelSupports(Number(level), "queuesAndLocks"));
+    if (level !== undefined) requireServerLevel(Number(level));
+    queueSupport.set(link, level !== undefined);
   }
   return queueSupport.get(link)!;
 }
@@ -208,7 +209,7 @@ export function rankOf(id: string): bigint {
   return (ms << ID_PART_BITS) + sequence;
 }
 
-/** The next possible ID, or null after the greatest. Older servers have no exclusive ranges. */
+/** The next possible ID, or null after the greatest. Redis 6.0 has no exclusive ranges. */
 function idAfter(id: string): string | null {
   const next = rankOf(id) + 1n;
   if (next >> (2n * ID_PART_BITS) > 0n) return null;

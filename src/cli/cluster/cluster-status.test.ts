@@ -1,4 +1,4 @@
-// Tests the CLI's errors when the queried node is still starting.
+// Tests the CLI's errors when the queried node is still starting or too old.
 import { expect, test } from "vitest";
 import type { RespClient } from "../../client/resp-client.ts";
 import { readRunningStatus } from "./cluster-status.ts";
@@ -23,4 +23,10 @@ test("the error for a node that is loading does not refer to the runbook", async
     code: "NO_STATUS",
     message: expect.stringMatching(/12 s left(?!.*disaster-recovery)/),
   });
+});
+
+test("the report of an old release is rejected, because it would hide problems", async () => {
+  const reply = { kind: "bulk", bytes: Buffer.from('report:{"nodeId":1}\r\n') };
+  const client = { call: () => Promise.resolve(reply) } as unknown as RespClient;
+  await expect(readRunningStatus(client)).rejects.toThrow(/before 0\.6\.0.*Upgrade/);
 });

@@ -1,6 +1,7 @@
 // Queries every node of a cluster for its status, for `kvorum status`, `kvorum dev` and others. It
 // uses RESP, because a node may have no HTTP port.
 import { DbError } from "../../base/errors.ts";
+import { oldServerError } from "../../base/old-server.ts";
 import { RUNBOOK } from "../../base/runbook.ts";
 import { type ClientAddress, type RespClient, withAddress } from "../../client/resp-client.ts";
 import { nodeName } from "../../cluster/names.ts";
@@ -107,7 +108,11 @@ export function idByName({ clusterId, nodes }: StatusReport, name: string): numb
 /** Returns a node's status, or its progress if it is starting. @throws DbError `NO_STATUS`. */
 export async function readStatus(client: RespClient): Promise<StatusReport | StartupStatus> {
   const report = (await readInfo(client, "report")).get("report");
-  if (report !== undefined) return JSON.parse(report) as StatusReport;
+  if (report !== undefined) {
+    const status = JSON.parse(report) as StatusReport;
+    if (!Array.isArray(status.problems)) throw oldServerError();
+    return status;
+  }
   const fields = await readInfo(client, "persistence");
   if (fields.get("loading") !== "1") throw noReport();
   const percent = Number(fields.get("loading_loaded_perc"));

@@ -16,7 +16,7 @@ export async function largeKeyLines(
   nodes: readonly QueriedNode[],
 ): Promise<string[]> {
   const up = nodes.filter(({ report }) => report !== null);
-  const slots = [...new Set(up.flatMap(({ report }) => report!.sharing?.largeSlots ?? []))];
+  const slots = [...new Set(up.flatMap(({ report }) => report!.sharing.largeSlots))];
   const lines: string[] = [];
   for (const slot of slots.slice(0, SLOTS_SHOWN)) {
     let largest = "";

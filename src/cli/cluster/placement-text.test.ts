@@ -12,6 +12,8 @@ const BALANCED: DistributionReport = {
   leftMs: null,
   largeSlots: [],
   voterSets: [],
+  voterSetShards: [],
+  splittingShards: [],
   capacities: [{ nodeId: 1, bytes: 10 * GIB, heldBytes: GIB, leftMs: null, isFilling: false }],
 };
 const [MOSTLY_FREE] = BALANCED.capacities;

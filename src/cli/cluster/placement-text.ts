@@ -19,11 +19,7 @@ const FEW_HOSTS = 3;
  *
  * @param hosts The number of hosts that may store replicas.
  */
-export function placementLines(
-  distribution: DistributionReport | undefined,
-  hosts: number,
-): string[] {
-  if (distribution === undefined) return [];
+export function placementLines(distribution: DistributionReport, hosts: number): string[] {
   return [
     ...replicationLines(distribution, hosts),
     ...migrationLines(distribution),
@@ -54,7 +50,7 @@ function migrationLines({
   comingSlots,
   largeSlots,
   comingCopies,
-  splittingShards = [],
+  splittingShards,
   leftMs,
 }: DistributionReport): string[] {
   const slots = comingSlots - largeSlots.length;

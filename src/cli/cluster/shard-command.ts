@@ -42,9 +42,9 @@ for tens of milliseconds. Interrupting this command (Ctrl-C) does not stop the
 migration. Run kvorum shard list to see its progress.
 
 The exit code is 0 when resharding is complete. It is 1 if resharding cannot
-complete because a shard has no quorum, a slot is too large to migrate, a node
-runs an older release, or another command changes the placement plan. To add
-shards without migrating slots, use kvorum shard split.
+complete because a shard has no quorum, a slot is too large to migrate, or
+another command changes the placement plan. To add shards without migrating
+slots, use kvorum shard split.
 
 Examples:
   kvorum shard reshard 4
@@ -58,8 +58,7 @@ of the new shards. If there are more hosts than replicas, the replicas of the
 new shards then move in the background. Run kvorum status to see their progress.
 
 Without slots, the shard is split into parts with equal numbers of slots, and
-keeps the first. With slots, those go to one new shard. All nodes must run
-release 0.4.0 or later.
+keeps the first. With slots, those go to one new shard.
 
 Examples:
   kvorum shard split 1
@@ -82,8 +81,7 @@ Examples:
 const REPLICATION_FACTOR_ABOUT = `
 If there are more hosts than replicas, each host stores part of the data
 according to its capacity, and every new host adds capacity. A factor of 3
-tolerates one host failure; 5 tolerates two. New clusters use 3. Upgraded
-clusters keep their previous value.
+tolerates one host failure; 5 tolerates two. New clusters use 3.
 
 The command returns when slot migration is complete. Run kvorum status to see
 replicas that are still being created.

@@ -1,6 +1,7 @@
 // Parses the replies of KV.SHARD LIST and KV.SHARD PLAN, and formats them as tables.
 import type { RespClient } from "../../client/resp-client.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../resp/reply-reader.ts";
+import { oldServerError } from "../../base/old-server.ts";
 import { bytesText } from "../../base/sizes.ts";
 import { textTable, wrapIndented } from "../../terminal/text-table.ts";
 import { changePhrases } from "../../server/report/pending-splits.ts";
@@ -24,7 +25,7 @@ export interface ListedShard extends Omit<PlannedShardReport, "leaderId" | "vote
 export interface ShardList {
   /**
    * The time in Unix ms from which slots may migrate. 0 if they already may, and -1 if the time is
-   * not known yet because not all nodes are upgraded.
+   * not known yet.
    */
   readonly movesFromMs: number;
   readonly shards: readonly ListedShard[];
@@ -40,6 +41,7 @@ export async function readShards(client: RespClient): Promise<ShardList> {
   const shardList = fieldsOf(await callOrThrow(client, "KV.SHARD", "LIST"));
   const shards = itemsOf(shardList.get("shards")).map((each): ListedShard => {
     const fields = fieldsOf(each);
+    if (!fields.has("splitting-from")) throw oldServerError();
     const number = (name: string): number => numberOf(fields.get(name));
     const numbers = (name: string): number[] => itemsOf(fields.get(name)).map(numberOf);
     return {
@@ -54,8 +56,7 @@ export async function readShards(client: RespClient): Promise<ShardList> {
       goingSlots: number("going-slots"),
       largeSlots: numbers("large-slots"),
       leaves: number("leaves") === 1,
-      // Earlier releases do not send this field. COMPAT(beside 0.3.0)
-      splittingFrom: number("splitting-from") || 0,
+      splittingFrom: number("splitting-from"),
     };
   });
   return { movesFromMs: numberOf(shardList.get("moves-from")), shards };
@@ -79,8 +80,7 @@ export function slotsLeft({ shards }: ShardList): number {
 /** Describes when slot migration starts. Returns null if it is not delayed. */
 export function migrationDelayText({ movesFromMs }: ShardList, nowMs: number): string | null {
   if (movesFromMs === 0) return null;
-  if (movesFromMs < 0)
-    return "slot migration starts a few minutes after all nodes have been upgraded to this release";
+  if (movesFromMs < 0) return "slot migration starts when earlier writes can no longer be retried";
   const time = new Date(movesFromMs).toLocaleTimeString("en-GB");
   const minutes = Math.max(1, Math.ceil((movesFromMs - nowMs) / 60_000));
   return (

@@ -36,7 +36,7 @@ export function addStatusCommand(program: Command): void {
       const columns = terminalColumns();
       const { isServing, problems } = healthOf(status);
       const crosses =
-        status.some(({ report }) => report?.sharing?.crossShard?.remedy) ||
+        status.some(({ report }) => report?.sharing.crossShard?.remedy) ||
         problems.some(({ code }) => code === COSTLY_SPLIT);
       const prefixes = crosses && isServing ? await readPrefixes(addressOf(flags)) : null;
       const text = flags.json

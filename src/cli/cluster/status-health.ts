@@ -7,7 +7,6 @@ import {
   clusterProblems,
   impairedNodes,
   isHealthy,
-  nodeProblems,
   RULES,
 } from "../../server/report/health/problems.ts";
 import { toleranceText } from "../../server/report/health/quorums.ts";
@@ -37,7 +36,7 @@ export function healthOf(listed: QueriedNodes): Health {
   const members = nodes.map((node) => memberFactsOf(node, best, leader));
   const facts = { report: leader ?? { ...best, leaderId: 0 }, members };
   // A node's own report is newer than its last heartbeat.
-  const relayed = (best.problems ?? []).filter(
+  const relayed = best.problems.filter(
     (each) => !reports.some((report) => isFoundBy(report, each)),
   );
   const problems = clusterProblems(facts, [...reports.flatMap(ownProblemsOf), ...relayed]);
@@ -54,10 +53,7 @@ function isFoundBy({ nodeId }: StatusReport, { code, nodes }: Problem): boolean 
 }
 
 function ownProblemsOf(report: StatusReport): Problem[] {
-  return (
-    report.problems?.filter((each) => isFoundBy(report, each)) ??
-    nodeProblems({ ...report, nowMs: Date.now() })
-  );
+  return report.problems.filter((each) => isFoundBy(report, each));
 }
 
 function memberFactsOf(

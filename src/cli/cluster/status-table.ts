@@ -95,6 +95,6 @@ function reportedCells(report: StatusReport, leader: StatusReport | null): Row {
 
 /** Whether some nodes store only some of the shards. */
 export function hasDifferentShards({ sharing, shards, nodes }: StatusReport): boolean {
-  const copies = sharing?.copies ?? 0;
+  const { copies } = sharing;
   return shards.length > 1 && copies > 0 && copies < nodes.length;
 }

@@ -5,49 +5,66 @@ import type {
   StatusReport,
   TransferReport,
 } from "../../server/report/types.ts";
+import { nodeProblems } from "../../server/report/health/problems.ts";
+import { ServerTester } from "../../server/testing/server-tester.ts";
 import type { QueriedNode } from "./cluster-status.ts";
 import { healthOf } from "./status-health.ts";
 import { adviceOn, statusJson, statusText } from "./status-text.ts";
 import { transferLines } from "./transfer-text.ts";
+
+const SHARING: DistributionReport = {
+  copies: 3,
+  balance: "on",
+  comingSlots: 0,
+  comingCopies: 0,
+  leftMs: null,
+  largeSlots: [],
+  capacities: [],
+  voterSets: [],
+  voterSetShards: [],
+  splittingShards: [],
+};
+
+const { server } = await ServerTester.start();
 
 function node(
   nodeId: number,
   role: StatusReport["role"],
   overrides: Partial<StatusReport> = {},
 ): QueriedNode {
-  return {
-    ...down(nodeId),
-    failure: "",
-    report: {
-      nodeId,
-      role,
-      leaderId: 1,
-      voters: 3,
-      members: 3,
-      hosts: 3,
-      term: 4,
-      lastIndex: 500,
-      commitIndex: 500,
-      appliedIndex: 500,
-      snapshotIndex: 0,
-      clusterId: "c".repeat(40),
-      version: "0.1.0",
-      usedBytes: 2 * 1024 * 1024,
-      residentBytes: 3 * 1024 * 1024,
-      diskBytes: null,
-      keys: 17,
-      localKeys: 17,
-      joinSettings: {},
-      writeRefusal: "",
-      isLogFull: false,
-      nodes: [],
-      shards: [],
-      peerTls: "none",
-      certificateEndMs: null,
-      transfers: [],
-      ...overrides,
-    },
-  };
+  const report = {
+    nodeId,
+    role,
+    leaderId: 1,
+    voters: 3,
+    members: 3,
+    hosts: 3,
+    term: 4,
+    lastIndex: 500,
+    commitIndex: 500,
+    appliedIndex: 500,
+    snapshotIndex: 0,
+    clusterId: "c".repeat(40),
+    version: "0.1.0",
+    usedBytes: 2 * 1024 * 1024,
+    residentBytes: 3 * 1024 * 1024,
+    diskBytes: null,
+    keys: 17,
+    localKeys: 17,
+    joinSettings: {},
+    writeRefusal: "",
+    isLogFull: false,
+    nodes: [],
+    shards: [],
+    peerTls: "none",
+    certificateEndMs: null,
+    transfers: [],
+    sharing: SHARING,
+    backups: [],
+    ...overrides,
+  } as const;
+  const problems = nodeProblems({ ...report, nowMs: Date.now(), server });
+  return { ...down(nodeId), failure: "", report: { ...report, problems } };
 }
 
 function down(nodeId: number): QueriedNode {
@@ -579,12 +596,11 @@ test("shows scrub progress in one line and marks overdue nodes", () => {
 });
 
 test("five hosts with replication factor 3 tolerate one failure, despite five voters", () => {
-  const calm = { comingSlots: 0, comingCopies: 0, leftMs: null, largeSlots: [], capacities: [] };
   const voterSets = [
     [1, 2, 3],
     [3, 4, 5],
   ];
-  const sharing = { ...calm, copies: 3, balance: "on", voterSets } as const;
+  const sharing = { ...SHARING, voterSets, voterSetShards: [[2], [3]] };
   const leader = node(1, "leader", { voters: 5, hosts: 5, sharing });
   const others = [2, 3, 4].map((id) => node(id, "follower"));
   expect(adviceOn(cluster(leader, ...others, node(5, "follower")))).toEqual([
@@ -619,21 +635,9 @@ test("a removed node that a member still lists does not affect the cluster's hea
   expect(healthOf(status).isServing).toBe(true);
 });
 
-const SHARING: DistributionReport = {
-  copies: 3,
-  balance: "on",
-  comingSlots: 0,
-  comingCopies: 0,
-  leftMs: null,
-  largeSlots: [],
-  capacities: [],
-  voterSets: [],
-};
-
 test.each([
   [{ voterSetShards: [[2], [3]] }, "shards 3, 4"],
   [{ voterSetShards: [[4], [2, 3]] }, "shards 2, 3, 4"],
-  [{}, "shards 3, 4"],
 ])("the lost quorum warning names the shards for %j", (overrides, subject) => {
   const sharing = {
     ...SHARING,
@@ -676,6 +680,8 @@ test("long lines wrap between words at the width of the terminal", () => {
     "  degraded: [no-failover] single node: no",
     "    replication and no failover. Add two nodes",
     "    with kvorum server --join",
+    "  no backup yet. To create one, run kvorum backup",
+    "    DIR",
   ]);
 });
 

@@ -1,7 +1,6 @@
 // Formats the output of `kvorum status` as text or JSON: a table of nodes, followed by warnings and
 // advice for the operator.
 import type {
-  BackupReport,
   CrossShardPrefix,
   StandbyReport,
   DistributionReport,
@@ -42,7 +41,7 @@ export function statusText(
     following === null || following.state === "stopped"
       ? []
       : [`this cluster ${standbyText(following)}`];
-  const crossing = crossShardLines(leader?.sharing?.crossShard, prefixes);
+  const crossing = crossShardLines(leader?.sharing.crossShard, prefixes);
   const lines = [
     ...adviceOn(nodes, prefixes),
     ...crossing,
@@ -99,11 +98,7 @@ function adviceOnMembers(nodes: QueriedNodes, prefixes: Prefixes): string[] {
  * Returns the distribution report, without the capacity forecast of nodes that already get a
  * warning about disk space.
  */
-function placementOf(
-  problems: readonly Problem[],
-  { sharing }: StatusReport,
-): DistributionReport | undefined {
-  if (sharing === undefined) return undefined;
+function placementOf(problems: readonly Problem[], { sharing }: StatusReport): DistributionReport {
   const short = new Set(
     problems.flatMap(({ code, nodes }) =>
       code === "disk-low" || code === "disk-full" ? nodes : [],
@@ -132,20 +127,19 @@ function unreachableText({ nodeId, address, failure }: QueriedNode): string {
   return `node ${nodeId} (${address}) is up, but cannot be reached from here: ${failure}`;
 }
 
-/** Prefers the leader's report. Undefined if no reachable node's release reports backups. */
-function backupsOf(nodes: QueriedNodes): readonly BackupReport[] | undefined {
-  return leaderOf(nodes)?.backups ?? nodes.find(({ report }) => report?.backups)?.report?.backups;
+/** Prefers the leader's report. */
+function bestReportOf(nodes: QueriedNodes): StatusReport | null {
+  return leaderOf(nodes) ?? nodes.find(({ report }) => report !== null)?.report ?? null;
 }
 
 /** Returns the standby status, preferably the leader's. Null if the cluster is not a standby. */
 function standbyReportOf(nodes: QueriedNodes): StandbyReport | null {
-  const report = leaderOf(nodes) ?? nodes.find((node) => node.report !== null)?.report;
-  return report?.following ?? null;
+  return bestReportOf(nodes)?.following ?? null;
 }
 
 /** Describes the newest backup, unless it is stale and therefore among the problems. */
 function backupLines(nodes: QueriedNodes): string[] {
-  const backups = backupsOf(nodes);
+  const backups = bestReportOf(nodes)?.backups;
   if (backups === undefined) return [];
   if (backups.length === 0) return ["no backup yet. To create one, run kvorum backup DIR"];
   const { where, timeMs, ageMs, follows, isOld } = backups[0]!;
@@ -164,7 +158,7 @@ export function statusJson(nodes: QueriedNodes, prefixes: Prefixes = null): stri
     term: leader?.term ?? null,
     voters: leader?.voters ?? null,
     advice: adviceOn(nodes, prefixes),
-    backups: backupsOf(nodes) ?? [],
+    backups: bestReportOf(nodes)?.backups ?? [],
     following: standbyReportOf(nodes),
     sharing: leader?.sharing ?? null,
     ...(prefixes !== null && { crossShardPrefixes: prefixes }),

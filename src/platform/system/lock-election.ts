@@ -70,6 +70,6 @@ async function publish(directory: ElectionDirectory, claim: string): Promise<boo
   const state = await directory.probe(LOCK_SOCKET);
   if (state === "dead") return directory.rename(claim, LOCK_SOCKET);
   // Releases up to 0.4.0 bind `LOCK` without a claim. A link fails if one of them has just done so.
-  // COMPAT(beside 0.4.0)
+  // COMPAT(data 0.4.0): it may still be running on a directory that is being upgraded.
   return state === "missing" && directory.link(claim, LOCK_SOCKET);
 }

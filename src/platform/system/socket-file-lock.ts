@@ -51,7 +51,7 @@ export async function isSocketFileLocked(directory: string): Promise<boolean> {
   return state === "live" || isTruncatedLockLive(directory);
 }
 
-// COMPAT(beside 0.4.0)
+// COMPAT(data 0.4.0): it may still be running on a directory that is being upgraded.
 /** Outside Linux, releases up to 0.4.0 listen on the full path, which Node.js 20 truncates. */
 async function isTruncatedLockLive(directory: string): Promise<boolean> {
   if (process.platform === "linux") return false;

@@ -258,7 +258,7 @@ export class ClusterReporter {
     });
   }
 
-  /** Returns the usage from another node's last heartbeat. Older releases do not send any. */
+  /** Returns the usage from another node's last heartbeat. */
   usageOf(nodeId: number): NodeUsage | undefined {
     return this.#cluster.node.heartbeats.usageOf(nodeId);
   }

@@ -6,6 +6,7 @@ import type { NodeView, KeyspaceView } from "../node-view.ts";
 import {
   type ClusterReport,
   type DistributionReport,
+  type NodeStatus,
   type StateReport,
   SUMMED_STATS,
   type ClusterTotals,
@@ -41,13 +42,13 @@ export function clusterReport({ identity, report }: NodeView): ClusterReport {
 }
 
 /** Returns this node's status and the problems of the cluster, for `kvorum status`. */
-export function statusReport(server: RespServer): StatusReport & Pick<StateReport, "problems"> {
+export function statusReport(server: RespServer): StatusReport {
   const status = nodeStatus(server);
   return { ...status, problems: clusterHealthOf(server, status).problems };
 }
 
 /** Returns this node's status without the problems. */
-export function nodeStatus(server: RespServer): StatusReport {
+export function nodeStatus(server: RespServer): NodeStatus {
   const { node, backend } = server;
   const { identity, report } = node;
   const [nodes, shards, certificates] = [report.nodes(), report.shards(), node.certificates()];

@@ -306,20 +306,18 @@ export interface DistributionReport extends Omit<
   readonly balance: BalanceReport["balance"];
   /** Why the data stays in one shard despite spare hosts, and how to override that, if it does. */
   readonly unshardedReason?: string;
-  /** Absent with one shard, and in earlier releases. */
+  /** Absent with one shard. */
   readonly crossShard?: CrossShardReport;
   /** The number of slots that have yet to migrate. */
   readonly comingSlots: number;
-  /** The shards that have a pending split. Absent in earlier releases. */
-  readonly splittingShards?: readonly number[];
+  /** The shards that have a pending split. */
+  readonly splittingShards: readonly number[];
   /** The slots that should migrate but are too large. */
   readonly largeSlots: readonly number[];
   /** The distinct voter sets of the shards that own slots. Empty if the cluster has one shard. */
   readonly voterSets: readonly (readonly number[])[];
-  /**
-   * For each entry of `voterSets`, the shards that have these voters. Absent in earlier releases.
-   */
-  readonly voterSetShards?: readonly (readonly number[])[];
+  /** For each entry of `voterSets`, the shards that have these voters. */
+  readonly voterSetShards: readonly (readonly number[])[];
 }
 
 /** The contents and pending slot migrations of a planned shard. */
@@ -352,7 +350,6 @@ export interface PlannedShardReport {
  * - "join": merge all shards because the load is low.
  * - "grow": distribute the data over more hosts.
  * - "fit": adjust the weights of nodes to their capacities.
- * - "relieve": migrate slots because a node is near capacity. Only earlier releases do this.
  * - "split": split a shard that is too large.
  * - "undo": merge all shards because many operations cross them.
  * - "none": change nothing.
@@ -367,7 +364,6 @@ export interface BalanceReport {
     | "join"
     | "grow"
     | "fit"
-    | "relieve"
     | "split"
     | "undo"
     | "none";
@@ -489,11 +485,10 @@ export interface StatusReport extends LogProgress {
   readonly residentBytes: number;
   /** The disk space of the value log, or null with the memory engine. */
   readonly diskBytes: number | null;
-  /** The disk space. Absent in earlier releases, and immediately after startup. */
+  /** The disk space. Absent immediately after startup. */
   readonly room?: DiskSpaceReport;
-  /** The data distribution. Absent in earlier releases. */
-  readonly sharing?: DistributionReport;
-  /** Absent with the memory engine and in earlier releases. */
+  readonly sharing: DistributionReport;
+  /** Absent with the memory engine. */
   readonly scrub?: ScrubReport;
   /** Absent if there are none. */
   readonly busyValues?: BusyValuesReport;
@@ -501,8 +496,8 @@ export interface StatusReport extends LogProgress {
   readonly keys: number;
   /** The number of keys in this node's replicas. */
   readonly localKeys: number;
-  /** The problems of the whole cluster, the most severe first. Absent in earlier releases. */
-  readonly problems?: readonly Problem[];
+  /** The problems of the whole cluster, the most severe first. */
+  readonly problems: readonly Problem[];
   /** The error that a write would receive, or empty if writes are accepted. */
   readonly writeRefusal: string;
   readonly isLogFull: boolean;
@@ -513,8 +508,8 @@ export interface StatusReport extends LogProgress {
   readonly joinSettings: JoinSettings;
   /** Present if the node lacks the password or the secret that other nodes need to join it. */
   readonly isAlone?: true;
-  /** Newest first. Absent in earlier releases, which do not support backups. */
-  readonly backups?: readonly BackupReport[];
+  /** Newest first. */
+  readonly backups: readonly BackupReport[];
   /** Present if the node has learned that it was removed from the cluster. */
   readonly isRemoved?: true;
   /** The standby state. Absent if the cluster is not a standby. */
@@ -529,6 +524,9 @@ export interface StatusReport extends LogProgress {
    */
   readonly shards: readonly Readonly<Record<"id" | "slots" | "leader", number>>[];
 }
+
+/** The part of the status from which the problems are derived. */
+export type NodeStatus = Omit<StatusReport, "problems">;
 
 /**
  * A cumulative histogram bucket: the number of writes that took at most `seconds`. A null bound

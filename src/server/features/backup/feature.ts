@@ -29,8 +29,6 @@ import type { Session } from "../../core/session.ts";
 import { backupReports } from "../../report/backup-report.ts";
 
 const NOT_BEGUN = "ERR send KV.BACKUP BEGIN first";
-const LEVEL_TOO_LOW =
-  "TRYAGAIN backups require a higher feature level. Finish upgrading all nodes first";
 const NAME_BYTES_MAX = 64;
 
 /**
@@ -115,10 +113,9 @@ function cut(session: Session, args: Args, reply: ReplyWriter): void {
     );
     return;
   }
-  replyWith(session, () => {
-    if (!level.supports("hybridTimestamps")) throw new DbError("REFUSED", LEVEL_TOO_LOW);
-    return clusterOf(session).node.cuts.makeCut(level.current, isPartial ? without : undefined);
-  });
+  replyWith(session, () =>
+    clusterOf(session).node.cuts.makeCut(level.current, isPartial ? without : undefined),
+  );
 }
 
 /** Returns the backup name argument. If it is invalid, writes an error reply and returns null. */

@@ -261,11 +261,6 @@ export class RedisReplicas implements FeaturePart {
     node: KvorumNode,
     use: (cut: PinnedCut) => Promise<Result>,
   ): Promise<Result> {
-    const { level, systemData } = this.#server;
-    if (!level.supports("hybridTimestamps"))
-      throw tryAgainError(
-        "this command requires a higher feature level. Finish upgrading all nodes first",
-      );
     requireAllShards(node.shards, node.identity);
     return this.#syncQueue.run(node, async () => {
       link.requireOpen();
@@ -274,7 +269,7 @@ export class RedisReplicas implements FeaturePart {
       const cut = await PinnedCut.create(deps, link.isReplica);
       try {
         // The system data contains the function libraries.
-        systemData.refresh();
+        this.#server.systemData.refresh();
         const indexes = this.#server.services.search?.all.length ?? 0;
         const fields = { client: link.session.connection.remote, indexes };
         if (indexes > 0) this.#server.report("warn", "search indexes not sent to Redis", fields);

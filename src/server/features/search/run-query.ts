@@ -1,6 +1,5 @@
 // What the search commands share: finding an index, querying its shards, and replying in steps.
 import { DbError } from "../../../base/errors.ts";
-import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import { InvariantError } from "../../../base/invariant.ts";
 import { limitText } from "../../../base/limits/limit.ts";
 import { limits } from "../../../base/limits/limits.ts";
@@ -55,7 +54,6 @@ export function searchCommand(
 ): SessionCommand["run"] {
   return (session, given, reply) => {
     const { server } = session;
-    if (!server.level.supports("search")) return reply.error(UPGRADE_REQUIRED);
     if (given.span > limits.searchCommandBytesMax) {
       const most = limitText(limits.searchCommandBytesMax);
       return reply.error(`ERR a search command is limited to ${most}`);

@@ -53,11 +53,6 @@ async function updateState(
  * addresses and resumes replication that has stopped.
  */
 export async function startStandby(server: RespServer, source: PrimaryConfig): Promise<void> {
-  if (!server.level.supports("hybridTimestamps")) {
-    throw rejection(
-      "some nodes run an older release or are unreachable. Finish upgrading all nodes first",
-    );
-  }
   const followerId = server.node.identity.clusterId;
   const name = source.hosts.map(({ host, port }) => hostName(host, port)).join(",");
   const sourceId = await primaryIdOf(server, source);

@@ -178,12 +178,7 @@ export class BatchBuilder {
     const readMs = await this.#link.nowMs();
     if ("parts" in fetched) await this.#addInParts(event, key, fetched);
     // Several large values would outgrow the batch, and reads would then be rejected.
-    else if (
-      this.#isJoining &&
-      version !== null &&
-      this.#link.allowsStaging &&
-      !this.#batch.affectsAllKeys
-    )
+    else if (this.#isJoining && version !== null && !this.#batch.affectsAllKeys)
       await this.#addInParts(event, key, asOnePart(fetched.command));
     else {
       if (!this.#hasSpaceFor(fetched.command)) await this.#flush();

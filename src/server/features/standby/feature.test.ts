@@ -2,20 +2,10 @@
 import { expect, onTestFinished, test } from "vitest";
 import { changeLimits } from "../../../base/limits/limits.ts";
 import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
-import { textOf } from "../../../resp/reply-reader.ts";
 import type { RespServer } from "../../core/resp-server.ts";
-import { LocalClient } from "../../local-client.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 import { startStandby } from "./admin-operations.ts";
 import { PrimaryLink } from "./primary-link.ts";
-
-test("a cluster with members of an earlier release cannot become a standby", async () => {
-  const tester = await ServerTester.start();
-  const client = new LocalClient(tester.server, { remote: "127.0.0.1:1", user: null });
-  const reply = client.call("KV.FOLLOW", "START", "127.0.0.1:6379");
-  await expect.poll(() => (tester.settle(), client.isIdle)).toBe(true);
-  expect(textOf(await reply)).toContain("Finish upgrading all nodes first");
-});
 
 test("access to all keys must come from the selector that allows KV.CHANGES", async () => {
   const tester = await ServerTester.start();
@@ -55,6 +45,32 @@ test("a rejection has the same message whichever node is tried first", async () 
   expect(await problemOf("WRONGPASS", 1)).toBe(await problemOf("WRONGPASS", 0));
 });
 
+test.each([
+  ["ERR unknown command 'KV.INDEXES', with args beginning with: ", "Upgrade all of its nodes"],
+  [
+    "TRYAGAIN this needs all nodes of the cluster on this release: finish the upgrade first",
+    "Upgrade all of its nodes",
+  ],
+  ["LOADING the node is starting", "LOADING"],
+  ["NOPERM User u has no permissions to run the 'kv.indexes' command", "accepted"],
+  [null, "accepted"],
+])("a primary that reports no level and answers a search with %s", async (error, outcome) => {
+  const words = (...texts: string[]) => ({
+    kind: "array",
+    items: texts.map((text) => ({ kind: "bulk", bytes: Buffer.from(text) })),
+  });
+  const send = async ([name]: string[]) => {
+    if (name === "KV.FOLLOW") return words("primary", "", "", "MARKERS");
+    if (name === "KV.CHANGES") return { kind: "array", items: [words("1-0")] };
+    return error === null ? words() : { kind: "error", text: error };
+  };
+  const connect = async () => ({ send, close() {} });
+  const server = { environment: { connect }, node: { identity: { clusterId: "own" } } };
+  const source = { hosts: [{ host: "a", port: 6379 }], user: "", password: "", tls: null };
+  const opened = PrimaryLink.open(server as unknown as RespServer, source).then(() => "accepted");
+  expect(await opened.catch(({ message }: Error) => message)).toContain(outcome);
+});
+
 /**
  * Starts replication from a primary that replies with these errors, repeating the last one. Returns
  * the final error and the number of attempts.
@@ -67,7 +83,6 @@ async function startWith(...errors: string[]): Promise<[message: unknown, attemp
   const server = {
     environment: { connect: async () => ({ send, close() {} }) },
     node: { identity: { clusterId: "own" } },
-    level: { supports: () => true },
     clock: { monotonicMs: () => nowMs },
     scheduler: {
       after(delayMs: number, run: () => void): void {

@@ -2,6 +2,7 @@
 // SOURCE`.
 import { codeOf, DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
+import { OLD_SERVER } from "../../../base/old-server.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { RENEW_PART } from "../../../cluster/changefeed/value-parts.ts";
 import { argsOf } from "../../../resp/args-builder.ts";
@@ -49,7 +50,7 @@ const ADVICE: Readonly<Record<string, string>> = {
 /**
  * Returns the reply of `KV.FOLLOW SOURCE`: the cluster ID, the cluster's own primary if it is a
  * standby, and the first permission that the user lacks for replication. These two may be empty.
- * They are followed by the options of `KV.CHANGES` that earlier releases lack.
+ * They are followed by `MARKERS` and the feature level.
  *
  * @param wasLimited Whether keys may have been hidden from this connection earlier.
  */
@@ -61,7 +62,9 @@ export function primaryInfoFor(session: Session, wasLimited: boolean): string[] 
   const command = REQUIRED_COMMANDS.find(isDenied)?.split(" ")[0];
   const isLimited = command !== "KV.CHANGES" && (wasLimited || !getsAllChanges(session));
   const lacks = isLimited ? "read all keys" : command === undefined ? "" : `run ${command}`;
-  return [server.node.identity.clusterId, server.standby?.report().source ?? "", lacks, MARKERS];
+  const follows = server.standby?.report().source ?? "";
+  // A standby of 0.6.0 requests markers only if they are offered here. COMPAT(beside 0.6.0)
+  return [server.node.identity.clusterId, follows, lacks, MARKERS, `${server.level.current}`];
 }
 
 /** Whether the change feed shows the user all keys. Only selectors that allow KV.CHANGES count. */
@@ -98,7 +101,7 @@ export class PrimaryLink {
   readonly #connection: PrimaryConnection;
   readonly #name: string;
   readonly #server: RespServer;
-  #offersMarkers = false;
+  #isReleaseChecked = false;
   readonly #reopen: () => Promise<PrimaryLink>;
   readonly #siblings: PrimaryLink[] = [];
   /** For a sibling, the link that reads the feed. */
@@ -167,9 +170,9 @@ export class PrimaryLink {
     const isUnknown = reply.kind === "error" && errorCodeOf(reply.text) === "ERR";
     const info = isUnknown ? [] : itemsOf(this.#valueOf(reply));
     if (info.length < 3)
-      throw this.#rejection("the server is not Kvorum, or runs an older release");
-    const [clusterId = "", follows, lacks, ...options] = info.map(textOf);
-    this.#offersMarkers = options.includes(MARKERS);
+      throw this.#rejection("the server is not Kvorum, or must be upgraded to 0.6.0 or later");
+    const [clusterId = "", follows, lacks, , level] = info.map(textOf);
+    if (level === undefined && !this.#isReleaseChecked) await this.#checkRelease();
     if (clusterId === this.#server.node.identity.clusterId)
       throw this.#rejection("a cluster cannot be its own standby");
     if (lacks !== "") {
@@ -186,6 +189,18 @@ export class PrimaryLink {
       `this server belongs to cluster ${clusterId}, but the standby ` +
         `replicates from cluster ${sourceId}`,
     );
+  }
+
+  /**
+   * Release 0.6.0 reports its level only in INFO, which a standby's user may not run. Its search
+   * commands, however, require a finalized upgrade. COMPAT(beside 0.6.0)
+   */
+  async #checkRelease(): Promise<void> {
+    const reply = await this.#send(["KV.INDEXES"]);
+    const error = reply.kind === "error" ? reply.text : "";
+    if (/^ERR unknown command|finish the upgrade/.test(error)) throw this.#rejection(OLD_SERVER);
+    if (!error.startsWith("NOPERM")) this.#valueOf(reply);
+    this.#isReleaseChecked = true;
   }
 
   /**
@@ -206,13 +221,10 @@ export class PrimaryLink {
    */
   async read(
     from: string | null,
-    { sourceId, join }: StandbyState,
+    { sourceId }: StandbyState,
     waits: boolean,
   ): Promise<FeedEvent[]> {
-    const options = ["COPY", "ALLDBS", "COUNT", `${EVENTS_MAX}`];
-    // A reader of an earlier release would ignore `join`, and apply parts twice.
-    const mayJoin = join !== undefined || this.#server.level.supports("txnMarkers");
-    if (mayJoin && this.#offersMarkers) options.push(MARKERS);
+    const options = ["COPY", "ALLDBS", MARKERS, "COUNT", `${EVENTS_MAX}`];
     if (waits) options.push("BLOCK", `${limits.standbyHeartbeatMs}`);
     // Check on every read, because the feed silently omits keys that the user may no longer read.
     const [reply] = await Promise.all([
@@ -272,11 +284,6 @@ export class PrimaryLink {
     return sibling;
   }
 
-  /** A reader of an earlier release would not delete a temporary key after an interruption. */
-  get allowsStaging(): boolean {
-    return this.#server.level.supports("valueParts");
-  }
-
   closeSiblings(): void {
     for (const sibling of this.#siblings.splice(0)) sibling.close();
   }
@@ -286,9 +293,8 @@ export class PrimaryLink {
     this.#connection.close();
   }
 
-  /** Returns null if the key has no parts, or if either cluster does not support them yet. */
+  /** Returns null if the key has no parts, or if the user may not read them. */
   async #readInParts(database: number, key: Uint8Array): Promise<FetchedParts | null> {
-    if (!this.allowsStaging) return null;
     let number = 0;
     const send = (part: number) => this.#send(["KV.FOLLOW", "PART", `${database}`, key, `${part}`]);
     const request = (): Promise<ReplyValue> => {
@@ -300,7 +306,7 @@ export class PrimaryLink {
     const first = await request();
     // The rules of a user from an earlier release may list only the commands of that release.
     // COMPAT(data 0.4.0)
-    if (first.kind === "error" && ["ERR", "NOPERM"].includes(errorCodeOf(first.text))) return null;
+    if (first.kind === "error" && errorCodeOf(first.text) === "NOPERM") return null;
     const [version, expiry, more] = itemsOf(this.#valueOf(first)).map(textOf);
     if (version === undefined) return null;
     const renew = async (): Promise<boolean> =>

@@ -4,7 +4,7 @@ import { limits } from "../../../base/limits/limits.ts";
 const FIRST_PAUSE_MS = 1_000;
 const REMEDY =
   "the primary cluster deletes changes before this standby has read them. Raise " +
-  "changefeed-retention on the primary, free disk space there, or upgrade it to 0.5.0 or later. " +
+  "changefeed-retention on the primary, or free disk space there. " +
   "If the standby or its link is slower than the writes, make it faster or write less";
 
 export class ResyncBackoff {

@@ -55,23 +55,18 @@ export class StandbyApplier extends RawReplyTarget {
    */
   async apply(changes: readonly StoredChange[], options: ApplyOptions): Promise<void> {
     if (changes.length === 0) return;
-    const { router, transactions } = this.#node;
-    // Below feature level 14, a cross-shard transaction would copy the values of all changed keys.
-    const isAtomic = options.isReadable && transactions.gateway.logsCommands;
-    const rounds = isAtomic ? [[changes]] : roundsOf(changes, (slot) => router.map.ownerOf(slot));
+    const { map } = this.#node.router;
+    const rounds = options.isReadable
+      ? [[changes]]
+      : roundsOf(changes, (slot) => map.ownerOf(slot));
     for (const groups of rounds) {
-      const all = await Promise.allSettled(
-        groups.map((group) => this.#run(group, options, isAtomic)),
-      );
+      const all = await Promise.allSettled(groups.map((group) => this.#run(group, options)));
       for (const each of all) if (each.status === "rejected") throw each.reason;
     }
   }
 
-  async #run(
-    group: readonly StoredChange[],
-    options: ApplyOptions,
-    isAtomic: boolean,
-  ): Promise<void> {
+  async #run(group: readonly StoredChange[], options: ApplyOptions): Promise<void> {
+    const isAtomic = options.isReadable;
     const rollsBack = isAtomic && canFailMidTransaction(group) && !this.#passesDryRun(group);
     const outcome = await (rollsBack ? this.#transact(group) : this.#submit(group));
     if (outcome.outcome !== "done") {

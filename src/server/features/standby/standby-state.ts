@@ -85,7 +85,7 @@ export interface StandbyPosition {
    */
   readonly isWhole: boolean;
   readonly ahead: readonly KeyAhead[];
-  /** Absent if it is empty, and below feature level 14. */
+  /** Absent if it is empty. */
   readonly join?: JoinState | undefined;
 }
 

@@ -7,10 +7,7 @@ import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import type { FetchedKey, FetchedParts, PrimaryLink } from "./primary-link.ts";
 import { isLater } from "./standby-state.ts";
 
-export type ValueSource = Pick<
-  PrimaryLink,
-  "readKey" | "nowMs" | "openSibling" | "closeSiblings" | "allowsStaging"
->;
+export type ValueSource = Pick<PrimaryLink, "readKey" | "nowMs" | "openSibling" | "closeSiblings">;
 type FetchedValue = FetchedKey | FetchedParts;
 
 interface BusyKey {

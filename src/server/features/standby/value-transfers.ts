@@ -37,7 +37,7 @@ export class ValueTransfers implements FeaturePart {
     if (!mayReadAllBy(session, ["KV.FOLLOW", "PART"]))
       return reply.error("NOPERM this command requires the permission to read all keys");
     const node = this.#node;
-    if (node === null || !session.server.level.supports("valueParts")) return reply.array(0);
+    if (node === null) return reply.array(0);
     const key = Buffer.from(args.bytesAt(3));
     replyLater(session, async () => {
       if (part === 1) await this.#begin(node, session, database, key);

@@ -103,7 +103,7 @@ export const clusterRules: readonly Rule<ClusterFacts>[] = [
       "if it is continuous.",
     remedy: "Create a new backup",
     find({ report }) {
-      const newest = report.backups?.[0];
+      const newest = report.backups[0];
       if (newest?.isOld !== true) return null;
       const { timeMs, ageMs, where, follows } = newest;
       const summary =

@@ -19,7 +19,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     meaning: "A leader has committed nothing for `commitStallMs`, although writes are waiting.",
     remedy: "Check the disks and the network of the voters",
     find({ nodeId, server }) {
-      const shards = server?.node.report.condition().stalledShards ?? [];
+      const shards = server.node.report.condition().stalledShards;
       if (shards.length === 0) return null;
       return {
         shards,
@@ -45,7 +45,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
       "Commands have kept timing out for `failingMsMin`. A client's own errors do not count.",
     remedy: "Resolve the other problems first, then check the network and the load of the leaders",
     find({ nodeId, server }) {
-      const error = server?.cron.evidence.persistentFailure ?? null;
+      const error = server.cron.evidence.persistentFailure;
       return error === null
         ? null
         : { summary: `commands on node ${nodeId} failed repeatedly in the last seconds: ${error}` };
@@ -72,7 +72,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     meaning: "A disk call has not returned for `diskStallMs`.",
     remedy: "Check the disk, or replace the node",
     find: ({ nodeId, server }) =>
-      server?.node.isDiskStalled()
+      server.node.isDiskStalled()
         ? { summary: `the disk of node ${nodeId} does not respond` }
         : null,
   },
@@ -105,7 +105,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     meaning: "A process uses more than `nearlyFullPercent` of the memory of its host or container.",
     remedy: "Add memory or lower maxmemory, before the operating system kills the process",
     find({ nodeId, server }) {
-      const { rssBytes = 0, systemBytes = 0 } = server?.node.process() ?? {};
+      const { rssBytes, systemBytes } = server.node.process();
       if (!isNearlyFull(rssBytes, systemBytes)) return null;
       return {
         summary: `node ${nodeId} uses ${bytesText(rssBytes)} of ${bytesText(systemBytes)} of RAM`,
@@ -128,7 +128,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     meaning: "A node is [much slower than its peers](../internals/sick-nodes.md), or was recently.",
     remedy: "Check its host. It can lead again once it has recovered",
     find({ nodeId, server }) {
-      const sickness = server?.node.report.condition().sickness;
+      const sickness = server.node.report.condition().sickness;
       if (!sickness || server.node.isDiskStalled()) return null;
       return { summary: `node ${nodeId} is sick: ${sickness}` };
     },
@@ -139,7 +139,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     meaning: "A client has had no reply for `failingMsMin`. Blocking commands do not count.",
     remedy: "Resolve the other problems first, then check for a long script and read the slow log",
     find({ nodeId, server }) {
-      const waitedMs = server?.cron.traffic.recent.at(-1)?.waitedMs ?? 0;
+      const waitedMs = server.cron.traffic.recent.at(-1)?.waitedMs ?? 0;
       if (waitedMs < limits.failingMsMin) return null;
       return { summary: `clients of node ${nodeId} have waited for seconds without a reply` };
     },
@@ -168,7 +168,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     meaning: "With the memory engine, the data exceeds `nearlyFullPercent` of `maxmemory`.",
     remedy: "Unless keys are meant to be evicted, raise maxmemory, add hosts or delete keys",
     find({ nodeId, server, scrub }) {
-      if (!server?.node.settings.maxMemoryBytes || scrub !== undefined) return null;
+      if (!server.node.settings.maxMemoryBytes || scrub !== undefined) return null;
       const [{ liveBytes }, { maxMemoryBytes }] = [server.node.keyspace(), server.node.settings];
       if (!isNearlyFull(liveBytes, maxMemoryBytes)) return null;
       return {
@@ -185,8 +185,8 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
       "With the disk engine, the data in memory exceeds `cacheWarningPercent` of the cache size.",
     remedy: "If this persists, check the disk, or raise maxmemory",
     find({ nodeId, server }) {
-      const limitBytes = server?.node.values()?.limitBytes;
-      if (server === undefined || limitBytes === undefined) return null;
+      const limitBytes = server.node.values()?.limitBytes;
+      if (limitBytes === undefined) return null;
       const { liveBytes, heldBytes } = server.node.keyspace();
       const bytes = liveBytes - heldBytes;
       if (100 * bytes <= limits.cacheWarningPercent * limitBytes) return null;
@@ -202,7 +202,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     remedy: "Check the disk, and replace the node if it happens again",
     find({ nodeId, scrub, server }) {
       const count = scrub?.mendedEntries ?? 0;
-      if (count === 0 || server?.cron.evidence.isRepairRecent(count) === false) return null;
+      if (count === 0 || !server.cron.evidence.isRepairRecent(count)) return null;
       return { summary: `node ${nodeId} has repaired ${entriesText(count)} on its disk` };
     },
   },
@@ -222,7 +222,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     meaning: "The last snapshot failed, so the write-ahead log keeps growing.",
     remedy: "See the server log for the cause",
     find: ({ nodeId, server }) =>
-      server?.node.snapshots().lastOk === false
+      !server.node.snapshots().lastOk
         ? { summary: `the last snapshot on node ${nodeId} failed` }
         : null,
   },
@@ -244,7 +244,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     meaning: "A clock differs from the median by more than `clockWarningMs`.",
     remedy: "Check time synchronization (NTP) on its host",
     find({ nodeId, server }) {
-      const ms = Math.abs(server?.node.clockOffsetMs() ?? 0);
+      const ms = Math.abs(server.node.clockOffsetMs());
       if (ms <= limits.clockWarningMs) return null;
       return { summary: `the clock of node ${nodeId} is off by ${(ms / 1000).toFixed(1)} s` };
     },
@@ -255,7 +255,7 @@ export const nodeRules: readonly Rule<NodeFacts>[] = [
     meaning: "The event loop was busy for more than `nearlyFullPercent` of the last second.",
     remedy: "Balance clients across the nodes, or check the slow log",
     find({ nodeId, server }) {
-      const { iterationsPerSecond = 0, usecPerIteration = 0 } = server?.cron.rates ?? {};
+      const { iterationsPerSecond, usecPerIteration } = server.cron.rates;
       if (!isNearlyFull(iterationsPerSecond * usecPerIteration, 1e6)) return null;
       return { summary: `the event loop of node ${nodeId} is saturated` };
     },

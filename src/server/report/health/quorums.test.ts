@@ -11,7 +11,7 @@ test.each([
     const lagText = behind.includes(id) ? "1 GiB" : null;
     return { id, isUp: true, isVoter: true, lagText, downMs: null, isEmpty: false };
   });
-  const facts = { report: { voters: 3 } as StatusReport, members };
+  const facts = { report: { voters: 3, sharing: { voterSets: [] } } as StatusReport, members };
   const found = behind.flatMap((id) =>
     nodesNeededFor(members[id - 1]!, facts, new Set(behind), new Set()),
   );

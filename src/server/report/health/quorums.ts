@@ -5,7 +5,6 @@ import type { ClusterFacts, MemberFacts } from "./rule.ts";
 
 /** The voters that some shards have in common. */
 export interface VoterSet {
-  /** Empty if an earlier release does not report them. */
   readonly shards: readonly number[];
   readonly size: number;
   readonly quorum: number;
@@ -20,8 +19,8 @@ export function voterSetsOf({ report: { voters, sharing }, members }: ClusterFac
     return { shards, size, quorum: (size >> 1) + 1, ids, up: ids.filter((id) => up.has(id)) };
   };
   const system = members.filter(({ isVoter }) => isVoter).map(({ id }) => id);
-  const others = (sharing?.voterSets ?? []).map((ids, at) =>
-    setOf(sharing!.voterSetShards?.[at] ?? [], ids, ids.length),
+  const others = sharing.voterSets.map((ids, at) =>
+    setOf(sharing.voterSetShards[at]!, ids, ids.length),
   );
   return [setOf([SYSTEM_SHARD], system, voters), ...others.filter(({ size }) => size > 0)];
 }

@@ -1,7 +1,6 @@
-// The form of a health rule, and the facts that rules read. A rule must also work without a server,
-// because the CLI runs it on the reports of earlier releases.
+// The form of a health rule, and the facts that rules read.
 import type { RespServer } from "../../core/resp-server.ts";
-import type { StatusReport } from "../types.ts";
+import type { NodeStatus } from "../types.ts";
 import type { Problem, Severity } from "./problem.ts";
 
 /** One occurrence of a problem. Its texts must not contain the addresses of nodes. */
@@ -23,14 +22,13 @@ export interface Rule<Facts> {
   find(facts: Facts): Finding | readonly Finding[] | null;
 }
 
-/** What is known about one node. */
-export interface NodeFacts extends Partial<
-  Pick<StatusReport, "writeRefusal" | "isLogFull" | "room" | "scrub" | "certificateEndMs">
+/** What a node knows about itself. */
+export interface NodeFacts extends Pick<
+  NodeStatus,
+  "nodeId" | "writeRefusal" | "isLogFull" | "room" | "scrub" | "certificateEndMs"
 > {
-  readonly nodeId: number;
   readonly nowMs: number;
-  /** Present if the rule runs on that node. */
-  readonly server?: RespServer;
+  readonly server: RespServer;
 }
 
 /** What is known about a member of the cluster. */
@@ -48,8 +46,8 @@ export interface MemberFacts {
 
 /** One node's view of the cluster. */
 export interface ClusterFacts {
-  readonly report: StatusReport;
+  readonly report: NodeStatus;
   readonly members: readonly MemberFacts[];
-  /** Present if the rule runs on the node that made the report. */
+  /** Absent in the CLI, which also runs these rules. */
   readonly server?: RespServer;
 }

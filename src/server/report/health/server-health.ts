@@ -3,7 +3,7 @@
 import { lagText } from "../../../base/durations.ts";
 import type { NodeHealth, NodeProblem } from "../../../transport/generated/messages.ts";
 import type { RespServer } from "../../core/resp-server.ts";
-import type { StateReport, StatusReport } from "../types.ts";
+import type { NodeStatus, StateReport } from "../types.ts";
 import { type Problem, SEVERITIES } from "./problem.ts";
 import { clusterProblems, impairedNodes, nodeProblems } from "./problems.ts";
 import { toleranceText } from "./quorums.ts";
@@ -41,7 +41,7 @@ export function nodeHealthOf(server: RespServer): NodeHealth {
 /** Returns the health of the whole cluster, as this node sees it. */
 export function clusterHealthOf(
   server: RespServer,
-  report: StatusReport,
+  report: NodeStatus,
 ): Pick<StateReport, "problems" | "tolerance"> {
   const nodes = server.node.report.nodes();
   const members = nodes.map(
@@ -53,14 +53,10 @@ export function clusterHealthOf(
       return { id, isUp, isVoter, downMs, lagText: isLate ? text : null, isEmpty: false };
     },
   );
-  const reported = nodes.flatMap(({ id, isSelf, isLogFull }, at) => {
+  const reported = nodes.flatMap(({ id, isSelf }, at) => {
     if (isSelf) return ownProblems(server);
     if (!members[at]!.isUp) return [];
-    const sent = server.node.report.problemsOf(id).map((problem) => received(id, problem));
-    // Earlier releases send this fact, but no problems. COMPAT(beside 0.4.0)
-    return isLogFull
-      ? sent.concat(nodeProblems({ nodeId: id, nowMs: server.clock.wallMs(), isLogFull }))
-      : sent;
+    return server.node.report.problemsOf(id).map((problem) => received(id, problem));
   });
   const facts = { report, members, server };
   const problems = clusterProblems(facts, reported);
