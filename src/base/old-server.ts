@@ -1,7 +1,6 @@
 // How tools and standby clusters reject a server that is too old for them.
 import { DbError } from "./errors.ts";
-
-const OLDEST_SERVER_LEVEL = 15;
+import { BASE_LEVEL } from "./features.ts";
 
 export const OLD_SERVER: string =
   "the server runs a release before 0.6.0, or its upgrade to 0.6.0 is not finalized. Upgrade " +
@@ -14,5 +13,5 @@ export function oldServerError(): DbError {
 
 /** @throws DbError `REFUSED` if a cluster's feature level is too low. */
 export function requireServerLevel(level: number): void {
-  if (level < OLDEST_SERVER_LEVEL) throw oldServerError();
+  if (level < BASE_LEVEL) throw oldServerError();
 }

@@ -70,11 +70,11 @@ const NOTES = new Map<string, string>([
   ],
   [
     "restore",
-    "Accepts RDB versions up to 15, and version 80 (Valkey 9). All value encodings are supported, except for arrays " +
-      "and for module types other than JSON. The whole payload is validated before anything " +
-      "changes: a duplicate member, a wrong count or trailing bytes cause a `Bad data format` " +
-      "error. A payload can contain up to 16777216 elements, and its compressed strings can " +
-      "expand to 512 MiB in total.",
+    "Accepts RDB versions up to 15, and version 80 (Valkey 9). All value encodings are " +
+      "supported, except for arrays and for module types other than JSON. The whole payload is " +
+      "validated before anything changes: a duplicate member, a wrong count or trailing bytes " +
+      "cause a `Bad data format` error. A payload can contain up to 16777216 elements, and its " +
+      "compressed strings can expand to 512 MiB in total.",
   ],
   [
     "sort",

@@ -54,7 +54,7 @@ test.each([
   ["LOADING the node is starting", "LOADING"],
   ["NOPERM User u has no permissions to run the 'kv.indexes' command", "accepted"],
   [null, "accepted"],
-])("a primary that reports no level and answers a search with %s", async (error, outcome) => {
+])("a primary that reports no level and answers a search with %s", async (text, outcome) => {
   const words = (...texts: string[]) => ({
     kind: "array",
     items: texts.map((text) => ({ kind: "bulk", bytes: Buffer.from(text) })),
@@ -62,7 +62,7 @@ test.each([
   const send = async ([name]: string[]) => {
     if (name === "KV.FOLLOW") return words("primary", "", "", "MARKERS");
     if (name === "KV.CHANGES") return { kind: "array", items: [words("1-0")] };
-    return error === null ? words() : { kind: "error", text: error };
+    return text === null ? words() : { kind: "error", text };
   };
   const connect = async () => ({ send, close() {} });
   const server = { environment: { connect }, node: { identity: { clusterId: "own" } } };
