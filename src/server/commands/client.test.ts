@@ -1,6 +1,5 @@
 // Tests CLIENT and its subcommands over fake connections.
 import { describe, expect, test } from "vitest";
-import { LEVEL_OF } from "../../base/features.ts";
 import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { ServerTester, type TestClient } from "../testing/server-tester.ts";
 
@@ -325,11 +324,6 @@ describe("CLIENT PAUSE", () => {
     const { tester, clients } = await startWith(2);
     const [first, second] = clients as [TestClient, TestClient];
     tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
-    tester.node.levelNow = LEVEL_OF.scripts;
-    const raised = tester.server.level.whenRaised();
-    await tester.replyOf(first, "SET level 1");
-    await raised;
-    tester.backend.open.length = 0;
     first.ask("CLIENT PAUSE 100000 WRITE");
     second.command("EVAL_RO", "return 1", "0");
     second.command("EVAL", "#!lua flags=no-writes\nreturn 2", "0");

@@ -7,7 +7,6 @@ import { slotOf } from "../../../base/slot.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { reshardedPlan } from "../../../cluster/rebalance/shard-plan.ts";
 import { ShardedCluster, MACHINES } from "../../../cluster/testing/sharded-cluster.ts";
-import { overrideFeatures } from "../../../cluster/testing/features.ts";
 import {
   BatchWriter,
   readBatch,
@@ -32,9 +31,8 @@ function changesOf(first: number, ...lines: string[]): StoredChange[] {
   return readBatch(batch.buffer.share(), first + lines.length - 1);
 }
 
-function writerAt(cluster: ShardedCluster, machine: number, commandTxns = false) {
-  const { replicas, level } = cluster.nodeOf(machine);
-  if (commandTxns) overrideFeatures(level, { commandTxns, leaderCoordination: true });
+function writerAt(cluster: ShardedCluster, machine: number) {
+  const { replicas } = cluster.nodeOf(machine);
   const id = replicas.identities.allocate("following");
   const writer = new StandbyApplier(cluster.nodeOf(machine), id);
   return (changes: readonly StoredChange[], skipsFailures = false) =>
@@ -72,9 +70,9 @@ describe("a batch", () => {
     ]);
   });
 
-  it.each([false, true])("is applied once, wherever and whenever (parts: %s)", async (parts) => {
+  it("is applied once, wherever and whenever", async () => {
     const cluster = await ShardedCluster.of(1);
-    const [one, other] = [writerAt(cluster, 1, parts), writerAt(cluster, 2, parts)];
+    const [one, other] = [writerAt(cluster, 1), writerAt(cluster, 2)];
     const keys = [1, 2, 3].map((shard) => cluster.keyIn(shard));
     const pushes = keys.map((key) => `RPUSH ${key} x`);
     const first = changesOf(1, "FLUSHALL", ...pushes, `${pushes[0]} +`, pushes[2]!);
@@ -95,7 +93,7 @@ describe("a batch", () => {
   it("copies no values across shards, and reports the earliest failure", async () => {
     changeLimits({ txnPrepareBytesMax: 4096 });
     const cluster = await ShardedCluster.of(2, 2);
-    const apply = writerAt(cluster, 1, true);
+    const apply = writerAt(cluster, 1);
     const [a, b] = [cluster.keyIn(1), cluster.keyIn(2)];
     await apply(changesOf(1, `SET ${a} ${"x".repeat(5000)}`));
     const submit = vi.spyOn(cluster.nodeOf(1).transactions.gateway, "run");
