@@ -6,7 +6,6 @@ import {
   type AccessVersions,
   versionNameOf,
 } from "./access-lease.ts";
-import { levelSupports } from "../base/features.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
 import type { Clock } from "../platform/clock.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
@@ -45,8 +44,6 @@ export function accessLeaseOf(
       [...shards.values()].flatMap((shard) => (shard.replica.isLeader ? [shard.replica.conf] : [])),
     shardVoters: () =>
       shards.plan.shards.map(({ id, nodes = [] }) => shards.get(id)?.replica.conf.voters ?? nodes),
-    send: (to, message) => {
-      if (levelSupports(transport.versionOf(to), "accessLeases")) transport.send(to, message);
-    },
+    send: (to, message) => void transport.send(to, message),
   });
 }

@@ -457,13 +457,12 @@ class NodeStartup implements PeerHandler {
 
 /** Constructs the components that change the members, in dependency order. */
 function newMembership(node: KvorumNode, transport: PeerTransport): Membership {
-  const { environment, identity, level, replicas, shards, remoteShards, router } = node;
+  const { environment, identity, replicas, shards, remoteShards, router } = node;
   const { memberDirectory: members, heartbeats, sickness, quorum, sharding } = node;
   const waiters = new TickWaiters(environment);
   const membershipLeader = new MembershipLeader({
     environment,
     identity,
-    level,
     replicas,
     shards,
     members,

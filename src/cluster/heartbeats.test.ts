@@ -267,17 +267,6 @@ describe("Heartbeats", () => {
       expect(clock).toMatchObject({ isSettling: true, correctionMs: -60_000 });
     });
 
-    test("end the wait after a few seconds if they come from an earlier release", () => {
-      const { clock, hear, step, wait } = fiveHosts();
-      step(60_000);
-      const states = Array.from({ length: 7 }, () => {
-        for (const id of [2, 3, 4, 5]) hear(id, 0, 0);
-        wait(1_000);
-        return clock.isSettling;
-      });
-      expect(states).toEqual([true, true, true, true, true, true, false]);
-    });
-
     test("are awaited for as long as no peer is heard", () => {
       const { clock, hear, step, wait } = fiveHosts();
       step(60_000);

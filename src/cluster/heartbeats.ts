@@ -30,7 +30,7 @@ export interface HeartbeatData {
   readonly clockSteps: number;
   /** The fraction of the sender's memory limit that is in use, in thousandths. */
   readonly memoryPressurePermille: number;
-  /** The sender's memory limit. 0 if it has none, or if its release does not report it. */
+  /** The sender's memory limit. 0 if it has none. */
   readonly maxMemoryBytes: number;
   /** Whether the sender's WAL disk is full, so that it cannot append entries. */
   readonly isLogFull: boolean;
@@ -50,11 +50,9 @@ export interface HeartbeatData {
    * heartbeat.
    */
   readonly isBusy: boolean;
-  /** Undefined if the sender does not measure its usage, or if its release does not report it. */
+  /** Undefined if the sender does not measure its usage. */
   readonly usage: NodeUsage | undefined;
-  /**
-   * Undefined if the sender does not measure its capacity, or if its release does not report it.
-   */
+  /** Undefined if the sender does not measure its capacity. */
   readonly capacity: NodeCapacity | undefined;
   /** The port on which the sender answers as a Sentinel, or 0 if it does not. */
   readonly sentinelPort: number;
@@ -84,7 +82,7 @@ export interface NodeMemoryPressure {
   readonly nodeId: number;
   /** The fraction of the limit that is in use, in thousandths. */
   readonly permille: number;
-  /** The limit, or 0 if the node did not report it. */
+  /** The limit, or 0 if only its addressable memory limits the node. */
   readonly maxMemoryBytes: number;
 }
 
@@ -181,10 +179,7 @@ export class Heartbeats {
     return this.#peersOnDisk.has(id);
   }
 
-  /**
-   * Returns a peer's last reported cache size, or `Infinity` if it has reported none. Earlier
-   * releases report only an explicit `maxmemory`.
-   */
+  /** Returns a peer's last reported cache size, or `Infinity` if it has reported none. */
   cacheBytesOf(id: number): number {
     return this.#peersOnDisk.get(id) || Infinity;
   }
@@ -250,9 +245,8 @@ export class Heartbeats {
     // A peer reports no pressure if it has no limit, is far below it, or uses it only as a cache
     // size.
     if (memoryPressurePermille === 0 || !this.#localStatus.isServing()) return Infinity;
-    // Earlier releases report only the used fraction, so the limit must be estimated from the local
-    // data size. The fraction is slightly out of date, so the estimate is too low right after data
-    // was deleted, and would be far too low on a node that is lagging. COMPAT(beside 0.2.0)
+    // A peer without a limit has filled its addressable memory, whose size must be estimated from
+    // the local data size. The estimate would be far too low on a node that is lagging.
     return maxMemoryBytes || (this.#localStatus.dataBytes() * 1000) / memoryPressurePermille;
   }
 

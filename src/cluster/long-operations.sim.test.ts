@@ -3,7 +3,6 @@
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { changeLimits, limits } from "../base/limits/limits.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
-import { overrideFeatures } from "./testing/features.ts";
 
 const NODES = [1, 2, 3];
 const KIB = 1024;
@@ -19,36 +18,24 @@ beforeEach(async () => {
 });
 afterEach(() => changeLimits({}));
 
-function setHigherLimit(raised: boolean): void {
-  for (const number of NODES) {
-    overrideFeatures(cluster.machine(number).node!.node.level, { longOperations: raised });
-  }
-}
-
 describe("a large value", () => {
-  test.each([true, false])(
-    "of the maximum size is accepted by every node (higher limit: %s)",
-    async (raised) => {
-      setHigherLimit(raised);
-      const { operationBytesMax, legacyOperationBytesMax } = limits;
-      const most = raised ? operationBytesMax : legacyOperationBytesMax;
-      const value = "v".repeat(most - HEAD_BYTES);
-      for (const node of NODES) {
-        expect(await cluster.run(node, "set", `key:${node}`, value)).toBe("+OK\r\n");
-        expect(await cluster.run(node, "strlen", `key:${node}`)).toBe(`:${value.length}\r\n`);
-      }
-      await cluster.untilConverged();
-    },
-  );
+  test("of the maximum size is accepted by every node", async () => {
+    const value = "v".repeat(limits.operationBytesMax - HEAD_BYTES);
+    for (const node of NODES) {
+      expect(await cluster.run(node, "set", `key:${node}`, value)).toBe("+OK\r\n");
+      expect(await cluster.run(node, "strlen", `key:${node}`)).toBe(`:${value.length}\r\n`);
+    }
+    await cluster.untilConverged();
+  });
 
   test("over the limit is rejected by every node, and changes nothing", async () => {
-    const value = "v".repeat(limits.legacyOperationBytesMax);
+    const value = "v".repeat(limits.operationBytesMax);
     for (const node of NODES) {
       const refusal = await cluster.run(node, "set", "key", value);
       expect(refusal).toMatch(
         /^-ERR .* too large: it has \d+ bytes, but the Raft log accepts at most \d+/,
       );
-      expect(refusal).toContain(` ${limits.legacyOperationBytesMax}\r\n`);
+      expect(refusal).toContain(` ${limits.operationBytesMax}\r\n`);
       expect(await cluster.run(node, "exists", "key")).toBe(":0\r\n");
     }
     for (const node of NODES) expect(cluster.machine(node).fatal).toBeNull();
@@ -56,7 +43,7 @@ describe("a large value", () => {
 
   test("is accepted even if it arrives together with other large values", async () => {
     const half = "v".repeat(limits.batchBytesMax - HEAD_BYTES);
-    const most = "v".repeat(limits.legacyOperationBytesMax - HEAD_BYTES);
+    const most = "v".repeat(limits.operationBytesMax - HEAD_BYTES);
     const clients = NODES.flatMap((node) => [cluster.client(node), cluster.client(node)]);
     const replies = clients.map((client, place) =>
       client.run("set", `key:${place}`, place % 2 === 0 ? half : most),

@@ -76,7 +76,7 @@ import { LeaderQueries } from "./routing/leader-queries.ts";
 import { ShardEndpoints } from "./routing/shard-endpoints.ts";
 import { LeaderSearches } from "./search/leader-searches.ts";
 import { SlotMap } from "./routing/slot-map.ts";
-import { OperationLimit, WriteRejections } from "./routing/write-rejections.ts";
+import { sizeRejectionOfArgs, WriteRejections } from "./routing/write-rejections.ts";
 import { NodeSearch } from "./search/node-search.ts";
 import { ShardLogs } from "./transactions/shard-logs.ts";
 
@@ -225,7 +225,7 @@ export class KvorumNode {
     // The ways to reach a shard.
     const forwards = (this.forwards = new ForwardSender(hlc, transport));
     const remoteShards = (this.remoteShards = new RemoteShards({
-      environment, counterBase, level, replicas, shards, forwards,
+      environment, counterBase, replicas, shards, forwards,
       reroute: (batch) => this.router.reroute(batch),
       onShardStatus: (moved) => {
         this.router.onShardStatus(moved);
@@ -235,15 +235,14 @@ export class KvorumNode {
     const endpoints = (this.endpoints = new ShardEndpoints(shards, remoteShards));
     const slotMap = new SlotMap(shards, remoteShards.byId);
     const keyRelay = (this.keyRelay = new KeyRelay({
-      identity, counterBase, level, signals, transport, shards, remoteShards, slotMap,
+      identity, counterBase, signals, transport, shards, remoteShards, slotMap,
       onWatchersChanged: () => this.router.observeAll(),
     }));
-    const operationLimit = new OperationLimit(level);
     const logs = new ShardLogs(
       endpoints,
       replicas.identities,
       clock,
-      (args) => operationLimit.rejectionOfArgs(args),
+      sizeRejectionOfArgs,
       () => keyRelay.hasMissEvents,
       () => keyRelay.hasEvents,
     );
@@ -296,7 +295,7 @@ export class KvorumNode {
       environment, identity, counterBase, wal, transport, shards,
     });
     const quorum = (this.quorum = new QuorumChecks({
-      environment, level, transport, shards, members, heartbeats, remoteShards, slotMap,
+      environment, transport, shards, members, heartbeats, remoteShards, slotMap,
     }));
     const policy = (this.policy = new ShardingPolicy({
       environment, shards, members, logs, loadStats,
@@ -342,11 +341,11 @@ export class KvorumNode {
       identity, wal, shards, members, removal, diskSpace, heartbeats, search,
     });
     const router = (this.router = new Router({
-      environment, level, wal, shards, removal, heartbeats, remoteShards, slotMap, keyRelay,
-      operationLimit, rejections, logs, transactions, loadStats, gathers, logSpace, searches,
+      environment, wal, shards, removal, heartbeats, remoteShards, slotMap, keyRelay,
+      rejections, logs, transactions, loadStats, gathers, logSpace, searches,
     }));
     this.sessionEnds = new SessionEnds({
-      environment, level, replicas, shards, remoteShards, logs,
+      environment, replicas, shards, remoteShards, logs,
     });
     const fence = new RestartFence(replicas.all, logs, (it) => replicas.scheduleIteration(it));
     const shardSet = (this.shardSet = new ShardSet({
@@ -379,7 +378,7 @@ export class KvorumNode {
       environment, transport, replicas, shards, migrationSources,
     }));
     const accessLease = accessLeaseOf(clock, nodeId, counterBase, transport, shards, router);
-    const quiescence = new Quiescence({ options, counterBase, level, transport, replicas });
+    const quiescence = new Quiescence({ options, counterBase, transport, replicas });
     this.peers = new Peers({
       environment, identity, counterBase, hlc, transport, replicas, shards, members, tokens,
       heartbeats, sickness, corruption, splits, remoteShards, keyRelay, loadStats, leaderQueries,

@@ -44,6 +44,7 @@ import type { TokenMemoryLimit } from "./resources/token-memory-limit.ts";
 import { FORWARD_READ, HANDLES_UNDECLARED, MAY_BE_RENEWED } from "./routing/forward-sender.ts";
 import type { RemoteShards } from "./routing/remote-shards.ts";
 import type { Router } from "./routing/router.ts";
+import { sizeRejectionOf } from "./routing/write-rejections.ts";
 import type { ShardStatusSender } from "./routing/shard-status.ts";
 import type { SicknessWatch } from "./sickness/sickness-watch.ts";
 import { commitsNoData } from "../replica/operations/entry-space.ts";
@@ -111,7 +112,6 @@ export class Peers {
       send: (to: number, message: MemberMessage) => transport.send(to, message),
       isUp: this.#isUp,
       carriesMessages: this.#isBulkUp,
-      versionOf: (id: number) => transport.versionOf(id),
       soon: (run: () => void) => environment.scheduler.soon(run),
     };
     this.channels = new ChannelRelay(network, deps.counterBase);
@@ -310,8 +310,7 @@ export class Peers {
    */
   #rejectionOf(operation: Uint8Array): string | null {
     const { tokens, router, members } = this.#deps;
-    // The forwarding node may not have the cluster's current size limit yet, so check it again.
-    const sizeError = router.operationLimit.rejectionOf(operation.length);
+    const sizeError = sizeRejectionOf(operation.length);
     if (sizeError !== null) return sizeError;
     const rejection = router.writeRejection(true);
     if (rejection !== null && finishesTxn(operation)) return members.removal.error;

@@ -7,7 +7,6 @@ import type { Replica } from "../replica/replica.ts";
 import type { ReplicaSet } from "../replica/replica-set.ts";
 import { SYSTEM_SHARD } from "../storage/ownership.ts";
 import type { QuiescentShards } from "../transport/peer-message.ts";
-import type { FeatureLevel } from "./feature-level.ts";
 import { TICK_MS, type NodeOptions } from "./node-environment.ts";
 import type { PeerTransport } from "../transport/peer-transport.ts";
 
@@ -23,7 +22,6 @@ interface Round {
 interface QuiescenceDeps {
   readonly options: NodeOptions;
   readonly counterBase: number;
-  readonly level: FeatureLevel;
   readonly transport: PeerTransport;
   readonly replicas: ReplicaSet;
 }
@@ -41,10 +39,10 @@ export class Quiescence {
 
   /** Called on each tick of the node, after the ticks of the replicas. */
   tick(): void {
-    const { options, level, transport } = this.#deps;
+    const { options, transport } = this.#deps;
     const request = ++this.#ticks;
     this.#requests.delete(request - REPLY_TIMEOUTS * options.electionTicks);
-    if (request % raftDefaults.heartbeatTicks !== 0 || !level.supports("quiescence")) return;
+    if (request % raftDefaults.heartbeatTicks !== 0) return;
     const byPeer = this.#beginRounds();
     if (byPeer.size > 0) this.#requests.set(request, byPeer);
     for (const [to, rounds] of byPeer) {

@@ -3,7 +3,6 @@
 import { describe, expect, test } from "vitest";
 import { injectBug } from "../base/testing/inject-bug.ts";
 import type { Replica } from "../replica/replica.ts";
-import { semanticsAt } from "../base/features.ts";
 import { internalsOf } from "../replica/testing/internals.ts";
 import { SimCluster } from "./testing/sim-cluster.ts";
 
@@ -124,21 +123,13 @@ describe.each(["one node", "the leader", "a follower"])("a mixed pipeline on %s"
   });
 });
 
-test.each([10, 12, 13])(
-  "a later write does not change a read's result at level %i",
-  async (level) => {
-    const cluster = await formed(3);
-    for (const number of MACHINES) {
-      const { node } = cluster.machine(number).node!;
-      node.level.set(level);
-      node.replicas.semantics = semanticsAt(level);
-    }
-    const send = connect(cluster, followerOf(cluster));
-    await cluster.world.settle(send('JSON.SET k $ {"@id":1}', "SADD s 100 9 20 3"));
-    for (const [read, reply] of [
-      ["JSON.GET k $.@id", "[1]"],
-      ["SMEMBERS s", "100"],
-    ] as const)
-      expect(await cluster.world.settle(send(read, "SET a 1"))).toEqual([reply, "+OK"]);
-  },
-);
+test("a later write does not change a read's result", async () => {
+  const cluster = await formed(3);
+  const send = connect(cluster, followerOf(cluster));
+  await cluster.world.settle(send('JSON.SET k $ {"@id":1}', "SADD s 100 9 20 3"));
+  for (const [read, reply] of [
+    ["JSON.GET k $.@id", "[1]"],
+    ["SMEMBERS s", "100"],
+  ] as const)
+    expect(await cluster.world.settle(send(read, "SET a 1"))).toEqual([reply, "+OK"]);
+});

@@ -164,7 +164,6 @@ export class Shard implements ShardEndpoint {
       {
         respond: (to, request, result) =>
           forwards.sendReply(to, request, result, this.replica.leader),
-        supportsParts: (to) => forwards.acceptsParts(to),
         sendKeepalive: (to, sessions) => forwards.sendKeepalive(id, to, sessions),
       },
       (bytes, target, request) => this.longReads.trySubmitEncoded(bytes, target, request),

@@ -154,11 +154,8 @@ export class ClusterClock implements Clock {
     // Heartbeats from before a step always support the correction, so only a later one counts.
     const confirms = !agrees(offsetMs) && this.#isNear(offsetMs);
     const isLater = heardStepCount === this.stepCount;
-    // Earlier releases echo no steps, so they end the wait only by time. COMPAT(beside 0.5.0)
-    const isOverdue =
-      (isLater || heardStepCount === 0) &&
-      this.monotonicMs() - this.#steppedAtMs >= SETTLING_MS_MAX;
-    if ((confirms && isLater) || isOverdue) this.#steppedAtMs = -Infinity;
+    const isOverdue = this.monotonicMs() - this.#steppedAtMs >= SETTLING_MS_MAX;
+    if (isLater && (confirms || isOverdue)) this.#steppedAtMs = -Infinity;
     this.review(heardStepCount !== -1);
   }
 

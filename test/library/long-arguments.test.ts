@@ -60,7 +60,7 @@ test("an oversized value that an earlier release accepted loads from a snapshot"
 });
 
 test("the longest value and message reach a peer, and longer ones are rejected", async () => {
-  changeLimits({ messageBytesMax: 1 * MIB, legacyChannelMessageBytesMax: 1 * KIB });
+  changeLimits({ messageBytesMax: 1 * MIB });
   const peerPort = await freePort();
   await using db = await open(lab.freshDirectory("joined"), { listen: { port: 0, peerPort } });
   const flags = ["--join", `127.0.0.1:${peerPort}`];

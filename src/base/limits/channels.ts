@@ -6,7 +6,6 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 export type ChannelLimit =
   | "channelNameBytesMax"
   | "channelMessageBytesMax"
-  | "legacyChannelMessageBytesMax"
   | "channelsPerClientMax"
   | "channelsPerIteration"
   | "prefixesPerClientMax"
@@ -36,15 +35,6 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     unit: "bytes",
     description: "Size of a Pub/Sub message, which is sent between nodes whole.",
     whenExceeded: "`PUBLISH` is rejected with an error that states the limit.",
-  },
-  // COMPAT(beside 0.2.0)
-  legacyChannelMessageBytesMax: {
-    value: (of) => Math.min(of("channelMessageBytesMax"), of("legacyOperationBytesMax")),
-    unit: "bytes",
-    description: "Size of a Pub/Sub message while the cluster has nodes of an older release.",
-    whenExceeded:
-      "`PUBLISH` is rejected with an error that states the limit. A larger keyspace notification " +
-      "does not reach those nodes.",
   },
   channelsPerClientMax: {
     value: 1024 * KIB,

@@ -11,16 +11,12 @@ afterEach(() => changeLimits({}));
 describe.each([576 * MIB, 80 * MIB, 8 * MIB, 1 * MIB])("with messages of %i bytes", (most) => {
   test("Raft log entries fit", () => {
     changeLimits({ messageBytesMax: most });
-    const { messageBytesMax, legacyMessageBytesMax } = limits;
-    const { operationBytesMax, legacyOperationBytesMax } = limits;
+    const { messageBytesMax, operationBytesMax } = limits;
     // A batch that is not full accepts one more operation.
     expect(limits.batchBytesMax + operationBytesMax + HEADERS_BYTES).toBeLessThan(messageBytesMax);
-    expect(limits.batchBytesMax + legacyOperationBytesMax + HEADERS_BYTES).toBeLessThan(
-      legacyMessageBytesMax,
-    );
     // The effects of a script follow the other operations of the entry.
     const scripted = limits.scriptedEntryBytesMax + limits.scriptEffectsBytesMax;
-    expect(scripted + HEADERS_BYTES).toBeLessThan(legacyMessageBytesMax);
+    expect(scripted + HEADERS_BYTES).toBeLessThan(messageBytesMax);
     expect(limits.entryMessageBytesMax).toBeLessThan(messageBytesMax / 2);
   });
 
@@ -33,14 +29,13 @@ describe.each([576 * MIB, 80 * MIB, 8 * MIB, 1 * MIB])("with messages of %i byte
     expect(valueBytesMax).toBeGreaterThan(most / 2);
   });
 
-  test("reply parts, and whole replies to older releases, fit", () => {
+  test("reply parts fit", () => {
     changeLimits({ messageBytesMax: most });
     expect(limits.replyChunkBytes).toBeLessThan(most / 2);
-    expect(limits.legacyReplyBytesMax).toBeLessThan(limits.legacyMessageBytesMax);
   });
 });
 
-test("values can be as large as in Redis, and transactions fit for older releases", () => {
+test("values can be as large as in Redis, and transactions fit into an operation", () => {
   expect(limits.valueBytesMax).toBe(512 * MIB);
-  expect(limits.transactionBytesMax).toBeLessThan(limits.legacyOperationBytesMax);
+  expect(limits.transactionBytesMax).toBeLessThan(limits.operationBytesMax);
 });

@@ -4,7 +4,6 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link peerLimits}. */
 export type PeerLimit =
   | "messageBytesMax"
-  | "legacyMessageBytesMax"
   | "quiescenceIdleMs"
   | "membersMax"
   | "confContextBytesMax"
@@ -16,7 +15,6 @@ export type PeerLimit =
   | "loggedReplyBytesMax"
   | "replyChunkBytes"
   | "pendingReplyBytesMax"
-  | "legacyReplyBytesMax"
   | "forwardReplyMsMax"
   | "workerReplyMsMax"
   | "workerMonitorBytesMax"
@@ -33,16 +31,6 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     description: "Size of a message between nodes, which the receiver reassembles in memory.",
     whenExceeded: "The message is not sent. Other limits keep messages below this size.",
     simulatedRange: [1 * MIB, 2 * MIB],
-    isInternal: true,
-  },
-  // COMPAT(beside 0.2.0)
-  legacyMessageBytesMax: {
-    value: (of) => Math.min(80 * MIB, of("messageBytesMax")),
-    unit: "bytes",
-    description:
-      "Size of a message to a node of an older release, which disconnects if it gets a larger one.",
-    whenExceeded:
-      "The message is not sent to that node. Other limits keep messages below this size.",
     isInternal: true,
   },
   quiescenceIdleMs: {
@@ -134,14 +122,6 @@ export const peerLimits: Record<PeerLimit, Limit> = {
     whenExceeded:
       "Further large reads through that node fail and can be retried. The first one never fails.",
     simulatedRange: [64 * KIB, 1 * MIB],
-  },
-  // COMPAT(beside 0.2.0)
-  legacyReplyBytesMax: {
-    value: (of) => of("legacyMessageBytesMax") - KIB,
-    unit: "bytes",
-    description:
-      "Size of a reply to a node of an older release, which needs it in a single message.",
-    whenExceeded: "The read fails on that node. Read the data in parts, or connect to the leader.",
   },
   forwardReplyMsMax: {
     value: 8_000,

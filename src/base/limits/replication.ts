@@ -180,7 +180,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
     simulatedRange: [16 * KIB, 1 * MIB],
   },
   slotBytesMax: {
-    value: (of) => 0.8 * of("legacyMessageBytesMax"),
+    value: (of) => Math.min(64 * MIB, 0.8 * of("messageBytesMax")),
     unit: "bytes",
     description:
       "Size of a hash slot that can be migrated. Writes to the slot wait during its migration.",
@@ -333,7 +333,7 @@ export const replicationLimits: Record<ReplicationLimit, Limit> = {
   },
   migrationEntryBytesMax: {
     // The operation also has headers, and six bytes for each slot.
-    value: (of) => of("legacyOperationBytesMax") - 6 * of("slotGroupSlotsMax") - 256,
+    value: (of) => Math.min(72 * MIB, of("operationBytesMax")) - 6 * of("slotGroupSlotsMax") - 256,
     unit: "bytes",
     description:
       "Size of the data of a migrating slot group, which is one Raft log entry and one message.",

@@ -10,7 +10,6 @@ export type RequestLimit =
   | "inlineBytesMax"
   | "replyBytesMax"
   | "operationBytesMax"
-  | "legacyOperationBytesMax"
   | "batchBytesMax"
   | "eagerGatherBytesMax"
   | "txnPrepareBytesMax"
@@ -90,13 +89,6 @@ export const requestLimits: Record<RequestLimit, Limit> = {
     unit: "bytes",
     description:
       "Size of one replicated command. The Raft log and messages between nodes carry it whole.",
-    whenExceeded: "The command is rejected with an error that states the limit.",
-  },
-  // COMPAT(beside 0.2.0)
-  legacyOperationBytesMax: {
-    value: (of) => of("legacyMessageBytesMax") - of("scriptedEntryBytesMax") - HEADERS_BYTES,
-    unit: "bytes",
-    description: "Size of one replicated command while the cluster has nodes of an older release.",
     whenExceeded: "The command is rejected with an error that states the limit.",
   },
   batchBytesMax: {

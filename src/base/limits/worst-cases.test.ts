@@ -43,13 +43,11 @@ describe.each([576 * MIB, 80 * MIB, 8 * MIB, 1 * MIB])("with messages of %i byte
       );
     };
     expect(bytesOf(limits.channelMessageBytesMax)).toBeLessThan(limits.messageBytesMax);
-    const { legacyChannelMessageBytesMax, legacyMessageBytesMax } = limits;
-    expect(bytesOf(legacyChannelMessageBytesMax)).toBeLessThan(legacyMessageBytesMax);
     // The messages that scripts publish are not checked individually.
-    expect(limits.scriptEffectsBytesMax).toBeLessThanOrEqual(legacyChannelMessageBytesMax);
+    expect(limits.scriptEffectsBytesMax).toBeLessThanOrEqual(limits.channelMessageBytesMax);
   });
 
-  test("the largest slot migration fits into an operation that all releases accept", () => {
+  test("the largest slot migration fits into an operation", () => {
     const arrivals = Array.from({ length: limits.slotGroupSlotsMax }, (_, slot) => ({
       slot,
       ownerVersion: 1,
@@ -57,7 +55,7 @@ describe.each([576 * MIB, 80 * MIB, 8 * MIB, 1 * MIB])("with messages of %i byte
     const none = new Uint8Array(0);
     const empty = { version: 1, timeMs: 1, arrivals, keys: none, tokens: none, replies: none };
     const bytes = operationBytes(importArguments(empty)) + limits.migrationEntryBytesMax;
-    expect(bytes).toBeLessThanOrEqual(limits.legacyOperationBytesMax);
+    expect(bytes).toBeLessThanOrEqual(limits.operationBytesMax);
     // Slots that are selected for migration must not be aborted because of their size.
     expect(limits.slotGroupBytesMax).toBeLessThanOrEqual(limits.slotBytesMax);
     expect(limits.slotBytesMax).toBeLessThan(limits.migrationEntryBytesMax);
@@ -80,7 +78,7 @@ test("the most members with the longest names fit into a configuration entry", (
   const book = encodeMemberList({ version: NUMBER_MAX, lastId: NUMBER_MAX, members });
   expect(book.length).toBeLessThan(limits.confContextBytesMax);
   const entry = encodeConf(conf, new Uint8Array(limits.confContextBytesMax));
-  expect(entry.length).toBeLessThan(limits.legacyOperationBytesMax);
+  expect(entry.length).toBeLessThan(limits.operationBytesMax);
 });
 
 const leastSectionBytes = limitDefinitions.snapshotSectionBytesMax.simulatedRange![0];

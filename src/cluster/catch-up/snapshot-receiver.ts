@@ -3,7 +3,6 @@
 // arrives. The transfer survives leader changes, because a snapshot contains only committed state.
 import { bufferPool } from "../../base/buffer-pool.ts";
 import { failpoints } from "../../base/failpoints.ts";
-import { levelSupports } from "../../base/features.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { MessageType, type SnapshotMetadata } from "../../raft/types.ts";
@@ -49,8 +48,6 @@ interface IncomingTransfer {
   readonly term: number;
   readonly metadata: SnapshotMetadata;
   readonly totalBytes: number;
-  /** Whether the sender retransmits lost chunks. Senders before protocol version 7 do not. */
-  readonly isRetransmitted: boolean;
   /** Where the chunks go: into a state with the disk engine, and otherwise into a file. */
   readonly target: IncomingState | IncomingFile;
   /**
@@ -134,8 +131,6 @@ export class SnapshotReceiver {
   /** See `SnapshotTransfers.request`. */
   requestSnapshot(leader: number, bytesMax: number): void {
     const { transport, replica } = this.#deps;
-    // An earlier release would send a snapshot of any size.
-    if (bytesMax > 0 && !levelSupports(transport.versionOf(leader), "boundedSnapshots")) return;
     const { wanted: outcome } = SnapshotOutcome;
     transport.send(leader, { ...emptyStatus, shard: replica.options.shard, outcome, bytesMax });
   }
@@ -167,9 +162,8 @@ export class SnapshotReceiver {
       return;
     }
     if (receiving.receivedChunks !== chunk.sequence) {
-      if (!receiving.isRetransmitted) this.#fail(receiving, "chunks arrived out of order");
       // The sender repeated a written chunk, so the acknowledgment was lost. Send it again.
-      else if (chunk.sequence < receiving.writtenChunks) this.#reportProgress(receiving);
+      if (chunk.sequence < receiving.writtenChunks) this.#reportProgress(receiving);
       return;
     }
     receiving.receivedChunks++;
@@ -193,11 +187,10 @@ export class SnapshotReceiver {
   /**
    * Declines a new transfer if the one in progress from another node is sufficient, which is the
    * case if the new sender's Raft log continues from that snapshot. Returns whether it declined.
-   * Senders before protocol version 7 have an `indexMin` of 0, and are never declined.
    */
   #declines(from: number, chunk: SnapshotChunk): boolean {
     const present = this.#current;
-    if (present === null || present.from === from || chunk.indexMin === 0) return false;
+    if (present === null || present.from === from) return false;
     if (present.metadata.index < chunk.indexMin || this.#isCutOff(present)) return false;
     present.offers.set(from, chunk.stream);
     this.#notifyOffers(present, SnapshotOutcome.elsewhere);
@@ -238,7 +231,6 @@ export class SnapshotReceiver {
       term: chunk.term,
       metadata,
       totalBytes: chunk.totalBytes,
-      isRetransmitted: chunk.indexMin > 0,
       target:
         disk === undefined
           ? {

@@ -47,8 +47,7 @@ class Sender {
   };
   readonly transfers: SnapshotSender;
 
-  /** @param version The protocol version of the other nodes. */
-  constructor(version = 7) {
+  constructor() {
     this.transfers = new SnapshotSender({
       shardId: 1,
       store: { yieldToLoop: async () => {} },
@@ -62,7 +61,6 @@ class Sender {
       stateBytes: () => 1_000,
       blocksTransfers: () => false,
       transport: {
-        versionOf: () => version,
         send: (_to, message) => message.kind !== "snapshotChunk" || this.chunks.push(message) > 0,
       },
       scheduleIteration: () => {},
@@ -98,19 +96,6 @@ class Sender {
     };
   }
 }
-
-test("ends a transfer to a node of an earlier release when the term changes", () => {
-  const sender = new Sender(6);
-  sender.transfers.start({ to: 2, indexMin: 5 });
-  sender.acknowledge(4);
-  expect(sender.sequences).toEqual([0, 1, 2, 3, 4, 5, 6, 7]);
-  sender.replica.term = 4;
-  sender.transfers.tick();
-  expect(sender.chunks).toHaveLength(8);
-  expect(sender.released).toBe(1);
-  // The Raft core requested no snapshot in the new term, so it gets no report.
-  expect(sender.reports).toEqual([]);
-});
 
 describe("a transfer continues", () => {
   test("when another node becomes leader", () => {

@@ -1,7 +1,6 @@
 // Sends snapshots of one shard to followers that need entries that are no longer in the Raft log. A
 // transfer that has started continues after a leader change, because a snapshot contains only
 // committed state.
-import { levelSupports } from "../../base/features.ts";
 import { failpoints } from "../../base/failpoints.ts";
 import { invariant } from "../../base/invariant.ts";
 import { limits } from "../../base/limits/limits.ts";
@@ -48,10 +47,6 @@ interface FollowerTransfer extends QueuedTransfer {
   /** When the retransmission timer was last reset, by progress or by a retransmission. */
   retransmitMs: number;
   notifiedMs: number;
-  /**
-   * Whether the follower supports resuming a transfer after a lost connection or a leader change.
-   */
-  isResumable: boolean;
 }
 
 /** The number of earlier transfers to a follower, and the reason for the next one. */
@@ -66,7 +61,7 @@ interface SnapshotSenderDeps {
   readonly clock: Clock;
   readonly nodeId: number;
   readonly counterBase: number;
-  readonly transport: Pick<PeerTransport, "send" | "versionOf">;
+  readonly transport: Pick<PeerTransport, "send">;
   readonly shardId: number;
   readonly replica: Pick<
     Replica,
@@ -126,7 +121,7 @@ export class SnapshotSender {
 
   /** Queues a transfer to a follower, unless a sufficient one is already queued or in progress. */
   start({ to, indexMin }: SnapshotRequest): void {
-    const { clock, replica, queue, pacer, shardId, transport } = this.#deps;
+    const { clock, replica, queue, pacer, shardId } = this.#deps;
     const { term } = replica;
     const known = this.#followers.get(to);
     if (known !== undefined && this.#isStillSufficient(known, indexMin)) return;
@@ -142,7 +137,6 @@ export class SnapshotSender {
       progressMs: nowMs,
       retransmitMs: nowMs,
       notifiedMs: Number.NEGATIVE_INFINITY,
-      isResumable: levelSupports(transport.versionOf(to), "resumableSnapshots"),
       kind: replica.conf.voters.includes(to) ? "voter" : "learner",
       shard: shardId,
       // A new node can do nothing without the system shard, which is small once it has no slots.
@@ -169,7 +163,7 @@ export class SnapshotSender {
     const { replica } = this.#deps;
     const index = follower.snapshot?.stream.meta.index ?? Infinity;
     const isOfTerm = follower.term === replica.term;
-    if (isOfTerm || (follower.isResumable && !follower.isElsewhere && index >= indexMin)) {
+    if (isOfTerm || (!follower.isElsewhere && index >= indexMin)) {
       follower.term = replica.term;
       if (follower.snapshot !== null) replica.catchUp.reportSnapshotIndex(follower.to, index);
       return true;
@@ -273,8 +267,8 @@ export class SnapshotSender {
   onPeerDown(id: number): void {
     const follower = this.#followers.get(id);
     if (follower === undefined) return;
-    const isBegun = follower.snapshot !== null || follower.isElsewhere;
-    if (!isBegun || !follower.isResumable) this.#end(follower, false, "connection lost");
+    if (follower.snapshot === null && !follower.isElsewhere)
+      this.#end(follower, false, "connection lost");
   }
 
   /** Aborts stalled transfers, and notifies queued followers. */
@@ -296,7 +290,7 @@ export class SnapshotSender {
       return;
     }
     const isOutdated = follower.term !== replica.term || !replica.isLeader;
-    if (isOutdated && (snapshot === null || !follower.isResumable)) {
+    if (isOutdated && snapshot === null) {
       this.#end(follower, false, "this node is no longer the leader");
       return;
     }
@@ -310,7 +304,7 @@ export class SnapshotSender {
       return;
     }
     if (snapshot === null) return;
-    if (follower.isResumable && nowMs - follower.retransmitMs > stallMs / 3) {
+    if (nowMs - follower.retransmitMs > stallMs / 3) {
       follower.retransmitMs = nowMs;
       snapshot.rewind();
     }
@@ -324,9 +318,9 @@ export class SnapshotSender {
   #wait(follower: FollowerTransfer, nowMs: number): void {
     const { nodeId, transport, replica, shardId } = this.#deps;
     const { catchUp } = replica;
-    const { to, isResumable } = follower;
+    const { to } = follower;
     catchUp.reportSnapshotIndex(to, replica.appliedIndex);
-    if (!isResumable || nowMs - follower.notifiedMs < NOTIFY_INTERVAL_MS) return;
+    if (nowMs - follower.notifiedMs < NOTIFY_INTERVAL_MS) return;
     follower.notifiedMs = nowMs;
     const detail = `node ${nodeId} is sending other snapshots first`;
     const { waiting: outcome } = SnapshotOutcome;

@@ -459,7 +459,6 @@ test("retries a reply until the requesting node is connected", async () => {
   await fixture.write(2);
   const asked = fixture.cluster.nodeOf(2);
   vi.spyOn(asked.transport, "send").mockReturnValue(false);
-  vi.spyOn(asked.transport, "versionOf").mockReturnValue(0);
   const answer = fixture.cluster
     .nodeOf(1)
     .changeFeed.sources.remote.stretches(asked.identity.nodeId, 1);
@@ -502,19 +501,6 @@ test("a node that receives the retention setting late does not report NOFEED", a
   const reading = fixture.open(2, from).next(5, 1_000);
   retainedChanges.configure(MUCH);
   expect((await fixture.settle(reading)).map(textOf)).toEqual(fixture.written);
-});
-
-test("a reader adds no entry to the Raft log while earlier releases are members", async () => {
-  const cluster = await ShardedCluster.of(1, 1);
-  const { retainedChanges, changeFeed, system } = cluster.nodeOf(1);
-  retainedChanges.configure(MUCH);
-  await cluster.untilConverged();
-  const { lastIndex } = system.replica;
-  for (const from of [null, "0", "5-0"]) {
-    const reader = changeFeed.open({ database: 0, prefix: Buffer.alloc(0) }, { from, copy: false });
-    await expect(cluster.world.settle(reader.next(1, 0))).rejects.toThrow(/^TRYAGAIN .*upgrade/);
-  }
-  expect(system.replica.lastIndex).toBe(lastIndex);
 });
 
 test("deletes changes that exceed the age limit", async () => {

@@ -39,9 +39,6 @@ import type { ShardLogs } from "../transactions/shard-logs.ts";
 const NO_ARGUMENTS = argsOf([""]);
 const DISABLED_ERROR =
   'NOFEED the change feed is disabled: enable it with CONFIG SET changefeed-retention "1gb 24h"';
-const NOT_UPGRADED_ERROR =
-  "the change feed is not available yet: this node has just started, or not all nodes have been " +
-  "upgraded";
 
 /** The progress of advancing one shard's hybrid logical timestamp with no-op entries. */
 interface ShardAdvance {
@@ -115,26 +112,17 @@ export class ChangeFeed {
   }
 
   /**
-   * Whether this node retains changes, and hybrid logical timestamps are in use. The clock returns
-   * 0 until all members support them (feature level 9).
-   */
-  get isReady(): boolean {
-    return this.isOn && this.#deps.hlc.next() > 0;
-  }
-
-  /**
-   * Resolves when {@link isReady} is true. If the feed seems disabled, it first catches up with the
+   * Resolves when {@link isOn} is true. If the feed seems disabled, it first catches up with the
    * system shard, because a node that has just started may not have the setting yet.
    *
    * @throws DbError `NO_FEED`, or `REFUSED` with `TRYAGAIN`.
    */
   async requireReady(): Promise<void> {
-    if (this.#deps.hlc.next() === 0) throw tryAgainError(NOT_UPGRADED_ERROR);
     if (this.isOn) return;
     await this.#deps.cuts.catchUpWithSystemShard();
     // The server reads the shared settings at the end of an event loop iteration.
     await yieldToLoop(this.#deps.environment.scheduler);
-    if (!this.isReady) throw new DbError("NO_FEED", DISABLED_ERROR);
+    if (!this.isOn) throw new DbError("NO_FEED", DISABLED_ERROR);
   }
 
   /** The latest hybrid logical timestamp that this node has issued or received. */
@@ -171,7 +159,7 @@ export class ChangeFeed {
     const { shards, cuts, retainedChanges } = this.#deps;
     const hlc = this.#deps.hlc;
     if (this.#isClosed) throw tryAgainError("this node is shutting down");
-    if (!this.isReady) await this.requireReady();
+    if (!this.isOn) await this.requireReady();
     const own = (): FeedPosition | null => {
       const currentPosition = retainedChanges.histories.get(SYSTEM_SHARD)?.currentPosition ?? null;
       const isSingleShard = this.plan.shards.length === 1;
@@ -184,7 +172,7 @@ export class ChangeFeed {
         : null;
     };
     if (own() !== null && shards.system.replica.readable()) return own()!;
-    if (own() === null && this.plan.shards.length === 1) hlc.advance();
+    if (own() === null && this.plan.shards.length === 1) hlc.observe(hlc.next() + 1);
     await cuts.catchUpWithSystemShard();
     return own() ?? startOf((await cuts.cutShards({ awaitsParts: true })).timeMs + 1);
   }

@@ -140,7 +140,7 @@ export class ChangeReader {
     const endMs = environment.clock.monotonicMs() + waitMs;
     let present: FeedPosition | null = null;
     while (!this.#isClosed) {
-      if (!changeFeed.isReady) await changeFeed.requireReady();
+      if (!changeFeed.isOn) await changeFeed.requireReady();
       if (this.#start !== null) await this.#begin(this.#start);
       else if (this.#merged!.isTooOld) await this.#onTooOld();
       else if (this.#cursor !== null) this.#keys ??= await this.#fetchKeys(this.#cursor);
@@ -245,7 +245,7 @@ export class ChangeReader {
       const after = inShard(position, shard);
       const found = await changeFeed.sources.keys({ shard, after, filter: this.#filter, cursor });
       if (found !== null) return { ...found, at: amongShards(found.until, shard) };
-      if (!changeFeed.isReady) await changeFeed.requireReady();
+      if (!changeFeed.isOn) await changeFeed.requireReady();
       if (environment.clock.monotonicMs() - startMs > limits.feedStallMsMax) {
         throw tryAgainError(`the keys of shard ${shard} cannot be read right now`);
       }

@@ -1,6 +1,5 @@
 // Carries the requests of `LocalChangeSource` between nodes: it sends requests for a shard's
 // changes or keys to other nodes, and serves their requests.
-import { levelSupports } from "../../base/features.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { sleep } from "../../platform/clock.ts";
 import { FeedRequestType } from "../../transport/generated/messages.ts";
@@ -88,7 +87,6 @@ export class RemoteChangeSources {
 
   /** Tells a node which changes this node's consumers hold. Null means none. */
   hold(to: number, timeMs: number | null): void {
-    if (!levelSupports(this.#transport.versionOf(to), "feedHolds")) return;
     const after = { timeMs: 0, count: 0 };
     const fields = requestOf({ shard: 0, after, filter: { database: null, prefix: NOTHING } });
     const hold = { timeMs: timeMs ?? 0 };
@@ -97,9 +95,7 @@ export class RemoteChangeSources {
 
   #request(to: number, fields: FeedRequestFields): Promise<FeedReply | null> {
     const request = ++this.#lastRequest;
-    const isSent =
-      levelSupports(this.#transport.versionOf(to), "changeFeed") &&
-      this.#transport.send(to, { kind: "feedRequest", request, ...fields });
+    const isSent = this.#transport.send(to, { kind: "feedRequest", request, ...fields });
     if (!isSent) return Promise.resolve(null);
     return new Promise((resolve) => {
       const end = (reply: FeedReply | null): void => {

@@ -18,7 +18,6 @@ import { salvageKeys } from "../../storage/disk/discard-corrupt.ts";
 import { isChecksumMismatch, unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { RepairOutcome } from "../../transport/generated/messages.ts";
 import type { RepairReply } from "../../transport/peer-message.ts";
-import { levelSupports } from "../../base/features.ts";
 import { appliedVersionOf } from "./repair-reply.ts";
 import { formatKeys, OnlyReplica } from "./only-replica.ts";
 import type { ResyncRepair } from "./resync-repair.ts";
@@ -170,10 +169,8 @@ export class EntryRepair {
    */
   get #unrepairable(): PendingRepair[] {
     if (this.#repairs.size === 0 || !this.#onlyReplica.shouldDiscard(this.#repairs.size)) return [];
-    const mayYetHelp = ({ outcomes }: PendingRepair, id: number): boolean => {
-      const version = this.#deps.transport.versionOf(id);
-      return version === 0 || (levelSupports(version, "valueRepair") && !outcomes.has(id));
-    };
+    const mayYetHelp = ({ outcomes }: PendingRepair, id: number): boolean =>
+      !this.#deps.transport.isUp(id) || !outcomes.has(id);
     return [...this.#repairs.values()].filter((repair) => {
       return repair.isReported && !this.#others.some((id) => mayYetHelp(repair, id));
     });
@@ -330,7 +327,7 @@ export class EntryRepair {
   }
 
   #step(repair: PendingRepair): void {
-    const { corruption, identity, transport } = this.#deps;
+    const { corruption, identity } = this.#deps;
     const { corruptEntry, sinceMs, outcomes } = repair;
     if (this.#repairs.get(corruptEntry.error) !== repair || this.#resync.isTorn) return;
     // The scrub finds the entry in the shard that now has its slot.
@@ -345,12 +342,8 @@ export class EntryRepair {
     this.#sendRequests(repair);
     if (!isLate) return;
     const helps = (id: number): boolean => {
-      const [lastOutcome, version] = [outcomes.get(id), transport.versionOf(id)];
-      if (
-        lastOutcome === RepairOutcome.repairTooLarge ||
-        (version > 0 && !levelSupports(version, "valueRepair"))
-      )
-        return true;
+      const lastOutcome = outcomes.get(id);
+      if (lastOutcome === RepairOutcome.repairTooLarge) return true;
       // A resync helps with changed data only if a Raft log entry is waiting for the repair.
       // Otherwise, the write that changed the data on that node will be applied here too, and may
       // not need the old data.
@@ -379,7 +372,6 @@ export class EntryRepair {
     for (const to of this.#others) {
       const before = repair.requests.get(to);
       if (before !== undefined && sentMs - before.sentMs < RETRY_MS) continue;
-      if (!levelSupports(transport.versionOf(to), "valueRepair")) continue;
       const request = corruption.nextRequest();
       if (!transport.send(to, { kind: "repairRequest", request, shard: shardId, ...wanted }))
         continue;

@@ -15,10 +15,7 @@ import type { JoinState } from "./join-state.ts";
 import type { MemberAddress } from "./member-list.ts";
 
 const REPLY_MS_MAX = 3_000;
-/**
- * The candidate ID of an empty node that only joins. Earlier releases treat it as the lowest
- * candidate, and so wait.
- */
+/** The candidate ID of an empty node that only joins. */
 const NO_CANDIDATE = 0;
 
 /**

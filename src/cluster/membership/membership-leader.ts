@@ -33,7 +33,6 @@ import {
 } from "./member-list.ts";
 import type { QuorumChecks } from "./quorum-checks.ts";
 import { isAddressTaken, predecessorOf, withoutStaleSuccessors } from "./successors.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { LocalShards } from "../local-shards.ts";
@@ -60,7 +59,6 @@ interface PendingJoin {
 interface MembershipLeaderDeps {
   readonly environment: NodeEnvironment;
   readonly identity: Identity;
-  readonly level: FeatureLevel;
   readonly replicas: ReplicaSet;
   readonly shards: LocalShards;
   readonly members: MemberDirectory;
@@ -297,9 +295,6 @@ export class MembershipLeader {
   }
 
   #predecessorOf(list: ClusterMemberList, address: MemberAddress): number | undefined {
-    // Until all members support successors (feature level 9), a leader of an earlier release might
-    // not clear `succeeds` when the old member returns.
-    if (!this.#deps.level.supports("successors")) return undefined;
     return predecessorOf(list, address, (id) => this.#silentMs(id) > DOWN_MS);
   }
 

@@ -18,7 +18,6 @@ import {
 } from "./live-quorum.ts";
 import type { Heartbeats } from "../heartbeats.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { RemoteShards } from "../routing/remote-shards.ts";
@@ -41,7 +40,6 @@ interface ShardReplicaNodes {
 
 interface QuorumChecksDeps {
   readonly environment: NodeEnvironment;
-  readonly level: FeatureLevel;
   readonly transport: PeerTransport;
   readonly shards: LocalShards;
   readonly members: MemberDirectory;
@@ -239,14 +237,8 @@ export class QuorumChecks {
   newShardRejection(present: ShardPlan, plan: ShardPlan): string | null {
     if (plan.lastId === present.lastId) return null;
     const liveness = this.liveness();
-    const { shards } = this.#deps.level.supports("replicaPlacement")
-      ? placeReplicas(
-          plan,
-          this.#deps.members.ids(),
-          present.lastId,
-          this.#deps.members.failureDomainOf,
-        )
-      : plan;
+    const { members } = this.#deps;
+    const { shards } = placeReplicas(plan, members.ids(), present.lastId, members.failureDomainOf);
     for (const { id, voters, splitFrom } of shards) {
       // A shard that is split off gets the voters of its source.
       const startsEmpty = id > present.lastId && splitFrom === undefined;

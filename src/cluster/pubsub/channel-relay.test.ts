@@ -8,7 +8,6 @@ import { ChannelRelay, ChannelScope } from "./channel-relay.ts";
 
 const HERE = 1;
 const THERE = 2;
-const NEWEST_PROTOCOL = 1000;
 
 /** One of the two nodes. The messages that it sends are queued until the test delivers them. */
 class Side {
@@ -18,7 +17,6 @@ class Side {
   carriesMessages = true;
   /** The capacity of the send queue, in messages. */
   queueMax = Infinity;
-  protocolThere = NEWEST_PROTOCOL;
 
   constructor(countsFrom: number) {
     const network = {
@@ -26,7 +24,6 @@ class Side {
         this.sent.length < this.queueMax && this.sent.push(message) > 0,
       isUp: () => true,
       carriesMessages: () => this.carriesMessages,
-      versionOf: () => this.protocolThere,
       soon: (run: () => void) => run(),
     };
     this.relay = new ChannelRelay(network, countsFrom);
@@ -178,19 +175,6 @@ describe("subscriptions that exceed the flow control window", () => {
     expect(there.sent).toHaveLength(1);
   });
 
-  test("are confirmed by a node of an earlier release only when it has all of them", () => {
-    const [here, there] = listening();
-    here.protocolThere = 6;
-    here.relay.onPeerUp(THERE);
-    here.relay.setSubscribers(ChannelScope.channel, "late", 1);
-    here.deliver(HERE, there);
-    there.deliver(THERE, here);
-    expect(here.relay.isAcknowledged).toBe(false);
-    exchange(here, there);
-    expect(here.relay.isAcknowledged).toBe(true);
-    expect(there.relay.countOf(ChannelScope.channel, "late")).toBe(1);
-  });
-
   test("can change while they are being announced", () => {
     const [here, there] = listening();
     here.relay.setSubscribers(ChannelScope.channel, names[0]!, 0);
@@ -223,16 +207,15 @@ test("an announcement is small enough for the connection for short messages", ()
   expect(subscriptionUpdateBytesMax + channelNameBytesMax + 1024).toBeLessThan(BULK_BYTES_MIN);
 });
 
-test("a node of an earlier release is sent no message that would close its connection", () => {
-  changeLimits({ legacyChannelMessageBytesMax: 1_000, channelNameBytesMax: 100 });
+test("a message that would close the connection is not sent", () => {
+  changeLimits({ channelMessageBytesMax: 1_000, channelNameBytesMax: 100 });
   const side = new Side(0);
   side.relay.onPeerUp(THERE);
-  const isSent = (protocol: number, bytes: number): boolean => {
-    side.protocolThere = protocol;
+  const isSent = (bytes: number): boolean => {
     side.sent.length = 0;
     side.relay.publish(ChannelScope.channel, "a", Buffer.from("a"), Buffer.alloc(bytes));
     return side.sent.length > 0;
   };
-  expect([isSent(6, 1_000), isSent(6, 1_100), isSent(7, 1_100)]).toEqual([true, false, true]);
+  expect([isSent(1_000), isSent(1_100)]).toEqual([true, false]);
   changeLimits({});
 });

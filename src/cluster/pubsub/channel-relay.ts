@@ -1,7 +1,6 @@
 // Relays Pub/Sub between nodes. It announces this node's subscriptions to the other nodes, tracks
 // theirs, and forwards each message to the nodes that have subscribers. The server delivers
 // messages to individual clients.
-import { levelSupports } from "../../base/features.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { globMatches } from "../../commands/glob.ts";
@@ -59,7 +58,6 @@ export interface ChannelNetwork {
   isUp(id: number): boolean;
   /** Whether published messages can reach the node. They use a separate connection. */
   carriesMessages(id: number): boolean;
-  versionOf(id: number): number;
   soon(run: () => void): void;
 }
 
@@ -103,7 +101,7 @@ export class ChannelRelay {
     this.#newest = this.#version + 1;
     for (const [id, { announcer }] of this.#links) {
       // An unreachable node gets the complete list when it reconnects.
-      if (this.#isReachable(id)) announcer.change(scope, name);
+      if (this.#network.isUp(id)) announcer.change(scope, name);
     }
     if (this.#isAnnounceScheduled) return;
     this.#isAnnounceScheduled = true;
@@ -131,7 +129,7 @@ export class ChannelRelay {
   #ackedVersion(): number {
     let known = Infinity;
     for (const [id, { announcer }] of this.#links) {
-      if (this.#isReachable(id)) known = Math.min(known, announcer.ackedVersion);
+      if (this.#network.isUp(id)) known = Math.min(known, announcer.ackedVersion);
     }
     return known;
   }
@@ -147,11 +145,7 @@ export class ChannelRelay {
   }
 
   #announceAll(): void {
-    for (const [id, { announcer }] of this.#links) if (this.#isReachable(id)) announcer.announce();
-  }
-
-  #isReachable(id: number): boolean {
-    return this.#network.isUp(id) && levelSupports(this.#network.versionOf(id), "pubSub");
+    for (const [id, { announcer }] of this.#links) if (this.#network.isUp(id)) announcer.announce();
   }
 
   // ---- Publishing
@@ -161,30 +155,24 @@ export class ChannelRelay {
    * subscribers.
    */
   publish(scope: ChannelScope, name: string, channel: Uint8Array, data: Uint8Array): number {
+    // Skip an oversized message. Keyspace notifications can be oversized, because they contain
+    // their key and, unlike `PUBLISH`, cannot be rejected.
+    const bytesMax = limits.channelMessageBytesMax + limits.channelNameBytesMax;
+    if (channel.length + data.length > bytesMax) return 0;
     let count = 0;
     for (const [id, { theirs, isPartial }] of this.#links) {
       const there = countIn(theirs, scope, name, channel);
-      if ((there === 0 && !isPartial) || !this.#isReachable(id)) continue;
-      // Skip an oversized message. Keyspace notifications can be oversized, because they contain
-      // their key and, unlike `PUBLISH`, cannot be rejected.
-      if (channel.length + data.length > this.#bytesMaxOf(id)) continue;
+      if ((there === 0 && !isPartial) || !this.#network.isUp(id)) continue;
       if (this.#network.send(id, { kind: "channelMessage", scope, channel, data })) count += there;
     }
     return count;
-  }
-
-  /** The maximum size of the channel name and the message together. */
-  #bytesMaxOf(id: number): number {
-    const isLegacy = !levelSupports(this.#network.versionOf(id), "longMessages");
-    const most = isLegacy ? limits.legacyChannelMessageBytesMax : limits.channelMessageBytesMax;
-    return most + limits.channelNameBytesMax;
   }
 
   /** Counts the subscribers on other nodes that a message would reach. */
   countElsewhere(scope: ChannelScope, name: string, channel: Uint8Array): number {
     let count = 0;
     for (const [id, { theirs }] of this.#links) {
-      if (this.#isReachable(id)) count += countIn(theirs, scope, name, channel);
+      if (this.#network.isUp(id)) count += countIn(theirs, scope, name, channel);
     }
     return count;
   }
@@ -193,7 +181,7 @@ export class ChannelRelay {
   countOf(scope: ChannelScope, name: string, nodes: NodeSelection = null): number {
     let count = isSelected(THIS_NODE, nodes) ? (this.#own[scope].get(name) ?? 0) : 0;
     for (const [id, { theirs }] of this.#links) {
-      if (isSelected(id, nodes) && this.#isReachable(id))
+      if (isSelected(id, nodes) && this.#network.isUp(id))
         count += theirs[scope].get(name)?.count ?? 0;
     }
     return count;
@@ -203,7 +191,7 @@ export class ChannelRelay {
   all(scope: ChannelScope, nodes: NodeSelection = null): ReadonlySet<string> {
     const all = new Set(isSelected(THIS_NODE, nodes) ? this.#own[scope].keys() : []);
     for (const [id, { theirs }] of this.#links) {
-      if (!isSelected(id, nodes) || !this.#isReachable(id)) continue;
+      if (!isSelected(id, nodes) || !this.#network.isUp(id)) continue;
       for (const name of theirs[scope].keys()) all.add(name);
     }
     return all;
@@ -214,7 +202,7 @@ export class ChannelRelay {
   onPeerUp(id: number): void {
     const link = this.#linkTo(id);
     link.owesAck = link.receivedVersion > 0;
-    if (this.#isReachable(id)) link.announcer.begin();
+    if (this.#network.isUp(id)) link.announcer.begin();
     this.#acknowledge(id, link);
   }
 
@@ -233,8 +221,7 @@ export class ChannelRelay {
       if (count === 0) names.delete(copy.toString("latin1"));
       else names.set(copy.toString("latin1"), { name: copy, count });
     }
-    link.isPartial = isPart || version === 0;
-    if (version === 0) return;
+    link.isPartial = isPart;
     link.receivedVersion = version;
     link.owesAck = true;
     this.#acknowledge(from, link);
@@ -268,7 +255,7 @@ export class ChannelRelay {
    * getting them from then on.
    */
   #acknowledge(id: number, link: PeerSubscriptions): void {
-    if (!link.owesAck || !this.#isReachable(id) || !this.#network.carriesMessages(id)) return;
+    if (!link.owesAck || !this.#network.isUp(id) || !this.#network.carriesMessages(id)) return;
     const kind = "channelInterestAck";
     link.owesAck = !this.#network.send(id, { kind, version: link.receivedVersion });
   }
@@ -279,7 +266,6 @@ export class ChannelRelay {
     const network = this.#network;
     const announcer = new SubscriptionAnnouncer(this.#own, {
       send: (message) => network.send(id, message),
-      supportsPartialLists: () => levelSupports(network.versionOf(id), "partialSubscriptions"),
       nextVersion: () => ++this.#version,
     });
     const theirs: Subscriptions = [new Map(), new Map(), new Map()];

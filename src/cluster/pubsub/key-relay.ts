@@ -15,7 +15,6 @@ import type { KeyUpdate, ShardWatch } from "../../transport/peer-message.ts";
 import { ShardEvents, type EventPosition } from "./shard-events.ts";
 import type { KeySignals } from "../../storage/key-signals.ts";
 import type { Identity } from "../data-dir/identity.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { RemoteShards } from "../routing/remote-shards.ts";
@@ -63,7 +62,6 @@ interface ShardSubscription {
 interface KeyRelayDeps {
   readonly identity: Identity;
   readonly counterBase: number;
-  readonly level: FeatureLevel;
   readonly signals: KeySignals;
   readonly transport: PeerTransport;
   readonly shards: LocalShards;
@@ -90,10 +88,9 @@ export class KeyRelay {
 
   constructor(deps: KeyRelayDeps) {
     this.#deps = deps;
-    const { level, signals, transport, shards, onWatchersChanged } = deps;
-    this.publisher = new KeyPublisher(
-      { level, signals, transport, shards, onWatchersChanged },
-      (shard) => this.#events.get(shard),
+    const { signals, transport, shards, onWatchersChanged } = deps;
+    this.publisher = new KeyPublisher({ signals, transport, shards, onWatchersChanged }, (shard) =>
+      this.#events.get(shard),
     );
   }
 
@@ -137,14 +134,14 @@ export class KeyRelay {
 
   /** The system shard needs no relay, because every node has a replica of it. */
   #eventsOf(shard: number, eventSink: KeyEvents): ShardEvents | undefined {
-    const { level, shards } = this.#deps;
+    const { shards } = this.#deps;
     if (shard === SYSTEM_SHARD || !shards.isSharded) return undefined;
     const known = this.#events.get(shard) ?? new ShardEvents(shard, eventSink);
     this.#events.set(shard, known);
     if (this.#knownShards.has(shard)) return known;
     this.#knownShards.add(shard);
     const source = (shards.planned.get(shard) ?? shards.get(shard)?.origin)?.splitFrom;
-    if (source === undefined || !level.supports("commandTxns")) return known;
+    if (source === undefined) return known;
     eventSink.order.awaitSplit(shard, source);
     // The shard has served writes before this node has found its leader.
     if (!shards.has(shard)) known.relayFromStart();
@@ -381,7 +378,6 @@ class WatchedShard {
 }
 
 interface KeyPublisherDeps {
-  readonly level: FeatureLevel;
   readonly signals: KeySignals;
   readonly transport: PeerTransport;
   readonly shards: LocalShards;
@@ -541,9 +537,9 @@ export class KeyPublisher {
 
   /** Repeats the marker of each split once, because a subscription can start after the original. */
   #markSplits(source: number, { watchers }: WatchedShard): void {
-    const { level, shards } = this.#deps;
+    const { shards } = this.#deps;
     const listening = [...watchers.values()].filter(({ needsEvents }) => needsEvents);
-    if (listening.length === 0 || !level.supports("commandTxns")) return;
+    if (listening.length === 0) return;
     const { keyspace } = shards.get(source)!.replica;
     for (const { id, splitFrom } of shards.planned.values()) {
       if (splitFrom !== source || maySplitOff(keyspace, id)) continue;

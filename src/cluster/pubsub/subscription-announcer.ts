@@ -14,11 +14,6 @@ type ScopedName = readonly [ChannelScope, string];
 export interface AnnouncerLink {
   /** Returns false if the send queue is full. */
   send(message: ChannelInterest): boolean;
-  /**
-   * Whether the other node supports partial lists, in which case it forwards all messages until it
-   * has the complete list.
-   */
-  supportsPartialLists(): boolean;
   /** Returns a version that is higher than all earlier ones. */
   nextVersion(): number;
 }
@@ -99,8 +94,8 @@ export class SubscriptionAnnouncer {
     const version = this.#link.nextVersion();
     const isFirst = this.#isFirst;
     this.#isFirst = false;
-    const hasMore = this.#hasMore;
-    const isPart = hasMore && this.#link.supportsPartialLists();
+    // The other node forwards all messages until it has the last part.
+    const isPart = this.#hasMore;
     const kind = "channelInterest";
     if (!this.#link.send({ kind, version, isFirst, isPart, subscriptions })) {
       this.#isFirst = isFirst;
@@ -109,10 +104,7 @@ export class SubscriptionAnnouncer {
     }
     this.#sent = version;
     this.#unackedBytes += bytes;
-    // A node without support for partial lists forwards no messages for the names that it still
-    // lacks.
-    if (hasMore && !isPart) this.#sufficientVersion = Infinity;
-    else this.#sufficientVersion = Math.min(this.#sufficientVersion, version);
+    this.#sufficientVersion = Math.min(this.#sufficientVersion, version);
     return true;
   }
 

@@ -1,5 +1,4 @@
-// Sends forwarded operations and their replies to peers, in the format that each peer supports.
-import { levelSupports } from "../../base/features.ts";
+// Sends forwarded operations and their replies to peers.
 import type { ForwardTimeListener } from "../../replica/forwarding/forward-receiver.ts";
 import type { ForwardResponse } from "../../replica/forwarding/leader-transport.ts";
 import type { ForwardedOperation } from "../../replica/forwarding/outstanding.ts";
@@ -8,7 +7,7 @@ import { ForwardOutcome } from "../../transport/generated/messages.ts";
 import type { Forward, ForwardReply } from "../../transport/peer-message.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 
-/** The `flags` of a `Forward`. Earlier releases set and read only the first flag. */
+/** The `flags` of a `Forward`. */
 export const FORWARD_READ = 0x100;
 export const MAY_BE_RENEWED = 0x200;
 export const HANDLES_UNDECLARED = 0x400;
@@ -55,20 +54,10 @@ export class ForwardSender {
   }
 
   /**
-   * Whether a peer may be able to reassemble a reply from parts. True while it is disconnected,
-   * because its version is then unknown.
-   */
-  acceptsParts(id: number): boolean {
-    const version = this.#transport.versionOf(id);
-    return version === 0 || levelSupports(version, "replyParts");
-  }
-
-  /**
    * Notifies a peer that this leader is still processing operations of these sessions, so that the
    * peer does not time them out.
    */
   sendKeepalive(shard: number, to: number, sessions: readonly number[]): void {
-    if (!this.#supportsParts(to)) return;
     this.#transport.send(to, { kind: "forwardsPending", shard, sessions });
   }
 
@@ -77,17 +66,7 @@ export class ForwardSender {
    * cancel them.
    */
   reportAbandoned(shard: number, to: number, requests: readonly number[]): void {
-    if (!this.#supportsParts(to)) return;
     this.#transport.send(to, { kind: "forwardsCanceled", shard, requests });
-  }
-
-  #supportsParts(id: number): boolean {
-    return levelSupports(this.#transport.versionOf(id), "replyParts");
-  }
-
-  /** Whether a peer is connected and distinguishes rejections from replies. */
-  supportsOutcomes(id: number): boolean {
-    return levelSupports(this.#transport.versionOf(id), "outcomes");
   }
 
   /**
@@ -98,14 +77,14 @@ export class ForwardSender {
     const hlcMs = this.#hlc.latestMs;
     if (response.kind === "part") {
       const { at, length, data } = response;
-      if (!this.#supportsParts(to)) return false;
+      // Parts use the bulk connection, and must not overtake responses that cannot be sent.
+      if (!this.#transport.isUp(to)) return false;
       return this.#transport.send(to, { kind: "forwardPart", request, at, length, hlcMs, data });
     }
-    const sendsAsReply = response.kind === "refused" && !this.supportsOutcomes(to);
     const reply: ForwardReply = {
       kind: "forwardReply",
       request,
-      outcome: sendsAsReply ? ForwardOutcome.done : OUTCOMES[response.kind],
+      outcome: OUTCOMES[response.kind],
       leader,
       hlcMs,
       reply: bytesOf(response),

@@ -8,7 +8,6 @@ import { RespWriter } from "../../resp/writer.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { ReplicationProgress } from "../../transport/generated/messages.ts";
 import type { LeaderQuery, LeaderQueryReply } from "../../transport/peer-message.ts";
-import { levelSupports } from "../../base/features.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { Identity } from "../data-dir/identity.ts";
@@ -161,10 +160,8 @@ export class LeaderQueries {
     query: Partial<Omit<LeaderQuery, "kind" | "request">>,
   ): Promise<LeaderQueryReply | null> {
     const request = this.#nextRequest++;
-    const isSent =
-      levelSupports(this.#deps.transport.versionOf(to), "leaderQueries") &&
-      this.#deps.transport.send(to, { kind: "leaderQuery", request, ...EMPTY_QUERY, ...query });
-    if (!isSent) return Promise.resolve(null);
+    const message = { kind: "leaderQuery", request, ...EMPTY_QUERY, ...query } as const;
+    if (!this.#deps.transport.send(to, message)) return Promise.resolve(null);
     return new Promise((resolve) => {
       const end = (reply: LeaderQueryReply | null): void => {
         timer.cancel();

@@ -5,7 +5,6 @@ import { type Failpoint, failpoints } from "../../base/failpoints.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { bulk } from "../../resp/testing/encoding.ts";
 import { ShardedCluster, MACHINES } from "../testing/sharded-cluster.ts";
-import { overrideFeatures } from "../testing/features.ts";
 import { internalsOf } from "../../replica/testing/internals.ts";
 
 type Lines = readonly (readonly string[])[];
@@ -24,7 +23,6 @@ async function shardedCluster(): Promise<ShardedCluster> {
   const cluster = await ShardedCluster.of(5);
   for (const number of MACHINES) {
     await cluster.transferLeadership(number, number);
-    overrideFeatures(cluster.nodeOf(number).level, { readPipelines: true });
   }
   changeLimits({ txnPrepareBytesMax: TXN_BYTES });
   failpoints.reached = (name) => reached.set(name, (reached.get(name) ?? 0) + 1);
@@ -64,13 +62,6 @@ test("batches the pipelines of many connections, and gives each its own replies"
   // Each of the two remote leaders gets two requests.
   expect(reached.get("forward.received")).toBe(4);
   expect(reached.has("txn.prepared")).toBe(false);
-});
-
-test("below feature level 9, reads fetch records as earlier releases expect", async () => {
-  const cluster = await shardedCluster();
-  overrideFeatures(cluster.nodeOf(1).level, { readPipelines: false });
-  await send(cluster, gets(keysOf(cluster, 0)), gets(keysOf(cluster, 1)));
-  expect(reached.get("forward.received")).toBe(8);
 });
 
 test("retries a read whose key changes or expires before it is validated", async () => {
@@ -135,7 +126,6 @@ test("one connection's oversized keys do not split up the pipelines of others", 
 test.each([1, 2, 3])("a pipeline does not log a large value of shard %i", async (shard) => {
   const cluster = await shardedCluster();
   changeLimits({});
-  overrideFeatures(cluster.nodeOf(1).level, { pipelineBudgets: true });
   const keys = keysOf(cluster, 0);
   const large = keys[shard + 2]!;
   await cluster.run(1, "hset", large, "large", "x".repeat(100_000));

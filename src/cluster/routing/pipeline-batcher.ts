@@ -9,7 +9,6 @@ import type { CrossShardPipeline } from "./session-queue.ts";
 import type { QueuedOperation } from "./queued-operation.ts";
 import { readPipelines } from "./pipeline-reads.ts";
 import type { PipelineOutcome } from "./cross-shard-operations.ts";
-import type { FeatureSupport } from "../feature-level.ts";
 
 /** The commands in one batch. This bounds event loop time and slot lock time. */
 const PIPELINE_BATCH_COMMANDS_MAX = 1024;
@@ -25,7 +24,6 @@ type Unexecuted = readonly QueuedOperation[];
 
 /** What pipeline batching needs from its node. */
 export interface PipelineHost {
-  readonly level: FeatureSupport<"readPipelines" | "pipelineBudgets">;
   /** Returns the monotonic time in milliseconds. */
   now(): number;
   logs(): LogPort;
@@ -61,8 +59,7 @@ export class PipelineBatcher {
   /** Runs a pipeline and answers the operations that were executed. Resolves to the others. */
   run(pipeline: CrossShardPipeline): Promise<Unexecuted> {
     const { kind, operations, shards, bytes } = pipeline;
-    if (kind === "any" || (kind === "reads" && !this.#host.level.supports("readPipelines")))
-      return this.#runSeparately(operations);
+    if (kind === "any") return this.#runSeparately(operations);
     if (kind === "writes" && this.#usesLargeValues(operations)) return Promise.resolve(operations);
     // Batch only pipelines with the same shards, so that no client waits for a shard it does not
     // use.
@@ -152,8 +149,7 @@ export class PipelineBatcher {
   ): Promise<PipelineOutcome> {
     const commandBytes = operations.reduce((sum, { bytes }) => sum + bytes.length, 0);
     const budget = pipelineCount * limits.pipelineValueBytesMax + commandBytes * BUDGET_PER_BYTE;
-    const budgetCode = this.#host.level.supports("pipelineBudgets") ? budgetCodeOf(budget) : 0;
-    const outcome = await this.#host.runTransaction(operations, budgetCode);
+    const outcome = await this.#host.runTransaction(operations, budgetCodeOf(budget));
     if (outcome === "tooLarge" && pipelineCount === 1)
       this.#exceededMs.set(operations[0]!.target, this.#host.now());
     return outcome;

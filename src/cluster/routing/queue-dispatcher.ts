@@ -9,7 +9,6 @@ import type { SessionQueuesHost } from "./session-queues.ts";
 import type { SharedLogFrame } from "./shared-log-frame.ts";
 import { runPipeline, runCrossShard } from "./cross-shard-operations.ts";
 import type { CommandRoute, RouteResolver, SlotMap } from "./slot-map.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import type { LargeGathers } from "../rebalance/colocation/large-gathers.ts";
@@ -18,7 +17,6 @@ import type { Transactions } from "../transactions/transactions.ts";
 
 interface QueueDispatcherDeps {
   readonly environment: NodeEnvironment;
-  readonly level: FeatureLevel;
   readonly shards: LocalShards;
   readonly remoteShards: RemoteShards;
   readonly transactions: Transactions;
@@ -40,12 +38,11 @@ export class QueueDispatcher implements SessionQueuesHost {
     frame: SharedLogFrame,
   ) {
     this.#deps = deps;
-    const { level, transactions } = deps;
+    const { transactions } = deps;
     this.#map = map;
     this.#routes = routes;
     this.frame = frame;
     this.pipelines = new PipelineBatcher({
-      level,
       now: () => deps.environment.clock.monotonicMs(),
       logs: () => transactions.logs,
       runTransaction: (operations, budgetCode) =>

@@ -6,7 +6,6 @@ import type { CommandContext, DataCommand, ReadTime } from "../../commands/comma
 import type { LongReadRequest, StaleSource } from "../../replica/reads/long-reads.ts";
 import type { ReadConsistency } from "../../replica/reads/read-consistency.ts";
 import type { Args } from "../../resp/args.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import { confirmLeaders } from "../transactions/confirm-leaders.ts";
 import { SHARD_REMOVED } from "../transactions/log-port.ts";
 import { keySlotsOf, type RouteResolver, type SlotMap } from "./slot-map.ts";
@@ -23,21 +22,13 @@ export interface RoutedRead extends LongReadRequest {
 type Submit = (read: LongReadRequest, isLogged: boolean) => void;
 
 export class ReadRouter {
-  readonly #level: FeatureLevel;
   readonly #shards: LocalShards;
   readonly #logs: ShardLogs;
   readonly #map: SlotMap;
   readonly #routes: RouteResolver;
   readonly #submit: Submit;
 
-  constructor(
-    level: FeatureLevel,
-    shards: LocalShards,
-    logs: ShardLogs,
-    routes: RouteResolver,
-    submit: Submit,
-  ) {
-    this.#level = level;
+  constructor(shards: LocalShards, logs: ShardLogs, routes: RouteResolver, submit: Submit) {
     this.#shards = shards;
     this.#logs = logs;
     this.#map = routes.map;
@@ -96,8 +87,6 @@ export class ReadRouter {
     else if (consistency === "linearizable") this.#submitToLeader(shard, read);
     else if (consistency === "stale")
       shard.longReads.submitStale(read, this.#staleSource(shard, ageMsMax));
-    // Members of the earliest releases may not know the entry that confirms a leader.
-    else if (!this.#level.supports("leaderCoordination")) this.#submit(read, true);
     else void this.#submitConfirmed(shard, { ...read, args: read.args.copy() });
   }
 

@@ -7,7 +7,6 @@ import { type ForwardResponse, RequestIds } from "../../replica/forwarding/leade
 import { failOrderedRetries } from "../../replica/forwarding/ordered-retries.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ShardUpdate } from "../../transport/peer-message.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import { RemoteShard, type RemoteShardHost } from "./remote-shard.ts";
 import { type ReceivedShardStatus, receivedStatusOf } from "./shard-status.ts";
 import type { Batch } from "../../replica/operations/batch.ts";
@@ -23,7 +22,6 @@ const STATUS_MS_MAX = 5_000;
 interface RemoteShardsDeps {
   readonly environment: NodeEnvironment;
   readonly counterBase: number;
-  readonly level: FeatureLevel;
   readonly replicas: ReplicaSet;
   readonly shards: LocalShards;
   readonly forwards: ForwardSender;
@@ -76,17 +74,13 @@ export class RemoteShards {
 
   /** Returns the forwarder that tracks the operations in flight to a shard's leader. */
   forwarderOf(id: number): Forwarder {
-    const { environment, forwards, level, reroute } = this.#deps;
+    const { environment, forwards, reroute } = this.#deps;
     const known = this.#forwarders.get(id);
     if (known !== undefined) return known;
     const made = new Forwarder(
       {
         forward: (to, term, operation) => forwards.sendForward(id, to, term, operation),
         cancel: (to, requests) => forwards.reportAbandoned(id, to, requests),
-        reportsUndeclaredAsText: (node) => !forwards.acceptsParts(node),
-        rejectsAsText: (node) => !forwards.supportsOutcomes(node),
-        hasSameResultInLog: ({ group }) =>
-          level.supports(group === "json" ? "loggedJsonReads" : "loggedReads"),
       },
       environment.clock,
       this.requestIds,

@@ -2,7 +2,7 @@
 // queues it if it must wait or spans shards. While one shard owns all slots, which is the common
 // case, routing costs almost nothing. See docs/internals/routing.md.
 import { coldBytesOf, fetchKeys } from "./cold-keys.ts";
-import type { OperationLimit, WriteRejections } from "./write-rejections.ts";
+import { sizeRejectionOfArgs, type WriteRejections } from "./write-rejections.ts";
 import type {
   CommandContext,
   CommandObserver,
@@ -30,7 +30,6 @@ import { ReadRouter, type RoutedRead } from "./read-router.ts";
 import { SessionQueues } from "./session-queues.ts";
 import { RouteResolver, type SlotMap } from "./slot-map.ts";
 import { notExecuted } from "../../replica/outcome.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import type { LogSpace } from "../resources/log-space.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { Heartbeats } from "../heartbeats.ts";
@@ -49,7 +48,6 @@ import type { Transactions } from "../transactions/transactions.ts";
 
 interface RouterDeps {
   readonly environment: NodeEnvironment;
-  readonly level: FeatureLevel;
   readonly wal: Wal;
   readonly logSpace: LogSpace;
   readonly shards: LocalShards;
@@ -58,7 +56,6 @@ interface RouterDeps {
   readonly remoteShards: RemoteShards;
   readonly slotMap: SlotMap;
   readonly keyRelay: KeyRelay;
-  readonly operationLimit: OperationLimit;
   readonly rejections: WriteRejections;
   readonly logs: ShardLogs;
   readonly transactions: Transactions;
@@ -69,7 +66,6 @@ interface RouterDeps {
 
 export class Router {
   readonly map: SlotMap;
-  readonly operationLimit: OperationLimit;
   readonly rejections: WriteRejections;
   readonly pipelines: QueueDispatcher["pipelines"];
   readonly search: SearchGateway;
@@ -91,8 +87,7 @@ export class Router {
   #isMuted = false;
 
   constructor(deps: RouterDeps) {
-    const { environment, level, shards, loadStats } = deps;
-    this.operationLimit = deps.operationLimit;
+    const { environment, shards, loadStats } = deps;
     this.rejections = deps.rejections;
     this.#removal = deps.removal;
     this.#shards = shards;
@@ -105,7 +100,7 @@ export class Router {
     this.map = deps.slotMap;
     this.search = new SearchGateway({ ...deps, pauses: deps.transactions.migrationPauses });
     this.#routes = new RouteResolver(this.map);
-    this.#reads = new ReadRouter(level, shards, deps.logs, this.#routes, (read, isLogged) => {
+    this.#reads = new ReadRouter(shards, deps.logs, this.#routes, (read, isLogged) => {
       this.submit(read.command, isLogged, read.database, read.args, read.target, read.sequence);
     });
     this.#frame = new SharedLogFrame({
@@ -205,7 +200,7 @@ export class Router {
     target: ReplyTarget,
     sequence: number,
   ): void {
-    const rejection = this.#removal.error ?? this.operationLimit.rejectionOfArgs(args);
+    const rejection = this.#removal.error ?? sizeRejectionOfArgs(args);
     if (rejection !== null) {
       target.failReply(sequence, notExecuted(rejection));
       return;

@@ -100,24 +100,6 @@ test("scripts can use undeclared keys while the cluster is sharded and merged", 
   expect(replies.filter((reply) => !reply.startsWith(":"))).toEqual([]);
 });
 
-test("does not mistake a script's error for an internal reply between nodes", async () => {
-  const cluster = new SimCluster(6);
-  await cluster.form(3, 3);
-  for (const number of VOTERS) cluster.machine(number).node!.node.policy.mayMigrate = true;
-  const { sharding } = cluster.machine(cluster.leader()).node!.node;
-  await cluster.world.settle(sharding.change((plan) => reshardedPlan(plan, 3, VOTERS)));
-  await cluster.world.advance(3_000);
-  // Both look like the legacy reply for undeclared keys, the second with corrupt key names.
-  for (const [place, code] of ["ASTRAY BgA=", "ASTRAY BgAB"].entries()) {
-    for (const number of VOTERS) {
-      const source = `redis.call('incr',KEYS[1]) return redis.error_reply('${code}')`;
-      const reply = await cluster.run(number, ...script(source, `count${place}`));
-      expect(reply).toBe(`-${code}\r\n`);
-    }
-    expect(await cluster.run(1, "get", `count${place}`)).toBe("$1\r\n3\r\n");
-  }
-});
-
 test("a write does not overtake a cross-shard one that starts over after a merge", async () => {
   const cluster = new SimCluster(7);
   await cluster.form(1, 1);

@@ -3,7 +3,6 @@
 import { afterEach, expect, test } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { SimClient, SimCluster } from "../testing/sim-cluster.ts";
-import { overrideFeatures } from "../testing/features.ts";
 import { internalsOf } from "../../replica/testing/internals.ts";
 
 const MACHINES = [1, 2, 3];
@@ -25,9 +24,7 @@ class ShortLivedClients {
   }
 
   /** Enables the feature with which the follower reports ended sessions. */
-  enableReports(): void {
-    overrideFeatures(this.cluster.machine(this.#follower).node!.node.level, { sessionEnds: true });
-  }
+  enableReports(): void {}
 
   /** Sends one pipeline from a client that then disconnects. Returns the last reply. */
   async runClient(): Promise<string> {

@@ -10,7 +10,6 @@ import type { Forwarder } from "../../replica/forwarding/forwarder.ts";
 import { numberOf } from "../transactions/log-port.ts";
 import { invariant } from "../../base/invariant.ts";
 import type { WriterSession } from "../../replica/forwarding/outstanding.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
@@ -31,7 +30,6 @@ type Pairs = readonly NumberPair[];
 
 interface SessionEndsDeps {
   readonly environment: NodeEnvironment;
-  readonly level: FeatureLevel;
   readonly replicas: ReplicaSet;
   readonly shards: LocalShards;
   readonly remoteShards: RemoteShards;
@@ -50,7 +48,7 @@ export class SessionEnds {
 
   /** Sends the reports that are due. Called on every node tick. */
   tick(): void {
-    const { environment, replicas, shards, remoteShards, level } = this.#deps;
+    const { environment, replicas, shards, remoteShards } = this.#deps;
     const { forwarders } = remoteShards;
     const nowMs = environment.clock.monotonicMs();
     const isDue = nowMs - this.#reportedMs >= REPORT_MS;
@@ -60,7 +58,6 @@ export class SessionEnds {
         return [...forwarders.values()].some((forwarder) => forwarder.isWaiting(identity));
       });
     }
-    if (!level.supports("sessionEnds")) return;
     // Between intervals, check only active shards. There may be many others, and they gain no
     // replies.
     const ids = isDue

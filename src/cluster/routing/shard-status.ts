@@ -1,7 +1,6 @@
 // Status updates (`ShardUpdate` in the peer schema), which a shard's leader sends to the nodes that
 // do not vote in the shard or have no replica of it. They contain the leader, the slots, the
 // members, statistics and the epoch, which increases when slots leave the shard.
-import { levelSupports } from "../../base/features.ts";
 import { invariant } from "../../base/invariant.ts";
 import { SLOT_COUNT } from "../../base/slot.ts";
 import { isEmptyShard } from "../../commands/internal/txn-records.ts";
@@ -223,11 +222,7 @@ export class ShardStatusSender {
   #send(sent: SentStatus, nowMs: number): void {
     sent.sentMs = nowMs;
     for (const id of sent.recipients) {
-      if (sent.keptBy.has(id)) continue;
-      const version = this.#deps.transport.versionOf(id);
-      const isSent =
-        levelSupports(version, "shardStatus") && this.#deps.transport.send(id, sent.status);
-      if (isSent && levelSupports(version, "keptShardStatus")) sent.keptBy.add(id);
+      if (!sent.keptBy.has(id) && this.#deps.transport.send(id, sent.status)) sent.keptBy.add(id);
     }
   }
 }

@@ -4,7 +4,6 @@ import { bytesText } from "../../base/sizes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { operationBytes } from "../../commands/internal/operation.ts";
 import type { Args } from "../../resp/args.ts";
-import type { FeatureSupport } from "../feature-level.ts";
 import type { Wal } from "../../wal/wal.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { Heartbeats, NodeMemoryPressure } from "../heartbeats.ts";
@@ -184,42 +183,26 @@ export class WriteRejections {
     const other = heartbeats.fullest(replica.options.shard);
     const fullest = other !== null && other.permille > own.permille ? other : own;
     if (fullest.permille < FULL_PERMILLE_MIN) return "";
-    // Nodes of earlier releases do not report their limit. COMPAT(beside 0.2.0)
     const limit = fullest.maxMemoryBytes === 0 ? "" : ` (${bytesText(fullest.maxMemoryBytes)})`;
     return ` Cause: ${members.nameOf(fullest.nodeId)} has reached its maxmemory${limit}`;
   }
 }
 
 /**
- * Limits the size of an operation, which must fit in one message to the leader and from there to
- * the followers.
+ * Returns the error for an operation of this size, or null if it is within the limit. It must fit
+ * in one message to the leader, and from there to the followers.
  */
-export class OperationLimit {
-  readonly #level: FeatureSupport<"longOperations">;
+export function sizeRejectionOf(bytes: number): string | null {
+  if (bytes <= limits.operationBytesMax) return null;
+  return (
+    `ERR the command is too large: it has ${bytes} bytes, ` +
+    `but the Raft log accepts at most ${limits.operationBytesMax}`
+  );
+}
 
-  constructor(level: FeatureSupport<"longOperations">) {
-    this.#level = level;
-  }
-
-  get #bytesMax(): number {
-    const { operationBytesMax, legacyOperationBytesMax } = limits;
-    return this.#level.supports("longOperations") ? operationBytesMax : legacyOperationBytesMax;
-  }
-
-  /** Returns the error for an operation of this size, or null if it is within the limit. */
-  rejectionOf(bytes: number): string | null {
-    const bytesMax = this.#bytesMax;
-    if (bytes <= bytesMax) return null;
-    return (
-      `ERR the command is too large: it has ${bytes} bytes, ` +
-      `but the Raft log accepts at most ${bytesMax}`
-    );
-  }
-
-  /** Like `rejectionOf`, for an operation that is not encoded yet. */
-  rejectionOfArgs(args: Args): string | null {
-    // The size of the arguments' buffer usually shows that the operation is small enough.
-    if (args.bytes.length <= limits.legacyOperationBytesMax / 2) return null;
-    return this.rejectionOf(operationBytes(args));
-  }
+/** Like {@link sizeRejectionOf}, for an operation that is not encoded yet. */
+export function sizeRejectionOfArgs(args: Args): string | null {
+  // The size of the arguments' buffer usually shows that the operation is small enough.
+  if (args.bytes.length <= limits.operationBytesMax / 2) return null;
+  return sizeRejectionOf(operationBytes(args));
 }

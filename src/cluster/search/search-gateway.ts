@@ -1,14 +1,12 @@
 // Sends a client's query to the leader of every shard, and repeats it until the answers cover each
 // hash slot exactly once. See docs/internals/search.md.
 import { failpoints } from "../../base/failpoints.ts";
-import { UPGRADE_REQUIRED } from "../../base/features.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { searchCommand } from "../../commands/internal/leader-requests.ts";
 import { sleep } from "../../platform/clock.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import { SearchError } from "../../search/documents.ts";
-import type { FeatureSupport } from "../feature-level.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import { type SlotMap, slotOwnersOf } from "../routing/slot-map.ts";
@@ -36,7 +34,6 @@ interface SearchGatewayDeps {
   readonly environment: NodeEnvironment;
   readonly shards: LocalShards;
   readonly searches: LeaderSearches;
-  readonly level: FeatureSupport<"search">;
   readonly slotMap: SlotMap;
   readonly logs: LogPort;
   readonly pauses: MigrationPauses;
@@ -112,8 +109,7 @@ export class SearchGateway {
     options: QueryOptions,
     wantsProgress: boolean,
   ): Promise<Answered[]> {
-    const { level, slotMap, pauses } = this.#deps;
-    if (!level.supports("search")) throw new SearchError(UPGRADE_REQUIRED);
+    const { slotMap, pauses } = this.#deps;
     const json = jsonOfDefinition.get(definition) ?? JSON.stringify(definition);
     jsonOfDefinition.set(definition, json);
     let hasEnded = false;

@@ -205,8 +205,7 @@ function applyLastIdReply(args: Args, reply: Uint8Array): Args | null {
   const info = reader.next()!;
   let last = "0-0";
   if (info.kind === "error") {
-    // XINFO itself fails only for a missing key or a wrong type. Other errors are rejections, which
-    // leaders of earlier releases send as replies. COMPAT(beside 0.2.0)
+    // Only a missing key and a wrong type show that there is no stream.
     if (!["ERR", "WRONGTYPE"].includes(errorCodeIn(reply))) return null;
   } else if ("items" in info) {
     const at = info.items.findIndex((each) => "bytes" in each && LAST_ID.equals(each.bytes));

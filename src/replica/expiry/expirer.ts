@@ -117,7 +117,7 @@ export class Expirer implements ReplyTarget {
     // Without space, there are no clock entries either, so the time of reads may lag.
     if (spaceBytes < Infinity && !logSpace.hasSpace) return this.#sweep();
     const found = new Map<number, Ref[]>();
-    const bytesMax = Math.min(spaceBytes, BYTES_MAX, limits.legacyOperationBytesMax);
+    const bytesMax = Math.min(spaceBytes, BYTES_MAX, limits.operationBytesMax);
     let [locked, bytes, isCut] = [0, 0, false as boolean];
     const hasMore = keyspace.expired(this.#keysMax, (database, ref) => {
       // Skip the key until the migration or cross-shard transaction has unlocked its slot.

@@ -49,12 +49,10 @@ function textOf(answer: ForwardResponse): string {
 class ReceiverFixture {
   /** The number of responses that can be sent before the buffer is full. */
   capacity = 0;
-  takesParts = true;
   readonly sent: string[] = [];
   readonly receiver = new ForwardReceiver(
     {
       respond: (to, request, answer) => this.#send(to, request, answer),
-      supportsParts: () => this.takesParts,
       sendKeepalive: (to, sessions) => this.sent.push(`${to}: has ${sessions.join()}`),
     },
     (_bytes, target, request) => this.#takeLong(target, request),
@@ -106,8 +104,7 @@ test("a re-elected leader rejects operations that were sent for its earlier term
   nodes.forward(7, 1, { term: 3 }, false);
   nodes.forward(7, 2, { term: 3 });
   nodes.forward(7, 1, { term: 5 });
-  nodes.forward(8, 1, { term: 0 });
-  expect(nodes.sent).toEqual(["7:1 notLeader", "7:2 notLeader", "7:1 done", "8:1 done"]);
+  expect(nodes.sent).toEqual(["7:1 notLeader", "7:2 notLeader", "7:1 done"]);
 });
 
 describe("a response", () => {
@@ -192,7 +189,7 @@ describe("a long reply", () => {
 
     constructor() {
       super((target, request) => this.reads.push({ target, request }) > 0);
-      changeLimits({ replyChunkBytes: 4, legacyReplyBytesMax: 10 });
+      changeLimits({ replyChunkBytes: 4 });
     }
 
     answer(place: number, ...pieces: string[]): void {
@@ -252,18 +249,6 @@ describe("a long reply", () => {
     nodes.capacity = 9;
     nodes.receiver.tick(isUp, 0);
     expect(nodes.sent).toEqual([]);
-  });
-
-  test("is sent whole to a legacy node, or replaced with an error if it is too large", () => {
-    const nodes = new LongReadFixture();
-    nodes.takesParts = false;
-    nodes.capacity = 9;
-    for (const request of [1, 2]) nodes.forward(7, request, { isWrite: false, session: request });
-    nodes.answer(0, "abcdef", "ghij");
-    nodes.answer(1, "abcdef", "ghijk");
-    expect(nodes.sent[0]).toBe("7:1 done abcdefghij");
-    expect(nodes.sent[1]).toMatch(/^7:2 done -ERR the reply has 11 bytes.*read it in parts/);
-    expect(nodes.sent).toHaveLength(2);
   });
 
   test("is rejected while too much is queued, unless it is the first", () => {

@@ -39,7 +39,7 @@ const KEEPALIVE_MS = 1_000;
 
 /** A forwarded operation as the leader receives it. Its bytes are valid only during the call. */
 export interface ReceivedOperation extends ForwardedOperation {
-  /** The term in which the sender believes this node to be leader. Legacy releases send 0. */
+  /** The term in which the sender believes this node to be leader. */
   readonly term: number;
 }
 
@@ -175,7 +175,7 @@ export class ForwardReceiver {
     // A leader that is not serving yet queues the operation, because later ones could overtake it
     // if it were rejected. An operation sent for an earlier term is rejected, because it could
     // overtake operations that this node rejected while it was not the leader.
-    if (!replica.isLeader || (term !== 0 && term < replica.term)) {
+    if (!replica.isLeader || term < replica.term) {
       this.#send(from, request, { kind: "notLeader" });
       return;
     }
@@ -269,7 +269,7 @@ export class ForwardReceiver {
       this.respond(session, request, { kind: "done", reply: TOO_MANY_QUEUED });
       return;
     }
-    waiting.addLong(request, chunks, isRead);
+    waiting.addLong(request, chunks);
     this.#end(session, request);
   }
 

@@ -68,7 +68,6 @@ describe("Forwarder", () => {
   let nowMs: number;
   let term: number;
   let isUp: boolean;
-  let isLegacy: boolean;
   /** The sent operations, each as `node:session.sequence`. */
   let sent: string[];
   /** The canceled reads. */
@@ -84,7 +83,6 @@ describe("Forwarder", () => {
     nowMs = 100;
     term = 1;
     isUp = true;
-    isLegacy = true;
     sent = [];
     left = [];
     requests = new Map();
@@ -104,9 +102,6 @@ describe("Forwarder", () => {
       {
         forward: send,
         cancel: (to, given) => left.push(`${to}:${given.join()}`),
-        reportsUndeclaredAsText: () => false,
-        rejectsAsText: () => isLegacy,
-        hasSameResultInLog: () => !isLegacy,
       },
       { monotonicMs: () => nowMs, wallMs: () => nowMs },
       numbers,
@@ -200,7 +195,6 @@ describe("Forwarder", () => {
     const REFUSED: ForwardResponse = { kind: "refused", error: "MISCONF the disk is full" };
 
     beforeEach(() => {
-      isLegacy = false;
       forward(2, "9.0");
       answer(2, "9.0", DONE);
       newlySent();
@@ -305,7 +299,8 @@ describe("Forwarder", () => {
     beforeEach(() => {
       forward(2, "9.0");
       answer(2, "9.0", DONE);
-      forward(2, "1.0r", "1.1r", "1.2r", "1.3");
+      forward(2, "1.0r", "1.1r", "1.2r");
+      forward(2, "1.3");
       answer(2, "1.0", START);
       answer(2, "1.1", DONE);
       for (const each of [START, END]) answer(2, "1.2", each);
@@ -432,14 +427,14 @@ describe("Forwarder", () => {
   });
 
   describe("a rejection by the leader", () => {
-    const FULL: ForwardResponse = { kind: "done", reply: Buffer.from("-MISCONF disk full\r\n") };
+    const FULL: ForwardResponse = { kind: "refused", error: "MISCONF disk full" };
 
     test("is passed on if no other leader can have run the write", () => {
       forward(2, "1.0");
       answer(2, "1.0", NOT_LEADER);
       forwarder.resendAll(3, ++term);
       answer(3, "1.0", FULL);
-      expect(target(1).replies).toEqual(["0-MISCONF disk full"]);
+      expect(target(1).replies).toEqual(["0-MISCONF"]);
     });
 
     test("keeps its reason for a resent quorum read", () => {
@@ -462,7 +457,7 @@ describe("Forwarder", () => {
         if (isInjected) injectBug("rejectionCoversAllAttempts");
         forward(2, "1.0");
         forwarder.resendAll(3, ++term);
-        answer(3, "1.0", { kind: "refused", error: "MISCONF disk full" });
+        answer(3, "1.0", FULL);
         expect(target(1).replies).toEqual([isInjected ? "0-MISCONF" : "0-UNCERTAIN"]);
       },
     );

@@ -5,14 +5,8 @@ import { failpoints } from "../../base/failpoints.ts";
 import { limits } from "../../base/limits/limits.ts";
 import type { Clock } from "../../platform/clock.ts";
 import { encodeWithOrigin, hasOrigin, OperationBuffer } from "../../commands/internal/operation.ts";
-import { convertLegacyUndeclared } from "../../commands/internal/legacy-undeclared.ts";
 import { type Batch, LOGGED } from "../operations/batch.ts";
-import {
-  type ForwardResponse,
-  isLegacyRejection,
-  type LeaderTransport,
-  type RequestIds,
-} from "./leader-transport.ts";
+import type { ForwardResponse, LeaderTransport, RequestIds } from "./leader-transport.ts";
 import { LoggedReadTarget, READ_OVERTAKEN } from "./logged-read-target.ts";
 import { readsToLog } from "./logged-reads.ts";
 import {
@@ -250,20 +244,8 @@ export class Forwarder {
       this.#receivePart(from, operation, { at: 0, length: data.length, data });
       return true;
     }
-    const { target, sequence, isWrite, bytes } = operation;
-    const isLegacy = isWrite && this.#leaders.reportsUndeclaredAsText(from);
-    const reply = isLegacy ? convertLegacyUndeclared(bytes, response.reply) : response.reply;
-    if (
-      operation.attempts > 1 &&
-      isWrite &&
-      this.#leaders.rejectsAsText(from) &&
-      isLegacyRejection(reply)
-    ) {
-      this.#endRejected(from, operation, REJECTED_ON_RETRY);
-      return true;
-    }
     this.#endAnswered(operation, response.reply.length);
-    target.rawReply(sequence, reply, operation.isRead);
+    operation.target.rawReply(operation.sequence, response.reply, operation.isRead);
     this.#deliverHeld(operation.after);
     this.#sendNext(from, operation);
     return true;
@@ -294,10 +276,9 @@ export class Forwarder {
 
   /** Logs the reads from `first` up to the next write, if that is better than waiting for them. */
   #logReads(first: OutstandingOperation): void {
-    if (this.#readReplyBytes > limits.loggedReplyBytesMax) return;
-    if (this.#leader === 0 || this.#leaders.rejectsAsText(this.#leader)) return;
+    if (this.#readReplyBytes > limits.loggedReplyBytesMax || this.#leader === 0) return;
     const scratch = this.#scratch;
-    for (const read of readsToLog(first, this.#leaders)) {
+    for (const read of readsToLog(first)) {
       failpoints.reached?.("forward.readLogged");
       const { bytes } = read;
       scratch.clear();

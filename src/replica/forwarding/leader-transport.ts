@@ -1,15 +1,6 @@
 // The transport interface and the response types for forwarding operations to leaders on other
 // nodes.
-import type { DataCommand } from "../../commands/command.ts";
 import type { ForwardedOperation, ReplyPart } from "./outstanding.ts";
-
-/**
- * Leaders below feature level 8 (docs/internals/feature-levels.md) send rejections as ordinary
- * replies, which have these prefixes.
- */
-const REJECTION_PREFIXES = ["-BUSY ", "-EXECABORT ", "-MISCONF ", "-OOM ", "-TRYAGAIN "].map(
-  (start) => Buffer.from(start),
-);
 
 /** Assigns the request IDs of forwarded operations. All shards of a node share one instance. */
 export class RequestIds {
@@ -47,23 +38,6 @@ export type ForwardResponse =
 export interface LeaderTransport {
   /** Sends one operation to the leader of a term. Returns false if it was certainly not sent. */
   forward(to: number, term: number, operation: ForwardedOperation): boolean;
-  /** Whether a node runs a legacy release that reports a script's undeclared keys as text. */
-  reportsUndeclaredAsText(node: number): boolean;
-  /**
-   * Whether a node runs a release below feature level 8, which sends rejections as ordinary
-   * replies.
-   */
-  rejectsAsText(node: number): boolean;
-  /** Whether a read behaves under the semantics of new log entries as it does outside the log. */
-  hasSameResultInLog(read: DataCommand): boolean;
   /** Cancels reads whose replies are no longer wanted. */
   cancel(to: number, requests: readonly number[]): void;
-}
-
-/**
- * Whether a legacy leader's reply is a rejection. An earlier leader may still have run the write.
- * COMPAT(beside 0.2.0)
- */
-export function isLegacyRejection(reply: Uint8Array): boolean {
-  return REJECTION_PREFIXES.some((start) => start.equals(reply.subarray(0, start.length)));
 }

@@ -5,30 +5,23 @@ import { limits } from "../../base/limits/limits.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { visitSteps } from "../../commands/internal/operation-keys.ts";
-import type { LeaderTransport } from "./leader-transport.ts";
 import type { OutstandingOperation } from "./outstanding.ts";
 
 /**
  * Returns the consecutive reads from `first` up to the session's next write. The result is empty if
  * no write follows, or if it must wait for one of the reads anyway.
  */
-export function readsToLog(
-  first: OutstandingOperation,
-  leaders: LeaderTransport,
-): OutstandingOperation[] {
+export function readsToLog(first: OutstandingOperation): OutstandingOperation[] {
   const reads: OutstandingOperation[] = [];
   for (let next: OutstandingOperation | null = first; next !== null; next = next.after) {
-    if (next.isWrite) return reads.every((read) => mayLog(read, leaders)) ? reads : [];
+    if (next.isWrite) return reads.every(mayLog) ? reads : [];
     if (reads.length === limits.loggedReadsMax) break;
     reads.push(next);
   }
   return [];
 }
 
-function mayLog(
-  { bytes, wasSent, isKnownShort }: OutstandingOperation,
-  leaders: LeaderTransport,
-): boolean {
+function mayLog({ bytes, wasSent, isKnownShort }: OutstandingOperation): boolean {
   // An unlogged attempt could still run after the write, and its response would be accepted.
   if (wasSent) return false;
   let [commands, suitable] = [0, 0];
@@ -36,7 +29,7 @@ function mayLog(
     if (command.id === CommandId.exec) return;
     commands++;
     const mayBeLong = !isKnownShort && command.long?.isLong(args, Infinity) === true;
-    if (!mayBeLong && suitsAllReplicas(command) && leaders.hasSameResultInLog(command)) suitable++;
+    if (!mayBeLong && suitsAllReplicas(command)) suitable++;
   });
   return commands > 0 && suitable === commands;
 }

@@ -7,8 +7,6 @@ import type { ForwardResponse } from "./leader-transport.ts";
 export interface ResponseTransport {
   /** Sends a response. Returns false if there is no connection or no buffer space. */
   respond(to: number, request: number, response: ForwardResponse): boolean;
-  /** Whether a node supports replies in parts. A disconnected node may be assumed to. */
-  supportsParts(to: number): boolean;
   /** Sends a keepalive for sessions whose operations are still in progress here. */
   sendKeepalive(to: number, sessions: readonly number[]): void;
 }
@@ -26,7 +24,6 @@ class LongResponse {
   readonly request: number;
   readonly chunks: ReplyChunks;
   readonly length: number;
-  readonly isRead: boolean;
   /**
    * The position of the next part: its offset in the reply, its chunk, and its offset in that
    * chunk.
@@ -35,24 +32,17 @@ class LongResponse {
   #chunk = 0;
   #atInChunk = 0;
 
-  constructor(request: number, chunks: ReplyChunks, isRead: boolean) {
+  constructor(request: number, chunks: ReplyChunks) {
     this.request = request;
     this.chunks = chunks;
     this.length = lengthOf(chunks);
-    this.isRead = isRead;
   }
 
   get isSent(): boolean {
     return this.#at === this.length;
   }
 
-  /** Sends the next part, or the whole reply if the node does not support parts. */
-  sendNext(send: (response: ForwardResponse) => boolean, inParts: boolean): boolean {
-    if (!inParts) {
-      if (!send({ kind: "done", reply: this.#whole() })) return false;
-      this.#at = this.length;
-      return true;
-    }
+  sendNext(send: (response: ForwardResponse) => boolean): boolean {
     const from = this.#atInChunk;
     const data = this.chunks[this.#chunk]!.subarray(from, from + limits.replyChunkBytes);
     if (!send({ kind: "part", at: this.#at, length: this.length, data })) return false;
@@ -63,20 +53,6 @@ class LongResponse {
       this.#atInChunk = 0;
     }
     return true;
-  }
-
-  /**
-   * Returns the reply as one message for a legacy release, or an error if it is too large for that.
-   * COMPAT(beside 0.2.0)
-   */
-  #whole(): Uint8Array {
-    const { length, chunks, isRead } = this;
-    if (length <= limits.legacyReplyBytesMax) return Buffer.concat(chunks);
-    const what = `ERR the reply has ${length} bytes, which is too large for this node's release`;
-    const advice = isRead
-      ? "read it in parts, or send the command to the leader"
-      : "the command was executed";
-    return Buffer.from(`-${what}: ${advice}\r\n`);
   }
 
   /** Restarts the reply, because the parts that were sent have been lost. */
@@ -115,14 +91,9 @@ export class ResponseQueue {
     }
   }
 
-  addLong(request: number, chunks: ReplyChunks, isRead: boolean): void {
-    this.#long.push(
-      new LongResponse(
-        request,
-        chunks.filter(({ length }) => length > 0),
-        isRead,
-      ),
-    );
+  addLong(request: number, chunks: ReplyChunks): void {
+    const filled = chunks.filter(({ length }) => length > 0);
+    this.#long.push(new LongResponse(request, filled));
     this.send();
   }
 
@@ -135,12 +106,10 @@ export class ResponseQueue {
       sent++;
     }
     this.#short.splice(0, sent);
-    const inParts = this.#nodes.supportsParts(this.#to);
     while (this.#short.length === 0 && this.#long.length > 0) {
       const next = this.#long[0]!;
       const { request } = next;
-      if (!next.sendNext((response) => this.#nodes.respond(this.#to, request, response), inParts))
-        return;
+      if (!next.sendNext((response) => this.#nodes.respond(this.#to, request, response))) return;
       this.#long.shift();
       if (!next.isSent) this.#long.push(next);
     }

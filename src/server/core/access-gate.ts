@@ -16,7 +16,6 @@ import { waitFailure, type WaitReason, waitTimeoutMs } from "../../replica/outco
 import type { Args } from "../../resp/args.ts";
 import { argsFrom } from "../../resp/args-builder.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "./command-entry.ts";
-import type { ClusterLevel } from "./cluster-level.ts";
 import type { SystemData } from "./system-data.ts";
 import type { Session } from "./session.ts";
 
@@ -53,7 +52,6 @@ export type GatedNode = Pick<KvorumNode, "heartbeats" | "system"> & {
 interface GateDependencies {
   readonly scheduler: Scheduler;
   readonly systemData: SystemData;
-  readonly level: ClusterLevel;
   readonly isRemoved: () => boolean;
   /** Closes the connections that receive data without requesting it. */
   readonly closeReceivers: () => void;
@@ -136,8 +134,9 @@ export class AccessGate {
 
   #isOutdated(withScripts: boolean): boolean {
     if (this.#node.accessLease.isCurrent(withScripts)) return false;
-    const { level, isRemoved } = this.#dependencies;
-    return level.supports("accessLeases") && !isRemoved();
+    // Until the users are loaded, the access control restricts commands instead.
+    const { systemData, isRemoved } = this.#dependencies;
+    return systemData.isLoaded && !isRemoved();
   }
 
   #startWaiting(): void {
@@ -159,9 +158,9 @@ export class AccessGate {
 
   /** Like {@link announce}, but resolves with whether it has succeeded. */
   async tryAnnounce(kind: AccessKind, scope: AnnouncementScope = "known"): Promise<boolean> {
-    const { level, systemData } = this.#dependencies;
+    const { systemData } = this.#dependencies;
     const node = this.#node;
-    if (node.system.replica.isAlone || !level.supports("accessLeases")) return true;
+    if (node.system.replica.isAlone) return true;
     if (injectedBugs.scriptChangeNotAnnounced && kind === "scripts") return true;
     const name = versionNameOf(kind);
     const version = systemData.get(name);

@@ -1,6 +1,5 @@
 // The size limits of Pub/Sub messages, which apply to both clients and scripts.
 import { limits } from "../../base/limits/limits.ts";
-import type { RespServer } from "./resp-server.ts";
 
 /** Returns the error for a channel name that exceeds the limit. */
 export function nameTooLong(): string {
@@ -8,15 +7,9 @@ export function nameTooLong(): string {
 }
 
 /** Returns the error if a message is too large to be published, and otherwise null. */
-export function messageErrorOf(
-  { level }: RespServer,
-  channel: Uint8Array,
-  data: Uint8Array,
-): string | null {
+export function messageErrorOf(channel: Uint8Array, data: Uint8Array): string | null {
   if (channel.length > limits.channelNameBytesMax) return nameTooLong();
-  const bytesMax = level.supports("longMessages")
-    ? limits.channelMessageBytesMax
-    : limits.legacyChannelMessageBytesMax;
+  const bytesMax = limits.channelMessageBytesMax;
   if (data.length <= bytesMax) return null;
   return `ERR the message is ${data.length} bytes, which exceeds the limit of ${bytesMax} bytes`;
 }

@@ -115,7 +115,7 @@ export class RespServer {
     });
     const { systemData } = this;
     const onFailure = (cause: unknown) => this.reportFailure("raising the feature level", cause);
-    const level = (this.level = new ClusterLevel({ ...environment, systemData, onFailure }));
+    this.level = new ClusterLevel({ ...environment, systemData, onFailure });
     const isRemoved = (): boolean => this.removalError !== null;
     const closeReceivers = (): void => {
       for (const session of [...this.sessions.values()]) {
@@ -125,8 +125,7 @@ export class RespServer {
       }
     };
     this.access =
-      gatedNode &&
-      new AccessGate({ scheduler, systemData, level, isRemoved, closeReceivers }, gatedNode);
+      gatedNode && new AccessGate({ scheduler, systemData, isRemoved, closeReceivers }, gatedNode);
     this.batch = new InputBatch(backend, scheduler);
     this.keyObservers = new KeyObservers(backend);
     this.cron = new ServerCron(this.clock);

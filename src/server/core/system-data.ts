@@ -101,7 +101,6 @@ export class SystemData extends RawReplyTarget {
    * whether it was.
    *
    * @param others Other names to set atomically with `name`. An empty value deletes its name.
-   *   Requires feature level 9 (see docs/internals/feature-levels.md).
    */
   async compareAndSet(
     name: string,
@@ -183,8 +182,6 @@ export class SystemData extends RawReplyTarget {
   rawReply(sequence: number, bytes: Uint8Array): void {
     const text = Buffer.from(bytes).toString("latin1").trimEnd();
     if (text.startsWith(":")) this.#takePending(sequence)?.resolve(Number(text.slice(1)));
-    // A leader of an earlier release sends only the error text, so the outcome is unknown.
-    // COMPAT(beside 0.2.0)
     else this.#takePending(sequence)?.reject(new DbError("UNCERTAIN", text.slice(1)));
   }
 

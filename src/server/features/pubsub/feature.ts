@@ -22,7 +22,7 @@ function publish(scope: ChannelScope): PubSubHandler {
   return (session, args, reply) => {
     const { server, state } = session;
     const [channel, data] = [args.bytesAt(1), args.bytesAt(2)];
-    const rejection = messageErrorOf(server, channel, data);
+    const rejection = messageErrorOf(channel, data);
     if (rejection !== null) {
       reply.error(rejection);
       return;

@@ -314,8 +314,8 @@ describe("a transaction", () => {
   });
 });
 
-test("below level 7, rejects a message that is too large for earlier releases", async () => {
-  changeLimits({ legacyChannelMessageBytesMax: 100 });
+test("rejects a message that is too large", async () => {
+  changeLimits({ channelMessageBytesMax: 100 });
   onTestFinished(() => changeLimits({}));
   const tester = await ServerTester.start();
   const [listener, sender] = [tester.connect(), tester.connect()];

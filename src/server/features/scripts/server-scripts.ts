@@ -81,7 +81,7 @@ export class ServerScripts implements ScriptServices {
   }
 
   messageRejection({ channel, data }: ScriptMessage): string | null {
-    return messageErrorOf(this.#server, channel, data);
+    return messageErrorOf(channel, data);
   }
 
   observeScript(script: Args): ScriptCallObserver | null {
