@@ -1,23 +1,24 @@
 // Tests that quiescent shards send no Raft messages, keep their leases, and fail over as fast as
 // shards with ordinary heartbeats.
-import { expect, test, vi } from "vitest";
+import { afterEach, expect, test, vi } from "vitest";
+import { changeLimits } from "../base/limits/limits.ts";
 import { moreSeeds } from "../../test/support/scale.ts";
 import { internalsOf } from "../replica/testing/internals.ts";
 import { TICK_MS } from "./node-environment.ts";
-import { overrideFeatures } from "./testing/features.ts";
 import { MACHINES, ShardedCluster } from "./testing/sharded-cluster.ts";
 
 const SHARDS = [2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12];
 const PROBE_INTERVAL_MS = 4_000;
 const SEEDS = [1, 2, ...moreSeeds(3, 4, 5, 6, 7, 8)];
 
+afterEach(() => changeLimits({}));
+
 /** Returns an idle cluster with a TTL in each shard, and a machine that leads some of them. */
 async function idleCluster(seed: number, isOn = true) {
+  changeLimits(isOn ? {} : { quiescenceIdleMs: Infinity });
   const cluster = await ShardedCluster.of(seed, SHARDS.length + 1);
   for (const shard of SHARDS) await cluster.run(1, "set", cluster.keyIn(shard), "1", "ex", "86400");
   await cluster.world.advance(3_000);
-  cluster.features = { quiescence: isOn, clockOnDemand: isOn };
-  for (const number of MACHINES) overrideFeatures(cluster.nodeOf(number).level, cluster.features);
   await cluster.world.advance(3_000 + seed * 237);
   const leader = cluster.leaderOf(2);
   const led = SHARDS.filter((shard) => cluster.leaderOf(shard) === leader);
@@ -115,8 +116,8 @@ test.each(Object.keys(FAULTS))("failover after %s is no slower", async (fault) =
   };
   const beforeMs = await meanMs(false);
   expect(beforeMs).toBeLessThan(Infinity);
-  // The last heartbeat before the fault has another phase. Without clients, only a probe uses the
-  // disk, which is less frequent than clock entries.
+  // The last heartbeat before the fault has another phase. So does the probe, which is the only
+  // use of the disk without clients.
   const marginMs = fault.endsWith("disk") ? PROBE_INTERVAL_MS : 2 * TICK_MS;
   expect(await meanMs(true)).toBeLessThanOrEqual(beforeMs + marginMs);
 });

@@ -8,7 +8,6 @@ import { ShardedCluster, MACHINES } from "../testing/sharded-cluster.ts";
 import type { ChangeReader } from "./change-reader.ts";
 import type { FeedEvent } from "./feed-types.ts";
 import { parseChangeId } from "./position.ts";
-import { overrideFeatures } from "../testing/features.ts";
 import { internalsOf } from "../../replica/testing/internals.ts";
 
 const MUCH = { bytesMax: 2 ** 30, ageMsMax: Infinity };
@@ -43,7 +42,6 @@ class FeedFixture {
 
   turnOn(number: number, keep = MUCH): void {
     const node = this.cluster.nodeOf(number);
-    overrideFeatures(node.level, { hybridTimestamps: true });
     node.policy.mayMigrate = true;
     node.retainedChanges.configure(keep);
   }

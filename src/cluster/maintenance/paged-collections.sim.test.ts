@@ -12,7 +12,6 @@ import { checkStore } from "../../storage/testing/check-store.ts";
 import type { NodeOpenOptions } from "../node-environment.ts";
 import type { KvorumNode } from "../node.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
-import { LEVEL_OF } from "../../base/features.ts";
 
 const DISK = { engine: "disk", cacheBytes: 1, segmentBytes: 64 * 1024 } as const;
 const COUNT = 1_000;
@@ -49,8 +48,7 @@ class Nodes {
     const machine = this.cluster.boot(number, { join, node });
     await this.cluster.until("the node has started", () => machine.node !== null);
     // The server layer, which these nodes lack, would do this.
-    const { level, system } = this.node(number);
-    level.set(LEVEL_OF.shardSplits);
+    const { system } = this.node(number);
     system.memory.attach(system.replica.keyspace);
   }
 

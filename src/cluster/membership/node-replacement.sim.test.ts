@@ -6,7 +6,6 @@ import { withNewShards, withSlotsAt } from "../rebalance/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
 import type { ClusterMemberList, Member } from "./member-list.ts";
 import { predecessorOf } from "./successors.ts";
-import { overrideFeatures } from "../testing/features.ts";
 
 /** Longer than the simulated cluster's `replaceAfterMs`. */
 const LONG_MS = 18_000;
@@ -21,17 +20,16 @@ class ReplacementCluster extends SimCluster {
     return this.nodeOf(machine).identity.nodeId;
   }
 
-  /** Enables the features that a server would enable at feature level 9. */
-  enableFeatures(machine: number): void {
-    const { level, policy } = this.nodeOf(machine);
+  /** Allows slot migrations, as a server would. */
+  allowMigrations(machine: number): void {
+    const { policy } = this.nodeOf(machine);
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true, hybridTimestamps: true, successors: true });
   }
 
   async up(machine: number, directory = "/data"): Promise<void> {
     this.boot(machine, { join: [1, 2, 3], node: { directory } });
     await this.until("it is up", () => this.machine(machine).node !== null);
-    this.enableFeatures(machine);
+    this.allowMigrations(machine);
   }
 
   members(): readonly Member[] {
@@ -60,7 +58,7 @@ async function form(seed: number, count: number, voters: number): Promise<Replac
   await cluster.form(count, voters);
   await cluster.until("all are in", () => cluster.members().length === count);
   await cluster.world.advance(1_000);
-  for (let machine = 1; machine <= count; machine++) cluster.enableFeatures(machine);
+  for (let machine = 1; machine <= count; machine++) cluster.allowMigrations(machine);
   return cluster;
 }
 

@@ -2,12 +2,10 @@
 // reason and a remedy.
 import { describe, expect, test } from "vitest";
 import { invariant } from "../../base/invariant.ts";
-import { LEVEL_OF } from "../../base/features.ts";
 import { ClusterSharding, type ShardingRequest } from "../../server/cluster-sharding.ts";
 import type { ClusterNode } from "../cluster-node.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
-import { overrideFeatures } from "../testing/features.ts";
 import { internalsOf } from "../../replica/testing/internals.ts";
 
 /** A cluster whose methods take node IDs instead of machine numbers. */
@@ -19,10 +17,9 @@ class QuorumCluster extends SimCluster {
     await cluster.form(nodes, nodes === 4 ? 3 : nodes);
     await cluster.world.advance(2_000);
     for (let number = 1; number <= nodes; number++) {
-      const { level, identity, policy } = cluster.machine(number).node!.node;
+      const { identity, policy } = cluster.machine(number).node!.node;
       cluster.#numbers.set(identity.nodeId, number);
       policy.mayMigrate = true;
-      overrideFeatures(level, { replicaPlacement: true });
     }
     return cluster;
   }
@@ -74,7 +71,6 @@ class QuorumCluster extends SimCluster {
 
   changeSharding(request: ShardingRequest): Promise<string> {
     const view = new ClusterSharding(this.systemLeader);
-    this.systemLeader.node.level.set(LEVEL_OF.leaderCoordination);
     return this.world.settle(view.change(request, false));
   }
 }

@@ -6,7 +6,6 @@ import type { Raft } from "../../raft/raft-core.ts";
 import { KeyEvents } from "../../replica/notifications/key-events.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { SimCluster } from "../testing/sim-cluster.ts";
-import { overrideFeatures } from "../testing/features.ts";
 import { internalsOf } from "../../replica/testing/internals.ts";
 
 const MACHINES = [1, 2, 3, 4];
@@ -78,9 +77,8 @@ test("every node gets each event once while replicas move and a node fails", asy
   const cluster = new SimCluster(41);
   await cluster.form(4, 3);
   for (const machine of MACHINES) {
-    const { level, policy } = cluster.machine(machine).node!.node;
+    const { policy } = cluster.machine(machine).node!.node;
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   await spread(cluster, 2);
   const heard = MACHINES.map((machine) => listen(cluster, machine));

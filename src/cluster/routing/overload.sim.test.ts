@@ -2,7 +2,6 @@
 import { afterEach, expect, test } from "vitest";
 import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { SESSION_OPERATIONS_MAX } from "../../replica/operations/admission.ts";
-import { overrideFeatures } from "../testing/features.ts";
 import { MACHINES, ShardedCluster } from "../testing/sharded-cluster.ts";
 
 const CLIENTS = 12;
@@ -21,7 +20,6 @@ async function overloaded() {
   await cluster.run(1, "rpush", from, ...Array.from({ length: ALL }, () => "job"));
   changeLimits({ txnGroupOperationsMax: 1 });
   for (const number of MACHINES) {
-    overrideFeatures(cluster.nodeOf(number).level, { leaderCoordination: true, commandTxns: true });
     cluster.world.host(`n${number}`).storage.latencyMs = { min: 200, max: 200 };
   }
   const clients = Array.from({ length: CLIENTS }, () => cluster.client(1));

@@ -6,7 +6,6 @@ import { encodePlan, PLAN_NAME, type ShardPlan, reshardedPlan } from "../rebalan
 import { SimCluster } from "../testing/sim-cluster.ts";
 import { shardStatusOf } from "./shard-status.ts";
 import { slotOfKey } from "../rebalance/placement/testing/partially-replicated-cluster.ts";
-import { overrideFeatures } from "../testing/features.ts";
 import { internalsOf } from "../../replica/testing/internals.ts";
 
 const MACHINES = [1, 2, 3, 4];
@@ -226,9 +225,8 @@ test("places replicas automatically, and again when the replication factor chang
   const machines = [...MACHINES, 5];
   await cluster.form(5, 5);
   for (const machine of machines) {
-    const { level, policy } = cluster.machine(machine).node!.node;
+    const { policy } = cluster.machine(machine).node!.node;
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   const spread = async (copies: number): Promise<void> => {
     await change(cluster, (plan) => ({ ...reshardedPlan(plan, 3, [1, 2, 3, 4, 5]), copies }));

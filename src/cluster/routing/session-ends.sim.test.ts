@@ -23,9 +23,6 @@ class ShortLivedClients {
     return this;
   }
 
-  /** Enables the feature with which the follower reports ended sessions. */
-  enableReports(): void {}
-
   /** Sends one pipeline from a client that then disconnects. Returns the last reply. */
   async runClient(): Promise<string> {
     const machine = this.cluster.machine(this.#follower);
@@ -50,7 +47,6 @@ test("all nodes drop the replies of disconnected clients within seconds", async 
   const clients = await new ShortLivedClients().begin();
   for (let count = 0; count < 40; count++) await clients.runClient();
   expect(clients.bytes).toBeGreaterThan(40 * WRITES * VALUE.length);
-  clients.enableReports();
   await clients.cluster.world.advance(3_000);
   expect(clients.bytes).toBeLessThan(200);
 });
@@ -64,7 +60,6 @@ test("a full reply table rejects forwarded writes until space is freed", async (
   expect(clients.bytes).toBeLessThan(limits.sessionTableBytesMax + 2 * WRITES * VALUE.length);
   const { cluster } = clients;
   expect(await cluster.run(cluster.leader(), "SET", "key", "own")).toBe("+OK\r\n");
-  clients.enableReports();
   await cluster.world.advance(3_000);
   expect(await clients.runClient()).toContain(VALUE);
 });

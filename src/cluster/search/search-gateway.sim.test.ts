@@ -13,7 +13,6 @@ import { parseDefinition } from "../../search/syntax/definition-syntax.ts";
 import { CORRUPT_VALUE_ERROR } from "../../storage/disk/value-log.ts";
 import type { KvorumNode } from "../node.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
-import { overrideFeatures } from "../testing/features.ts";
 import { MACHINES, ShardedCluster } from "../testing/sharded-cluster.ts";
 import { SplitCluster } from "../testing/split-cluster.ts";
 import { ShardLogs } from "../transactions/shard-logs.ts";
@@ -41,7 +40,6 @@ async function start(
   options: Partial<QueryOptions> = {},
   definition: IndexDefinition = HASHES,
 ): Promise<string[] | string> {
-  if (!node.level.supports("search")) overrideFeatures(node.level, { search: true });
   const all = { needsQuorum: false, isGone: () => false, ...options };
   try {
     const answers = await node.router.search.queryShards(definition, ALL, all);
@@ -158,7 +156,6 @@ describe("an index that is being built", () => {
     changeLimits({ searchStepsMax: 1, searchRoundKeys: 1 });
     const nodes = MACHINES.map((number) => cluster.nodeOf(number));
     for (const node of nodes) {
-      overrideFeatures(node.level, { search: true });
       node.search.setLimit(1);
       node.search.setDefinitions([HASHES]);
     }

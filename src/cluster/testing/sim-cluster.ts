@@ -18,7 +18,6 @@ import { ClusterNode, type ClusterOptions } from "../cluster-node.ts";
 import { defaultNodeOptions, type NodeOpenOptions } from "../node-environment.ts";
 import type { Failure } from "../../replica/outcome.ts";
 import { DEFAULT_READ_CONSISTENCY } from "../../replica/reads/read-consistency.ts";
-import { overrideFeatures } from "./features.ts";
 
 const PEER_PORT = 17_000;
 const CLIENT_PORT = 7_000;
@@ -181,8 +180,6 @@ function steppingClock(clock: Clock, stepMs: number): Clock {
 
 /** A simulated world with numbered machines, each of which can run one node. */
 export class SimCluster {
-  /** Further features that nodes support from their start. */
-  features: Parameters<typeof overrideFeatures>[1] = {};
   readonly world: SimWorld;
   /** The duration of one event loop iteration of a node. Input is handled between iterations. */
   iterationMs = 0;
@@ -292,7 +289,10 @@ export class SimCluster {
   }
 
   client(number: number): SimClient {
-    return new SimClient(this.machine(number), this.#sessions++);
+    const [machine, sessionId] = [this.machine(number), this.#sessions++];
+    // The node would report an unknown session as ended, and the shards would drop its replies.
+    machine.node?.node.replicas.identities.clients.connect(sessionId);
+    return new SimClient(machine, sessionId);
   }
 
   /** Runs the world until `isDone` returns true. Throws an error with `what` after `limitMs`. */
