@@ -129,24 +129,19 @@ describe("a starting node", () => {
     handOver();
     const second = tester.connect();
     expect(second.ask("CLIENT SETINFO LIB-NAME kvorum")).toBe("+OK");
-    // After any other error of MULTI ATOMIC, the library would commit without rollback.
-    for (const line of ["SUBSCRIBE news", "KV.CONSISTENCY stale", "MULTI ATOMIC"])
+    for (const line of ["SUBSCRIBE news", "KV.CONSISTENCY stale"])
       expect(second.ask(line)).toBe(`-${USERS_NOT_LOADED}`);
   });
 });
 
-test.each(["MULTI ATOMIC", "CLIENT ATOMIC ON"])(
-  "nothing runs after a %s that the cluster does not support",
-  async (line) => {
-    const { tester, replayLog } = await restartWithUsers([]);
-    const client = tester.connect();
-    client.send(`${line}\r\nput a\r\nEXEC\r\n`);
-    expect(client.replies()).toBe("");
-    replayLog();
-    expect(client.replies()).toMatch(/^-TRYAGAIN /);
-    expect([client.closed, tester.backend.open]).toEqual([true, []]);
-  },
-);
+test("a starting node aborts an atomic transaction, and runs no part of it", async () => {
+  const { tester, replayLog } = await restartWithUsers([]);
+  const client = tester.connect();
+  client.send("MULTI ATOMIC\r\nput a\r\nEXEC\r\n");
+  replayLog();
+  expect(client.replies()).toMatch(/^\+OK -LOADING .* -EXECABORT /);
+  expect([client.closed, tester.backend.open]).toEqual([true, []]);
+});
 
 describe("after a WATCH without a quorum", () => {
   async function afterFailedWatch(): Promise<[ServerTester, TestClient]> {

@@ -50,10 +50,7 @@ const STARTUP_PERMISSIONS = [
   ...["+client|id", "+client|getname", "+client|setname", "+client|setinfo"],
   ...["+cluster|info", "+cluster|myid", "+cluster|nodes", "+cluster|shards", "+cluster|slots"],
 ];
-/**
- * A stored rule that makes the default user use each node's own password. The hash that is stored
- * with it is for nodes of releases that do not support this rule.
- */
+/** A stored rule that makes the default user use each node's own password, not the stored hash. */
 const NODE_PASSWORD = "requirepass";
 /** The prefix of the stored rule that contains a user's `incarnation`. The stored text is fixed. */
 const INCARNATION_PREFIX = "life:";

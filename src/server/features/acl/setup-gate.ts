@@ -52,8 +52,6 @@ export class SetupGate {
     const login = loginNameOf(entry, args);
     if (login !== null) return !this.#canAuthenticate(login);
     if (!session.state.authenticated) return Boolean(session.connection.provedName);
-    // MULTI ATOMIC needs the feature level, which is loaded with the users.
-    if (entry.name === "multi") return args.count > 1;
     return aclDenialOf(userOf(session), entry, args) !== null;
   }
 }
