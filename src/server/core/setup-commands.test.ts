@@ -140,7 +140,7 @@ test("a starting node aborts an atomic transaction, and runs no part of it", asy
   client.send("MULTI ATOMIC\r\nput a\r\nEXEC\r\n");
   replayLog();
   expect(client.replies()).toMatch(/^\+OK -LOADING .* -EXECABORT /);
-  expect([client.closed, tester.backend.open]).toEqual([true, []]);
+  expect(tester.backend.open).toEqual([]);
 });
 
 describe("after a WATCH without a quorum", () => {

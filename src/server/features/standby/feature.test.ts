@@ -57,7 +57,7 @@ test.each([
 ])("a primary that reports no level and answers a search with %s", async (text, outcome) => {
   const words = (...texts: string[]) => ({
     kind: "array",
-    items: texts.map((text) => ({ kind: "bulk", bytes: Buffer.from(text) })),
+    items: texts.map((word) => ({ kind: "bulk", bytes: Buffer.from(word) })),
   });
   const send = async ([name]: string[]) => {
     if (name === "KV.FOLLOW") return words("primary", "", "", "MARKERS");
