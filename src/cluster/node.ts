@@ -334,7 +334,7 @@ export class KvorumNode {
     // Operations, and the work that carries out the plan.
     const searches = new LeaderSearches({ environment, shards, replicas, applyWaiters });
     const transactions = (this.transactions = new Transactions({
-      environment, identity, level, replicas, shards, slotMap, keyRelay, logs, migrationSources,
+      environment, identity, replicas, shards, slotMap, keyRelay, logs, migrationSources,
       logSpace, loadStats, leaderQueries, searches,
     }));
     const rejections = new WriteRejections({

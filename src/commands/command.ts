@@ -93,10 +93,6 @@ export interface ScriptRecorder {
   run(commandId: number, context: CommandContext, args: Args, reply: ReplyWriter): boolean;
   /** Runs one command of a transaction with scripts, in the context's selected database. */
   step(command: DataCommand, args: Args, reply: ReplyWriter): void;
-  /**
-   * Reports that the operation was rejected and has no effect, whether or not its scripts have run.
-   */
-  onRejected(): void;
 }
 
 /**

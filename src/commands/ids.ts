@@ -80,8 +80,7 @@ export const CommandId = {
   abortTxn: 221,
   cleanUpTxns: 222,
   commitTxn: 223,
-  /** The commit of a cross-shard transaction that contains scripts. */
-  scriptedCommitTxn: 224,
+  // 224 is reserved. Releases up to 0.6.0 sent it to leaders, but never logged it.
   /** Returns key records for a cross-shard read. It is only sent in batches. See `read-keys.ts`. */
   readKeys: 225,
   /** Several scripts of one connection that are sent to the leader together. See `script.ts`. */

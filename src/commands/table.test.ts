@@ -19,7 +19,7 @@ const PINNED_IDS = `
   watchVersions=202 rawReply=203 expireKeys=204 evictKeys=205 systemSet=206 once=207 record=208
   stampedOnce=209 effects=210 script=211 scriptedExec=212 scriptedOnce=213 lockSlots=214
   importSlots=215 releaseSlots=216 abortMigration=217 unlockSlots=218 prepareTxn=219
-  finalizeTxn=220 abortTxn=221 cleanUpTxns=222 commitTxn=223 scriptedCommitTxn=224 readKeys=225
+  finalizeTxn=220 abortTxn=221 cleanUpTxns=222 commitTxn=223 readKeys=225
   scriptPipeline=226 lookUpReply=227 countKeys=228 endSessions=229 endShard=230 transact=231
   queryTxnStatus=232 exportSlots=233 entryPosition=234 follow=235 readSteps=236 atomicExec=237
   readyIn=240 abandonShards=241 splitShard=242 lockTxn=243 commitParts=244 runPart=245

@@ -84,14 +84,12 @@ export class Problem extends Error {
   /**
    * Creates a problem from the error of a script that has run. It gets 400 instead of 5xx, so
    * that no proxy retries the script and repeats its writes.
-   *
-   * @param isCodeReliable Whether the leader marks the code of a rejection if the script has
-   *   written. A rejection then keeps its status.
+   * A rejection keeps its status, because the leader marks its code if the script has written.
    */
-  static ofScript(text: string, isCodeReliable: boolean): Problem {
+  static ofScript(text: string): Problem {
     const problem = Problem.ofReply(text);
     const { code, message, status } = problem;
-    const isRejection = isCodeReliable && SCRIPT_REJECTIONS.has(code);
+    const isRejection = SCRIPT_REJECTIONS.has(code);
     return status < 500 || isRejection ? problem : new Problem(code, message, {}, 400);
   }
 

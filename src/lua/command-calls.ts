@@ -34,7 +34,7 @@ export class CommandCalls {
   constructor(lua: Lua, bytesMax: number) {
     this.#lua = lua;
     this.#reply = new RespWriter(REUSED_BYTES, bytesMax);
-    this.#toLua = new ReplyToLua(lua, this.#reply, () => this.host!.hasExactIntegers());
+    this.#toLua = new ReplyToLua(lua, this.#reply);
   }
 
   /** The RESP version of the replies that the script receives, as set by `redis.setresp`. */

@@ -73,13 +73,11 @@ test("passes a command's arguments as bytes", () => {
 });
 
 test.each([
-  ["9007199254740991", "9007199254740991", "9007199254740992"],
-  ["-2305843008945258495", "-2305843008945258496", "-2305843008945258240"],
-])("converts the integer reply %s to the nearest double", (integer, nearest, legacy) => {
+  ["9007199254740991", "9007199254740991"],
+  ["-2305843008945258495", "-2305843008945258496"],
+])("converts the integer reply %s to the nearest double", (integer, nearest) => {
   const host = new FixedHost(`:${integer}\r\n`);
   expect(run("return redis.call('any')", host)).toBe(`:${nearest}\r\n`);
-  host.hasExactIntegers = () => false;
-  expect(run("return redis.call('any')", host)).toBe(`:${legacy}\r\n`);
 });
 
 test("passes numbers with all their digits", () => {

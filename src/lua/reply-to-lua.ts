@@ -15,14 +15,11 @@ const UNROUNDED_MAX = 2 ** 52;
 export class ReplyToLua {
   readonly #lua: Lua;
   readonly #writer: RespWriter;
-  readonly #hasExactIntegers: () => boolean;
   #at = 0;
 
-  /** @param hasExactIntegers See `ScriptHost.hasExactIntegers`. */
-  constructor(lua: Lua, writer: RespWriter, hasExactIntegers: () => boolean) {
+  constructor(lua: Lua, writer: RespWriter) {
     this.#lua = lua;
     this.#writer = writer;
-    this.#hasExactIntegers = hasExactIntegers;
   }
 
   /** Whether the reply in the writer is an error. */
@@ -190,7 +187,7 @@ export class ReplyToLua {
     const from = this.#at;
     let value = 0;
     for (; bytes[this.#at] !== CR; this.#at++) value = value * 10 + bytes[this.#at]! - 0x30;
-    if (value > UNROUNDED_MAX && this.#hasExactIntegers()) {
+    if (value > UNROUNDED_MAX) {
       value = Number(bytes.toString("latin1", from, this.#at));
     }
     this.#at += 2;

@@ -24,11 +24,6 @@ export interface ScriptHost {
   clock(): number;
   /** Returns the seed of `math.random` for a script that does not set one. */
   seed(): number;
-  /**
-   * Whether a large integer reply becomes the nearest double. In log entries of earlier releases,
-   * it is rounded after each digit instead.
-   */
-  hasExactIntegers(): boolean;
 }
 
 /**

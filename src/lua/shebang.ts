@@ -2,7 +2,6 @@
 // flags=no-writes,allow-stale`.
 
 /** A locking hint for Upstash's servers. It is accepted and has no effect. */
-export const KEY_LOCKING = "allow-key-locking";
 
 /** The flags that a script or function may declare. */
 export const SCRIPT_FLAGS: ReadonlySet<string> = new Set([
@@ -12,7 +11,7 @@ export const SCRIPT_FLAGS: ReadonlySet<string> = new Set([
   "no-cluster",
   "allow-cross-slot-keys",
   "atomic",
-  KEY_LOCKING,
+  "allow-key-locking",
 ]);
 
 /**
@@ -23,20 +22,6 @@ export function shebangFlags(source: Uint8Array): readonly string[] | null {
   if (source[0] !== 0x23 || source[1] !== 0x21) return null;
   const line = Buffer.from(source.subarray(0, source.indexOf(0x0a))).toString("latin1");
   return (/ flags=(\S*)/.exec(line)?.[1] ?? "").split(",");
-}
-
-/** Returns a copy of a script whose shebang line does not declare {@link KEY_LOCKING}. */
-export function withoutKeyLocking(source: Uint8Array): Uint8Array {
-  const end = Math.max(0, source.indexOf(0x0a));
-  const line = Buffer.from(source.subarray(0, end))
-    .toString("latin1")
-    .replaceAll(/(?<= flags=)\S*/g, (flags) =>
-      flags
-        .split(",")
-        .filter((flag) => flag !== KEY_LOCKING)
-        .join(","),
-    );
-  return Buffer.concat([Buffer.from(line, "latin1"), source.subarray(end)]);
 }
 
 /**

@@ -153,7 +153,7 @@ export async function runCrossShard(
     const running = gateway.run({ ...operation, isAbandoned }, owners, undeclared);
     return needsPause ? migrationPauses.during(first, owners, running) : running;
   };
-  if (operations.length > 1 && gateway.logsCommands && gateway.acceptsPipelines) {
+  if (operations.length > 1 && gateway.acceptsPipelines) {
     const rest = await runScriptsAcrossShards(operations, attempt);
     const answered = operations.length - (rest ?? operations).length;
     if (undeclared !== null) keyUse.addCrossing(undeclared.keys, answered);

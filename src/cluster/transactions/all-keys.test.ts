@@ -8,8 +8,6 @@ import { argsOf } from "../../resp/args-builder.ts";
 import { AllKeysReader, NEEDS_LOCKS } from "./all-keys.ts";
 import type { LogPort } from "./log-port.ts";
 
-const LATEST = { supports: () => true };
-
 test.each([
   { protocol: 2, expected: "$-1\r\n" },
   { protocol: 3, expected: "_\r\n" },
@@ -17,12 +15,7 @@ test.each([
   // Each shard counts one key, which is gone when it is picked.
   const read: LogPort["read"] = async (_shard, { id }) =>
     Buffer.from(id === CommandId.dbsize ? ":1\r\n" : "$-1\r\n");
-  const reader = new AllKeysReader(
-    { read } as LogPort,
-    new SimRandom(1),
-    { monotonicMs: () => 0 },
-    LATEST,
-  );
+  const reader = new AllKeysReader({ read } as LogPort, new SimRandom(1), { monotonicMs: () => 0 });
   const command = appliedCommands.byId(CommandId.randomkey)!;
   const reply = await reader.read(
     { command, args: argsOf(["randomkey"]), database: 0, protocol: row.protocol },
@@ -38,7 +31,7 @@ test.each([
   let counts = 0;
   const read: LogPort["read"] = async () => Buffer.from(`$7\r\n1 ${++counts} 0 ${counts}\r\n`);
   const clock = { monotonicMs: () => counts * row.countMs };
-  const reader = new AllKeysReader({ read } as LogPort, new SimRandom(1), clock, LATEST);
+  const reader = new AllKeysReader({ read } as LogPort, new SimRandom(1), clock);
   const command = appliedCommands.byId(CommandId.dbsize)!;
   const reply = await reader.read(
     { command, args: argsOf(["dbsize"]), database: 0, protocol: 2 },
@@ -51,7 +44,7 @@ test("DBSIZE counts before it locks again unless slots have migrated, then gives
   let [counts, nowMs] = [0, 0];
   const read: LogPort["read"] = async () => Buffer.from(`$7\r\n1 ${++counts} 0 ${counts}\r\n`);
   const clock = { monotonicMs: () => nowMs };
-  const reader = new AllKeysReader({ read } as LogPort, new SimRandom(1), clock, LATEST);
+  const reader = new AllKeysReader({ read } as LogPort, new SimRandom(1), clock);
   const command = appliedCommands.byId(CommandId.dbsize)!;
   const operation = { command, args: argsOf(["dbsize"]), database: 0, protocol: 2 };
   const map = { shardOf: () => 1, shards: [1], isPartial: false, version: 1 };

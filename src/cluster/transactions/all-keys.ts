@@ -18,7 +18,6 @@ import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Args } from "../../resp/args.ts";
 import { replyOf, waitFailure, waitTimeoutMs } from "../../replica/outcome.ts";
-import type { FeatureSupport } from "../feature-level.ts";
 import { confirmLeaders } from "./confirm-leaders.ts";
 import { bulkOf, isError, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import {
@@ -58,18 +57,11 @@ export class AllKeysReader {
   readonly #port: LogPort;
   readonly #random: Random;
   readonly #clock: Pick<Clock, "monotonicMs">;
-  readonly #level: FeatureSupport<"yieldingReads">;
   readonly #slotSets: ScanSlotSets;
   /** The reads that have needed locks, with the version of the slot map and since when it held. */
   readonly #contended = new WeakMap<Uint8Array, { version: number; sinceMs: number }>();
 
-  constructor(
-    port: LogPort,
-    random: Random,
-    clock: Pick<Clock, "monotonicMs">,
-    level: FeatureSupport<"yieldingReads">,
-  ) {
-    this.#level = level;
+  constructor(port: LogPort, random: Random, clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
     this.#port = port;
     this.#random = random;
@@ -154,8 +146,7 @@ export class AllKeysReader {
       this.#queryAll(CommandId.countKeys, args, database, map, isGone);
     const slowFromMs = this.#clock.monotonicMs() + SLOW_ATTEMPT_MS;
     // The time for which a count holds its locks does not depend on the number of keys.
-    const isCount = command.id === CommandId.dbsize && this.#level.supports("yieldingReads");
-    const keysMax = isCount ? Infinity : limits.lockedKeysMax;
+    const keysMax = command.id === CommandId.dbsize ? Infinity : limits.lockedKeysMax;
     let before = await countAll();
     for (let attempts = 1; ; attempts++) {
       const failed = before?.find((reply) => isError(reply));

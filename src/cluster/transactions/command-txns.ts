@@ -26,7 +26,6 @@ interface CommandTxnsDeps {
   readonly shards: LocalShards;
   readonly slotMap: SlotMap;
   readonly txnIds: TxnIds;
-  readonly level: TxnHost["level"];
   readonly loadStats: LoadStats;
   readonly leaderQueries: LeaderQueries;
 }
@@ -57,7 +56,7 @@ export class CommandTxns {
 
   /** Returns the scheduler for the requests of a coordinator. */
   groupsOf(replica: Replica, coordinator: TxnCoordinator): TxnGroups {
-    const { environment, replicas, shards, slotMap, txnIds, level } = this.#deps;
+    const { environment, replicas, shards, slotMap, txnIds } = this.#deps;
     const known = this.#groups.get(replica);
     if (known?.coordinator === coordinator) return known.groups;
     const host: TxnHost = {
@@ -74,7 +73,6 @@ export class CommandTxns {
       hasEvents: () => this.#port.hasEvents?.() === true,
       hasMissEvents: () => this.#port.hasMissEvents?.() === true,
       slotOwners: () => slotOwnersOf(slotMap),
-      level,
       mayHaveWaiters: () => this.#mayHaveWaiters(),
       isLeading: () =>
         !this.#isClosed &&

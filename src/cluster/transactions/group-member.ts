@@ -1,11 +1,9 @@
 // A gateway's request while it waits for a transaction of its coordinator, or takes part in one.
 import { viewOf } from "../../base/bytes.ts";
-import { entrySupports } from "../../base/features.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
 import type { TxnRequest } from "../../commands/internal/leader-requests.ts";
-import { REPLY_NOT_STORED } from "../../commands/internal/once.ts";
 import { decodeOperation, operationCommandId } from "../../commands/internal/operation.ts";
 import { readsAllKeys } from "../../commands/internal/operation-keys.ts";
 import {
@@ -66,14 +64,9 @@ export class GroupMember {
   }
 
   /** Returns what a retry gets. If the request had no effect, it simply runs again. */
-  storedReplyOf(
-    reply: Uint8Array,
-    results: readonly OperationResult[],
-    semantics: number,
-  ): Uint8Array {
+  storedReplyOf(reply: Uint8Array, results: readonly OperationResult[]): Uint8Array {
     if (results.every(({ hasEffects, isAborted }) => !hasEffects && !isAborted)) return RUN_AGAIN;
     const fits = reply.length <= Math.max(limits.longRepliesBytesMax, SHORT_REPLY_BYTES_MAX);
-    if (!entrySupports(semantics, "pipelineReplies")) return fits ? reply : REPLY_NOT_STORED;
     const isPipeline = this.#isScriptPipeline || (this.request.flags.budgetCode ?? 0) > 0;
     const marked = isPipeline ? markPipeline(reply) : reply;
     return fits ? marked : withoutLongReplies(marked);

@@ -107,10 +107,7 @@ export class GroupTxn {
   async #attempt(mode: LockMode): Promise<number> {
     invariant(this.state === "running", "no attempt follows a proposed commit");
     const attempt = new TxnAttempt(this.#host, this.#coordinator, this.#plan);
-    // A gateway of 0.5.0 would request the locks again at once. COMPAT(beside 0.5.0)
-    attempt.locks.isForRead =
-      this.#host.level.supports("yieldingReads") &&
-      this.#members.every(({ readsAllKeys }) => readsAllKeys);
+    attempt.locks.isForRead = this.#members.every(({ readsAllKeys }) => readsAllKeys);
     const end = await attempt.run(mode);
     if (typeof end !== "number" && "run" in end) return this.#commit(attempt.locks, end);
     this.#end(attempt.locks, UNCHANGED);
@@ -170,7 +167,7 @@ export class GroupTxn {
     strict.invariant?.(unassigned.length === 0, "every result belongs to a request");
     const requests = decided.map(({ member, own, reply }) => ({
       requestId: member.request.requestId,
-      reply: member.storedReplyOf(reply, own, run.pinned.semantics),
+      reply: member.storedReplyOf(reply, own),
     }));
     if (receiptId !== null) requests.push({ requestId: receiptId, reply: RECEIPT });
     const [{ timeMs }, outcomes] = [run.pinned, run.parts()];

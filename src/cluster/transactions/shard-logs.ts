@@ -336,8 +336,7 @@ class StepSession implements ReplyTarget {
   rawReply(sequence: number, reply: Uint8Array): void {
     const step = this.#take(sequence);
     if (step === undefined) return;
-    // Steps that write never reply with errors, so an error comes from the table of stored replies
-    // or from a leader of an earlier release.
+    // Steps that write never reply with errors, so an error comes from the table of stored replies.
     const isLost = isError(reply) && step.command.flags.includes("write");
     this.#done = { outcome: "done", reply };
     step.onEnd(isLost ? NO_REPLY : this.#done);

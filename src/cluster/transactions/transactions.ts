@@ -33,7 +33,6 @@ import { TxnFinalizer, TxnRecovery } from "./txn-finalizer.ts";
 import type { ShardLogs } from "./shard-logs.ts";
 import { isStatus, termOf } from "../../commands/internal/txn-format.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { FeatureLevel } from "../feature-level.ts";
 import { CommandTxns } from "./command-txns.ts";
 import { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
@@ -53,7 +52,6 @@ interface TransactionsDeps {
   readonly environment: NodeEnvironment;
   readonly logSpace: LogSpace;
   readonly identity: Identity;
-  readonly level: FeatureLevel;
   readonly replicas: ReplicaSet;
   readonly shards: LocalShards;
   readonly slotMap: SlotMap;
@@ -104,14 +102,7 @@ export class Transactions {
         { shard },
       );
     });
-    this.gateway = new TxnGateway(
-      this.logs,
-      this.#finalizer,
-      own,
-      reads,
-      deps.level,
-      deps.keyRelay,
-    );
+    this.gateway = new TxnGateway(this.logs, own, reads, deps.keyRelay);
     this.commands = new CommandTxns({ ...deps, txnIds: this.gateway.ids }, this.logs, reads.empty);
     this.migrationPauses = new MigrationPauses(this.logs, reads.clock);
     this.#recovery = new TxnRecovery(this.#finalizer);
@@ -196,11 +187,10 @@ export class Transactions {
     } else {
       invariant(id === CommandId.transact, "any other request to a leader is a transaction");
       const request = readTxnRequest(args);
-      const mayBeGrouped = request.flags.keysOnly && this.#deps.level.supports("commandTxns");
       let result: Outcome;
       if (request.logsCommands === true)
         result = await this.commands.groupsOf(replica, coordinator).runRequest(request);
-      else if (mayBeGrouped)
+      else if (request.flags.keysOnly)
         result = await this.commands.groupsOf(replica, coordinator).runBlindWrite(request);
       else result = await coordinator.runRequest(request);
       if (result.outcome === "done") {
@@ -244,17 +234,16 @@ export class Transactions {
 
   /** Retries steps, requests pauses and runs the recovery timer. Called on every node tick. */
   tick(): void {
-    const { environment, replicas, shards, level } = this.#deps;
+    const { environment, replicas, shards } = this.#deps;
     // This is needed even with one shard, because a change of the plan waits for a leader here.
     this.logs.tick();
-    if (level.supports("leaderCoordination")) this.migrationPauses.tick();
+    this.migrationPauses.tick();
     const nowMs = environment.clock.monotonicMs();
     if (nowMs - this.#scannedMs < RECOVERY_SCAN_MS) return;
     this.#scannedMs = nowMs;
     // Skip the scan with a single shard, unless a late step has left a lock or a record in it.
     if (!shards.isSharded && this.isIdle(shards.get(SYSTEM_SHARD)!)) return;
     void this.#finalizer.cleanUp();
-    void this.gateway.legacy.retryUnconfirmed();
     const led = [...shards].filter(
       ([, { replica }]) => replica.serving && replicas.isTicked(replica),
     );

@@ -196,11 +196,10 @@ export class TxnAttempt {
   async #verify(run: TxnRun): Promise<boolean> {
     if (!this.#mayContinue()) return false;
     this.#expectWork(run);
-    const canUndo = this.#host.level.supports("evaluationUndo");
     const guesses = run.guessedShards.map((shard) => ({ shard, calls: [...shard.guessed] }));
     const hasDeferred = run.defersGuesses && guesses.some(({ shard }) => shard.hasCompleteCopies);
     const replies = await Promise.all(
-      guesses.map(({ shard }) => this.#evaluate(shard, shard.requestedCalls(canUndo))),
+      guesses.map(({ shard }) => this.#evaluate(shard, shard.requestedCalls())),
     );
     failpoints.reached?.("txn.evaluated");
     this.#expectWork(run);

@@ -44,7 +44,6 @@ import {
 } from "../../replica/operations/entry-space.ts";
 import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import { type TxnResult, type TxnFinalizer, UNCHANGED } from "./txn-finalizer.ts";
-import { scriptedIf } from "../../commands/internal/applied-commands.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { bytesText } from "../../base/sizes.ts";
 
@@ -238,16 +237,15 @@ export class TxnCoordinator {
   }
 
   async #commit(transaction: TxnRequest, id: TxnId, parts: TxnPart[]): Promise<Outcome> {
-    const { requestId, flags, protocol, isScript, shards, operation } = transaction;
+    const { requestId, flags, protocol, shards, operation } = transaction;
     invariant(
       parts.length === shards.length - 1,
       "all participants are prepared before the commit",
     );
     const commit = { requestId, txnId: id, flags, protocol, own: shards.at(-1)!.names, parts };
-    const command = scriptedIf(isScript, commitTxnCommand);
     const outcome = await this.decide(
       id,
-      command,
+      commitTxnCommand,
       commitArguments(commit, operation),
       flags.isRejected,
     );

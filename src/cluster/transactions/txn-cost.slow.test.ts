@@ -192,16 +192,6 @@ test("a transaction is linear if the local replica is missing its data", async (
   expect(perCommand[0]).toBeLessThan(100);
 });
 
-test("the leaders of 0.5.0 evaluate rolled-back commands correctly", async () => {
-  const harness = newHarness("absent");
-  const tags = ["far", "own"];
-  harness.supportsUndo = false;
-  await harness.complete(exec(4, (nth) => stepsOf("sadd <set m#", 2 * nth, tags)));
-  const reply = await harness.complete(exec(8, (nth) => stepsOf("smove <set >set m#", nth, tags)));
-  expect(reply).toBe(`*10\r\n${":1\r\n:0\r\n".repeat(4)}${"$-1\r\n".repeat(2)}`);
-  harness.check();
-});
-
 test.each(["leader", "absent"] as const)(
   "the first run of a long transaction announces itself repeatedly, with a replica that is %s",
   async (placement) => {

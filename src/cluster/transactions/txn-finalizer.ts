@@ -96,6 +96,7 @@ export class TxnFinalizer {
     coordinatorShard: number,
     participant: number,
   ): Promise<boolean> {
+    // A transaction from below feature level 8 is decided by an entry. COMPAT(data 0.2.0)
     const query = isCoordinatorDriven(txn) ? queryStatusCommand : abortTxnCommand;
     const queryOutcome = await this.#port.run(
       coordinatorShard,

@@ -1,10 +1,9 @@
 // Tests that cross-shard operations behave as they would on a single shard.
-import { beforeAll, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { OWNER_BYTES, STAMP_BYTES, STAMP_SLOT_BYTES } from "../../commands/internal/once.ts";
 import { argsOf, encodeStep, type TestArgument } from "../../commands/testing/command-tester.ts";
 import { migrateSlots, slot } from "../../replica/testing/migration-scenario.ts";
-import { loadScripts } from "../../lua/loaded-engine.ts";
 import type { CrossShardOutcome } from "./txn-gateway.ts";
 import { OperationMix } from "./testing/operation-mix.ts";
 import { TxnHarness } from "./testing/txn-harness.ts";
@@ -13,8 +12,6 @@ import { moreSeeds } from "../../../test/support/scale.ts";
 function textOf(outcome: CrossShardOutcome): string {
   return "reply" in outcome ? Buffer.from(outcome.reply).toString("latin1") : outcome.outcome;
 }
-
-beforeAll(loadScripts);
 
 describe("cross-shard operations", () => {
   test("behave as on a single shard", async () => {
@@ -36,19 +33,9 @@ describe("cross-shard operations", () => {
       "*3\r\n:3\r\n*3\r\n$1\r\nb\r\n$1\r\nc\r\n$1\r\nd\r\n*2\r\n$1\r\n2\r\n$1\r\n3\r\n",
     );
     await run("rpush", "list", "1", "2", "3");
-    await run("mset", "w1", "3", "w2", "1", "w3", "2");
-    const sort = ["sort", "list", "by", "w*", "get", "#", "get", "w*", "store", "sorted"];
-    expect(await run(...(sort as [string]))).toBe(":6\r\n");
-    expect(await run("lrange", "sorted", 0, -1)).toMatch(/^\*6\D+1\D+2\D/u);
-    expect(await run("del", "list", "sorted", "w1", "w2", "w3")).toBe(":5\r\n");
-    const script = "redis.call('incr', KEYS[1]) return redis.call('get', KEYS[2])";
-    const words = ["", "", script, 2, "b", "c"];
-    expect(await run("kvorum.script", ...words)).toBe("$1\r\n3\r\n");
-    const strange = "redis.call('incr', KEYS[1]) return redis.call('get', 'd')";
-    expect(await run("kvorum.script", "", "", strange, 2, "b", "c")).toBe("$1\r\n4\r\n");
-    const all = "redis.call('set', 'new', 1) return #redis.call('keys', '*')";
-    expect(await run("kvorum.script", "", "", all, 2, "b", "c")).toBe(":4\r\n");
-    expect(await run("del", "new")).toBe(":1\r\n");
+    // A commit that finds undeclared keys has no effect.
+    expect(await run("sort", "list", "by", "w*", "store", "sorted")).toBe("again");
+    expect(await run("del", "list", "sorted")).toBe(":1\r\n");
     expect(await run("exists", "a", "b", "c")).toBe(":2\r\n");
     await harness.settle();
     harness.check();
@@ -108,20 +95,6 @@ describe("cross-shard operations", () => {
     expect(homes.size).toBe(2);
     expect(await once("lmove", "l0", "l3", "left", "left")).toMatch(/^-TOKENUSED/u);
     for (const shard of harness.shards) shard.check();
-  });
-
-  test("with an idempotency token and a script without keys run once", async () => {
-    const harness = new TxnHarness(3);
-    const gateway = harness.gateway(7);
-    const key = ["a", "b", "c", "d"].find((name) => harness.map.shardOf(slot(name)) > 1)!;
-    const stamp = Buffer.alloc(STAMP_BYTES, "ann");
-    stamp[STAMP_BYTES - 1] = 2;
-    const script = encodeStep(["kvorum.script", "", "", `return redis.call('incr', '${key}')`, 0]);
-    for (let time = 0; time < 2; time++) {
-      const outcome = harness.client(gateway, "kvorum.scripted-once", ["once:1", stamp, script]);
-      await harness.settle();
-      expect(textOf(await outcome)).toBe(":1\r\n");
-    }
   });
 
   test.each([1, ...moreSeeds(2, 3, 4, 5), 7])(

@@ -23,8 +23,6 @@ import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
 import type { Outcome } from "../../replica/outcome.ts";
 import { AllKeysReader, NEEDS_LOCKS } from "./all-keys.ts";
-import { LegacyTxns } from "./legacy/legacy-txns.ts";
-import { runWithUndeclared } from "./legacy/legacy-attempts.ts";
 import {
   groupByShard,
   type RoutedOperation,
@@ -35,11 +33,9 @@ import { RequestAdmission } from "./request-admission.ts";
 import { recallReply } from "./recall-reply.ts";
 import { CrossShardReader, type CrossShardReaderHost } from "./cross-shard-reader.ts";
 import { bytesOf, SHARD_REMOVED, type LogPort } from "./log-port.ts";
-import type { TxnFinalizer } from "./txn-finalizer.ts";
 import type { CrossShardOperation, SlotOwners } from "./cross-shard-operation.ts";
 import { readVersions } from "./read-versions.ts";
 import { txnTooLarge } from "./txn-coordinator.ts";
-import type { FeatureSupport } from "../feature-level.ts";
 import { TxnIds } from "./txn-ids.ts";
 
 /**
@@ -65,15 +61,9 @@ const WRONG_SHARD = Uint8Array.of(TxnStatus.wrongShard);
  */
 export type CrossShardOutcome = Outcome | typeof AGAIN;
 
-type GatewayFeatures = FeatureSupport<
-  "leaderCoordination" | "commandTxns" | "repeatedSources" | "yieldingReads"
->;
-
 export class TxnGateway {
   readonly ids: TxnIds;
-  readonly legacy: LegacyTxns;
   readonly #port: LogPort;
-  readonly #level: GatewayFeatures;
   readonly #notifications: { readonly hasEvents: boolean };
   readonly #keyReads: CrossShardReader;
   readonly #admission: RequestAdmission;
@@ -82,20 +72,16 @@ export class TxnGateway {
   /** @param identity From `WriterIdentities`. It is unique to this start of this node. */
   constructor(
     port: LogPort,
-    finalizer: TxnFinalizer,
     identity: number,
     host: CrossShardReaderHost,
-    level: GatewayFeatures,
     notifications: { readonly hasEvents: boolean } = { hasEvents: false },
   ) {
     this.#notifications = notifications;
-    this.#level = level;
     this.#port = port;
     this.ids = new TxnIds(identity);
-    this.legacy = new LegacyTxns(port, finalizer, this.ids);
     this.#keyReads = new CrossShardReader(port, host);
     this.#admission = new RequestAdmission(host.clock);
-    this.#allKeys = new AllKeysReader(port, host.random, host.clock, level);
+    this.#allKeys = new AllKeysReader(port, host.random, host.clock);
   }
 
   /**
@@ -132,7 +118,6 @@ export class TxnGateway {
     const done = named.onlyReads && !named.readsAll ? await this.#read(operation, encoded) : null;
     if (done !== null) return done;
     const complete = undeclared === null ? encoded : withUndeclared(encoded, undeclared);
-    if (!this.logsCommands) return this.#runTransaction(operation, complete);
     const { writers, budgetCode = 0 } = operation;
     // Only parts report their writer, and emit a key's events in order with its other events.
     const needsParts = named.isBlind && (writers !== undefined || this.#notifications.hasEvents);
@@ -153,11 +138,6 @@ export class TxnGateway {
     });
   }
 
-  /** Whether transactions log commands instead of values. They can then contain several scripts. */
-  get logsCommands(): boolean {
-    return this.#level.supports("commandTxns");
-  }
-
   /**
    * Whether several commands may share a request. Shards always store their short replies, so this
    * bounds the memory that those take.
@@ -175,7 +155,7 @@ export class TxnGateway {
     }));
     const brief = command.id === CommandId.touch ? ReadPurpose.use : ReadPurpose.presence;
     const read = { ...operation, purpose: routed.keysOnly ? brief : ReadPurpose.values };
-    if (!this.logsCommands || budgetCode !== undefined || !READ_PARTS_OF_VALUES.has(command.name))
+    if (budgetCode !== undefined || !READ_PARTS_OF_VALUES.has(command.name))
       return this.#keyReads.read(read, keys, null);
     return this.#keyReads.read({ ...read, budgetCode: budgetFor(routed) }, keys, routed.map);
   }
@@ -185,17 +165,12 @@ export class TxnGateway {
     operation: RoutedOperation,
   ): Promise<CrossShardOutcome> {
     const { allSlots, readsAll } = operation.named;
-    const send = (transaction: Omit<TxnRequest, "requestId">): Promise<Outcome> =>
-      this.#level.supports("leaderCoordination")
-        ? this.#admission.run(
-            transaction.shards.map(({ shard }) => shard).join(),
-            isAbandoned,
-            () => this.#requestFromCoordinator(transaction),
-          )
-        : this.legacy.run(transaction);
-    const decided = await (this.logsCommands
-      ? send(transactionOf(operation, allSlots || readsAll))
-      : runWithUndeclared(operation, send));
+    const transaction = transactionOf(operation, allSlots || readsAll);
+    const decided = await this.#admission.run(
+      transaction.shards.map(({ shard }) => shard).join(),
+      isAbandoned,
+      () => this.#requestFromCoordinator(transaction),
+    );
     if (decided.outcome !== "done" || !isStatus(decided.reply)) return decided;
     const [status] = decided.reply;
     if (status === TxnStatus.tooLarge) return txnTooLarge();
@@ -209,7 +184,7 @@ export class TxnGateway {
     const outcome = await this.#port.run(
       coordinatorShard,
       requestTxnCommand,
-      txnRequestArguments(requestId, transaction, this.#level.supports("repeatedSources")),
+      txnRequestArguments(requestId, transaction),
     );
     const replyBytes = outcome.outcome === "done" ? outcome.reply.length : 0;
     this.ids.close(requestId, Math.min(replyBytes, PIPELINE_REPLY_BYTES_MAX));

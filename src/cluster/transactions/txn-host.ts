@@ -3,7 +3,6 @@ import type { Scheduler } from "../../platform/clock.ts";
 import type { TxnPacer } from "../../replica/cross-shard/txn-pacer.ts";
 import type { LocalData } from "../../replica/cross-shard/txn-run.ts";
 import type { ScriptRunner } from "../../replica/scripts/script-runner.ts";
-import type { FeatureSupport } from "../feature-level.ts";
 import type { SlotOwners } from "./cross-shard-operation.ts";
 import type { LogPort } from "./log-port.ts";
 import type { TxnIds } from "./txn-ids.ts";
@@ -34,7 +33,6 @@ export interface TxnHost extends LocalData {
   readonly pacer: TxnPacer;
   /** The current work limit and semantics version of entries. */
   readonly settings: { readonly workMax: number; readonly semantics: number };
-  readonly level: FeatureSupport<"evaluationUndo" | "yieldingReads">;
   slotOwners(): SlotOwners;
   /** Whether clients are waiting for locks in any shard, or some leader cannot tell. */
   mayHaveWaiters(): Promise<boolean>;

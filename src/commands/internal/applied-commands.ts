@@ -1,7 +1,6 @@
 // The table of all commands that a Raft log entry or a leader's batch can contain.
 import type { DataCommand } from "../command.ts";
 import { recordCommand } from "../keys/keys.ts";
-import { commitTxnCommand } from "./txn-commit.ts";
 import { endSessionsCommand } from "./end-sessions.ts";
 import { shardCommands } from "./end-shard.ts";
 import { evictKeysCommand } from "./evict-keys.ts";
@@ -34,7 +33,6 @@ import { leaderRequests } from "./leader-requests.ts";
 const SCRIPTED: ReadonlyMap<DataCommand, DataCommand> = new Map([
   [execCommand, scripted(execCommand, "kvorum.scripted-exec")],
   [stampedOnceCommand, scripted(stampedOnceCommand, "kvorum.scripted-once")],
-  [commitTxnCommand, scripted(commitTxnCommand, "kvorum.scripted-commit-txn")],
 ]);
 
 /**
@@ -45,10 +43,7 @@ export function scriptedIf(hasScripts: boolean, command: DataCommand): DataComma
   return hasScripts ? SCRIPTED.get(command)! : command;
 }
 
-/**
- * An EXEC that is rolled back if a command fails. The leader runs it tentatively first. Requires
- * feature level 10.
- */
+/** An EXEC that is rolled back if a command fails. The leader runs it tentatively first. */
 export const atomicExecCommand: DataCommand = scripted(execCommand, "kvorum.atomic-exec", "0.3.0");
 
 /** The commands that a replica can apply: the client commands and the internal ones. */

@@ -15,10 +15,7 @@ export interface KeyCount {
   readonly position: number;
   /** The index of the last log entry in which a cross-shard transaction changed this shard. */
   readonly step: number;
-  /**
-   * The number of slots that the shard owns, and how often slots have left it. Older releases
-   * report 0 for both.
-   */
+  /** The number of slots that the shard owns, and how often slots have left it. */
   readonly slots: number;
   readonly epoch: number;
 }
@@ -62,8 +59,6 @@ export function isUndisturbed(before: KeyCount, after: KeyCount): boolean {
  * Whether no slot was migrating between two rounds of counts. Each round has one count per shard.
  */
 export function areSlotsStable(before: readonly KeyCount[], after: readonly KeyCount[]): boolean {
-  // Nodes with an older release do not report their slots. COMPAT(beside 0.2.0)
-  if (before.some((each) => each.slots === 0 && each.epoch === 0)) return true;
   const slots = before.reduce((sum, each) => sum + each.slots, 0);
   if (slots !== SLOT_COUNT) return false;
   return before.every(

@@ -121,7 +121,7 @@ export interface TxnRequest {
   readonly requestId: TxnHeader;
   readonly flags: TxnFlags;
   readonly isScript: boolean;
-  /** Whether the transaction logs commands instead of values. Requires feature level 14. */
+  /** Whether the transaction logs commands instead of values. */
   readonly logsCommands?: boolean;
   /**
    * The session that must get no invalidations for the operation's writes (`NOLOOP`). A pipeline
@@ -141,18 +141,13 @@ const LOGS_COMMANDS = 2;
 const IS_PACKED = 4;
 const SHARD_BYTES = 4;
 
-/**
- * Encodes the arguments of {@link requestTxnCommand}.
- *
- * @param mayPack Whether a repeated script source may be sent only once. Requires feature level 15.
- */
+/** Encodes the arguments of {@link requestTxnCommand}. */
 export function txnRequestArguments(
   requestId: TxnHeader,
   transaction: Omit<TxnRequest, "requestId">,
-  mayPack = false,
 ): Args {
   const { flags, protocol, isScript, logsCommands = false, shards, operation } = transaction;
-  const packed = mayPack ? packRepeatedSources(operation) : null;
+  const packed = packRepeatedSources(operation);
   const kind =
     (isScript ? IS_SCRIPT : 0) | (logsCommands ? LOGS_COMMANDS : 0) | (packed ? IS_PACKED : 0);
   const head = packTxnHeader(requestId, (out) => out.u8(flagBits(flags)).u8(protocol).u8(kind));

@@ -51,7 +51,8 @@ const capture = new RespWriter(4096);
 
 /**
  * The arguments are the token's name in the system database and one encoded operation. The RESP2
- * reply is stored under that name. This form is used until all members support stamps.
+ * reply is stored under that name. Only entries below feature level 2 have this form.
+ * COMPAT(data 0.1.0)
  */
 export const onceCommand: DataCommand = internalCommand("transactions", {
   name: "kvorum.once",

@@ -205,7 +205,7 @@ export function hasSteps(commandId: number): boolean {
  * operation, it returns `at`.
  */
 export function clientOperationAt(bytes: Uint8Array, view: DataView, at: number): number {
-  if (unscripted(operationCommandId(view, at)) !== CommandId.commitTxn) return at;
+  if (operationCommandId(view, at) !== CommandId.commitTxn) return at;
   const args = (spare[depth] ??= new Args(8));
   decodeOperation(bytes, view, at, args);
   // A rejected commit has no operation.

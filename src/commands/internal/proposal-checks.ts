@@ -16,7 +16,6 @@ import { importOffsets, unpackSlots } from "./migration-steps.ts";
 import { decisionOffsets } from "./txn-decision.ts";
 import { slotsRequestedBy } from "./txn-lock.ts";
 import { slotsPreparedBy } from "./txn-steps.ts";
-import { unscripted } from "./script.ts";
 
 /** The state of the leader that proposes a step. */
 export interface ProposingLeader {
@@ -29,8 +28,7 @@ export interface ProposingLeader {
  * Whether an operation carries data from another shard, and so needs {@link checkBeforePropose}.
  */
 export function comesFromOtherShard(commandId: number): boolean {
-  const isCommit =
-    unscripted(commandId) === CommandId.commitTxn || commandId === CommandId.commitParts;
+  const isCommit = commandId === CommandId.commitTxn || commandId === CommandId.commitParts;
   return isCommit || isFinalizeStep(commandId) || commandId === CommandId.importSlots;
 }
 

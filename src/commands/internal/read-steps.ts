@@ -55,7 +55,7 @@ export const readStepsCommand: DataCommand = internalCommand("transactions", {
  * Encodes the arguments that run the steps.
  *
  * @param shares For a transaction, the number of requests among which its work limit is divided. If
- *   the steps exceed their share, none gets a reply. Requires feature level 14.
+ *   the steps exceed their share, none gets a reply.
  */
 export function readStepsArguments(
   steps: readonly Uint8Array[],

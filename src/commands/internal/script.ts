@@ -11,12 +11,9 @@ export const ScriptFlag = {
   onlyReads: "r",
   /** The script may write even if memory is full. */
   ignoresFullMemory: "m",
-  /**
-   * If the script fails, its writes are rolled back. Requires feature level 10 (see
-   * docs/internals/feature-levels.md).
-   */
+  /** If the script fails, its writes are rolled back. */
   isAtomic: "a",
-  /** The client sent a digest. Only statistics use this, and earlier releases ignore it. */
+  /** The client sent a digest. Only statistics use this. */
   isBySha: "s",
 } as const;
 
@@ -87,20 +84,13 @@ export const scriptPipelineCommand: DataCommand = internalCommand("scripting", {
 
 /**
  * Maps the ID of a scripted variant to the ID of its base command, and any other ID to itself. An
- * operation that contains a script is sent under a scripted ID, which shows nodes of all releases
- * that the leader must run it first. An atomic transaction is treated the same way, with or without
- * scripts.
+ * operation that contains a script is sent under a scripted ID, which shows that the leader must
+ * run it first. An atomic transaction is treated the same way, with or without scripts.
  */
 export function unscripted(commandId: number): number {
   if (commandId === CommandId.scriptedExec) return CommandId.exec;
   if (commandId === CommandId.atomicExec) return CommandId.exec;
-  if (commandId === CommandId.scriptedOnce) return CommandId.stampedOnce;
-  return commandId === CommandId.scriptedCommitTxn ? CommandId.commitTxn : commandId;
-}
-
-/** Whether an operation commits a cross-shard transaction, with or without scripts. */
-export function isTxnCommit(commandId: number): boolean {
-  return unscripted(commandId) === CommandId.commitTxn;
+  return commandId === CommandId.scriptedOnce ? CommandId.stampedOnce : commandId;
 }
 
 /** Defines the scripted variant of a command. */

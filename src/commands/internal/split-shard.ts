@@ -1,5 +1,5 @@
 // The operation that splits slots off a shard into new shards. It is the only operation of its Raft
-// log entry, and requires feature level 12. See docs/internals/shard-splits.md.
+// log entry. See docs/internals/shard-splits.md.
 import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { DbError } from "../../base/errors.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";

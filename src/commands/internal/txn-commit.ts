@@ -19,7 +19,6 @@ import type {
   CommandContext,
   CommandObserver,
   DataCommand,
-  ScriptRecorder,
   StepFilter,
   WriteOrigin,
 } from "../command.ts";
@@ -332,19 +331,14 @@ function decide(
   const timeMs = Math.max(context.nowMs, ...commit.parts.map((part) => part.timeMs));
   stateOf(context).advanceClock(timeMs);
   const result = commitRejectionOf(context, commit) ?? execute(context, args, commit, timeMs);
-  if (typeof result !== "number") return result;
-  context.scripts?.onRejected();
-  return { reply: Uint8Array.of(result), packed: null };
+  return typeof result === "number" ? { reply: Uint8Array.of(result), packed: null } : result;
 }
 
 /**
  * Returns the status with which a commit must be rejected, for example because its slots have moved
  * or are locked. Returns null if it may run.
  */
-export function commitRejectionOf(
-  { keyspace }: CommandContext,
-  commit: DecodedCommit,
-): number | null {
+function commitRejectionOf({ keyspace }: CommandContext, commit: DecodedCommit): number | null {
   const { flags, own, parts } = commit;
   const { ownership } = keyspace;
   if (flags.isRejected === true) return TxnStatus.finished;
@@ -446,7 +440,7 @@ function runInScratch(outer: CommandContext, context: ScratchContext, args: Args
  * The context of an operation in the scratch keyspace. Everything but the keys and the time comes
  * from the entry's context.
  */
-export class ScratchContext implements CommandContext {
+class ScratchContext implements CommandContext {
   readonly keyspace: Keyspace;
   readonly nowMs: number;
   readonly index: number;
@@ -454,7 +448,6 @@ export class ScratchContext implements CommandContext {
   readonly workMax: number;
   readonly semantics: number;
   readonly observer: CommandObserver | null;
-  readonly scripts: ScriptRecorder | null;
   readonly stepFilter: StepFilter | null;
   database = 0;
   work = 0;
@@ -474,7 +467,6 @@ export class ScratchContext implements CommandContext {
     this.workMax = outer.workMax;
     this.semantics = outer.semantics;
     this.observer = outer.observer ?? null;
-    this.scripts = outer.scripts ?? null;
     this.stepFilter = outer.stepFilter ?? null;
   }
 

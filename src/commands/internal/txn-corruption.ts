@@ -6,7 +6,6 @@ import { isValueCorruption } from "../../storage/disk/value-log.ts";
 import type { Keyspace } from "../../storage/keyspace.ts";
 import { CommandId } from "../ids.ts";
 import { decodeOperation, operationCommandId } from "./operation.ts";
-import { unscripted } from "./script.ts";
 import { readCommit } from "./txn-commit.ts";
 import { withAllNames } from "./txn-format.ts";
 import { readPrepare } from "./txn-steps.ts";
@@ -18,7 +17,7 @@ export function corruptionOfStep(
   view: DataView,
   at: number,
 ): DbError | null {
-  const id = unscripted(operationCommandId(view, at));
+  const id = operationCommandId(view, at);
   if ((id !== CommandId.prepareTxn && id !== CommandId.commitTxn) || !keyspace.hasColdValues)
     return null;
   const args = new Args(8);

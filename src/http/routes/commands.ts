@@ -56,11 +56,10 @@ export async function executeCommand(
   args: HttpCommand,
   consistency: ReadConsistency,
 ): Promise<ReplyValue> {
-  const isCodeReliable = call.context.server.level.supports("uniformChecks");
   const reply = await runCommand(call, database, withToken(call, args), consistency);
   if (commandKindOf(call, args) === "read") call.context.unsent.markReadOnly(call.request);
   if (isScript(args) && reply.kind === "error" && causeOf(reply) === undefined)
-    throw Problem.ofScript(reply.text, isCodeReliable);
+    throw Problem.ofScript(reply.text);
   return throwIfError(reply);
 }
 

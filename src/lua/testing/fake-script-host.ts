@@ -55,10 +55,6 @@ export class FakeScriptHost implements ScriptHost {
     return 0;
   }
 
-  hasExactIntegers(): boolean {
-    return true;
-  }
-
   mayRun(): boolean {
     return true;
   }

@@ -16,8 +16,6 @@ export const ThreadRequest = {
   mayRun: 2,
   /** Implements `redis.log`, with the level and the text. The response is empty. */
   log: 3,
-  /** Implements `ScriptHost.hasExactIntegers`. The response is one byte, 0 or 1. */
-  hasExactIntegers: 4,
 } as const;
 
 /** The kinds of responses to `next`, which specify what the thread does with the source. */

@@ -125,12 +125,6 @@ class RemoteScriptHost implements ScriptHost {
     this.#side.request(this.#message);
   }
 
-  hasExactIntegers(): boolean {
-    writeArgs(this.#message, ThreadRequest.hasExactIntegers, 2, argsOf([]));
-    this.#side.request(this.#message);
-    return this.#side.received.bytes[0] === 1;
-  }
-
   interruption(): null {
     return null;
   }

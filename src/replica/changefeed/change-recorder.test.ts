@@ -297,7 +297,7 @@ describe("commands without a rule", () => {
   test("are only these internal commands, which record nothing themselves", () => {
     const known = `exec expire-slots system-set once stamped-once store-token
       effects script script-pipeline scripted-exec
-      scripted-once scripted-commit-txn atomic-exec lock-slots import-slots release-slots
+      scripted-once atomic-exec lock-slots import-slots release-slots
       abort-migration unlock-slots prepare-txn finalize-txn abort-txn clean-up-txns commit-txn
       lock-txn commit-parts run-part take-dead-letters add-dead-letters end-sessions
       rewind-clock split-shard end-shard abandon-shards entry-position follow transact

@@ -27,10 +27,7 @@ const NO_OPERATION = new Uint8Array(0);
 export interface RequestedCall extends SeededOperation {
   /** False for a write that is only repeated because later commands depend on it. */
   readonly isWanted: boolean;
-  /**
-   * Before this command, the writes of the request from this index on are undone. An index above 0
-   * needs the feature `evaluationUndo`.
-   */
+  /** Before this command, the writes of the request from this index on are undone. */
   readonly undoesFrom?: number | undefined;
   /** If N > 0, this last command is a `SCAN` that continues for 2^N pages. */
   readonly aheadBits?: number | undefined;

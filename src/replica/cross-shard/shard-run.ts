@@ -223,38 +223,26 @@ export class ShardRun {
     this.#coveredUpTo = -1;
   }
 
-  /**
-   * Returns the commands that evaluate the guessed calls, or the first ones if they are large.
-   *
-   * @param canUndo Whether the leader can undo a part of the writes.
-   */
-  requestedCalls(canUndo: boolean): RequestedCall[] {
+  /** Returns the commands that evaluate the guessed calls, or the first ones if they are large. */
+  requestedCalls(): RequestedCall[] {
     const wanted = new Set(this.guessed);
     const calls: RequestedCall[] = [];
     /** The writes that the leader has at this point, with their indexes in `calls`. */
     const writes: { readonly call: ShardCall; readonly index: number }[] = [];
     // A request that is cut short costs another run, which sends all earlier writes again.
-    const bytesMax = canUndo ? limits.operationBytesMax / 2 : limits.txnEvaluationBytesMax;
+    const bytesMax = limits.operationBytesMax / 2;
     let bytes = 0;
-    let undoesFrom: number | undefined;
-    const add = (call: ShardCall, isWanted: boolean): void => {
-      if (call.isWrite) writes.push({ call, index: calls.length });
-      calls.push({ operation: call.operation, seed: call.seed, isWanted, undoesFrom });
-      bytes += call.operation.length;
-      undoesFrom = undefined;
-    };
     for (const call of withDependencies(this.guessed, new Set())) {
+      let undoesFrom: number | undefined;
       while ((writes.at(-1)?.call.undoneAt ?? Infinity) <= call.position)
         undoesFrom = writes.pop()!.index;
       const isTooLarge = bytes + call.operation.length > limits.operationBytesMax;
       if (isTooLarge && calls.some(({ isWanted }) => isWanted)) return calls;
       if (undoesFrom !== undefined && bytes > bytesMax) return calls;
-      // COMPAT(beside 0.5.0)
-      if (undoesFrom !== undefined && !canUndo) {
-        undoesFrom = 0;
-        for (const write of writes.splice(0)) add(write.call, false);
-      }
-      add(call, wanted.has(call));
+      if (call.isWrite) writes.push({ call, index: calls.length });
+      const { operation, seed } = call;
+      calls.push({ operation, seed, isWanted: wanted.has(call), undoesFrom });
+      bytes += operation.length;
     }
     if (this.scanAhead !== null) calls.push(this.scanAhead);
     return calls;

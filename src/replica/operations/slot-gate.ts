@@ -6,7 +6,7 @@ import { SLOT_COUNT } from "../../base/slot.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { scanSlotOf } from "../../commands/keys/scan.ts";
 import { CommandId } from "../../commands/ids.ts";
-import { isScripted, unscripted } from "../../commands/internal/script.ts";
+import { isScripted } from "../../commands/internal/script.ts";
 import {
   decodeOperation,
   operationCommandId,
@@ -561,7 +561,7 @@ export class SlotGate {
  * slot migrations are not, because a node shares its sessions among all that it drives.
  */
 function isOrderedCommand(id: number): boolean {
-  return unscripted(id) !== CommandId.commitTxn && !isSlotStep(id);
+  return id !== CommandId.commitTxn && !isSlotStep(id);
 }
 
 /** Whether an operation must stay in order with the other operations of a session. */

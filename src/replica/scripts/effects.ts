@@ -13,21 +13,16 @@ import {
   OperationBuffer,
 } from "../../commands/internal/operation.ts";
 import { firstSlotOfEncoded } from "../../commands/internal/operation-keys.ts";
-import { entrySupports } from "../../base/features.ts";
 import type { Args } from "../../resp/args.ts";
 import type { RespWriter } from "../../resp/writer.ts";
 import { Trait, traitsOf } from "./command-traits.ts";
 import type { ScriptMessage } from "./script-services.ts";
 import type { CommandContext, DataCommand } from "../../commands/command.ts";
-import type { ScratchKeyspace } from "../../storage/slots/scratch-keyspace.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 
-/**
- * Why a script was aborted: an error for its client, the undeclared keys that it needs, or a
- * `TxnStatus` for the sender of a cross-shard commit that cannot run in this shard.
- */
-export type ScriptAbortReason = string | UndeclaredKeys | number;
+/** Why a script was aborted: an error for its client, or the undeclared keys that it needs. */
+export type ScriptAbortReason = string | UndeclaredKeys;
 
 /** Returns the error for a script or transaction that exceeds `scriptEffectsBytesMax`. */
 export function effectsTooLargeError(subject: "script" | "transaction" = "script"): string {
@@ -48,8 +43,6 @@ export interface ScriptContexts {
   readonly reading: CommandContext;
   /** Measures the commands that will be logged. Null if their memory has no limit. */
   readonly meter: WriteMeter | null;
-  /** In a cross-shard transaction, the keyspace with copies of the keys that it has fetched. */
-  readonly scratch?: ScratchKeyspace;
 }
 
 /** A savepoint in the list of effects. */
@@ -103,9 +96,8 @@ export class Effects {
   }
 
   /** A retry of the operation looks for its reply at its first key, which it may not write. */
-  setReplySlot({ bytes, view }: OperationBuffer, at: number, { semantics }: CommandContext): void {
-    if (entrySupports(semantics, "orderedRetries"))
-      this.#replySlot = firstSlotOfEncoded(bytes, view, at);
+  setReplySlot({ bytes, view }: OperationBuffer, at: number): void {
+    this.#replySlot = firstSlotOfEncoded(bytes, view, at);
   }
 
   /** The size of the writes and messages. */

@@ -161,13 +161,10 @@ export class ScriptRun extends ScriptCalls {
 
   /**
    * Saves the progress of a script in a thread, before its writes are rolled back at the end of a
-   * time slice. If it has read keys that its cross-shard transaction did not fetch, it is aborted
-   * instead, because the rollback loses that fact.
+   * time slice.
    */
   pause(progress: ScriptProgress): void {
-    const { scratch } = this.#contexts;
-    if (scratch?.usesUndeclared === true) this.abortReason ??= scratch.undeclared;
-    else this.saveProgress(progress);
+    this.saveProgress(progress);
     if (this.abortReason === null) this.flushLog();
   }
 

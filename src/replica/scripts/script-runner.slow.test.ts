@@ -200,7 +200,8 @@ class OperationGenerator {
   }
 
   #borrow(): Uint8Array {
-    const operation = this.#ofClient([...OWN, FETCHED]);
+    let operation = this.#ofClient([...OWN, FETCHED]);
+    while (holdsScript(operation)) operation = this.#ofClient([...OWN, FETCHED]);
     const system = [0, 1, 2].map((ahead) => Buffer.from(`token${this.round + ahead}`));
     const borrowing = {
       requestId: this.#loan(),
@@ -210,8 +211,7 @@ class OperationGenerator {
       own: { keys: OWN_AND_SET.map((key) => Buffer.from(key)), system },
       parts: [{ ...this.#lent, timeMs: this.#lent.timeMs + 45 * this.round + this.below(60) }],
     };
-    const { id } = scriptedIf(holdsScript(operation), commitTxnCommand);
-    return encodedOperation(id, 0, commitArguments(borrowing, operation));
+    return encodedOperation(commitTxnCommand.id, 0, commitArguments(borrowing, operation));
   }
 
   #loan(): { owner: number; number: number; below: number } {
@@ -455,25 +455,4 @@ describe("a failed atomic operation", () => {
     leader.applyAll();
     expect(leader.shard.run(0, "mget", "a", "b")).toBe("*2\r\n$1\r\n1\r\n$-1\r\n");
   });
-});
-
-test("a cross-shard script that has to run again publishes nothing", () => {
-  const leader = new Leader(new SimRandom(1));
-  const borrowOf = (number: number, lines: readonly string[]): Uint8Array => {
-    const requestId = { owner: 1, number, below: 0 };
-    const own = { keys: [Buffer.from("a")], system: [] };
-    const borrowing = {
-      requestId,
-      txnId: null,
-      flags: NO_FLAGS,
-      protocol: 2,
-      own,
-      parts: [leader.lent],
-    };
-    const { id } = scriptedIf(true, commitTxnCommand);
-    return encodedOperation(id, 0, commitArguments(borrowing, scriptOf(lines)));
-  };
-  expect(leader.propose([borrowOf(1, ["publish news 1", "incr a"])])).toHaveLength(1);
-  // `FLUSHALL` needs all keys of all shards, so the script must run again.
-  expect(leader.propose([borrowOf(2, ["publish news 2", "flushall"])])).toHaveLength(0);
 });

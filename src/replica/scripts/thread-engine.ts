@@ -230,8 +230,6 @@ export class ThreadEngine implements FunctionEngine {
       const may = host.mayRun(args);
       const result = may === null ? AclResult.unknown : may ? AclResult.yes : AclResult.no;
       reply.raw(Buffer.of(result));
-    } else if (kind === ThreadRequest.hasExactIntegers) {
-      reply.raw(Buffer.of(Number(host.hasExactIntegers())));
     } else host.log(Number(args.text(0)), Buffer.from(args.bytesAt(1)).toString());
     if (reply.overflowed || reply.length > REPLY_BYTES) {
       const long = reply.take();

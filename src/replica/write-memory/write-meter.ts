@@ -21,8 +21,7 @@ const clientCommands: CommandTable<DataCommand> = new CommandTable(dataCommands)
 export class OverBudget extends Error {
   /**
    * @param hasToken The rejection does not use up an idempotency token, so an earlier attempt may
-   *   still be applied. The library of 0.4.0 assumes that only for the codes that it knows.
-   * COMPAT(beside 0.4.0)
+   *   still be applied. The code is therefore not `TOO_LARGE`, which is final.
    */
   constructor(budgetBytes: number, hasToken = false) {
     super(

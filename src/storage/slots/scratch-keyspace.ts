@@ -171,12 +171,6 @@ export class ScratchKeyspace {
     }
   }
 
-  /** Returns whether a key was declared, whether or not it exists. */
-  has(view: DataView, offset: number, length: number): boolean {
-    this.#keyspace.store.hashKey(view, offset, length);
-    return this.#keyspace.declared.has(this.#keyspace.slotAndHash);
-  }
-
   /** Returns the encoded changes to some of the keys. The result is empty if there are none. */
   changesOf(names: TxnKeyNames): Uint8Array {
     const { store, databaseChanges } = this.#keyspace;
@@ -202,17 +196,13 @@ export class ScratchKeyspace {
     return writeChanges({ databaseChanges, removed, content, lost: [] });
   }
 
-  /**
-   * Empties the keyspace for the next operation.
-   *
-   * @param hasUndeclared Whether it may contain undeclared keys.
-   */
-  clear(hasUndeclared: boolean = this.usesUndeclared): void {
+  /** Empties the keyspace for the next operation. */
+  clear(): void {
     const keyspace = this.#keyspace;
     const { store } = keyspace;
     const isLarge = store.arena.segments.touchedBytes > KEPT_BYTES_MAX;
     if (
-      hasUndeclared ||
+      this.usesUndeclared ||
       isLarge ||
       store.nodes.hasTreesToFree ||
       keyspace.databaseChanges.length > 0

@@ -90,8 +90,6 @@ export class GroupHarness extends ShardNetwork {
   stepMsMin = 0;
   /** If true, the reference shard skips the requests that commit, so they must have no effect. */
   expectsAborts = false;
-  /** If false, requests to evaluate commands are those for the leaders of 0.5.0. */
-  supportsUndo = true;
   /** The memory that one entry of a shard may need. */
   budgetBytes: number = Infinity;
   /** The number of requests to evaluate commands, and the size of the steps of transactions. */
@@ -108,7 +106,7 @@ export class GroupHarness extends ShardNetwork {
   #failure: Error | null = null;
 
   constructor(seed: number, real?: RealPlatform) {
-    super(seed, "commands");
+    super(seed);
     this.#real = real;
     this.time = new HarnessTime(real?.clock);
     const random = { uint32: () => this.below(2 ** 32), fill: () => {} };
@@ -292,7 +290,6 @@ export class GroupHarness extends ShardNetwork {
       localReplica: (shard) =>
         this.#replicaOf(shard, shard === own ? ownPlacement() : this.placements[shard - 1]!),
       slotOwners: () => this.map,
-      level: { supports: () => this.supportsUndo },
       mayHaveWaiters: async () => true,
       // A leader notices only the second of its successors.
       isLeading: () => term >= this.termOf(own) - 1,

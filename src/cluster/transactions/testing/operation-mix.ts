@@ -9,15 +9,6 @@ import type { TxnHarness } from "./txn-harness.ts";
 
 type CommandWords = readonly [string, ...TestArgument[]];
 
-/** In each script, the first key is a string and the second is a set. */
-const SCRIPTS = [
-  "redis.call('append', KEYS[1], ARGV[1]) return redis.call('sadd', KEYS[2], ARGV[1], 'x')",
-  "local m = redis.call('spop', KEYS[2]) if m then redis.call('set', KEYS[1], m) end return m",
-  "return {redis.call('get', KEYS[1]), redis.call('scard', KEYS[2])}",
-  "redis.call('set', KEYS[1], 1) return redis.call('get', 'elsewhere')",
-  "redis.call('del', KEYS[1]) return redis.call('set', 'elsewhere', 1)",
-];
-
 /** Sends random operations through two gateways, and injects faults between them. */
 export class OperationMix {
   /** The number of operations that were not executed and could be sent again. */
@@ -62,8 +53,7 @@ export class OperationMix {
     const gateway = this.#gateways[run.below(2)]!;
     const database = run.below(8) === 0 ? 1 : 0;
     const kind = run.below(8);
-    const line =
-      kind < 2 ? this.#transaction() : kind === 2 ? this.#script() : this.#multiKeyCommand();
+    const line = kind < 2 ? this.#transaction() : this.#multiKeyCommand();
     const [name, ...words] = line;
     void this.#send(run.client(gateway, name, words, database));
   }
@@ -88,13 +78,6 @@ export class OperationMix {
       return encodeStep([run.below(8) === 0 ? 1 : 0, ...line]);
     });
     return ["exec", run.below(2) === 0 ? "" : run.watch([run.key(), run.key()]), ...steps];
-  }
-
-  #script(): CommandWords {
-    const run = this.#run;
-    const [first, second, value] = [run.below(8), run.below(8), run.below(999)];
-    const source = SCRIPTS[run.below(SCRIPTS.length)]!;
-    return ["kvorum.script", "", "", source, 2, `s${first}`, `t${second}`, value];
   }
 
   #singleKeyCommand(): CommandWords {

@@ -20,7 +20,6 @@ import {
 import { namedKeys } from "../../../commands/internal/operation-keys.ts";
 import { argsOf, type TestArgument } from "../../../commands/testing/command-tester.ts";
 import type { Keyspace } from "../../../storage/keyspace.ts";
-import { unscripted } from "../../../commands/internal/script.ts";
 import { ShardTester } from "../../../replica/testing/shard-tester.ts";
 import { migrateSlots } from "../../../replica/testing/migration-scenario.ts";
 import type { Args } from "../../../resp/args.ts";
@@ -62,22 +61,17 @@ export interface InFlightStep {
   onReply: ((outcome: Outcome) => void) | null;
 }
 
-/** What transactions log. "legacy" is the protocol with values from below feature level 8. */
-type TxnProtocol = "legacy" | "values" | "commands";
-
 export abstract class ShardNetwork implements LogPort {
   readonly shards: readonly ShardTester[];
   /** The percentage of steps that are delivered again later. */
   duplicatePercent = 0;
   #random: number;
   #sent: InFlightStep[] = [];
-  readonly #protocol: TxnProtocol;
   /** All leaders that each shard has had, with the current one last. */
   readonly #coordinators = new Map<number, TxnCoordinator[]>();
-  #finalizer = new TxnFinalizer(this);
+  protected finalizer: TxnFinalizer = new TxnFinalizer(this);
 
-  constructor(seed: number, protocol: TxnProtocol, count = 3) {
-    this.#protocol = protocol;
+  constructor(seed: number, count = 3) {
     this.#random = seed;
     this.shards = Array.from({ length: count }, (_, at) => new ShardTester(at + 1, at * 300));
     // All slots start in the system shard, and are distributed in blocks of 64.
@@ -104,11 +98,13 @@ export abstract class ShardNetwork implements LogPort {
     };
     this.#coordinators.set(shard, [
       ...coordinators,
-      new TxnCoordinator(shard, coordinators.length + 1, replica, this, this.#finalizer),
+      new TxnCoordinator(shard, coordinators.length + 1, replica, this, this.finalizer),
     ]);
     // The previous leader does not learn the outcome of some commits that it has proposed.
-    for (const sent of this.#protocol === "legacy" ? [] : this.#sent) {
-      const decides = isCommit(sent.command) || sent.command === commitPartsCommand;
+    for (const sent of this.#sent) {
+      const decides =
+        sent.command === commitPartsCommand ||
+        (isCommit(sent.command) && readCommit(sent.args).txnId !== null);
       if (sent.shard !== shard || !decides || this.below(2) === 0) continue;
       sent.onReply?.(uncertainFailure("leadership was lost"));
       sent.onReply = null;
@@ -150,11 +146,7 @@ export abstract class ShardNetwork implements LogPort {
       workMax: Infinity,
       reading,
     };
-    const level = {
-      supports: (feature: string) =>
-        feature === "commandTxns" ? this.#protocol === "commands" : this.#protocol !== "legacy",
-    };
-    return new TxnGateway(this, this.#finalizer, identity, reads, level);
+    return new TxnGateway(this, identity, reads);
   }
 
   async read(
@@ -218,13 +210,13 @@ export abstract class ShardNetwork implements LogPort {
   crashAll(): void {
     this.#sent = this.#sent.filter(() => this.below(2) === 0);
     for (const sent of this.#sent) sent.onReply = null;
-    this.#finalizer = new TxnFinalizer(this);
+    this.finalizer = new TxnFinalizer(this);
     for (const { shard } of this.shards) this.elect(shard);
   }
 
   /** Runs the recovery timer as if all transaction records were overdue. */
   runRecovery(): void {
-    const recovery = new TxnRecovery(this.#finalizer);
+    const recovery = new TxnRecovery(this.finalizer);
     const led = this.shards.map(({ shard, leader }) => ({
       id: shard,
       keyspace: leader.keyspace,
@@ -235,7 +227,7 @@ export abstract class ShardNetwork implements LogPort {
 
   /** Sends the steps that delete the records of finalized transactions. */
   cleanUp(): void {
-    void this.#finalizer.cleanUp();
+    void this.finalizer.cleanUp();
   }
 
   /** Runs steps and recovery until no transaction is open. */
@@ -333,7 +325,7 @@ export function asBulk(bytes: Uint8Array | null): Outcome {
 
 /** Whether a step commits a transaction that logs values. */
 export function isCommit(command: DataCommand): boolean {
-  return unscripted(command.id) === commitTxnCommand.id;
+  return command === commitTxnCommand;
 }
 
 /** Whether a step comes from a client, as opposed to a transaction. */

@@ -1,5 +1,5 @@
 // A test harness for the cross-shard transactions that log values. It compares them with a single
-// reference shard.
+// reference shard. All commands run that way here, as in the entries below feature level 14.
 import { viewOf } from "../../../base/bytes.ts";
 import { slotOf } from "../../../base/slot.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
@@ -17,8 +17,19 @@ import { same } from "../../../storage/testing/same.ts";
 import { ShardTester } from "../../../replica/testing/shard-tester.ts";
 import { migrateSlots } from "../../../replica/testing/migration-scenario.ts";
 import { Args } from "../../../resp/args.ts";
+import type { DataCommand } from "../../../commands/command.ts";
+import { readTxnRequest, requestTxnCommand } from "../../../commands/internal/leader-requests.ts";
+import type { Outcome } from "../../../replica/outcome.ts";
 import { bulkOf } from "../log-port.ts";
-import { type InFlightStep, isClientCommand, isCommit, ShardNetwork } from "./shard-network.ts";
+import { TxnIds } from "../txn-ids.ts";
+import { GatewayDriver } from "./gateway-driver.ts";
+import {
+  asBulk,
+  type InFlightStep,
+  isClientCommand,
+  isCommit,
+  ShardNetwork,
+} from "./shard-network.ts";
 
 export class TxnHarness extends ShardNetwork {
   readonly reference: ShardTester = new ShardTester(1);
@@ -28,10 +39,24 @@ export class TxnHarness extends ShardNetwork {
   readonly committed: Map<string, number> = new Map();
   /** Maps each list of watched keys to the equivalent list for the reference shard. */
   readonly #referenceWatched = new Map<string, Uint8Array>();
+  /** The request numbers of each gateway that drives its own transactions, or null if none does. */
+  readonly #gatewayIds: Map<number, TxnIds> | null;
 
-  /** @param isLegacy Use the legacy protocol from below feature level 8. */
+  /** @param isLegacy Log the steps from below feature level 8. */
   constructor(seed: number, isLegacy = false, count = 3) {
-    super(seed, isLegacy ? "legacy" : "values", count);
+    super(seed, count);
+    this.#gatewayIds = isLegacy ? new Map() : null;
+  }
+
+  override run(shard: number, command: DataCommand, args: Args, database = 0): Promise<Outcome> {
+    if (this.#gatewayIds === null || command !== requestTxnCommand)
+      return super.run(shard, command, args, database);
+    const request = readTxnRequest(args);
+    const { owner } = request.requestId;
+    const ids = this.#gatewayIds.get(owner) ?? new TxnIds(owner);
+    this.#gatewayIds.set(owner, ids);
+    const ended = new GatewayDriver(this, this.finalizer, ids).run(request);
+    return ended.then((end) => (end.outcome === "done" ? asBulk(end.reply) : end));
   }
 
   protected apply({ shard, command, args, database }: InFlightStep): Uint8Array {

@@ -6,7 +6,6 @@ import { limits } from "../../../base/limits/limits.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
-import { withoutKeyLocking } from "../../../lua/shebang.ts";
 import { oldNameOf, shared, tunable } from "../../config/parameter.ts";
 import { readInteger } from "../../config/values.ts";
 import type { SessionOperation } from "../../core/command-entry.ts";
@@ -38,14 +37,10 @@ function evaluate(
     if (prepared === null) return NO_SCRIPT;
     if (isReadOnly && prepared.declaresWrites) return MAY_WRITE;
     const { source } = prepared;
-    // The leader compiles the script, and may run a release that would reject this flag.
-    const hidesFlag =
-      prepared.declaresKeyLocking && !session.server.level.supports("keyLockingFlag");
-    const sent = hidesFlag ? withoutKeyLocking(source) : source;
-    const templates = isBySha && !hidesFlag ? store.templates : null;
+    const templates = isBySha ? store.templates : null;
     // A wrapped operation may identify a write for its token, and a retry may use EVAL instead.
-    const kind = prepared.kindOf(isReadOnly, isBySha && isDirect && !hidesFlag);
-    const operation = scriptOperation(session, args, sent, kind, templates);
+    const kind = prepared.kindOf(isReadOnly, isBySha && isDirect);
+    const operation = scriptOperation(session, args, source, kind, templates);
     if (!isBySha && typeof operation !== "string") store.cache(source);
     return operation;
   };

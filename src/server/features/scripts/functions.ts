@@ -4,11 +4,9 @@ import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { globMatches } from "../../../commands/glob.ts";
 import { yieldToLoop } from "../../../platform/clock.ts";
-import { type ClusterFeature, UPGRADE_REQUIRED } from "../../../base/features.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import type { ScriptLibrary } from "../../../lua/script-engine.ts";
-import { KEY_LOCKING } from "../../../lua/shebang.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
 import {
   container,
@@ -24,7 +22,6 @@ import type { Session } from "../../core/session.ts";
 import { readLibraries } from "./library-payload.ts";
 import { LibraryStore, RESTORE_POLICIES, tooManyLibraries } from "./library-store.ts";
 import {
-  ATOMIC,
   callKindOf,
   kill,
   MAY_WRITE,
@@ -55,12 +52,6 @@ function call(isReadOnly: boolean): NonNullable<SessionCommandRow["operation"]> 
 async function libraryOf({ server }: Session, source: Uint8Array): Promise<ScriptLibrary> {
   const library = await server.node.readLibrary(source);
   if (typeof library === "string") throw new DbError("REFUSED", library);
-  // Below the feature level of a flag (see docs/internals/feature-levels.md), some nodes may not
-  // support it. They would list the library's functions, but fail to call them.
-  const isTooNew = (flag: string, feature: ClusterFeature): boolean =>
-    !server.level.supports(feature) && library.functions.some(({ flags }) => flags.includes(flag));
-  if (isTooNew(ATOMIC, "atomicTxns") || isTooNew(KEY_LOCKING, "keyLockingFlag"))
-    throw new DbError("REFUSED", UPGRADE_REQUIRED);
   return library;
 }
 

@@ -1,4 +1,4 @@
-// Tests the encoded flags of a call, which leaders of all releases must understand.
+// Tests the encoded flags of a call, which leaders of the previous release must understand.
 import { expect, test } from "vitest";
 import { functionNameOf, hasScriptFlag, ScriptFlag } from "../../../commands/internal/script.ts";
 import { argsOf } from "../../../resp/args-builder.ts";

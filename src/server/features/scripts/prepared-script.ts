@@ -1,14 +1,13 @@
 // Holds what all calls of a script have in common, so that `EVALSHA` does not parse the script's
 // first line or build a text again.
 import { ScriptFlag } from "../../../commands/internal/script.ts";
-import { KEY_LOCKING, shebangFlags } from "../../../lua/shebang.ts";
+import { shebangFlags } from "../../../lua/shebang.ts";
 import { type CallKind, callKindOf, NO_WRITES } from "./script-operation.ts";
 
 export class PreparedScript {
   readonly source: Uint8Array;
   /** The script has a shebang line without `no-writes`, so the `_RO` commands reject it. */
   readonly declaresWrites: boolean;
-  readonly declaresKeyLocking: boolean;
   readonly #declared: readonly string[];
   /** The kinds that calls have used so far, indexed by the arguments of {@link kindOf} as bits. */
   readonly #kinds: CallKind[] = [];
@@ -17,7 +16,6 @@ export class PreparedScript {
     const declared = shebangFlags(source);
     this.source = source;
     this.declaresWrites = declared?.includes(NO_WRITES) === false;
-    this.declaresKeyLocking = declared?.includes(KEY_LOCKING) === true;
     this.#declared = declared ?? [];
   }
 

@@ -2,7 +2,6 @@
 import { integerArgument } from "../../../commands/arguments.ts";
 import { NOT_AN_INTEGER } from "../../../commands/errors.ts";
 import { scriptCommand, ScriptFlag } from "../../../commands/internal/script.ts";
-import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import type { Args } from "../../../resp/args.ts";
 import { ArgsBuilder } from "../../../resp/args-builder.ts";
 import type { SessionOperation } from "../../core/command-entry.ts";
@@ -15,9 +14,6 @@ const TOO_MANY_KEYS = "ERR Number of keys can't be greater than number of args";
 const NEGATIVE_KEYS = "ERR Number of keys can't be negative";
 /** The error for a script that may write in an `_RO` command. */
 export const MAY_WRITE = "ERR Can not execute a script with write flag using *_ro command.";
-const LEVEL_TOO_LOW =
-  "ERR scripts require a higher feature level (see level in INFO). Finish upgrading all nodes " +
-  "first";
 
 /** The syntax of the arguments after the script or function name. */
 export const SCRIPT_SYNTAX = "numkeys:integer [key [key ...]] [arg [arg ...]]";
@@ -26,7 +22,7 @@ export const SCRIPT_SYNTAX = "numkeys:integer [key [key ...]] [arg [arg ...]]";
 export const NO_WRITES = "no-writes";
 const ALLOW_OOM = "allow-oom";
 /** A Kvorum-specific flag: the script's writes are rolled back if it fails. */
-export const ATOMIC = "atomic";
+const ATOMIC = "atomic";
 
 /** The flags and the function name of a call, with which {@link scriptOperation} encodes it. */
 export interface CallKind {
@@ -35,7 +31,6 @@ export interface CallKind {
   /** The same for a connection in which all scripts are atomic. */
   readonly atomicText: string;
   readonly isReadOnly: boolean;
-  readonly declaresAtomic: boolean;
   readonly isFunction: boolean;
 }
 
@@ -57,7 +52,7 @@ export function callKindOf(
   if (declaresAtomic) flags += ScriptFlag.isAtomic;
   const text = `${flags}${origin}:${name}`;
   const atomicText = declaresAtomic ? text : `${flags}${origin}${ScriptFlag.isAtomic}:${name}`;
-  return { text, atomicText, isReadOnly, declaresAtomic, isFunction: name !== "" };
+  return { text, atomicText, isReadOnly, isFunction: name !== "" };
 }
 
 /** Implements `SCRIPT KILL` and `FUNCTION KILL`. Any node accepts them, and the leader acts. */
@@ -78,16 +73,12 @@ const argsBuilder = new ArgsBuilder();
  * @param templates Pass them if `source` is cached and never changes, so that it is not copied.
  */
 export function scriptOperation(
-  { server, state }: Session,
+  { state }: Session,
   args: Args,
   source: Uint8Array,
-  { text, atomicText, isReadOnly, declaresAtomic, isFunction }: CallKind,
+  { text, atomicText, isReadOnly, isFunction }: CallKind,
   templates: ScriptTemplates | null = null,
 ): SessionOperation | string {
-  if (!server.level.supports("scripts")) return LEVEL_TOO_LOW;
-  // Below feature level 10 (see docs/internals/feature-levels.md), the leader may run a release
-  // that would ignore the flag.
-  if (declaresAtomic && !server.level.supports("atomicTxns")) return UPGRADE_REQUIRED;
   const keys = integerArgument(args, 2);
   if (Number.isNaN(keys)) return isFunction ? BAD_KEY_COUNT : NOT_AN_INTEGER;
   if (keys > args.count - 3) return TOO_MANY_KEYS;

@@ -4,14 +4,11 @@ import type { DataCommand } from "../../../commands/command.ts";
 import { SYNTAX_ERROR } from "../../../commands/errors.ts";
 import { atomicExecCommand, scriptedIf } from "../../../commands/internal/applied-commands.ts";
 import { execCommand } from "../../../commands/internal/transaction.ts";
-import { UPGRADE_REQUIRED } from "../../../base/features.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { subcommands } from "../../commands/family.ts";
 import type { CommandEntry, SessionCommand } from "../../core/command-entry.ts";
 import type { Session } from "../../core/session.ts";
-import { endAfterFailedSetup } from "../../core/setup-commands.ts";
-import { USERS_NOT_LOADED } from "../../core/system-data.ts";
 import type { OpenTransaction } from "../../core/transaction-state.ts";
 
 /**
@@ -35,18 +32,6 @@ export function rollbackErrorOf(entry: CommandEntry): string | null {
 }
 
 /**
- * Returns whether all nodes support atomic transactions (see docs/internals/feature-levels.md), and
- * otherwise fails the command.
- */
-export function admitsAtomic(session: Session, reply: ReplyWriter): boolean {
-  const { level, systemData } = session.server;
-  if (level.supports("atomicTxns")) return true;
-  reply.error(systemData.isLoaded ? UPGRADE_REQUIRED : USERS_NOT_LOADED);
-  endAfterFailedSetup(session);
-  return false;
-}
-
-/**
  * Returns the internal command that runs a transaction. An empty one cannot fail, so it is not
  * atomic.
  */
@@ -60,7 +45,6 @@ function clientAtomic(session: Session, args: Args, reply: ReplyWriter): void {
     reply.error(SYNTAX_ERROR);
     return;
   }
-  if (isOn && !admitsAtomic(session, reply)) return;
   session.state.isAtomic = isOn;
   reply.ok();
 }

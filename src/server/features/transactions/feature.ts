@@ -22,13 +22,7 @@ import { family } from "../../commands/family.ts";
 import { Dispatch, type Feature } from "../../core/feature.ts";
 import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
 import type { OpenTransaction, WatchedKeys } from "../../core/transaction-state.ts";
-import {
-  atomicCommands,
-  canRollBack,
-  execCommandOf,
-  admitsAtomic,
-  rollbackErrorOf,
-} from "./atomic.ts";
+import { atomicCommands, canRollBack, execCommandOf, rollbackErrorOf } from "./atomic.ts";
 import { onceCommands, tokenErrorOf, wrapExec, submitOnce } from "./once.ts";
 import {
   endAsPreview,
@@ -235,14 +229,11 @@ function execute(
   const database = session.state.database;
   const isData = transaction.entries.every(({ data, operation }) => data !== null || operation);
   const isChecked = transaction.user === session.state.user;
-  const keepsProtocol = token === null || session.server.level.supports("checkedTokens");
-  const protocol = keepsProtocol ? session.protocol : 2;
   if (!isData && needsOutcome(transaction)) {
-    executeAndWait(session, transaction, watched, token, protocol, submitter);
+    executeAndWait(session, transaction, watched, token, submitter);
     return;
   }
-  const operations =
-    isData && isChecked ? transaction : withReplies(session, transaction, protocol);
+  const operations = isData && isChecked ? transaction : withReplies(session, transaction);
   const args = execArguments(watched, operations);
   const isLogged = needsLog(session, transaction);
   const command = execCommandOf(transaction);
@@ -263,14 +254,13 @@ function executeAndWait(
   transaction: OpenTransaction,
   watched: WatchedKeys | null,
   token: Uint8Array | null,
-  protocol: number,
   submitter: Submitter,
 ): void {
   const { order, state } = session;
   const { database } = state;
   const mayReadNow = watched === null && order.canReplyDirectly;
   const sequence = order.issued++;
-  const target = new WaitingExec(session, transaction, protocol);
+  const target = new WaitingExec(session, transaction);
   const plain = execArguments(watched, target.prepared);
   const { command, args } =
     token === null
@@ -327,7 +317,6 @@ function multi(session: Session, args: Args, reply: ReplyWriter): void {
     reply.error("ERR MULTI calls can not be nested");
     return;
   }
-  if (isAtomic && !admitsAtomic(session, reply)) return;
   session.state.transaction = {
     failed: session.state.watched?.isIncomplete === true,
     failedByNode: session.state.watched?.isIncomplete === true,

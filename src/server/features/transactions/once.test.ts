@@ -1,35 +1,26 @@
 // Tests that writes with idempotency tokens are rejected if their replies cannot be stored, and
-// that tokens record their slot once all members support slot migration.
+// that tokens record their slot.
 import { expect, test } from "vitest";
 import { slotOfKey } from "../../../base/slot.ts";
 import { exportTokens } from "../../../commands/internal/slot-tokens.ts";
-import { LEVEL_OF } from "../../../base/features.ts";
 import { ShardKeyspace } from "../../../storage/shard-keyspace.ts";
 import { ServerTester } from "../../testing/server-tester.ts";
 
 const KEY = Buffer.from("paid");
 const SLOT = slotOfKey(KEY);
 
-test.each([
-  { level: LEVEL_OF.slotMigration - 1, found: 0 },
-  { level: LEVEL_OF.slotMigration, found: 2 },
-])("at level $level, $found of two tokens are found by their slot", async ({ level, found }) => {
+test("tokens are found by their slot", async () => {
   const tester = await ServerTester.start();
   const keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   tester.backend.keyspace = keyspace;
-  tester.node.levelNow = level;
   const client = tester.connect();
-  const raised = tester.server.level.whenRaised();
-  await tester.replyOf(client, "SET other 1");
-  await raised;
-  expect(tester.server.level.current).toBe(level);
   expect(await tester.replyOf(client, "KV.ONCE one INCR paid")).toBe(":1");
   await tester.replyOf(client, "MULTI");
   await tester.replyOf(client, "PING");
   await tester.replyOf(client, "MSET paid 7 other 8");
   expect(await tester.replyOf(client, "KV.ONCE two EXEC")).toContain("OK");
   const tokens = Buffer.from(exportTokens(keyspace, [SLOT])).toString("latin1");
-  expect(tokens.split("}once:")).toHaveLength(found + 1);
+  expect(tokens.split("}once:")).toHaveLength(3);
 });
 
 test("tokens are rejected if there is no memory for their replies", async () => {

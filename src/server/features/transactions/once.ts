@@ -144,11 +144,8 @@ function wrapOnce(
   operation: Uint8Array,
   fingerprint: Uint8Array,
 ): OnceOperation {
-  const { server, state, protocol } = session;
+  const { state, protocol } = session;
   const name = nameOf(session, token);
-  if (!server.level.supports("checkedTokens")) {
-    return { command: onceCommand, args: argsOf(["", name, operation]) };
-  }
   const write = state.tokenRequest?.fingerprint ?? fingerprint;
   const stamp = Buffer.alloc(STAMP_BYTES);
   // A new user with the name of a deleted one must not own that user's tokens.
@@ -165,12 +162,10 @@ function wrapOnce(
 /** Returns the end of a stamp: the slot with which the token migrates, and any routing keys. */
 function slotBytesOf({ server, state }: Session, operation: Uint8Array, isQuery: boolean): Buffer {
   const first = operation.length === 0 ? NO_SLOT : firstSlotOfEncoded(operation, viewOf(operation));
-  if (!server.level.supports("keylessTokens"))
-    return first !== NO_SLOT && server.level.supports("slotMigration") ? packSlot(first) : NOTHING;
   if (isQuery) return packSlot(EVERY_SLOT);
   const slot = state.tokenRequest?.slot ?? first;
   if (slot !== NO_SLOT) return packSlot(slot, slot === first ? [] : [slot]);
-  // An attempt at a lower level has stored its token in the lowest shard. COMPAT(beside 0.4.0)
+  // An attempt from before the upgrade has stored its token in the lowest shard. COMPAT(data 0.4.0)
   return packSlot(KEYLESS_SLOT, [...new Set([KEYLESS_SLOT, server.node.firstSlotOfLowestShard()])]);
 }
 

@@ -92,11 +92,7 @@ const PUBLISHERS: ReadonlySet<string> = new Set(["publish", "spublish"]);
  * postponed command has OK as a placeholder. Commands that are no longer allowed are replaced by
  * errors.
  */
-export function withReplies(
-  session: Session,
-  transaction: OpenTransaction,
-  protocol: number,
-): PreparedOperations {
+export function withReplies(session: Session, transaction: OpenTransaction): PreparedOperations {
   const result: PreparedOperations = {
     operations: new OperationBuffer(),
     starts: [],
@@ -107,7 +103,7 @@ export function withReplies(
   const needsCheck = user !== state.user && !state.isUnlimited;
   const args = new Args();
   const writer = new RespWriter(4096);
-  writer.protocol = protocol;
+  writer.protocol = session.protocol;
   const run = (index: number): Buffer => {
     const entry = entries[index]!;
     decodeQueued(operations, starts[index]!, entry.name, args);

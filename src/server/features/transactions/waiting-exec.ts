@@ -20,14 +20,13 @@ export class WaitingExec extends SessionRequest {
   readonly #transaction: OpenTransaction;
   readonly #afterCommit: (() => void)[] = [];
 
-  /** @param protocol The RESP version for the replies of session commands. */
-  constructor(session: Session, transaction: OpenTransaction, protocol: number) {
+  constructor(session: Session, transaction: OpenTransaction) {
     super(session, session.protocol);
     const { state } = session;
     this.#before = { database: state.database, readConsistency: state.readConsistency };
     this.#transaction = transaction;
     state.afterCommit = this.#afterCommit;
-    this.prepared = withReplies(session, transaction, protocol);
+    this.prepared = withReplies(session, transaction);
     state.afterCommit = null;
   }
 

@@ -1,7 +1,5 @@
-// Runs cross-shard transactions until the cluster reaches feature level 8. In that protocol, the
-// client's node (the gateway) drives all steps, and the shards deduplicate them with their table of
-// replies. See docs/internals/cross-shard-transactions.md. COMPAT(beside 0.2.0)
-import { Fifo } from "../../../base/fifo.ts";
+// Logs the steps of cross-shard transactions as a gateway did below feature level 8, so that tests
+// can apply and resolve them. See docs/internals/cross-shard-transactions.md.
 import {
   commitArguments,
   commitTxnCommand,
@@ -12,17 +10,13 @@ import { type TxnHeader, TxnStatus } from "../../../commands/internal/txn-format
 import { bytesOf, SHARD_REMOVED, type LogPort } from "../log-port.ts";
 import { type TxnResult, type TxnFinalizer, UNCHANGED } from "../txn-finalizer.ts";
 import type { Outcome } from "../../../replica/outcome.ts";
-import { scriptedIf } from "../../../commands/internal/applied-commands.ts";
 import { prepareAll } from "../txn-coordinator.ts";
 import type { TxnIds } from "../txn-ids.ts";
 
-export class LegacyTxns {
+export class GatewayDriver {
   readonly #port: LogPort;
   readonly #finalizer: TxnFinalizer;
   readonly #ids: TxnIds;
-  /** A retry for each transaction with unconfirmed participants. It resolves to true on success. */
-  readonly #unconfirmed = new Fifo<() => Promise<boolean>>();
-  #isRetrying = false;
 
   constructor(port: LogPort, finalizer: TxnFinalizer, ids: TxnIds) {
     this.#port = port;
@@ -38,7 +32,7 @@ export class LegacyTxns {
     transaction: Omit<TxnRequest, "requestId">,
     noWait: boolean = !transaction.flags.allSlots && transaction.shards.length > 2,
   ): Promise<Outcome> {
-    const { protocol, isScript, shards, operation } = transaction;
+    const { protocol, shards, operation } = transaction;
     const { shard: coordinatorShard, names: own } = shards.at(-1)!;
     const flags = { ...transaction.flags, noWait };
     const txn = this.#ids.open();
@@ -54,12 +48,11 @@ export class LegacyTxns {
       if (noWait && parts === TxnStatus.locked) return this.run(transaction, false);
       return typeof parts === "number" ? statusOf(parts) : parts;
     }
-    const command = scriptedIf(isScript, commitTxnCommand);
     const args = commitArguments(
       { requestId: txn, txnId: null, flags, protocol, own, parts },
       operation,
     );
-    const outcome = await this.#port.run(coordinatorShard, command, args);
+    const outcome = await this.#port.run(coordinatorShard, commitTxnCommand, args);
     if (outcome.outcome !== "done") {
       void this.#finish(txn, coordinatorShard, participants, null);
       return outcome === SHARD_REMOVED ? statusOf(TxnStatus.wrongShard) : outcome;
@@ -82,28 +75,15 @@ export class LegacyTxns {
     end: TxnResult | null,
   ): Promise<void> {
     const finalizer = this.#finalizer;
-    const finalize = async (): Promise<boolean> => {
-      const confirmations =
-        end === null
-          ? await Promise.all(
-              participants.map((participant) =>
-                finalizer.resolveParticipant(txn, coordinatorShard, participant),
-              ),
-            )
-          : [await finalizer.finalize(txn, coordinatorShard, participants, end)];
-      if (confirmations.includes(false)) return false;
-      this.#ids.close(txn);
-      return true;
-    };
-    if (!(await finalize())) this.#unconfirmed.push(finalize);
-  }
-
-  /** Retries unconfirmed transactions in order, until one fails again. Called periodically. */
-  async retryUnconfirmed(): Promise<void> {
-    if (this.#isRetrying) return;
-    this.#isRetrying = true;
-    while (await this.#unconfirmed.first?.()) this.#unconfirmed.shift();
-    this.#isRetrying = false;
+    const confirmations =
+      end === null
+        ? await Promise.all(
+            participants.map((participant) =>
+              finalizer.resolveParticipant(txn, coordinatorShard, participant),
+            ),
+          )
+        : [await finalizer.finalize(txn, coordinatorShard, participants, end)];
+    if (!confirmations.includes(false)) this.#ids.close(txn);
   }
 }
 
