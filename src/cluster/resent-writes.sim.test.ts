@@ -152,35 +152,32 @@ test.each([0, 2])("both writes succeed after %i rejections and a migration", asy
   expect(replies).toEqual(["+OK\r\n", ":1\r\n", "$3\r\nnew\r\n"]);
 });
 
-test.each([13, 14])(
-  "a resent script runs once if a key that it only declares migrates (level %i)",
-  async (level) => {
-    await loadScripts();
-    const cluster = await ShardedCluster.of(1);
-    for (const number of MACHINES) cluster.nodeOf(number).replicas.semantics = semanticsAt(level);
-    const [declared, counter] = [cluster.keyIn(2), cluster.keyIn(2, 100)];
-    const leader = cluster.leaderOf(2);
-    const follower = (leader % 3) + 1;
-    const client = cluster.client(follower);
-    const script = [
-      "kvorum.script",
-      "",
-      ":",
-      "return redis.call('INCR', KEYS[2])",
-      "2",
-      declared,
-      counter,
-    ];
-    const shard = cluster.nodeOf(leader).shards.get(2)!;
-    const { pending } = await loseResponses(cluster, shard, client, [script], 0);
-    await migrate(cluster, declared, follower);
-    const { sessions } = internalsOf(cluster.replicaAt(follower, 3)).applier;
-    expect.soft(sessions.hasLaterReply(client.sessionId, -1)).toBe(level === 14);
-    cluster.world.fabric.resetConnections(`n${leader}`, `n${follower}`);
-    expect(await cluster.world.settle(pending)).toEqual([":1\r\n"]);
-    expect(await cluster.run(follower, "GET", counter)).toBe("$1\r\n1\r\n");
-  },
-);
+test("a resent script runs once if a key that it only declares migrates", async () => {
+  await loadScripts();
+  const cluster = await ShardedCluster.of(1);
+  for (const number of MACHINES) cluster.nodeOf(number).replicas.semantics = semanticsAt(15);
+  const [declared, counter] = [cluster.keyIn(2), cluster.keyIn(2, 100)];
+  const leader = cluster.leaderOf(2);
+  const follower = (leader % 3) + 1;
+  const client = cluster.client(follower);
+  const script = [
+    "kvorum.script",
+    "",
+    ":",
+    "return redis.call('INCR', KEYS[2])",
+    "2",
+    declared,
+    counter,
+  ];
+  const shard = cluster.nodeOf(leader).shards.get(2)!;
+  const { pending } = await loseResponses(cluster, shard, client, [script], 0);
+  await migrate(cluster, declared, follower);
+  const { sessions } = internalsOf(cluster.replicaAt(follower, 3)).applier;
+  expect.soft(sessions.hasLaterReply(client.sessionId, -1)).toBe(true);
+  cluster.world.fabric.resetConnections(`n${leader}`, `n${follower}`);
+  expect(await cluster.world.settle(pending)).toEqual([":1\r\n"]);
+  expect(await cluster.run(follower, "GET", counter)).toBe("$1\r\n1\r\n");
+});
 
 async function moveAllTo(cluster: ShardedCluster, shard: number) {
   await cluster.changePlan((plan) => withSlotsAt(plan, shard, [[0, SLOT_COUNT - 1]])!);

@@ -28,6 +28,7 @@ const SEEDS_MAX = 40;
 const ROUNDS = 6;
 /** The first seed that detects each of these bugs. Each earlier seed would waste a second. */
 const FIRST_SEEDS: ReadonlyMap<InjectedBug, number> = new Map([
+  ["participantChangesNotStored", 7],
   ["deposedLeaderReportsStatus", 6],
   ["finalizeMatchesLaterLock", 8],
   ["partMatchesLaterLock", 4],

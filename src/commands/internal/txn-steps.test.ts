@@ -95,10 +95,11 @@ test("the steps of a coordinator-driven transaction have a fixed encoding", () =
     `${"00".repeat(16)}${id}01000000000000000000f03f00`,
   );
   const shards = [{ shard: 3, names: namesOf("b") }];
-  const rest = { flags: NO_FLAGS, isScript: true, protocol: 3, operation: Uint8Array.of(9) };
+  const operation = new Uint8Array(16);
+  const rest = { flags: NO_FLAGS, isScript: true, protocol: 3, operation };
   expect(hexOf(txnRequestArguments(txn, { shards, ...rest }))).toEqual([
     `${requestId}000301`,
-    "09",
+    "00".repeat(16),
     "030000000100000062",
     "",
   ]);
