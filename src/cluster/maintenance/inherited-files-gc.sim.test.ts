@@ -108,6 +108,7 @@ class SharingCluster extends ShardedCluster {
 
   /** Plans shards on the other two nodes only. */
   planAway(...ids: number[]): Promise<void> {
+    this.placeManually();
     const nodes = [2, 3].map((number) => this.nodeOf(number).identity.nodeId);
     return this.changePlan((plan) => ({
       ...plan,

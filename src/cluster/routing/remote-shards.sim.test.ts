@@ -38,6 +38,7 @@ function replicasAt(cluster: SimCluster, machine: number): number[] {
 async function shardedCluster(seed: number): Promise<SimCluster> {
   const cluster = new SimCluster(seed);
   await cluster.form(4, 3);
+  cluster.placeManually();
   for (const machine of MACHINES) cluster.machine(machine).node!.node.policy.mayMigrate = true;
   await change(cluster, (plan) => reshardedPlan(plan, 3, [1, 2, 3]));
   await cluster.until("slots are spread", () => {

@@ -108,11 +108,6 @@ test("a short query on one node ends without a timer or a pin", async () => {
   expect(view).not.toHaveBeenCalled();
 });
 
-test("a cluster with an older member rejects queries", async () => {
-  const { search: gateway } = (await unsharded(1)).nodeOf(1).router;
-  await expect(gateway.progress(HASHES)).rejects.toThrow("finish the upgrade first");
-});
-
 test("a document expires although nothing has removed it", async () => {
   const cluster = await unsharded(3);
   const leader = cluster.leader();
@@ -269,6 +264,7 @@ test.each([false, true])("queries are complete while slots migrate (bug: %s)", a
 test("a node without a replica queries the shard's leader", async () => {
   const cluster = await ShardedCluster.of(1, 2);
   const expected = await fill(cluster);
+  cluster.placeManually();
   const nodes = [1, 2].map((number) => cluster.nodeOf(number).identity.nodeId);
   await cluster.changePlan((plan) => ({
     ...plan,

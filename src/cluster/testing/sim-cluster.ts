@@ -187,6 +187,7 @@ export class SimCluster {
   readonly messageFaults: MessageFaults;
   readonly #machines = new Map<number, SimMachine>();
   #sessions = 1;
+  #isPlacedManually = false;
 
   constructor(seed: number) {
     this.world = new SimWorld(seed);
@@ -234,6 +235,7 @@ export class SimCluster {
     ClusterNode.open(environment, this.#options(machine, options)).then(
       (node) => {
         machine.node = node;
+        if (this.#isPlacedManually) node.node.planWriter.place = (plan) => plan;
         node.start();
         return node;
       },
@@ -286,6 +288,13 @@ export class SimCluster {
   powerCut(number: number): void {
     this.world.host(`n${number}`).powerCut();
     this.machine(number).node = null;
+  }
+
+  /** Turns off the placement of replicas, so that a test can list a shard's nodes in the plan. */
+  placeManually(): void {
+    this.#isPlacedManually = true;
+    for (const { node } of this.#machines.values())
+      if (node !== null) node.node.planWriter.place = (plan) => plan;
   }
 
   client(number: number): SimClient {
