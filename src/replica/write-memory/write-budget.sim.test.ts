@@ -2,7 +2,6 @@
 // the leader: what is rejected, what is made to fit, and how much the cache then holds.
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { changeLimits } from "../../base/limits/limits.ts";
-import { LATEST_LEVEL } from "../../base/features.ts";
 import { SimClient, SimCluster } from "../../cluster/testing/sim-cluster.ts";
 import { checkStore } from "../../storage/testing/check-store.ts";
 import { internalsOf } from "../testing/internals.ts";
@@ -35,7 +34,6 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
         node: number === onDisk ? DISK : {},
       });
       await cluster.until("the node has started", () => machine.node !== null);
-      machine.node!.node.level.set(LATEST_LEVEL);
       shardOf(number).memory.attach(shardOf(number).replica.keyspace);
     }
     await cluster.untilVoters(3);
