@@ -1,7 +1,7 @@
 // Tests writes that a leader has run but not acknowledged. Even if the next leader rejects the
 // retry, the client must never be told that the write was not executed.
-import { expect, test } from "vitest";
-import { limits } from "../../base/limits/limits.ts";
+import { expect, onTestFinished, test } from "vitest";
+import { changeLimits, limits } from "../../base/limits/limits.ts";
 import { injectBug } from "../../base/testing/inject-bug.ts";
 import { committedTxns } from "../../commands/internal/txn-records.ts";
 import { prepareArguments, prepareTxnCommand } from "../../commands/internal/txn-steps.ts";
@@ -91,19 +91,15 @@ test.each([false, true])(
   },
 );
 
-test("does not repeat a pipeline whose reply the coordinator had no space to store", async () => {
+test("returns the short replies of a pipeline even if long ones cannot be stored", async () => {
   const cluster = await ShardedCluster.of(1);
   const { world } = cluster;
   const home = cluster.leaderOf(3);
   const me = MACHINES.find((number) => number !== home)!;
   const keys = [cluster.keyIn(1), cluster.keyIn(3)];
   const replica = cluster.replicaAt(home, 3);
-  // The last reply to each of these clients stays in the reply table.
-  for (let room = limits.longRepliesBytesMax; room > 300;) {
-    await cluster.run(me, "set", keys[1]!, "x".repeat(Math.min(room - 20, 1_000_000)));
-    await cluster.run(me, "getdel", keys[1]!);
-    room = limits.longRepliesBytesMax - internalsOf(replica).applier.sessions.replyBytes;
-  }
+  changeLimits({ longRepliesBytesMax: 0 });
+  onTestFinished(() => changeLimits({}));
   const client = cluster.client(me);
   const replies = Array.from({ length: 90 }, (_, at) => client.run("incr", keys[at % 2]!));
   const { ownership } = cluster.replicaAt(cluster.leaderOf(1), 1).keyspace;
@@ -114,6 +110,6 @@ test("does not repeat a pipeline whose reply the coordinator had no space to sto
   await cluster.until("it has run", () => committedTxns(replica.keyspace).length > 0);
   cluster.kill(home);
   world.fabric.healAll();
-  expect((await world.settle(Promise.all(replies), 60_000)).at(-1)).toMatch(/^-ERR it has run/);
+  expect((await world.settle(Promise.all(replies), 60_000)).at(-1)).toBe(":45\r\n");
   expect(await cluster.run(me, "mget", ...keys)).toBe("*2\r\n$2\r\n45\r\n$2\r\n45\r\n");
 });
