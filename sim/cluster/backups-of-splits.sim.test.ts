@@ -9,7 +9,7 @@ import { bytesOf, filesOf, piecesOf, type RecoveryPoint } from "../../src/backup
 import { restore } from "../../src/backup/restore.ts";
 import { removeExpired } from "../../src/backup/retention.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
-import { LEVEL_OF } from "../../src/base/features.ts";
+import { LATEST_LEVEL } from "../../src/base/features.ts";
 import { pendingSplitsOf } from "../../src/cluster/rebalance/shard-plan.ts";
 import { splitIndexOf } from "../../src/commands/internal/txn-records.ts";
 import { splitIn } from "../../src/replica/apply/split-state.ts";
@@ -72,7 +72,7 @@ describe.each(["memory", "disk"] as const)("with the %s engine", (engine) => {
     // The cut waits until the targets have leaders.
     const during = await site.run(backup.take());
     expect(basesOf(during)).toEqual([null, 1, 1]);
-    expect(during.level).toBeGreaterThanOrEqual(LEVEL_OF.shardSplits);
+    expect(during.level).toBe(LATEST_LEVEL);
     expect(bytesOf(filesOf(during))).toBeLessThan(DATA_BYTES / 10);
     await site.fill(0, KEYS.length, "b");
     const last = await site.run(backup.take());

@@ -50,7 +50,7 @@ describe.each([
     ["a script", 1, `EVAL ${script} 0`],
     ["a cross-shard transaction", 2, `WATCH ${key}; ${transaction}`],
     ["a cross-shard script", 2, `EVAL ${script} 3 ${key} {a}n b`],
-    [OF_VALUES, 2, `EVAL ${script} 3 ${key} {a}n b`],
+    [OF_VALUES, 2, transaction],
   ])("a replay keeps the other steps of %s", async (name, shards, lines) => {
     await start(1, shards);
     if (name === OF_VALUES) commitValues();

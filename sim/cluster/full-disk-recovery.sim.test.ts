@@ -1,7 +1,5 @@
 // Deleting keys, or letting them expire, restores service on a full disk without more space.
 import { assert, describe, expect, onTestFinished, test, vi } from "vitest";
-import { LEVEL_OF, levelSupports } from "../../src/base/features.ts";
-import { FeatureLevel } from "../../src/cluster/feature-level.ts";
 import { reshardedPlan } from "../../src/cluster/rebalance/shard-plan.ts";
 import { StepDown } from "../../src/cluster/step-down.ts";
 import { repeats } from "../../test/support/scale.ts";
@@ -191,18 +189,6 @@ test("deletions free a disk that another program filled, if their names fit", as
   await site.expectFull();
   expect(await site.send("HDEL", "hash", "0")).toBe("1");
   expect(await site.send("DEL", "hash")).toBe("1");
-  await site.expectRecovered();
-});
-
-test("expiration leaves space for FLUSHALL while a member runs an earlier release", async () => {
-  const spy = vi.spyOn(FeatureLevel.prototype, "supports");
-  onTestFinished(() => spy.mockRestore());
-  spy.mockImplementation((feature) => levelSupports(LEVEL_OF.expiryBySlot - 1, feature));
-  const site = await SmallDisks.start(SINGLE, 64 * MIB);
-  await site.fillFromOutside(site.expiring());
-  await site.advance(10 * TTL_MS);
-  expect(Number(await site.send("DBSIZE"))).toBeGreaterThan(KEYS / 2);
-  expect(await site.send("FLUSHALL")).toBe("OK");
   await site.expectRecovered();
 });
 

@@ -12,7 +12,6 @@ import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { generatePlan } from "../run/plan.ts";
 import { Fleet } from "./fleet.ts";
 import type { Machine } from "./machine.ts";
-import { overrideFeatures } from "../../src/cluster/testing/features.ts";
 import { textOf } from "./testing/cluster-fixture.ts";
 
 const world = new SimWorld(5);
@@ -31,9 +30,8 @@ beforeAll(async () => {
   await fleet.form(4, false);
   ({ machines } = fleet);
   const nodes = fleet.machines.map(({ server }) => server!.cluster.node);
-  for (const { level, policy } of nodes) {
+  for (const { policy } of nodes) {
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   const change = nodes[0]!.sharding.change((plan) => ({
     ...reshardedPlan(plan, 4, [1, 2, 3]),

@@ -4,7 +4,6 @@ import { changeLimits } from "../../src/base/limits/limits.ts";
 import { slotOfKey } from "../../src/base/slot.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { ForwardReceiver } from "../../src/replica/forwarding/forward-receiver.ts";
-import { ClusterView } from "../../src/server/cluster-view.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
 import { plain, type PlainValue } from "./testing/cluster-fixture.ts";
 
@@ -80,13 +79,6 @@ test.each([
   await site.send("SET", "key", LONG);
   const replies = await resend([["MULTI", "ATOMIC"], [name, "key"], ["EXEC"]], true);
   expect(replies).toEqual(["OK", "QUEUED", expect.stringMatching(error)]);
-});
-
-test("below level 15, the table stores the error that earlier releases store", async () => {
-  vi.spyOn(ClusterView.prototype, "commonLevel").mockReturnValue(14);
-  const { site, resend } = await start(1);
-  await site.send("SET", "key", LONG);
-  expect(await resend([["GETDEL", "key"]])).toEqual([expect.stringMatching(/^ERR it has run/)]);
 });
 
 test("a token recovers a reply that the table did not store", async () => {

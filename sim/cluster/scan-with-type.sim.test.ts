@@ -1,7 +1,6 @@
 // Tests that SCAN WITHTYPE keeps each key with its type on every path through a sharded cluster.
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
-import { ClusterView } from "../../src/server/cluster-view.ts";
 import { plain, type PlainValue } from "./testing/cluster-fixture.ts";
 import { MonitoredFixture } from "./testing/monitored-fixture.ts";
 
@@ -53,20 +52,5 @@ test.each([{ onDisk: "none" }, { onDisk: "all", cacheBytes: 1 }] as const)("%j",
       } while (cursor !== "0");
       expect([shards, path, found.toSorted()]).toEqual([shards, path, wanted.toSorted()]);
     }
-  }
-});
-
-test("it is a syntax error at the feature level of release 0.4.0", async () => {
-  const level = vi.spyOn(ClusterView.prototype, "commonLevel").mockReturnValue(12);
-  onTestFinished(() => level.mockRestore());
-  const site = await MonitoredFixture.of(3);
-  for (const machine of site.fleet.machines) {
-    expect(await site.sendTo(machine, "SCAN", "0", "WITHTYPE")).toBe("ERR syntax error");
-    const client = site.clientAt(machine);
-    const lines = ["MULTI", "SET k v", "SCAN 0 WITHTYPE", "EXEC"];
-    const replies = await site.run(
-      Promise.all(lines.map((line) => client.call(...line.split(" ")))),
-    );
-    expect(plain(replies.at(-1)!)).toEqual(["OK", "ERR syntax error"]);
   }
 });

@@ -1,13 +1,11 @@
 // Tests that idempotency tokens outlive splits and migrations, also if their write has no key.
-import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { failpoints } from "../../src/base/failpoints.ts";
-import { LEVEL_OF } from "../../src/base/features.ts";
 import { limits } from "../../src/base/limits/limits.ts";
 import { SLOT_COUNT } from "../../src/base/slot.ts";
 import { injectBug } from "../../src/base/testing/inject-bug.ts";
 import { withNewShards, withSlotsAt, withSplit } from "../../src/cluster/rebalance/shard-plan.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
-import { ClusterView } from "../../src/server/cluster-view.ts";
 import { ClusterFixture, plain, type PlainValue } from "./testing/cluster-fixture.ts";
 import { MonitoredFixture } from "./testing/monitored-fixture.ts";
 
@@ -177,25 +175,4 @@ test("a cross-shard transfer runs once through resharding, until its token expir
   expect(await transfer()).toEqual(["-1", "1"]);
   await site.advance(4_000);
   expect(await transfer()).toEqual(["-2", "2"]);
-});
-
-test("a script without declared keys runs once if an upgrade ends before its retry", async () => {
-  await loadScripts();
-  const shown = vi.spyOn(ClusterView.prototype, "commonLevel");
-  onTestFinished(() => shown.mockRestore());
-  shown.mockReturnValue(LEVEL_OF.keylessTokens - 1);
-  const site = await ClusterFixture.of(1);
-  const machine = site.fleet.machines[0]!;
-  const { cluster, resp } = machine.server!;
-  cluster.node.policy.mayMigrate = true;
-  await site.run(cluster.node.sharding.change((plan) => withSplit(plan, 1, [[[0, 8_191]]])));
-  await site.until(() => cluster.node.shards.get(2)?.replica.serving === true);
-  // "a" is in shard 1, and "b" is in shard 2.
-  const increment = (key: string) =>
-    site.sendTo(machine, "KV.ONCE", key, "EVAL", "return redis.call('INCR', ARGV[1])", "0", key);
-  expect([await increment("a"), await increment("b")]).toEqual(["1", "1"]);
-  expect(resp.level.supports("keylessTokens")).toBe(false);
-  shown.mockRestore();
-  await site.until(() => resp.level.supports("keylessTokens"));
-  for (const key of ["a", "b", "c", "c"]) expect(await increment(key)).toBe("1");
 });

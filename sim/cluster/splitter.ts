@@ -52,7 +52,7 @@ export class Splitter {
   /** Requests one split, if the cluster has a leader. */
   split(random: SimRandom): void {
     const node = this.#fleet.leader?.server?.cluster.node;
-    if (node === undefined || !node.level.supports("shardSplits")) return;
+    if (node === undefined) return;
     this.#hasRequested = true;
     // A failure is not a finding, because the faults may cause it.
     node.sharding.change((plan) => this.#withRandomSplit(plan, random)).catch(() => {});

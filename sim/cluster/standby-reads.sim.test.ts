@@ -1,7 +1,6 @@
 // Tests that a simulated standby cluster shows only states that its primary cluster had.
 import { afterEach, expect, test, vi } from "vitest";
 import { changeLimits } from "../../src/base/limits/limits.ts";
-import { overrideFeatures } from "../../src/cluster/testing/features.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 import { StandbyStateStore } from "../../src/server/features/standby/standby-state.ts";
 import { CLIENT_PORT } from "./server.ts";
@@ -35,10 +34,9 @@ test("a sharded standby shows independent writes in their order", async () => {
 });
 
 /** Stops a standby at the second change of a transaction, and reads its keys all the time. */
-async function stoppedStandby(shards: number, commandTxns = true) {
+async function stoppedStandby(shards: number) {
   const { standby, follow, write } = await clustersOf(1, shards);
-  const { resp, cluster } = standby.fleet.leader!.server!;
-  overrideFeatures(cluster.node.level, { commandTxns });
+  const { resp } = standby.fleet.leader!.server!;
   /** Makes the data of the two clusters differ, or agree again. */
   const tamper = async (...command: string[]): Promise<void> => {
     const service = Object.assign(resp.standby!, { isStandby: false });
@@ -50,7 +48,7 @@ async function stoppedStandby(shards: number, commandTxns = true) {
   const read = async () => [await standby.send("MGET", "a", "b")].flat().join();
   const seen = new Set<string>();
   while (resp.standby!.report().state !== "stopped") {
-    await standby.advance(commandTxns ? 0.2 : 50);
+    await standby.advance(0.2);
     seen.add(await read());
   }
   const updateState = (update: object) => {
@@ -69,10 +67,9 @@ test.each([1, 3])("a standby of %i shards stops between two transactions", async
   await standby.poll("it resumes", async () => (await read()) === "1,1");
 });
 
-test("a standby that cannot roll back a transaction rejects reads until it resumes", async () => {
-  const { standby, follow, tamper, read, updateState } = await stoppedStandby(1, false);
+test("a standby that 0.4.0 has stopped rejects reads until it resumes", async () => {
+  const { standby, follow, tamper, read, updateState } = await stoppedStandby(1);
   const rejection = /^LOADING .* stopped .* kvorum cluster follow/;
-  expect(await read()).toMatch(rejection);
   // This is the state that 0.4.0 stores.
   await updateState({ isLoading: false, isStopChecked: undefined });
   expect(await read()).toMatch(rejection);

@@ -1,7 +1,6 @@
 // Tests a simulated standby cluster that replicates from a primary cluster and reaches its limits.
 import { afterEach, assert, expect, test } from "vitest";
 import { changeLimits } from "../../src/base/limits/limits.ts";
-import { overrideFeatures } from "../../src/cluster/testing/features.ts";
 import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
 import type { Promotion } from "../../src/server/report/types.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
@@ -345,21 +344,6 @@ test.each([1, 2])("a standby of %i shards has only whole cross-shard transaction
   for (const machine of primary.fleet.machines) machine.kill();
   await regions.promote();
   await readWhole();
-});
-
-test("reads fail while a transaction is applied in several writes", async () => {
-  const { primary, standby } = await Regions.of([1, 1], [1, 3]);
-  overrideFeatures(standby.fleet.leader!.server!.cluster.node.level, { commandTxns: false });
-  changeLimits({ txnPrepareBytesMax: 512 });
-  await primary.send("DEL", ...KEYS);
-  const seen = new Set<string>();
-  while (!seen.has("0")) {
-    const reply = await standby.send("EXISTS", KEYS[0]!, KEYS.at(-1)!);
-    seen.add((reply as string).split(" ")[0]!);
-    await standby.advance(5);
-  }
-  seen.delete("2");
-  expect([...seen]).toEqual(["LOADING", "0"]);
 });
 
 test("a node that lags in the system shard serves no partial data during a resync", async () => {

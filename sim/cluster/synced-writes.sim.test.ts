@@ -49,7 +49,4 @@ test("WAITAOF on a node that syncs every write makes relaxed peers sync", async 
   const lines = ["SET a 1", "WAIT 2 200", "WAITAOF 1 2 200", "WAITAOF 1 2 0"];
   const replies = await site.run(site.clientAt(leader!).callAll(lines.map((it) => it.split(" "))));
   expect(replies.map(plain)).toEqual(["OK", "2", ["1", "1"], ["1", "2"]]);
-  // At the level of 0.4.0, a member may be unable to confirm.
-  relaxed.server!.cluster.node.level.set(12);
-  expect(await site.sendTo(relaxed, "WAITAOF", "1", "2", "0")).toMatch(/^ERR WAITAOF/);
 });

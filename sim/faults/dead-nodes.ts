@@ -8,7 +8,6 @@ import type { Machine } from "../cluster/machine.ts";
 import { unavailableShards } from "../invariants/availability.ts";
 import type { SimPlan } from "../run/plan.ts";
 import type { PhaseContext } from "../run/catch-up.ts";
-import { overrideFeatures } from "../../src/cluster/testing/features.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 /** The name of this phase for `--fault`. It means "admin operations while nodes are dead". */
@@ -117,7 +116,7 @@ function requestSharding(
   if (cluster === undefined) return awaitOperation(phase, what, undefined);
   const view = new ClusterSharding(cluster);
   // These changes are tried on a leader that ignores the replication factor.
-  overrideFeatures(cluster.node.level, { replicationFactor: false });
+  cluster.node.policy.replicationFactor = null;
   return awaitOperation(phase, what, view.change(request, false));
 }
 

@@ -17,7 +17,6 @@ import {
   replicaImbalance,
   leaderImbalance,
 } from "../invariants/idle.ts";
-import { overrideFeatures } from "../../src/cluster/testing/features.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 
 export const ZONES = 3;
@@ -193,9 +192,8 @@ export class LargeCluster extends SimCluster {
       await this.until(`${machine.name} is up`, () => machine.node !== null);
       // Enable slot migration and replica placement, as a server does once all members have
       // reported that their release supports them.
-      const { level, policy } = machine.node!.node;
+      const { policy } = machine.node!.node;
       policy.mayMigrate = true;
-      overrideFeatures(level, { replicaPlacement: true });
       policy.mode = "off";
     }
   }

@@ -5,111 +5,47 @@
 /**
  * What each level adds, and the first release that has it. A level that changes how commands are
  * applied also has a semantics version, which log entries store. Released numbers never change.
+ *
+ * Features up to `BASE_LEVEL` are always on, so only those that old log entries lack have a name.
  */
 export const LEVELS = [
   { level: 1, release: "0.1.0", semantics: 1, features: [] },
-  { level: 2, release: "0.2.0", semantics: 2, features: ["limitedWork", "checkedTokens"] },
-  { level: 3, release: "0.2.0", features: ["scripts", "pubSub"] },
+  { level: 2, release: "0.2.0", semantics: 2, features: ["limitedWork"] },
   { level: 4, release: "0.2.0", semantics: 3, features: ["hashInsertionOrder"] },
-  { level: 5, release: "0.2.0", features: ["slotMigration"] },
-  { level: 6, release: "0.2.0", features: ["replicaPlacement", "shardStatus", "loadReports"] },
-  {
-    level: 7,
-    release: "0.3.0",
-    semantics: 4,
-    features: [
-      "longOperations",
-      "longMessages",
-      "replyParts",
-      "partialSubscriptions",
-      "resumableSnapshots",
-      "sessionEnds",
-      "redis8Payloads",
-    ],
-  },
-  {
-    level: 8,
-    release: "0.3.0",
-    semantics: 5,
-    features: ["leaderCoordination", "outcomes", "exactlyOnceRetries"],
-  },
-  {
-    level: 9,
-    release: "0.3.0",
-    features: [
-      "hybridTimestamps",
-      "changeFeed",
-      "valueRepair",
-      "keptShardStatus",
-      "successors",
-      "readPipelines",
-      "replicationFactor",
-    ],
-  },
-  { level: 10, release: "0.3.0", semantics: 6, features: ["queuesAndLocks", "json", "atomicTxns"] },
-  { level: 11, release: "0.4.0", semantics: 7, features: ["redis8", "loggedReads", "lostShards"] },
-  {
-    level: 12,
-    release: "0.4.0",
-    features: ["shardSplits", "pagedCollections", "leafTransfers", "keyLockingFlag"],
-  },
+  { level: 7, release: "0.3.0", semantics: 4, features: ["redis8Payloads"] },
+  { level: 8, release: "0.3.0", semantics: 5, features: ["exactlyOnceRetries"] },
+  { level: 10, release: "0.3.0", semantics: 6, features: ["queuesAndLocks", "json"] },
+  { level: 11, release: "0.4.0", semantics: 7, features: ["redis8"] },
   {
     level: 13,
     release: "0.5.0",
     semantics: 8,
-    features: [
-      "uniformChecks",
-      "loggedJsonReads",
-      "accessLeases",
-      "pipelineBudgets",
-      "crossSlotHistory",
-      "valueParts",
-      "feedHolds",
-      "producerPauses",
-      "lostKeys",
-    ],
+    features: ["uniformChecks", "producerPauses", "lostKeys"],
   },
   {
     level: 14,
     release: "0.5.0",
     semantics: 9,
     features: [
-      "commandTxns",
       "txnMarkers",
       "migrationMarkers",
       "orderedRetries",
       "scanWithType",
       "replacedDestinations",
-      "colocation",
-      "deltaSnapshots",
-      "leaderQueries",
-      "clockOnDemand",
-      "quiescence",
-      "keylessTokens",
     ],
   },
   {
     level: 15,
     release: "0.6.0",
     semantics: 10,
-    features: [
-      "clockRewinds",
-      "expiryBySlot",
-      "boundedSnapshots",
-      "evaluationUndo",
-      "repeatedSources",
-      "yieldingReads",
-      "watchedExpiries",
-      "search",
-      "pipelineReplies",
-      "ignoredCursors",
-    ],
+    features: ["watchedExpiries", "pipelineReplies", "ignoredCursors"],
   },
   { level: 16, release: "0.7.0", features: ["previews"] },
 ] as const;
 
 type Level = (typeof LEVELS)[number];
-export type ClusterFeature = Level["features"][number];
+/** A feature that members with the previous release lack. */
+export type ClusterFeature = Extract<Level, { release: "0.7.0" }>["features"][number];
 /** A feature whose level has a semantics version, so that a log entry tells whether it applies. */
 export type EntryFeature = Extract<Level, { semantics: number }>["features"][number];
 
@@ -118,7 +54,7 @@ const WITH_SEMANTICS = LEVELS.filter((row) => "semantics" in row);
 /** The first level that has each feature. */
 export const LEVEL_OF = Object.fromEntries(
   LEVELS.flatMap(({ features, level }) => features.map((name) => [name, level])),
-) as Readonly<Record<ClusterFeature, number>>;
+) as Readonly<Record<ClusterFeature | EntryFeature, number>>;
 
 /** The first semantics version that has each feature. */
 export const SEMANTICS_OF = Object.fromEntries(

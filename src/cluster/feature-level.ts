@@ -8,11 +8,6 @@ import {
   levelSupports,
 } from "../base/features.ts";
 
-/** A view of the feature level that is restricted to the features that one component depends on. */
-export interface FeatureSupport<Feature extends ClusterFeature> {
-  readonly supports: (feature: Feature) => boolean;
-}
-
 /** What this node knows of the cluster's feature level. */
 export class FeatureLevel {
   /** The highest level that the cluster is known to have reached. */

@@ -1,5 +1,5 @@
 // Errors whose wording changed with feature level 11. A data command must reply with one of them
-// through `errorFor` in legacy-replies.ts, which gives older log entries the older text.
+// through `errorFor` in error-texts.ts, which gives older log entries the older text.
 import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 

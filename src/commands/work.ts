@@ -3,7 +3,7 @@
 import { limits } from "../base/limits/limits.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
 import type { CommandContext } from "./command.ts";
-import { errorFor } from "./legacy-replies.ts";
+import { errorFor } from "../old-data/commands/error-texts.ts";
 import { TOO_MUCH_WORK } from "./reworded-errors.ts";
 
 /** The default of `command-work-max`. Processing this many elements takes 1 to 2 seconds. */

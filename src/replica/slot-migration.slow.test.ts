@@ -4,15 +4,17 @@ import { viewOf } from "../base/bytes.ts";
 import { appliedCommands } from "../commands/internal/applied-commands.ts";
 import { OWNER_BYTES, STAMP_BYTES, STAMP_SLOT_BYTES } from "../commands/internal/once.ts";
 import {
-  abortMigrationArguments,
-  abortMigrationCommand,
   lockArguments,
   lockSlotsCommand,
-  migrationArguments,
   importArguments,
   importSlotsCommand,
-  unlockSlotsCommand,
 } from "../commands/internal/migration-steps.ts";
+import {
+  abortMigrationArguments,
+  abortMigrationCommand,
+  migrationArguments,
+  unlockSlotsCommand,
+} from "../old-data/commands/migration-steps.ts";
 import { readSystemData } from "../commands/internal/system.ts";
 import { WRONG_SHARD_ERROR } from "../commands/internal/operation-keys.ts";
 import {

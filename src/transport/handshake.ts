@@ -35,7 +35,7 @@ export interface PeerIdentity {
   readonly incarnation: number;
   /** The HMAC key. An empty secret proves nothing, and is only for loopback addresses. */
   readonly secret: Uint8Array;
-  /** The cluster's feature level, which is the lowest protocol version to accept, if it is known. */
+  /** The cluster's feature level, if it is known. It is the lowest protocol version to accept. */
   readonly versionMin?: number;
 }
 

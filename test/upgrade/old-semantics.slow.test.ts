@@ -28,46 +28,6 @@ import { ReplyReader, show } from "../support/reply.ts";
 import { type ClusterRecord, NODES, unpackWithRecord, type Words } from "./cluster-record.ts";
 import { isInterrupted, readLog, replay } from "./replay.ts";
 
-/** The features for which applying an entry never reads the table of semantics, and why. */
-const NOT_IN_TABLE: Partial<Record<EntryFeature, string>> = {
-  ...because("The log has operations or flags of their own for it.", [
-    "checkedTokens",
-    "sessionEnds",
-    "leaderCoordination",
-    "atomicTxns",
-    "lostShards",
-    "commandTxns",
-    "keylessTokens",
-    "pipelineBudgets",
-    "clockRewinds",
-    "expiryBySlot",
-    "evaluationUndo",
-    "repeatedSources",
-  ]),
-  ...because("It decides what a node sends, proposes or saves, not how an entry is applied.", [
-    "longOperations",
-    "longMessages",
-    "replyParts",
-    "partialSubscriptions",
-    "resumableSnapshots",
-    "outcomes",
-    "loggedReads",
-    "loggedJsonReads",
-    "accessLeases",
-    "crossSlotHistory",
-    "valueParts",
-    "feedHolds",
-    "colocation",
-    "deltaSnapshots",
-    "leaderQueries",
-    "clockOnDemand",
-    "quiescence",
-    "boundedSnapshots",
-    "yieldingReads",
-    "search",
-  ]),
-};
-
 /** The features whose old semantics leave no trace that a client can see, and why. */
 const NOT_OBSERVABLE: Partial<Record<EntryFeature, string>> = {
   ...because(
@@ -164,19 +124,13 @@ function differences(record: ClusterRecord, shards: Applier[], feed: Set<string>
   ];
 }
 
-/** Replays the releases before some features as if they had them, until one differs. */
-async function replayWith(...features: string[]): Promise<{ found: string[]; used: Set<string> }> {
+/** Replays the releases before a feature as if they had it, until one differs. */
+async function replayWith(feature: string): Promise<string[]> {
   const original = Object.getOwnPropertyDescriptors(SEMANTICS_OF);
-  const [found, used]: [string[], Set<string>] = [[], new Set()];
-  const newest = Math.max(...features.map((feature) => LEVEL_OF[feature as EntryFeature]));
+  const found: string[] = [];
+  const newest = LEVEL_OF[feature as EntryFeature];
   for (const { record, nodes } of archives.filter(({ level }) => level < newest).toReversed()) {
-    for (const feature of features) {
-      const get = (): number => {
-        used.add(feature);
-        return FIRST_SEMANTICS;
-      };
-      Object.defineProperty(SEMANTICS_OF, feature, { get });
-    }
+    Object.defineProperty(SEMANTICS_OF, feature, { value: FIRST_SEMANTICS });
     const feed = new Set<string>();
     // The reads that follow must use the real table, so that only the stored state can differ.
     const shards = await replay(lab, nodes[0]!, (applier) => recordChanges(applier, feed)).finally(
@@ -185,7 +139,7 @@ async function replayWith(...features: string[]): Promise<{ found: string[]; use
     found.push(...differences(record, shards, feed));
     if (found.length > 0) break;
   }
-  return { found, used };
+  return found;
 }
 
 test.each(RELEASE_TABLE)("each node's log of $version gives the recorded replies", async (row) => {
@@ -199,17 +153,13 @@ test.each(RELEASE_TABLE)("each node's log of $version gives the recorded replies
 });
 
 const OBSERVABLE = (Object.keys(SEMANTICS_OF) as EntryFeature[]).filter(
-  (feature) => !(feature in NOT_IN_TABLE) && !(feature in NOT_OBSERVABLE),
+  (feature) => !(feature in NOT_OBSERVABLE),
 );
 
 test.each(OBSERVABLE)("a reply differs if %s applies to older entries", async (feature) => {
-  expect((await replayWith(feature)).found).not.toEqual([]);
+  expect(await replayWith(feature)).not.toEqual([]);
 });
 
 test.each(Object.entries(NOT_OBSERVABLE))("no reply depends on %s: %s", async (feature) => {
-  expect((await replayWith(feature)).found).toEqual([]);
-});
-
-test("replaying the archives never looks up the other features", async () => {
-  expect(await replayWith(...Object.keys(NOT_IN_TABLE))).toEqual({ found: [], used: new Set() });
+  expect(await replayWith(feature)).toEqual([]);
 });

@@ -4,7 +4,7 @@ import { viewOf } from "../../../src/base/bytes.ts";
 import { changeLimits } from "../../../src/base/limits/limits.ts";
 import { slotOfKey } from "../../../src/base/slot.ts";
 import { ClusterNode } from "../../../src/cluster/cluster-node.ts";
-import { overrideFeatures } from "../../../src/cluster/testing/features.ts";
+import type { TxnRequest } from "../../../src/commands/internal/leader-requests.ts";
 import { loadScripts } from "../../../src/lua/loaded-engine.ts";
 import { LeafCursor } from "../../../src/storage/collections/leaf-cursor.ts";
 import { valueFileNameOf } from "../../../src/storage/disk/value-files.ts";
@@ -51,9 +51,12 @@ export async function start(nodes: number, shards = 1): Promise<void> {
   await offload();
 }
 
-/** Makes the first node commit values until it restarts, as it does below feature level 14. */
+/** Makes the first node commit the values of transactions until it restarts, as 0.4.0 does. */
 export function commitValues(): void {
-  overrideFeatures(node().level, { commandTxns: false });
+  vi.spyOn(node().transactions.commands, "groupsOf").mockImplementation(
+    (_replica, coordinator) =>
+      ({ runRequest: (request: TxnRequest) => coordinator.runRequest(request) }) as never,
+  );
 }
 
 export async function offload(): Promise<void> {

@@ -23,11 +23,8 @@ import {
   prepareTxnCommand,
   finalizeTxnCommand,
 } from "../../commands/internal/txn-steps.ts";
-import {
-  releaseSlotsCommand,
-  importOffsets,
-  importSlotsCommand,
-} from "../../commands/internal/migration-steps.ts";
+import { importOffsets, importSlotsCommand } from "../../commands/internal/migration-steps.ts";
+import { releaseSlotsCommand } from "../../old-data/commands/migration-steps.ts";
 import {
   isSplitPossible,
   readSplit,

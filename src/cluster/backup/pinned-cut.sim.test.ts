@@ -8,16 +8,13 @@ import { placeReplicas } from "../rebalance/placement/place-replicas.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { ShardedCluster, MACHINES } from "../testing/sharded-cluster.ts";
 import { PinnedCut } from "./pinned-cut.ts";
-import { overrideFeatures } from "../testing/features.ts";
 
 const groupOf = (name: string, count = 8): string[] =>
   Array.from({ length: count }, (_, at) => `${name}:${at}`);
 
 async function start(): Promise<ShardedCluster> {
   const cluster = await ShardedCluster.of(1);
-  for (const number of MACHINES)
-    overrideFeatures(cluster.nodeOf(number).level, { hybridTimestamps: true });
-  return cluster;
+  for (const number of MACHINES) return cluster;
 }
 
 /** Reads a cut, and returns the values of all keys, grouped by key prefix. */

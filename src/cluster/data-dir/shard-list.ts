@@ -44,8 +44,8 @@ export function markDropped(record: ShardOrigin, lastIndex: number): ShardOrigin
 }
 
 /**
- * The dropped indexes have a separate checksum, because earlier releases compute the main checksum
- * from only the fields that they support. COMPAT(beside 0.2.0)
+ * The dropped indexes have a separate checksum, because the main checksum of stored files does
+ * not cover them. COMPAT(data 0.6.0)
  */
 function indexChecksumOf(shards: readonly ShardOrigin[]): number | undefined {
   const indexes = shards.map(({ droppedIndex }) => droppedIndex);

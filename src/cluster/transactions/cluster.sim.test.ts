@@ -23,13 +23,8 @@ afterEach(() => {
 });
 
 /** Returns three nodes with `count` shards that have equal numbers of slots. */
-async function shardedCluster(
-  seed: number,
-  count: number,
-  features: SimCluster["features"] = {},
-): Promise<SimCluster> {
+async function shardedCluster(seed: number, count: number): Promise<SimCluster> {
   const cluster = new SimCluster(seed);
-  cluster.features = { commandTxns: true, ...features };
   await cluster.form(3, 3);
   for (const number of VOTERS) cluster.machine(number).node!.node.policy.mayMigrate = true;
   const { sharding } = cluster.machine(cluster.leader()).node!.node;
@@ -310,7 +305,7 @@ test("reads of many keys finish in a few attempts despite concurrent writes", as
 
 test("DBSIZE sees no part of a transaction, however many keys there are", async () => {
   changeLimits({ lockedKeysMax: 1 });
-  const cluster = await shardedCluster(9, 3, { yieldingReads: true });
+  const cluster = await shardedCluster(9, 3);
   await cluster.run(1, "mset", ...TEN.flatMap((key) => [key, "1"]));
   const state = { ends: false };
   const work = async (group: number): Promise<void> => {

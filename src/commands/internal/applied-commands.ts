@@ -17,7 +17,12 @@ import {
 } from "./once.ts";
 import { systemSetCommand } from "./system.ts";
 import { scripted, scriptCommand, scriptPipelineCommand } from "./script.ts";
-import { slotCommands } from "./migration-steps.ts";
+import { importSlotsCommand, lockSlotsCommand } from "./migration-steps.ts";
+import {
+  releaseSlotsCommand,
+  abortMigrationCommand,
+  unlockSlotsCommand,
+} from "../../old-data/commands/migration-steps.ts";
 import { lookUpReplyCommand } from "./reply-lookup.ts";
 import { releaseEntriesCommand } from "./release-entries.ts";
 import { readKeysCommand } from "./read-keys.ts";
@@ -68,7 +73,11 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   scriptPipelineCommand,
   ...SCRIPTED.values(),
   atomicExecCommand,
-  ...slotCommands,
+  lockSlotsCommand,
+  importSlotsCommand,
+  releaseSlotsCommand,
+  abortMigrationCommand,
+  unlockSlotsCommand,
   ...txnCommands,
   readKeysCommand,
   readStepsCommand,

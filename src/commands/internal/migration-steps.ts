@@ -27,13 +27,12 @@ import {
 import {
   TXN_ID_BYTES,
   type TxnId,
-  TxnStatus,
   putTxnId,
   type StepOffsets,
   unpackNames,
   putNames,
 } from "./txn-format.ts";
-import { replyBytes, stateOf, slotStatusOf } from "./txn-steps.ts";
+import { replyBytes, stateOf } from "./txn-steps.ts";
 import { importTokens } from "./slot-tokens.ts";
 import type { Keyspace } from "../../storage/keyspace.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
@@ -91,14 +90,17 @@ const ADOPT_BYTES = LEGACY_IMPORT_BYTES + 1;
 const EXPORT_HEAD_BYTES = 24;
 const NOTHING = new Uint8Array(0);
 
-const common = {
+/** The fields that all steps share. */
+export const stepRow = {
   flags: ["write"],
   complexity: "O(N) for N keys in the slots",
   costsByValue: true,
 } as const;
 
 /** Wraps a step so that it replies with 1 on success and 0 otherwise. */
-function applying(step: (context: CommandContext, args: Args) => boolean): DataCommand["apply"] {
+export function applying(
+  step: (context: CommandContext, args: Args) => boolean,
+): DataCommand["apply"] {
   return (context, args, reply) => reply.integer(Number(step(context, args)));
 }
 
@@ -107,7 +109,7 @@ function applying(step: (context: CommandContext, args: Args) => boolean): DataC
  * or if the migration is stale.
  */
 export const lockSlotsCommand: DataCommand = internalCommand("server", {
-  ...common,
+  ...stepRow,
   name: "kvorum.lock-slots",
   since: "0.2.0",
   arity: 3,
@@ -149,7 +151,7 @@ export const lockSlotsCommand: DataCommand = internalCommand("server", {
  * From level 14, a step with an empty header only stores idempotency tokens, and replies with 1.
  */
 export const importSlotsCommand: DataCommand = internalCommand("server", {
-  ...common,
+  ...stepRow,
   name: "kvorum.import-slots",
   since: "0.2.0",
   arity: 6,
@@ -264,87 +266,6 @@ export function importOffsets(args: Args): StepOffsets {
 }
 
 /**
- * The source's last step below feature level 8, after the target has the slots. It is rejected if
- * the migration is not in progress. COMPAT(data 0.2.0)
- */
-export const releaseSlotsCommand: DataCommand = internalCommand("server", {
-  ...common,
-  name: "kvorum.release-slots",
-  since: "0.2.0",
-  arity: 2,
-  summary: "Internal: removes migrated slots from the source shard.",
-  apply: applying(({ keyspace: { ownership, slotMigrator } }, args) => {
-    const move = fieldsOf(args, 1, 8).f64();
-    const lock = ownership.lockOf(move);
-    if (lock === undefined) return false;
-    slotMigrator.dropSlots(lock);
-    invariant(
-      !lock.slots.some((slot) => ownership.has(slot)),
-      "the source no longer owns slots that have migrated",
-    );
-    return true;
-  }),
-});
-
-/**
- * The target's abort step below feature level 8. It guarantees that this migration never delivers
- * the slots, and is rejected if it already has. COMPAT(data 0.2.0)
- */
-export const abortMigrationCommand: DataCommand = internalCommand("server", {
-  ...common,
-  name: "kvorum.abort-migration",
-  since: "0.2.0",
-  arity: 3,
-  summary: "Internal: aborts a slot migration, so that the source shard keeps the slots.",
-  apply: applying(({ keyspace }, args) => {
-    const { ownership, slotMigrator } = keyspace;
-    const arrivals = readArrivals(args);
-    if (arrivals.every(({ slot, ownerVersion }) => ownership.versionOf(slot) < ownerVersion)) {
-      slotMigrator.abort(arrivals, fieldsOf(args, 1, 4).u32());
-    }
-    return arrivals.every((arrival) => isAborted(keyspace, arrival));
-  }),
-});
-
-/**
- * The source's step below feature level 8 after the target has aborted. The slots stay with the
- * source. COMPAT(data 0.2.0)
- */
-export const unlockSlotsCommand: DataCommand = internalCommand("server", {
-  ...common,
-  name: "kvorum.unlock-slots",
-  since: "0.2.0",
-  arity: 2,
-  summary: "Internal: unlocks the slots of an aborted migration.",
-  apply: applying(({ keyspace: { ownership, slotMigrator } }, args) => {
-    const move = fieldsOf(args, 1, 8).f64();
-    const lock = ownership.lockOf(move);
-    if (lock === undefined) return false;
-    slotMigrator.unlock(lock);
-    // Raise the slots' versions, so that an import that is still in flight is older.
-    const arrivals = lock.slots.map((slot) => ({
-      slot,
-      ownerVersion: ownership.versionOf(slot) + 1,
-    }));
-    slotMigrator.abort(arrivals, ownership.shard);
-    invariant(
-      slotStatusOf(ownership, lock.slots) === TxnStatus.done,
-      "the source owns and serves the slots of an aborted migration",
-    );
-    return true;
-  }),
-});
-
-/** All steps of a slot migration. */
-export const slotCommands: readonly DataCommand[] = [
-  lockSlotsCommand,
-  importSlotsCommand,
-  releaseSlotsCommand,
-  abortMigrationCommand,
-  unlockSlotsCommand,
-];
-
-/**
  * Encodes the arguments of {@link lockSlotsCommand}.
  *
  * @param migration The migration number. It must be higher than `ownership.lastMigration` and every
@@ -445,26 +366,18 @@ function deliveryArguments(delivery: SlotDelivery, writeMore: (out: ByteWriter) 
   return argsOfParts([head, arrivalBytes(arrivals), keys, tokens, replies]);
 }
 
-/** Encodes the arguments of {@link abortMigrationCommand} for a migration from the shard `from`. */
-export function abortMigrationArguments(from: number, arrivals: readonly SlotArrival[]): Args {
-  return argsOfParts([pack((out) => out.u32(from)), arrivalBytes(arrivals)]);
-}
-
-/** Encodes the arguments of {@link releaseSlotsCommand} and {@link unlockSlotsCommand}. */
-export function migrationArguments(migration: number): Args {
-  return argsOfParts([pack((out) => out.f64(migration))]);
-}
-
 /** Whether the shard has recorded that this migration of a slot was aborted. */
-function isAborted({ ownership }: Keyspace, { slot, ownerVersion }: SlotArrival): boolean {
+export function isAborted({ ownership }: Keyspace, { slot, ownerVersion }: SlotArrival): boolean {
   return ownership.versionOf(slot) === ownerVersion && !ownership.has(slot);
 }
 
-function arrivalBytes(arrivals: readonly SlotArrival[]): Uint8Array {
+/** Encodes the slots of a step. */
+export function arrivalBytes(arrivals: readonly SlotArrival[]): Uint8Array {
   return pack((out) => out.each(arrivals, (one) => out.u16(one.slot).u32(one.ownerVersion)));
 }
 
-function readArrivals(args: Args): SlotArrival[] {
+/** Decodes the slots of a step. */
+export function readArrivals(args: Args): SlotArrival[] {
   const input = new ByteReader(args.bytesAt(2));
   const read = (): SlotArrival => ({ slot: input.u16(), ownerVersion: input.u32() });
   const arrivals = input.toEnd(read, ARRIVAL_BYTES);
@@ -473,7 +386,8 @@ function readArrivals(args: Args): SlotArrival[] {
   return arrivals;
 }
 
-function fieldsOf(args: Args, index: number, length: number): ByteReader {
+/** Returns a reader of an argument. @throws DbError `BAD_ENTRY` if it has another length. */
+export function fieldsOf(args: Args, index: number, length: number): ByteReader {
   if (args.length(index) === length) return new ByteReader(args.bytesAt(index));
   throw new DbError("BAD_ENTRY", "a slot migration in a Raft log entry is corrupt");
 }

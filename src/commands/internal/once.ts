@@ -11,7 +11,7 @@ import { replayReply } from "../../resp/replay-reply.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { internalCommand } from "../define.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { TOKEN_USED } from "../reworded-errors.ts";
 import { EVERY_SLOT, pointerOf, putPointer, TAG_BYTES } from "./slot-tokens.ts";
 import { runInner } from "./transaction.ts";

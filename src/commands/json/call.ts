@@ -11,7 +11,7 @@ import { findKey, integerArgument, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand, type RequiredRules, type RowFields } from "../define.ts";
 import { NOT_AN_INTEGER, WRONG_TYPE, wrongArity } from "../errors.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { JsonBudget, JsonCommandError, tooLarge } from "./budget.ts";
 import { OpenDocument, type JsonSlot } from "./document.ts";
 import { type ParsedJson, parseJson } from "./parse.ts";

@@ -3,7 +3,7 @@ import type { JsonBudget } from "./budget.ts";
 import type { JsonContainer, JsonSlot } from "./document.ts";
 import { compareNumbers } from "./numbers.ts";
 import type { FilterCondition, PathStep, FilterOperand } from "./path.ts";
-import { LegacyPattern } from "./regex/legacy-pattern.ts";
+import { LegacyPattern } from "../../old-data/commands/json-pattern.ts";
 import { RegexMatcher } from "./regex/matcher.ts";
 import { decodeUtf8, eachChild, isNumeric, typeOfText, unescaped } from "./text.ts";
 

@@ -20,7 +20,7 @@ import type { CommandContext, DataCommand, BlockingSpec } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { parseSafeInteger } from "../integers.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { BAD_COUNTER, BAD_WAIT, LOCK_LOST } from "../reworded-errors.ts";
 import { lastFenceOf, readFences, recordFence } from "./fences.ts";
 

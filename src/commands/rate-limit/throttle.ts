@@ -10,7 +10,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { parseSafeInteger } from "../integers.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { NO_LIMIT, TOO_SLOW } from "../reworded-errors.ts";
 import { entrySupports } from "../../base/features.ts";
 

@@ -9,7 +9,7 @@ import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { EXPIRY_MS_MAX, resolveExpiry } from "../keys/expiry.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { entrySupports, LATEST_SEMANTICS, UPGRADE_REQUIRED } from "../../base/features.ts";
 import { MemberList } from "../sets/member-list.ts";
 import { sortIndexes } from "../sorting/merge-sort.ts";

@@ -7,7 +7,7 @@ import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import { applyObserved, findKey, rejectWrongType } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
 import { eventRanks } from "../internal/event-ranks.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { DEAD_LETTER_IS_SOURCE, NO_ID_FREE } from "../reworded-errors.ts";
 import { entrySupports } from "../../base/features.ts";
 import { RELEASED } from "./consumer-group.ts";

@@ -5,7 +5,7 @@ import { findKey, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommands } from "../define.ts";
 import { NO_SUCH_KEY, NOT_AN_INTEGER, SYNTAX_ERROR, wrongArity } from "../errors.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import {
   BAD_TIME,
   LAST_ID_IS_LATER,

@@ -4,7 +4,7 @@ import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import { integerArgument } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { TRIES_WITHOUT_CLAIM } from "../reworded-errors.ts";
 import type { StreamCursor } from "./stream-cursor.ts";
 
@@ -87,7 +87,7 @@ export class ReadOptions {
    * Parses the options. If they are invalid, replies with an error and returns false.
    *
    * @param context Selects the wording of errors for older Raft log entries (see
-   *   legacy-replies.ts). XREADGROUP must pass it unless the reply is discarded.
+   *   error-texts.ts). XREADGROUP must pass it unless the reply is discarded.
    */
   parse(
     args: Args,

@@ -4,7 +4,7 @@ import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { integerArgument } from "../arguments.ts";
 import type { CommandContext } from "../command.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { BAD_TIME } from "../reworded-errors.ts";
 import { expectWork } from "../work.ts";
 import { idArgument, IdForm, parseId } from "./id-text.ts";
@@ -68,7 +68,7 @@ export class TrimOptions {
    * Parses the options from argument 2 on. For XADD, this includes the ID.
    *
    * @param context Selects the wording of errors for older Raft log entries (see
-   *   legacy-replies.ts). It is required unless the reply is discarded.
+   *   error-texts.ts). It is required unless the reply is discarded.
    * @returns The index of the ID, or else the argument count. It is -1 after an error reply.
    */
   parse(args: Args, forAdd: boolean, reply: ReplyWriter, context?: CommandContext): number {

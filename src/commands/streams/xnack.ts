@@ -6,7 +6,7 @@ import { findKey, FIRST_KEY, integerArgument } from "../arguments.ts";
 import type { CommandContext, DataCommand } from "../command.ts";
 import { defineCommand } from "../define.ts";
 import { NOT_AN_INTEGER } from "../errors.ts";
-import { errorFor } from "../legacy-replies.ts";
+import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { BAD_PAUSE, SECOND_PAUSE } from "../reworded-errors.ts";
 import { ConsumerGroup, RELEASED } from "./consumer-group.ts";
 import { moveToDeadLetters, rejectBadDeadLetterKey } from "./dead-letters.ts";

@@ -5,16 +5,18 @@ import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { preparedTxns } from "../../commands/internal/txn-records.ts";
 import {
+  MIGRATION_DONE,
+  MIGRATION_LATER,
+  importArguments,
+  importSlotsCommand,
+} from "../../commands/internal/migration-steps.ts";
+import {
   abortMigrationArguments,
   abortMigrationCommand,
   releaseSlotsCommand,
-  MIGRATION_DONE,
-  MIGRATION_LATER,
   migrationArguments,
-  importArguments,
-  importSlotsCommand,
   unlockSlotsCommand,
-} from "../../commands/internal/migration-steps.ts";
+} from "../commands/migration-steps.ts";
 import type { Keyspace } from "../../storage/keyspace.ts";
 import { isTxnLock, type SlotLock } from "../../storage/ownership.ts";
 import { SHARD_REMOVED, type LogPort, numberOf } from "../../cluster/transactions/log-port.ts";

@@ -3,13 +3,15 @@ import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { slotOf } from "../../base/slot.ts";
 import {
-  releaseSlotsCommand,
   lockArguments,
   lockSlotsCommand,
-  migrationArguments,
   importArguments,
   importSlotsCommand,
 } from "../../commands/internal/migration-steps.ts";
+import {
+  releaseSlotsCommand,
+  migrationArguments,
+} from "../../old-data/commands/migration-steps.ts";
 import type { SlotLock } from "../../storage/ownership.ts";
 import { same } from "../../storage/testing/same.ts";
 import { ShardTester } from "./shard-tester.ts";

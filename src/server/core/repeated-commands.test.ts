@@ -37,7 +37,9 @@ test("each read of a pipeline is rejected if it needs a higher feature level", a
   const tester = await ServerTester.start();
   tester.backend.keyspace = new ShardKeyspace({ seed0: 1, seed1: 2 });
   tester.server.parts.untilSample = 1000;
-  expect(tester.server.level.supports("json")).toBe(false);
+  const name = Buffer.from("json.get");
+  Object.assign(tester.server.commands.lookup(name, 0, name.length)!, { requires: "previews" });
+  expect(tester.server.level.supports("previews")).toBe(false);
   const client = tester.connect();
   client.send(Buffer.concat(Array.from({ length: 3 }, () => encodeCommand(["JSON.GET", "key"]))));
   expect(client.replies()).toBe(`-${UPGRADE_REQUIRED} `.repeat(3).trimEnd());

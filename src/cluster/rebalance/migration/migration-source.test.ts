@@ -16,8 +16,8 @@ import {
   MIGRATION_LATER,
   MIGRATION_REJECTED,
   importSlotsCommand,
-  unlockSlotsCommand,
 } from "../../../commands/internal/migration-steps.ts";
+import { unlockSlotsCommand } from "../../../old-data/commands/migration-steps.ts";
 import type { Outcome } from "../../../replica/outcome.ts";
 import { ShardTester } from "../../../replica/testing/shard-tester.ts";
 import { lock, slot } from "../../../replica/testing/migration-scenario.ts";

@@ -5,7 +5,6 @@ import { SLOT_COUNT } from "../../../base/slot.ts";
 import { loadShards } from "../../data-dir/shard-list.ts";
 import { SimCluster } from "../../testing/sim-cluster.ts";
 import { reshardedPlan } from "../shard-plan.ts";
-import { overrideFeatures } from "../../testing/features.ts";
 
 const VOTERS = [1, 2, 3];
 
@@ -126,9 +125,8 @@ test("a node with the only replica of a shard must be drained before its removal
   await cluster.form(4, 3);
   const nodeOf = (machine: number) => cluster.machine(machine).node!.node;
   for (const machine of [1, 2, 3, 4]) {
-    const { level, policy } = nodeOf(machine);
+    const { policy } = nodeOf(machine);
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   const leader = cluster.leader();
   const { node, membership } = cluster.machine(leader).node!;
@@ -180,9 +178,8 @@ test("does not remove a node whose vote a shard needs while another voter is dow
   const machines = [1, 2, 3, 4, 5];
   const nodeOf = (machine: number) => cluster.machine(machine).node!.node;
   for (const machine of machines) {
-    const { level, policy } = nodeOf(machine);
+    const { policy } = nodeOf(machine);
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   const leader = cluster.leader();
   const ids = machines.map((machine) => nodeOf(machine).identity.nodeId);

@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import { reshardedPlan } from "../shard-plan.ts";
 import { SimCluster } from "../../testing/sim-cluster.ts";
-import { overrideFeatures } from "../../testing/features.ts";
 
 test("three zones of two nodes survive the failure of a whole zone", async () => {
   const cluster = new SimCluster(47);
@@ -17,9 +16,8 @@ test("three zones of two nodes survive the failure of a whole zone", async () =>
   const zonesOf = (ids: readonly number[]): string[] => [...new Set(ids.map(zoneOf))].toSorted();
   const machines = [1, 2, 3, 4, 5, 6];
   for (const machine of machines) {
-    const { level, policy } = nodeOf(machine);
+    const { policy } = nodeOf(machine);
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   await cluster.until("five voters, at most two in a zone", () => {
     const voters = cluster.voters(1);
@@ -71,9 +69,8 @@ test("nodes on one host have one vote and one replica, and replace each other", 
   expect(new Set(cluster.voters(1).map(hostOf)).size).toBe(3);
   const nodeOf = (machine: number) => cluster.machine(machine).node!.node;
   for (const machine of machines) {
-    const { level, policy } = nodeOf(machine);
+    const { policy } = nodeOf(machine);
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   const { sharding } = nodeOf(cluster.leader());
   expect(

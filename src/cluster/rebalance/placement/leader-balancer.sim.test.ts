@@ -11,7 +11,6 @@ import {
 } from "../shard-plan.ts";
 import { SimCluster } from "../../testing/sim-cluster.ts";
 import { chooseIndirectTransfer, chooseLeaderTransfer } from "./leader-balancer.ts";
-import { overrideFeatures } from "../../testing/features.ts";
 import { moreSeeds } from "../../../../test/support/scale.ts";
 import { internalsOf } from "../../../replica/testing/internals.ts";
 
@@ -145,9 +144,8 @@ test("chooses a transfer only if it improves the balance", () => {
 test("a drained node leads nothing and keeps only the system shard", async () => {
   const cluster = await shardedCluster(4);
   for (const number of MACHINES) {
-    const { level, policy } = cluster.machine(number).node!.node;
+    const { policy } = cluster.machine(number).node!.node;
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   const leader = cluster.leader();
   const { node } = cluster.machine(leader).node!;
@@ -165,9 +163,8 @@ test("a drained node leads nothing and keeps only the system shard", async () =>
 test("a drained node gives up a shard whose slots wait for a full target", async () => {
   const cluster = await shardedCluster(4);
   for (const number of MACHINES) {
-    const { level, policy, guard } = cluster.machine(number).node!.node;
+    const { policy, guard } = cluster.machine(number).node!.node;
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
     vi.spyOn(guard, "mayImport").mockReturnValue(false);
   }
   const { node } = cluster.machine(cluster.leader()).node!;

@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import { reshardedPlan } from "../shard-plan.ts";
 import { SimCluster } from "../../testing/sim-cluster.ts";
-import { overrideFeatures } from "../../testing/features.ts";
 
 const MACHINES = [1, 2, 3, 4, 5];
 const KEYS = 20;
@@ -12,9 +11,8 @@ test("replaces the replicas of a lost node, and rebalances when it returns", asy
   await cluster.form(5, 5);
   const nodeOf = (machine: number) => cluster.machine(machine).node!.node;
   for (const machine of MACHINES) {
-    const { level, policy } = nodeOf(machine);
+    const { policy } = nodeOf(machine);
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   const leader = cluster.leader();
   const { sharding, shardSet } = nodeOf(leader);
@@ -36,7 +34,6 @@ test("replaces the replicas of a lost node, and rebalances when it returns", asy
   cluster.boot(lost);
   await cluster.until("it is back", () => cluster.machine(lost).node !== null);
   nodeOf(lost).policy.mayMigrate = true;
-  overrideFeatures(nodeOf(lost).level, { replicaPlacement: true });
   await cluster.until(
     "it has its share again",
     () =>
@@ -49,9 +46,8 @@ test("a node does not alternate between lost and back if down-after is short", a
   const cluster = new SimCluster(32);
   await cluster.form(5, 5);
   for (const machine of MACHINES) {
-    const { level, sharding, policy } = cluster.machine(machine).node!.node;
+    const { sharding, policy } = cluster.machine(machine).node!.node;
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
     sharding.downAfterMs = 2_000;
   }
   const leader = cluster.leader();
@@ -72,9 +68,8 @@ test("replaces a new shard if most of its planned nodes are lost", async () => {
   const cluster = new SimCluster(7);
   await cluster.form(5, 5);
   const allow = (machine: number): void => {
-    const { level, sharding, policy } = cluster.machine(machine).node!.node;
+    const { sharding, policy } = cluster.machine(machine).node!.node;
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
     sharding.downAfterMs = 6_000;
   };
   for (const machine of MACHINES) allow(machine);

@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import { SLOT_COUNT } from "../../../base/slot.ts";
 import { reshardedPlan, withNewShards } from "../shard-plan.ts";
-import { overrideFeatures } from "../../testing/features.ts";
 import { SimCluster } from "../../testing/sim-cluster.ts";
 
 const MEMBERS = [1, 2, 3];
@@ -25,7 +24,6 @@ async function loadedCluster(pattern: LoadPattern): Promise<SimCluster> {
   for (const number of MEMBERS) {
     const { node } = cluster.machine(number).node!;
     node.policy.mayMigrate = true;
-    overrideFeatures(node.level, { shardSplits: true });
     const isLeader = (): boolean => node.system.replica.isLeader;
     let [busyMs, lastMs] = [0, clock.monotonicMs()];
     node.loadStats.loopBusyMs = () => {

@@ -2,7 +2,6 @@
 import { expect, test } from "vitest";
 import { LATEST_LEVEL } from "../../../base/features.ts";
 import { SLOT_COUNT } from "../../../base/slot.ts";
-import { FeatureLevel } from "../../feature-level.ts";
 import { SINGLE_SHARD_PLAN } from "../shard-plan.ts";
 import { Balancer } from "./balancing.ts";
 import type { BalanceMode } from "./sharding-policy.ts";
@@ -11,8 +10,6 @@ import type { BalanceMode } from "./sharding-policy.ts";
 function run(mode: BalanceMode, serving: boolean, sickTarget?: number) {
   let nowMs = 0;
   const changes: { atMs: number; kind: string; shards: number }[] = [];
-  const level = new FeatureLevel();
-  level.set(LATEST_LEVEL);
   const members = [1, 2];
   const idle = { host: "a", cores: 2, busyPermille: 0, commands: 0, isMapped: false };
   const sizeOf = () => ({ bytes: 0, addressedPermille: 0, largeSlots: [], isSplitting: false });
@@ -21,7 +18,6 @@ function run(mode: BalanceMode, serving: boolean, sickTarget?: number) {
   const balancer = new Balancer({
     environment: { clock, report: () => {}, onFatal: ({ message }) => expect.unreachable(message) },
     nodeId: 1,
-    level,
     systemReplica: { serving },
     transport: { versionOf: () => LATEST_LEVEL },
     shards: { plan: SINGLE_SHARD_PLAN },

@@ -3,7 +3,6 @@ import { afterEach, expect, test } from "vitest";
 import { changeLimits } from "../../../base/limits/limits.ts";
 import type { EvictionPolicy } from "../../../replica/expiry/eviction-policy.ts";
 import { SimCluster } from "../../testing/sim-cluster.ts";
-import { overrideFeatures } from "../../testing/features.ts";
 
 const AWAIT_MS = 4_000;
 
@@ -19,10 +18,9 @@ async function filled(part: number, maxMemoryPolicy: EvictionPolicy): Promise<Si
   for (let key = 0; key < 20; key++) await cluster.run(1, "set", `${key}`, "x".repeat(20_000));
   await cluster.untilConverged();
   for (const number of [1, 2, 3]) {
-    const { level, system, policy } = cluster.machine(number).node!.node;
+    const { system, policy } = cluster.machine(number).node!.node;
     const { memory } = system;
     policy.replicationFactor = 3;
-    overrideFeatures(level, { replicationFactor: true });
     const maxMemoryBytes = Math.ceil(memory.dataBytes / part);
     memory.configure({ ...memory.settings, maxMemoryBytes, maxMemoryPolicy });
   }

@@ -4,7 +4,6 @@ import { invariant } from "../../../../base/invariant.ts";
 import { slotOf } from "../../../../base/slot.ts";
 import { reshardedPlan } from "../../shard-plan.ts";
 import { SimCluster } from "../../../testing/sim-cluster.ts";
-import { overrideFeatures } from "../../../testing/features.ts";
 
 /** The numbers of the simulated machines. */
 export const MACHINES: readonly number[] = [1, 2, 3, 4];
@@ -14,9 +13,8 @@ export async function partiallyReplicatedCluster(seed: number, copies = 1): Prom
   const cluster = new SimCluster(seed);
   await cluster.form(4, 3);
   for (const machine of MACHINES) {
-    const { level, policy } = cluster.machine(machine).node!.node;
+    const { policy } = cluster.machine(machine).node!.node;
     policy.mayMigrate = true;
-    overrideFeatures(level, { replicaPlacement: true });
   }
   const { sharding } = cluster.machine(cluster.leader()).node!.node;
   const changed = sharding.change((plan) => ({ ...reshardedPlan(plan, 4, [1, 2, 3]), copies }));

@@ -2,8 +2,8 @@
 // `redis8`. Its results, errors and charged work must not change. Later entries use
 // matcher.ts.
 /* oxlint-disable no-accumulating-spread -- each choice wraps those before it */
-import { limits } from "../../../base/limits/limits.ts";
-import { type JsonBudget, JsonCommandError, requireDepth } from "../budget.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { type JsonBudget, JsonCommandError, requireDepth } from "../../commands/json/budget.ts";
 
 type CharacterTest = (character: string) => boolean;
 
@@ -26,7 +26,7 @@ const SINGLE_CHARACTER = /\[\^?(?:\\.|[^\\\]])+\]|\\x[\dA-Fa-f]{2}|\\u[\dA-Fa-f]
 const PUNCTUATION_ESCAPE = /\\([^\dA-Za-z])/gsu;
 const INVALID_ATOM = /^(?:[*+?{[\\]|\\[\dbBk])$/;
 
-/** A compiled regular expression with the semantics of release 0.3.0. COMPAT(data 0.3.0) */
+/** A compiled regular expression with the semantics of release 0.3.0. */
 export class LegacyPattern {
   readonly #source: string;
   readonly #flags: string;

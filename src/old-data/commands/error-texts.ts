@@ -1,11 +1,11 @@
 // The wording of some errors before feature level 11 (docs/internals/feature-levels.md). Never edit
 // these texts. Every replica computes the reply of a write and may store it for retries, so a log
-// entry must produce the same bytes in every release, or replicas would diverge. COMPAT(data 0.3.0)
-import { limitText } from "../base/limits/limit.ts";
-import { limits } from "../base/limits/limits.ts";
-import type { CommandContext } from "./command.ts";
-import * as errors from "./reworded-errors.ts";
-import { commandSupports } from "../base/features.ts";
+// entry must produce the same bytes in every release, or replicas would diverge.
+import { limitText } from "../../base/limits/limit.ts";
+import { limits } from "../../base/limits/limits.ts";
+import type { CommandContext } from "../../commands/command.ts";
+import * as errors from "../../commands/reworded-errors.ts";
+import { commandSupports } from "../../base/features.ts";
 
 /** Returns `error`, or its legacy wording if the log entry is from before feature level 11. */
 export function errorFor(context: CommandContext, error: string): string {

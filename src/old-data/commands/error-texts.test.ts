@@ -1,11 +1,11 @@
 // Log entries from before feature level 11 produce the error texts of earlier releases.
 import { expect, test } from "vitest";
-import { changeLimits } from "../base/limits/limits.ts";
-import { stampedOnceCommand } from "./internal/once.ts";
-import * as errors from "./reworded-errors.ts";
-import { SEMANTICS_OF } from "../base/features.ts";
-import { CommandTester, encodeStep } from "./testing/command-tester.ts";
-import { ErrorText, type Recorded } from "./testing/reply-recorder.ts";
+import { changeLimits } from "../../base/limits/limits.ts";
+import { stampedOnceCommand } from "../../commands/internal/once.ts";
+import * as errors from "../../commands/reworded-errors.ts";
+import { SEMANTICS_OF } from "../../base/features.ts";
+import { CommandTester, encodeStep } from "../../commands/testing/command-tester.ts";
+import { ErrorText, type Recorded } from "../../commands/testing/reply-recorder.ts";
 
 const DUE = 1_800_000_000_000;
 const LATER = DUE + 1;
