@@ -8,7 +8,6 @@ const LABELS: Readonly<Record<BalanceReport["change"] | "colocate", string>> = {
   join: "Merge all shards into one",
   grow: "Rebalance data across the hosts",
   fit: "Rebalance data by node capacity",
-  relieve: "Migrate hash slots away from a node that is near capacity",
   split: "Split a large shard",
   undo: "Merge all shards to avoid cross-shard operations",
   colocate: "Migrate related hash slots to one shard",

@@ -18,8 +18,8 @@ test("each set of voters is reported with its shards", async () => {
   await site.command("CONFIG SET balance off");
   await site.reshard(4, 1);
   await site.world.advance(5_000);
-  const { voterSets, voterSetShards } = statusReport(site.leader.server!.resp).sharing!;
-  const reported = voterSetShards!.flatMap((ids, at) => ids.map((id) => [id, voterSets[at]]));
+  const { voterSets, voterSetShards } = statusReport(site.leader.server!.resp).sharing;
+  const reported = voterSetShards.flatMap((ids, at) => ids.map((id) => [id, voterSets[at]]));
   const listed = site.shardingReport.shards.map(({ id, voterIds }) => [id, voterIds]);
   expect(Object.fromEntries(reported)).toEqual(Object.fromEntries(listed));
 });

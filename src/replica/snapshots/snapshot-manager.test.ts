@@ -36,7 +36,8 @@ class SnapshotFixture {
       save: () => new Promise((...both) => ([this.saved, this.failed] = both)),
       prune: (index: number) => Promise.resolve(this.pruned.push(index)),
     };
-    const replica = { options: { shard: SHARD }, state: {} } as Replica;
+    const keyspace = { store: { tableGrowth: { coldLeaves: 0 } } };
+    const replica = { options: { shard: SHARD }, state: {}, keyspace } as Replica;
     const given = [replica, store as unknown as SnapshotStore, log, clock, file(5)] as const;
     this.snapshots = new SnapshotManager(...given);
     this.snapshots.stream = () => ({ meta: { shard: SHARD, index: 0 } }) as ReplicaSnapshotStream;

@@ -4,6 +4,10 @@ import { crc32 } from "../../base/checksum.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
 import { endSessionsArguments } from "../../commands/internal/end-sessions.ts";
 import * as migration from "../../commands/internal/migration-steps.ts";
+import {
+  abortMigrationArguments,
+  migrationArguments,
+} from "../../old-data/commands/migration-steps.ts";
 import { STAMP_BYTES } from "../../commands/internal/once.ts";
 import {
   encodedOperation,
@@ -201,7 +205,7 @@ export class SampleClient {
       after: after.map(({ bytes }) => bytes),
     });
     const locks = step("lock-slots", migration.lockArguments(1, 2, slots));
-    const leaves = step("release-slots", migration.migrationArguments(1), locks);
+    const leaves = step("release-slots", migrationArguments(1), locks);
     const prepares = step("prepare-txn", txn.prepareArguments(TXN, 2, NAMES));
     const locksTxn = step("lock-txn", lockArguments(LOCKING_TXN, slots, NO_FLAGS));
     return [
@@ -209,14 +213,9 @@ export class SampleClient {
       step("run-part", partArguments(LOCKING_TXN, 0, this.#part()), locksTxn),
       locks,
       leaves,
-      step("unlock-slots", migration.migrationArguments(1), locks),
+      step("unlock-slots", migrationArguments(1), locks),
       step("import-slots", migration.importArguments(delivery), locks, leaves),
-      step(
-        "abort-migration",
-        migration.abortMigrationArguments(2, delivery.arrivals),
-        locks,
-        leaves,
-      ),
+      step("abort-migration", abortMigrationArguments(2, delivery.arrivals), locks, leaves),
       prepares,
       step("finalize-txn", txn.finalizeArguments(TXN, 0, Buffer.alloc(0)), prepares),
       step(

@@ -202,7 +202,7 @@ describe("a user with limited permissions", () => {
     expect(client.ask("KV.ONCE t put b")).toBe("-NOPERM No permissions to access a key");
     expect(client.ask("KV.ONCE t DEL a")).toContain("the 'del' command");
     client.send("KV.ONCE t put a\r\n");
-    expect(tester.backend.open.map(({ name }) => name)).toEqual(["kvorum.once"]);
+    expect(tester.backend.open.map(({ name }) => name)).toEqual(["kvorum.stamped-once"]);
   });
 
   test("is checked while a transaction is queued", async () => {
