@@ -59,6 +59,17 @@ case "${1:-}" in
   *) command -v "$1" >/dev/null || set -- kvorum "$@" ;;
 esac
 
+# The images of Valkey and Redis Stack append these variables, split at white space.
+case "${1##*/} ${2:-}" in
+  'redis-server '* | 'valkey-server '* | 'kvorum server' | 'kvorum redis-server')
+    set -f
+    # shellcheck disable=SC2086
+    set -- "$@" ${REDISEARCH_ARGS:+--loadmodule "redisearch.so $REDISEARCH_ARGS"} \
+      ${REDIS_ARGS:-} ${VALKEY_EXTRA_FLAGS:-}
+    set +f
+    ;;
+esac
+
 case "${1##*/}" in
   redis-server | valkey-server) exec_server "$@" ;;
 esac

@@ -142,7 +142,7 @@ describe("replies", () => {
       "FT.DROPINDEX other": /^Unknown index name$/,
       "FT.DROPINDEX books KEEPDOCS": /syntax error/,
       "FT.SUGADD a b 1": /unknown command 'FT.SUGADD'/,
-      "FT.CONFIG SET DEFAULT_DIALECT 2": /DEFAULT_DIALECT is always 1/,
+      "FT.CONFIG SET DEFAULT_DIALECT 5": /between 1 and 4/,
       "EVAL redis.call('FT.SEARCH','books','*') 0": /not allowed from script/,
     }))
       expect(await last(line)).toMatch(error);

@@ -7,11 +7,7 @@ import { DbError } from "../base/errors.ts";
 import { queryCluster } from "./cluster/cluster-status.ts";
 import { addConnectFlags, addressOf, type ConnectFlags, withClient } from "./connect-flags.ts";
 import { type ClientAddress, type RespClient, withAddress } from "../client/resp-client.ts";
-import {
-  EXAMPLE_SECRET,
-  exampleSecrets,
-  resolveServerConfig,
-} from "../daemon/config/server-config.ts";
+import { resolveServerConfig } from "../daemon/config/server-config.ts";
 import { addServerFlags, gatherSettings, plainValues } from "../daemon/config/setting-sources.ts";
 import { explainSettings, settingsText } from "./settings-report.ts";
 import { callOrThrow, fieldsOf } from "../client/replies.ts";
@@ -57,9 +53,7 @@ export function addConfigCommand(program: Command): void {
         process.stderr.write(`${message}: ${Object.values(fields).join(" ")}\n`);
       });
       for (const warning of warnings) process.stderr.write(`warning: ${warning}\n`);
-      for (const name of exampleSecrets(resolveServerConfig(plainValues(values), configFile))) {
-        process.stderr.write(`warning: ${EXAMPLE_SECRET}: ${name}\n`);
-      }
+      resolveServerConfig(plainValues(values), configFile);
     });
   addConnectFlags(config.command("get"))
     .summary("show the settings of a running node")

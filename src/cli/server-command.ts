@@ -2,11 +2,13 @@
 import cluster from "node:cluster";
 import { writeFileSync } from "node:fs";
 import type { Command } from "commander";
+import { keepPidFile, startInBackground } from "../daemon/background.ts";
 import { runServer } from "../daemon/run-server.ts";
-import { resolveServerConfig } from "../daemon/config/server-config.ts";
+import { resolveServerConfig, type ServerConfig } from "../daemon/config/server-config.ts";
 import { sourcesByParameter } from "./settings-report.ts";
 import {
   addServerFlags,
+  BACKGROUND_VARIABLE,
   gatherSettings,
   type GivenSettings,
   HEALTH_VARIABLE,
@@ -104,20 +106,31 @@ export async function serve(
     await runServer(config, sources);
     return;
   }
+  if (process.env[BACKGROUND_VARIABLE] !== undefined) {
+    const { config, sources } = await requestWorkerConfig();
+    keepPidFile(config.redis!.background!, reportTo(openLog(config)));
+    return run(workerConfigs(config), sources);
+  }
   // Setting the title overwrites the arguments in the process list.
   if (process.argv.some((word) => SECRET_FLAG.test(word))) process.title = "kvorum server";
   const gathered = await gatherSettings(flags, process.env, isRedisServer);
   const { values: given, configFile, redis, warnings } = gathered;
   const values = (await complete?.(given)) ?? given;
   const sources = sourcesByParameter(values);
-  const config = { ...resolveServerConfig(plainValues(values), configFile), redis };
+  const config = { ...resolveServerConfig(plainValues(values), configFile), redis, isRedisServer };
   const report = reportTo(openLog(config));
   for (const detail of [...warnings, ...writeHealthFile(config.data)]) {
     report("warn", "check the configuration", { detail });
   }
   reportRedisConfig(redis, report);
-  const configs = workerConfigs(await withUsableBind(config));
+  const usable = await withUsableBind(config);
+  const configs = workerConfigs(usable);
   await prepareDataDirectory(config, report);
+  if (!redis?.background) return run(configs, sources);
+  process.exit(await startInBackground({ config: usable, sources }, redis.background));
+}
+
+async function run(configs: ServerConfig[], sources: ReadonlyMap<string, string>): Promise<void> {
   if (configs.length === 1) await runServer(configs[0]!, sources);
   else process.exit(await new WorkerSupervisor(configs, sources).run());
 }

@@ -1,20 +1,23 @@
 // Prepares the data directory before a node opens it, and imports Redis's files if that is asked
 // for. The import fills a separate directory, so that an interrupted one is never served.
-import { existsSync } from "node:fs";
-import { readdir, rename, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { existsSync, statSync } from "node:fs";
+import { mkdir, readdir, rename, rm } from "node:fs/promises";
+import { basename, dirname, join } from "node:path";
 import { DbError } from "../base/errors.ts";
 import { shellQuote } from "../base/shell-quote.ts";
 import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
 import { IDENTITY_FILE } from "../cluster/data-dir/identity.ts";
 import { lockDirectory } from "../cluster/data-dir/lock-directory.ts";
 import { NodeDisk } from "../platform/system/node-disk.ts";
-import { findRedisData, rejectRedisData } from "./config/redis/data-files.ts";
+import { LAST_START_FILE } from "./config/last-start.ts";
+import { findRedisData, findRedisFiles, rejectRedisData } from "./config/redis/data-files.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 import { badConfig } from "./config/setting.ts";
 
 /** Holds the imported database, first as `partial` and then as `complete`. */
 const IMPORT_DIRECTORY = "redis-import";
+/** Receives Redis's files once they are outdated, so that no backup job keeps copying them. */
+const FORMER_DIRECTORY = "former-redis-files";
 const SEGMENT_NAME = /^(wal|old)-\d+\.log$/;
 
 /** @throws DbError `REDIS_DATA`, `BAD_CONFIG`, or the error of a failed import. */
@@ -23,14 +26,18 @@ export async function prepareDataDirectory(
   report: NodeLogReporter,
 ): Promise<void> {
   const { data, importsRedisData, bootstrapExpect } = config;
-  if (existsSync(join(data, IDENTITY_FILE))) return;
+  if (existsSync(join(data, IDENTITY_FILE))) {
+    await rejectNewerFiles(config);
+    return moveRedisFilesAside(config, report);
+  }
+  const joinsCluster = config.join.length > 0 && bootstrapExpect === 0;
   const work = join(data, IMPORT_DIRECTORY);
   const [partial, complete] = [join(work, "partial"), join(work, "complete")];
   // A crash after the last move leaves the directory behind, but empty.
   const isComplete = (): boolean => existsSync(join(complete, IDENTITY_FILE));
   if (!isComplete()) {
     await rejectForeignLog(data);
-    if (!importsRedisData || bootstrapExpect > 1) rejectRedisData(config);
+    if (!importsRedisData || bootstrapExpect > 1 || joinsCluster) rejectRedisData(config);
     const [file] = findRedisData({ ...config, importsRedisData: true });
     if (file === undefined) {
       if (!importsRedisData || config.join.length > 0) return;
@@ -38,6 +45,7 @@ export async function prepareDataDirectory(
       return report("warn", "check the configuration", { detail });
     }
     if (!importsRedisData) {
+      if (joinsCluster) return;
       const detail = `the node starts empty, without Redis's data in ${file} (see kvorum import)`;
       return report("warn", "check the configuration", { detail });
     }
@@ -58,11 +66,59 @@ export async function prepareDataDirectory(
       await disk.syncDirectory(work);
       report("info", "Redis's data imported", { file });
     }
-    if (isComplete()) await moveDatabase(disk, complete, data);
+    if (isComplete()) {
+      await moveDatabase(disk, complete, data);
+      await moveRedisFilesAside(config, report);
+    }
   } finally {
     await lock.release();
   }
   await rm(work, { recursive: true, force: true });
+}
+
+/**
+ * Files that are older than the node were left by an import of release 0.6.0, or by one that was
+ * interrupted at its very end. A node that has recorded a start had no such files.
+ */
+async function rejectNewerFiles(config: ServerConfig): Promise<void> {
+  const { data } = config;
+  // A conversion rewrites the identity file, and a copy gets a new directory for its log.
+  const logMs = statSync(join(data, "log"), { throwIfNoEntry: false })?.birthtimeMs || Infinity;
+  const createdMs = Math.min(statSync(join(data, IDENTITY_FILE)).mtimeMs, logMs);
+  for (const { path: file, whole } of findRedisFiles(config)) {
+    const parts = whole === file ? [file] : (await readdir(whole)).map((name) => join(whole, name));
+    const isOlder = parts.every((part) => statSync(part).mtimeMs <= createdMs);
+    if (isOlder && !existsSync(join(data, LAST_START_FILE))) continue;
+    throw new DbError(
+      "REDIS_DATA",
+      `${file} has appeared or changed since the node in ${data} was created, so it may have ` +
+        "newer data. To keep the node's data, move Redis's files away. To use theirs, import " +
+        "them into a node with another --data directory",
+      { file },
+    );
+  }
+}
+
+async function moveRedisFilesAside(config: ServerConfig, report: NodeLogReporter): Promise<void> {
+  for (const { whole: file } of findRedisFiles(config)) {
+    const [parent, name] = [dirname(file), basename(file)];
+    let aside = join(parent, FORMER_DIRECTORY);
+    for (let copy = 2; existsSync(join(aside, name)); copy++)
+      aside = join(parent, `${FORMER_DIRECTORY}-${copy}`);
+    try {
+      await mkdir(aside, { recursive: true, mode: 0o700 });
+      await rename(file, join(aside, name));
+      for (const directory of [aside, parent]) await new NodeDisk().syncDirectory(directory);
+    } catch (error) {
+      throw new DbError(
+        "REDIS_DATA",
+        `the node has its own data, so ${file} is outdated, but it cannot be moved aside ` +
+          `(${String(error)}). Move or unmount it, and start the node again`,
+        { file },
+      );
+    }
+    report("warn", "Redis's files moved aside", { file, to: aside });
+  }
 }
 
 async function importInto(directory: string, file: string, config: ServerConfig): Promise<void> {

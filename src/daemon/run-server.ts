@@ -18,8 +18,8 @@ import { STAYS_ALONE } from "../server/loopback.ts";
 import { StartupPort } from "../server/startup-port.ts";
 import { openLog, reportTo } from "./node-log.ts";
 import { saveCompileCache, setV8Options } from "./config/v8-options.ts";
-import { EXAMPLE_SECRET, exampleSecrets, type ServerConfig } from "./config/server-config.ts";
-import { setAtStart } from "./config/startup-parameters.ts";
+import type { ServerConfig } from "./config/server-config.ts";
+import { applyConfiguration, prepareStart } from "./config/startup-parameters.ts";
 import { startDiskWatchdog } from "./disk-watchdog.ts";
 import { shutDownNode } from "./shutdown.ts";
 import { type NodeNetworks, openNetworks } from "./node-networks.ts";
@@ -62,7 +62,6 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   });
   const stop = new ShutdownRequest(given.stopWithStdin);
   const report = reportTo(logger);
-  for (const setting of exampleSecrets(given)) report("warn", EXAMPLE_SECRET, { setting });
   const httpDelayMs = await preloadIfNeeded(given);
   const networks = openNetworks(given, report, onFatal);
   const host = { ...hostPlatformOf(report), nodeOptions: nodeOptionsOf(given) };
@@ -75,6 +74,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   const port = await listen(startupPort, given);
   const sentinel = await openSentinel(given, host, networks.clients);
   const config = { ...given, port, httpPort: http?.port ?? 0 };
+  const start = prepareStart(host.disk, config.data, new Set(sources.keys()));
   const cluster = await openCluster(host, config, networks.peers, report, onFatal);
   notifyParent({ kind: "member" });
   const { removal } = cluster.membership;
@@ -88,16 +88,15 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   });
   if (config.peerBind !== undefined) cluster.membership.joinRejection = () => STAYS_ALONE;
   openTracer(server, config, report);
-  setAtStart(server, config.parameters);
+  const isMember = cluster.membership.whenReady();
+  const isConfigured = applyConfiguration(server, config, start, isMember);
   checkMemory(cluster, config, report);
-  const users = config.redis?.users && server.users.configure(config.redis.users);
   cluster.start();
   startDiskWatchdog(cluster, config, report);
   if (config.worker !== 0) await joinWorkers(server);
   startupPort.handOver(server);
   sentinel?.attach(cluster);
-  const isRaised = cluster.membership.whenReady().then(() => server.level.whenRaised());
-  const isReady = Promise.all([isRaised, users]);
+  const isReady = Promise.all([isMember.then(() => server.level.whenRaised()), isConfigured]);
   stop.enableGraceful();
   const firstRequest = isReady.then(() => {
     // A node that is removed while it serves was removed on purpose, so it must not rejoin on its

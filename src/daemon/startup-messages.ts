@@ -24,7 +24,7 @@ export function notifyParent(message: StartupMessage): void {
 }
 
 /** Lists the addresses of the client port for the `ready` line. */
-export function describeBind(bind: readonly string[], port: number): string {
+function describeBind(bind: readonly string[], port: number): string {
   return bind.map((host) => `${host.includes(":") ? `[${host}]` : host}:${port}`).join(", ");
 }
 
@@ -42,10 +42,22 @@ export function announceReady(cluster: ClusterNode, config: ServerConfig, port: 
   // With `--workers`, the supervisor prints one line for all workers.
   if (config.worker !== 0) return;
   const peerPort = config.peerPort || cluster.membership.self.peerPort;
-  const addresses = describeBind(config.bind, port);
   const ports = `peers on ${peerPort}, ${describeOptionalPorts(config)}`;
   const identity = `node ${nodeId} of cluster ${name}, ${ports}`;
-  process.stdout.write(`kvorum ${release} ready on ${addresses} (${identity})\n`);
+  printReady({ ...config, port }, identity);
+}
+
+/** Prints the `ready` line, and as `redis-server` also the one for which test launchers wait. */
+export function printReady(
+  { bind, port, tls, isRedisServer }: ServerConfig,
+  identity: string,
+): void {
+  process.stdout.write(`kvorum ${release} ready on ${describeBind(bind, port)} (${identity})\n`);
+  if (isRedisServer !== true) return;
+  const now = new Date();
+  const time = now.toUTCString().slice(5, 25) + now.toISOString().slice(19, 23);
+  const stamp = `${process.pid}:M ${time}`;
+  process.stdout.write(`${stamp} * Ready to accept connections ${tls === null ? "tcp" : "tls"}\n`);
 }
 
 /**

@@ -60,7 +60,9 @@ export class SettingSources {
   }
 
   #sourceOf(name: string, value: string): string {
-    if (this.#server.get(SharedSettings).has(name)) return "CONFIG SET, for all nodes";
+    const origin = this.#server.get(SharedSettings).originOf(name);
+    if (origin === "command") return "CONFIG SET, for all nodes";
+    if (origin === "configuration") return "a node's configuration, for all nodes";
     if (value !== this.#startupValues.get(name)) return "CONFIG SET";
     return this.#startupSources.get(name) ?? "default";
   }

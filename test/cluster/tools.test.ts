@@ -101,17 +101,6 @@ test.skipIf(!isInstalled("curl"))(
   },
 );
 
-test("warns about secrets that still have the example value", async () => {
-  const print = `config print --config ${join(repository, "deploy/kvorum.toml")}`;
-  const warned = (text: string): string[] =>
-    text.match(/(?<=example value "change me": ).*/g) ?? [];
-  expect(warned(run(print))).toEqual(["requirepass", "cluster-secret"]);
-  expect(warned(run(`${print} --requirepass mine`))).toEqual(["cluster-secret"]);
-  const flags = ["--requirepass", "change me"];
-  const node = await KvorumServer.start(lab, { flags, shards: 1, nodes: 1 });
-  await node.program.waitFor(/"setting":"requirepass","msg":"a secret still has the /);
-});
-
 test("bash completion offers commands, flags and values", () => {
   const script = `source <(cat)
     for line in "kvorum con" "kvorum node re" "kvorum server --fsync "; do

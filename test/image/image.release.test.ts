@@ -20,7 +20,7 @@ let stages: Map<string, Image>;
 let project: ComposeProject;
 let directory: string;
 /** The names, owners, modes, times and contents of the files that Redis wrote. */
-let describeRedisFiles: () => string;
+let describeRedisFiles: (folder?: string) => string;
 
 beforeAll(async () => {
   lab = new Lab("disk");
@@ -41,11 +41,11 @@ async function writeRedisVolume(path: string): Promise<void> {
   execFileSync("redis-cli", ["-p", `${redis.port}`], { input });
   await redis.stop();
   cpSync(redis.directory, path, { recursive: true });
-  const shell = (script: string): string =>
-    execFileSync("sh", ["-ec", script], { cwd: path, encoding: "utf8" });
+  const shell = (script: string, folder = ""): string =>
+    execFileSync("sh", ["-ec", script], { cwd: join(path, folder), encoding: "utf8" });
   shell("chown -R 999:999 . && chmod -R go= *");
-  describeRedisFiles = () =>
-    shell("stat -c '%n %u %a %y %z' dump.rdb append* append*/*; md5sum dump.rdb append*/*");
+  describeRedisFiles = (folder) =>
+    shell("stat -c '%n %u %a %y' dump.rdb append*/*; md5sum dump.rdb append*/*", folder);
 }
 
 /** Starts a service with other lines, and waits until the server is ready. */
@@ -82,7 +82,7 @@ describe.skipIf(!canRun)("a service that was written for Redis", () => {
     expect(await second.stop()).toBe(0);
   });
 
-  test("imports Redis's data only on request, and does not change its files", async () => {
+  test("imports Redis's data only on request, and moves its files aside unchanged", async () => {
     const source = join(directory, "also-written-by-redis");
     await writeRedisVolume(source);
     const [before, volumes] = [describeRedisFiles(), [{ type: "bind", source, target: "/data" }]];
@@ -93,7 +93,7 @@ describe.skipIf(!canRun)("a service that was written for Redis", () => {
     // A service that waits for the health check must find the imported data.
     expect(await project.network.redisCli("redis-data", ...LOGIN, "GET", "old")).toBe("logged");
     expect(await container.stop()).toBe(0);
-    expect(describeRedisFiles()).toBe(before);
+    expect(describeRedisFiles("former-redis-files")).toBe(before);
   });
 
   test("remains root if root wrote the data", async () => {

@@ -1,6 +1,15 @@
 // Starts Kvorum from the configuration, users and directories of real Redis and Valkey servers.
 import { spawnSync } from "node:child_process";
-import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { dirname, join } from "node:path";
 import { afterAll, expect, test } from "vitest";
 import { codeOf } from "../../src/base/errors.ts";
@@ -129,6 +138,9 @@ test.skipIf(!hasRedis)("imports the file that Redis would load, once and complet
     expect.stringContaining("data imported"),
   ]);
   await empty.kill();
+  const aside = join(data, "former-redis-files");
+  expect(readdirSync(data)).toEqual(["former-redis-files"]);
+  for (const name of readdirSync(aside)) renameSync(join(aside, name), join(data, name));
 
   const log = join(data, "appendonlydir", "appendonly.aof.1.incr.aof");
   const intact = readFileSync(log);
@@ -149,9 +161,47 @@ test.skipIf(!hasRedis)("imports the file that Redis would load, once and complet
   renameSync(join(data, "kvorum.json"), join(complete, "kvorum.json"));
   const second = await start(...args);
   expect(await ask(port, "GET a")).toContain("changed");
-  expect(readFileSync(log)).toEqual(intact);
+  expect(readFileSync(log.replace(data, aside))).toEqual(intact);
   await second.kill();
+
+  // Without the record of a start, this is a directory that release 0.6.0 has imported.
+  const [dump, record] = [join(data, "dump.rdb"), join(data, "configured.json")];
+  const refusal = (): string => run(process.execPath, kvorumPath, "server", ...args).text;
+  writeFileSync(dump, "other");
+  utimesSync(dump, 1, 1);
+  expect(refusal()).toContain("has appeared or changed");
+  rmSync(record);
+  writeFileSync(dump, "other");
+  expect(refusal()).toContain("has appeared or changed");
+  utimesSync(dump, 1, 1);
+  await (await start(...args)).kill();
+  expect(existsSync(dump)).toBe(false);
+  expect(readFileSync(join(`${aside}-2`, "dump.rdb"), "utf8")).toBe("other");
+  expect(readFileSync(join(aside, "dump.rdb"), "latin1")).toMatch(/^REDIS/);
 });
+
+test.skipIf(process.platform === "win32")(
+  "--daemonize yes returns when the node is up",
+  async () => {
+    const port = (await freeServerPorts(1))[0]!;
+    const directory = lab.freshDirectory("daemon");
+    const flags = `--port ${port} --http no --daemonize yes --pidfile pid --logfile out`.split(" ");
+    const launch = (data: string): ReturnType<typeof run> =>
+      run(process.execPath, kvorumPath, "redis-server", "--dir", data, ...flags);
+    const { status, text } = launch(directory);
+    const pid = Number(/as process (\d+)/.exec(text)![1]);
+    try {
+      expect([status, Number(readFileSync(join(directory, "pid"), "utf8"))]).toEqual([0, pid]);
+      await expect.poll(() => ask(port, "PING")).toBe("+PONG");
+      const failed = launch(lab.freshDirectory("second"));
+      expect(failed).toEqual({ status: 1, text: expect.stringContaining("EADDRINUSE") });
+    } finally {
+      process.kill(pid);
+    }
+    await expect.poll(() => existsSync(join(directory, "pid")), { timeout: 30_000 }).toBe(false);
+    expect(readFileSync(join(directory, "out"), "utf8")).toContain("* Ready to accept connections");
+  },
+);
 
 test.skipIf(process.platform !== "linux")("`kvorum redis-server` stands in for Redis", async () => {
   const version = run(process.execPath, kvorumPath, "redis-server", "-v");
@@ -165,7 +215,7 @@ test.skipIf(process.platform !== "linux")("`kvorum redis-server` stands in for R
   const script = `exec "$0" "$1" redis-server ${flags} <<END\nport ${port}\nEND`;
   const environment = { KVORUM_DEFAULT_DATA: data, KVORUM_HEALTH_FILE: health };
   const node = lab.start("sh", ["-c", script, process.execPath, kvorumPath], environment);
-  await node.waitFor(READY);
+  await node.waitFor(/\* Ready to accept connections tcp\n/);
   expect(await ask(port, "AUTH hush")).toBe("+OK");
   expect(readFileSync(health, "utf8")).toBe(data);
   const workers = readFileSync(`/proc/${node.pid}/task/${node.pid}/children`, "utf8").match(
@@ -217,7 +267,6 @@ test("a restart applies changed users to all nodes, and keeps an ACL DELUSER", a
   expect(await ask(other, "AUTH gone a")).toBe("+OK");
   expect(await ask(port, "AUTH node", "ACL DELUSER revoked")).toBe(":1");
   await first.kill();
-  writeFileSync(join(data, "dump.rdb"), "");
   await startWith(port, data, ...same, "user app on >b");
   for (const node of [port, other]) {
     expect(await ask(node, "AUTH app b")).toBe("+OK");

@@ -4,16 +4,16 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { IDENTITY_FILE } from "../../cluster/data-dir/identity.ts";
 import { isLoopback } from "../../server/loopback.ts";
-import type { GivenValue } from "./setting.ts";
+import { badConfig, type GivenValue } from "./setting.ts";
 
 type Values = ReadonlyMap<string, GivenValue>;
 
 /**
- * Adds the defaults for the settings that `values` lacks. If a file names a directory without a
- * node while the default directory has one, the default stays in effect. A file's `bind` always
- * applies, because ignoring it would open ports that the operator wants closed.
+ * Adds the defaults for the settings that `values` lacks.
  *
  * @returns Warnings for the operator.
+ * @throws DbError `BAD_CONFIG` if a file names a directory without a node while the default
+ *   directory has one.
  */
 export function reconcileDefaults(
   values: Map<string, GivenValue>,
@@ -26,11 +26,10 @@ export function reconcileDefaults(
   const [data, usualData] = [setByFile("data"), defaults.get("data")];
   // COMPAT(data 0.5.0)
   if (data !== undefined && usualData !== undefined && hasNode(usualData) && !hasNode(data)) {
-    values.delete("data");
     const [named, usual] = [String(data.value), String(usualData.value)];
-    warnings.push(
-      `${data.source} selects the directory ${named}, but the node keeps using its existing data ` +
-        `in ${usual}. To switch, stop the node and move the contents of ${usual} to ${named}`,
+    throw badConfig(
+      `${data.source} selects the directory ${named}, but the node's data is in ${usual}. Remove ` +
+        `that line, or move the contents of ${usual} to ${named}`,
     );
   }
   const [bind, usualBind] = [setByFile("bind"), defaults.get("bind")];

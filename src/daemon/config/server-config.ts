@@ -24,7 +24,6 @@ import {
 } from "../../bootstrap/node-config.ts";
 import { badConfig, type SettingValue } from "./setting.ts";
 import { describeTls, resolveTls, type TlsConfig } from "./tls-config.ts";
-import type { LogMessage } from "../../base/log-messages.ts";
 import { serverSettings } from "./settings.ts";
 import type { RedisConfig } from "./redis/setup.ts";
 
@@ -37,6 +36,8 @@ export interface ServerConfig extends NodeConfig {
   readonly ipv6Only: boolean;
   /** What a file or flags of Redis configure in addition to settings. */
   readonly redis?: RedisConfig | null;
+  /** Whether the command stands in for `redis-server`. */
+  readonly isRedisServer?: boolean;
   /** Null if the node does not answer as a Sentinel. */
   readonly sentinel: SentinelOptions | null;
   /** Whether the HTTP port is enabled. */
@@ -147,6 +148,7 @@ function accessOf(values: SettingValues, joins: boolean): Pick<ServerConfig, Acc
   const loopbackOnly = bind.every(isLoopback);
   const password = textOf(values, "requirepass");
   const secret = readSecret(values);
+  rejectExamples({ requirepass: password, "cluster-secret": Buffer.from(secret).toString() });
   const workers = numberOf(values, "workers");
   const isAlone = !loopbackOnly && (password === "" || secret.length === 0);
   if (isAlone && (joins || countMembers(textOf(values, "data")) > workers)) {
@@ -302,15 +304,14 @@ function listOf(values: SettingValues, name: string): readonly string[] {
   return typeof value === "object" ? value : [];
 }
 
-/** The warning for the placeholder secrets of deploy/kvorum.toml, which are public. */
-export const EXAMPLE_SECRET: LogMessage = 'a secret still has the example value "change me"';
-
-const EXAMPLE = /^change me\b/i;
-
-/** Returns the names of the secret settings that still have their example value. */
-export function exampleSecrets({ password, secret }: ServerConfig): string[] {
-  const texts = { requirepass: password, "cluster-secret": Buffer.from(secret).toString() };
-  return Object.entries(texts).flatMap(([name, text]) => (EXAMPLE.test(text) ? [name] : []));
+/** The placeholder secrets of deploy/kvorum.toml are public. */
+function rejectExamples(secrets: Readonly<Record<string, string>>): void {
+  const names = Object.keys(secrets).filter((name) => /^change me\b/i.test(secrets[name]!));
+  if (names.length === 0) return;
+  throw badConfig(
+    `replace the example value "change me" of ${names.join(" and ")}, which is public. You can ` +
+      "generate a value with `openssl rand -hex 32`",
+  );
 }
 
 function joinSettingsOf(values: SettingValues): Record<string, string> {

@@ -26,6 +26,8 @@ const READS_STDIN = "readsStdin";
 const FILE_VARIABLE = "KVORUM_CONFIG";
 /** Names a file into which the server writes the path of its data directory. */
 export const HEALTH_VARIABLE = "KVORUM_HEALTH_FILE";
+/** Marks the process that `daemonize yes` has started. */
+export const BACKGROUND_VARIABLE = "KVORUM_IN_BACKGROUND";
 /** The prefix of the variables with which a container image replaces the built-in defaults. */
 const DEFAULT_PREFIX = "KVORUM_DEFAULT_";
 /** The defaults of `kvorum redis-server`, by setting name. */
@@ -104,7 +106,7 @@ export async function gatherSettings(
   for (const directive of directives) setup?.apply(directive);
   for (const [name, given] of flagValues(flags)) values.set(name, given);
   const warnings = reconcileDefaults(values, fromFiles, defaultValues(environment, isRedisServer));
-  return { values, configFile, redis: setup?.finish() ?? null, warnings };
+  return { values, configFile, redis: setup?.finish(isRedisServer) ?? null, warnings };
 }
 
 function defaultValues(

@@ -37,9 +37,14 @@ test("choice values are case-insensitive in every source", async () => {
   expect(switches.map(({ parse }) => parse("YES"))).toEqual(switches.map(() => "yes"));
 });
 
-test("deploy/kvorum.toml is a valid configuration", async () => {
-  const { values, configFile } = await gatherSettings({ config: "deploy/kvorum.toml" }, {});
-  const config = resolveServerConfig(plainValues(values), configFile);
+test("deploy/kvorum.toml is valid as soon as it has its own secrets", async () => {
+  const load = async (environment: Record<string, string>): Promise<unknown> => {
+    const { values } = await gatherSettings({ config: "deploy/kvorum.toml" }, environment);
+    return resolveServerConfig(plainValues(values));
+  };
+  await expect(load({})).rejects.toThrow('"change me" of requirepass and cluster-secret');
+  await expect(load({ KVORUM_REQUIREPASS: "a" })).rejects.toThrow('"change me" of cluster-secret');
+  const config = await load({ KVORUM_REQUIREPASS: "a", KVORUM_CLUSTER_SECRET: "b" });
   expect(config).toMatchObject({ port: 6379, bootstrapExpect: 3, loopbackOnly: false });
 });
 
@@ -137,8 +142,8 @@ A [\`redis.conf\` and the flags of \`redis-server\`](redis-conf.md) also work.
 Container images use two more kinds of variable:
 
 - \`KVORUM_DEFAULT_SETTING\`, such as \`KVORUM_DEFAULT_DATA\`, replaces a default and ranks below
-  the file. However, if the default data directory contains a node and the file's directory does
-  not, the node keeps its data and logs a warning.
+  the file. If the default data directory contains a node and the file's directory does not, the
+  node does not start.
 - \`KVORUM_HEALTH_FILE\` names a file into which the server writes the absolute path of its data
   directory, for a health check.
 
@@ -149,8 +154,8 @@ the closest valid name. To see the effective values and where each one was set, 
 If a setting has a name in the \`CONFIG SET\` column, you can change it at runtime with
 \`CONFIG SET\` or \`kvorum config set\`. The scope in parentheses shows where the change applies:
 
-- **cluster**: The change applies to all nodes. It persists across restarts and overrides flags,
-  environment variables and the configuration file.
+- **cluster**: The change applies to all nodes. It persists across restarts,
+  [until the configuration changes](#configured-and-stored-values).
 - **node**: The change applies to one node until that node stops.
 - **all workers**: Like *node*, but with \`--workers\` the change applies to all workers on the
   host.
@@ -161,4 +166,21 @@ less durable one, and rejects a more durable one. To change the mode, restart th
 their files change.
 
 This page is generated from \`src/daemon/config/settings.ts\`.
+
+## Configured and stored values
+
+For a cluster-wide setting, the latest change wins, whether you make it with \`CONFIG SET\` or in a
+node's flags, environment or file. The same holds for
+[\`requirepass\`](../operations/security.md#the-default-user) and [users](redis-conf.md#users).
+
+- A value that was **changed or added** since the node's last start replaces the stored one on all
+  nodes. \`maxmemory\`, \`maxdisk\` and \`search-maxmemory\` depend on the host, so they replace it
+  only on this node.
+- An **unchanged** value replaces nothing, so a node with an outdated file undoes no change.
+- If you **remove** a value that a configuration has stored, all nodes return to their own
+  configuration or the default. A value of \`CONFIG SET\` stays.
+
+A node that is new, restored or upgraded from 0.6.0 has no record of a last start, so stored values
+stay. Only \`noeviction\` wins on a restored or upgraded node. A node logs a warning for each
+configured value that is not in effect. To apply it, use \`CONFIG SET\`.
 `;

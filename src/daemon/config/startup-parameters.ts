@@ -1,15 +1,144 @@
-// Applies CONFIG parameters at startup. Their values were validated when they were parsed.
+// Applies a node's configuration at startup, so that what has changed since its last start replaces
+// the stored settings and users. See docs/internals/configuration.md.
+import { createHmac, randomBytes } from "node:crypto";
+import { existsSync, readFileSync } from "node:fs";
+import { join } from "node:path";
 import { DbError } from "../../base/errors.ts";
+import { IDENTITY_FILE } from "../../cluster/data-dir/identity.ts";
+import { replaceFile } from "../../cluster/data-dir/small-file.ts";
+import type { Disk } from "../../platform/disk.ts";
+import { pause } from "../../platform/system/node-scheduler.ts";
+import type { SettingChange } from "../../server/config/configured-settings.ts";
 import { findParameter, setParameters } from "../../server/config/parameters.ts";
+import { SharedSettings } from "../../server/config/shared-settings.ts";
 import type { RespServer } from "../../server/core/resp-server.ts";
+import { decodeLastStart, encodeLastStart, LAST_START_FILE, type LastStart } from "./last-start.ts";
 import type { ServerConfig } from "./server-config.ts";
 
-/** @throws DbError `BAD_CONFIG` if the server rejects a value. */
-export function setAtStart(server: RespServer, given: ServerConfig["parameters"]): void {
+const SALT_BYTES = 16;
+/** A node with a full disk cannot store its settings, but must serve deletions. */
+const STORE_WAIT_MS = 3_000;
+
+/** What a node knows about its start before it has read its log. */
+export interface NodeStart {
+  /** Null if the node is new, was restored, or last ran an earlier release. */
+  readonly last: LastStart | null;
+  /** Whether the data directory had no node. */
+  readonly isNew: boolean;
+  /** The names of the parameters that the configuration sets. */
+  readonly names: ReadonlySet<string>;
+  readonly disk: Disk;
+}
+
+/** Call it before the node opens its directory. */
+export function prepareStart(disk: Disk, directory: string, names: NodeStart["names"]): NodeStart {
+  const path = join(directory, LAST_START_FILE);
+  const last = existsSync(path) ? decodeLastStart(readFileSync(path, "utf8")) : null;
+  return { last, isNew: !existsSync(join(directory, IDENTITY_FILE)), names, disk };
+}
+
+/**
+ * Call it before the node starts. The changes are in effect on this node immediately.
+ *
+ * @param isMember Resolves when the node has loaded the system data and the member list.
+ * @returns A promise that resolves when the node is ready to serve.
+ * @throws DbError `BAD_CONFIG` if the server rejects a value.
+ */
+export function applyConfiguration(
+  server: RespServer,
+  config: ServerConfig,
+  start: NodeStart,
+  isMember: Promise<void>,
+): Promise<unknown> {
+  setAtStart(server, config.parameters);
+  const { last } = start;
+  const now = describeStart(server, config, start);
+  const changes = settingChanges(server, now, start);
+  const shared = server.get(SharedSettings);
+  shared.configure(changes);
+  const definitions = config.redis?.users ?? null;
+  const hasNewPassword = last !== null && now.password !== last.password;
+  const areChanged = last === null ? null : now.users !== last.users;
+  const users =
+    definitions === null && !hasNewPassword
+      ? null
+      : server.users.configure({ definitions, areChanged, hasNewPassword });
+  // A new node has no changes, but must catch up to find the values that override its own.
+  const isJoining = start.isNew && config.join.length > 0 && Object.keys(now.settings).length > 0;
+  const settings =
+    changes.length > 0 || isJoining ? isMember.then(() => shared.storeConfigured()) : null;
+  // The record is written last, so that the next start repeats the changes after a crash.
+  const recorded = Promise.all([users, settings]).then(() => record(server, config, start, now));
+  void Promise.all([isMember, settings]).then(() => warnIfOverridden(server, now));
+  return Promise.all([users, isMember]).then(() => Promise.race([recorded, pause(STORE_WAIT_MS)]));
+}
+
+function setAtStart(server: RespServer, given: ServerConfig["parameters"]): void {
   const assignments = [...given].map(([name, text]) => ({
     parameter: findParameter(server, name)!,
     text,
   }));
   const failure = setParameters(server, assignments);
   if (failure !== null) throw new DbError("BAD_CONFIG", `${failure.name}: ${failure.why}`);
+}
+
+/** A start without a password or users keeps their digests, so that their return is no change. */
+function describeStart(
+  server: RespServer,
+  { password, redis }: ServerConfig,
+  { last, names }: NodeStart,
+): LastStart {
+  const salt = last?.salt ?? randomBytes(SALT_BYTES).toString("hex");
+  const digestOf = (text: string): string => createHmac("sha256", salt).update(text).digest("hex");
+  const set = server.parameters.filter(
+    ({ name, isShared }) => isShared === true && names.has(name),
+  );
+  const users = redis?.users?.map(({ name, rules }) => JSON.stringify([name, rules])).toSorted();
+  return {
+    settings: Object.fromEntries(set.map(({ name, get }) => [name, get(server)])),
+    salt,
+    password: password === "" ? (last?.password ?? "") : digestOf(password),
+    users: users === undefined ? (last?.users ?? "") : digestOf(users.join()),
+  };
+}
+
+function settingChanges(
+  server: RespServer,
+  now: LastStart,
+  { last, isNew }: NodeStart,
+): SettingChange[] {
+  return server.parameters.flatMap((parameter) => {
+    const [before, value] = [last?.settings[parameter.name], now.settings[parameter.name]];
+    // Without a record, either value may be the later one. Only `noeviction` is safe in both cases.
+    const wins = last === null ? !isNew && value === "noeviction" : value !== before;
+    return wins ? [{ parameter, before, value }] : [];
+  });
+}
+
+function warnIfOverridden(server: RespServer, { settings }: LastStart): void {
+  for (const [name, configured] of Object.entries(settings)) {
+    const value = findParameter(server, name)!.get(server);
+    if (value === configured) continue;
+    server.report("warn", "cluster setting overrides the configuration", {
+      name,
+      value,
+      configured,
+    });
+  }
+}
+
+async function record(
+  server: RespServer,
+  { data }: ServerConfig,
+  { last, disk }: NodeStart,
+  now: LastStart,
+): Promise<void> {
+  const text = encodeLastStart(now);
+  if (last !== null && text === encodeLastStart(last)) return;
+  try {
+    await replaceFile(disk, data, LAST_START_FILE, Buffer.from(text));
+  } catch (error) {
+    const detail = `the next start cannot tell which settings have changed: ${String(error)}`;
+    server.report("warn", "check the configuration", { detail });
+  }
 }

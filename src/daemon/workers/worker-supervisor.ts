@@ -2,16 +2,15 @@
 // stops them together. Clients connect to one port, and it distributes their connections among the
 // workers.
 import cluster, { type Worker } from "node:cluster";
-import { release } from "../../base/release.ts";
 import { type NodeLog, openLog } from "../node-log.ts";
 import type { ServerConfig } from "../config/server-config.ts";
 import { handleSignals } from "../signals.ts";
 import { type FromWorker, WorkerQueryRelay, type WorkerLink } from "./worker-queries.ts";
 import {
-  describeBind,
   describeOptionalPorts,
   type StartupMessage,
   notifyParent,
+  printReady,
 } from "../startup-messages.ts";
 
 /** The configuration that a worker receives at startup. */
@@ -41,7 +40,7 @@ interface WorkerState {
 }
 
 /**
- * In a worker: requests its configuration with the message `order`. The supervisor waits for this
+ * Requests the configuration from the parent with the message `order`. The parent waits for this
  * request, because a message could be lost before the worker listens.
  */
 export function requestWorkerConfig(): Promise<WorkerStartConfig> {
@@ -138,11 +137,9 @@ export class WorkerSupervisor {
     }
     this.#hasAnnouncedReady = true;
     notifyParent({ kind: "ready", nodeId, cluster: clusterId });
-    const { bind, port } = this.#config;
-    const addresses = describeBind(bind, port);
     const members = `nodes ${nodes.join(", ")} of cluster ${clusterId}`;
     const identity = `${nodes.length} workers: ${members}, ${describeOptionalPorts(this.#config)}`;
-    process.stdout.write(`kvorum ${release} ready on ${addresses} (${identity})\n`);
+    printReady(this.#config, identity);
   }
 
   #onExit(state: WorkerState, code: number | null, signal: string | null): void {

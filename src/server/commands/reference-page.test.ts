@@ -20,8 +20,8 @@ const NOTES = new Map<string, string>([
   [
     "config|set",
     "A Redis setting that has a fixed value in Kvorum can only be set to that value. " +
-      "Cluster-wide settings, such as `maxmemory` and `replication-factor`, apply to all nodes, " +
-      "persist across restarts and override the startup configuration. Other settings apply " +
+      "Cluster-wide settings, such as `maxmemory` and `replication-factor`, apply to all nodes " +
+      "and persist until a node starts with a changed value. Other settings apply " +
       "until the node stops. [Configuration](configuration.md) lists the scope of each setting.",
   ],
   [

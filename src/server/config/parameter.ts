@@ -1,5 +1,6 @@
 // Defines a CONFIG parameter, and provides constructors for parameters that are read-only,
 // changeable at runtime, or cluster-wide.
+import type { ClusterFeature } from "../../base/features.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import type { ParsedValue } from "./values.ts";
 
@@ -26,6 +27,10 @@ export interface Parameter {
   readonly isShared?: boolean;
   /** True if a change of this cluster-wide parameter waits for the other nodes to apply it. */
   readonly awaitsAllNodes?: boolean;
+  /** The feature that all nodes need before a command can change this cluster-wide parameter. */
+  readonly requires?: ClusterFeature;
+  /** True for a cluster-wide limit whose configured value fits only the node's own host. */
+  readonly dependsOnHost?: boolean;
   /**
    * True if, with `--workers`, setting the parameter on one worker process also sets it on the
    * other workers of the host.

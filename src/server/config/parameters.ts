@@ -198,6 +198,8 @@ const evictionParameters: readonly Parameter[] = [
   }),
 ];
 
+const SIZES = new Set(["maxmemory", "maxdisk", "search-maxmemory"]);
+
 /** The limits on clients. */
 const clientParameters: readonly Parameter[] = [
   live({
@@ -255,7 +257,7 @@ const clientParameters: readonly Parameter[] = [
 
 /** The parameters for storage and persistence. */
 const dataParameters: readonly Parameter[] = [
-  ...evictionParameters.map(shared),
+  ...evictionParameters.map((each) => shared({ ...each, dependsOnHost: SIZES.has(each.name) })),
   shared(workParameter),
   live({
     name: "appendfsync",

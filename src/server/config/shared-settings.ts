@@ -1,10 +1,20 @@
 // Cluster-wide parameters, such as the eviction policy. They are stored in the system shard (shard
 // 1), so a change on one node applies to all nodes and survives restarts. Until a parameter is
 // stored, each node uses its startup value.
+import { DbError } from "../../base/errors.ts";
+import { UPGRADE_REQUIRED } from "../../base/features.ts";
 import type { FeaturePart } from "../core/feature.ts";
 import type { RespServer } from "../core/resp-server.ts";
 import { decodeSettings, encodeSettings, SETTINGS_NAME } from "../core/settings-format.ts";
-import { storedNameOf } from "./parameter.ts";
+import {
+  catchUp,
+  CONFIGURED,
+  qualified,
+  type SettingChange,
+  storeConfiguration,
+  withChanges,
+} from "./configured-settings.ts";
+import { type Parameter, storedNameOf } from "./parameter.ts";
 import { type Assignment, findParameter, setParameters } from "./parameters.ts";
 
 /** Stores cluster-wide settings and applies the stored values on this node. */
@@ -12,15 +22,40 @@ export class SharedSettings implements FeaturePart {
   readonly #server: RespServer;
   #text = "";
   #values: ReadonlyMap<string, string> = new Map();
+  /** The changes of this node's configuration that the cluster has not stored yet. */
+  #unstored: readonly SettingChange[] = [];
+  /** The values that stored ones have replaced. They return if those are removed. */
+  readonly #startupValues = new Map<Parameter, string>();
 
   constructor(server: RespServer) {
     this.#server = server;
   }
 
-  /** Returns true if a cluster-wide value is stored for the parameter. */
-  has(name: string): boolean {
+  /** Returns what has set the stored value of a parameter, or null if it has none. */
+  originOf(name: string): "command" | "configuration" | null {
     const parameter = findParameter(this.#server, name);
-    return parameter !== undefined && this.#values.has(storedNameOf(parameter));
+    const value = parameter && this.#valueIn(this.#values, parameter);
+    if (value === undefined) return null;
+    const isConfigured = value === this.#values.get(qualified(parameter!, CONFIGURED));
+    return isConfigured ? "configuration" : "command";
+  }
+
+  /** Call it before the system data is loaded, so that the replaced values never apply here. */
+  configure(changes: readonly SettingChange[]): void {
+    this.#unstored = changes;
+  }
+
+  /** Stores the changes of {@link configure}. Call it when the node has loaded the member list. */
+  storeConfigured(): Promise<void> {
+    const { systemData } = this.#server;
+    const merge = (text: string | null): string => encodeSettings([...this.#withUnstored(text)]);
+    return storeConfiguration(this.#server, "settings", async () => {
+      await catchUp(this.#server);
+      const present = systemData.get(SETTINGS_NAME);
+      if (merge(present) !== (present ?? "[]")) await systemData.update(SETTINGS_NAME, merge);
+      this.#unstored = [];
+      this.#apply();
+    });
   }
 
   /**
@@ -30,16 +65,24 @@ export class SharedSettings implements FeaturePart {
    * @throws DbError with the text of an error reply.
    */
   async change(assignments: readonly Assignment[]): Promise<void> {
+    const { level, systemData } = this.#server;
+    const isTooNew = ({ parameter: { requires, get }, text }: Assignment): boolean =>
+      requires !== undefined && !level.supports(requires) && text !== get(this.#server);
+    if (assignments.some(isTooNew)) throw new DbError("REFUSED", UPGRADE_REQUIRED);
     const wanted = assignments.map(
       ({ parameter, text }) => [storedNameOf(parameter), text] as const,
     );
+    const isKept = (name: string): boolean =>
+      !assignments.some(({ parameter }) => name.startsWith(qualified(parameter, "")));
     const awaited = assignments.find(
       ({ parameter, text }) =>
         parameter.awaitsAllNodes === true && this.#values.get(storedNameOf(parameter)) !== text,
     );
-    await this.#server.systemData.update(SETTINGS_NAME, (present) =>
-      encodeSettings([...decodeSettings(present), ...wanted]),
+    await systemData.update(SETTINGS_NAME, (present) =>
+      encodeSettings([...decodeSettings(present), ...wanted].filter(([name]) => isKept(name))),
     );
+    this.#unstored = this.#unstored.filter(({ parameter }) => isKept(qualified(parameter, "")));
+    this.#apply();
     if (awaited !== undefined) await this.#awaitAllNodes(awaited.parameter.name);
   }
 
@@ -53,24 +96,39 @@ export class SharedSettings implements FeaturePart {
       this.#server.report("warn", "cluster setting not confirmed", { name });
   }
 
-  /** Applies the stored settings that have changed. */
   onSystemData(): void {
+    if ((this.#server.systemData.get(SETTINGS_NAME) ?? "") !== this.#text) this.#apply();
+  }
+
+  /** Applies the stored settings that have changed. Those of a later release are skipped. */
+  #apply(): void {
     const server = this.#server;
-    const text = server.systemData.get(SETTINGS_NAME) ?? "";
-    if (text === this.#text) return;
     const before = this.#values;
-    this.#text = text;
-    this.#values = decodeSettings(text);
-    for (const [storedName, value] of this.#values) {
-      const parameter = server.parameters.find(
-        (each) => each.newName === undefined && storedNameOf(each) === storedName,
-      );
-      // Skip unchanged values, and parameters of a later release that this one does not have.
-      if (before.get(storedName) === value || parameter?.isShared !== true) continue;
+    this.#text = server.systemData.get(SETTINGS_NAME) ?? "";
+    this.#values = this.#withUnstored(this.#text);
+    for (const parameter of server.parameters) {
+      const { name, isShared, newName, get } = parameter;
+      if (isShared !== true || newName !== undefined) continue;
+      const [old, stored] = [before, this.#values].map((each) => this.#valueIn(each, parameter));
+      if (stored === old) continue;
+      if (old === undefined) this.#startupValues.set(parameter, get(server));
+      const value = stored ?? this.#startupValues.get(parameter)!;
       const failure = setParameters(server, [{ parameter, text: value }]);
-      const { name } = parameter;
       if (failure === null) server.report("info", "cluster setting applied", { name, value });
       else server.report("warn", "cluster setting not applied", { ...failure, name });
     }
+  }
+
+  #withUnstored(text: string | null): ReadonlyMap<string, string> {
+    const stored = decodeSettings(text);
+    if (this.#unstored.length === 0) return stored;
+    const { identity, report } = this.#server.node;
+    const members = report.nodes().map(({ id }) => id);
+    return withChanges(stored, this.#unstored, identity.nodeId, members);
+  }
+
+  #valueIn(values: ReadonlyMap<string, string>, parameter: Parameter): string | undefined {
+    const { nodeId } = this.#server.node.identity;
+    return values.get(storedNameOf(parameter)) ?? values.get(qualified(parameter, nodeId));
   }
 }

@@ -47,6 +47,7 @@ export interface Feature {
   readonly checkUsers?: (
     users: readonly ConfiguredUser[],
     commands: CommandTable<CommandEntry>,
+    requirepass: string,
   ) => string[];
   /**
    * The classes of the feature's parts. Look up an instance with `server.get(PartClass)`. A

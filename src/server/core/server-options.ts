@@ -86,6 +86,8 @@ export interface RespServerOptions {
   scriptMsMax: number;
   /** What makes delayed stream entries visible. */
   delayRelease: "timer" | "feed";
+  /** The dialect of the search queries that name none. */
+  defaultDialect: number;
   /** A connection is closed after this long without a command. If it is 0, there is no timeout. */
   idleMsMax: number;
   /** The sequence of client IDs, which are unique across all worker processes. */
@@ -105,6 +107,7 @@ export const defaultServerOptions: RespServerOptions = {
   pendingBytesMax: 64 * 1024 * 1024,
   scriptMsMax: 5_000,
   delayRelease: "timer",
+  defaultDialect: 1,
   idleMsMax: 0,
   clientIds: { first: 1, step: 1 },
   password: "",

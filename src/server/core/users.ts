@@ -29,6 +29,16 @@ export interface ConfiguredUser {
   readonly source: string;
 }
 
+/** What a node's configuration says about users, compared with its last start. */
+export interface UserConfiguration {
+  /** Null if the configuration cannot define users. */
+  readonly definitions: readonly ConfiguredUser[] | null;
+  /** Whether the definitions have changed. Null if the node has no record of a last start. */
+  readonly areChanged: boolean | null;
+  /** Whether `requirepass` has changed. */
+  readonly hasNewPassword: boolean;
+}
+
 /** Whether the node has all of its users, so that it can authenticate and serve clients. */
 export function areUsersLoaded({ systemData, users }: Session["server"]): boolean {
   return systemData.isLoaded && !users.isConfiguring;
@@ -97,7 +107,7 @@ export interface Users {
    * Stores the validated users of the node's configuration on all nodes. Call it before any client
    * connects. Until it resolves, the node acts as if it had not loaded its users.
    */
-  configure(users: readonly ConfiguredUser[]): Promise<void>;
+  configure(configuration: UserConfiguration): Promise<void>;
   find(name: string): SessionUser | undefined;
   /** Sends an error, closes the connection and returns true if protected mode refuses it. */
   refuses(connection: Connection): boolean;

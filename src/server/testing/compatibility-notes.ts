@@ -83,7 +83,7 @@ export const newerPartialNotes: ReadonlyMap<string, string> = new Map([
   ],
   ["ft.create", "Only English is stemmed. Unsupported options and types are rejected by name."],
   ["ft.search", "Highlighting, summaries and payloads are not supported."],
-  ["ft.config|set", "A setting can only be set to its current value."],
+  ["ft.config|set", "Only `DEFAULT_DIALECT` can be changed."],
 ]);
 
 /** Like {@link missingNotes}, for commands added after Redis 7.2. */

@@ -1,7 +1,7 @@
 // Finds the data files of Redis. A new node must not start empty next to them, because that would
-// look like a loss of all data.
+// look like a loss of all data. Nor may a node run next to them, because they would look current.
 import { existsSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { DbError } from "../../../base/errors.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
 import { IDENTITY_FILE } from "../../../cluster/data-dir/identity.ts";
@@ -30,30 +30,56 @@ export const DEFAULT_REDIS_FILES: RedisFiles = {
   isOverridden: false,
 };
 
+/** A file that Redis would load. */
+export interface RedisFile {
+  readonly path: string;
+  /** The file itself or, for a manifest, the directory with all parts of its AOF. */
+  readonly whole: string;
+}
+
 /**
- * Returns the files of Redis that a new cluster lacks, starting with the one that Redis would load.
- * Returns none if the node has data or will receive it.
+ * Returns the files of Redis that a new node lacks, starting with the one that Redis would load.
+ * Returns none if the node has run before.
  */
 export function findRedisData(config: ServerConfig): string[] {
+  const names = [IDENTITY_FILE, REMOVED_DIRECTORY];
+  const hasRun = names.some((name) => existsSync(join(config.data, name)));
+  return hasRun ? [] : findRedisFiles(config).map(({ path }) => path);
+}
+
+/** Returns the files of Redis in the node's directories, in Redis's order of preference. */
+export function findRedisFiles(config: ServerConfig): RedisFile[] {
   const { data, importsRedisData } = config;
-  const joinsCluster = config.join.length > 0 && config.bootstrapExpect === 0;
-  const hasRun = [IDENTITY_FILE, REMOVED_DIRECTORY].some((name) => existsSync(join(data, name)));
-  if (joinsCluster || hasRun) return [];
   const files = config.redis?.files ?? DEFAULT_REDIS_FILES;
-  const logs = [join(files.aofDirectory, `${files.aof}.manifest`), files.aof];
+  const manifest = join(files.aofDirectory, `${files.aof}.manifest`);
+  const logs = [manifest, files.aof];
   const names = files.prefersAof ? [...logs, files.rdb] : [files.rdb, ...logs];
   // A separate data directory is how an operator starts empty, to run `kvorum import` afterward.
   const other = files.isOverridden && !importsRedisData ? null : files.directory;
   return [...new Set([data, other ?? data])]
-    .flatMap((directory) => names.map((name) => join(directory, name)))
-    .filter((path) => existsSync(path));
+    .flatMap((directory) =>
+      names.map((name) => {
+        const path = join(directory, name);
+        const hasOwnDirectory = name === manifest && !/^[./]*$/.test(files.aofDirectory);
+        return { path, whole: hasOwnDirectory ? dirname(path) : path };
+      }),
+    )
+    .filter(({ path }) => existsSync(path));
 }
 
-/** @throws DbError `REDIS_DATA`, with the ways to import, if the node would start a new cluster. */
+/** @throws DbError `REDIS_DATA`, with the ways to import, if a new node has such files. */
 export function rejectRedisData(config: ServerConfig): void {
   const { data, announce, port, tls, bootstrapExpect } = config;
   const [file] = findRedisData(config);
   if (file === undefined) return;
+  if (config.join.length > 0 && bootstrapExpect === 0) {
+    throw new DbError(
+      "REDIS_DATA",
+      `${file} contains Redis's data, but a node that joins a cluster gets the cluster's data. ` +
+        `Move Redis's files away, or use --data ${shellQuote(join(data, "kvorum"))}`,
+      { file },
+    );
+  }
   const address = `-h ${shellQuote(announce)} -p ${port || "PORT"}${tls === null ? "" : " --tls"}`;
   const atStart =
     bootstrapExpect > 1
@@ -64,7 +90,8 @@ export function rejectRedisData(config: ServerConfig): void {
     `${file} contains Redis's data. Stop Redis first. ${atStart} start this node from now on ` +
       `with --data ${shellQuote(join(data, "kvorum"))}. Then run:\n` +
       `  kvorum import ${shellQuote(file)} ${address}\n` +
-      "If the node has a password, set KVORUM_CLI_AUTH. Redis's files stay unchanged",
+      "If the node has a password, set KVORUM_CLI_AUTH. Afterward, move Redis's files away, " +
+      "because Kvorum does not update them",
     { file },
   );
 }

@@ -1,8 +1,10 @@
 // The table that decides what each directive of Redis and Valkey does in Kvorum. It also generates
 // docs/reference/redis-conf.md. It has no wildcards, because a new directive may restrict access.
+import { DATABASE_COUNT } from "../../../storage/keyspace.ts";
 import { choice, parsePort } from "../setting.ts";
+import { searchRules } from "./search-directives.ts";
 import type { RedisSetup } from "./setup.ts";
-import type { Directive } from "./syntax.ts";
+import { type Directive, NO_CONFIG_FILE } from "./syntax.ts";
 import {
   translateBind,
   translateBulkLimit,
@@ -29,11 +31,10 @@ export interface DirectiveRule {
   readonly redisOnly?: RegExp;
   readonly translate?: Translation;
   /** The values that ask for nothing that Kvorum lacks. They are ignored. */
-  readonly rejectedUnless?: RegExp;
+  readonly rejectedUnless?: Pick<RegExp, "test">;
 }
 
 const NEVER = /(?!)/;
-const NO_CONFIG_FILE = /^(?!.*\.(conf|toml)$)/;
 
 /** The directives that can supply each announce setting, in the order of preference. */
 export const ANNOUNCE_DIRECTIVES: Readonly<Record<string, string>> = {
@@ -69,7 +70,7 @@ export const directiveRules: readonly DirectiveRule[] = [
     names: `acllog-max-len busy-reply-threshold client-query-buffer-limit
       latency-monitor-threshold lfu-decay-time lfu-log-factor maxclients maxmemory
       maxmemory-clients maxmemory-policy maxmemory-samples notify-keyspace-events
-      protected-mode slowlog-log-slower-than slowlog-max-len timeout`,
+      protected-mode search-default-dialect slowlog-log-slower-than slowlog-max-len timeout`,
     text:
       "Sets the setting of the same name. A log length, sample count or threshold that is too " +
       "large is lowered with a warning. `busy-reply-threshold 0` selects the largest value.",
@@ -89,6 +90,16 @@ export const directiveRules: readonly DirectiveRule[] = [
     names: "appendonly dbfilename appendfilename appenddirname",
     text: "Only locates Redis's data files. Kvorum always logs every write.",
     translate: (setup, directive) => setup.ignore(directive),
+  },
+  {
+    names: "daemonize",
+    text: "`yes` runs the node [in the background](#background).",
+    translate: (_setup, _directive, text) => void choice("yes", "no")(text),
+  },
+  {
+    names: "logfile pidfile",
+    text: "Applies only [in the background](#background).",
+    translate: later,
   },
   {
     names: "appendfsync",
@@ -251,14 +262,43 @@ export const directiveRules: readonly DirectiveRule[] = [
       "`replication-factor`.",
     rejectedUnless: /^0$/,
   },
+  ...searchRules,
   {
-    names: "loadmodule",
-    text:
-      "Kvorum cannot load modules. Only `rejson.so` and `libjson.so` are accepted, because " +
-      "JSON is built in.",
-    isList: true,
-    format: NO_CONFIG_FILE,
-    rejectedUnless: /^(\S*[/\\])?(librejson|rejson|libjson)\.so( |$)/,
+    names: "databases cluster-databases",
+    text: `Kvorum always has ${DATABASE_COUNT} databases. If you need more, use key prefixes.`,
+    format: /^[1-9]\d*$/,
+    rejectedUnless: { test: (text) => Number(text) <= DATABASE_COUNT },
+  },
+  {
+    names: "locale-collate",
+    text: "`SORT` and scripts compare strings by their bytes, as in the locale `C`.",
+    rejectedUnless: /^(|C|POSIX|C\.UTF-?8)$/i,
+  },
+  {
+    names: "stream-idmp-duration stream-idmp-maxsize",
+    text: "The default is always 100. Use `XCFGSET` for each stream.",
+    rejectedUnless: /^100$/,
+  },
+  {
+    names: "slowlog-entry-max-argc",
+    text: "The slow log shows 32 arguments. To hide them, deny `SLOWLOG GET`.",
+    rejectedUnless: { test: (text) => Number(text) >= 32 },
+  },
+  {
+    names: "slowlog-entry-max-string-len",
+    text: "The slow log shows 128 bytes of an argument. To hide them, deny `SLOWLOG GET`.",
+    rejectedUnless: { test: (text) => Number(text) >= 128 },
+  },
+  {
+    names: `cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port
+      cluster-announce-client-tls-port`,
+    text: "Clients and other nodes all use the address of `announce`.",
+    rejectedUnless: /^0?$/,
+  },
+  {
+    names: "replica-announced",
+    text: "A node cannot be hidden from Sentinel clients.",
+    rejectedUnless: /^yes$/i,
   },
   {
     names: "import-mode",
@@ -308,11 +348,6 @@ export const directiveRules: readonly DirectiveRule[] = [
       "server log has no user data.",
   },
   {
-    names: "databases",
-    text: "Kvorum always has 16 databases. If you need more, use key prefixes.",
-    format: /^[1-9]\d*$/,
-  },
-  {
     names: "save",
     text: "Kvorum takes snapshots automatically, and cannot run without persistence.",
     isList: true,
@@ -328,17 +363,10 @@ export const directiveRules: readonly DirectiveRule[] = [
   {
     names: `always-show-logo aof-rewrite-cpulist aof_rewrite_cpulist bgsave-cpulist
       bgsave_cpulist bio-cpulist bio_cpulist crash-log-enabled crash-memcheck-enabled
-      daemonize disable-thp log-timestamp-format logfile oom-score-adj pidfile
+      disable-thp log-timestamp-format oom-score-adj
       proc-title-template server-cpulist server_cpulist set-proc-title shutdown-timeout
       supervised syslog-enabled syslog-facility syslog-ident`,
-    text:
-      "Kvorum runs in the foreground and logs to standard error. Use a [service " +
-      "manager](../operations/deployment.md).",
-  },
-  {
-    names: `cluster-announce-client-ipv4 cluster-announce-client-ipv6 cluster-announce-client-port
-      cluster-announce-client-tls-port cluster-announce-human-nodename replica-announced`,
-    text: "Clients and other nodes all use the address of `announce`.",
+    text: "Use a [service manager](../operations/deployment.md) for these.",
   },
   {
     names: "cluster-port io-threads",
@@ -358,7 +386,7 @@ export const directiveRules: readonly DirectiveRule[] = [
     names: `cluster-allow-pubsubshard-when-down cluster-allow-reads-when-down
       cluster-allow-replica-migration cluster-blacklist-ttl
       cluster-compatibility-sample-ratio cluster-config-file cluster-config-save-behavior
-      cluster-databases cluster-link-sendbuf-limit cluster-manual-failover-timeout
+      cluster-announce-human-nodename cluster-link-sendbuf-limit cluster-manual-failover-timeout
       cluster-migration-barrier cluster-node-timeout cluster-preferred-endpoint-type
       cluster-replica-no-failover cluster-replica-validity-factor
       cluster-require-full-coverage cluster-slave-no-failover
@@ -385,10 +413,6 @@ export const directiveRules: readonly DirectiveRule[] = [
     text: "These connection options cannot be changed.",
   },
   {
-    names: "stream-idmp-duration stream-idmp-maxsize",
-    text: "Use `XCFGSET` for each stream.",
-  },
-  {
     names: `active-defrag-cycle-max active-defrag-cycle-min active-defrag-cycle-us
       active-defrag-ignore-bytes active-defrag-max-scan-fields
       active-defrag-threshold-lower active-defrag-threshold-upper active-expire-effort
@@ -401,10 +425,10 @@ export const directiveRules: readonly DirectiveRule[] = [
       latency-tracking lazyfree-lazy-eviction lazyfree-lazy-expire
       lazyfree-lazy-server-del lazyfree-lazy-user-del lazyfree-lazy-user-flush
       list-compress-depth list-max-listpack-size list-max-ziplist-entries
-      list-max-ziplist-size list-max-ziplist-value locale-collate lookahead
+      list-max-ziplist-size list-max-ziplist-value lookahead
       lua-replicate-commands maxmemory-eviction-tenacity prefetch-batch-max-size
       sanitize-dump-payload set-max-intset-entries set-max-listpack-entries
-      set-max-listpack-value slowlog-entry-max-argc slowlog-entry-max-string-len
+      set-max-listpack-value
       stream-node-max-bytes stream-node-max-entries tracking-table-max-keys
       vset-force-single-threaded-execution zset-max-listpack-entries
       zset-max-listpack-value zset-max-ziplist-entries zset-max-ziplist-value`,

@@ -22,7 +22,8 @@ export function separateRedisFlags(
   const left = [...args];
   while (left.length > 0 && left[0] !== "--") {
     const arg = left.shift()!;
-    const [, typed = "", separator, attached = ""] = /^--([\w-]+)(?:([= ])(.*))?$/s.exec(arg) ?? [];
+    const [, typed = "", separator, attached = ""] =
+      /^--([\w.-]+)(?:([= ])(.*))?$/s.exec(arg) ?? [];
     const name = typed.toLowerCase();
     const source = `--${name}`;
     const rule = ruleOf(name);

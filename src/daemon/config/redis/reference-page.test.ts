@@ -24,7 +24,8 @@ kvorum server --dir /data --appendonly yes --save 60 1
 The file can also have [Kvorum's settings](configuration.md), such as \`engine disk\`. An unknown
 directive is an error. Flags override the environment, which overrides the file. The argument \`-\`
 reads directives from standard input, after the file. In the container image, \`redis-server\` and
-\`valkey-server\` start a node with \`cluster-enabled no\` as the default.
+\`valkey-server\` start a node with \`cluster-enabled no\` as the default, and print Redis's line
+\`Ready to accept connections\`.
 
 If the command line has a password, the process list shows only \`kvorum server\` once the node has
 read it. A shell or wrapper that stays running still shows its own arguments.
@@ -47,13 +48,24 @@ The probes are \`/livez\`, \`/readyz\` and, with \`metrics-open yes\`, \`/metric
 
 ## Data files
 
-Kvorum never changes Redis's RDB and AOF files. If a new cluster would start empty next to them, the
-node exits and explains how to [import them](../guides/migration.md#import-from-files).
+Kvorum never updates or deletes Redis's RDB and AOF files. If a new node finds them, it
+exits and explains how to [import them](../guides/migration.md#import-from-files).
 
 With \`import-redis-data yes\`, a single node imports them at its first start, before it opens its
 ports. Stop Redis first. The node prefers the AOF with \`appendonly yes\`, and otherwise the RDB
-file. If any data cannot be imported, it does not start. An interrupted import starts again, and
-later starts ignore the files.
+file. If any data cannot be imported, it does not start. An interrupted import starts again.
+
+After the import, the node moves the files into the subdirectory \`former-redis-files\`, so that a
+backup job fails instead of copying old data. To return to Redis with that data, move them back. If
+files of Redis appear later, the node does not start until you move them away.
+
+## Background
+
+With \`daemonize yes\`, the command returns when the node is ready, or after 10 seconds. It fails if
+the node exits before that. The node writes \`pidfile\`, and logs to \`logfile\` or else to
+\`kvorum.log\` in its data directory. \`kvorum server\` ignores this line in a file, but not the
+flag. The node also stays in the foreground with \`supervised systemd\`, and as the first process
+of a container.
 
 ## Users
 
@@ -63,9 +75,12 @@ of \`ACL LIST\` is a valid ACL file. Give all nodes the same definitions, or giv
 - To apply a changed file, restart a node. \`ACL LOAD\` and \`ACL SAVE\` are not supported.
 - A changed definition replaces the user. Until then, changes by \`ACL SETUSER\` and \`ACL DELUSER\`
   stay in effect, even after a restart.
+- A node whose definitions have not changed since its last start stores nothing. Neither does a new
+  node with definitions that the cluster has already replaced.
 - If you remove a definition from the file, its user is deleted, but \`default\` keeps its rules.
   If you switch to a TOML file, all users stay.
-- \`user default on nopass\` does not disable \`requirepass\`.
+- \`user default on nopass\` does not disable \`requirepass\`. A different password in that line is
+  an error.
 - Valkey's \`db=\` and \`resetdbs\` are rejected, because users can access all databases.
 - Categories include [Kvorum's own commands](server-commands.md), such as \`KV.CHANGES\`.
   Key patterns [apply to them too](../operations/security.md#commands-that-use-all-keys).

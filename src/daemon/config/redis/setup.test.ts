@@ -66,6 +66,8 @@ test.each([
   ["lua-time-limit 0", "", { parameters: new Map([["busy-reply-threshold", "3600000"]]) }],
   ["", "--slowlog-max-len 1000000", { parameters: new Map([["slowlog-max-len", "100000"]]) }],
   ["hz 1\nsave 1 1\nsave 2 2", "", { redis: { ignored: ["hz", "save"] } }],
+  ["daemonize yes", "", { redis: { background: null } }],
+  ["pidfile p", "--daemonize yes", { redis: { background: { pidFile: join(root, "p") } } }],
   ["", "--user a on -@all -hset", { redis: { users: [{ rules: ["on", "-@all", "-hset"] }] } }],
 ])("translates %j %s", async (text, flags, expected) => {
   expect(await load(text, flags)).toMatchObject(expected);
@@ -87,6 +89,13 @@ test.each([
   ["user a on -flushal", "conf:2: invalid rule '-flushal'"],
   ["user a on db=1", "cannot be limited to some databases"],
   ["user a on\nuser a off", "defined twice"],
+  ["requirepass new\nuser default on >old", "does not accept requirepass"],
+  ["databases 17", "always has 16 databases"],
+  ["locale-collate de_DE.UTF-8", "by their bytes"],
+  ["stream-idmp-duration 3600", "XCFGSET"],
+  ["loadmodule redisbloom.so", "cannot load modules"],
+  ["loadmodule redisearch.so MINSTEMLEN 2", "conf:2: search-min-stem-len"],
+  ["loadmodule redisearch.so UNHEARD_OF 1", "Unknown directive"],
   ["aclfile missing", "cannot read"],
   ["include missing", "cannot read"],
   ["include redis.conf", "includes itself"],
@@ -115,8 +124,16 @@ test("an included file overrides only the flags before it", async () => {
   expect(config).toMatchObject({ maxMemoryBytes: 1, clientsMax: 2 });
 });
 
+test.each([
+  ["loadmodule /m/redisearch.so NOGC MAXSEARCHRESULTS 10000 DEFAULT_DIALECT 2", ""],
+  ["loadmodule libsearch.so --reader-threads 8\nsearch-timeout 5\nsearch-default-dialect 2", ""],
+  ["", "--loadmodule redisearch.so --search.writer-threads 2 --search-default-dialect 2"],
+])("accepts the search module, and takes its dialect from %j %s", async (text, flags) => {
+  expect([...(await load(text, flags)).parameters]).toEqual([["search-default-dialect", "2"]]);
+});
+
 test("warns about persistence and databases", async () => {
-  const { redis } = await parse(["--save", "", "--databases", "64"]);
+  const { redis } = await parse(["--save", "", "--databases", "4"]);
   expect(redis?.differences.join()).toMatch(/survives a restart.*16 databases/);
 });
 
@@ -126,10 +143,9 @@ test("a file overrides the defaults of an image, but does not abandon a node's d
   const config = write("image.conf", `dir '${named}'\nbind 127.0.0.1`);
   expect(await parse([], image)).toMatchObject({ data: usual, bind: ["0.0.0.0"] });
   expect(await parse([config], image)).toMatchObject({ data: named, bind: ["127.0.0.1"] });
+  expect((await gatherSettings({ config }, image)).warnings.join()).toMatch(/only to loopback/);
   write("usual/kvorum.json");
-  expect((await parse([config], image)).data).toBe(usual);
-  const { warnings } = await gatherSettings({ config }, image);
-  expect(warnings.join()).toMatch(/keeps using its existing data.*only to loopback/);
+  await expect(parse([config], image)).rejects.toThrow(`the node's data is in ${usual}`);
   expect((await parse([config, "--dir", named], image)).data).toBe(named);
   write("named/kvorum.json");
   expect((await parse([config], image)).data).toBe(named);
@@ -167,7 +183,7 @@ test("an ignored flag cannot swallow the file", async () => {
   await expect(parse(["--save", "", file])).rejects.toThrow("--save: Invalid value");
 });
 
-test("names the file that Redis would load, unless the node has or will receive data", async () => {
+test("names the file that Redis would load, unless the node has data", async () => {
   const check = async (flags = ""): Promise<void> =>
     rejectRedisData(await load("dir old\ndbfilename my.rdb", flags));
   await check();
@@ -175,7 +191,7 @@ test("names the file that Redis would load, unless the node has or will receive 
   write("old/appendonlydir/appendonly.aof.manifest");
   await expect(check("--appendonly no")).rejects.toThrow(/kvorum import .*my\.rdb/);
   await expect(check("--appendonly yes")).rejects.toThrow(/kvorum import .*\.manifest/);
-  await check("--join h:1");
+  await expect(check("--join h:1")).rejects.toThrow("Move Redis's files away");
   write("old/kvorum.json");
   await check();
 });

@@ -19,11 +19,19 @@ import { type Directive, includedFiles, parseAclFile, parseDirectives } from "./
 
 const TLS_FILES = ["tls-cert-file", "tls-key-file", "tls-ca-cert-file"];
 
+/** The files of a server that runs in the background. Each is null if it is not configured. */
+export interface Background {
+  readonly logFile: string | null;
+  readonly pidFile: string | null;
+}
+
 /** What Redis directives configure in addition to settings. */
 export interface RedisConfig {
   /** Null if neither a file nor a flag could define users. */
   readonly users: readonly ConfiguredUser[] | null;
   readonly files: RedisFiles;
+  /** Null if the server stays in the foreground. */
+  readonly background: Background | null;
   /** The names of the directives that have no effect. */
   readonly ignored: readonly string[];
   /** The ways in which the node will behave differently than its operator may expect. */
@@ -68,12 +76,13 @@ export class RedisSetup {
   }
 
   /** Call it after all sources were applied. @throws DbError `BAD_CONFIG` with all errors. */
-  finish(): RedisConfig {
+  finish(isRedisServer: boolean): RedisConfig {
     this.#resolvePort();
     this.#resolveTls();
     this.#resolveAnnouncement();
     const users = this.#resolveUsers();
     if (this.#errors.length > 0) throw badConfig(this.#errors.join("\n"));
+    const background = this.#resolveBackground(isRedisServer);
     this.#noteDifferences();
     const files = {
       rdb: this.#textOf("dbfilename") || DEFAULT_REDIS_FILES.rdb,
@@ -83,7 +92,8 @@ export class RedisSetup {
       directory: this.#directory,
       isOverridden: this.#isGiven("data"),
     };
-    return { users, files, ignored: [...this.#ignored], differences: [...this.differences] };
+    const [ignored, differences] = [[...this.#ignored], [...this.differences]];
+    return { users, files, background, ignored, differences };
   }
 
   // ---- for translations
@@ -209,8 +219,31 @@ export class RedisSetup {
     const commands = new CommandTable(
       [...dataCommands, ...serverCommands].map((each, at) => new CommandEntry(each, at)),
     );
-    this.#errors.push(...features.flatMap(({ checkUsers }) => checkUsers?.(users, commands) ?? []));
+    const password = String(this.values.get("requirepass")?.value ?? "");
+    for (const { checkUsers } of features)
+      this.#errors.push(...(checkUsers?.(users, commands, password) ?? []));
     return users;
+  }
+
+  /** Debian's stock file has `daemonize yes`, which must not detach a service's `kvorum server`. */
+  #resolveBackground(isRedisServer: boolean): Background | null {
+    const isAsked = this.#has("daemonize", "yes");
+    const isMeant = isAsked && (isRedisServer || this.#last.get("daemonize")!.isFlag);
+    // A container ends with its first process.
+    const isSupervised =
+      process.pid === 1 || /^(systemd|upstart)$/i.test(this.#textOf("supervised"));
+    if (isMeant && !isSupervised) {
+      const pathOf = (name: string): string | null =>
+        this.#textOf(name) === "" ? null : resolve(this.#directory, this.#textOf(name));
+      return { logFile: pathOf("logfile"), pidFile: pathOf("pidfile") };
+    }
+    for (const name of ["daemonize", "logfile", "pidfile"]) {
+      if (this.#last.has(name)) this.ignore({ name });
+    }
+    if (isAsked) this.differences.add("the node stays in the foreground");
+    if (this.#textOf("logfile") !== "")
+      this.differences.add("the server log goes to standard error");
+    return null;
   }
 
   #noteDifferences(): void {
@@ -225,9 +258,7 @@ export class RedisSetup {
       note("all data is stored on disk and survives a restart");
     }
     if (!/^(16)?$/.test(this.#textOf("databases"))) note("there are always 16 databases");
-    if (this.#has("daemonize", "yes")) note("the node stays in the foreground");
     if (this.#has("supervised", "systemd")) note("the systemd unit must not have Type=notify");
-    if (this.#textOf("logfile") !== "") note("the server log goes to standard error");
     const bind = this.values.get("bind")?.value;
     if (bind === undefined) note("only this host can connect (see --bind)");
     else if (this.#isGiven("bind") && !String(bind).split(",").every(isLoopback)) {

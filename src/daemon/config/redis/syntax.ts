@@ -16,6 +16,9 @@ export interface Directive {
   readonly isFlag: boolean;
 }
 
+/** Keeps a flag with several words from swallowing the name of a configuration file. */
+export const NO_CONFIG_FILE: RegExp = /^(?!.*\.(conf|toml)$)/;
+
 const WILDCARD = /[*?[]/;
 
 /** Distinguishes `redis.conf` from TOML by the first line, because TOML files have any name. */

@@ -12,8 +12,8 @@ import type { Args } from "../../../resp/args.ts";
 import type { FeaturePart } from "../../core/feature.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
 import {
-  type ConfiguredUser,
   DEFAULT_USER,
+  type UserConfiguration,
   type Users,
   type LoginReplyWriter,
 } from "../../core/users.ts";
@@ -30,7 +30,7 @@ import { type AclDenial, aclDenialOf } from "./acl-denial.ts";
 import type { NodeDetail } from "../../report/cluster-report.ts";
 import { NODE_STOPPING } from "../../../resp/error-replies.ts";
 import { failUncheckedLogin, SetupGate } from "./setup-gate.ts";
-import { storeUsers } from "./configured-users.ts";
+import { isDefaultDefined, storeUsers } from "./configured-users.ts";
 
 /** The prefix of user records in the system data. */
 const PREFIX = "user:";
@@ -280,7 +280,7 @@ export class AccessControl implements FeaturePart, Users {
     return this.#storeUser(name, rules, false);
   }
 
-  async configure(users: readonly ConfiguredUser[]): Promise<void> {
+  async configure(configuration: UserConfiguration): Promise<void> {
     const { systemData } = this.#server;
     this.isConfiguring = true;
     this.#isLoaded = false;
@@ -290,11 +290,31 @@ export class AccessControl implements FeaturePart, Users {
       if (systemData.isLoaded) resolve();
       else this.#onLoaded = resolve;
     });
-    await storeUsers(this.#server, users, (name, rules) =>
-      rules === null ? this.removeUser(name) : this.#storeUser(name, ["reset", ...rules], true),
+    await storeUsers(
+      this.#server,
+      configuration,
+      (name, rules) =>
+        rules === null ? this.removeUser(name) : this.#storeUser(name, ["reset", ...rules], true),
+      () => this.#storeNewPassword(),
     );
     this.isConfiguring = false;
     this.onSystemData(new Set(systemData.entries(PREFIX).map(([name]) => name)));
+  }
+
+  /**
+   * Replaces a stored password of the default user, and enables that user. The hash is stored,
+   * because the other nodes may still have a `requirepass` that must not become valid again.
+   */
+  async #storeNewPassword(): Promise<void> {
+    const { systemData, options, access } = this.#server;
+    const user = this.#buildUser(DEFAULT_USER, systemData.get(PREFIX + DEFAULT_USER));
+    if (user.isOn ? user.hasNodePassword : isDefaultDefined(this.#server)) return;
+    const password = Buffer.from(options.password).toString("latin1");
+    await this.#storeUser(DEFAULT_USER, ["on", "resetpass", `>${password}`], true);
+    await access?.announce("users");
+    this.#server.report("warn", "new requirepass stored for all nodes", {
+      userWas: user.isOn ? "on" : "off",
+    });
   }
 
   /** @param isConfigured If true, `nopass` does not remove the password of `requirepass`. */
@@ -466,8 +486,7 @@ export class AccessControl implements FeaturePart, Users {
         "warn",
         "requirepass has no effect: the default user has an ACL password",
         {
-          remedy:
-            "change the password with ACL SETUSER, or remove it with ACL SETUSER default nopass",
+          remedy: "change the password with ACL SETUSER, or restart with another requirepass",
         },
       );
     }

@@ -1,18 +1,19 @@
 // Copies the users of a node's configuration into the system data. A record of each definition
 // shows whether it has changed, so that a restart does not undo a later ACL SETUSER or ACL DELUSER.
-import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import type { CommandTable } from "../../../commands/table.ts";
+import { catchUp, storeConfiguration } from "../../config/configured-settings.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { RespServer } from "../../core/resp-server.ts";
-import { type ConfiguredUser, DEFAULT_USER } from "../../core/users.ts";
+import { type ConfiguredUser, DEFAULT_USER, type UserConfiguration } from "../../core/users.ts";
 import { AclUser, hashPassword, joinSelectors, redactedRule } from "./user.ts";
 
 /** A record's value is the ID of the node that wrote it, a space, and the definition's digest. */
 const PREFIX = "configured-user:";
 /** CONFIG REWRITE and ACL LIST show these rules for a default user that was never changed. */
 const INITIAL_RULES = ["on", "nopass", "~*", "&*", "+@all"];
-const RETRY_MS = 1_000;
+/** Followed by the digest of all records, for each set of definitions that was replaced. */
+const REPLACED_PREFIX = "replaced-users:";
 
 /** Replaces all rules of a user, or deletes the user if `rules` is null. */
 type ReplaceUser = (name: string, rules: readonly string[] | null) => Promise<unknown>;
@@ -21,6 +22,7 @@ type ReplaceUser = (name: string, rules: readonly string[] | null) => Promise<un
 export function checkUsers(
   users: readonly ConfiguredUser[],
   commands: CommandTable<CommandEntry>,
+  requirepass: string,
 ): string[] {
   const seen = new Set<string>();
   return users.flatMap(({ name, rules, source }) => {
@@ -32,34 +34,41 @@ export function checkUsers(
       const error = user.apply(rule);
       if (error !== null) return [`${source}: invalid rule '${redactedRule(rule)}': ${error}`];
     }
+    const competes = name === DEFAULT_USER && user.isOn && requirepass !== "";
+    if (competes && !user.accepts(Buffer.from(requirepass))) {
+      return [
+        `${source}: the default user does not accept requirepass. Give both the same password`,
+      ];
+    }
     const isTooLong = JSON.stringify(user.toRules()).length > limits.userRulesBytesMax;
     return isTooLong ? [`${source}: too many ACL rules for one user`] : [];
   });
 }
 
-/** Stores the definitions that have changed, and retries until the cluster accepts them. */
-export async function storeUsers(
-  server: RespServer,
-  users: readonly ConfiguredUser[],
-  replace: ReplaceUser,
-): Promise<void> {
-  for (;;) {
-    try {
-      await storeChanges(server, users, replace);
-      return;
-    } catch (error) {
-      if (!(error instanceof DbError) || error.code === "BAD_RULE") throw error;
-      server.report("warn", "configured users not stored yet", { reason: error.message });
-      await new Promise<void>((resolve) => {
-        server.scheduler.after(RETRY_MS, resolve);
-      });
-    }
-  }
+/** Whether a node's configuration has defined the default user. */
+export function isDefaultDefined({ systemData }: RespServer): boolean {
+  return systemData.get(PREFIX + DEFAULT_USER) !== null;
 }
 
-async function storeChanges(
+/** Stores what has changed, and retries until the cluster accepts it. */
+export function storeUsers(
+  server: RespServer,
+  { definitions, areChanged, hasNewPassword }: UserConfiguration,
+  replace: ReplaceUser,
+  storePassword: () => Promise<void>,
+): Promise<void> {
+  return storeConfiguration(server, "users", async () => {
+    if (hasNewPassword || (areChanged ?? Boolean(definitions?.length))) await catchUp(server);
+    if (definitions !== null) await storeDefinitions(server, definitions, areChanged, replace);
+    if (hasNewPassword) await storePassword();
+  });
+}
+
+/** Stores the definitions that differ from the cluster's, unless they are outdated. */
+async function storeDefinitions(
   server: RespServer,
   users: readonly ConfiguredUser[],
+  areChanged: boolean | null,
   replace: ReplaceUser,
 ): Promise<void> {
   const { systemData, commands } = server;
@@ -79,6 +88,22 @@ async function storeChanges(
     else changes.set(name, rules);
   }
   if (changes.size === 0) return;
+  const names = [...changes.keys()].join(" ");
+  const replacedName = (pending: typeof changes): string => {
+    const records = systemData.entries(PREFIX);
+    const digests = new Map(records.map(([key, record]) => [key, record.split(" ")[1]]));
+    for (const [name, rules] of pending) {
+      if (rules === null) digests.delete(PREFIX + name);
+      else digests.set(PREFIX + name, digestOf(rules, commands));
+    }
+    return REPLACED_PREFIX + hashPassword([...digests].map(String).toSorted().join());
+  };
+  // A new node has outdated definitions if the cluster once had them.
+  if (!(areChanged ?? systemData.get(replacedName(changes)) === null)) {
+    server.report("warn", "configured users are outdated", { users: names });
+    return;
+  }
+  await systemData.set(replacedName(new Map()), "1");
   for (const [name, rules] of changes) {
     // After a crash, a record without a digest differs from every definition, even the old one.
     await systemData.set(PREFIX + name, writer);
@@ -88,7 +113,7 @@ async function storeChanges(
   for (const [name, rules] of changes) {
     await systemData.set(PREFIX + name, rules === null ? null : writer + digestOf(rules, commands));
   }
-  server.report("info", "configured users stored", { users: [...changes.keys()].join(" ") });
+  server.report("info", "configured users stored", { users: names });
 }
 
 function digestOf(rules: readonly string[], commands: CommandTable<CommandEntry>): string {

@@ -12,6 +12,7 @@ import type { SessionCommand } from "../../core/command-entry.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { type Cursor, Cursors } from "./cursors.ts";
+import { queryWordsOf } from "./default-dialect.ts";
 import {
   encodeReply,
   fetchHits,
@@ -103,7 +104,7 @@ async function readPage(
 async function aggregate(session: Session, args: Args): Promise<LateReply> {
   const index = findIndex(session, args);
   const { name, incarnation } = session.state.user;
-  const words = wordsOf(args, 2);
+  const words = queryWordsOf(session, args);
   const request = parseAggregate(words, index.definition);
   const hits = await fetchHits(session, index, "aggregate", words, request.shardQuery);
   const result = await runSteps(session, runPipeline(request, hits));

@@ -7,6 +7,7 @@ import { unlabeledMetrics } from "../../metrics/rows.ts";
 import { aggregateCommands } from "./aggregate.ts";
 import { IndexCatalog } from "./catalog.ts";
 import { Cursors } from "./cursors.ts";
+import { dialectParameter } from "./default-dialect.ts";
 import { definitionCommands } from "./definitions.ts";
 import { infoCommands } from "./info.ts";
 import { searchCommands } from "./search.ts";
@@ -21,6 +22,7 @@ function totalsOf(server: RespServer): Totals {
 
 export const searchFeature: Feature = {
   parts: [IndexCatalog, Cursors],
+  parameters: [dialectParameter],
   services: { search: IndexCatalog },
   commands: [...definitionCommands, ...searchCommands, ...aggregateCommands, ...infoCommands],
   infoAfter: {

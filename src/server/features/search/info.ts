@@ -6,10 +6,13 @@ import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import type { Field, IndexDefinition } from "../../../search/definition.ts";
 import { decodeJson, type IndexStats } from "../../../search/shard-answers.ts";
 import { container, echoed, family, writeBytes, writeTexts } from "../../commands/family.ts";
+import { checkParameters } from "../../config/parameters.ts";
+import { SharedSettings } from "../../config/shared-settings.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
-import type { LateReply } from "../../core/deferred-replies.ts";
+import { type LateReply, runAdminOperation } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 import { IndexCatalog, type NamedIndex } from "./catalog.ts";
+import { dialectParameter } from "./default-dialect.ts";
 import {
   askShards,
   findIndex,
@@ -157,10 +160,10 @@ async function listProgress(session: Session, args: Args): Promise<LateReply> {
   return (reply) => write(value, reply);
 }
 
-/** The settings of Redis that describe Kvorum's behavior. None of them can be changed. */
-function settings(): [name: string, value: string][] {
+/** The settings of Redis that describe Kvorum's behavior. Only the dialect can be changed. */
+function settings({ server }: Session): [name: string, value: string][] {
   return Object.entries({
-    DEFAULT_DIALECT: "1",
+    DEFAULT_DIALECT: dialectParameter.get(server),
     MAXEXPANSIONS: `${limits.searchExpansionsMax}`,
     MAXPREFIXEXPANSIONS: `${limits.searchExpansionsMax}`,
     MAXSEARCHRESULTS: `${limits.searchRowsMax}`,
@@ -169,9 +172,9 @@ function settings(): [name: string, value: string][] {
   });
 }
 
-function getConfig(_session: Session, args: Args, reply: ReplyWriter): void {
+function getConfig(session: Session, args: Args, reply: ReplyWriter): void {
   const pattern = Buffer.from(echoed(args, 2).toUpperCase());
-  const found = settings().filter(([name]) =>
+  const found = settings(session).filter(([name]) =>
     globMatches(pattern, 0, pattern.length, Buffer.from(name), 0, name.length),
   );
   if (reply.protocol === 3) return write(Object.fromEntries(found), reply);
@@ -179,8 +182,18 @@ function getConfig(_session: Session, args: Args, reply: ReplyWriter): void {
   for (const pair of found) writeTexts(pair, reply);
 }
 
-function setConfig(_session: Session, args: Args, reply: ReplyWriter): void {
-  const [name, value] = settings().find(([each]) => args.is(2, each)) ?? [];
+function setDialect(session: Session, text: string, reply: ReplyWriter): void {
+  const change = [{ parameter: dialectParameter, text }];
+  const failure = checkParameters(session.server, change);
+  if (failure !== null) return reply.error(`ERR DEFAULT_DIALECT: ${failure.why}`);
+  runAdminOperation(session, dialectParameter.name, () =>
+    session.server.get(SharedSettings).change(change),
+  );
+}
+
+function setConfig(session: Session, args: Args, reply: ReplyWriter): void {
+  if (args.is(2, "DEFAULT_DIALECT")) return setDialect(session, echoed(args, 3), reply);
+  const [name, value] = settings(session).find(([each]) => args.is(2, each)) ?? [];
   if (value === undefined)
     reply.error(`ERR the search setting ${echoed(args, 2)} is not supported`);
   else if (echoed(args, 3).toLowerCase() === value) reply.ok();
@@ -233,7 +246,7 @@ export const infoCommands: readonly SessionCommand[] = [
       {
         name: "set",
         flags: ["admin", "noscript", "no_multi"],
-        summary: "Succeeds if a search setting already has the value. They cannot be changed.",
+        summary: "Sets DEFAULT_DIALECT on all nodes. Other search settings cannot be changed.",
         syntax: "name value",
         since: "8.0.0",
         run: setConfig,

@@ -10,14 +10,8 @@ import { family, writeBytes } from "../../commands/family.ts";
 import type { SessionCommand } from "../../core/command-entry.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
-import {
-  encodeReply,
-  fetchHits,
-  findIndex,
-  READS_INDEX,
-  searchCommand,
-  wordsOf,
-} from "./run-query.ts";
+import { queryWordsOf } from "./default-dialect.ts";
+import { encodeReply, fetchHits, findIndex, READS_INDEX, searchCommand } from "./run-query.ts";
 
 type ReturnedField = readonly [name: string, value: Uint8Array];
 
@@ -27,7 +21,7 @@ const DISTANCE_DIGITS = 12;
 const FIELDS_PER_STEP = 256;
 
 async function search(session: Session, args: Args): Promise<LateReply> {
-  const [index, words] = [findIndex(session, args), wordsOf(args, 2)];
+  const [index, words] = [findIndex(session, args), queryWordsOf(session, args)];
   const request = parseSearch(words, index.definition);
   const found = await fetchHits(session, index, "search", words, request.shardQuery);
   return encodeReply(session, (reply) => writeResults(request, found, reply));

@@ -1,0 +1,64 @@
+// Implements `daemonize yes`: runs the server in a detached process, and returns when it is ready.
+import { spawn } from "node:child_process";
+import { createReadStream, fstatSync, mkdirSync, openSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
+import { BACKGROUND_VARIABLE } from "./config/setting-sources.ts";
+import type { Background } from "./config/redis/setup.ts";
+import type { StartupMessage } from "./startup-messages.ts";
+import type { WorkerStartConfig } from "./workers/worker-supervisor.ts";
+
+/** A node may be waiting for others, which its script starts only after this command returns. */
+const WAIT_MS_MAX = 10_000;
+const DEFAULT_LOG_FILE = "kvorum.log";
+
+/** Starts the server. Resolves with the exit code for this process. */
+export function startInBackground(
+  start: WorkerStartConfig,
+  { logFile }: Background,
+): Promise<number> {
+  const { data } = start.config;
+  mkdirSync(data, { recursive: true, mode: 0o700 });
+  const path = logFile ?? join(data, DEFAULT_LOG_FILE);
+  const log = openSync(path, "a", 0o600);
+  const { size } = fstatSync(log);
+  // The server does not inherit the arguments, which may contain a password.
+  const child = spawn(process.execPath, [...process.execArgv, process.argv[1]!, "server"], {
+    detached: true,
+    stdio: ["ignore", log, log, "ipc"],
+    serialization: "advanced",
+    env: { ...process.env, [BACKGROUND_VARIABLE]: "yes" },
+  });
+  return new Promise((resolve, reject) => {
+    const leave = (state: string): void => {
+      process.stdout.write(`kvorum is ${state} as process ${child.pid}, and logs to ${path}\n`);
+      resolve(0);
+    };
+    let timer: NodeJS.Timeout | undefined;
+    child.on("error", reject);
+    child.on("message", (message: StartupMessage | "order") => {
+      if (message === "order") {
+        child.send(start, () => (timer = setTimeout(() => leave("still starting"), WAIT_MS_MAX)));
+      } else if (message.kind === "ready") leave("ready");
+    });
+    child.on("exit", (code) => {
+      clearTimeout(timer);
+      text(createReadStream(path, { start: size })).then((written) => {
+        process.stderr.write(written);
+        return resolve(code || 1);
+      }, reject);
+    });
+  });
+}
+
+/** Writes this process's ID until it exits. As in Redis, a failure does not stop the server. */
+export function keepPidFile({ pidFile }: Background, report: NodeLogReporter): void {
+  if (pidFile === null) return;
+  try {
+    writeFileSync(pidFile, `${process.pid}\n`);
+    process.on("exit", () => rmSync(pidFile, { force: true }));
+  } catch (error) {
+    report("warn", "check the configuration", { detail: `no pidfile: ${String(error)}` });
+  }
+}

@@ -1,0 +1,84 @@
+// Merges the changes of a node's configuration into the stored settings. See
+// docs/internals/configuration.md.
+import { DbError } from "../../base/errors.ts";
+import type { RespServer } from "../core/resp-server.ts";
+import { type Parameter, storedNameOf } from "./parameter.ts";
+
+const RETRY_MS = 1_000;
+const UNUSED_NAME = "unused";
+/** Qualifies a copy of a stored value, which shows that it came from a node's configuration. */
+export const CONFIGURED = "configured";
+
+/** A cluster-wide parameter whose configured value has changed since the node's last start. */
+export interface SettingChange {
+  readonly parameter: Parameter;
+  /** Undefined if the configuration had no value, or if that is unknown. */
+  readonly before: string | undefined;
+  /** Undefined if the value was removed from the configuration. */
+  readonly value: string | undefined;
+}
+
+/** Returns the name of a stored entry that qualifies a parameter. Earlier releases skip it. */
+export function qualified(parameter: Parameter, by: number | typeof CONFIGURED | ""): string {
+  return `${storedNameOf(parameter)}@${by}`;
+}
+
+/**
+ * Returns the stored settings as they are after the changes.
+ *
+ * @param members The IDs of all nodes, including `nodeId`.
+ */
+export function withChanges(
+  stored: ReadonlyMap<string, string>,
+  changes: readonly SettingChange[],
+  nodeId: number,
+  members: readonly number[],
+): Map<string, string> {
+  const result = new Map(stored);
+  for (const { parameter, before, value } of changes) {
+    const [name, origin] = [storedNameOf(parameter), qualified(parameter, CONFIGURED)];
+    const present = result.get(name);
+    if (parameter.dependsOnHost === true) {
+      if (value === undefined) continue;
+      // The other nodes keep the stored value until their own configuration changes.
+      if (present !== undefined)
+        for (const id of members) result.set(qualified(parameter, id), present);
+      result.delete(name);
+      result.delete(qualified(parameter, nodeId));
+    } else if (value !== undefined) {
+      result.set(name, value).set(origin, value);
+    } else if (present === before && result.get(origin) === before) {
+      result.delete(name);
+      result.delete(origin);
+    }
+  }
+  return result;
+}
+
+/**
+ * Waits for the changes that the cluster made while this node was away, because a starting node
+ * loads only its own log. A single node needs no write for this, which a full disk would reject.
+ */
+export async function catchUp({ node: { report }, systemData }: RespServer): Promise<void> {
+  if (report.nodes().length === 1 && report.leadsSystemShard()) systemData.refresh();
+  else await systemData.set(UNUSED_NAME, null);
+}
+
+/** Repeats `store` until the cluster accepts it. */
+export async function storeConfiguration(
+  server: RespServer,
+  what: "users" | "settings",
+  store: () => Promise<void>,
+): Promise<void> {
+  for (;;) {
+    try {
+      return await store();
+    } catch (error) {
+      if (!(error instanceof DbError) || error.code === "BAD_RULE") throw error;
+      server.report("warn", `configured ${what} not stored yet`, { reason: error.message });
+      await new Promise<void>((resolve) => {
+        server.scheduler.after(RETRY_MS, resolve);
+      });
+    }
+  }
+}

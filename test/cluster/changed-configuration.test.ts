@@ -1,0 +1,130 @@
+// Tests that the latest change of a setting, a password or a user wins, whether a command or a
+// node's configuration makes it.
+import { rmSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, expect, test } from "vitest";
+import { freeServerPorts, kvorumPath, READY } from "../support/kvorum-server.ts";
+import { Lab } from "../support/lab.ts";
+import type { Program } from "../support/program.ts";
+import { withConnection } from "../support/resp-connection.ts";
+import { untilVoters } from "../support/sharded-mode.ts";
+
+const lab = new Lab();
+afterAll(() => lab.close());
+
+class Node {
+  readonly data = lab.freshDirectory("node");
+  readonly port: number;
+  readonly #base: string;
+  program: Program | null = null;
+
+  constructor(port: number, seed?: Node) {
+    this.port = port;
+    const joining = seed === undefined ? "" : ` --join 127.0.0.1:${seed.port + 10_000}`;
+    this.#base = `server --port ${port} --http no --cluster-secret s${joining}`;
+  }
+
+  async restart(flags = ""): Promise<void> {
+    await this.program?.terminate();
+    const args = [kvorumPath, ...`${this.#base} ${flags}`.trim().split(" "), "--data", this.data];
+    this.program = lab.start(process.execPath, args);
+    await this.program.waitFor(READY);
+  }
+
+  /** Sends commands on one connection, and returns the last reply. */
+  ask(...lines: string[]): Promise<string> {
+    return withConnection(this.port, async (connection) => {
+      let reply = "";
+      for (const line of lines) reply = await connection.send(...line.split(" "));
+      return reply;
+    });
+  }
+
+  async limits(): Promise<string> {
+    const reply = await this.ask("CONFIG GET maxmemory maxmemory-policy");
+    return reply.replaceAll(/[*[\]"]|maxmemory(-policy)?" /g, "");
+  }
+}
+
+async function pair(): Promise<[Node, Node]> {
+  const ports = await freeServerPorts(2);
+  const first = new Node(ports[0]!);
+  return [first, new Node(ports[1]!, first)];
+}
+
+test("settings follow the latest change, and a memory limit stays with its host", async () => {
+  const [first, second] = await pair();
+  const outdated = "--maxmemory 1g --maxmemory-policy allkeys-lfu";
+  await first.restart(outdated);
+  await first.ask("CONFIG SET maxmemory 2g maxmemory-policy allkeys-lru");
+  await second.restart(outdated);
+  await second.program!.waitFor(/cluster setting overrides the configuration/);
+  expect(await second.limits()).toBe("2000000000 allkeys-lru");
+
+  await first.restart("--maxmemory 3g --maxmemory-policy noeviction");
+  expect(await first.limits()).toBe("3000000000 noeviction");
+  expect(first.program!.output).not.toContain("allkeys-lru");
+  await second.restart(outdated);
+  await expect.poll(() => second.limits()).toBe("2000000000 noeviction");
+
+  await first.restart();
+  expect(await first.limits()).toBe("0 noeviction");
+  await expect.poll(() => second.limits()).toBe("2000000000 allkeys-lfu");
+  await second.ask("CONFIG SET maxmemory 4g");
+  await expect.poll(() => first.limits()).toBe("4000000000 noeviction");
+});
+
+test("a change also wins over a value that was stored while the node was down", async () => {
+  const ports = await freeServerPorts(3);
+  const first = new Node(ports[0]!);
+  const [second, third] = [new Node(ports[1]!, first), new Node(ports[2]!, first)];
+  for (const node of [first, second, third]) await node.restart();
+  await untilVoters(first.port, 3);
+  await third.program!.terminate();
+  await first.ask("CONFIG SET maxmemory 2g", "ACL SETUSER default >leaked");
+  await third.restart("--maxmemory 3g --requirepass new");
+  expect(await first.ask("AUTH leaked")).toMatch(/^-WRONGPASS/);
+  expect(await third.ask("AUTH new", "CONFIG GET maxmemory")).toContain("3000000000");
+});
+
+test("without a record of the last start, stored values stay, except for eviction", async () => {
+  const [node] = await pair();
+  await node.restart();
+  await node.ask("CONFIG SET maxmemory 2g maxmemory-policy allkeys-lru");
+  await node.ask("ACL SETUSER default >stored");
+  rmSync(join(node.data, "configured.json"));
+  await node.restart("--maxmemory 1g --maxmemory-policy noeviction --requirepass flag");
+  expect(await node.ask("AUTH stored", "CONFIG GET maxmemory maxmemory-policy")).toBe(
+    '*["maxmemory" "2000000000" "maxmemory-policy" "noeviction"]',
+  );
+});
+
+test("changed passwords and users hold on all nodes, and old flags do not undo that", async () => {
+  const [first, second] = await pair();
+  const outdated = "--requirepass old --user app on >old";
+  await first.restart(outdated);
+  await first.ask("AUTH old", "ACL SETUSER default >leaked -flushall off");
+  await first.restart("--requirepass new --user app on >new");
+  for (const _ of ["joins", "restarts"]) {
+    await second.restart(outdated);
+    for (const login of ["default new", "app new"]) {
+      expect(await second.ask(`AUTH ${login}`)).toBe("+OK");
+    }
+  }
+  for (const login of ["default old", "default leaked", "app old"]) {
+    expect(await second.ask(`AUTH ${login}`)).toMatch(/^-WRONGPASS/);
+  }
+  expect(await first.ask("AUTH new", "FLUSHALL")).toMatch(/^-NOPERM/);
+});
+
+test("the default dialect applies to queries that name none", async () => {
+  const [node] = await pair();
+  await node.restart("--search-default-dialect 2");
+  await node.ask("FT.CREATE i SCHEMA n NUMERIC", "HSET a n 1");
+  const query = "FT.SEARCH i @n>=1 NOCONTENT";
+  expect(await node.ask(query)).toBe('*[:1 "a"]');
+  expect(await node.ask("FT.AGGREGATE i @n>=1 LOAD 1 n")).toContain('"n" "1"');
+  expect(await node.ask(`${query} DIALECT 1`)).toMatch(/^-/);
+  expect(await node.ask("FT.CONFIG SET DEFAULT_DIALECT 1")).toBe("+OK");
+  expect(await node.ask(query)).toMatch(/^-/);
+});
