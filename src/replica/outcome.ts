@@ -155,6 +155,14 @@ export function uncertainFailure(why: string): Failure {
   return { outcome: "unknown", lacksLeader: false, error };
 }
 
+/**
+ * The failure of a request in a protocol of an older feature level, which a node of the previous
+ * release can send while it replays the log. COMPAT(beside 0.6.0)
+ */
+export const OUTDATED_SENDER: Failure = notExecuted(
+  "TRYAGAIN this node has not caught up with its cluster yet",
+);
+
 /** The failure of a write whose latest attempt was rejected, but an earlier one may have run. */
 export const REJECTED_ON_RETRY: Failure = uncertainFailure(
   "the current leader rejected the write, but a previous leader may have executed it",

@@ -173,6 +173,10 @@ export class Handshake {
       this.#reject("secret");
       return;
     }
+    if (!this.#isCompatible(this.peer!)) {
+      this.#reject("version");
+      return;
+    }
     if (!isDialer) {
       const reason = this.#options.admit(this.peer!);
       if (reason !== null) {
@@ -187,10 +191,8 @@ export class Handshake {
   /** Checks the version, cluster and node ID of a well-formed hello. Returns null if they match. */
   #checkHello(peer: Hello): RejectionReason | null {
     const { identity, role, kind, expectedNodeId } = this.#options;
-    const level = Math.max(versionMinOf(identity), peer.versionMin);
-    // A node of the previous release announces the same version before its upgrade is finalized,
-    // when it still uses older protocols.
-    if (peer.version < (level < BASE_LEVEL ? BASE_LEVEL + 1 : level)) return "version";
+    // A caller first learns whether the peer has the secret, which `requireNoDuplicate` needs.
+    if (!(role === "dialer" && kind === "call") && !this.#isCompatible(peer)) return "version";
     if (role === "dialer" && peer.kind !== kind) return "malformed";
     const bothInClusters = peer.clusterId !== "" && identity.clusterId !== "";
     if (peer.clusterId !== identity.clusterId && (peer.kind !== "call" || bothInClusters)) {
@@ -203,6 +205,13 @@ export class Handshake {
     if (peer.nodeId !== 0 && peer.nodeId === identity.nodeId) return "node";
     if (expectedNodeId !== 0 && peer.nodeId !== expectedNodeId) return "node";
     return null;
+  }
+
+  #isCompatible({ version, versionMin }: Hello): boolean {
+    const level = Math.max(versionMinOf(this.#options.identity), versionMin);
+    // A node of the previous release announces the same version before its upgrade is finalized,
+    // when it still uses older protocols.
+    return level < BASE_LEVEL ? version > BASE_LEVEL : version >= level;
   }
 
   #makeHello(kind: LinkKind): Uint8Array {

@@ -1,12 +1,13 @@
 // Upgrades three nodes to this build under load: node by node from the previous release, and with a
 // full stop from older ones. The cluster is sharded before the upgrade or, if the release has no
 // shards, after it and also under load.
+import { cpSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, expect, test } from "vitest";
 import { LATEST_LEVEL } from "../../src/base/features.ts";
 import { Failover } from "../support/failover.ts";
 import { ProcessCluster } from "../support/process-cluster.ts";
-import { kvorumPath } from "../support/kvorum-server.ts";
+import { kvorumPath, KvorumServer } from "../support/kvorum-server.ts";
 import { Lab } from "../support/lab.ts";
 import {
   commandOf,
@@ -181,6 +182,17 @@ async function startLateNode(cluster: ProcessCluster, old: string): Promise<void
   expect(await cluster.send(2, "GET", "after")).toBe('"1"');
 }
 
+/** Expects this build not to start on a copy of a running node, which it could later displace. */
+async function expectCopyToStop(cluster: ProcessCluster): Promise<void> {
+  const data = lab.freshDirectory("copy");
+  cluster.pause(0);
+  cpSync(cluster.nodes[0]!.data, data, { recursive: true, filter: (path) => !/LOCK/.test(path) });
+  cluster.resume(0);
+  const copy = (await KvorumServer.prepare(lab, { data })).launch();
+  await copy.waitForExit();
+  expect(copy.output).toContain("ORIGINAL_RUNS");
+}
+
 test("the previous release upgrades node by node, and can roll back until the last", async ({
   skip,
 }) => {
@@ -209,6 +221,7 @@ test.for(SAMPLED_RELEASES.filter((release) => release !== PREVIOUS_RELEASE))(
     const [old, { level }] = [commandOf(release), releaseOf(release)];
     skip(old === null, missingHistory(release));
     const [cluster, load] = await startUnderLoad(release, old!);
+    await expectCopyToStop(cluster);
     await cluster.nodes[0]!.program.terminate();
     cluster.command = kvorumPath;
     await cluster.launch(0).waitFor(REFUSAL);

@@ -35,15 +35,20 @@ export async function requireNoDuplicate(
   const reply = await transport
     .call(host, peerPort, { kind: "statusRequest", withShards: false }, OLD_ADDRESS_MS_MAX)
     .catch((error: unknown) => {
+      if (!(error instanceof DbError)) throw error;
+      // A node of an older release does not tell its ID, but it has this cluster's secret.
+      if (error.facts["refusal"] === "version") throw originalRuns(nodeId, old);
       // No node of this cluster is at the old address, which is expected after a real move.
-      if (error instanceof DbError) return null;
-      throw error;
+      return null;
     });
   if (reply?.kind !== "statusReply") return;
   // The old address may be an alias of the new one, so that this process has answered itself.
   if (reply.incarnation === incarnation) return;
-  if (reply.clusterId !== clusterId || reply.nodeId !== nodeId) return;
-  throw new DbError(
+  if (reply.clusterId === clusterId && reply.nodeId === nodeId) throw originalRuns(nodeId, old);
+}
+
+function originalRuns(nodeId: number, { host, peerPort }: MemberAddress): DbError {
+  return new DbError(
     "ORIGINAL_RUNS",
     `this data directory is a copy of node ${nodeId}, which is still running at ` +
       `${host}:${peerPort}. To test a backup while its cluster is running, start all restored ` +

@@ -23,7 +23,12 @@ import {
 } from "../../commands/internal/operation.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
 import { decodeCall } from "../../replica/cross-shard/sharded-data.ts";
-import { notExecuted, type Outcome, REJECTED_ON_RETRY } from "../../replica/outcome.ts";
+import {
+  OUTDATED_SENDER,
+  notExecuted,
+  type Outcome,
+  REJECTED_ON_RETRY,
+} from "../../replica/outcome.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import { Args } from "../../resp/args.ts";
@@ -190,6 +195,7 @@ export class Transactions {
       let result: Outcome;
       if (request.logsCommands === true)
         result = await this.commands.groupsOf(replica, coordinator).runRequest(request);
+      else if (request.isScript) result = OUTDATED_SENDER;
       else if (request.flags.keysOnly)
         result = await this.commands.groupsOf(replica, coordinator).runBlindWrite(request);
       else result = await coordinator.runRequest(request);

@@ -283,3 +283,10 @@ describe("a long reply", () => {
     expect(nodes.sent).toEqual(["7: has 5"]);
   });
 });
+
+test("an operation that no replica could apply is rejected before it reaches the log", () => {
+  const fixture = new ReceiverFixture();
+  fixture.capacity = 1;
+  fixture.forward(2, 1, { bytes: encodedOperation(224, 0, argsOf(["", "script"])) });
+  expect(fixture.sent).toEqual([expect.not.stringContaining("done")]);
+});

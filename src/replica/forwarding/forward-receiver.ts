@@ -22,7 +22,7 @@ import {
   type ReplyChunks,
   ResponseQueue,
 } from "./response-queue.ts";
-import { type Failure, notExecuted } from "../outcome.ts";
+import { type Failure, OUTDATED_SENDER, notExecuted } from "../outcome.ts";
 import { isLeaderRequest } from "../../commands/internal/leader-requests.ts";
 
 /**
@@ -199,7 +199,11 @@ export class ForwardReceiver {
     const isOnlyRead = !isWrite && session.open === 1 && epoch === replica.epoch;
     const view = viewOf(bytes);
     const id = operationCommandId(view, 0);
-    const mayBeLong = isOnlyRead && appliedCommands.byId(id)?.long !== undefined;
+    const command = appliedCommands.byId(id);
+    // An entry with an unknown operation would stop every replica.
+    if (command === undefined && !isLeaderRequest(id))
+      return session.failReply(request, OUTDATED_SENDER);
+    const mayBeLong = isOnlyRead && command?.long !== undefined;
     if (mayBeLong && this.#tryLongRead(bytes, session, request)) return;
     // Like a long read, a search can be canceled, and is not restarted if it is resent.
     if (id === CommandId.search) this.#longReads.set(keyOf(from, request), session);
