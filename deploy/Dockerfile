@@ -28,7 +28,7 @@ RUN for name in redis-server redis-cli valkey-server valkey-cli; do ln -s kvorum
  && mkdir -m 1777 /data && chown node:node /data
 VOLUME /data
 # The ports for Redis clients, HTTP and other nodes.
-EXPOSE 6379 8379 16379
+EXPOSE 6379 8379 11379 16379
 # Connects to the socket that locks the data directory, so the check works with any ports and with
 # TLS. It is an abstract socket, so it also works on volumes that do not support socket files. The
 # server names its directory in the health file. Without that file, the check tries the usual places.

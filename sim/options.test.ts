@@ -20,8 +20,8 @@ describe("parseOptions", () => {
     { argv: ["--fault", "split step"], expected: { overrides: { fault: "split step" } } },
     { argv: ["--workload", "long reply"], expected: { overrides: { workload: "long reply" } } },
     {
-      argv: ["--limit", "snapshotsMax=1", "--limit", "lockedKeysMax=3"],
-      expected: { overrides: { limits: { snapshotsMax: 1, lockedKeysMax: 3 } } },
+      argv: ["--limit", "snapshotsMax=1", "--limit", "longReadKeys=3"],
+      expected: { overrides: { limits: { snapshotsMax: 1, longReadKeys: 3 } } },
     },
     { argv: ["--short", "--replay"], expected: { overrides: { short: true }, replay: true } },
     { argv: ["--load", "bank"], expected: { overrides: { workload: "bank" } } },

@@ -54,7 +54,11 @@ export function save(port: number): Promise<void> {
 
 /** Returns the port of each slot's leader. */
 export async function slotLeaders(port: number): Promise<Uint16Array> {
-  const ranges = await request(port, "CLUSTER", "SLOTS");
+  const ranges = await withConnection(port, async (client) => {
+    // Like Kvorum's CLI, the connection then gets the main ports unless workers share them.
+    await client.call("INFO", "report");
+    return client.request("CLUSTER", "SLOTS");
+  });
   const leaders = new Uint16Array(SLOT_COUNT);
   for (const [first, last, [, leader]] of ranges as [number, number, [string, number]][]) {
     leaders.fill(leader, first, last + 1);

@@ -111,15 +111,14 @@ describe("a search", () => {
   });
 });
 
-describe("only within a shard, a search", () => {
-  test("sees all or none of a rename", () => {
-    const writes = [write(0, 1, { a: 1 }), write(2, 9, { a: null, b: 1 })];
-    const torn = [read(3, 4, { a: 1, b: 1 }), read(3, 4, {}), read(3, 4, {}, COUNT, 2)];
-    expect(torn.flatMap((each) => sharded(writes, each))).toEqual([]);
-    expect(torn.map((each) => inOneShard(writes, each).length)).toEqual([1, 1, 1]);
-    expect(inOneShard(writes, read(3, 4, { a: 1 }), read(5, 6, { b: 1 }))).toEqual([]);
-  });
+test.each([sharded, inOneShard])("a search sees all or none of a rename: %o", (check) => {
+  const writes = [write(0, 1, { a: 1 }), write(2, 9, { a: null, b: 1 })];
+  const torn = [read(3, 4, { a: 1, b: 1 }), read(3, 4, {}), read(3, 4, {}, COUNT, 2)];
+  expect(torn.map((each) => check(writes, each).length)).toEqual([1, 1, 1]);
+  expect(check(writes, read(3, 4, { a: 1 }), read(5, 6, { b: 1 }))).toEqual([]);
+});
 
+describe("only within a shard, a search", () => {
   test("sees no later write without an earlier one", () => {
     const writes = [write(1, 2, { a: 1 }), write(3, 4, { b: 2 })];
     expect(sharded(writes, read(0, 5, { b: 2 }))).toEqual([]);

@@ -62,7 +62,7 @@ const SHOWN_WRITES = 4;
 
 /**
  * Checks that each read sees all keys of a group at one instant while it runs, that these instants
- * have one order, and that its total fits them.
+ * have one order, that it sees each write whole across the groups, and that its total fits.
  *
  * @param groupOf Returns the same name for keys that are always in the same shard.
  */
@@ -77,11 +77,14 @@ export function checkSearchResults(
       new Group(
         [...keys].filter((key) => groupOf(key) === name),
         writes,
+        true,
       ),
   );
+  const whole = new Group([...keys], writes, false);
   const findings: Finding[] = [];
   for (const read of reads.toSorted((a, b) => a.returnedAt - b.returnedAt)) {
-    const finding = checkShape(read, keys) ?? checkStates(read, groups);
+    const finding =
+      checkShape(read, keys) ?? checkStates(read, groups) ?? checkStates(read, [whole]);
     if (finding !== null) findings.push({ ...finding, text: `${describe(read)}\n${finding.text}` });
     if (findings.length === FINDINGS_MAX) break;
   }
@@ -133,7 +136,7 @@ function allowedBy({ query, rows, total }: DocumentRead): Allows {
   };
 }
 
-/** The history of keys that every read sees at one instant. */
+/** The history of keys whose writes every read sees whole. */
 class Group {
   readonly #keys: readonly string[];
   /** The writes of each key. */
@@ -142,8 +145,11 @@ class Group {
   readonly #effects = new Map<DocumentWrite, [at: number, position: number][]>();
   /** In the order in which they returned. */
   readonly #placed: PlacedRead[] = [];
+  readonly #hasOneInstant: boolean;
 
-  constructor(keys: readonly string[], writes: readonly DocumentWrite[]) {
+  /** @param hasOneInstant Otherwise, a read may see independent concurrent writes in any order. */
+  constructor(keys: readonly string[], writes: readonly DocumentWrite[], hasOneInstant: boolean) {
+    this.#hasOneInstant = hasOneInstant;
     this.#keys = keys;
     this.#writes = keys.map((key) => writes.filter(({ changes }) => changes.has(key)));
     for (const [at, own] of this.#writes.entries())
@@ -158,7 +164,7 @@ class Group {
       return { rule: "no state explains a result", text: this.#describeKey(cut, read) };
     const seen = join(cut, this.#placed.at(-1)?.seen ?? cut);
     const placed = { read, allows, cut, seen };
-    for (let at = this.#placed.length - 1; at >= 0; at--) {
+    for (let at = this.#placed.length - 1; this.#hasOneInstant && at >= 0; at--) {
       const other = this.#placed[at]!;
       if (other.read.returnedAt < read.invokedAt) break;
       if (!this.#mayFollow(placed, other) && !this.#mayFollow(other, placed))
@@ -187,7 +193,7 @@ class Group {
     let instant = read.invokedAt;
     for (let isStable = false; !isStable;) {
       const before = [...cut];
-      for (const [at, position] of cut.entries())
+      for (const [at, position] of this.#hasOneInstant ? cut.entries() : [])
         instant = Math.max(instant, this.#writes[at]![position - 1]?.invokedAt ?? instant);
       cut = join(cut, this.#seenBefore(instant));
       for (const [at, own] of this.#writes.entries()) {

@@ -29,7 +29,5 @@ test("a run uses the given limits, and restores the previous values afterward", 
 });
 
 test("limits are formatted in the syntax of --limit", () => {
-  expect(formatLimits({ snapshotsMax: 1, lockedKeysMax: 3 })).toBe(
-    "snapshotsMax=1 lockedKeysMax=3",
-  );
+  expect(formatLimits({ snapshotsMax: 1, longReadKeys: 3 })).toBe("snapshotsMax=1 longReadKeys=3");
 });

@@ -1,6 +1,7 @@
 // Runs KEYS and DBSIZE concurrently with cross-shard transactions, and checks that they finish, and
-// that DBSIZE sees no part of a transaction.
+// that they see no part of a transaction.
 import { limits } from "../../src/base/limits/limits.ts";
+import { itemsOf } from "../../src/resp/reply-reader.ts";
 import type { InvariantName } from "../invariants/names.ts";
 import type { Finding, CheckResult } from "../checkers/history.ts";
 import { outcomeOf, plainReply, type WorkloadClient } from "./client.ts";
@@ -20,9 +21,9 @@ const READ_TIMEOUT_MS = 30_000;
 const GROUP_DATABASE = "7";
 const GROUP_KEYS = 10;
 const GROUP_WRITERS = 3;
-/** These groups stay, so that the database has more keys than a lowered `lockedKeysMax`. */
+/** These groups stay, so that the database has more keys than a lowered `longReadKeys`. */
 const FIXED_GROUPS = 11;
-const COUNTS = 5;
+const COUNTS = 8;
 
 export class AllKeysWorkload implements Workload {
   readonly name = "all keys";
@@ -101,10 +102,15 @@ export class AllKeysWorkload implements Workload {
       writer.disconnect();
     });
     for (let count = 0; count < COUNTS; count++) {
-      const size = Number(plainReply((await reader.sendUntilOk(select, ["DBSIZE"])).replies![1]!));
+      const read = READS[count % READS.length]!;
+      const reply = (await reader.sendUntilOk(select, read)).replies![1]!;
+      const size = read[0] === "KEYS" ? itemsOf(reply).length : Number(plainReply(reply));
       this.#readCount++;
-      if (size % GROUP_KEYS !== 0)
-        this.#findings.push({ rule: "DBSIZE sees no part of a transaction", text: `${size} keys` });
+      if (size % GROUP_KEYS === 0) continue;
+      this.#findings.push({
+        rule: `${read[0]} sees no part of a transaction`,
+        text: `${size} keys`,
+      });
     }
     reader.disconnect();
     writing.isWanted = false;

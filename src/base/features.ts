@@ -40,7 +40,11 @@ export const LEVELS = [
     semantics: 10,
     features: ["watchedExpiries", "pipelineReplies", "ignoredCursors"],
   },
-  { level: 16, release: "0.7.0", features: ["previews", "defaultDialect"] },
+  {
+    level: 16,
+    release: "0.7.0",
+    features: ["previews", "atomicReads", "mergedMasters", "defaultDialect"],
+  },
 ] as const;
 
 type Level = (typeof LEVELS)[number];

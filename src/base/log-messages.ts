@@ -129,6 +129,7 @@ export const LOG_MESSAGES = [
   "protocol error from client",
   "cross-protocol request from client",
   "client may have chosen cluster mode",
+  "default cluster port is not available",
   "command failed after its reply",
   "script log message",
   "cluster setting applied",

@@ -17,6 +17,8 @@ export interface NodeConfig {
   readonly peerPort: number;
   /** A separate port for cluster clients, or 0 for none. */
   readonly clusterPort: number;
+  /** See `NodeIdentity.isClusterPortOptional`. */
+  readonly isClusterPortOptional?: boolean;
   /** True if the main port presents the node as a Redis Cluster. */
   readonly announcesCluster: boolean;
   /** True with `cluster-enabled no`: the main port rejects the commands of Redis Cluster. */

@@ -37,6 +37,7 @@ export function describeNode(
     bind: config.bind,
     port: config.port,
     clusterPort: config.clusterPort,
+    isClusterPortOptional: config.isClusterPortOptional === true,
     peerPort: config.peerPort,
     httpPort: config.httpPort,
     announced: { host: config.announce, ...config.mappedPorts },

@@ -334,8 +334,8 @@ export class KvorumNode {
     // Operations, and the work that carries out the plan.
     const searches = new LeaderSearches({ environment, shards, replicas, applyWaiters });
     const transactions = (this.transactions = new Transactions({
-      environment, identity, replicas, shards, slotMap, keyRelay, logs, migrationSources,
-      logSpace, loadStats, leaderQueries, searches,
+      environment, identity, level, replicas, shards, slotMap, keyRelay, logs, migrationSources,
+      logSpace, loadStats, leaderQueries, searches, applyWaiters,
     }));
     const rejections = new WriteRejections({
       identity, wal, shards, members, removal, diskSpace, heartbeats, search,

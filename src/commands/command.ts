@@ -65,6 +65,8 @@ export interface CommandContext {
   readonly cluster?: { readonly semantics: number } | null;
   /** The shard's state outside its keyspace. Present where log entries are applied. */
   readonly state?: NonKeyspaceState | null;
+  /** Present in the reads of a leader that has held back cross-shard transactions. */
+  readonly heldTxns?: HeldTxns | null;
   /** Present while a leader runs an operation with scripts, and never while entries are applied. */
   readonly scripts?: ScriptRecorder | null;
   /** Present while the only replica of a shard runs an entry that needs corrupt data. */
@@ -368,6 +370,14 @@ export interface LongRead {
   head(reply: ReplyWriter): void;
   /** Releases the pinned state. This is always the last call. */
   release(): void;
+}
+
+/** The holds with which reads of all shards keep cross-shard transactions off a leader. */
+export interface HeldTxns {
+  /** Identifies the current period in which no such transaction can change the shard, or is 0. */
+  readonly quietPeriod: number;
+  /** Ends a hold, if it exists. */
+  end(id: number): void;
 }
 
 /** Describes how to run a read in steps if it would take too long without yielding. */

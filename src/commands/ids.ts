@@ -151,4 +151,8 @@ export const CommandId = {
   hasToken: 282,
   /** Examines the previous reply of an atomic transaction. See `steps.ts`. */
   expect: 283,
+  /** Lists one shard's keys for `KEYS`. It is only sent in batches. See `count-keys.ts`. */
+  listKeys: 288,
+  /** A request to a leader, which holds back transactions. See `leader-requests.ts`. */
+  holdTxns: 289,
 } as const;

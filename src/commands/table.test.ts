@@ -26,7 +26,7 @@ const PINNED_IDS = `
   evaluate=246 findToken=247 storeToken=248 lastFollowed=252
   exportValues=249 storeValue=250 receiveMember=251 takeDeadLetters=271 addDeadLetters=272
   lockAbove=273 lookUp=274 expireSlots=275 rewindClock=280 search=281 hasToken=282
-  expect=283
+  expect=283 listKeys=288 holdTxns=289
   lpush=301 rpush=302 lpushx=303 rpushx=304 lpop=305
   rpop=306 llen=307 lrange=308 lindex=309 lset=310 linsert=311 lrem=312 ltrim=313 lpos=314
   lmove=315 rpoplpush=316 lmpop=317 blpop=318 brpop=319 blmove=320 brpoplpush=321 blmpop=322

@@ -15,11 +15,11 @@ import { provedName } from "../platform/system/node-network.ts";
 import { pause } from "../platform/system/node-scheduler.ts";
 import { importScriptEngine } from "../lua/loaded-engine.ts";
 import { STAYS_ALONE } from "../server/loopback.ts";
-import { StartupPort } from "../server/startup-port.ts";
 import { openLog, reportTo } from "./node-log.ts";
 import { saveCompileCache, setV8Options } from "./config/v8-options.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 import { applyConfiguration, prepareStart } from "./config/startup-parameters.ts";
+import { openClientPorts } from "./client-ports.ts";
 import { startDiskWatchdog } from "./disk-watchdog.ts";
 import { shutDownNode } from "./shutdown.ts";
 import { type NodeNetworks, openNetworks } from "./node-networks.ts";
@@ -69,11 +69,9 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
   let isStopping = false;
   const state = (): string => (isStopping ? "stopping" : progress.toString());
   const http = given.servesHttp ? await openHttp(given, networks, state) : null;
-  const startupPort = new StartupPort(networks.clients, () => progress.read(), Date.now);
-  startupPort.isStandalone = given.isStandalone;
-  const port = await listen(startupPort, given);
+  const [startupPort, ports] = await openClientPorts(given, networks.clients, progress, report);
   const sentinel = await openSentinel(given, host, networks.clients);
-  const config = { ...given, port, httpPort: http?.port ?? 0 };
+  const config = { ...given, ...ports, httpPort: http?.port ?? 0 };
   const start = prepareStart(host.disk, config.data, new Set(sources.keys()));
   const cluster = await openCluster(host, config, networks.peers, report, onFatal);
   notifyParent({ kind: "member" });
@@ -104,7 +102,7 @@ export async function runServer(given: ServerConfig, sources: SourcesByParameter
     removal.onMarkerWritten = () => {};
     const held = isStopping ? undefined : http?.holdRequests();
     if (config.worker <= 1) reportAccess(config, server.users.isOpen, report);
-    announceReady(cluster, config, port);
+    announceReady(cluster, config, ports.port);
     return held;
   });
   // Loading HTTP takes a third of the startup time, so the node does not wait for it to be ready.
@@ -173,13 +171,4 @@ async function openWeb(
     sources: config.sources,
     report,
   });
-}
-
-async function listen(startupPort: StartupPort, config: ServerConfig): Promise<number> {
-  let port = config.port;
-  for (const host of config.bind) {
-    port = await startupPort.listen(host, port);
-    if (config.clusterPort !== 0) await startupPort.listen(host, config.clusterPort, true);
-  }
-  return port;
 }

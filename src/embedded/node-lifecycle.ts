@@ -102,6 +102,7 @@ export function configOf(data: string, options: OpenOptions): NodeConfig {
     bind: listen === undefined ? [] : [host],
     peerPort: listen?.peerPort ?? derivedPort(port, PEER_PORT_OFFSET),
     clusterPort: 0,
+    isClusterPortOptional: true,
     announcesCluster: false,
     isStandalone: listen?.standalone === true,
     clientsUseTls: false,

@@ -314,6 +314,16 @@ export abstract class ReplicaFacade {
     return this.slotGate.hasWaitingClients;
   }
 
+  /** Whether a slot is locked, or a lock has been proposed. */
+  get isLocking(): boolean {
+    return this.slotGate.isLocking;
+  }
+
+  /** Starts or stops making new cross-shard transactions and slot migrations wait. */
+  holdTxns(isOn: boolean): void {
+    this.slotGate.holdTxns(isOn);
+  }
+
   blocksRead(command: DataCommand, args: Args): boolean {
     return this.slotGate.blocksRead(command, args);
   }

@@ -4,7 +4,7 @@
 const LF = 0x0a;
 const MINUS = 0x2d;
 /** The length of the header of an array with two elements. */
-const PAIR_HEAD_BYTES = 4;
+export const PAIR_HEAD_BYTES = 4;
 /** For each aggregate type, the number of values per item that its header counts. */
 const VALUES_BY_TYPE: Readonly<Record<string, number>> = { "*": 1, "~": 1, ">": 1, "%": 2 };
 

@@ -39,6 +39,11 @@ export interface NodeIdentity {
   readonly port: number;
   /** The port that `CLUSTER SLOTS` announces, or 0 if none is set. */
   readonly clusterPort: number;
+  /**
+   * True if the operator has not chosen a cluster port. The default one may be missing or behind a
+   * firewall, so it is announced only to the clients that need it.
+   */
+  readonly isClusterPortOptional?: boolean;
   readonly peerPort: number;
   /** 0 if HTTP is disabled. */
   readonly httpPort: number;

@@ -1,6 +1,6 @@
-// Tests current Redis Cluster clients against three nodes with three shards. Each node must appear
-// as one master, totals over all masters must be correct, and clients must be able to start while a
-// shard is unavailable.
+// Tests current Redis Cluster clients against three nodes with three shards and default ports.
+// Each node must appear as one master, totals over all masters must be correct, and clients must be
+// able to start while a shard is unavailable.
 import { spawnSync } from "node:child_process";
 import { setTimeout as pause } from "node:timers/promises";
 import { ClusterScanCursor, GlideClusterClient } from "@valkey/valkey-glide";
@@ -57,7 +57,7 @@ async function python(program: string): Promise<string> {
 }
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start(lab, { nodes: NODES });
+  cluster = await ProcessCluster.start(lab, { nodes: NODES, hasClusterPort: false });
   nodes = cluster.nodes.map(({ clusterPort }) => ({ host: "127.0.0.1", port: clusterPort }));
   await reshard();
   while (!(await eachNodeLeads())) await pause(50);
@@ -71,7 +71,7 @@ afterAll(async () => {
 });
 
 test("ioredis: key counts and socket.io-style subscriber counts add up over masters", async () => {
-  const [client, listener] = [new Cluster([...nodes]), new Cluster([...nodes])];
+  const [client, listener] = [new Cluster([cluster.ports[0]!]), new Cluster([...nodes])];
   try {
     await client.get("key0");
     const masters = client.nodes("master");
@@ -94,6 +94,34 @@ test("ioredis: key counts and socket.io-style subscriber counts add up over mast
   } finally {
     client.disconnect();
     listener.disconnect();
+  }
+});
+
+test.each([
+  ["expire", (name: string) => ["PEXPIRE", name, "3600000"]],
+  ["keymiss", (name: string) => ["GET", `${name}:missing`]],
+])("each %s event arrives once from all masters, and on a main port", async (event, commandOf) => {
+  const ports = [cluster.ports[0]!, ...nodes.map(({ port }) => port)];
+  const subscribers = ports.map((port) => new Redis(port));
+  const connection = await cluster.connect(0);
+  try {
+    await connection.call("CONFIG", "SET", "notify-keyspace-events", "Egm");
+    const received = subscribers.map((subscriber) => {
+      const keys: string[] = [];
+      subscriber.on("message", (_channel, key) => keys.push(key));
+      return keys;
+    });
+    await Promise.all(subscribers.map((each) => each.subscribe(`__keyevent@0__:${event}`)));
+    await connection.pipeline(names.map(commandOf));
+    const expected = names.map((name) => commandOf(name)[1]!).toSorted();
+    await expect.poll(() => received.flat().length).toBeGreaterThanOrEqual(2 * KEYS);
+    await Promise.all(subscribers.map((each) => each.ping()));
+    expect(received[0]!.toSorted()).toEqual(expected);
+    expect(received.slice(1).flat().toSorted()).toEqual(expected);
+  } finally {
+    await connection.call("CONFIG", "SET", "notify-keyspace-events", "");
+    connection.close();
+    for (const subscriber of subscribers) subscriber.disconnect();
   }
 });
 

@@ -107,7 +107,7 @@ async function leaderToKill(cluster: ProcessCluster, spared: number, key: string
     const leaders = ranges.items
       .map(({ items: [first, last, leader] }) => ({
         hasKey: Number(first!.text) <= Number(slot.text) && Number(slot.text) <= Number(last!.text),
-        index: cluster.ports.indexOf(Number(leader!.items[1]!.text)),
+        index: cluster.nodes.findIndex((it) => it.clusterPort === Number(leader!.items[1]!.text)),
       }))
       .filter(({ index }) => index !== spared);
     return (leaders.find(({ hasKey }) => hasKey) ?? leaders[0])?.index ?? null;

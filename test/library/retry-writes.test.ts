@@ -229,7 +229,7 @@ test.each([1, ...repeats(3)])(
         [string, number],
       ][];
       const port = ranges.find(([first, last]) => first <= slot && slot <= last)?.[2]?.[1];
-      return port === undefined ? null : cluster.ports.indexOf(port);
+      return port === undefined ? null : cluster.nodes.findIndex((it) => it.clusterPort === port);
     };
     const retrying = { retryWrites: true, retryMs: timeLimit(10_000) };
     await using lasting = await connect(`kvorum://${addresses.join(",")}`, retrying);

@@ -45,7 +45,7 @@ export interface ClusterOptions extends Pick<
    * "join", the first server starts alone, and the others join it.
    */
   readonly formation?: "bootstrap" | "join";
-  /** Whether the servers have a `--cluster-port`. By default, they do if they bootstrap. */
+  /** Whether the servers get a `--cluster-port` flag. By default, they do if they bootstrap. */
   readonly hasClusterPort?: boolean;
   /** Whether the traffic between servers passes through {@link ProcessCluster.network}. */
   readonly hasProxies?: boolean;

@@ -37,7 +37,6 @@ export type DataLimit =
   | "changeValueBytesMax"
   | "entryChangeValueBytesMax"
   | "memoryBlocksMax"
-  | "lockedKeysMax"
   | "releasedBytesMax"
   | "releasedStreamsMax"
   | "checkMemoryBytesMax"
@@ -321,14 +320,6 @@ export const dataLimits: Record<DataLimit, Limit> = {
       "At 90% of the limit, or six blocks below it, writes to the shard are rejected with `OOM`, " +
       "or keys are evicted.",
     simulatedRange: [16, 100],
-  },
-  lockedKeysMax: {
-    value: 50_000,
-    unit: "number",
-    description: "Keys that `KEYS` may lock across shards. Other commands wait for the locks.",
-    whenExceeded:
-      "Each shard is read at its own point in time, so the read may see part of a transaction.",
-    simulatedRange: [1, 100],
   },
   fenceCounterMs: {
     // All nodes must use the same value, so changing it requires a feature level (see

@@ -86,7 +86,10 @@ export class Cuts {
     });
     const addresses = members.memberList.members.map(({ id, host, clientPort, clusterPort }) => {
       // Worker processes share `clientPort`, so only `clusterPort` reaches one particular node.
-      return { id, host, port: clusterPort || clientPort };
+      const sharing = members.memberList.members.filter(
+        (other) => other.host === host && other.clientPort === clientPort,
+      );
+      return { id, host, port: (sharing.length > 1 && clusterPort) || clientPort };
     });
     const { clusterId, hashSeed, nodeId } = identity;
     const lastShard = plan.lastId;

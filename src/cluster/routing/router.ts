@@ -98,7 +98,8 @@ export class Router {
     this.#heartbeats = deps.heartbeats;
     this.#relay = deps.keyRelay;
     this.map = deps.slotMap;
-    this.search = new SearchGateway({ ...deps, pauses: deps.transactions.migrationPauses });
+    const { migrationPauses: pauses, gateway } = deps.transactions;
+    this.search = new SearchGateway({ ...deps, pauses, atomicReads: gateway.atomicReads });
     this.#routes = new RouteResolver(this.map);
     this.#reads = new ReadRouter(shards, deps.logs, this.#routes, (read, isLogged) => {
       this.submit(read.command, isLogged, read.database, read.args, read.target, read.sequence);

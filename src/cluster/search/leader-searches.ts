@@ -36,6 +36,8 @@ export class LeaderSearches {
   /** The queries that may hold a snapshot and documents, and those that wait to become one. */
   readonly #running = new Set<ShardSearch>();
   readonly #queued = new Set<ShardSearch>();
+  /** The queued queries that hold back transactions, and therefore go first. */
+  readonly #urgent = new Set<ShardSearch>();
   #openCount = 0;
   /** Recent definitions by their JSON, so that repeated queries use the same object. */
   readonly #definitions = new Map<string, IndexDefinition>();
@@ -93,12 +95,14 @@ export class LeaderSearches {
     const blocksRepair =
       shard.valueMaintenance?.awaitsPins === true &&
       shard.replica.keyspace.store.pins.count <= this.#running.size;
-    if (this.#running.size >= limits.searchesRunningMax || blocksRepair) {
+    const queue = search.holdsTxns ? this.#urgent : this.#queued;
+    const taken = this.#running.size + (search.holdsTxns ? 0 : this.#urgent.size);
+    if (taken >= limits.searchesRunningMax || blocksRepair) {
       failpoints.reached?.("search.queued");
-      this.#queued.add(search);
+      queue.add(search);
       return false;
     }
-    this.#queued.delete(search);
+    queue.delete(search);
     this.#running.add(search);
     return true;
   }
@@ -106,7 +110,9 @@ export class LeaderSearches {
   /** Reports that a query has ended, or waits for something else. */
   leave(search: ShardSearch): void {
     this.#queued.delete(search);
-    if (this.#running.delete(search)) this.#queued.values().next().value?.wake();
+    this.#urgent.delete(search);
+    if (!this.#running.delete(search)) return;
+    (this.#urgent.size > 0 ? this.#urgent : this.#queued).values().next().value?.wake();
   }
 
   definitionOf(json: string): IndexDefinition {

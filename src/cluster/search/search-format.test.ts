@@ -17,7 +17,18 @@ test.each([
   expect({ ...decoded, body: Buffer.from(decoded.body) }).toEqual(request);
 });
 
+test("a request for a count ends with its hold", () => {
+  const request = { definition: "", body: Buffer.of(), needsQuorum: false, wantsProgress: false };
+  const args = searchArguments({ ...request, timeLeftMs: 1, hold: 2 });
+  expect(hex(args.bytesAt(1))).toBe("04010000000000000000000040");
+  expect(readShardRequest(args).hold).toBe(2);
+});
+
 test.each<[ShardReply, string]>([
+  [
+    { status: "answered", slots: [0, 5], answer: Buffer.of(7), count: "1 2" },
+    "030100000005000300000031203207",
+  ],
   [
     { status: "answered", slots: [0, 5, 9, 16_384], answer: Buffer.of(7) },
     "000200000005000900004007",

@@ -8,8 +8,8 @@ import { argsOfParts } from "../../resp/args-builder.ts";
 
 const NEEDS_QUORUM = 1;
 const WANTS_PROGRESS = 2;
-const RANGE_BYTES = 4;
-const STATUSES = ["answered", "failed", "retry"] as const;
+const WANTS_COUNT = 4;
+const STATUSES = ["answered", "failed", "retry", "counted"] as const;
 
 /** What the gateway asks of one shard. */
 export interface ShardRequest {
@@ -20,6 +20,8 @@ export interface ShardRequest {
   /** The answer is the {@link BuildProgress} of the index, and the body is ignored. */
   readonly wantsProgress: boolean;
   readonly timeLeftMs: number;
+  /** If present, the answer has a count, and ends this hold. It may be `NO_HOLD`. */
+  readonly hold?: number | undefined;
 }
 
 /** Ascending ranges of hash slots. Each has two numbers: its first slot, and the one after it. */
@@ -27,7 +29,13 @@ export type SlotRanges = readonly number[];
 
 /** `retry` means that the leader or the state has changed, and `failed` is final. */
 export type ShardReply =
-  | { readonly status: "answered"; readonly slots: SlotRanges; readonly answer: Uint8Array }
+  | {
+      readonly status: "answered";
+      readonly slots: SlotRanges;
+      readonly answer: Uint8Array;
+      /** The result of `takeKeyCount` at the instant of the answer. */
+      readonly count?: string | undefined;
+    }
   | { readonly status: "failed"; readonly error: string }
   | { readonly status: "retry" };
 
@@ -35,9 +43,15 @@ export const RETRY: ShardReply = { status: "retry" };
 
 /** Encodes the arguments of `searchCommand`. */
 export function searchArguments(request: ShardRequest): Args {
+  const { needsQuorum, wantsProgress, timeLeftMs, hold } = request;
   const flags =
-    (request.needsQuorum ? NEEDS_QUORUM : 0) | (request.wantsProgress ? WANTS_PROGRESS : 0);
-  const header = pack((out) => out.u8(flags).u32(Math.max(0, Math.ceil(request.timeLeftMs))));
+    (needsQuorum ? NEEDS_QUORUM : 0) |
+    (wantsProgress ? WANTS_PROGRESS : 0) |
+    (hold === undefined ? 0 : WANTS_COUNT);
+  const header = pack((out) => {
+    out.u8(flags).u32(Math.max(0, Math.ceil(timeLeftMs)));
+    if (hold !== undefined) out.f64(hold);
+  });
   return argsOfParts([header, Buffer.from(request.definition), request.body]);
 }
 
@@ -51,15 +65,17 @@ export function readShardRequest(args: Args): ShardRequest {
     needsQuorum: (flags & NEEDS_QUORUM) !== 0,
     wantsProgress: (flags & WANTS_PROGRESS) !== 0,
     timeLeftMs: header.u32(),
+    hold: (flags & WANTS_COUNT) === 0 ? undefined : header.f64(),
   };
 }
 
 /** Returns the parts of an encoded reply, so that a long answer need not be copied. */
 export function packShardReply(reply: ShardReply): Buffer[] {
-  const slots = reply.status === "answered" ? reply.slots : [];
+  const { slots, count } = reply.status === "answered" ? reply : { slots: [], count: undefined };
   const header = pack((out) => {
-    out.u8(STATUSES.indexOf(reply.status)).u16(slots.length / 2);
+    out.u8(STATUSES.indexOf(count === undefined ? reply.status : "counted")).u16(slots.length / 2);
     for (const slot of slots) out.u16(slot);
+    if (count !== undefined) out.sized(Buffer.from(count));
   });
   if (reply.status === "retry") return [header];
   if (reply.status === "failed") return [header, Buffer.from(reply.error)];
@@ -69,11 +85,12 @@ export function packShardReply(reply: ShardReply): Buffer[] {
 /** Decodes the joined parts of {@link packShardReply}. */
 export function readShardReply(bytes: Uint8Array): ShardReply {
   const input = new ByteReader(bytes);
-  const [status, count] = [STATUSES[input.u8()]!, input.u16()];
-  const [ranges, rest] = [new ByteReader(input.bytes(count * RANGE_BYTES)), input.rest()];
+  const [status, rangeCount] = [STATUSES[input.u8()]!, input.u16()];
+  const slots = input.list(rangeCount * 2, () => input.u16());
   if (status === "retry") return RETRY;
-  if (status === "failed") return { status, error: Buffer.from(rest).toString() };
-  return { status, slots: ranges.list(count * 2, () => ranges.u16()), answer: rest };
+  if (status === "failed") return { status, error: Buffer.from(input.rest()).toString() };
+  const count = status === "counted" ? Buffer.from(input.sized()).toString() : undefined;
+  return { status: "answered", slots, count, answer: input.rest() };
 }
 
 /** How much of an index is built, from 0 to 1, and why its build was abandoned, if it was. */

@@ -4,7 +4,9 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { type Failpoint, failpoints } from "../../base/failpoints.ts";
 import { changeLimits } from "../../base/limits/limits.ts";
 import { injectBug } from "../../base/testing/inject-bug.ts";
+import { slotOfKey } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
+import { holdArguments, holdTxnsCommand } from "../../commands/internal/leader-requests.ts";
 import { isFinalizeStep } from "../../commands/internal/proposal-checks.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
 import { decodeHits } from "../../search/shard-answers.ts";
@@ -15,6 +17,7 @@ import type { KvorumNode } from "../node.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { MACHINES, ShardedCluster } from "../testing/sharded-cluster.ts";
 import { SplitCluster } from "../testing/split-cluster.ts";
+import { numberOf } from "../transactions/log-port.ts";
 import { ShardLogs } from "../transactions/shard-logs.ts";
 import type { QueryOptions } from "./search-gateway.ts";
 
@@ -198,6 +201,74 @@ describe("an acknowledged transaction whose part has not run", () => {
   test("fails the query at the time limit", async () => {
     const { cluster } = await withHeldPart();
     expect(await search(cluster, 2)).toMatch(/^TRYAGAIN .* a cross-shard transaction/);
+  });
+});
+
+describe("under constant cross-shard transactions", () => {
+  /** Renames a document between two shards until `stop` is called, and counts the renames. */
+  async function renaming(engine: "memory" | "disk") {
+    const cluster = await SplitCluster.filled(1, engine);
+    await cluster.split();
+    await cluster.until("all shards serve", () => cluster.nodeOf(2).router.search.shardCount === 3);
+    const keyIn = (shard: number): string =>
+      KEYS.find(
+        (key) => cluster.nodeOf(2).router.map.ownerOf(slotOfKey(Buffer.from(key))) === shard,
+      )!;
+    await fill(cluster);
+    let names = [keyIn(1), keyIn(3)];
+    await cluster.run(1, "del", names[1]!);
+    const writer = { renames: 0, slowestMs: 0, isWanted: true };
+    const write = async (): Promise<void> => {
+      for (const client = cluster.client(1); writer.isWanted; names = names.toReversed()) {
+        const sinceMs = cluster.world.nowMs;
+        expect(await client.run("rename", ...names)).toBe("+OK\r\n");
+        writer.slowestMs = Math.max(writer.slowestMs, cluster.world.nowMs - sinceMs);
+        writer.renames++;
+      }
+    };
+    const written = write();
+    const stop = (): Promise<void> => {
+      writer.isWanted = false;
+      return cluster.world.settle(written);
+    };
+    return { cluster, writer, stop };
+  }
+
+  test.each(["memory", "disk"] as const)("queries see each whole: %s", async (engine) => {
+    const { cluster, writer, stop } = await renaming(engine);
+    for (let round = 0; round < 20; round++) {
+      const queries = MACHINES.map((number) => start(cluster.nodeOf(number)));
+      for (const hits of await cluster.world.settle(Promise.all(queries)))
+        expect(hits).toHaveLength(KEYS.length - 1);
+      await cluster.world.advance(round % 7);
+    }
+    await stop();
+    expect(writer.renames).toBeGreaterThan(3);
+  });
+
+  test("a long query delays them only until it has its instants", async () => {
+    const { cluster, writer, stop } = await renaming("memory");
+    await search(cluster, 2);
+    slowDown(cluster);
+    cluster.iterationMs = 5;
+    const sinceMs = cluster.world.nowMs;
+    expect(await search(cluster, 2)).toHaveLength(KEYS.length - 1);
+    const tookMs = cluster.world.nowMs - sinceMs;
+    await stop();
+    expect(writer.slowestMs).toBeLessThan(tookMs / 3);
+  });
+
+  test("they continue after a gateway has crashed with a hold", async () => {
+    const cluster = await ShardedCluster.of(1, 2);
+    const args = holdArguments({ id: 1, leaseMs: 1_000, isNew: true });
+    const { logs } = cluster.nodeOf(1).transactions;
+    expect(numberOf(await cluster.world.settle(logs.run(2, holdTxnsCommand, args)))).toBe(1);
+    const sinceMs = cluster.world.nowMs;
+    expect(await cluster.run(2, "set", cluster.keyIn(2), "1")).toBe("+OK\r\n");
+    expect(cluster.world.nowMs - sinceMs).toBeLessThan(200);
+    const pairs = [cluster.keyIn(1), "1", cluster.keyIn(2), "1"];
+    expect(await cluster.run(2, "mset", ...pairs)).toBe("+OK\r\n");
+    expect(cluster.world.nowMs - sinceMs).toBeGreaterThan(900);
   });
 });
 

@@ -1,8 +1,9 @@
 // Sends a client's query to the leader of every shard, and repeats it until the answers cover each
-// hash slot exactly once. See docs/internals/search.md.
+// hash slot exactly once and contain no partial transaction. See docs/internals/search.md.
 import { failpoints } from "../../base/failpoints.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { readKeyCount } from "../../commands/internal/count-keys.ts";
 import { searchCommand } from "../../commands/internal/leader-requests.ts";
 import { sleep } from "../../platform/clock.ts";
 import type { IndexDefinition } from "../../search/definition.ts";
@@ -10,6 +11,7 @@ import { SearchError } from "../../search/documents.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 import { type SlotMap, slotOwnersOf } from "../routing/slot-map.ts";
+import type { AtomicReads, ShardAnswers } from "../transactions/atomic-reads.ts";
 import { bulkOf, type LogPort } from "../transactions/log-port.ts";
 import type { MigrationPauses } from "../transactions/migration-pauses.ts";
 import type { LeaderSearches } from "./leader-searches.ts";
@@ -37,6 +39,7 @@ interface SearchGatewayDeps {
   readonly slotMap: SlotMap;
   readonly logs: LogPort;
   readonly pauses: MigrationPauses;
+  readonly atomicReads: AtomicReads;
 }
 
 /** How a client wants its query to run. */
@@ -48,13 +51,15 @@ export interface QueryOptions {
 
 /** One query, over all its attempts. */
 interface OpenQuery {
-  readonly request: Omit<ShardRequest, "timeLeftMs">;
-  readonly deadlineMs: number;
+  readonly request: Omit<ShardRequest, "timeLeftMs" | "hold">;
+  deadlineMs: number;
   /** Whether the answers are no longer wanted. */
   readonly isOver: () => boolean;
 }
 
 type Answered = Extract<ShardReply, { status: "answered" }>;
+/** The value is null unless the answers cover each slot once. */
+type Answers = ShardAnswers<Answered[] | null>;
 
 export class SearchGateway {
   /** Serves the shards that this node leads, for its own gateway and those of other nodes. */
@@ -72,7 +77,8 @@ export class SearchGateway {
   }
 
   /**
-   * Returns one answer per shard, such that each slot is covered exactly once.
+   * Returns one answer per shard, such that each slot is covered exactly once, and each
+   * transaction is seen whole or not at all.
    *
    * @throws SearchError with the error reply.
    */
@@ -127,25 +133,44 @@ export class SearchGateway {
   }
 
   async #coverSlots(query: OpenQuery): Promise<Answered[]> {
+    const { slotMap, atomicReads } = this.#deps;
+    const isGone = (): boolean => query.isOver() || this.#nowMs > query.deadlineMs;
+    const isChecked =
+      !query.request.wantsProgress &&
+      !injectedBugs.searchSlotsNotChecked &&
+      !injectedBugs.searchIgnoresLocks;
     for (let attempt = 0; ; attempt++) {
-      const replies = await Promise.all(
-        this.#deps.slotMap.owners.map((id) => this.#ask(id, query)),
-      );
-      const answered = replies.filter((reply) => reply !== null);
-      const isUnchecked = query.request.wantsProgress || injectedBugs.searchSlotsNotChecked;
-      if (isUnchecked && answered.length > 0) return answered;
-      if (coversEachSlotOnce(answered.map(({ slots }) => slots))) return answered;
-      failpoints.reached?.("search.slotsMoved");
-      await this.#beforeRetry(query, attempt, "slots to stop moving between shards");
+      const shards = slotMap.owners;
+      const ask = (hold?: number): Promise<Answers> => this.#askAll(shards, query, hold);
+      const result = await (isChecked && shards.length > 1 && atomicReads.isSupported
+        ? atomicReads.attempt(attempt, { shards, isGone, ask })
+        : ask());
+      if ("value" in result && result.value !== null) return result.value;
+      // Otherwise, a query that needs most of its time could never be repeated.
+      if (attempt === 0 && "error" in result && result.error === null)
+        query.deadlineMs = this.#nowMs + limits.searchMsMax;
+      await this.#beforeRetry(query, attempt, "a cross-shard transaction or slot migration");
     }
   }
 
+  async #askAll(shards: readonly number[], query: OpenQuery, hold?: number): Promise<Answers> {
+    const replies = await Promise.all(shards.map((id) => this.#ask(id, query, hold)));
+    const answered = replies.filter((reply) => reply !== null);
+    const isUnchecked = query.request.wantsProgress || injectedBugs.searchSlotsNotChecked;
+    if (isUnchecked ? answered.length > 0 : coversEachSlotOnce(answered.map((it) => it.slots))) {
+      const counts = replies.map((it) => (it?.count === undefined ? null : readKeyCount(it.count)));
+      return { value: answered, counts };
+    }
+    failpoints.reached?.("search.slotsMoved");
+    return { value: null, counts: null };
+  }
+
   /** Asks a shard until it answers. Returns null if the slots have changed meanwhile. */
-  async #ask(id: number, query: OpenQuery): Promise<Answered | null> {
+  async #ask(id: number, query: OpenQuery, hold?: number): Promise<Answered | null> {
     const { shards, slotMap } = this.#deps;
     const { version } = slotMap;
     for (let attempt = 0; slotMap.version === version; attempt++) {
-      const request = { ...query.request, timeLeftMs: query.deadlineMs - this.#nowMs };
+      const request = { ...query.request, hold, timeLeftMs: query.deadlineMs - this.#nowMs };
       const reply = await (shards.get(id)?.replica.serving === true
         ? this.leader.serve(id, request, query.isOver)
         : this.#forward(id, request, query));

@@ -3,6 +3,7 @@
 import { failpoints } from "../../base/failpoints.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { limits } from "../../base/limits/limits.ts";
+import { NO_HOLD, takeKeyCount } from "../../commands/internal/count-keys.ts";
 import { openTxns } from "../../commands/internal/txn-records.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import type { Replica } from "../../replica/replica.ts";
@@ -69,6 +70,11 @@ export class ShardSearch {
     this.#isGone = isGone;
     this.#onEnd = onEnd;
     this.#deadlineMs = this.#nowMs + request.timeLeftMs;
+  }
+
+  /** Whether cross-shard transactions are waiting for the query to get its instant. */
+  get holdsTxns(): boolean {
+    return (this.#request.hold ?? NO_HOLD) !== NO_HOLD;
   }
 
   get #nowMs(): number {
@@ -163,10 +169,12 @@ export class ShardSearch {
       this.#awaitDisk(read),
     );
     this.#evaluatedSinceMs = this.#nowMs;
-    const { body } = this.#request;
+    const { body, hold } = this.#request;
+    const context = { keyspace, database: 0, heldTxns: this.#state.reading.heldTxns };
+    const count = hold === undefined ? undefined : takeKeyCount(context, hold);
     const answer = yield* answerShardRequest(definition, body, index.snapshot(), this.#documents);
     if (answer.length > limits.searchReplyBytesMax) return failed(TOO_LARGE);
-    return { status: "answered", slots, answer };
+    return { status: "answered", slots, answer, count };
   }
 
   /** Proves, without a lease, that no other leader had acknowledged a write before the query. */

@@ -1,30 +1,26 @@
 // Runs `DBSIZE`, `KEYS`, `SCAN` and `RANDOMKEY` across shards, by querying each shard and combining
-// the replies. The keys of a migrating slot count in the shard that owns it according to the slot
-// map.
-import { limits } from "../../base/limits/limits.ts";
+// the replies.
 import { argsOfParts } from "../../resp/args-builder.ts";
 import { SLOT_COUNT, slotOfKey } from "../../base/slot.ts";
 import { CommandId } from "../../commands/ids.ts";
 import { isScanWithType, parseCursor } from "../../commands/keys/scan.ts";
 import { encodeScanCursor, decodeScanCursor, PARTS_MAX } from "../../base/scan-cursor.ts";
 import { appliedCommands } from "../../commands/internal/applied-commands.ts";
-import {
-  areSlotsStable,
-  isUndisturbed,
-  type KeyCount,
-  readKeyCount,
-} from "../../commands/internal/count-keys.ts";
+import { countArguments, NO_HOLD, readKeyCount } from "../../commands/internal/count-keys.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type { Random } from "../../platform/random.ts";
 import type { Args } from "../../resp/args.ts";
 import { replyOf, waitFailure, waitTimeoutMs } from "../../replica/outcome.ts";
+import type { AtomicReads, ShardAnswers } from "./atomic-reads.ts";
 import { confirmLeaders } from "./confirm-leaders.ts";
 import { bulkOf, isError, type LogPort, SHARD_REMOVED } from "./log-port.ts";
 import {
   arrayOfStrings,
   numberAt,
+  PAIR_HEAD_BYTES,
   scanPageOf,
   scanReply,
+  stringAt,
   stringsAt,
 } from "../../resp/reply-parts.ts";
 import type { CrossShardOperation, SlotOwners } from "./cross-shard-operation.ts";
@@ -33,35 +29,37 @@ const HASH_RANGE = 2 ** 32;
 /** A cursor that is past all keys. */
 const BEYOND_ALL = 2 ** 53;
 const NIL = Buffer.from("$-1\r\n");
-const SOME = Buffer.from("+SOME\r\n");
 const NIL_RESP3 = Buffer.from("_\r\n");
 /** The maximum number of slot ranges that one `SCAN` call visits while it finds no keys. */
 const SCAN_RANGES_MAX = 64;
 /** The maximum attempts to pick a random key while keys are being added and deleted. */
 const RANDOM_KEY_ATTEMPTS_MAX = 4;
 
-/** The commands that are sent to the shards without arguments. */
-const COUNTS: ReadonlySet<number> = new Set([CommandId.countKeys, CommandId.dbsize]);
-/** The maximum attempts at a read that no cross-shard transaction overlaps. */
-const READ_ATTEMPTS_MAX = 3;
-/**
- * After this many disturbed attempts, the read locks all keys instead, unless there are too many.
- */
-const ATTEMPTS_BEFORE_LOCK = 2;
-/** If an attempt has waited this long for transactions, repeating it is slower than locking. */
-const SLOW_ATTEMPT_MS = 500;
+/** After this many attempts of `AtomicReads`, a read runs as a transaction. */
+const READ_ATTEMPTS_MAX = 4;
+const NO_ARGS = argsOfParts([]);
 /** Returned if concurrent writes disturbed every attempt, so the read must run as a transaction. */
 export const NEEDS_LOCKS: Uint8Array = Buffer.from("+BUSY\r\n");
+
+/** A reply, or null if slots have migrated. */
+type Answers = ShardAnswers<Uint8Array | null>;
 
 export class AllKeysReader {
   readonly #port: LogPort;
   readonly #random: Random;
   readonly #clock: Pick<Clock, "monotonicMs">;
+  readonly #atomicReads: AtomicReads;
   readonly #slotSets: ScanSlotSets;
   /** The reads that have needed locks, with the version of the slot map and since when it held. */
   readonly #contended = new WeakMap<Uint8Array, { version: number; sinceMs: number }>();
 
-  constructor(port: LogPort, random: Random, clock: Pick<Clock, "monotonicMs">) {
+  constructor(
+    port: LogPort,
+    random: Random,
+    clock: Pick<Clock, "monotonicMs">,
+    atomicReads: AtomicReads,
+  ) {
+    this.#atomicReads = atomicReads;
     this.#clock = clock;
     this.#port = port;
     this.#random = random;
@@ -91,13 +89,13 @@ export class AllKeysReader {
    * waits for that without delaying others.
    */
   async #awaitLongLocks(
-    { args, database, isGone }: CrossShardOperation,
+    { database, isGone }: CrossShardOperation,
     map: SlotOwners,
     sinceMs: number,
   ): Promise<Uint8Array> {
     if (this.#clock.monotonicMs() - sinceMs > waitTimeoutMs("lock"))
       return replyOf(waitFailure("lock", false));
-    const counts = await this.#queryAll(CommandId.countKeys, args, database, map, isGone);
+    const counts = await this.#queryAll(CommandId.countKeys, NO_ARGS, database, map, isGone);
     return counts?.find((reply) => isError(reply)) ?? NEEDS_LOCKS;
   }
 
@@ -121,66 +119,70 @@ export class AllKeysReader {
   #readAll(operation: CrossShardOperation, map: SlotOwners): Promise<Uint8Array | null> {
     switch (operation.command.id) {
       case CommandId.dbsize:
-        return this.#readConsistently(operation, map, async (counts) => {
-          return Buffer.from(`:${sumOf(counts)}\r\n`);
-        });
+        return this.#readAtomically(operation, map, (hold) => this.#count(operation, map, hold));
       case CommandId.keys:
-        return this.#readConsistently(operation, map, () => this.#list(operation, map));
+        return this.#readAtomically(operation, map, (hold) => this.#list(operation, map, hold));
       default:
         return this.#randomKey(operation, map);
     }
   }
 
-  /**
-   * Runs a read of all shards that sees no partial transaction. It counts the keys before and after
-   * the read, and retries if a transaction passed through any shard in between. If that keeps
-   * happening and there are too many keys to lock, it accepts a result in which each shard is only
-   * consistent in itself. Returns null if slots have migrated.
-   */
-  async #readConsistently(
-    { command, args, database, isGone }: CrossShardOperation,
+  /** Runs a read that sees no partial transaction. Returns null if slots have migrated. */
+  async #readAtomically(
+    { isGone }: CrossShardOperation,
     map: SlotOwners,
-    read: (counts: readonly KeyCount[]) => Promise<Uint8Array | null>,
+    ask: (hold: number) => Promise<Answers>,
   ): Promise<Uint8Array | null> {
-    const countAll = (): Promise<Buffer[] | null> =>
-      this.#queryAll(CommandId.countKeys, args, database, map, isGone);
-    const slowFromMs = this.#clock.monotonicMs() + SLOW_ATTEMPT_MS;
-    // The time for which a count holds its locks does not depend on the number of keys.
-    const keysMax = command.id === CommandId.dbsize ? Infinity : limits.lockedKeysMax;
-    let before = await countAll();
-    for (let attempts = 1; ; attempts++) {
-      const failed = before?.find((reply) => isError(reply));
-      if (before === null || failed !== undefined) return failed ?? null;
-      const counts = before.map(countOf);
-      const reply = await read(counts);
-      // A cluster client queries other nodes for the remaining shards, so its result is never
-      // atomic.
-      if (map.isPartial) return reply;
-      const after = await countAll();
-      if (reply === null || after === null) return null;
-      if (isError(reply)) return reply;
-      const isKnown = !after.some(isError);
-      const later = isKnown ? after.map(countOf) : [];
-      if (isKnown && later.every((each, at) => isUndisturbed(counts[at]!, each))) return reply;
-      const isSlow = isKnown && this.#clock.monotonicMs() >= slowFromMs;
-      if ((isSlow || attempts >= ATTEMPTS_BEFORE_LOCK) && sumOf(counts) <= keysMax)
-        return NEEDS_LOCKS;
-      if (attempts === READ_ATTEMPTS_MAX)
-        return isKnown && areSlotsStable(counts, later) ? reply : null;
-      before = after;
+    // A cluster client queries other nodes for the remaining shards, so its result is never atomic.
+    if (map.isPartial) return (await ask(NO_HOLD)).value;
+    const { shards, version } = map;
+    const attemptsMax = this.#atomicReads.isSupported ? READ_ATTEMPTS_MAX : 2;
+    for (let number = 0; number < attemptsMax; number++) {
+      const result = await this.#atomicReads.attempt(number, { shards, isGone, ask });
+      if ("value" in result) return result.value;
+      // The first hold does not wait for a new route, because migrations may never pause.
+      if (result.error !== null || (number > 0 && map.version !== version)) return result.error;
     }
+    return NEEDS_LOCKS;
   }
 
-  async #list(
-    { command, args, database, isGone }: CrossShardOperation,
+  async #count(
+    { database, isGone }: CrossShardOperation,
     map: SlotOwners,
-  ): Promise<Uint8Array | null> {
+    hold: number,
+  ): Promise<Answers> {
+    const args = countArguments(hold);
+    const replies = await this.#queryAll(CommandId.countKeys, args, database, map, isGone);
+    if (replies === null || replies.some(isError)) return failureOf(replies);
+    const counts = replies.map((reply) => readKeyCount(bulkOf(reply)!));
+    const total = counts.reduce((sum, { keys }) => sum + keys, 0);
+    return { value: Buffer.from(`:${total}\r\n`), counts };
+  }
+
+  async #list(operation: CrossShardOperation, map: SlotOwners, hold: number): Promise<Answers> {
+    if (map.isPartial === true || !this.#atomicReads.isSupported)
+      return this.#listBetweenCounts(operation, map);
+    const { database, isGone } = operation;
+    const args = countArguments(hold, operation.args.bytesAt(1));
+    const replies = await this.#queryAll(CommandId.listKeys, args, database, map, isGone);
+    if (replies === null || replies.some(isError)) return failureOf(replies);
+    const heads = replies.map((reply) => stringAt(reply, PAIR_HEAD_BYTES));
+    const lists = replies.map((all, at) => all.subarray(PAIR_HEAD_BYTES + heads[at]!.whole.length));
+    if (lists.some(isError)) return failureOf(lists);
+    return { value: joined(lists), counts: heads.map(({ content }) => readKeyCount(content)) };
+  }
+
+  /** The first count waits for acknowledged transactions, which a long `KEYS` does not. */
+  async #listBetweenCounts(operation: CrossShardOperation, map: SlotOwners): Promise<Answers> {
+    const { args, database, isGone } = operation;
     const { version } = map;
-    const lists = await this.#queryAll(command.id, args, database, map, isGone);
-    if (lists === null) return null;
-    const failed = lists.find((reply) => isError(reply));
-    if (failed !== undefined) return failed;
-    return map.version === version ? joined(lists) : withoutDuplicates(lists);
+    const before = await this.#count(operation, map, NO_HOLD);
+    if (before.counts === null) return before;
+    const lists = await this.#queryAll(CommandId.keys, args, database, map, isGone);
+    if (lists === null || lists.some(isError)) return failureOf(lists);
+    const after = map.isPartial === true ? before : await this.#count(operation, map, NO_HOLD);
+    if (after.counts === null) return after;
+    return { ...after, value: map.version === version ? joined(lists) : withoutDuplicates(lists) };
   }
 
   /** Continues a scan at its cursor, skipping empty slot ranges up to the limit for one call. */
@@ -237,7 +239,7 @@ export class AllKeysReader {
     const { command, args, database, protocol } = operation;
     const nil = protocol === 3 ? NIL_RESP3 : NIL;
     for (let attempt = 0; attempt < RANDOM_KEY_ATTEMPTS_MAX; attempt++) {
-      const sizes = await this.#queryAll(CommandId.dbsize, args, database, map);
+      const sizes = await this.#queryAll(CommandId.dbsize, NO_ARGS, database, map);
       if (sizes === null) return null;
       const failed = sizes.find((reply) => isError(reply));
       if (failed !== undefined) return failed;
@@ -245,12 +247,11 @@ export class AllKeysReader {
       const total = counts.reduce((sum, count) => sum + count, 0);
       if (total === 0) {
         // A key that a transaction is moving between shards may have been missed in both.
-        const found = await this.#readConsistently(operation, map, async (kept) =>
-          sumOf(kept) === 0 ? NIL : SOME,
-        );
-        if (found === SOME) continue;
-        if (found !== NIL) return found;
-        return nil;
+        const count = (hold: number): Promise<Answers> => this.#count(operation, map, hold);
+        const found = await this.#readAtomically(operation, map, count);
+        if (found === null || found === NEEDS_LOCKS || isError(found)) return found;
+        if (numberAt(found) === 0) return nil;
+        continue;
       }
       let place = (this.#random.uint32() / HASH_RANGE) * total;
       const at = counts.findIndex((count) => (place -= count) < 0);
@@ -272,21 +273,16 @@ export class AllKeysReader {
     isGone?: CrossShardOperation["isGone"],
   ): Promise<Buffer[] | null> {
     const command = appliedCommands.byId(commandId)!;
-    const own = COUNTS.has(commandId) ? argsOfParts([]) : args;
     const replies = await Promise.all(
-      shards.map((shard) => this.#port.read(shard, command, own, database, isGone)),
+      shards.map((shard) => this.#port.read(shard, command, args, database, isGone)),
     );
     const found = replies.filter((reply) => reply !== null);
     return found.length < replies.length ? null : found.map((reply) => Buffer.from(reply));
   }
 }
 
-function sumOf(counts: readonly KeyCount[]): number {
-  return counts.reduce((sum, { keys }) => sum + keys, 0);
-}
-
-function countOf(reply: Uint8Array): KeyCount {
-  return readKeyCount(bulkOf(reply)!);
+function failureOf(replies: readonly Buffer[] | null): Answers {
+  return { value: replies?.find(isError) ?? null, counts: null };
 }
 
 /** Returns the slots of the shards that the command covers. */

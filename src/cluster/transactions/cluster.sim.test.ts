@@ -10,6 +10,7 @@ import { evictionDefaults } from "../../replica/expiry/eviction-policy.ts";
 import { loadScripts } from "../../lua/loaded-engine.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { type SimClient, SimCluster } from "../testing/sim-cluster.ts";
+import { AtomicReads } from "./atomic-reads.ts";
 import { ShardLogs } from "./shard-logs.ts";
 import { moreSeeds } from "../../../test/support/scale.ts";
 
@@ -280,7 +281,6 @@ test("cross-shard commands update the access time of their keys", async () => {
 });
 
 test("reads of many keys finish in a few attempts despite concurrent writes", async () => {
-  changeLimits({ lockedKeysMax: 10 });
   const cluster = await shardedCluster(9, 3);
   const pairs = Array.from({ length: 30 }, (_, key) => [`still:${key}`, "1"]).flat();
   await cluster.run(1, "mset", ...pairs);
@@ -297,15 +297,20 @@ test("reads of many keys finish in a few attempts despite concurrent writes", as
     expect((await cluster.run(node, "keys", "still:*")).split("\r\n")[0]).toBe("*30");
     expect(await cluster.run(node, "dbsize")).toBe(":50\r\n");
   }
-  // On each of three shards: four counts for each command, and three listings for `KEYS`.
-  expect(read.mock.calls.length).toBeLessThanOrEqual(VOTERS.length * 3 * (7 + 4));
+  // On each of three shards, each command needs two reads, two counts and a hold.
+  expect(read.mock.calls.length).toBeLessThanOrEqual(VOTERS.length * 3 * 2 * 5);
   state.ends = true;
   await cluster.world.settle(Promise.all(clients));
 });
 
-test("DBSIZE sees no part of a transaction, however many keys there are", async () => {
-  changeLimits({ lockedKeysMax: 1 });
+test.each([
+  { longReadKeys: 1, atomicReads: true },
+  { longReadKeys: 1_000, atomicReads: true },
+  { longReadKeys: 1, atomicReads: false },
+])("DBSIZE and KEYS see no part of a transaction: %j", async ({ longReadKeys, atomicReads }) => {
+  changeLimits({ longReadKeys, longReadStepKeys: 2 });
   const cluster = await shardedCluster(9, 3);
+  vi.spyOn(AtomicReads.prototype, "isSupported", "get").mockReturnValue(atomicReads);
   await cluster.run(1, "mset", ...TEN.flatMap((key) => [key, "1"]));
   const state = { ends: false };
   const work = async (group: number): Promise<void> => {
@@ -317,8 +322,10 @@ test("DBSIZE sees no part of a transaction, however many keys there are", async 
     }
   };
   const clients = [0, 1, 2, 3].map(work);
-  for (let round = 0; round < 30; round++)
+  for (let round = 0; round < 30; round++) {
     expect(await cluster.run(1 + (round % 3), "dbsize")).toMatch(/^:\d0\r\n/);
+    expect(await cluster.run(1 + (round % 3), "keys", "*")).toMatch(/^\*\d0\r\n/);
+  }
   state.ends = true;
   await cluster.world.settle(Promise.all(clients));
 });

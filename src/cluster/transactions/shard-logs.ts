@@ -5,6 +5,7 @@ import { invariant } from "../../base/invariant.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CommandId } from "../../commands/ids.ts";
+import { isLeaderRequest } from "../../commands/internal/leader-requests.ts";
 import { isSlotStep } from "../../commands/internal/proposal-checks.ts";
 import type { Clock } from "../../platform/clock.ts";
 import type {
@@ -169,7 +170,7 @@ export class ShardLogs implements LogPort {
         isGone,
         mayHaveRun: false,
       };
-      const isShared = command.id === CommandId.watchVersions || command.id === CommandId.search;
+      const isShared = command.id === CommandId.watchVersions || isLeaderRequest(command.id);
       const kind = isShared ? "borrower" : "allKeys";
       const submit = (): void => this.#sessionOf(shard, kind).submit(step);
       const arrival = this.#directory.fetchSpan?.(shard, command, database, args) ?? null;

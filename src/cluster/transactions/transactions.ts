@@ -6,6 +6,7 @@ import { viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { CommandId } from "../../commands/ids.ts";
 import {
+  readHoldRequest,
   readSlotRequest,
   readTokenPageRequest,
   readTxnRequest,
@@ -33,11 +34,14 @@ import type { Replica } from "../../replica/replica.ts";
 import type { ReplyTarget } from "../../replica/reply-target.ts";
 import { Args } from "../../resp/args.ts";
 import { TxnGateway } from "./txn-gateway.ts";
+import { TxnHolds } from "./txn-holds.ts";
+import type { ApplyWaiters } from "../apply-waiters.ts";
 import { TxnCoordinator } from "./txn-coordinator.ts";
 import { TxnFinalizer, TxnRecovery } from "./txn-finalizer.ts";
 import type { ShardLogs } from "./shard-logs.ts";
 import { isStatus, termOf } from "../../commands/internal/txn-format.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { FeatureLevel } from "../feature-level.ts";
 import { CommandTxns } from "./command-txns.ts";
 import { EmptyShard } from "../../replica/cross-shard/empty-shard.ts";
 import type { ReplicaSet } from "../../replica/replica-set.ts";
@@ -57,6 +61,7 @@ interface TransactionsDeps {
   readonly environment: NodeEnvironment;
   readonly logSpace: LogSpace;
   readonly identity: Identity;
+  readonly level: FeatureLevel;
   readonly replicas: ReplicaSet;
   readonly shards: LocalShards;
   readonly slotMap: SlotMap;
@@ -66,6 +71,7 @@ interface TransactionsDeps {
   readonly loadStats: LoadStats;
   readonly leaderQueries: LeaderQueries;
   readonly searches: LeaderSearches;
+  readonly applyWaiters: ApplyWaiters;
 }
 
 export class Transactions {
@@ -77,6 +83,7 @@ export class Transactions {
   readonly #finalizer: TxnFinalizer;
   readonly #recovery: TxnRecovery;
   readonly #coordinators = new WeakMap<Replica, TxnCoordinator>();
+  readonly #holds = new WeakMap<Replica, TxnHolds>();
   #scannedMs = 0;
 
   constructor(deps: TransactionsDeps) {
@@ -107,7 +114,7 @@ export class Transactions {
         { shard },
       );
     });
-    this.gateway = new TxnGateway(this.logs, own, reads, deps.keyRelay);
+    this.gateway = new TxnGateway(this.logs, own, reads, deps.level, deps.keyRelay);
     this.commands = new CommandTxns({ ...deps, txnIds: this.gateway.ids }, this.logs, reads.empty);
     this.migrationPauses = new MigrationPauses(this.logs, reads.clock);
     this.#recovery = new TxnRecovery(this.#finalizer);
@@ -163,6 +170,13 @@ export class Transactions {
       return this.#deps.searches.onRequest(replica, bytes, target, sequence);
     const coordinator = this.coordinatorOf(replica);
     decodeOperation(bytes, view, 0, args);
+    if (id === CommandId.holdTxns) {
+      const holds = this.#holds.get(replica) ?? new TxnHolds(this.#deps, replica);
+      this.#holds.set(replica, holds);
+      const isHeld = await holds.serve(readHoldRequest(args));
+      target.rawReply(sequence, Buffer.from(`:${Number(isHeld)}\r\n`), true);
+      return replica.onAnswered();
+    }
     if (coordinator === null) {
       // Leadership was lost, so resubmit the request to be forwarded like any other operation.
       replica.submitEncoded(replica.epoch, true, bytes, view, target, sequence);

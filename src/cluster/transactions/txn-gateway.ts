@@ -23,6 +23,8 @@ import type { UndeclaredKeys } from "../../storage/txn-key-names.ts";
 import { REPLY_DISCARDED } from "../../replica/apply/session-table.ts";
 import type { Outcome } from "../../replica/outcome.ts";
 import { AllKeysReader, NEEDS_LOCKS } from "./all-keys.ts";
+import { AtomicReads } from "./atomic-reads.ts";
+import type { FeatureLevel } from "../feature-level.ts";
 import {
   groupByShard,
   type RoutedOperation,
@@ -63,6 +65,7 @@ export type CrossShardOutcome = Outcome | typeof AGAIN;
 
 export class TxnGateway {
   readonly ids: TxnIds;
+  readonly atomicReads: AtomicReads;
   readonly #port: LogPort;
   readonly #notifications: { readonly hasEvents: boolean };
   readonly #keyReads: CrossShardReader;
@@ -74,6 +77,7 @@ export class TxnGateway {
     port: LogPort,
     identity: number,
     host: CrossShardReaderHost,
+    level: Pick<FeatureLevel, "supports">,
     notifications: { readonly hasEvents: boolean } = { hasEvents: false },
   ) {
     this.#notifications = notifications;
@@ -81,7 +85,8 @@ export class TxnGateway {
     this.ids = new TxnIds(identity);
     this.#keyReads = new CrossShardReader(port, host);
     this.#admission = new RequestAdmission(host.clock);
-    this.#allKeys = new AllKeysReader(port, host.random, host.clock);
+    this.atomicReads = new AtomicReads(port, host.random, host.clock, level);
+    this.#allKeys = new AllKeysReader(port, host.random, host.clock, this.atomicReads);
   }
 
   /**

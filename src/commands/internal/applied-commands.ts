@@ -31,7 +31,7 @@ import { readyInCommand } from "./ready-in.ts";
 import { effectsCommand, expectCommand, rawReplyCommand } from "./steps.ts";
 import { entryPositionCommand } from "./entry-position.ts";
 import { execCommand } from "./transaction.ts";
-import { countKeysCommand } from "./count-keys.ts";
+import { countKeysCommand, listKeysCommand } from "./count-keys.ts";
 import { watchVersionsCommand } from "./watch-versions.ts";
 import { leaderRequests } from "./leader-requests.ts";
 
@@ -82,6 +82,7 @@ export const appliedCommands: CommandTable<DataCommand> = new CommandTable([
   readKeysCommand,
   readStepsCommand,
   countKeysCommand,
+  listKeysCommand,
   lookUpReplyCommand,
   readyInCommand,
   endSessionsCommand,

@@ -1,7 +1,7 @@
 // Requests that a shard's leader handles itself and never logs. It proposes separate log entries to
 // carry them out. The command names are fixed, and use older terms. See
 // docs/internals/cross-shard-transactions.md.
-import { pack } from "../../base/byte-cursor.ts";
+import { ByteReader, pack } from "../../base/byte-cursor.ts";
 import { InvariantError } from "../../base/invariant.ts";
 import type { Args } from "../../resp/args.ts";
 import { argsOfParts } from "../../resp/args-builder.ts";
@@ -89,6 +89,17 @@ export const searchCommand: DataCommand = internalCommand("server", {
   apply: (_context, _args, reply) => reply.nil(),
 });
 
+/** Starts, extends or ends a hold. Replies with 1 if it is in effect. See `txn-holds.ts`. */
+export const holdTxnsCommand: DataCommand = internalCommand("server", {
+  name: "kvorum.hold-txns",
+  since: "0.7.0",
+  arity: 2,
+  flags: ["readonly"],
+  summary: "Internal: holds back cross-shard transactions for a read of all shards.",
+  // A new leader can run it among its queued reads.
+  apply: (_context, _args, reply) => reply.integer(0),
+});
+
 /** All requests to leaders. */
 export const leaderRequests: readonly DataCommand[] = [
   requestTxnCommand,
@@ -96,11 +107,13 @@ export const leaderRequests: readonly DataCommand[] = [
   exportSlotsCommand,
   evaluateCommand,
   searchCommand,
+  holdTxnsCommand,
 ];
 
 /** Whether an operation is a request to a leader. */
 export function isLeaderRequest(commandId: number): boolean {
   if (commandId === CommandId.evaluate || commandId === CommandId.search) return true;
+  if (commandId === CommandId.holdTxns) return true;
   return commandId >= CommandId.transact && commandId <= CommandId.exportSlots;
 }
 
@@ -231,4 +244,24 @@ export function readTokenPageRequest(args: Args): TokenPageRequest | null {
   if (args.count > 2) return null;
   const { owner, number, below } = readTxnHeader(args, 0);
   return { txn: { owner, number }, cursor: below };
+}
+
+/** A request about a hold. */
+export interface HoldRequest {
+  readonly id: number;
+  /** The time after which the hold expires. With 0, it ends at once. */
+  readonly leaseMs: number;
+  /** Without this, the request only changes a hold that exists. */
+  readonly isNew: boolean;
+}
+
+/** Encodes the arguments of {@link holdTxnsCommand}. */
+export function holdArguments({ id, leaseMs, isNew }: HoldRequest): Args {
+  return argsOfParts([pack((out) => out.f64(id).u32(leaseMs).u8(Number(isNew)))]);
+}
+
+/** Decodes what {@link holdArguments} wrote. */
+export function readHoldRequest(args: Args): HoldRequest {
+  const input = new ByteReader(args.bytesAt(1));
+  return { id: input.f64(), leaseMs: input.u32(), isNew: input.u8() === 1 };
 }

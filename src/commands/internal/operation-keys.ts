@@ -31,6 +31,7 @@ const READ_ALL_KEYS: ReadonlySet<number> = new Set([
   CommandId.countKeys,
   CommandId.dbsize,
   CommandId.keys,
+  CommandId.listKeys,
   CommandId.randomkey,
   CommandId.scan,
 ]);

@@ -147,7 +147,8 @@ class KeyWalk {
 
 const walk: KeyWalk = new KeyWalk();
 
-function keys(context: CommandContext, args: Args, reply: ReplyWriter): void {
+/** Runs `KEYS` with the pattern in argument 1. */
+export function keys(context: CommandContext, args: Args, reply: ReplyWriter): void {
   walk.reset(0, 0, Infinity);
   walk.setPattern(args, 1);
   walk.run(context, args);

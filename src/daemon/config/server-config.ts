@@ -58,6 +58,8 @@ export interface ServerConfig extends NodeConfig {
   readonly traceSample: number;
   /** Size of a write-ahead log segment. Only tests change it. */
   readonly segmentBytes: number;
+  /** See `client-ports.ts`. */
+  readonly wantsDefaultClusterPort: boolean;
   /** The values of CONFIG parameters by name. They are applied before clients are served. */
   readonly parameters: ReadonlyMap<string, string>;
 }
@@ -92,6 +94,8 @@ export function resolveServerConfig(values: SettingValues, configFile = ""): Ser
     peerPort,
     httpPort,
     clusterPort,
+    isClusterPortOptional: clusterPort === 0 && workers === 1,
+    wantsDefaultClusterPort: !values.has("cluster-port") && workers === 1,
     sentinel: sentinelOf(values),
     joinSettings: joinSettingsOf(values),
     redirect: textOf(values, "redirect") as ServerConfig["redirect"],

@@ -71,7 +71,8 @@ export const serverSettings: readonly ServerSetting[] = [
     name: "cluster-port",
     text:
       "additional port for Redis Cluster clients, on which a node redirects with MOVED instead " +
-      "of forwarding commands, except for the Node.js library",
+      "of forwarding commands, except for the Node.js library (default: port + 5000 if it is " +
+      "free; 0 turns it off)",
     ...PORT,
   },
   {

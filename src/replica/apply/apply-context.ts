@@ -1,6 +1,7 @@
 // The `CommandContext` in which commands run, both in Raft log entries and as reads between them.
 import { WIDE_ZERO } from "../../base/zero.ts";
 import type {
+  HeldTxns,
   NonKeyspaceState,
   CommandContext,
   CommandObserver,
@@ -37,6 +38,7 @@ export class ApplyContext implements CommandContext {
   events: CommandEvents | null = null;
   recorder: ChangeRecorder | null = null;
   state: NonKeyspaceState | null = null;
+  heldTxns: HeldTxns | null = null;
   scripts: ScriptRecorder | null = null;
   stepFilter: StepFilter | null = null;
   /** The session that submitted the running operation, if it submitted it on this node. */

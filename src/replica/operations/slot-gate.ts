@@ -110,6 +110,8 @@ export class SlotGate {
   #slowUntilMs = 0;
   /** A split is waiting until its slots are not locked, so new lock requests wait too. */
   #holdsLocks = false;
+  /** A read of all shards is choosing its instants, so new lock requests and commits wait. */
+  #holdsTxns = false;
   readonly #replica: GatedReplica;
   readonly #operations: OperationQueue;
   readonly #args = new Args();
@@ -287,13 +289,23 @@ export class SlotGate {
 
   /** Whether no slot is locked or about to be locked, and no operation is waiting. */
   get isOpen(): boolean {
-    if (this.#ownership.hasLocks) return false;
+    if (this.#ownership.hasLocks || this.#holdsTxns) return false;
     return this.#waiting.length === 0 && this.#proposed.length === 0;
+  }
+
+  /** Whether a slot is locked, or a lock has been proposed. */
+  get isLocking(): boolean {
+    const { appliedIndex } = this.#replica.state;
+    return this.#ownership.hasLocks || this.#proposed.some(({ index }) => index > appliedIndex);
+  }
+
+  get #admitsLocks(): boolean {
+    return !this.#holdsLocks && !this.#holdsTxns;
   }
 
   /** Whether operations wait for a reservation without a lock whose end would retry them. */
   get isDeadlocked(): boolean {
-    if (this.#reserved.size === 0 || this.#holdsLocks || this.#ownership.hasLocks) return false;
+    if (this.#reserved.size === 0 || !this.#admitsLocks || this.#ownership.hasLocks) return false;
     return this.#proposed.length === 0 && this.#operations.open.count === 0;
   }
 
@@ -336,7 +348,7 @@ export class SlotGate {
     // Do not queue a late lock request. It could wait for the lock of its own migration, whose
     // target shard is waiting for this reply.
     if (isLateLock(this.#ownership, id, this.#args)) return false;
-    const mustWait = (this.#isAllReserved || this.#holdsLocks) && slots.length > 0;
+    const mustWait = (this.#isAllReserved || !this.#admitsLocks) && slots.length > 0;
     if (!mustWait && !slots.some((slot) => this.#isLocked(slot))) {
       for (const slot of slots) this.#lockedByBatch.add(slot);
       return false;
@@ -358,6 +370,8 @@ export class SlotGate {
   #mustWait(bytes: Uint8Array, view: DataView, at: number, isUnlogged: boolean): boolean {
     const id = operationCommandId(view, at);
     if (isScripted(id) && this.#lockedByBatch.size > 0) return true;
+    // This commit changes the coordinator's keys without a lock.
+    if (this.#holdsTxns && id === CommandId.commitTxn) return true;
     // A migration can end before an admitted page runs, which would then pass over its slots.
     if (id === CommandId.scan && isUnlogged && !this.#isMigrating) {
       decodeOperation(bytes, view, at, this.#args);
@@ -447,6 +461,12 @@ export class SlotGate {
   /** Starts or stops making all lock requests wait. */
   holdLocks(isOn: boolean): void {
     this.#holdsLocks = isOn;
+    if (!isOn) this.#operations.putFirst(this.#takeWaiting());
+  }
+
+  /** Like {@link holdLocks}, but the commits that need no lock wait too. */
+  holdTxns(isOn: boolean): void {
+    this.#holdsTxns = isOn;
     if (!isOn) this.#operations.putFirst(this.#takeWaiting());
   }
 

@@ -157,6 +157,7 @@ export class SampleClient {
       "read-keys": readArguments(NAMES.keys, ReadPurpose.values),
       "read-steps": readStepsArguments([this.call("get a"), this.call("hgetall h")], protocol),
       "count-keys": [],
+      "list-keys": ["*"],
       "expire-slots": ["0", "16384"],
       "look-up-reply": replyLookupArguments(
         { session: 1, sequence: 1, acknowledged: 0, protocol },

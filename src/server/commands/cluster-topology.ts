@@ -1,19 +1,21 @@
 // Reports the topology in the formats of Redis Cluster: CLUSTER SLOTS, SHARDS, NODES and LINKS.
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import type { Session } from "../core/session.ts";
-import { type Master, mastersOf } from "../core/cluster-masters.ts";
+import { type Master, mastersFor } from "../core/cluster-masters.ts";
 import { noteModeProbe } from "../core/standalone.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
 import { type ReplyFields, writeMap } from "./family.ts";
 
 /** Returns the topology, and marks the session as a cluster client, which may receive redirects. */
 function topologyFor(session: Session): readonly Master[] {
-  session.state.hasRequestedTopology = true;
+  const { masters, isMerged } = mastersFor(session);
+  session.state.hasRequestedTopology = !isMerged;
   noteModeProbe(session);
+  if (isMerged) return masters;
   // Tools such as `kvorum status` send CLUSTER SHARDS too, but without a library name.
   if (session.lastEntry?.name !== "cluster|shards" || session.state.libraryName !== "")
     session.server.services.keyCounts?.onSlotMapRequest(session);
-  return mastersOf(session.server.node);
+  return masters;
 }
 
 /** Returns the slot ranges of all shards of a master, in ascending order. */

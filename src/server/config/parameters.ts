@@ -307,7 +307,8 @@ const nodeParameters: readonly Parameter[] = [
     "cluster-announce-port",
     "Port announced to cluster clients; 0 means the main port.",
     ({ node }) => {
-      const { clusterPort, announced } = node.identity;
+      const { announced, isClusterPortOptional } = node.identity;
+      const clusterPort = isClusterPortOptional === true ? 0 : node.identity.clusterPort;
       return String((clusterPort === 0 ? announced?.client : announced?.cluster) || clusterPort);
     },
   ),

@@ -1,10 +1,15 @@
 // Presents the cluster in the Redis Cluster model, in which a node is either a master with slots or
 // a replica of one master. A Kvorum node can lead some shards and follow in others. Cluster clients
-// send keyless commands to all masters, so a master reports only its own shards.
+// send keyless commands and subscriptions to all masters, so a master reports only its own shards.
+import { slotOfKey } from "../../base/slot.ts";
 import type { NodeView } from "../node-view.ts";
 import type { Session } from "./session.ts";
 import { isKvorumLibrary } from "./session-state.ts";
+import { isKvorumClient } from "./standalone.ts";
 import type { NodeDetail, ShardDetail } from "../report/cluster-report.ts";
+
+/** How long a subscriber keeps the master whose events it receives. */
+const EVENT_SCOPE_MS = 100;
 
 /** A node that is presented as a master, with the shards whose slots are attributed to it. */
 export interface Master {
@@ -19,10 +24,51 @@ export interface Master {
 }
 
 /**
+ * Returns the masters that a client is shown, with the ports that it should use. `isMerged` means
+ * that one master stands for several, so the client must be served like an ordinary one.
+ */
+export function mastersFor(session: Session): { masters: readonly Master[]; isMerged: boolean } {
+  const { node, level } = session.server;
+  const masters = mastersOf(node);
+  if (node.identity.isClusterPortOptional !== true) return { masters, isMerged: false };
+  const members = masters.flatMap(({ member, replicas }) => [member, ...replicas]);
+  // A master without a cluster port cannot recognize the other connections of the client.
+  const isMerged =
+    masters.length > 1 &&
+    masters.some(({ member }) => member.announcedPort === member.port) &&
+    node.settings.redirect !== "always" &&
+    !isKvorumClient(session) &&
+    // Older nodes would contradict it. COMPAT(beside 0.6.0)
+    level.supports("mergedMasters");
+  if (isMerged) {
+    const [member, ...replicas] = members.map(onMainPort);
+    const shards = masters.flatMap((master) => master.shards);
+    return { masters: [{ member: member!, shards, replicas }], isMerged };
+  }
+  // A single node needs no cluster port, and Kvorum's CLI needs it only to tell workers apart.
+  const { onClusterPort, hasRequestedReport } = session.state;
+  if (onClusterPort || (members.length > 1 && !hasRequestedReport)) return { masters, isMerged };
+  const direct = (member: NodeDetail): NodeDetail =>
+    members.some(
+      ({ id, host, port }) => id !== member.id && host === member.host && port === member.port,
+    )
+      ? member
+      : onMainPort(member);
+  const reached = masters.map(({ member, shards, replicas }) => {
+    return { member: direct(member), shards, replicas: replicas.map(direct) };
+  });
+  return { masters: reached, isMerged };
+}
+
+function onMainPort(member: NodeDetail): NodeDetail {
+  return { ...member, announcedPort: member.port };
+}
+
+/**
  * Returns all masters, ordered by their lowest shard ID. Each slot has one master, and each node
  * has one role.
  */
-export function mastersOf(node: NodeView): readonly Master[] {
+function mastersOf(node: NodeView): readonly Master[] {
   const members = new Map(node.report.nodes().map((member) => [member.id, member]));
   const led = new Map<NodeDetail, ShardDetail[]>();
   for (const shard of node.report.shards()) {
@@ -83,4 +129,34 @@ export function masterScopeOf(
   return (
     masters.find(({ member, replicas }) => isThisNode(member) || replicas.some(isThisNode)) ?? null
   );
+}
+
+/** Selects the keyspace events of one subscriber. A cluster client gets those of one master. */
+export class EventScope {
+  readonly #session: Session;
+  #master: Master | null = null;
+  #untilMs = Number.NEGATIVE_INFINITY;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  includes(key: Uint8Array): boolean {
+    const { state, server } = this.#session;
+    if (!(state.onClusterPort || state.hasRequestedTopology) || !server.backend.isSharded)
+      return true;
+    const slot = slotOfKey(key);
+    if (server.node.report.leaderAt(slot)?.isSelf === true) return true;
+    const nowMs = server.clock.monotonicMs();
+    if (nowMs >= this.#untilMs) {
+      this.#master = masterScopeOf(this.#session);
+      this.#untilMs = nowMs + EVENT_SCOPE_MS;
+    }
+    if (this.#master === null) return true;
+    // As in Redis Cluster, a replica reports the events of its master.
+    const { member, shards } = this.#master;
+    const hasSlot = ({ slots }: ShardDetail): boolean =>
+      slots.some(([first, last]) => first <= slot && slot <= last);
+    return !member.isSelf && shards.some(hasSlot);
+  }
 }

@@ -58,7 +58,7 @@ export interface Publisher {
    * @param isLocalOnly Whether only this node observes the event, so it must relay it to the
    * others.
    */
-  notify(channel: Uint8Array, data: Uint8Array, isLocalOnly: boolean): void;
+  notify(channel: Uint8Array, data: Uint8Array, key: Uint8Array, isLocalOnly: boolean): void;
   /** The number of this server's clients that have a subscription. */
   readonly subscriberCount: number;
   countSubscribers(scope: ChannelScope, channel: Uint8Array): number;

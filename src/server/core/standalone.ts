@@ -19,7 +19,7 @@ export function modeOf(session: Session): "cluster" | "standalone" {
 }
 
 /** Kvorum's library and CLI need the topology in either mode. */
-function isKvorumClient({ state }: Session): boolean {
+export function isKvorumClient({ state }: Session): boolean {
   return isKvorumLibrary(state) || state.hasRequestedReport;
 }
 

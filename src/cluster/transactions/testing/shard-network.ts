@@ -146,7 +146,7 @@ export abstract class ShardNetwork implements LogPort {
       workMax: Infinity,
       reading,
     };
-    return new TxnGateway(this, identity, reads);
+    return new TxnGateway(this, identity, reads, { supports: () => false });
   }
 
   async read(

@@ -54,7 +54,7 @@ class Notifications implements FeaturePart {
     const { publisher } = this.#server.services;
     for (const event of events) {
       publishKeyEvent(event, this.#publishedClasses, (channel, data) =>
-        publisher?.notify(channel, data, event.isLocal),
+        publisher?.notify(channel, data, event.key, event.isLocal),
       );
     }
     this.#server.replies.scheduleFlush();

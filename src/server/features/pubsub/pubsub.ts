@@ -8,6 +8,7 @@ import {
   ChannelScope,
 } from "../../../cluster/pubsub/channel-relay.ts";
 import { RespWriter } from "../../../resp/writer.ts";
+import { EventScope } from "../../core/cluster-masters.ts";
 import type { ClientListFields, FeaturePart } from "../../core/feature.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import type { Session } from "../../core/session.ts";
@@ -27,6 +28,7 @@ type SubscribersByName = Map<string, ChannelSubscribers>;
 const MESSAGE = Buffer.from("message");
 const SHARDED_MESSAGE = Buffer.from("smessage");
 const PATTERN_MESSAGE = Buffer.from("pmessage");
+const KEYMISS = Buffer.from("keymiss");
 
 /** The Pub/Sub state of one server. */
 export class PubSub implements FeaturePart, Publisher {
@@ -46,7 +48,8 @@ export class PubSub implements FeaturePart, Publisher {
     this.#server = server;
     this.relay = server.environment.channels;
     this.relay.onMessage = (scope, channel, data) => {
-      this.#deliver(scope, latin1(channel), channel, data);
+      const name = latin1(channel);
+      this.#deliver(scope, name, channel, data, missedKeyOf(name, channel, data));
       server.replies.scheduleFlush();
     };
   }
@@ -91,9 +94,9 @@ export class PubSub implements FeaturePart, Publisher {
    * Publishes a keyspace notification. Each node notifies its own clients, so the notification is
    * relayed only if no other node observes the event.
    */
-  notify(channel: Uint8Array, data: Uint8Array, isLocalOnly: boolean): void {
+  notify(channel: Uint8Array, data: Uint8Array, key: Uint8Array, isLocalOnly: boolean): void {
     const name = latin1(channel);
-    this.#deliver(ChannelScope.channel, name, channel, data);
+    this.#deliver(ChannelScope.channel, name, channel, data, key);
     if (isLocalOnly) this.relay.publish(ChannelScope.channel, name, channel, data);
   }
 
@@ -109,26 +112,36 @@ export class PubSub implements FeaturePart, Publisher {
     return count + this.relay.countElsewhere(scope, name, channel);
   }
 
-  #deliver(scope: ChannelScope, name: string, channel: Uint8Array, data: Uint8Array): number {
+  /** @param key The key, if the message is a keyspace notification. */
+  #deliver(
+    scope: ChannelScope,
+    name: string,
+    channel: Uint8Array,
+    data: Uint8Array,
+    key: Uint8Array | null = null,
+  ): number {
     let count = 0;
     const subscribers = this.#names[scope].get(name);
     if (subscribers !== undefined) {
       const kind = scope === ChannelScope.sharded ? SHARDED_MESSAGE : MESSAGE;
-      count = this.#send(subscribers, new PubSubMessage(this.#writer, [kind, channel, data]));
+      count = this.#send(subscribers, new PubSubMessage(this.#writer, [kind, channel, data]), key);
     }
     if (scope === ChannelScope.channel) {
       for (const pattern of this.#names[ChannelScope.pattern].values()) {
         if (!channelMatches(pattern.name, channel)) continue;
         const parts = [PATTERN_MESSAGE, pattern.name, channel, data];
-        count += this.#send(pattern, new PubSubMessage(this.#writer, parts));
+        count += this.#send(pattern, new PubSubMessage(this.#writer, parts), key);
       }
     }
     return count;
   }
 
-  #send({ sessions }: ChannelSubscribers, message: PubSubMessage): number {
+  #send({ sessions }: ChannelSubscribers, message: PubSubMessage, key: Uint8Array | null): number {
     const { replies } = this.#server;
-    for (const session of sessions) replies.push(session, message.encodedFor(session.protocol));
+    for (const session of sessions) {
+      if (key === null || this.of(session)!.events.includes(key))
+        replies.push(session, message.encodedFor(session.protocol));
+    }
     return sessions.size;
   }
 
@@ -155,7 +168,7 @@ export class PubSub implements FeaturePart, Publisher {
   /** Subscribes a client to a channel or pattern that was announced for it. */
   attach(session: Session, scope: ChannelScope, name: string): void {
     const { state } = session;
-    const subscriber = this.of(session) ?? new Subscriber();
+    const subscriber = this.of(session) ?? new Subscriber(session);
     this.#bySession.set(session, subscriber);
     state.isSubscribed = true;
     this.#server.parts.noteBuffersGrew(subscriber.add(scope, name));
@@ -272,6 +285,14 @@ export class PubSub implements FeaturePart, Publisher {
   }
 }
 
+/** Returns the key of a `keymiss` event, which other nodes relay like any message, or null. */
+function missedKeyOf(name: string, channel: Uint8Array, data: Uint8Array): Uint8Array | null {
+  if (!name.startsWith("__key")) return null;
+  if (/^__keyevent@\d+__:keymiss$/.test(name)) return data;
+  const prefix = /^__keyspace@\d+__:/.exec(name)?.[0];
+  return prefix !== undefined && KEYMISS.equals(data) ? channel.subarray(prefix.length) : null;
+}
+
 /** One message, which is encoded only once for each RESP version. */
 class PubSubMessage {
   readonly #writer: RespWriter;
@@ -320,6 +341,11 @@ export class Subscriber {
     new Set(),
     new Set(),
   ];
+  readonly events: EventScope;
+
+  constructor(session: Session) {
+    this.events = new EventScope(session);
+  }
 
   /** Adds a subscription. Returns the bytes that it uses, or 0 if it already existed. */
   add(scope: ChannelScope, name: string): number {
