@@ -356,6 +356,14 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     limits: { standbyBatchBytes: 1024 },
     rule: "a standby has the primary's data",
   },
+  standbyResyncsInPlace: {
+    seed: 4,
+    commands: 100,
+    workload: "standby",
+    fault: "snapshot",
+    tuning: { ...SLOW_LINKS, clients: 2, thinkMs: 50 },
+    rule: "a standby has the primary's data",
+  },
   clockUpperBoundIgnored: byScenario("clock behind", 5, "expiring strings are linearizable"),
   // With these two, all shards drop their parts, so an acknowledged transaction is lost as a whole.
   runningTxnReportedEnded: byScenario("slow commit", 9, EXACTLY_ONCE),

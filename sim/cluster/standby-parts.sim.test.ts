@@ -1,7 +1,8 @@
 // Tests how a simulated standby cluster receives collections that are too large for the feed.
-import { afterEach, assert, beforeEach, expect, test } from "vitest";
+import { afterEach, assert, beforeAll, beforeEach, expect, test } from "vitest";
 import { FAILPOINTS, failpoints } from "../../src/base/failpoints.ts";
 import { changeLimits, limits } from "../../src/base/limits/limits.ts";
+import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { CLIENT_PORT } from "./server.ts";
 import { ChangeFeedFixture } from "./testing/change-feed-fixture.ts";
@@ -20,6 +21,7 @@ const LIMITS = {
   catchUpMsMax: 1,
 };
 
+beforeAll(loadScripts);
 beforeEach(() => changeLimits(LIMITS));
 afterEach(() => {
   changeLimits({});

@@ -1,8 +1,9 @@
 // Tests a simulated standby cluster that replicates from a primary cluster and reaches its limits.
-import { afterEach, assert, expect, test } from "vitest";
+import { afterEach, assert, beforeAll, expect, test } from "vitest";
 import { changeLimits } from "../../src/base/limits/limits.ts";
+import { loadScripts } from "../../src/lua/loaded-engine.ts";
 import { itemsOf, textOf } from "../../src/resp/reply-reader.ts";
-import type { Promotion } from "../../src/server/report/types.ts";
+import type { Promotion, StandbyReport } from "../../src/server/report/types.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { Machine } from "./machine.ts";
 import { CLIENT_PORT } from "./server.ts";
@@ -16,6 +17,7 @@ const KEYS = Array.from({ length: 60 }, (_, at) => `key:${at}`);
 /** These keys are in slots 3300 and 7365. */
 const PAIR = ["{b}list", "{c}list"];
 
+beforeAll(loadScripts);
 afterEach(() => changeLimits({}));
 
 class Regions {
@@ -136,33 +138,151 @@ test("if a primary node stops, the standby switches to the next after a pause", 
   expect(await standby.replicationField("following_connected")).toBe("1");
 });
 
-test("during a resync no node serves partial data, and a down node is not awaited", async () => {
+/** Writes on the primary while its feed is disabled, so that the standby needs a full resync. */
+async function missChanges({ primary }: Regions, ...commands: string[][]): Promise<void> {
+  await primary.send("CONFIG", "SET", "changefeed-retention", "no");
+  await callAll(primary, ...commands);
+  await primary.send("CONFIG", "SET", "changefeed-retention", "10mb");
+}
+
+async function callAll(site: ChangeFeedFixture, ...commands: string[][]): Promise<string[]> {
+  const client = site.client();
+  const replies = await site.world.settle(client.callAll(commands), 5_000);
+  client.close();
+  return replies.map(textOf);
+}
+
+function reportOf({ fleet }: ChangeFeedFixture): StandbyReport {
+  return fleet.leader!.server!.resp.standby!.report();
+}
+
+/** Returns the commands that set `k` to the database's number in each of these databases. */
+function marks(...databases: number[]): string[][] {
+  return databases.flatMap((each) => [
+    ["SELECT", `${each}`],
+    ["SET", "k", `${each}`],
+  ]);
+}
+
+async function databaseSizesOf(site: ChangeFeedFixture): Promise<string[]> {
+  return callAll(
+    site,
+    ...Array.from({ length: 16 }, (_, at) => [["SELECT", `${at}`], ["DBSIZE"]]).flat(),
+  );
+}
+
+test("during a resync every read sees a whole state, and a down node is not awaited", async () => {
   changeLimits({ standbyResyncNoticeMs: 300, standbyBatchBytes: 200 });
   const regions = await Regions.of([1, 1], [3, 3]);
   const { primary, standby } = regions;
   const late = standby.fleet.machines.find((machine) => machine !== standby.fleet.leader)!;
   late.kill();
   await standby.advance(4_000);
-  await primary.send("CONFIG", "SET", "changefeed-retention", "no");
-  await primary.send("SET", KEYS[0]!, "new");
-  await primary.send("CONFIG", "SET", "changefeed-retention", "10mb");
-  const loadingMs: number[] = [];
+  // Databases 15 and 14 are also the first that stage others.
+  await missChanges(
+    regions,
+    ["MSET", ...KEYS.flatMap((key) => [key, "new"])],
+    ["DEL", "m"],
+    ...marks(14, 15),
+  );
   const isNewAt = async (machine: Machine): Promise<boolean> => {
     const reply = await standby.sendTo(machine, "MGET", ...KEYS);
-    if (typeof reply === "string") {
-      assert.match(reply, machine === late ? /^(LOADING|CLUSTERDOWN)/ : /^LOADING/);
-      loadingMs.push(standby.world.nowMs);
-    } else assert.notInclude(reply as PlainValue[], null);
-    return (reply as PlainValue[])[0] === "new";
+    if (machine === late && typeof reply === "string") return false;
+    const values = [...new Set(reply as PlainValue[])];
+    assert.match(String(values), /^(x{50}|new)$/);
+    return values[0] === "new";
   };
   for (let [round, isNew] = [0, false]; !isNew; round++) {
     isNew = await isNewAt(standby.fleet.serving[round % 2]!);
-    await standby.advance(2);
+    await standby.advance(10);
     assert.isBelow(round, 2_000);
   }
-  expect(loadingMs.at(-1)! - loadingMs[0]!).toBeGreaterThan(300);
   late.start();
   await standby.poll("it is back", async () => late.server !== null && (await isNewAt(late)));
+  expect(await databaseSizesOf(standby)).toEqual(await databaseSizesOf(primary));
+  expect(await callAll(standby, ["SELECT", "14"], ["GET", "k"])).toEqual(["OK", "14"]);
+});
+
+test("a standby that loses its primary during a resync is promoted with its data", async () => {
+  changeLimits({ standbyBatchBytes: 200, catchUpMsMax: 300, feedSnapshotKeysMax: 2 });
+  const regions = await Regions.of([1, 1], [1, 2]);
+  const { primary, standby } = regions;
+  const before = [await contentsOf(standby), await databaseSizesOf(standby)];
+  await missChanges(regions, ["DEL", KEYS[0]!], ["SET", KEYS[1]!, "new"]);
+  await standby.until(() => (reportOf(standby).copiedKeys ?? 0) >= 10);
+  primary.fleet.machines[0]!.kill();
+  const script = ["EVAL", "redis.call('SELECT', 15) return redis.call('DBSIZE')", "0"];
+  const [inScript, , direct] = await callAll(standby, script, ["SELECT", "15"], ["KEYS", "*"]);
+  for (const reply of [inScript, direct]) expect(reply).toMatch(/^LOADING .* full resync/);
+  standby.fleet.machines[0]!.kill();
+  standby.fleet.machines[0]!.start();
+  await standby.until(() => standby.fleet.serving.length > 0);
+  await standby.poll("it serves", async () => (await standby.send("GET", "m")) === "0");
+  expect((await regions.promote()).timeMs).not.toBeNull();
+  expect([await contentsOf(standby), await databaseSizesOf(standby)]).toEqual(before);
+});
+
+test("a resync that lacks databases stalls, and keeps the data", async () => {
+  const regions = await Regions.of([1, 1], [1, 1]);
+  const { primary, standby } = regions;
+  await callAll(primary, ...marks(1, 2, 3, 4, 5, 6, 7, 8));
+  await regions.replicateMarker();
+  const before = await contentsOf(standby);
+  await missChanges(regions, ["DEL", KEYS[0]!]);
+  await standby.poll("it stalls", async () =>
+    /empty database.*FLUSHALL/.test(`${reportOf(standby).problem}`),
+  );
+  expect(await contentsOf(standby)).toEqual(before);
+  await missChanges(regions, ...[6, 7, 8].flatMap((each) => [["SELECT", `${each}`], ["FLUSHDB"]]));
+  await regions.replicateMarker();
+  await standby.advance(100);
+  expect(await databaseSizesOf(standby)).toEqual(await databaseSizesOf(primary));
+});
+
+test("a resync that lacks memory stalls, keeps the data, and resumes", async () => {
+  const regions = await Regions.of([1, 1], [1, 1]);
+  const { primary, standby } = regions;
+  const before = await contentsOf(standby);
+  await standby.send("CONFIG", "SET", "maxmemory", "1");
+  await missChanges(regions, ["DEL", KEYS[0]!]);
+  await standby.poll("it stalls", async () =>
+    /OOM.*both copies/.test(`${reportOf(standby).problem}`),
+  );
+  expect(await contentsOf(standby)).toEqual(before);
+  await standby.send("CONFIG", "SET", "maxmemory", "0");
+  await regions.replicateMarker();
+  expect(await contentsOf(standby)).toEqual(await contentsOf(primary));
+});
+
+test("an import's lock keeps other clients out of its database on every node", async () => {
+  const site = await ChangeFeedFixture.withRetention(3, 2, "10mb");
+  const blocked = site.client();
+  const popped = blocked.callAll([
+    ["SELECT", "2"],
+    ["BLPOP", "list", "0"],
+  ]);
+  await site.advance(100);
+  expect(await site.send("KV.IMPORT", "LOCK", "2")).toBe("OK");
+  await site.send("KV.IMPORT", "LOCK", "2", "READABLE");
+  expect(textOf((await site.world.settle(popped, 5_000))[1])).toMatch(/^READONLY/);
+  const script = "redis.call('SELECT', 2) return redis.call('SET', 'k', 1)";
+  const writes = [
+    ...["SELECT 2;SET k 1", "SELECT 2;KV.ONCE t SET k 1", "FLUSHALL", "SWAPDB 1 2", "MOVE k 2"],
+    ...["COPY k l DB 2", "KV.ONCE t MOVE k 2", "MULTI;SELECT 2;SET k 1;EXEC"],
+  ].map((lines) => lines.split(";").map((line) => line.split(" ")));
+  for (const commands of [...writes, [["EVAL", script, "0"]]])
+    expect((await callAll(site, ...commands)).at(-1)).toMatch(/READONLY .* --detach --db 2/);
+  expect(await callAll(site, ["SET", "k", "1"], ["SELECT", "2"], ["EXISTS", "k"])).toEqual([
+    "OK",
+    "OK",
+    "0",
+  ]);
+  await site.send("KV.IMPORT", "LOCK", "ALL");
+  for (const machine of site.fleet.machines)
+    expect(await site.sendTo(machine, "GET", "k")).toMatch(/^LOADING an import/);
+  await site.send("KV.IMPORT", "UNLOCK", "ALL");
+  for (const machine of site.fleet.machines)
+    expect(await site.sendTo(machine, "GET", "k")).toBe("1");
 });
 
 test("promotion times out on an unresponsive primary and reports a correct time", async () => {

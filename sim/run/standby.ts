@@ -1,10 +1,17 @@
 // Runs a standby cluster with its own faults beside the cluster of a run. Its clients must never
 // see a counter go back or half of a transaction. After the faults it must reach the
-// primary's data, and a promotion must include the last write.
+// primary's data, and a promotion must include the last write. In some runs it needs a full resync,
+// and may lose its primary during it. It must then be promoted with complete data.
 import { FAILPOINTS } from "../../src/base/failpoints.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
+import { hashText } from "../../src/platform/simulated/trace.ts";
 import { itemsOf, type ReplyValue, textOf } from "../../src/resp/reply-reader.ts";
-import { StandbyStateStore } from "../../src/server/features/standby/standby-state.ts";
+import {
+  feedPositionOf,
+  recoveryPointOf,
+  type StandbyState,
+  StandbyStateStore,
+} from "../../src/server/features/standby/standby-state.ts";
 import type { Promotion } from "../../src/server/report/types.ts";
 import { MessageFaults } from "../../src/transport/testing/message-faults.ts";
 import { Fleet } from "../cluster/fleet.ts";
@@ -15,7 +22,13 @@ import { failpointFault, FAILPOINT_FAULT, type FailpointMeter } from "../faults/
 import { FAULT_CLASSES, FaultContext, type FaultKind } from "../faults/fault-context.ts";
 import { FaultScheduler } from "../faults/fault-scheduler.ts";
 import { plainReply, WorkloadClient } from "../workloads/client.ts";
-import { STANDBY_COUNTERS, STANDBY_PAIR, STANDBY_VALUES } from "../workloads/standby.ts";
+import {
+  ENABLE_FEED,
+  STANDBY_CONSTANTS,
+  STANDBY_COUNTERS,
+  STANDBY_PAIR,
+  STANDBY_VALUES,
+} from "../workloads/standby.ts";
 import type { PhaseContext } from "./catch-up.ts";
 import { dataOf } from "./cluster-data.ts";
 import type { Transcript } from "./transcript.ts";
@@ -27,6 +40,10 @@ const FAULT_EVERY_MS = [300, 2_500] as const;
 /** The latest start of replication. By then, the initial snapshot has data of all workloads. */
 const FOLLOW_AFTER_MS_MAX = 2_000;
 const READ_EVERY_MS_MAX = 40;
+const RESYNC_CHANCE = 0.6;
+const RESYNC_AFTER_MS_MAX = 1_000;
+const PRIMARY_LOSS_CHANCE = 0.5;
+const WATCH_EVERY_MS = 5;
 /** Within this time, the standby must have the primary's data or a smaller backlog. */
 const CAUGHT_UP_MS = 60_000;
 const COMPARE_EVERY_MS = 500;
@@ -44,6 +61,8 @@ export class StandbyRun {
   readonly #resharder: Resharder;
   #isFollowing = false;
   #isHealed = false;
+  /** Resolves when the resync has been caused, with whether the primary was lost during it. */
+  #resync = Promise.resolve(false);
 
   constructor(phase: PhaseContext, meter: FailpointMeter, transcript: Transcript) {
     const { plan } = phase;
@@ -84,6 +103,9 @@ export class StandbyRun {
   start(): void {
     if (this.#random.chance(0.5)) this.#resharder.start();
     void this.#follow(this.#newClient("standby reader", this.#fleet));
+    const random = new SimRandom(this.#phase.plan.seed ^ hashText("resync"));
+    if (random.chance(RESYNC_CHANCE))
+      this.#resync = this.#causeResync(random.chance(PRIMARY_LOSS_CHANCE));
   }
 
   heal(): void {
@@ -99,14 +121,19 @@ export class StandbyRun {
     const standby = this.#newClient("standby operator", this.#fleet);
     const progress = { problem: "replication has not started" as string | null, isOver: false };
     const compareAndPromote = async (): Promise<void> => {
+      progress.problem = "the standby has not started its resync, or survived its primary";
+      const isPrimaryLost = await this.#resync;
       await primary.sendUntilOk(["SET", MARKER, "compared"]);
       while (progress.problem !== null) {
         await standby.sleep(COMPARE_EVERY_MS);
         if (progress.isOver) return;
-        if (this.#isFollowing) progress.problem = this.#difference();
+        if (isPrimaryLost) progress.problem = this.#misplacedKey();
+        else if (this.#isFollowing) progress.problem = this.#difference();
       }
-      progress.problem = "the promotion has not completed";
-      progress.problem = await promote(primary, standby);
+      if (!isPrimaryLost) {
+        progress.problem = "the promotion has not completed";
+        progress.problem = await promote(primary, standby);
+      }
       progress.isOver = true;
     };
     void compareAndPromote();
@@ -123,10 +150,70 @@ export class StandbyRun {
 
   /** The time of the last change that the standby has stored, or 0. */
   get #positionMs(): number {
-    const ids = this.#fleet.serving.map(
-      ({ server }) => new StandbyStateStore(server!.resp.systemData).state?.id ?? "0",
+    return Number.parseInt((this.#state && feedPositionOf(this.#state).id) ?? "0", 10);
+  }
+
+  /** The latest standby state that a serving node has. */
+  get #state(): StandbyState | null {
+    const states = this.#fleet.serving.flatMap(
+      ({ server }) => new StandbyStateStore(server!.resp.systemData).state ?? [],
     );
-    return Math.max(0, ...ids.map((id) => Number.parseInt(id, 10)));
+    return states.toSorted((left, right) => right.serial - left.serial)[0] ?? null;
+  }
+
+  /** Makes the standby miss a change. Returns whether the primary was lost during the resync. */
+  async #causeResync(losesPrimary: boolean): Promise<boolean> {
+    const primary = this.#newClient("retention operator", this.#phase.fleet);
+    const { random } = primary;
+    while (this.#state?.isWhole !== true) await primary.sleep(WATCH_EVERY_MS);
+    await primary.sleep(random.between(0, RESYNC_AFTER_MS_MAX));
+    await primary.sendUntilOk(["CONFIG", "SET", "changefeed-retention", "no"]);
+    await primary.sendUntilOk(["SET", MARKER, "missed"]);
+    const missedMs = this.#fleet.world.clock.wallMs() + SKEW_MS_MAX;
+    await primary.sendUntilOk([...ENABLE_FEED]);
+    if (!losesPrimary) return false;
+    const copiedKeysMin = random.pick([0, 1, STANDBY_CONSTANTS.length]);
+    for (; ; await primary.sleep(WATCH_EVERY_MS)) {
+      const state = this.#state;
+      if (state === null) continue;
+      if ((feedPositionOf(state).copiedKeys ?? -1) >= copiedKeysMin) break;
+      if ((recoveryPointOf(state) ?? 0) > missedMs) return false;
+    }
+    this.#phase.log("standby: the primary is lost during a resync");
+    for (const link of this.#links) this.#fleet.world.fabric.cutOneWay(...link);
+    await this.#promoteAlone(this.#newClient("failover operator", this.#fleet));
+    return true;
+  }
+
+  async #promoteAlone(client: WorkloadClient): Promise<void> {
+    const options: string[] = [];
+    for (; this.#state?.stage !== "promoted"; await client.sleep(READ_EVERY_MS_MAX)) {
+      if (!(await client.ensureConnected())) continue;
+      const text = textOf((await client.send(["KV.FOLLOW", "PROMOTE", ...options])).replies?.[0]);
+      if (text.includes("incomplete snapshot")) this.#phase.reportFinding(text);
+      if (text.includes("--force")) options[0] = "FORCE";
+    }
+    const { replies } = await client.sendUntilOk(["EXISTS", ...STANDBY_CONSTANTS]);
+    this.#checkConstants(replies![0]);
+  }
+
+  #checkConstants(reply: ReplyValue | undefined): void {
+    if (reply?.kind === "integer" && Number(textOf(reply)) !== STANDBY_CONSTANTS.length)
+      this.#phase.reportFinding(`a client found only ${textOf(reply)} of the unchanged keys`);
+  }
+
+  /** Describes a staged key that the promotion has left, or returns null. */
+  #misplacedKey(): string | null {
+    const data = dataOf(this.#fleet, this.#fleet.world.clock.wallMs());
+    if (data === null) return "the data is not readable";
+    const name = [...data.keys()].find((key) => key.includes("standby:") && !key.startsWith("0 "));
+    return name === undefined ? null : `the promoted cluster has the key ${name}`;
+  }
+
+  /** The links from the primary's nodes to the standby's. */
+  get #links(): (readonly [string, string])[] {
+    const { names } = this.#fleet;
+    return this.#phase.fleet.names.flatMap((from) => names.map((to) => [from, to] as const));
   }
 
   async #follow(client: WorkloadClient): Promise<void> {
@@ -147,6 +234,8 @@ export class StandbyRun {
         this.#phase.reportFinding(`after ${highest}, a client read ${left} and ${right}`);
       highest = left!;
       await this.#checkWhole(client, client.random.pick([STANDBY_COUNTERS, STANDBY_VALUES]));
+      if (!(await client.ensureConnected())) continue;
+      this.#checkConstants((await client.send(["EXISTS", ...STANDBY_CONSTANTS])).replies?.[0]);
     }
   }
 
@@ -177,10 +266,8 @@ export class StandbyRun {
 
   /** Returns the fault that cuts the links between the clusters, and then resets them. */
   #disconnectFault(): FaultKind {
-    const begin: FaultKind["begin"] = ({ world: { fabric }, fleet }) => {
-      const links = this.#phase.fleet.names.flatMap((from) =>
-        fleet.names.map((to) => [from, to] as const),
-      );
+    const begin: FaultKind["begin"] = ({ world: { fabric } }) => {
+      const links = this.#links;
       for (const link of links) fabric.cutOneWay(...link);
       const undo = (): void => {
         for (const link of links) {

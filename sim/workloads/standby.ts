@@ -14,6 +14,12 @@ export const STANDBY_COUNTERS: readonly string[] = ["{a}", "{b}", "{c}"].map(
 );
 /** Keys that are always set together. Unlike increments, `MSET` logs values across shards. */
 export const STANDBY_VALUES: readonly string[] = ["{d}standby:value", "{f}standby:value"];
+/** Keys that never change, so every state of the primary has them. */
+export const STANDBY_CONSTANTS: readonly string[] = Array.from(
+  { length: 8 },
+  (_, at) => `standby:constant:${at}`,
+);
+export const ENABLE_FEED: readonly string[] = ["CONFIG", "SET", "changefeed-retention", "1gb 24h"];
 const COMMANDS_MAX = 6;
 
 export class StandbyWorkload implements Workload {
@@ -22,7 +28,8 @@ export class StandbyWorkload implements Workload {
   readonly expectedErrors: readonly RegExp[] = VALUE_COMMAND_ERRORS;
 
   async prepare(client: WorkloadClient): Promise<void> {
-    await client.sendUntilOk(["CONFIG", "SET", "changefeed-retention", "1gb 24h"]);
+    await client.sendUntilOk([...ENABLE_FEED]);
+    for (const key of STANDBY_CONSTANTS) await client.sendUntilOk(["SET", key, "1"]);
   }
 
   async step(client: WorkloadClient): Promise<number> {

@@ -43,7 +43,14 @@ export const LEVELS = [
   {
     level: 16,
     release: "0.7.0",
-    features: ["previews", "atomicReads", "mergedMasters", "defaultDialect"],
+    features: [
+      "previews",
+      "stagedResyncs",
+      "importLocks",
+      "atomicReads",
+      "mergedMasters",
+      "defaultDialect",
+    ],
   },
 ] as const;
 

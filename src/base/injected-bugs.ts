@@ -200,6 +200,8 @@ export const injectedBugs = {
   feedSnapshotOmitsDeletes: false,
   /** A standby does not wait for the other parts of a cross-shard transaction. */
   standbyAppliesPartsSingly: false,
+  /** A standby deletes its keys at the start of a full resync. */
+  standbyResyncsInPlace: false,
   /** A participant with a full disk rejects the request that finalizes a committed transaction. */
   fullDiskRejectsFinalize: false,
   /** The target shard of a slot migration keeps no record for the source shard. */

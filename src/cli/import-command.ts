@@ -63,8 +63,8 @@ const RESUME_ADVICE =
   "Run the command again with --keep to copy the missing keys, or with --replace to copy all " +
   "keys again.";
 const UNFINISHED_ADVICE = `\
-Do not switch clients to Kvorum yet: its keys do not expire while it acts as a
-Redis replica. Run the command again to resume, or run it with --finish. To end the import and
+Do not switch clients to Kvorum yet: it rejects their writes until the import
+ends. Run the command again to resume, or run it with --finish. To end the import and
 keep the data as it is, run kvorum import --detach.`;
 const MISMATCH_TEXT = "The data is not identical. See the messages above.";
 
@@ -248,7 +248,7 @@ function targetPlanOf(flags: ImportFlags, signal: AbortSignal): TargetPlan {
   if (flags.replace) existing = "replace";
   if (flags.keep) existing = "keep";
   return {
-    target: addressOf(flags),
+    target: { ...addressOf(flags), isImportTarget: true },
     database: flags.db ?? null,
     existing,
     deletes: flags.delete,

@@ -124,10 +124,16 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     if (this.#closedError !== null) throw this.#closedError;
     const backend = this.#backend;
     const time = backend.leaseReadTime();
-    if (time === null || this.#server.standby !== null) return null;
+    if (time === null || this.#isRestricted) return null;
     // With a single shard, the backend ignores the arguments, so they need not be encoded.
     const args = backend.isSharded ? this.argumentBuffer.encode(["GET", key]) : this.#emptyArgs;
     return backend.readContext(time, DATABASE, this.#get.data!, args);
+  }
+
+  /** Whether replication restricts commands, which only a session enforces. */
+  get #isRestricted(): boolean {
+    const { standby, services } = this.#server;
+    return standby !== null || services.databaseGuard?.isActive === true;
   }
 
   /** Returns true if a key's value must first be loaded from disk. */
@@ -174,9 +180,8 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     when: "now" | "after" | "either",
   ): Promise<ReplyOrError> | null {
     const entry = this.#direct.get(command[0] as string);
-    const { services, standby } = this.#server;
-    const isHeld = services.pause?.holdsWrites === true;
-    if (entry === undefined || isHeld || standby !== null) return null;
+    const isHeld = this.#server.services.pause?.holdsWrites === true;
+    if (entry === undefined || isHeld || this.#isRestricted) return null;
     if (command.length < entry.argumentsMin || command.length > entry.argumentsMax) {
       return Promise.reject(errorFrom(wrongArity(entry.name)));
     }
@@ -191,7 +196,7 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     const context = time === null ? null : this.#backend.readContext(time, DATABASE, data, args);
     if (context === null && when === "now") return null;
     entry.calls++;
-    if (entry.hasRelatedKeys) services.crossSlotUse?.checkCommand(entry, args);
+    if (entry.hasRelatedKeys) this.#server.services.crossSlotUse?.checkCommand(entry, args);
     if (context !== null) {
       this.#reply.asBytes = asBytes;
       data.apply(context, args, this.#reply);

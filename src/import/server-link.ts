@@ -16,6 +16,8 @@ export type CommandArg = string | Uint8Array;
 export interface LinkAddress extends ClientAddress {
   /** Awaited before each send. Throws if this import may no longer write. */
   readonly fence?: () => Promise<void>;
+  /** Whether the connection may use the databases that an import has locked in Kvorum. */
+  readonly isImportTarget?: boolean;
 }
 
 /** Sends commands, and resolves with their replies, including error replies. */
@@ -141,10 +143,16 @@ export class ServerLink {
 
   async #open(): Promise<RespClient> {
     const client = await RespClient.connect(this.#address, REPLY_MS_MAX);
-    const reply = await client.call("SELECT", String(this.#database));
-    if (reply.kind === "error") {
+    const setup = [["SELECT", String(this.#database)]];
+    if (this.#address.isImportTarget === true)
+      setup.push(["KV.IMPORT", "READ"], ["KV.IMPORT", "WRITE"]);
+    const replies = await Promise.all(setup.map((words) => client.send(words)));
+    for (const [at, reply] of replies.entries()) {
+      const rejection = reply.kind === "error" ? new ServerRejection(this.name, reply.text) : null;
+      // Without KV.IMPORT, the connection still works in databases that are not locked.
+      if (rejection === null || (at > 0 && rejection.lacksCommand)) continue;
       client.close();
-      throw new ServerRejection(this.name, reply.text);
+      throw rejection;
     }
     this.#client = client;
     if (this.#isClosed) client.close();

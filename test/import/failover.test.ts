@@ -23,6 +23,7 @@ let importer: Importer;
 beforeAll(async () => {
   const kvorum = await KvorumServer.start(lab, { fsync: "no" });
   target = await kvorum.connect();
+  await target.call("KV.IMPORT", "WRITE");
   importer = new Importer(lab, kvorum.port);
 });
 beforeEach(() => target.call("FLUSHALL"));

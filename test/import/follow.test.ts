@@ -33,6 +33,7 @@ let importer: Importer;
 async function startKvorum(shards: number): Promise<void> {
   kvorum = await KvorumServer.start(lab, { fsync: "no", shards });
   target = await kvorum.connect();
+  await target.call("KV.IMPORT", "WRITE");
   importer = new Importer(lab, kvorum.port);
 }
 
@@ -102,7 +103,14 @@ function failure(text: string): unknown {
 
 const hasRedis = isInstalled(redisProgram);
 
-beforeEach(() => target.pipeline([["FLUSHALL"], ["FUNCTION", "FLUSH"]]));
+beforeEach(() =>
+  target.pipeline([
+    ["KV.IMPORT", "UNLOCK", "ALL"],
+    ["KV.IMPORT", "UNLOCK", 2],
+    ["FLUSHALL"],
+    ["FUNCTION", "FLUSH"],
+  ]),
+);
 
 describe.skipIf(!hasRedis).each([...repeats(1), 3])("into %i shards", (shards) => {
   beforeAll(() => startKvorum(shards));
@@ -251,6 +259,27 @@ describe.skipIf(!hasRedis)("failures", () => {
       1,
       expect.stringMatching(/differs: "key"[^]*Do not switch clients/),
     ]);
+  });
+
+  test("other clients cannot write or read expired keys until the import ends", async () => {
+    await startRedis();
+    await source.call("SET", "key", 1);
+    let other = await kvorum.connect();
+    const program = await startFollowing();
+    expect(await other.send("SET", "key", 2)).toMatch(/^-READONLY .* kvorum import --detach/);
+    expect((await other.call("GET", "key")).text).toBe("1");
+    await source.call("SET", "code", 1, "PX", 60_000);
+    await untilReplicated();
+    await program.kill();
+    await kvorum.stop();
+    await kvorum.launch().waitFor(/ready/);
+    [target, other] = [await kvorum.connect(), await kvorum.connect()];
+    await target.call("KV.IMPORT", "WRITE");
+    expect(await other.send("GET", "code")).toMatch(/^-LOADING an import/);
+    expect(await other.send("SET", "key", 2)).toMatch(/^-READONLY an import/);
+    expect((await importer.run("--detach"))[0]).toBe(0);
+    expect(Number((await other.call("TTL", "code")).text)).toBeLessThanOrEqual(60);
+    expect((await other.call("SET", "key", 2)).text).toBe("OK");
   });
 
   test("the documented permissions are sufficient", async () => {

@@ -93,8 +93,9 @@ export const standbyLimits: Record<StandbyLimit, Limit> = {
     value: 500,
     unit: "ms",
     description:
-      "Time for reads in progress on a standby cluster to end before a full resync starts.",
-    whenExceeded: "The resync starts. A read that is still in progress may see incomplete data.",
+      "Time for reads in progress on a standby cluster to end before its data becomes incomplete.",
+    whenExceeded:
+      "Replication continues. A read that is still in progress may see incomplete data.",
     isInternal: true,
   },
   valuePartArgumentsMax: {

@@ -4,7 +4,7 @@ import { setImmediate as nextTurn, setTimeout as pause } from "node:timers/promi
 import type { RestoreResult } from "../../backup/restore.ts";
 import { DbError } from "../../base/errors.ts";
 import { SLOT_COUNT, slotOf, slotOfKey } from "../../base/slot.ts";
-import { systemSetCommand } from "../../commands/internal/system.ts";
+import { readSystemData, systemSetCommand } from "../../commands/internal/system.ts";
 import { type OpenedNode, openNode } from "../../embedded/open-node.ts";
 import { DATABASE_COUNT, type Keyspace, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import { SYSTEM_SHARD } from "../../storage/ownership.ts";
@@ -13,6 +13,7 @@ import type { ShardState } from "../../replica/apply/applier.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
 import { SETTINGS_NAME } from "../../server/core/settings-format.ts";
+import { IMPORT_LOCK_PREFIX } from "../../server/core/services.ts";
 import { LocalClient, OWNER } from "../../server/local-client.ts";
 import type { ProgressLine } from "../../terminal/progress-line.ts";
 import { isComplete, noticesOf, unfinishedImports } from "./restore-notices.ts";
@@ -116,6 +117,7 @@ export class TemporaryDatabase {
     const maxMemory = restored.engine === "disk" ? cacheBytes : 0;
     const node = await openNode(options.directory, { fsync: "no", maxMemory });
     try {
+      await untilResyncDiscarded(node);
       return await keepAlive(use(new TemporaryDatabase(restored, node, imports.length > 0)));
     } finally {
       await node.database.close();
@@ -208,6 +210,17 @@ export class TemporaryDatabase {
   }
 }
 
+/** A restored standby promotes itself, and deletes the keys that it had staged for a resync. */
+async function untilResyncDiscarded({ server }: OpenedNode): Promise<void> {
+  for (let ms = 0; server.services.databaseGuard?.hasHiddenDatabases === true; ms += YIELD_MS) {
+    if (ms > SETTLE_MS_MAX) {
+      const text = "the standby cluster had no complete data at the recovery point";
+      throw new DbError("BACKUP_FAILED", `${text}: try another recovery point`);
+    }
+    await pause(YIELD_MS);
+  }
+}
+
 /** Returns a record's key without copying it. It is valid until the keyspace changes. */
 export function keyOf(keyspace: Keyspace, ref: Ref): Buffer {
   const { buffer, byteOffset } = keyspace.bytesOf(ref);
@@ -230,7 +243,11 @@ function prepare(
   onExpiring: TemporaryDatabaseOptions["onExpiring"],
 ): void {
   if (keyspace.ownership.shard === SYSTEM_SHARD) {
-    systemSetCommand.apply(context, argsOf(["", SETTINGS_NAME, SETTINGS]), new NullReplyWriter());
+    const set = (name: string, value: string): void =>
+      systemSetCommand.apply(context, argsOf(["", name, value]), new NullReplyWriter());
+    set(SETTINGS_NAME, SETTINGS);
+    for (const [name] of readSystemData(keyspace))
+      if (name.startsWith(IMPORT_LOCK_PREFIX)) set(name, "");
     keyspace.store.freePending();
   }
   const before = keyspace.nowMs;

@@ -11,10 +11,11 @@ export function standbyText(report: StandbyReport): string {
     return `has stopped replicating from ${source}: ${problem}. ${choice}`;
   }
   const stall = problem === null ? "" : `; replication is stalled: ${problem}`;
-  if (state === "following" && behindMs !== null) {
-    return `is a standby of ${source}: ${ageText(behindMs)} behind${stall}`;
-  }
   const keys = copiedKeys === null ? "" : `: ${copiedKeys.toLocaleString("en-US")} keys so far`;
+  if (state === "following" && behindMs !== null) {
+    const resync = copiedKeys === null ? "" : `; a full resync is in progress${keys}`;
+    return `is a standby of ${source}: ${ageText(behindMs)} behind${resync}${stall}`;
+  }
   return `is copying the data of ${source} and rejects reads until it finishes${keys}${stall}`;
 }
 

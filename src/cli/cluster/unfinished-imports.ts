@@ -24,7 +24,8 @@ export async function unfinishedImportLines(address: ClientAddress): Promise<str
 }
 
 async function importIn(client: RespClient, database: number): Promise<string[]> {
-  const [selected, position] = await Promise.all([
+  const [, selected, position] = await Promise.all([
+    client.call("KV.IMPORT", "READ"),
     client.call("SELECT", String(database)),
     client.call("GET", POSITION_KEY),
   ]);
@@ -32,7 +33,7 @@ async function importIn(client: RespClient, database: number): Promise<string[]>
   if ((selected.kind === "error" && database > 0) || position.kind !== "bulk") return [];
   const flag = textOf(position).includes(`"database":${database},`) ? ` --db ${database}` : "";
   return [
-    "an import has not finished, so keys may be missing or may not expire; " +
+    "an import has not finished, so other clients cannot write; " +
       `if it is no longer running, resume it or run kvorum import --detach${flag}`,
   ];
 }

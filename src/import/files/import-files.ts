@@ -178,6 +178,7 @@ class FileImport {
     const journal = new ImportJournal(plan, report);
     try {
       await journal.restart(journal.point);
+      await journal.lock().catch((error: unknown) => journal.abandon(error));
       try {
         await this.#replay(input, file, journal, { ...plan, target: journal.target });
       } catch (error) {
@@ -207,7 +208,7 @@ class FileImport {
       // import is killed, the next one then restores them too.
       journal.state.hasTimedFields = true;
       await journal.store();
-      journal.state.hasTimedFields = await loadKeys(file, plan, report, true);
+      Object.assign(journal.state, await loadKeys(file, plan, report, true));
     }
     const replay = new CommandReplayer(
       journal,

@@ -23,6 +23,7 @@ import { loadLibrary } from "../libraries.ts";
 import { ServerLink, ServerRejection } from "../server-link.ts";
 import { hasTimedFields, deferExpiry, withDeferredFields } from "../replay/deferred-expiries.ts";
 import { ImportLanes } from "../replay/lanes.ts";
+import type { ExpiryFlags } from "../replay/rewrites.ts";
 import type { ImportReport } from "../import-report.ts";
 import { ScriptLoader } from "../script-loader.ts";
 import { LargeValue } from "./large-value.ts";
@@ -52,24 +53,26 @@ interface UnsentPipeline extends KeyPipeline {
  * Loads the keys and libraries of a file whose header has been read.
  * @param defersExpiries Whether to move expiration times far into the future, because commands are
  *   replayed afterward. See `replay/deferred-expiries.ts`.
- * @returns True if any value has a type whose fields or members can expire.
+ * @returns Whether anything can expire, and whether any fields or members can.
  */
 export async function loadKeys(
   file: RdbFile,
   plan: TargetPlan,
   report: ImportReport,
   defersExpiries: boolean,
-): Promise<boolean> {
+): Promise<Omit<ExpiryFlags, "hasLateExpiries">> {
   const loader = new KeyLoader(plan, report, defersExpiries);
   try {
     await file.read(loader);
-    return loader.hasTimedFields;
+    const { hasTimedKeys, hasTimedFields: hasFields } = loader;
+    return { hasExpiries: hasTimedKeys || hasFields, hasTimedFields: hasFields };
   } finally {
     await loader.close();
   }
 }
 
 class KeyLoader implements RdbSink {
+  hasTimedKeys = false;
   hasTimedFields = false;
   readonly #plan: TargetPlan;
   readonly #report: ImportReport;
@@ -176,8 +179,10 @@ class KeyLoader implements RdbSink {
     this.#database = database;
   }
 
-  readonly #timeOf = (timeMs: number): number =>
-    this.#defersExpiries ? deferExpiry(timeMs) : timeMs;
+  readonly #timeOf = (timeMs: number): number => {
+    this.hasTimedKeys ||= timeMs !== 0;
+    return this.#defersExpiries ? deferExpiry(timeMs) : timeMs;
+  };
 
   #addWhole(key: RdbKey, body: Buffer): void {
     const { name, type, version } = key;

@@ -71,13 +71,13 @@ export async function follow(plan: ImportPlan, cutover: CutoverOptions): Promise
       );
     }
     const fenced = { ...plan, target: journal.target };
-    const replicator = await createReplicator(fenced, journal, report, source).catch(
-      async (error: unknown) => {
-        if (!hasPosition) await journal.remove();
-        throw error;
-      },
-    );
-    if (!(await runUntilCutover(fenced, replicator, report, cutover))) return false;
+    const replicator = await lockTarget(plan, journal, hasPosition)
+      .then(() => createReplicator(fenced, journal, report, source))
+      .catch((error: unknown) => {
+        if (hasPosition) throw error;
+        return journal.abandon(error);
+      });
+    if (!(await runUntilCutover(fenced, journal, replicator, report, cutover))) return false;
     await (replicator.hasDeferredExpiries ? finishReplay(journal, plan, report) : journal.remove());
     plan.omissions.hasOthers = report.hasLeftBehind;
     report.line.end();
@@ -112,7 +112,7 @@ export async function detach(plan: TargetPlan): Promise<string> {
 
 function remainingDataText({ stage, isInDoubt }: ReplayState): string {
   const caveat = stage === "following" && isInDoubt ? ", unless keys or commands have failed" : "";
-  return `${DATA_AFTER_STAGE[stage]}${caveat}. Key expiration is active again.`;
+  return `${DATA_AFTER_STAGE[stage]}${caveat}. Keys expire again, and clients can write.`;
 }
 
 /**
@@ -172,6 +172,19 @@ function obstacleOf(state: ReplayState | null, keyCount: number): string | null 
   return state.stream === "" ? `an unfinished import of a file: ${RESTART_ADVICE}` : null;
 }
 
+/** @throws DbError `REFUSED` if a client has written since Kvorum was found to be empty. */
+async function lockTarget(
+  plan: ImportPlan,
+  journal: ImportJournal,
+  hasPosition: boolean,
+): Promise<void> {
+  await journal.lock();
+  if (hasPosition || plan.deletes) return;
+  // The key that stores the position counts as one.
+  const obstacle = obstacleOf(null, Math.max(0, keysIn(plan, await surveyTarget(plan.target)) - 1));
+  if (obstacle !== null) throw new DbError("REFUSED", `Kvorum has ${obstacle}`);
+}
+
 async function createReplicator(
   plan: ImportPlan,
   journal: ImportJournal,
@@ -199,6 +212,7 @@ async function createReplicator(
 /** Replicates until the cutover is complete. @returns True if no difference was found. */
 async function runUntilCutover(
   plan: ImportPlan,
+  journal: ImportJournal,
   replicator: SourceReplicator,
   report: ImportReport,
   cutover: CutoverOptions,
@@ -206,7 +220,7 @@ async function runUntilCutover(
   const over = new AbortController();
   const signal = AbortSignal.any([plan.signal, over.signal]);
   const running = replicator.run();
-  const cuttingOver = cutOver({ ...plan, signal }, replicator, report, cutover);
+  const cuttingOver = cutOver({ ...plan, signal }, journal, replicator, report, cutover);
   try {
     await Promise.race([running, cuttingOver]);
     return await cuttingOver;
@@ -219,12 +233,14 @@ async function runUntilCutover(
 
 async function cutOver(
   plan: ImportPlan,
+  journal: ImportJournal,
   replicator: SourceReplicator,
   report: ImportReport,
   cutover: CutoverOptions,
 ): Promise<boolean> {
   const { signal } = plan;
   while (replicator.lag === null) await pause(POLL_MS, undefined, { signal });
+  if (!replicator.hasDeferredExpiries) await journal.setReadable(true);
   if (!cutover.isImmediate) await waitForEnter(replicator, report, signal);
   const comparisons = new SourceBackoff({
     work: "comparisons",

@@ -310,6 +310,7 @@ export class PsyncReplicator implements SourceReplicator {
       });
       for (let batch; (batch = await this.#next(translator)) !== null;) {
         journal.state.isInDoubt ||= !report.isComplete;
+        if (journal.state.hasExpiries) await journal.setReadable(false);
         await replay.apply(batch);
       }
     } finally {
@@ -373,16 +374,12 @@ export class PsyncReplicator implements SourceReplicator {
     const file = await RdbFile.open(input, NEWER_ADVICE);
     journal.state = { ...newReplayState(stream, "loading"), hasTimedFields: true };
     const database = Math.max(0, Number(file.auxFields.get("repl-stream-db") ?? 0));
+    await journal.setReadable(false);
     await journal.restart({ offset, database }, this.#hasPosition || this.#plan.deletes);
     this.#hasPosition = true;
     report.clear();
     this.#showCopy(() => input.offset - start);
-    const hasTimedFields = await loadKeys(
-      file,
-      { ...this.#plan, existing: "replace" },
-      report,
-      true,
-    );
+    const expiries = await loadKeys(file, { ...this.#plan, existing: "replace" }, report, true);
     const isWhole =
       endMarker === null
         ? input.offset - start === Number(head.slice(1))
@@ -391,11 +388,12 @@ export class PsyncReplicator implements SourceReplicator {
     journal.state = {
       ...journal.state,
       stage: "following",
-      hasTimedFields,
+      ...expiries,
       isInDoubt: !report.isComplete,
       missingLibraries: [...report.missingLibraries],
     };
     await journal.store();
+    await journal.setReadable(!expiries.hasExpiries);
     report.line.print(report.summary);
   }
 

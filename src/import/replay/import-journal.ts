@@ -59,7 +59,7 @@ const START: StreamPoint = { offset: 0, database: 0 };
 
 /** Returns the initial state of an import. */
 export function newReplayState(stream: string, stage: ReplayState["stage"]): ReplayState {
-  const expiries = { hasTimedFields: false, hasLateExpiries: false };
+  const expiries = { hasExpiries: false, hasTimedFields: false, hasLateExpiries: false };
   return { stream, stage, isEnding: false, isInDoubt: false, missingLibraries: [], ...expiries };
 }
 
@@ -86,12 +86,15 @@ export class ImportJournal {
   readonly #texts = new Map<string, string | null>();
   #laneOffsets: number[] = [0];
   #isOpen = false;
+  #isLocked = false;
+  /** Whether other clients can read, or null if this import has not decided that. */
+  #isReadable: boolean | null = null;
 
   constructor(plan: TargetPlan, retry: RetryContext) {
-    this.#plan = plan;
+    this.#plan = { ...plan, target: { ...plan.target, isImportTarget: true } };
     this.#retry = retry;
     this.database = plan.database ?? 0;
-    this.target = { ...plan.target, fence: this.#lease.ensureValid };
+    this.target = { ...this.#plan.target, fence: this.#lease.ensureValid };
   }
 
   /** Whether some lanes have applied commands beyond {@link point}, as after a crash. */
@@ -162,6 +165,7 @@ export class ImportJournal {
       isEnding: first.isEnding,
       isInDoubt: isOpen || positions.some((each) => each.isInDoubt),
       missingLibraries: first.missingLibraries,
+      hasExpiries: positions.some((each) => each.hasExpiries),
       hasTimedFields: positions.some((each) => each.hasTimedFields),
       hasLateExpiries: positions.some((each) => each.hasLateExpiries),
     };
@@ -275,14 +279,60 @@ export class ImportJournal {
     if (this.#isOpen) await this.store();
   }
 
-  /** Deletes the position keys. */
+  /**
+   * Makes Kvorum reject the writes of other clients until {@link remove}, even if this process
+   * ends. A new lock also rejects their reads.
+   */
+  async lock(): Promise<void> {
+    this.#isLocked = await this.#changeLock("LOCK");
+    if (this.#isLocked) return;
+    const why = "this release of Kvorum cannot protect the import from other clients";
+    throw new DbError("REFUSED", `${why}: upgrade it to 0.7.0 or later`);
+  }
+
+  /** Reads must be rejected while keys are missing, and before any expiration is deferred. */
+  async setReadable(isReadable: boolean): Promise<void> {
+    if (isReadable === this.#isReadable) return;
+    await this.#changeLock("LOCK", isReadable ? "READABLE" : "UNREADABLE");
+    this.#isReadable = isReadable;
+  }
+
+  /** Removes the lock, and deletes the position keys. */
   async remove(): Promise<void> {
+    await this.#changeLock("UNLOCK");
+    await this.#deletePosition();
+  }
+
+  async #deletePosition(): Promise<void> {
     const next = new Map([...this.#texts.keys()].map((key) => [key, null]));
     await this.#compareAndCommit(0, new CommandBuffer().add("MULTI"), next);
   }
 
+  /** Ends an import that has failed before its first write, and throws its error. */
+  async abandon(error: unknown): Promise<never> {
+    // The same error may have prevented the lock, and would then prevent its removal too.
+    if (this.#isLocked) await this.#changeLock("UNLOCK");
+    await this.#deletePosition();
+    throw error;
+  }
+
   close(): void {
     for (const link of Object.values(this.#links)) link.close();
+  }
+
+  /** Returns false if the server has no locks. COMPAT(beside 0.6.0) */
+  #changeLock(action: string, ...options: string[]): Promise<boolean> {
+    return withRetries(this.#retry, async () => {
+      await this.#lease.ensureValid();
+      try {
+        await this.link(0).call("KV.IMPORT", action, `${this.#plan.database ?? "ALL"}`, ...options);
+        return true;
+      } catch (error) {
+        if (error instanceof ServerRejection && error.lacksCommand && error.replyCode === "ERR")
+          return false;
+        throw error;
+      }
+    });
   }
 
   async #haveShardsChanged(): Promise<boolean> {

@@ -15,6 +15,8 @@ import { hasTimedFields, deferExpiry, withDeferredFields } from "./deferred-expi
 
 /** What has been seen of expiration times. It is stored in the journal, so the names are fixed. */
 export interface ExpiryFlags {
+  /** Whether any expiration time has been deferred. */
+  hasExpiries: boolean;
   /** Whether any fields or members have expiration times. */
   hasTimedFields: boolean;
   /** Whether any TTLs were relative, as Redis before 7.0 sends them, and so expire too late. */
@@ -45,6 +47,7 @@ const SCRIPT_ARGS_MAX = 7_000;
  * Returns the deferred time for an argument. An invalid number stays invalid, so Kvorum rejects it.
  */
 function deferredTimeAt(args: Args, index: number, unit: TimeUnit, flags: ExpiryFlags): string {
+  flags.hasExpiries = true;
   flags.hasLateExpiries ||= unit.isRelative;
   const timeMs = resolveExpiry(args, index, unit.ms, unit.isRelative ? Date.now() : 0);
   return String(deferExpiry(Math.max(1, Math.min(EXPIRY_MS_MAX, timeMs))));
@@ -143,7 +146,7 @@ const restore: CommandRewrite = (args, out, flags) => {
   const end = payload.length - FOOTER_BYTES;
   const version = args.view.getUint16(args.offset(3) + end, true);
   if (hasTimedFields(payload[0]!, version)) {
-    flags.hasTimedFields = true;
+    flags.hasExpiries = flags.hasTimedFields = true;
     payload = withDeferredFields(payload.subarray(0, end), version) ?? payload;
   } else if (payload.subarray(end + 2).every((byte) => byte === 0)) {
     // Redis 8.10 replicates HIMPORT SET as a RESTORE without a checksum.

@@ -41,6 +41,18 @@ export interface ScriptServices {
    * @param neededBytes Returns the memory that the write needs beyond its arguments.
    */
   writeRejection(growsMemory: boolean, neededBytes?: () => number): string | null;
+  /**
+   * Returns the error if a call uses a database that clients may not use now, or null.
+   *
+   * @param firstDatabase The database in which the script has started.
+   */
+  rejectionOfCall(
+    firstDatabase: number,
+    database: number,
+    name: string,
+    isWrite: boolean,
+    args: Args,
+  ): string | null;
   /** Whether a script that has already written may continue with a write that is rejected. */
   mayExceedLimit(neededBytes: number): boolean;
   /** Returns the error if a message is too large to be published, or null. */
@@ -68,6 +80,7 @@ export const noServices: ScriptServices = {
   awaitUsers: () => null,
   mayRun: () => "allowed",
   writeRejection: () => null,
+  rejectionOfCall: () => null,
   mayExceedLimit: () => true,
   messageRejection: () => null,
   countSubscribers: () => 0,

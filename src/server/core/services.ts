@@ -1,4 +1,5 @@
 // The services that features provide to each other, to the HTTP API and to the CLI.
+import type { ScriptServices } from "../../replica/scripts/script-services.ts";
 import type { ChannelScope } from "../../cluster/pubsub/channel-relay.ts";
 import type { SpanExporter } from "../../telemetry/span-exporter.ts";
 import type { Random } from "../../platform/random.ts";
@@ -23,6 +24,7 @@ export class Services {
   readonly feed: ChangeFeedService | null = null;
   readonly redisReplicas: RedisReplicaService | null = null;
   readonly standby: StandbyService | null = null;
+  readonly databaseGuard: DatabaseGuardService | null = null;
   readonly search: SearchService | null = null;
   readonly blockedClients: BlockingService | null = null;
   /** During CLIENT PAUSE WRITE, all writes must use a session, so that they are paused too. */
@@ -31,7 +33,7 @@ export class Services {
 
 /** The clients that wait in blocking commands. */
 interface BlockingService extends Pick<FeaturePart, "blockedCount" | "unblockAll"> {
-  unblock(session: Session, withError: boolean): boolean;
+  unblock(session: Session, withError: boolean, error?: string): boolean;
 }
 
 /** Submits an operation to the backend. */
@@ -94,6 +96,17 @@ export interface StandbyService {
   /** Returns whichever of the two errors applies to a command, or null if it may run. */
   rejectionOf(session: Session, entry: CommandEntry): string | null;
   report(): StandbyReport;
+}
+
+/** The names of imports' locks in the system data. They end with a database number or `all`. */
+export const IMPORT_LOCK_PREFIX = "import:";
+
+/** Keeps clients out of the databases that an import or a standby's resync is filling. */
+export interface DatabaseGuardService extends Pick<ScriptServices, "rejectionOfCall"> {
+  /** Whether any database is guarded. All commands must then use a session. */
+  readonly isActive: boolean;
+  /** Whether a standby has staged the keys of a resync in some databases. */
+  readonly hasHiddenDatabases: boolean;
 }
 
 /** What other features need from the change feed. */

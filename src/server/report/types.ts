@@ -223,7 +223,7 @@ export interface StandbyReport {
    */
   readonly timeMs: number | null;
   readonly behindMs: number | null;
-  /** The number of keys copied so far, during the initial copy. */
+  /** The number of keys copied so far, during the initial copy or a full resync. */
   readonly copiedKeys: number | null;
   /** The reason why replication is not progressing, or null if it is. */
   readonly problem: string | null;

@@ -15,6 +15,8 @@ const ALL_KEYS_ACCESS: ReadonlyMap<string, number> = new Map([
   ["flushdb", KeyAccess.write],
   ["swapdb", KeyAccess.write],
   ["kv.follow|start", KeyAccess.write],
+  ["kv.import|lock", KeyAccess.write],
+  ["kv.import|unlock", KeyAccess.write],
   ["kv.shard|abandon", KeyAccess.write],
   ...["begin", "entries", "hold", "read"].map(
     (name) => [`kv.backup|${name}`, KeyAccess.read] as const,

@@ -76,6 +76,19 @@ export class ServerScripts implements ScriptServices {
     return standby?.writeRejection ?? backend.writeRejection(growsMemory, neededBytes);
   }
 
+  rejectionOfCall(
+    first: number,
+    database: number,
+    name: string,
+    isWrite: boolean,
+    args: Args,
+  ): string | null {
+    const guard = this.#server.services.databaseGuard;
+    return guard?.isActive === true
+      ? guard.rejectionOfCall(first, database, name, isWrite, args)
+      : null;
+  }
+
   mayExceedLimit(neededBytes: number): boolean {
     return this.#server.standby === null && this.#rejections.mayExceedLimit(neededBytes);
   }

@@ -139,7 +139,7 @@ export async function promote(server: RespServer, isForced: boolean): Promise<Pr
         `this standby has only a part of a large change from ${state.name}. Wait until it is ` +
           `complete, or ${USE_FORCE}`,
       );
-    const isWhole = state.isWhole && state.stage !== "stopped";
+    const isWhole = state.isWhole && !hasFailed(state);
     await store.put({
       ...state,
       stage: "promoting",
@@ -161,12 +161,17 @@ export async function promote(server: RespServer, isForced: boolean): Promise<Pr
   return { source: state.name, timeMs, isCaughtUp, newerKeys };
 }
 
+/** Whether a change has failed in the data that clients read. */
+function hasFailed({ stage, resync }: StandbyState): boolean {
+  return stage === "stopped" && resync === undefined;
+}
+
 function requirePromotable(state: StandbyState | null, isForced: boolean): StandbyState {
   if (state === null || state.stage === "promoted") {
     throw rejection("this cluster is not a standby");
   }
   if (isForced) return state;
-  if (state.stage === "stopped") {
+  if (hasFailed(state)) {
     throw rejection(
       `replication has stopped, possibly in the middle of a transaction (${USE_FORCE}): ` +
         `${state.problem}`,

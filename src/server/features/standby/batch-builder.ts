@@ -125,11 +125,11 @@ export class BatchBuilder {
       this.#id = event.id;
       this.#hasProgress = true;
       if (!event.more && !this.#isJoining) this.#batch.endTransaction();
-      // Reads are rejected during an initial snapshot, so transactions need not be kept together.
+      // No client reads an incomplete snapshot, so transactions need not be kept together.
       this.#isInTransaction = event.more && this.#copiedKeys === null;
       const isFull = this.#batch.buffer.length >= limits.standbyBatchBytes;
-      // Store a reset event without delay. If a short snapshot also ended in the same batch, reads
-      // would not be rejected while the snapshot is applied.
+      // Store a reset event without delay. If a short snapshot also ended in the same batch,
+      // clients could read it while it is applied.
       const isDue = isFull || event.event === "reset" || isOverdue;
       if (!isDue || this.#waits) continue;
       await this.#flush();
@@ -159,6 +159,8 @@ export class BatchBuilder {
     if (event === "reset" || event === "swapdb") this.#values.release();
     if (event === "reset") {
       [this.#copiedKeys, this.#ahead] = [0, []];
+      // The changes that wait for the rest of their transaction will never get it.
+      this.#batch = new BatchWriter();
       this.#batch.add(0, null, byteArgsOf("FLUSHALL"), false);
     } else if (event === "copied") this.#copiedKeys = null;
     else if (command !== null) {

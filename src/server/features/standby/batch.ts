@@ -48,6 +48,7 @@ export interface StoredChange extends NumberedChange {
   readonly affectsAllKeys: boolean;
 }
 
+/** Encodes the changes of one batch. */
 export class BatchWriter {
   readonly buffer: OperationBuffer = new OperationBuffer();
   count = 0;
@@ -90,13 +91,29 @@ export class BatchWriter {
         "Delete or split the key on the primary cluster";
       throw new DbError(CANNOT_FOLLOW, `${describeChange(name, key, database)} ${why}`);
     }
+    this.#append({ slot, more, affectsAllKeys: key === null }, command.id, database, args);
+  }
+
+  /** Adds a change of another batch, for another database. */
+  copy(change: StoredChange, database: number): void {
+    const id = operationCommandId(viewOf(change.operation), 0);
+    this.#append(change, id, database, argumentsOf(change));
+  }
+
+  #append(
+    { slot, more, affectsAllKeys }: Pick<StoredChange, "slot" | "more" | "affectsAllKeys">,
+    commandId: number,
+    database: number,
+    args: Args,
+  ): void {
+    const { buffer } = this;
     this.#lastHeadAt = buffer.length;
     buffer.skip(HEAD_BYTES);
-    const head = slot | (more ? MORE : 0) | (key === null ? ALL_KEYS : 0);
+    const head = slot | (more ? MORE : 0) | (affectsAllKeys ? ALL_KEYS : 0);
     buffer.view.setUint16(this.#lastHeadAt, head, true);
-    encodeOperation(buffer, command.id, database, 0, args);
+    encodeOperation(buffer, commandId, database, 0, args);
     this.count++;
-    this.affectsAllKeys ||= key === null;
+    this.affectsAllKeys ||= affectsAllKeys;
   }
 
   /** Makes the last change the end of its transaction. */
@@ -136,10 +153,17 @@ export function describeChange(name: string, key: Uint8Array | null, database: n
   return `${name.toUpperCase()} ${shown} in database ${database}`;
 }
 
+/** Returns the arguments of a change. Argument 0, the command name, is empty. */
+export function argumentsOf({ operation }: StoredChange): Args {
+  const args = new Args();
+  decodeOperation(operation, viewOf(operation), 0, args);
+  return args;
+}
+
 /** Like {@link describeChange}, for a stored change. */
-export function describeStoredChange({ operation }: StoredChange): string {
-  const [view, args] = [viewOf(operation), new Args()];
-  decodeOperation(operation, view, 0, args);
+export function describeStoredChange(change: StoredChange): string {
+  const { operation } = change;
+  const [view, args] = [viewOf(operation), argumentsOf(change)];
   const { name, keys } = writes.byId(operationCommandId(view, 0))!;
   const keyAt = visitKeys(keys, args, () => false);
   const key = keyAt === 0 ? null : args.bytesAt(keyAt);

@@ -12,6 +12,8 @@ import type { Session } from "../../core/session.ts";
 import type { InfoField } from "../../info/section.ts";
 import type { StandbyReport } from "../../report/types.ts";
 import { startStandby, promote } from "./admin-operations.ts";
+import { DatabaseGuard } from "./database-guard.ts";
+import { importCommands } from "./import-commands.ts";
 import type { PrimaryConfig } from "./standby-state.ts";
 import { StandbyNode } from "./standby-node.ts";
 import { primaryInfoFor } from "./primary-link.ts";
@@ -63,6 +65,8 @@ function end(session: Session, args: Args, reply: ReplyWriter): void {
 function describeSource(session: Session, _args: Args, reply: ReplyWriter): void {
   const { server } = session;
   server.services.feed?.onStandbyActive(session);
+  // A standby fetches large values with ordinary reads.
+  if (!session.state.isInProcess) server.get(DatabaseGuard).grant(session, "read");
   writeTexts(
     primaryInfoFor(session, server.get(StandbyNode).restrictedSessions.has(session)),
     reply,
@@ -155,9 +159,9 @@ function gauge(
 }
 
 export const standbyFeature: Feature = {
-  parts: [StandbyNode, ValueTransfers],
-  services: { standby: StandbyNode },
-  commands,
+  parts: [DatabaseGuard, StandbyNode, ValueTransfers],
+  services: { standby: StandbyNode, databaseGuard: DatabaseGuard },
+  commands: [...commands, ...importCommands],
   infoAfter: { repl_backlog_histlen: infoFields },
   metricsAfter: {
     kvorum_snapshot_ok: [

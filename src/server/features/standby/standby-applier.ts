@@ -3,13 +3,17 @@
 import { DbError } from "../../../base/errors.ts";
 import type { KvorumNode } from "../../../cluster/node.ts";
 import { runAsTransaction } from "../../../cluster/routing/cross-shard-operations.ts";
+import type { DataCommand } from "../../../commands/command.ts";
 import {
   replicateArguments,
   replicateCommand,
 } from "../../../commands/internal/standby-changes.ts";
 import { encodedOperation } from "../../../commands/internal/operation.ts";
+import { dataCommands } from "../../../commands/table.ts";
 import { Evaluator } from "../../../replica/cross-shard/evaluator.ts";
 import { errorOf, type Failure, type Outcome } from "../../../replica/outcome.ts";
+import type { Args } from "../../../resp/args.ts";
+import { argsOf } from "../../../resp/args-builder.ts";
 import { itemsOf, ReplyReader, textOf } from "../../../resp/reply-reader.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
 import {
@@ -22,6 +26,7 @@ import {
 } from "./batch.ts";
 
 const OK = Buffer.from("+OK\r\n");
+const DBSIZE = dataCommands.find(({ name }) => name === "dbsize")!;
 
 interface ApplyOptions {
   /** Whether clients can read. If they cannot, the shards need not advance together. */
@@ -65,10 +70,21 @@ export class StandbyApplier extends RawReplyTarget {
     }
   }
 
+  /** Whether a database has no keys, not even expired ones, in any shard. */
+  async isEmpty(database: number): Promise<boolean> {
+    const outcome = await this.#submit(DBSIZE, database, argsOf(["DBSIZE"]));
+    if (outcome.outcome !== "done") throw errorOf(outcome);
+    const reply = Buffer.from(outcome.reply).toString().trimEnd();
+    if (!reply.startsWith(":")) throw new DbError("REFUSED", reply.slice(1));
+    return reply === ":0";
+  }
+
   async #run(group: readonly StoredChange[], options: ApplyOptions): Promise<void> {
     const isAtomic = options.isReadable;
     const rollsBack = isAtomic && canFailMidTransaction(group) && !this.#passesDryRun(group);
-    const outcome = await (rollsBack ? this.#transact(group) : this.#submit(group));
+    const outcome = await (rollsBack
+      ? this.#transact(group)
+      : this.#submit(replicateCommand, 0, replicateArguments(group)));
     if (outcome.outcome !== "done") {
       if (group.length === 1 || outcome.isTooLarge !== true) throw errorOf(outcome);
       const halves = halvesOf(group);
@@ -129,18 +145,11 @@ export class StandbyApplier extends RawReplyTarget {
     throw new DbError("REFUSED", "hash slots of the standby cluster are migrating or locked");
   }
 
-  #submit(group: readonly StoredChange[]): Promise<Outcome> {
+  #submit(command: DataCommand, database: number, args: Args): Promise<Outcome> {
     return new Promise((resolve) => {
       const sequence = this.#nextSequence++;
       this.#open.set(sequence, resolve);
-      this.#node.router.submit(
-        replicateCommand,
-        true,
-        0,
-        replicateArguments(group),
-        this,
-        sequence,
-      );
+      this.#node.router.submit(command, command !== DBSIZE, database, args, this, sequence);
     });
   }
 

@@ -11,18 +11,15 @@ import {
   STANDBY_STATE_KEY,
   type StandbyState,
   StandbyStateStore,
+  feedPositionOf,
   recoveryPointOf,
   rejectsReads,
 } from "./standby-state.ts";
+import { DatabaseGuard, READS } from "./database-guard.ts";
 import { StandbyReader } from "./standby-reader.ts";
 import { StandbyApplier } from "./standby-applier.ts";
 import { getsAllChanges } from "./primary-link.ts";
 
-/** The commands that return data although they are not data commands. */
-const READS: ReadonlySet<string> = new Set([
-  ...["kv.changes", "kv.follow|part", "sync", "psync"],
-  ...["ft.search", "ft.aggregate", "ft.info"],
-]);
 const COPYING = "has not finished loading its snapshot or a large change";
 const STOPPED =
   "has stopped with incomplete data. Fix the problem that kvorum status shows and run " +
@@ -68,7 +65,8 @@ export class StandbyNode implements FeaturePart, StandbyService {
   }
 
   report(): StandbyReport {
-    const { name, stage, copiedKeys, isLoading, problem } = this.standbyState!;
+    const { name, stage, isLoading, problem } = this.standbyState!;
+    const { copiedKeys } = feedPositionOf(this.standbyState!);
     const timeMs = recoveryPointOf(this.standbyState!);
     const behindMs = timeMs && Math.max(0, Math.round(this.#server.nowMs() - timeMs));
     const state = stage === "stopped" ? stage : isLoading ? "copying" : "following";
@@ -82,6 +80,7 @@ export class StandbyNode implements FeaturePart, StandbyService {
     const standbyState = (this.standbyState = new StandbyStateStore(server.systemData).state);
     this.isStandby = standbyState !== null && standbyState.stage !== "promoted";
     if (standbyState === null) return;
+    server.get(DatabaseGuard).hide(standbyState.hidden ?? []);
     const follows = `this cluster is a standby of ${standbyState.name}`;
     const advice = "Write to the primary cluster, or run kvorum cluster promote";
     this.writeRejection = `READONLY ${follows}. ${advice}`;

@@ -3,6 +3,7 @@
 // continues after it.
 import { DbError } from "../../../base/errors.ts";
 import { failpoints } from "../../../base/failpoints.ts";
+import { injectedBugs } from "../../../base/injected-bugs.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { slotOfKey } from "../../../base/slot.ts";
 import { tagOf } from "../../../base/slot-tags.ts";
@@ -17,8 +18,11 @@ import {
   type PrimaryConfig,
   SUPERSEDED,
   CONFIRMATION_KEY,
+  feedPositionOf,
+  INITIAL_POSITION,
 } from "./standby-state.ts";
 import { BatchBuilder, type StagedValue, type ValueToStage } from "./batch-builder.ts";
+import { DATABASES_DESCENDING, discardingBatch, stagedBatch, switchingBatch } from "./resync.ts";
 import { ResyncBackoff } from "./resync-backoff.ts";
 import type { StandbyApplier } from "./standby-applier.ts";
 import { byteArgsOf, PrimaryLink } from "./primary-link.ts";
@@ -26,6 +30,11 @@ import { byteArgsOf, PrimaryLink } from "./primary-link.ts";
 const NO_BATCH = new Uint8Array(0);
 /** Parts with few but long elements are quick to apply, so this many share the syncs of a batch. */
 const JOINED_PARTS_MAX = 4;
+const KEEPS_DATA = "The standby keeps its earlier data until a full resync is complete";
+const START_OVER =
+  "delete that data and start over: run kvorum cluster promote, FLUSHALL and kvorum cluster follow";
+
+const noStep = (): Promise<void> => Promise.resolve();
 
 /** Encodes the parts of a collection as writes to `key`. */
 async function* batchesOf(
@@ -136,8 +145,10 @@ export class StandbyReader {
     await this.#deleteStaged(store);
     const isRestored = state.followerId !== this.#server.node.identity.clusterId;
     if (state.stage === "promoting" || (isRestored && state.isWhole)) {
-      const promoted = { ...store.state!, stage: "promoted", problem: null } as const;
-      await store.put(promoted, { batch: NO_BATCH, source: null });
+      if (state.resync !== undefined)
+        await this.#commit(store, discardingBatch(state.hidden ?? []), { resync: undefined });
+      const promoted = { stage: "promoted", problem: null, hidden: undefined } as const;
+      await store.put({ ...store.state!, ...promoted }, { batch: NO_BATCH, source: null });
     } else if (isRestored) {
       throw new DbError(
         CANNOT_FOLLOW,
@@ -159,13 +170,13 @@ export class StandbyReader {
       this.#hostIndex,
     ));
     const builder = new BatchBuilder(
-      state,
+      feedPositionOf(state),
       link,
       (batch, next) => this.#store(store, batch, next),
       (database, key, value) => this.#stage(store, database, key, value),
     );
     this.#builder = builder;
-    let from = state.id;
+    let from = feedPositionOf(state).id;
     let events: FeedEvent[] = [];
     let isQuiet = true;
     while (!this.#isEnded) {
@@ -183,11 +194,11 @@ export class StandbyReader {
       events = next.value;
       // Only the first event of a new standby is a reset that does not mean a lost position.
       if (events.findLastIndex(({ event }) => event === "reset") >= (from === null ? 1 : 0))
-        this.#admitResync(state.name);
+        this.#admitResync(store.state!);
       isQuiet = waits && events.length === 0;
       if (waits || events.length > 0) continue;
       if (!(await builder.addEvents([], true))) return;
-      if (builder.hasKeysAhead) continue;
+      if (builder.hasKeysAhead || store.state!.resync !== undefined) continue;
       this.#resyncs.onCaughtUp();
       this.#requireLogSpace(store);
       const confirmed = { confirmedMs, confirmedTurn: token, ahead: [], problem: null };
@@ -196,35 +207,89 @@ export class StandbyReader {
   }
 
   /** @throws DbError if the resync must wait. The data stays as it is until then. */
-  #admitResync(source: string): void {
+  #admitResync({ name: source, copiedKeys }: StandbyState): void {
     const { clock, report } = this.#server;
+    if (copiedKeys === null) this.#requireStaging();
     if (!this.#resyncs.admit(clock.monotonicMs()))
       throw new DbError("REFUSED", this.#resyncs.problem!);
     report("warn", "standby needs a full resync", { source });
   }
 
+  /** A node of an earlier release would serve the staged keys. */
+  #requireStaging(): void {
+    if (this.#server.level.supports("stagedResyncs")) return;
+    throw new DbError("REFUSED", "a full resync is needed. Finish the standby's upgrade first");
+  }
+
   async #store(store: StandbyStateStore, batch: BatchWriter, next: StandbyPosition): Promise<void> {
     const server = this.#server;
+    const { copiedKeys, resync } = store.state!;
+    const startsResync = copiedKeys === null && resync === undefined && next.copiedKeys !== null;
+    if (startsResync && !injectedBugs.standbyResyncsInPlace) {
+      this.#requireStaging();
+      await this.#deleteStaged(store);
+      const start = { position: INITIAL_POSITION, sources: [] };
+      await this.#commit(store, new BatchWriter(), { resync: start });
+    }
     const before = store.state!;
     // A batch that renames temporary keys may free the values that they replace.
     const isStaged = (before.staged ?? []).length > 0;
-    const rejection = batch.count > 0 && !isStaged ? this.#writeRejection() : null;
+    const addsData = batch.count > (batch.affectsAllKeys ? 1 : 0);
+    const rejection = addsData && !isStaged ? this.#writeRejection() : null;
     if (rejection !== null) throw rejection;
     if (next.isWhole) this.#resyncs.onWhole(server.clock.monotonicMs());
     const problem = this.#problem;
-    if (!next.isWhole && (before.isWhole || before.id === null)) await this.#beginLoading(store);
-    const isLoading = !next.isWhole || before.isLoading;
     // Starting over drops the batch that would have renamed the temporary keys.
     const staged = next.id === null ? (before.staged ?? []) : [];
-    await this.#commit(store, batch, { ...next, isLoading, staged, problem });
+    if (before.resync === undefined) {
+      if (!next.isWhole && (before.isWhole || before.id === null)) await this.#beginLoading(store);
+      const isLoading = !next.isWhole || before.isLoading;
+      await this.#commit(store, batch, { ...next, isLoading, staged, problem });
+    } else {
+      const redirected = await stagedBatch(batch, {
+        databaseFor: (source) => this.#databaseFor(store, source),
+        hidden: () => store.state!.hidden ?? [],
+      });
+      const sources = redirected.isEmptied ? [] : store.state!.resync!.sources;
+      const update = { resync: { position: next, sources }, staged, problem };
+      await this.#commit(store, redirected.batch, update);
+    }
     await this.#endLoading(store);
+  }
+
+  /** Returns the database for the keys of one of the primary's. A resync hides an empty one. */
+  async #databaseFor(store: StandbyStateStore, source: number): Promise<number> {
+    const { resync, hidden = [] } = store.state!;
+    if (resync === undefined) return source;
+    const { position, sources } = resync;
+    if (sources.includes(source)) return hidden[sources.indexOf(source)]!;
+    const database = hidden[sources.length] ?? (await this.#spareDatabase(hidden));
+    await store.put({ ...store.state!, hidden: [...new Set([...hidden, database])] });
+    await this.#announce();
+    await store.put({ ...store.state!, resync: { position, sources: [...sources, source] } });
+    return database;
+  }
+
+  async #spareDatabase(hidden: readonly number[]): Promise<number> {
+    for (const database of DATABASES_DESCENDING) {
+      if (!hidden.includes(database) && (await this.#applier.isEmpty(database))) return database;
+    }
+    throw new DbError(
+      "REFUSED",
+      "a full resync needs an empty database on the standby for each one that the primary " +
+        `uses, and none is left. ${KEEPS_DATA}. To continue, ${START_OVER}`,
+    );
   }
 
   /** A standby stalls instead of evicting, because evicted keys would be missing permanently. */
   #writeRejection(growsMemory = true): DbError | null {
     const rejection = this.#server.backend.writeRejection(growsMemory);
     if (rejection === null) return null;
-    return new DbError("REFUSED", `the standby cluster is rejecting writes: ${rejection}`);
+    const problem = `the standby cluster is rejecting writes: ${rejection}`;
+    if (new StandbyStateStore(this.#server.systemData).state?.resync === undefined)
+      return new DbError("REFUSED", problem);
+    const advice = `${KEEPS_DATA}. Give it space for both copies, or ${START_OVER}`;
+    return new DbError("REFUSED", `${problem.replace(/\.$/, "")}. ${advice}`);
   }
 
   /** The reader bypasses admission, but must leave the reserve of a full log for a promotion. */
@@ -252,10 +317,11 @@ export class StandbyReader {
   /** Writes a value to a temporary key, in batches that do not advance the position. */
   async #stage(
     store: StandbyStateStore,
-    database: number,
+    source: number,
     key: Uint8Array,
     { parts }: ValueToStage,
   ): Promise<StagedValue> {
+    const database = await this.#databaseFor(store, source);
     const { followerId, changes, staged: earlier = [] } = store.state!;
     const name = `kvorum-standby:${tagOf(slotOfKey(key))}${followerId}:${changes}`;
     const [nameBytes, staged] = [Buffer.from(name), [...earlier, { database, name }]];
@@ -322,11 +388,20 @@ export class StandbyReader {
     const rejectReads = (): Promise<void> => (loading ??= this.#beginLoading(store));
     const beforeSkipping = (): Promise<void> =>
       (skipping ??= rejectReads().then(() => store.put({ ...store.state!, isWhole: false })));
-    await this.#applier.apply(readBatch(batch, state.changes), {
-      isReadable: !state.isLoading,
-      beforeSkipping: state.isForced ? beforeSkipping : null,
-      rejectReads,
-    });
+    // A change that fails in a hidden database affects no reader, and a promotion discards it.
+    const options =
+      state.resync === undefined
+        ? {
+            isReadable: !state.isLoading,
+            beforeSkipping: state.isForced ? beforeSkipping : null,
+            rejectReads,
+          }
+        : {
+            isReadable: false,
+            beforeSkipping: state.stage === "promoting" ? noStep : null,
+            rejectReads: noStep,
+          };
+    await this.#applier.apply(readBatch(batch, state.changes), options);
     this.#applier.appliedChanges = state.changes;
     // The next batch of a collection follows immediately, and replaces this one.
     if ((state.staged ?? []).length > 0) return;
@@ -337,16 +412,29 @@ export class StandbyReader {
   /** Rejects reads, and waits for the other nodes to do the same. */
   async #beginLoading(store: StandbyStateStore): Promise<void> {
     await store.put({ ...store.state!, isLoading: true, problem: this.#resyncs.problem });
-    // Like a revoked permission, the flag must hold on a node that lags in the system shard.
+    await this.#announce();
+  }
+
+  /** Like a revoked permission, a rejection must hold on a node that lags in the system shard. */
+  async #announce(): Promise<void> {
     await this.#server.access?.announce("users");
     await sleep(this.#server.scheduler, limits.standbyResyncNoticeMs);
   }
 
   /**
-   * Allows reads again if the data is consistent. Call it after the stored batch has been applied.
+   * Switches to a staged snapshot that is complete, and allows reads again if the data is
+   * consistent. Call it after the stored batch has been applied.
    */
   async #endLoading(store: StandbyStateStore): Promise<void> {
+    const { resync, hidden = [] } = store.state!;
+    if (resync !== undefined) {
+      const { position, sources } = resync;
+      if (!position.isWhole) return;
+      const update = { ...position, join: position.join, resync: undefined };
+      await this.#commit(store, switchingBatch(hidden, sources), update);
+    }
     const state = store.state!;
-    if (state.isLoading && state.isWhole) await store.put({ ...state, isLoading: false });
+    if (state.isWhole && (state.isLoading || hidden.length > 0))
+      await store.put({ ...state, isLoading: false, hidden: undefined });
   }
 }

@@ -89,6 +89,14 @@ export interface StandbyPosition {
   readonly join?: JoinState | undefined;
 }
 
+/** A snapshot that is being staged, while the data stays at the earlier position. */
+export interface Resync {
+  /** The position that the staged keys have once the stored batch is applied. */
+  readonly position: StandbyPosition;
+  /** The primary's databases, each at the index of the hidden database that stages it. */
+  readonly sources: readonly number[];
+}
+
 /** The standby state. It is updated by compare-and-set, so only one of two readers can continue. */
 export interface StandbyState extends StandbyPosition {
   /**
@@ -127,11 +135,20 @@ export interface StandbyState extends StandbyPosition {
   readonly isForced: boolean;
   /** The temporary keys that exist once the stored batch is applied. Absent before 0.5.0. */
   readonly staged?: readonly StagedKey[];
+  /** Present during a full resync. The stored batch then changes only hidden databases. */
+  readonly resync?: Resync | undefined;
+  /** The databases that clients cannot read, until the batch that ends a resync is applied. */
+  readonly hidden?: readonly number[] | undefined;
 }
 
 /** Whether the data may contain a part of a snapshot or of a transaction. */
 export function rejectsReads({ isLoading, stage, isStopChecked }: StandbyState): boolean {
   return isLoading || (stage === "stopped" && isStopChecked !== true);
+}
+
+/** Returns the position from which the primary's feed is read. */
+export function feedPositionOf(state: StandbyState): StandbyPosition {
+  return state.resync?.position ?? state;
 }
 
 export const INITIAL_POSITION: StandbyPosition = {
