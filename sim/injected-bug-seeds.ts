@@ -319,6 +319,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     fault: "dead nodes",
     rule: SHARDS_AVAILABLE,
   },
+  emptiedNodeCreatesCluster: { ...byFault("emptied first node", 1), rule: LEADER_COMPLETENESS },
   tokenReplyOfOtherClient: {
     seed: 21,
     short: true,

@@ -49,6 +49,16 @@ test("the second of two hosts does not take over", async () => {
   expect(await site.sendTo(site.fleet.serving[0]!, "SET", "a", "1")).toMatch(/^CLUSTERDOWN/);
 });
 
+test("the second of two hosts votes unless the replication factor is 1", async () => {
+  const site = await MonitoredFixture.of(2);
+  await site.command("CONFIG SET replication-factor 1");
+  await site.waitFor(() => site.fleet.voters === 1);
+  await site.advance(5_000);
+  expect(site.fleet.voters).toBe(1);
+  await site.command("CONFIG SET replication-factor 3");
+  await site.waitFor(() => site.fleet.voters === 2);
+});
+
 test.each([1, 3])("with everysec, %i hosts without power lose at most a second", async (hosts) => {
   // A new segment or a snapshot would also sync the WAL.
   const site = await ClusterFixture.of(hosts, { sync: "everysec", segmentBytes: 4 * 2 ** 20 });

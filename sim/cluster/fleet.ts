@@ -2,6 +2,7 @@
 // comment says otherwise, "leader" and "voters" refer to the system shard (shard 1, which stores
 // the cluster's metadata).
 import type { ClusterNode } from "../../src/cluster/cluster-node.ts";
+import { votersWanted } from "../../src/cluster/membership/membership-rules.ts";
 import type { KvorumNode } from "../../src/cluster/node.ts";
 import { isPlannedAt } from "../../src/cluster/rebalance/shard-plan.ts";
 import { isJoint } from "../../src/raft/conf-change.ts";
@@ -75,7 +76,7 @@ export class Fleet {
   }
 
   /**
-   * Starts `count` machines and waits until all are voters, or all but one if `count` is even.
+   * Starts `count` machines and waits until the cluster has all its voters.
    *
    * @param bootstraps Whether the machines bootstrap together (`--bootstrap-expect`). Otherwise the
    *   first one creates the cluster and the others join it.
@@ -90,7 +91,7 @@ export class Fleet {
       }
       machine.start();
     }
-    const voters = count % 2 === 1 ? count : count - 1;
+    const voters = votersWanted(count);
     const formed = await this.world.runUntil(() => this.voters === voters, FORMING_MS);
     if (!formed) throw new Error(`no cluster of ${count} within ${FORMING_MS} ms`);
   }

@@ -57,6 +57,12 @@ export class Machine {
   /** The machines to contact in order to join the cluster. */
   join: readonly string[] = [];
   bootstrapExpect = 0;
+  /** How long it listens before it creates a cluster. Nobody looks for a machine that is new. */
+  discoveryMs: number | undefined;
+  /** When the current process started, and whether a member has polled it since. */
+  lastStart: { readonly atMs: number; wasPolled: boolean } = { atMs: 0, wasPolled: false };
+  /** Called when a server has started, before any client or checker sees it. */
+  onServing: ((server: RunningServer) => void) | null = null;
   isReadReplica = false;
   /** The release that the next start runs. */
   code: ServerCode = CURRENT_CODE;
@@ -95,21 +101,23 @@ export class Machine {
     const process = this.host.start();
     this.starting = true;
     this.starts++;
+    this.lastStart = { atMs: this.host.world.nowMs, wasPolled: false };
     const isCurrent = (): boolean => this.host.process === process;
     const onFatal = (error: Error): void => {
       if (isCurrent()) this.#handleExit(error, this.server !== null);
     };
     process.onUncaught = (error) => onFatal(errorOf(error));
     const { knobs, messages } = this.#setting;
-    const { join, bootstrapExpect, zone, isReadReplica } = this;
+    const { join, bootstrapExpect, discoveryMs, zone, isReadReplica } = this;
     const events: ServerEvents = {
       onLine: (level, message, fields) => {
         if (isCurrent()) this.#events.onLine(this, level, message, fields);
       },
       onLink: () => this.linkChanges++,
+      onPoll: () => void (this.lastStart.wasPolled = true),
       onFatal,
     };
-    const entry = { join, bootstrapExpect, zone, isReadReplica };
+    const entry = { join, bootstrapExpect, discoveryMs, zone, isReadReplica };
     openServer(this.host, process, entry, knobs, messages, events, this.code).then(
       (server) => this.#serve(server, process),
       (error: unknown) => {
@@ -119,6 +127,7 @@ export class Machine {
   }
 
   #serve(server: RunningServer, process: SimProcess): void {
+    if (this.host.process === process) this.onServing?.(server);
     if (this.host.process !== process) return;
     this.starting = false;
     this.server = server;

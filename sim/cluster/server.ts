@@ -62,6 +62,8 @@ export interface ServerEvents {
   onLine(level: string, message: string, fields: Readonly<Record<string, unknown>>): void;
   /** Called when a connection to another server opens or closes. */
   onLink(): void;
+  /** Called when a member of any cluster asks for this server's status. */
+  onPoll?(): void;
   /** Called when the server cannot continue safely. Its process must exit immediately. */
   onFatal(error: Error): void;
 }
@@ -81,6 +83,7 @@ export const CURRENT_CODE: ServerCode = { ClusterNode, serveNode, defaultServerO
 export interface JoinOptions {
   readonly join: readonly string[];
   readonly bootstrapExpect: number;
+  readonly discoveryMs?: number | undefined;
   /** The value of `--zone`, or empty for no zone. */
   readonly zone: string;
   readonly isReadReplica?: boolean;
@@ -150,6 +153,7 @@ export async function openServer(
     secret: Buffer.from("secret"),
     join: joinOptions.join.map((name) => ({ host: name, port: PEER_PORT })),
     bootstrapExpect: joinOptions.bootstrapExpect,
+    discoveryMs: joinOptions.discoveryMs,
     downAfterMs: knobs.downAfterMs,
     release: RELEASE,
   });
@@ -201,6 +205,10 @@ function environmentOf(
 function withLinkEvents(handler: PeerHandler, events: ServerEvents): PeerHandler {
   return {
     ...handler,
+    onCall(origin, request, reply) {
+      if (request.kind === "statusRequest" && origin.nodeId !== 0) events.onPoll?.();
+      handler.onCall(origin, request, reply);
+    },
     onPeerUp(id, incarnation) {
       events.onLink();
       handler.onPeerUp(id, incarnation);

@@ -1,6 +1,8 @@
 // Corrupts or wipes the data of one machine. Its server must repair the data, or refuse to start
 // with a specific error code.
 import { DbError } from "../../src/base/errors.ts";
+import { DISCOVERY_MS } from "../../src/cluster/membership/expected-member.ts";
+import { POLL_MS } from "../../src/cluster/membership/starting-nodes.ts";
 import type { CorruptionKind } from "../../src/platform/simulated/disk-corruption.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
@@ -38,6 +40,41 @@ function wipe(context: FaultContext, random: SimRandom): ActiveFault | null {
   context.wipe(machine);
   return { what: `${machine.name} wiped`, undo: () => context.restart(machine) };
 }
+
+/**
+ * Deletes all files of a machine that, like the first node of a grown cluster, has no `--join`.
+ *
+ * If other faults keep all members from reaching it for as long as it listens, it cannot know of
+ * them, and creates a cluster. That is outside the fault model, so the machine is wiped again.
+ */
+function emptyFirstNode(context: FaultContext, random: SimRandom): ActiveFault | null {
+  const machine = context.pickVictim(random);
+  const clusterId = machine?.server?.cluster.node.identity.clusterId;
+  if (machine === null || clusterId === undefined) return null;
+  context.kill(machine);
+  context.wipe(machine);
+  machine.join = [];
+  machine.bootstrapExpect = 0;
+  machine.discoveryMs = DISCOVERY_MS;
+  machine.onServing = ({ cluster }) => {
+    const { atMs, wasPolled } = machine.lastStart;
+    const wasUnreachable = !wasPolled && context.world.nowMs - atMs >= POLL_MS;
+    if (cluster.node.identity.clusterId === clusterId || !wasUnreachable) return;
+    context.kill(machine);
+    context.wipe(machine);
+    machine.start();
+  };
+  return { what: `${machine.name} wiped, without --join`, undo: () => context.restart(machine) };
+}
+
+/** It occurs only in the runs whose plan names it. */
+export const EMPTIED_NODE_FAULT: FaultKind = {
+  name: "emptied first node",
+  kind: "disk",
+  weight: 6,
+  forMs: [50, 1_500],
+  begin: emptyFirstNode,
+};
 
 /**
  * Tells a replica with the disk engine that a corrupt value has interrupted an entry. It must

@@ -3,7 +3,7 @@
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { CLOCK_FAULTS } from "./clocks.ts";
 import { COMBINED_FAULTS } from "./combined.ts";
-import { CORRUPTION_FAULTS } from "./corruption.ts";
+import { CORRUPTION_FAULTS, EMPTIED_NODE_FAULT } from "./corruption.ts";
 import { DISK_FAULTS } from "./disks.ts";
 import { SEARCH_FAULT } from "./failpoints.ts";
 import { MEMBERSHIP_FAULTS } from "./membership.ts";
@@ -29,6 +29,7 @@ export const OPTIONAL_FAULTS: readonly FaultKind[] = [
   ...PAIR_FAULTS,
   ...SICKNESS_FAULTS,
   SEARCH_FAULT,
+  EMPTIED_NODE_FAULT,
 ];
 
 /** Specifies which faults a run has, and how often. */

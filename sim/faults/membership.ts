@@ -36,7 +36,7 @@ function save(context: FaultContext, random: SimRandom): ActiveFault | null {
 
 function add(context: FaultContext): ActiveFault | null {
   const { fleet } = context;
-  if (fleet.machines.length >= MACHINES_MAX || fleet.machines.length < 3) return null;
+  if (fleet.machines.length >= MACHINES_MAX || fleet.machines.length < 2) return null;
   const machine = fleet.add();
   machine.start();
   return { what: `${machine.name} joins`, undo: null };

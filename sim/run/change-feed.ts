@@ -32,7 +32,12 @@ const ADVANCED_MS = 120_000;
 const AHEAD_CHANCE = 0.3;
 const AHEAD_MS = 600_000;
 /** The faults that can destroy a node's files. */
-const DATA_LOSS_FAULTS: ReadonlySet<string> = new Set(["corruption", "wipe", "remove"]);
+const DATA_LOSS_FAULTS: ReadonlySet<string> = new Set([
+  "corruption",
+  "wipe",
+  "emptied first node",
+  "remove",
+]);
 
 /** A reader, its client, and a promise that resolves when its read loop has stopped. */
 interface ActiveReader {

@@ -6,6 +6,7 @@ import { defaultNodeOptions } from "../../src/cluster/node-environment.ts";
 import type { ServerKnobs } from "../cluster/server.ts";
 import { DEAD_NODES_FAULT, pickDeadNodesPhase, withDeadNodesPhase } from "../faults/dead-nodes.ts";
 import { COMBINED_FAULTS } from "../faults/combined.ts";
+import { EMPTIED_NODE_FAULT } from "../faults/corruption.ts";
 import { FAILPOINT_FAULT, SPLIT_FAULT } from "../faults/failpoints.ts";
 import { FAULTS } from "../faults/fault-scheduler.ts";
 import { PAIR_FAULTS } from "../faults/pairs.ts";
@@ -139,6 +140,8 @@ const SCENARIO_CHANCE = 0.6;
  */
 const BEYOND_MEMORY_CHANCE = 0.1;
 const SICKNESS_CHANCE = 0.2;
+const TWO_HOSTS_CHANCE = 0.2;
+const EMPTIED_NODE_CHANCE = 0.25;
 const SCENARIO_NODES_MIN = 3;
 /** The probability of zones, in runs with enough nodes. */
 const ZONED_CHANCE = 0.3;
@@ -360,6 +363,22 @@ export function withSickness(plan: SimPlan): SimPlan {
   if (faultNames?.length === 0 || hasCombinedFocus(plan) || !random.chance(SICKNESS_CHANCE))
     return plan;
   const { name } = SICKNESS_FAULTS[random.between(0, SICKNESS_FAULTS.length - 1)]!;
+  return {
+    ...plan,
+    optionalFaults: [...optionalFaults, name],
+    faultNames: faultNames && [...faultNames, name],
+  };
+}
+
+/** Gives some plans only two hosts, and others a first node that restarts with an empty disk. */
+export function withMemberCases(plan: SimPlan): SimPlan {
+  const random = new SimRandom(plan.seed ^ 0x6d656d62);
+  const { nodes, scenario, zones, hasCatchUpPhase, faultNames, optionalFaults } = plan;
+  if (nodes < 3 || hasCombinedFocus(plan)) return plan;
+  const needsThree = scenario !== "" || zones > 0 || hasCatchUpPhase;
+  if (nodes === 3 && !needsThree && random.chance(TWO_HOSTS_CHANCE)) return { ...plan, nodes: 2 };
+  if (faultNames?.length === 0 || !random.chance(EMPTIED_NODE_CHANCE)) return plan;
+  const { name } = EMPTIED_NODE_FAULT;
   return {
     ...plan,
     optionalFaults: [...optionalFaults, name],

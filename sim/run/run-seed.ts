@@ -13,6 +13,7 @@ import {
   generatePlan,
   picksSplits,
   type SimPlan,
+  withMemberCases,
   withMixedEngines,
   withOnlyFault,
   withScenario,
@@ -121,10 +122,10 @@ export async function runSeed(
 
 function generatedPlanOf({ seed, short = false, fault = "", commands }: RunSpec): SimPlan {
   const count = commands ?? DEFAULT_COMMANDS[short ? "short" : "long"];
-  if (!short && fault === "") return withSickness(generatePlan(seed, count));
+  if (!short && fault === "") return withMemberCases(withSickness(generatePlan(seed, count)));
   const base = generateBasePlan(seed, count);
   const plan = short ? { ...shortened(base), commands: count } : base;
-  return fault === "" ? withSickness(plan) : withOnlyFault(plan, fault);
+  return fault === "" ? withMemberCases(withSickness(plan)) : withOnlyFault(plan, fault);
 }
 
 /** Returns the plan of a run. It does not depend on whether a bug is injected. */

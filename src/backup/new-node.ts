@@ -4,7 +4,7 @@ import { codeOf, DbError } from "../base/errors.ts";
 import { type Identity, saveIdentity } from "../cluster/data-dir/identity.ts";
 import { WalRecovery } from "../cluster/data-dir/wal-recovery.ts";
 import { UNFINISHED_FILE } from "../cluster/data-dir/lock-directory.ts";
-import { encodeMemberList } from "../cluster/membership/member-list.ts";
+import { RESTORED_TOKEN, encodeMemberList } from "../cluster/membership/member-list.ts";
 import type { Engine } from "../cluster/node-environment.ts";
 import { saveShards } from "../cluster/data-dir/shard-list.ts";
 import { SYSTEM_SHARD } from "../storage/ownership.ts";
@@ -31,8 +31,13 @@ const IGNORED_NAME = "lost+found";
  */
 export function metaWithVoters(meta: SnapshotMeta, voters: readonly number[]): SnapshotMeta {
   const { orderMs: _orderMs, ...rest } = meta;
-  const unknownAddress = { peerPort: 0, clientPort: 0, clusterPort: 0, httpPort: 0, token: "" };
-  const members = voters.map((id) => ({ id, host: `restored-${id}`, ...unknownAddress }));
+  const unknownAddress = { peerPort: 0, clientPort: 0, clusterPort: 0, httpPort: 0 };
+  const members = voters.map((id) => ({
+    id,
+    host: `restored-${id}`,
+    ...unknownAddress,
+    token: RESTORED_TOKEN,
+  }));
   const memberList = encodeMemberList({ version: 1, lastId: Math.max(...voters), members });
   return {
     ...rest,

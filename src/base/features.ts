@@ -45,6 +45,7 @@ export const LEVELS = [
     release: "0.7.0",
     features: [
       "previews",
+      "pollAddresses",
       "stagedResyncs",
       "importLocks",
       "atomicReads",

@@ -89,6 +89,8 @@ export const injectedBugs = {
   deadVotersCounted: false,
   /** The node that is being removed counts toward the quorum that must commit its removal. */
   removedNodeInQuorum: false,
+  /** A node without data creates a cluster, although members of another one look for it. */
+  emptiedNodeCreatesCluster: false,
   /** A participant shard prepares a cross-shard transaction that has already ended. */
   endedTxnPrepared: false,
   /**

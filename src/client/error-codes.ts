@@ -80,6 +80,7 @@ export type ErrorCode =
   | "NO_SUCH_USER"
   | "OOM"
   | "ORIGINAL_RUNS"
+  | "OTHER_CLUSTER"
   | "OTHER_ENGINE"
   | "PEER_CLOSED"
   | "PEER_LISTEN_FAILED"

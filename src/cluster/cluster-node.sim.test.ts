@@ -15,18 +15,28 @@ describe("forming a cluster", () => {
     expect(await cluster.run(1, "GET", "a")).toBe(bulk("1"));
   });
 
-  test("two nodes become one voter and one learner", async () => {
+  test("two nodes both vote, and a write needs both", async () => {
     const cluster = new SimCluster(2);
-    cluster.boot(1);
-    cluster.boot(2, { join: [1] });
-    await cluster.until("the learner is in", () => {
-      return cluster.machine(2).node?.node.system.replica.conf.learners.length === 1;
-    });
-    await cluster.world.advance(3_000);
-    const { conf } = cluster.machine(1).node!.node.system.replica;
-    expect(conf).toMatchObject({ voters: [1], learners: [2] });
+    await cluster.form(2, 2);
     expect(await cluster.run(2, "SET", "a", "1")).toBe(OK);
     expect(await cluster.run(2, "GET", "a")).toBe(bulk("1"));
+    cluster.kill(2);
+    expect(await cluster.run(1, "SET", "a", "2")).toMatch(/^-(UNCERTAIN|CLUSTERDOWN)/);
+    cluster.boot(2);
+    cluster.boot(3, { join: [1] });
+    await cluster.untilVoters(3);
+  });
+
+  test("a second node that restarts as a read replica gives up its vote", async () => {
+    const cluster = new SimCluster(2);
+    await cluster.form(2, 2);
+    await cluster.untilConverged();
+    cluster.kill(2);
+    cluster.boot(2, { isReplica: true });
+    await cluster.untilVoters(1);
+    await cluster.world.advance(2_000);
+    cluster.kill(2);
+    expect(await cluster.run(1, "SET", "a", "1")).toBe(OK);
   });
 
   test("three nodes become three voters, and all of them serve clients", async () => {

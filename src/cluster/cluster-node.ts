@@ -28,10 +28,11 @@ import { Membership } from "./membership/membership.ts";
 import { emptyJoinReply } from "./membership/membership-replies.ts";
 import type { MemberAddress } from "./membership/member-list.ts";
 import { requireNoDuplicate } from "./membership/duplicate-node.ts";
+import { ExpectedMember, mayBeAccidental } from "./membership/expected-member.ts";
 import { REMOVED_DIRECTORY, moveRemovedDataAside } from "./membership/rejoin.ts";
 import { clusterName } from "./names.ts";
 import { KvorumNode } from "./node.ts";
-import { type NodeEnvironment, type NodeOpenOptions } from "./node-environment.ts";
+import type { NodeEnvironment, NodeOpenOptions } from "./node-environment.ts";
 import { AdminOperations } from "./membership/admin-operations.ts";
 import { MembershipLeader } from "./membership/membership-leader.ts";
 import { TickWaiters } from "./membership/tick-waiters.ts";
@@ -79,6 +80,11 @@ export interface ClusterOptions {
   readonly join: readonly PeerAddress[];
   /** The number of empty nodes that bootstrap a new cluster together. 0 disables bootstrapping. */
   readonly bootstrapExpect: number;
+  /**
+   * How long a node listens for members that expect it before it creates a cluster. If absent, the
+   * node cannot have peers, and ignores other clusters. See `expected-member.ts`.
+   */
+  readonly discoveryMs?: number | undefined;
   /**
    * How long a voter may be unresponsive before a learner that has caught up takes over its vote.
    */
@@ -191,6 +197,7 @@ class NodeStartup implements PeerHandler {
   #joinReply: JoinReply | null = null;
   #joinState: JoinState | null = null;
   readonly #rejectionFilter: JoinRejectionFilter;
+  readonly #expected: ExpectedMember | null;
   #lastWaitReason = "";
   #lastWaitLogMs = Number.NEGATIVE_INFINITY;
 
@@ -199,6 +206,7 @@ class NodeStartup implements PeerHandler {
     this.#options = options;
     this.#address = options.address;
     this.#rejectionFilter = new JoinRejectionFilter(environment.clock);
+    this.#expected = ExpectedMember.of(environment, options.node.directory, options.discoveryMs);
     // The incarnation identifies this run to peers, and must increase with every start. If the
     // clock was set back, peers reject this node until their connections to its previous run have
     // closed.
@@ -210,6 +218,7 @@ class NodeStartup implements PeerHandler {
         nodeId: 0,
         incarnation: this.#incarnation,
         secret: options.secret,
+        hearsOtherClusters: () => this.#mayYield(),
         limits: options.transportLimits ?? {},
       },
       environment.interceptPeers?.(this) ?? this,
@@ -218,15 +227,16 @@ class NodeStartup implements PeerHandler {
 
   async run(): Promise<ClusterNode> {
     const { bind, rejoins = false } = this.#options;
-    if (rejoins) await this.#moveRemovedDataAside();
+    const conflict = (await this.#expected?.earlierConflict()) ?? null;
+    const hasMoved = (rejoins || conflict !== null) && (await this.#moveRemovedDataAside());
+    if (conflict !== null && !hasMoved) throw conflict;
     let port = this.#options.listenPort ?? this.#address.peerPort;
     for (const host of bind) port = await this.transport.listen(host, port);
+    this.#expected?.onListening();
     failpoints.reached?.("start.listening");
     this.#address = { ...this.#address, peerPort: this.#address.peerPort || port };
-    const node = await this.#openNode();
-    failpoints.reached?.("start.nodeOpened");
+    const node = await this.#unlessExpected(await this.#loadNode());
     const { addresses } = node.memberDirectory;
-    await this.#loadMemberList(addresses);
     await this.#requireNoDuplicate(node, addresses);
     this.transport.becomeMember(node.identity.clusterId, node.identity.nodeId);
     const membership = newMembership(node, this.transport);
@@ -270,20 +280,51 @@ class NodeStartup implements PeerHandler {
     }
   }
 
-  /** Loads the member list of the previous run, and adds the addresses from the join reply. */
-  async #loadMemberList(list: MemberListCache): Promise<void> {
+  /**
+   * Returns `node`, unless it is about to start a new cluster where another one expects a member.
+   * It then joins that cluster. The wait comes last, so that it overlaps the rest of the startup.
+   */
+  async #unlessExpected(node: KvorumNode): Promise<KvorumNode> {
+    const { lastIndex, isSoleVoter } = node.system.replica;
+    if (this.#expected === null || this.#joinState !== null || lastIndex > 0 || !isSoleVoter)
+      return node;
+    const seeker = await this.#expected.wait();
+    if (seeker === null || seeker.clusterId === node.identity.clusterId) return node;
+    this.#identity = null;
+    await node.close();
+    await this.#expected.record(seeker, node.identity, true);
+    await this.#moveRemovedDataAside();
+    return this.#loadNode();
+  }
+
+  /**
+   * Whether this node stops if another cluster expects a member here. A node that rejects joins
+   * cannot authenticate its peers.
+   */
+  #mayYield(): boolean {
+    if (this.#expected === null || this.#node === null) return false;
+    return this.#membership!.joinRejection() === null && mayBeAccidental(this.#node);
+  }
+
+  /** Opens the node with the member list of its previous run and that of its join reply. */
+  async #loadNode(): Promise<KvorumNode> {
+    const node = await this.#openNode();
+    failpoints.reached?.("start.nodeOpened");
+    const list = node.memberDirectory.addresses;
     await list.load();
     for (const { nodeId, address } of this.#joinReply?.members ?? []) {
       if (address !== undefined) list.overrideAddress({ ...address, id: nodeId, token: "" });
     }
+    return node;
   }
 
-  async #moveRemovedDataAside(): Promise<void> {
+  async #moveRemovedDataAside(): Promise<boolean> {
     const { disk, report } = this.#environment;
     const { directory } = this.#options.node;
-    if (!(await moveRemovedDataAside(disk, directory))) return;
+    if (!(await moveRemovedDataAside(disk, directory))) return false;
     const fields = { folder: `${directory}/${REMOVED_DIRECTORY}` };
     report("warn", "data of the removed node moved aside: joining as a new node", fields);
+    return true;
   }
 
   async #requireNoDuplicate(node: KvorumNode, { list }: MemberListCache): Promise<void> {
@@ -301,7 +342,8 @@ class NodeStartup implements PeerHandler {
   async #obtainIdentity(): Promise<Identity> {
     const { join, bootstrapExpect, node } = this.#options;
     const { random, disk } = this.#environment;
-    if (join.length === 0 && bootstrapExpect <= 1) return newIdentity(random);
+    const isAlone = join.length === 0 && bootstrapExpect <= 1;
+    if (isAlone && (await this.#expected?.hasYielded()) !== true) return newIdentity(random);
     const state = await JoinState.open(disk, node.directory, random);
     this.#joinState = state;
     // If the data of a removed node was moved aside here, a cluster exists even if it is
@@ -319,10 +361,18 @@ class NodeStartup implements PeerHandler {
   }
 
   async #tryJoinOrBootstrap(state: JoinState): Promise<Identity | null> {
-    const seeds = await this.#seeds();
-    const request = joinRequest(0, state.token, this.#address, this.#options.release);
+    const { join, bootstrapExpect, release } = this.#options;
+    // A node that may only join goes where `--join` says, whoever else expects a member here.
+    const expected = join.length === 0 || bootstrapExpect > 0 ? this.#expected : null;
+    const seeds = [...(await this.#seeds()), ...(expected?.seeds(this.#address.peerPort) ?? [])];
+    const request = joinRequest(0, state.token, this.#address, release);
     const { joined, responses } = await requestJoin(this.transport, request, seeds);
     if (joined !== null) return this.#accept(joined, state);
+    if (expected !== null && (join.length === 0 || (await expected.wait()) !== null)) {
+      this.#bootstrap = null;
+      this.#logWaiting(expected.waitReason, responses);
+      return null;
+    }
     const round = (await this.#bootstrap?.runRound(seeds)) ?? null;
     if (round?.kind === "start") {
       const fields = { cluster: clusterName(round.identity.clusterId) };
@@ -411,12 +461,17 @@ class NodeStartup implements PeerHandler {
   }
 
   onCall(origin: CallOrigin, request: CallRequest, reply: (response: CallReply) => void): void {
-    if (this.#membership !== null) {
-      this.#membership.onCall(origin, request, reply);
-      return;
+    const isForeign = ![this.#identity?.clusterId, ""].includes(origin.clusterId);
+    if (isForeign && request.kind === "statusRequest") {
+      this.#expected?.onPoll(origin, request);
+      if (this.#mayYield()) this.#expected!.stop(this.#node!);
     }
-    if (request.kind === "joinRequest") {
-      reply(emptyJoinReply(JoinOutcome.tryLater, "it is not a cluster member yet"));
+    if (this.#membership !== null && !isForeign) {
+      this.#membership.onCall(origin, request, reply);
+    } else if (request.kind === "joinRequest") {
+      const why =
+        this.#node === null ? "is not a cluster member yet" : "belongs to another cluster";
+      reply(emptyJoinReply(JoinOutcome.tryLater, `it ${why}`));
     } else if (request.kind === "statusRequest") reply(this.#status());
     else if (request.kind === "adminRequest") {
       reply({ kind: "adminReply", outcome: AdminOutcome.adminNotLeader, detail: "" });
@@ -431,6 +486,8 @@ class NodeStartup implements PeerHandler {
    */
   #reportEvent(event: TransportEvent): void {
     const isMember = this.#node !== null;
+    if (event.refusal === "cluster" && event.kind === "refused") this.#expected?.onDialed();
+    else if (event.refusal === "cluster") this.#node?.memberDirectory.starting.pollSoon();
     if (this.#node?.memberDirectory.isStarting(event.nodeId) === true) return;
     if (this.#rejectionFilter.isExpected(event, isMember)) return;
     const { kind, refusal: _coveredByReason, ...fields } = event;
@@ -458,7 +515,7 @@ class NodeStartup implements PeerHandler {
 /** Constructs the components that change the members, in dependency order. */
 function newMembership(node: KvorumNode, transport: PeerTransport): Membership {
   const { environment, identity, replicas, shards, remoteShards, router } = node;
-  const { memberDirectory: members, heartbeats, sickness, quorum, sharding } = node;
+  const { memberDirectory: members, heartbeats, sickness, quorum, sharding, policy } = node;
   const waiters = new TickWaiters(environment);
   const membershipLeader = new MembershipLeader({
     environment,
@@ -469,6 +526,7 @@ function newMembership(node: KvorumNode, transport: PeerTransport): Membership {
     sickness,
     quorum,
     waiters,
+    policy,
   });
   const shardMembers = new ShardMembers(
     { environment, replicas, shards, members, heartbeats, sickness },

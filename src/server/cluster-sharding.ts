@@ -127,7 +127,7 @@ export class ClusterSharding {
   }
 
   /**
-   * Counts the planned replicas of a shard that are not voters yet. With an even number of
+   * Counts the planned replicas of a shard that are not voters yet. With four
    * replicas, one never becomes a voter, so it is not counted.
    */
   #pendingReplicaCount({ id, nodes = [], isPending }: PlannedShard): number {
@@ -423,7 +423,7 @@ export class ClusterSharding {
       .at(-1)!
       .nodes?.filter((id) => node.memberDirectory.failureDomainOf(id).isReplica !== true);
     if (nodes === undefined) return "every host stores all data";
-    const spare = (votersWanted(nodes.length) - 1) / 2;
+    const spare = (votersWanted(nodes.length) - 1) >> 1;
     const loss =
       spare === 0 ? "no host failure is tolerated" : `any ${pluralize(spare, "host")} can fail`;
     return `each key is stored on ${pluralize(nodes.length, "host")}, and ${loss}`;

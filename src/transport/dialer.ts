@@ -86,7 +86,8 @@ export class Dialer implements ConnectionOwner {
       () => {
         this.#dialing = false;
         this.#reportUnreachable();
-        this.#retryLater();
+        const { unreachableRetryMaxMs } = this.#env.limits;
+        this.#retryLater(this.link === "control" ? unreachableRetryMaxMs : Infinity);
       },
     );
   }
@@ -176,10 +177,10 @@ export class Dialer implements ConnectionOwner {
     return adopted;
   }
 
-  #retryLater(): void {
+  #retryLater(pauseMsMax = Infinity): void {
     if (this.#stopped || this.#retry !== null) return;
     const { retryMinMs, retryMaxMs } = this.#env.limits;
-    const pauseMs = Math.min(retryMaxMs, retryMinMs * 2 ** this.#failures);
+    const pauseMs = Math.min(pauseMsMax, retryMaxMs, retryMinMs * 2 ** this.#failures);
     this.#failures = Math.min(this.#failures + 1, FAILURES_MAX);
     // Add jitter, so that the peers of a restarted node do not all connect at the same time.
     const delayMs = pauseMs * (0.5 + this.#env.random.uint32() / TWO_POW_32 / 2);

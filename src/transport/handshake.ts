@@ -37,6 +37,11 @@ export interface PeerIdentity {
   readonly secret: Uint8Array;
   /** The cluster's feature level, if it is known. It is the lowest protocol version to accept. */
   readonly versionMin?: number;
+  /**
+   * Whether calls from other clusters are accepted now. This node then presents no cluster and no
+   * ID, because the caller would otherwise hang up before it has proved the secret.
+   */
+  readonly hearsOtherClusters?: () => boolean;
 }
 
 /** The inputs and callbacks of one handshake. */
@@ -84,6 +89,7 @@ export class Handshake {
   #inputLength = 0;
   #dialerHello: Uint8Array | null = null;
   #acceptorHello: Uint8Array | null = null;
+  #isAnonymous = false;
 
   constructor(options: HandshakeOptions) {
     this.#options = options;
@@ -144,6 +150,11 @@ export class Handshake {
       this.#reject("malformed");
       return;
     }
+    const { role, identity } = this.#options;
+    const isForeignCall =
+      hello.kind === "call" && ![identity.clusterId, ""].includes(hello.clusterId);
+    this.#isAnonymous =
+      role === "acceptor" && isForeignCall && identity.hearsOtherClusters?.() === true;
     const reason = this.#checkHello(hello);
     if (reason !== null) {
       this.#reject(reason);
@@ -151,7 +162,7 @@ export class Handshake {
     }
     this.peer = hello;
     this.state = "proof";
-    if (this.#options.role === "acceptor") {
+    if (role === "acceptor") {
       this.#dialerHello = bytes;
       this.#acceptorHello = this.#makeHello(hello.kind);
       this.#options.send(this.#acceptorHello);
@@ -188,9 +199,17 @@ export class Handshake {
     this.state = "done";
   }
 
+  /** The identity that this side presents. */
+  get #identity(): PeerIdentity {
+    const { identity } = this.#options;
+    if (!this.#isAnonymous) return identity;
+    return { ...identity, clusterId: "", nodeId: 0, versionMin: FIRST_LEVEL };
+  }
+
   /** Checks the version, cluster and node ID of a well-formed hello. Returns null if they match. */
   #checkHello(peer: Hello): RejectionReason | null {
-    const { identity, role, kind, expectedNodeId } = this.#options;
+    const { role, kind, expectedNodeId } = this.#options;
+    const identity = this.#identity;
     // A caller first learns whether the peer has the secret, which `requireNoDuplicate` needs.
     if (!(role === "dialer" && kind === "call") && !this.#isCompatible(peer)) return "version";
     if (role === "dialer" && peer.kind !== kind) return "malformed";
@@ -208,14 +227,15 @@ export class Handshake {
   }
 
   #isCompatible({ version, versionMin }: Hello): boolean {
-    const level = Math.max(versionMinOf(this.#options.identity), versionMin);
+    const level = Math.max(versionMinOf(this.#identity), versionMin);
     // A node of the previous release announces the same version before its upgrade is finalized,
     // when it still uses older protocols.
     return level < BASE_LEVEL ? version > BASE_LEVEL : version >= level;
   }
 
   #makeHello(kind: LinkKind): Uint8Array {
-    const { role, identity, nonce } = this.#options;
+    const { role, nonce } = this.#options;
+    const identity = this.#identity;
     return encodeHello({
       version: LATEST_LEVEL,
       versionMin: versionMinOf(identity),

@@ -39,6 +39,8 @@ export interface TransportLimits {
   /** The initial and maximum reconnect delay. Jitter shortens each delay by up to half. */
   readonly retryMinMs: number;
   readonly retryMaxMs: number;
+  /** A lower maximum for a control connection, while nothing listens at the peer's address. */
+  readonly unreachableRetryMaxMs: number;
   /** The maximum number of incoming handshakes in progress. Beyond it, the oldest is dropped. */
   readonly handshakesMax: number;
   /** The maximum number of incoming calls in progress. */
@@ -72,6 +74,7 @@ export const transportLimits: TransportLimits = {
   callTicksMax: 60,
   retryMinMs: 50,
   retryMaxMs: 2_000,
+  unreachableRetryMaxMs: Infinity,
   handshakesMax: 64,
   callsMax: 64,
   peersMax: 1_024,

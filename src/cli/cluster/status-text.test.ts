@@ -137,10 +137,11 @@ test.each([
   },
   {
     name: "two nodes",
-    status: cluster(node(1, "leader", { voters: 1 }), node(2, "learner")),
+    status: cluster(node(1, "leader", { voters: 2, hosts: 2 }), node(2, "follower")),
     says: [
-      "degraded: [no-failover] no failover yet: 2 nodes, one voter and one learner. Add a " +
-        "third node",
+      "degraded: [no-failover] no failover yet: 2 hosts, and writes need both voters. Add a " +
+        "third host",
+      "2 voters: a failure of either will block writes",
     ],
   },
   {
@@ -160,7 +161,7 @@ test.each([
     ],
   },
   {
-    name: "two hosts with two workers each",
+    name: "two hosts with two workers each, before the second has caught up",
     status: cluster(
       node(1, "leader", { voters: 1, hosts: 2 }),
       ...[2, 3, 4].map((id) => node(id, "learner")),

@@ -138,7 +138,7 @@ describe("a loaded state that is not installed is released once", () => {
 
 test("a replica keeps no value log files for snapshots that it has rejected", async () => {
   const cluster = new SimCluster(1);
-  await cluster.form(2, 1, { engine: "disk", cacheBytes: 1, segmentBytes: 64 * 1024 });
+  await cluster.form(2, 2, { engine: "disk", cacheBytes: 1, segmentBytes: 64 * 1024 });
   await cluster.until("the second is a member", () => cluster.machine(2).node !== null);
   for (let key = 0; key < 200; key++) await cluster.run(1, "SET", `${key}`, "x".repeat(1_000));
   await cluster.world.advance(3_000);

@@ -503,7 +503,7 @@ describe("a corrupt image of a changed partial leaf", () => {
   test("is given up if a learner does not answer", async () => {
     const trio = await Trio.alone();
     const { cluster } = trio;
-    cluster.boot(2, { join: [1], node: DISK });
+    cluster.boot(2, { join: [1], node: DISK, isReplica: true });
     await cluster.world.advance(5_000);
     expect(trio.node(1).system.replica.conf.learners).toHaveLength(1);
     cluster.kill(2);

@@ -78,6 +78,8 @@ export class Bootstrap {
    * promise from each of them.
    */
   async runRound(addresses: readonly PeerAddress[]): Promise<BootstrapRound> {
+    // With `--bootstrap-expect 1`, a failed lookup would otherwise hide an existing cluster.
+    if (addresses.length === 0) return wait("no address of --join resolves");
     const state = this.#state;
     const candidates = new Map<number, PeerAddress>();
     let nonCandidates = 0;

@@ -32,8 +32,9 @@ export async function requireNoDuplicate(
   if (old === undefined || old.peerPort === 0 || list.members.length === 1) return;
   const { host, peerPort } = old;
   if (host === address.host && peerPort === address.peerPort) return;
+  const request = { kind: "statusRequest", withShards: false, address: undefined } as const;
   const reply = await transport
-    .call(host, peerPort, { kind: "statusRequest", withShards: false }, OLD_ADDRESS_MS_MAX)
+    .call(host, peerPort, request, OLD_ADDRESS_MS_MAX)
     .catch((error: unknown) => {
       if (!(error instanceof DbError)) throw error;
       // A node of an older release does not tell its ID, but it has this cluster's secret.

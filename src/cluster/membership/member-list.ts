@@ -56,6 +56,9 @@ export const EMPTY_MEMBER_LIST: ClusterMemberList = Object.freeze({
   members: [],
 });
 
+/** The join token of the members that a restore creates. */
+export const RESTORED_TOKEN = "restored";
+
 const FORMAT = 1;
 
 /** Encodes a member list as JSON, with its format version. */

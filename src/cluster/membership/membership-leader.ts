@@ -13,6 +13,7 @@ import { fromWire } from "./join.ts";
 import { joinReply, acceptedReply } from "./membership-replies.ts";
 import {
   demoteDownVoters,
+  demoteSecondVoter,
   hasCaughtUp,
   transferTargetOf,
   type MembershipView,
@@ -37,6 +38,7 @@ import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
+import type { ShardingPolicy } from "../rebalance/planner/sharding-policy.ts";
 import type { SicknessWatch } from "../sickness/sickness-watch.ts";
 import type { MemberDirectory } from "./member-directory.ts";
 import type { TickWaiters } from "./tick-waiters.ts";
@@ -65,6 +67,7 @@ interface MembershipLeaderDeps {
   readonly sickness: SicknessWatch;
   readonly quorum: QuorumChecks;
   readonly waiters: TickWaiters;
+  readonly policy: ShardingPolicy;
 }
 
 /** Proposes membership changes while this node leads the system shard. */
@@ -152,7 +155,8 @@ export class MembershipLeader {
     }
     const view = this.#view();
     const preferred = nextSteps(view);
-    const steps = preferred.length > 0 ? preferred : demoteDownVoters(view);
+    const steps =
+      preferred.length > 0 ? preferred : [...demoteDownVoters(view), ...demoteSecondVoter(view)];
     if (steps.length === 0 || !keepsLiveQuorum(view, steps, () => true)) return;
     const removed = steps.filter((step) => step.action === "remove");
     const list = removed.reduce((left, step) => withoutMember(left, step.id), members.appliedList);
@@ -373,7 +377,7 @@ export class MembershipLeader {
   }
 
   #view(): MembershipView {
-    const { shards, members, sickness } = this.#deps;
+    const { shards, members, sickness, policy } = this.#deps;
     const { replica } = shards.system;
     const { conf, lastIndex } = replica;
     const ids = [...new Set([...conf.voters, ...conf.learners])].filter(
@@ -393,6 +397,7 @@ export class MembershipLeader {
       replaced: new Set(inactive.filter((id) => this.#isReplaced(id))),
       sick: new Set(ids.filter((id) => sickness.isUnfit(id))),
       draining: new Set(shards.plan.drained),
+      isUnreplicated: (policy.appliedReplicationFactor ?? shards.plan.copies) === 1,
       failureDomainOf: members.failureDomainOf,
     };
   }

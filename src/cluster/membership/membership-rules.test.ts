@@ -90,25 +90,25 @@ describe("hasCaughtUp", () => {
   });
 });
 
-test("votersWanted returns 1, 3 or 5", () => {
-  expect([1, 2, 3, 4, 5, 6, 100].map(votersWanted)).toEqual([1, 1, 3, 3, 5, 5, 5]);
+test("votersWanted returns 1, 2, 3 or 5", () => {
+  expect([1, 2, 3, 4, 5, 6, 100].map(votersWanted)).toEqual([1, 2, 3, 3, 5, 5, 5]);
 });
 
 describe("nextSteps", () => {
   const behind3 = progress(3, { match: 10 });
   test.each([
     { name: "leaves a single voter unchanged", conf: conf([1], []), steps: "" },
-    { name: "keeps two nodes as one voter and one learner", conf: conf([1], [2]), steps: "" },
+    { name: "promotes the second of two nodes", conf: conf([1], [2]), steps: "addVoter 2" },
     {
       name: "grows from 1 to 3 voters in one change",
       conf: conf([1], [2, 3]),
       steps: "addVoter 2, addVoter 3",
     },
     {
-      name: "waits for a second learner before it grows to 3 voters",
+      name: "promotes one learner while the other is still behind",
       conf: conf([1], [2, 3]),
       progress: [progress(2), behind3],
-      steps: "",
+      steps: "addVoter 2",
     },
     {
       name: "promotes only the learners that have caught up",
@@ -148,7 +148,13 @@ describe("nextSteps", () => {
       silent: [3],
       steps: "",
     },
-    { name: "ignores learners that are down", conf: conf([1], [2]), silent: [2], steps: "" },
+    {
+      name: "ignores learners that are down",
+      conf: conf([1], [2]),
+      progress: [progress(2, { active: false })],
+      silent: [2],
+      steps: "",
+    },
     {
       name: "replaces two voters that are down one at a time",
       conf: conf([1, 2, 3, 4, 5], [6, 7]),
@@ -252,7 +258,7 @@ describe("nextSteps", () => {
       name: "demotes a read replica even if no learner can take its vote",
       conf: conf([1, 2, 3], []),
       sites: replicas("rvv"),
-      steps: "addLearner 1, addLearner 2",
+      steps: "addLearner 1",
     },
     {
       name: "moves the only vote off a read replica once a learner has caught up",
@@ -302,13 +308,13 @@ describe("planRemoval", () => {
       conf: conf([1, 2, 3], [4]),
       progress: progressOfAll(progress(4, { match: 1 })),
       id: 3,
-      plan: "remove 3, addLearner 2",
+      plan: "remove 3",
     },
     {
-      name: "shrinks three voters to one if there is no learner",
+      name: "shrinks three voters to two if there is no learner",
       conf: conf([1, 2, 3], []),
       id: 2,
-      plan: "remove 2, addLearner 3",
+      plan: "remove 2",
     },
     {
       name: "demotes the unresponsive voter when five shrink to three",
@@ -364,6 +370,6 @@ describe("planRemoval", () => {
     };
     const found = planRemoval(view, id);
     const text = found.kind === "refused" ? `!${found.reason}` : show(found.steps);
-    expect(text.slice(0, plan.length)).toBe(plan);
+    expect(plan.startsWith("!") ? text.slice(0, plan.length) : text).toBe(plan);
   });
 });

@@ -11,7 +11,7 @@ import {
   type FailureDomainOf,
 } from "../rebalance/placement/failure-domains.ts";
 
-/** The maximum number of voters. A group normally has 1, 3 or 5. */
+/** The maximum number of voters. A group normally has 1, 2, 3 or 5. */
 export const VOTERS_MAX = 5;
 /** A learner has caught up if it is at most this many entries behind the leader. */
 export const CAUGHT_UP_ENTRIES = 256;
@@ -39,6 +39,8 @@ export interface MembershipView {
   readonly draining?: ReadonlySet<number>;
   /** The members that are sick. They get a vote only if the group would otherwise lack one. */
   readonly sick?: ReadonlySet<number>;
+  /** Whether the replication factor is 1. A second host then gets no vote. */
+  readonly isUnreplicated?: boolean;
   readonly failureDomainOf: FailureDomainOf;
 }
 
@@ -58,11 +60,12 @@ export function hasCaughtUp(progress: ProgressView, lastIndex: number): boolean 
 }
 
 /**
- * Returns the number of voters for this many nodes: the largest of 1, 3 and 5 that they can fill.
+ * Returns the number of voters for this many hosts. Four voters tolerate no more failures than
+ * three. Two tolerate none, but every acknowledged write is then on both disks.
  */
-export function votersWanted(nodes: number): number {
-  if (nodes >= VOTERS_MAX) return VOTERS_MAX;
-  return nodes >= 3 ? 3 : 1;
+export function votersWanted(hosts: number): number {
+  if (hosts >= VOTERS_MAX) return VOTERS_MAX;
+  return Math.max(1, Math.min(hosts, 3));
 }
 
 /**
@@ -105,10 +108,8 @@ export function nextSteps(view: MembershipView): readonly ConfStep[] {
 }
 
 /**
- * Returns the learners to promote in one change. Only learners that have caught up are eligible.
- *
- * A group grows from 1 to 3 and from 3 to 5 voters in a single change, because an even number of
- * voters tolerates no more failures than the odd number below it.
+ * Returns the learners to promote in one change. Only learners that have caught up are eligible. A
+ * group grows from 3 to 5 voters in a single change.
  */
 function promotions(view: MembershipView): readonly ConfStep[] {
   const { conf, failureDomainOf } = view;
@@ -118,6 +119,7 @@ function promotions(view: MembershipView): readonly ConfStep[] {
     "a learner is not also a voter",
   );
   const wanted = votersWanted(countHosts([...conf.voters, ...ready], failureDomainOf));
+  if (wanted === 2 && view.isUnreplicated === true) return [];
   const missing = wanted - conf.voters.length;
   return chooseAcrossDomains(ready, conf.voters, missing, failureDomainOf).map((id) => ({
     action: "addVoter",
@@ -144,10 +146,20 @@ export function demoteSurplusVoter(view: MembershipView): readonly ConfStep[] {
   return [{ action: "addLearner", id: weakestVoter(view, without(conf.voters, leader)) }];
 }
 
+/** Returns the step that demotes the second of two voters, if the replication factor is 1. */
+export function demoteSecondVoter(view: MembershipView): readonly ConfStep[] {
+  const { conf, leader, isUnreplicated } = view;
+  if (isUnreplicated !== true || conf.voters.length !== 2 || conf.votersOutgoing.length > 0)
+    return [];
+  return without(conf.voters, leader)
+    .slice(0, 1)
+    .map((id) => ({ action: "addLearner", id }));
+}
+
 /**
  * Returns the steps that demote the voters that are down, if exactly three others remain. Three
  * voters tolerate another failure, which three of five do not. With four live voters, shrinking
- * would gain nothing, and below three, writes would be acknowledged from a single disk.
+ * would gain nothing, and two voters tolerate no failure either.
  */
 export function demoteDownVoters({ conf, down }: MembershipView): readonly ConfStep[] {
   const dead = conf.voters.filter((id) => down.has(id));
@@ -235,8 +247,8 @@ function caughtUpLearners(view: MembershipView): number[] {
 }
 
 /**
- * Plans the removal of a node so that the number of voters stays odd. A learner that has caught up
- * replaces a removed voter. If there is none, another voter is demoted.
+ * Plans the removal of a node. A learner that has caught up replaces a removed voter. If there is
+ * none and four voters would remain, one of them is demoted.
  */
 export function planRemoval(view: MembershipView, id: number): RemovalPlan {
   const { conf, leader } = view;
@@ -255,16 +267,16 @@ export function planRemoval(view: MembershipView, id: number): RemovalPlan {
   if (target !== undefined) {
     return { kind: "steps", steps: [remove, { action: "addVoter", id: target }] };
   }
-  // A drained node still works, so its removal can wait for a replacement. Otherwise, one voter
-  // would remain, and only a single disk would have the newest writes.
+  // A drained node still works, so its removal can wait for a replacement. Otherwise, two voters
+  // would remain, which tolerate no failure.
   if (remaining.length === 2 && view.draining?.has(id) === true && mayGetReplacement(view, id)) {
     return rejected(
       `no other node can replace node ${id} as a voter yet: check whether a node is down or ` +
         "lagging",
     );
   }
+  if (!hasSurplusVoter({ voters: remaining })) return { kind: "steps", steps: [remove] };
   const weakest = weakestVoter(view, remaining);
-  invariant(remaining.length >= 2, "at least one voter remains after the demotion");
   return { kind: "steps", steps: [remove, { action: "addLearner", id: weakest }] };
 }
 

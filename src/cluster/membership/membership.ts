@@ -169,7 +169,7 @@ export class Membership implements MembershipHooks {
     members.refresh();
     const { replica } = shards.system;
     const nowMs = environment.clock.monotonicMs();
-    members.starting.tick(members.memberList.members.filter(({ id }) => id !== members.self.id));
+    members.starting.tick(members.self, members.memberList.members);
     // A leader that joined while this node was down is unreachable until its address is known. It
     // does not count as seen, so that this node queries its peers for the address.
     const { leader } = replica;

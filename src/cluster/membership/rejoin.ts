@@ -11,6 +11,8 @@ import { MEMBER_CACHE_FILE } from "./member-list-cache.ts";
 import { JOIN_STATE_FILE } from "./join-state.ts";
 
 const MARKER_FILE = "removed.txt";
+/** Explains why the node has stopped serving for another cluster. See `expected-member.ts`. */
+export const OTHER_CLUSTER_FILE = "other-cluster.txt";
 /**
  * The subdirectory with the data of the node that was most recently removed from this directory.
  */
@@ -32,6 +34,7 @@ const NODE_FILES = [
   "values",
   "kept",
   "log",
+  OTHER_CLUSTER_FILE,
   MARKER_FILE,
 ];
 

@@ -1,12 +1,13 @@
 // Tracks the members that are loading their data after a restart. They send no heartbeats yet, but
 // they answer status requests. Polling disconnected members prevents a slow startup from being
-// mistaken for a failure.
+// mistaken for a failure, and tells a member that has lost its data about its cluster.
 import type { Clock } from "../../platform/clock.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
+import { toWire } from "./join.ts";
 import type { Member } from "./member-list.ts";
 
 /** The interval at which disconnected members are polled. */
-const POLL_MS = 2_000;
+export const POLL_MS = 2_000;
 const REPLY_MS_MAX = 1_000;
 /** A status reply that is older than this is ignored. */
 const FRESH_MS = 3 * POLL_MS;
@@ -49,20 +50,26 @@ export class StartingNodes {
     return nowMs - startup.repliedMs < FRESH_MS && nowMs - startup.progressedMs < this.#stuckMs;
   }
 
-  /** Called on each tick of the node, with all other members. */
-  tick(others: readonly Member[]): void {
+  /** Makes the next tick poll, because a process without this cluster's ID has answered. */
+  pollSoon(): void {
+    this.#polledMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** Called on each tick of the node. */
+  tick(self: Member, members: readonly Member[]): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#polledMs < POLL_MS) return;
     this.#polledMs = nowMs;
-    for (const member of others) {
+    for (const member of members) {
+      if (member.id === self.id) continue;
       if (this.#transport.isUp(member.id)) this.#startups.delete(member.id);
-      else if (!this.#inFlight.has(member.id)) void this.#poll(member);
+      else if (!this.#inFlight.has(member.id)) void this.#poll(member, self);
     }
   }
 
-  async #poll({ id, host, peerPort }: Member): Promise<void> {
+  async #poll({ id, host, peerPort }: Member, self: Member): Promise<void> {
     this.#inFlight.add(id);
-    const request = { kind: "statusRequest", withShards: false } as const;
+    const request = { kind: "statusRequest", withShards: false, address: toWire(self) } as const;
     // If the call fails, the member is presumably down.
     const reply = await this.#transport
       .call(host, peerPort, request, REPLY_MS_MAX)

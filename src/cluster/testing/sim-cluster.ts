@@ -31,6 +31,8 @@ export interface BootOptions {
    */
   readonly join?: readonly number[];
   readonly bootstrapExpect?: number;
+  readonly discoveryMs?: number;
+  readonly secret?: string;
   readonly rejoins?: boolean;
   readonly node?: Partial<NodeOpenOptions>;
   readonly peerPort?: number;
@@ -266,12 +268,13 @@ export class SimCluster {
         ...(options.hostLabel !== undefined && { hostLabel: options.hostLabel }),
         ...(options.isReplica === true && { isReplica: true }),
       },
-      secret: Buffer.from("secret"),
+      secret: Buffer.from(options.secret ?? "secret"),
       join: (options.join ?? []).map((each) => ({
         host: `n${each}`,
         port: options.joinPort ?? PEER_PORT,
       })),
       bootstrapExpect: options.bootstrapExpect ?? 0,
+      discoveryMs: options.discoveryMs,
       downAfterMs: 10_000,
       replaceAfterMs: 15_000,
       rejoins: options.rejoins,

@@ -57,11 +57,26 @@ export function workerConfigs(given: ServerConfig): ServerConfig[] {
         cluster: cluster && cluster + at,
       },
     };
-    if (at === 0) return own;
+    if (at === 0) return hasLostData(given.data) ? joiningWorkers(own) : own;
     const data = join(given.data, `worker-${at + 1}`);
     // A host needs only one Sentinel, because its workers share their client address.
     return { ...own, data, join: [first, ...given.join], bootstrapExpect: 0, sentinel: null };
   });
+}
+
+/** Whether worker 1 has no data, although other workers show that a cluster exists. */
+function hasLostData(data: string): boolean {
+  return !existsSync(join(data, IDENTITY_FILE)) && workerDirectories(data).size > 0;
+}
+
+/** Makes worker 1 join through the workers that have data, instead of creating a cluster. */
+function joiningWorkers(first: ServerConfig): ServerConfig {
+  const { data, announce: host, mappedPorts, peerPort } = first;
+  const others = [...workerDirectories(data).keys()].map((number) => ({
+    host,
+    port: (mappedPorts.peer || peerPort) + number - 1,
+  }));
+  return { ...first, join: [...others, ...first.join], bootstrapExpect: 0 };
 }
 
 function requireFreeSentinelPort(config: ServerConfig): void {

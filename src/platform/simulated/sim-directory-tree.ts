@@ -78,8 +78,9 @@ export class SimDirectoryTree {
   }
 
   rename(from: string, to: string): void {
-    const node = this.find(from);
     const [source, target] = [cleanPath(from), cleanPath(to)];
+    const isDirectory = this.#directory(parentOf(source))?.names.get(nameOf(source)) === "directory";
+    const node = isDirectory ? "directory" : this.find(from);
     if (this.#directory(parentOf(target)) === undefined) throw systemError("ENOENT", to);
     const removal: EntryChange = { name: nameOf(source), node: null };
     const addition: EntryChange = { name: nameOf(target), node };
@@ -89,6 +90,18 @@ export class SimDirectoryTree {
       this.#change(parentOf(target), [addition]);
       this.#change(parentOf(source), [removal]);
     }
+    if (isDirectory) this.#moveContents(source, target);
+  }
+
+  /** Directories are stored by path, so the renaming of one is durable immediately. */
+  #moveContents(source: string, target: string): void {
+    const moved = [...this.#directories].filter(([path]) => `${path}/`.startsWith(`${source}/`));
+    for (const [path, directory] of moved) {
+      this.#directories.delete(path);
+      this.#directories.set(target + path.slice(source.length), directory);
+    }
+    this.syncDirectory(parentOf(source));
+    this.syncDirectory(parentOf(target));
   }
 
   link(existing: string, path: string): void {

@@ -2073,16 +2073,19 @@ export function writeBootstrapReply(obj: BootstrapReply, pbf: PbfWriter): void {
 /** `StatusRequest` in proto/kvorum.proto. */
 export interface StatusRequest {
   readonly withShards: boolean;
+  readonly address: NodeAddress | undefined;
 }
 
 /** Decodes `StatusRequest`. Missing fields are zero, empty or undefined. */
 export function readStatusRequest(pbf: PbfReader, end?: number): StatusRequest {
   const obj: Filling<StatusRequest> = {
     withShards: false,
+    address: undefined,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
     if (field === 1) obj.withShards = pbf.readBoolean();
+    else if (field === 2) obj.address = readNodeAddress(pbf, pbf.readVarint() + pbf.pos);
   }
   return obj;
 }
@@ -2090,6 +2093,7 @@ export function readStatusRequest(pbf: PbfReader, end?: number): StatusRequest {
 /** Encodes `StatusRequest`, omitting zero and empty fields. */
 export function writeStatusRequest(obj: StatusRequest, pbf: PbfWriter): void {
   if (obj.withShards) pbf.writeBooleanField(1, obj.withShards);
+  if (obj.address) pbf.writeMessage(2, writeNodeAddress, obj.address);
 }
 
 /** `StatusReply` in proto/kvorum.proto. */

@@ -451,7 +451,11 @@ export const messagesByKind: {
     index: uint53,
     count: uint53,
   }),
-  statusRequest: fc.record({ kind: fc.constant("statusRequest"), withShards: fc.boolean() }),
+  statusRequest: fc.record({
+    kind: fc.constant("statusRequest"),
+    withShards: fc.boolean(),
+    address: optionalAddress,
+  }),
   adminRequest: fc.record({
     kind: fc.constant("adminRequest"),
     action: fc.nat(1),

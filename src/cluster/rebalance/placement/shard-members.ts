@@ -161,6 +161,7 @@ export class ShardMembers {
       ),
       sick: new Set(others.filter((id) => this.#deps.sickness.isUnfit(id))),
       replaced: new Set(),
+      isUnreplicated: this.#deps.shards.plan.copies === 1,
       failureDomainOf: this.#deps.members.failureDomainOf,
     };
   }

@@ -5,7 +5,7 @@ import { RUNBOOK } from "../../../base/runbook.ts";
 import { SYSTEM_SHARD } from "../../../storage/ownership.ts";
 import { listText } from "./problem-text.ts";
 import { voterSetsOf } from "./quorums.ts";
-import type { ClusterFacts, Finding, Rule } from "./rule.ts";
+import type { ClusterFacts, Finding, MemberFacts, Rule } from "./rule.ts";
 
 const ELECTION = "An election is in progress, or the nodes cannot reach each other";
 
@@ -61,7 +61,7 @@ export const clusterRules: readonly Rule<ClusterFacts>[] = [
   {
     code: "no-failover",
     severity: "degraded",
-    meaning: "The cluster has only one voter.",
+    meaning: "The cluster has fewer than three voters.",
     remedy: "Run nodes on three hosts",
     find: findNoFailover,
   },
@@ -169,11 +169,10 @@ function findUnavailableShards(facts: ClusterFacts): Finding | null {
   return { shards, summary, remedy: `${ELECTION}. If this persists, see ${RUNBOOK}` };
 }
 
-function findNoFailover({
-  report: { voters, hosts },
-  members: { length },
-}: ClusterFacts): Finding | null {
-  if (voters !== 1) return null;
+function findNoFailover({ report: { voters, hosts }, members }: ClusterFacts): Finding | null {
+  const { length } = members;
+  // No host can be added while one of two voters is down.
+  if (voters === 0 || voters > 2 || (voters === 2 && members.some(isVoterDown))) return null;
   if (length === 1)
     return {
       summary: "single node: no replication and no failover",
@@ -184,18 +183,15 @@ function findNoFailover({
       summary: "single host: no replicas on other hosts and no failover",
       remedy: "Add two hosts with kvorum server --join",
     };
-  if (length === 2)
-    return {
-      summary: "no failover yet: 2 nodes, one voter and one learner",
-      remedy: "Add a third node",
-    };
+  const who = voters === 1 ? "only one of them votes" : "writes need both voters";
   if (hosts === 2)
-    return {
-      summary: "no failover yet: 2 hosts, and only one of them votes",
-      remedy: "Add a third host",
-    };
+    return { summary: `no failover yet: 2 hosts, and ${who}`, remedy: "Add a third host" };
   return {
-    summary: `no failover yet: ${length} nodes, and only one of them votes`,
+    summary: `no failover yet: ${length} nodes, and ${who}`,
     remedy: "Wait until the learners have caught up",
   };
+}
+
+function isVoterDown({ isVoter, isUp }: MemberFacts): boolean {
+  return isVoter && !isUp;
 }

@@ -42,6 +42,7 @@ export function toleranceText(facts: ClusterFacts, impaired: ReadonlySet<number>
   if (size === 1)
     return "some shards have only one voter, so their keys are unavailable if its host fails";
   const failures = spare === 1 ? "failure" : "failures";
+  if (size === 2 && behind === 0) return "2 voters: a failure of either will block writes";
   if (down + behind === 0) return `${size} voters, tolerates ${spare} ${failures}`;
   const state =
     `${size} ` +
