@@ -319,7 +319,10 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     fault: "dead nodes",
     rule: SHARDS_AVAILABLE,
   },
-  emptiedNodeCreatesCluster: { ...byFault("emptied first node", 1), rule: LEADER_COMPLETENESS },
+  emptiedNodeCreatesCluster: {
+    ...byFault("emptied first node", 1),
+    rule: "committed entries never change",
+  },
   tokenReplyOfOtherClient: {
     seed: 21,
     short: true,

@@ -8,6 +8,7 @@ import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
 import type { ActiveFault, FaultKind, FaultContext } from "./fault-context.ts";
 
+const RETRY_MS = 10;
 const KINDS: readonly CorruptionKind[] = [
   "bitFlip",
   "truncation",
@@ -47,10 +48,7 @@ function wipe(context: FaultContext, random: SimRandom): ActiveFault | null {
  * If other faults keep all members from reaching it for as long as it listens, it cannot know of
  * them, and creates a cluster. That is outside the fault model, so the machine is wiped again.
  */
-function emptyFirstNode(context: FaultContext, random: SimRandom): ActiveFault | null {
-  const machine = context.pickVictim(random);
-  const clusterId = machine?.server?.cluster.node.identity.clusterId;
-  if (machine === null || clusterId === undefined) return null;
+function wipeWithoutJoin(context: FaultContext, machine: Machine, clusterId: string): void {
   context.kill(machine);
   context.wipe(machine);
   machine.join = [];
@@ -64,7 +62,24 @@ function emptyFirstNode(context: FaultContext, random: SimRandom): ActiveFault |
     context.wipe(machine);
     machine.start();
   };
-  return { what: `${machine.name} wiped, without --join`, undo: () => context.restart(machine) };
+}
+
+/** Wipes a machine as soon as that is safe, which is rare while clients write. */
+function emptyFirstNode(context: FaultContext, random: SimRandom): ActiveFault {
+  let [machine, isOver]: [Machine | null, boolean] = [null, false];
+  const attempt = (): void => {
+    if (isOver) return;
+    const victim = context.pickVictim(random);
+    const clusterId = victim?.server?.cluster.node.identity.clusterId;
+    if (victim === null || clusterId === undefined) context.world.schedule(RETRY_MS, attempt);
+    else wipeWithoutJoin(context, (machine = victim), clusterId);
+  };
+  attempt();
+  const undo = (): void => {
+    isOver = true;
+    if (machine !== null) context.restart(machine);
+  };
+  return { what: "a machine is wiped if that becomes safe, and has no --join", undo };
 }
 
 /** It occurs only in the runs whose plan names it. */
@@ -72,7 +87,7 @@ export const EMPTIED_NODE_FAULT: FaultKind = {
   name: "emptied first node",
   kind: "disk",
   weight: 6,
-  forMs: [50, 1_500],
+  forMs: [300, 2_000],
   begin: emptyFirstNode,
 };
 

@@ -122,16 +122,17 @@ export async function runSeed(
 
 function generatedPlanOf({ seed, short = false, fault = "", commands }: RunSpec): SimPlan {
   const count = commands ?? DEFAULT_COMMANDS[short ? "short" : "long"];
-  if (!short && fault === "") return withMemberCases(withSickness(generatePlan(seed, count)));
+  if (!short && fault === "") return withSickness(generatePlan(seed, count));
   const base = generateBasePlan(seed, count);
   const plan = short ? { ...shortened(base), commands: count } : base;
-  return fault === "" ? withMemberCases(withSickness(plan)) : withOnlyFault(plan, fault);
+  return fault === "" ? withSickness(plan) : withOnlyFault(plan, fault);
 }
 
 /** Returns the plan of a run. It does not depend on whether a bug is injected. */
 export function planOf(spec: RunSpec, without: Omissions = new Set()): SimPlan {
   const { fault = "", onDisk = false, workload = "", scenario = "", limits = {} } = spec;
-  const generated = generatedPlanOf(spec);
+  const drawn = generatedPlanOf(spec);
+  const generated = fault === "" && scenario === "" ? withMemberCases(drawn) : drawn;
   const withOverride = scenario === "" ? generated : withScenario(generated, scenario);
   const mixed = scenario === "" ? withMixedEngines(withOverride) : withOverride;
   const stored = onDisk ? withValuesOnDisk(withOverride) : mixed;

@@ -79,7 +79,8 @@ export class SimDirectoryTree {
 
   rename(from: string, to: string): void {
     const [source, target] = [cleanPath(from), cleanPath(to)];
-    const isDirectory = this.#directory(parentOf(source))?.names.get(nameOf(source)) === "directory";
+    const isDirectory =
+      this.#directory(parentOf(source))?.names.get(nameOf(source)) === "directory";
     const node = isDirectory ? "directory" : this.find(from);
     if (this.#directory(parentOf(target)) === undefined) throw systemError("ENOENT", to);
     const removal: EntryChange = { name: nameOf(source), node: null };
