@@ -1,11 +1,11 @@
 // Corrupts or wipes the data of one machine. Its server must repair the data, or refuse to start
 // with a specific error code.
 import { DbError } from "../../src/base/errors.ts";
-import { DISCOVERY_MS } from "../../src/cluster/membership/expected-member.ts";
-import { POLL_MS } from "../../src/cluster/membership/starting-nodes.ts";
+import { DISCOVERY_MS, POLL_MS } from "../../src/cluster/membership/discovery-times.ts";
 import type { CorruptionKind } from "../../src/platform/simulated/disk-corruption.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { internalsOf } from "../../src/replica/testing/internals.ts";
+import type { Machine } from "../cluster/machine.ts";
 import type { ActiveFault, FaultKind, FaultContext } from "./fault-context.ts";
 
 const RETRY_MS = 10;

@@ -2,7 +2,6 @@
 import type { LogMessage } from "../base/log-messages.ts";
 import { DbError } from "../base/errors.ts";
 import { ClusterNode } from "../cluster/cluster-node.ts";
-import { DISCOVERY_MS } from "../cluster/membership/expected-member.ts";
 import {
   defaultNodeOptions,
   type NodeOptions,
@@ -29,17 +28,11 @@ import {
   type PrimaryAddress,
   type PrimaryConnection,
 } from "../server/core/server-options.ts";
-import type { NodeConfig } from "./node-config.ts";
+import { discoveryOf, type NodeConfig } from "./node-config.ts";
 import { describeNode, settingsOf } from "./node-description.ts";
 import { processCpuMs, ProcessMeter, usableResources } from "./process-meter.ts";
 import { release } from "../base/release.ts";
 import { scriptThreads } from "./script-threads.ts";
-
-/**
- * Members on a loopback address dial a stopped one this often, which is cheap there. A new node
- * therefore notices them while it creates its files, and need not wait for their polls.
- */
-const LOOPBACK_RETRY_MS = 20;
 
 /**
  * Connects a standby to its primary cluster. The client is loaded lazily, because few nodes need
@@ -142,23 +135,14 @@ export async function openCluster(
       secret,
       join,
       bootstrapExpect,
-      discoveryMs: discoveryMsOf(platform, config),
-      transportLimits: config.loopbackOnly ? { unreachableRetryMaxMs: LOOPBACK_RETRY_MS } : {},
+      // A virtual clock does not advance during the startup.
+      ...(platform.clock === nodeClock && discoveryOf(config)),
       downAfterMs: config.downAfterMs,
       replaceAfterMs: config.replaceAfterMs,
       rejoins: config.rejoins,
       release,
     },
   );
-}
-
-/** Returns how long a new node listens for members that expect it, if any can know its address. */
-function discoveryMsOf({ clock }: HostPlatform, config: NodeConfig): number | undefined {
-  const { bind, peerPort, isAlone, loopbackOnly } = config;
-  // A virtual clock does not advance during the startup.
-  if (bind.length === 0 || peerPort === 0 || isAlone === true || clock !== nodeClock)
-    return undefined;
-  return loopbackOnly ? 2 * LOOPBACK_RETRY_MS : DISCOVERY_MS;
 }
 
 /** Creates the server for a node that is open but not started. The server is not listening yet. */

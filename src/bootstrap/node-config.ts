@@ -1,6 +1,8 @@
 // The configuration of a node, whether the CLI starts it or an application embeds it.
 import type { Compression } from "../base/compression.ts";
+import type { ClusterOptions } from "../cluster/cluster-node.ts";
 import type { Engine } from "../cluster/node-environment.ts";
+import { DISCOVERY_MS } from "../cluster/membership/discovery-times.ts";
 import type { PeerAddress } from "../transport/dialer.ts";
 import type { EvictionPolicy } from "../replica/expiry/eviction-policy.ts";
 import type { MappedPorts } from "../server/node-view.ts";
@@ -93,4 +95,20 @@ export const HTTP_PORT_OFFSET = 2_000;
 export function derivedPort(port: number, offset: number): number {
   if (port === 0) return 0;
   return port + offset <= PORT_MAX ? port + offset : port - offset;
+}
+
+/**
+ * Members on a loopback address dial a stopped one this often, which is cheap there. A new node
+ * therefore notices them while it creates its files, and need not wait for their polls.
+ */
+const LOOPBACK_RETRY_MS = 20;
+
+/** Returns how members and a new node find each other, if any member can know its address. */
+export function discoveryOf(
+  config: NodeConfig,
+): Pick<ClusterOptions, "discoveryMs" | "transportLimits"> {
+  const { bind, peerPort, isAlone, loopbackOnly } = config;
+  const transportLimits = loopbackOnly ? { unreachableRetryMaxMs: LOOPBACK_RETRY_MS } : {};
+  if (bind.length === 0 || peerPort === 0 || isAlone === true) return { transportLimits };
+  return { transportLimits, discoveryMs: loopbackOnly ? 2 * LOOPBACK_RETRY_MS : DISCOVERY_MS };
 }

@@ -93,7 +93,7 @@ async function startKvorum(lab: Lab, locked: number, open: number): Promise<Side
     return KvorumServer.start(lab, { ...SINGLE_NODE, flags });
   };
   const master = await start(locked, "--sentinel-password", PASSWORD);
-  const replica = await start(open, "--join", `127.0.0.1:${master.peerPort}`);
+  const replica = await start(open, "--join", `127.0.0.1:${master.peerPort}`, "--replica", "yes");
   return { master: master.port, replica: replica.port, locked, open };
 }
 

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test, vi } from "vitest";
 import { bulk } from "../../resp/testing/encoding.ts";
 import { PeerTransport } from "../../transport/peer-transport.ts";
 import { type BootOptions, SimCluster } from "../testing/sim-cluster.ts";
-import { DISCOVERY_MS } from "./expected-member.ts";
+import { DISCOVERY_MS } from "./discovery-times.ts";
 
 const OK = "+OK\r\n";
 const LISTENS = { discoveryMs: DISCOVERY_MS };
@@ -42,11 +42,13 @@ async function untilStopped(cluster: SimCluster): Promise<void> {
   cluster.kill(1);
 }
 
-async function expectMember(cluster: SimCluster): Promise<void> {
-  expect(await cluster.run(1, "GET", "old")).toBe(bulk("1"));
-  await cluster.until("it has the vote", () => cluster.voters(2).includes(4));
-  await cluster.untilVoters(3);
-  expect(cluster.voters(2)).not.toContain(1);
+/** Waits until the first machine votes in place of its former node, and reads the old key there. */
+async function readAsVoter(cluster: SimCluster): Promise<string> {
+  const reply = await cluster.run(1, "GET", "old");
+  const hasReplaced = (): boolean =>
+    cluster.voters(2).includes(4) && !cluster.voters(2).includes(1);
+  await cluster.until("it has the vote", hasReplaced);
+  return reply;
 }
 
 /** Makes all polls omit the caller's address, as those of release 0.6.0 do. */
@@ -65,14 +67,14 @@ describe("an emptied member that the others reach", () => {
   ])("joins them $name", async ({ options }) => {
     const cluster = await emptied();
     await start(cluster, options);
-    await expectMember(cluster);
+    expect(await readAsVoter(cluster)).toBe(bulk("1"));
   });
 
   test("joins members that do not tell their address", async () => {
     pollLikePreviousRelease();
     const cluster = await emptied();
     await start(cluster);
-    await expectMember(cluster);
+    expect(await readAsVoter(cluster)).toBe(bulk("1"));
   });
 
   test("waits if they have no quorum, also after a restart", async () => {
@@ -94,7 +96,7 @@ describe("an emptied member that the others reach too late", () => {
     await startCutOff(cluster);
     await untilStopped(cluster);
     await start(cluster);
-    await expectMember(cluster);
+    expect(await readAsVoter(cluster)).toBe(bulk("1"));
   });
 
   test("stops, keeps its keys, and starts again only when the operator has decided", async () => {
@@ -116,24 +118,23 @@ describe("an emptied member that the others reach too late", () => {
 });
 
 describe("a node at a reused address keeps serving", () => {
-  async function expectUnharmed(cluster: SimCluster): Promise<void> {
+  async function writeLater(cluster: SimCluster): Promise<Error | string> {
     cluster.world.fabric.healAll();
     await cluster.world.advance(10_000);
-    expect(cluster.machine(1).fatal).toBeNull();
-    expect(await cluster.run(1, "SET", "old", "2", "NX")).toBe(OK);
+    return cluster.machine(1).fatal ?? cluster.run(1, "SET", "old", "2", "NX");
   }
 
   test("if the other cluster has another secret", async () => {
     const cluster = await emptied();
     await start(cluster, { ...LISTENS, secret: "another" });
-    await expectUnharmed(cluster);
+    expect(await writeLater(cluster)).toBe(OK);
   });
 
   test("if it cannot authenticate peers", async () => {
     const cluster = await emptied();
     await startCutOff(cluster);
     cluster.machine(1).node!.membership.joinRejection = () => "set a secret";
-    await expectUnharmed(cluster);
+    expect(await writeLater(cluster)).toBe(OK);
   });
 
   test("if its own cluster has another host", async () => {
@@ -141,6 +142,6 @@ describe("a node at a reused address keeps serving", () => {
     await startCutOff(cluster);
     cluster.boot(4, { join: [1] });
     await cluster.until("it has a second voter", () => cluster.voters(1).length === 2);
-    await expectUnharmed(cluster);
+    expect(await writeLater(cluster)).toBe(OK);
   });
 });

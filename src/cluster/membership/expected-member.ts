@@ -4,27 +4,34 @@
 import { DbError } from "../../base/errors.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { sleep } from "../../platform/clock.ts";
+import type { ReplicaSet } from "../../replica/replica-set.ts";
 import type { PeerAddress } from "../../transport/dialer.ts";
 import type { CallOrigin } from "../../transport/peer-handler.ts";
 import type { StatusRequest } from "../../transport/peer-message.ts";
 import type { Identity } from "../data-dir/identity.ts";
 import { readWholeFile, replaceFile } from "../data-dir/small-file.ts";
+import type { LocalShards } from "../local-shards.ts";
 import { clusterName } from "../names.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
-import type { KvorumNode } from "../node.ts";
 import { countHosts } from "../rebalance/placement/failure-domains.ts";
+import { DISCOVERY_MS } from "./discovery-times.ts";
+import type { MemberDirectory } from "./member-directory.ts";
 import { RESTORED_TOKEN } from "./member-list.ts";
 import { OTHER_CLUSTER_FILE, REMOVED_DIRECTORY, writeRemovalMarker } from "./rejoin.ts";
-import { POLL_MS } from "./starting-nodes.ts";
 
-/** Each member that can reach an address polls it within this time. */
-export const DISCOVERY_MS: number = POLL_MS + 500;
 const CHECK_EVERY_MS = 50;
 
 /** A member of some cluster that has polled this node's address. */
 interface Seeker extends CallOrigin {
   /** Where it listens. A node of release 0.6.0 does not tell. COMPAT(beside 0.6.0) */
   readonly address: StatusRequest["address"];
+}
+
+interface RunningNode {
+  readonly identity: Identity;
+  readonly shards: LocalShards;
+  readonly replicas: ReplicaSet;
+  readonly memberDirectory: MemberDirectory;
 }
 
 /** Tracks whether a cluster expects one of its members at this node's address. */
@@ -136,10 +143,10 @@ export class ExpectedMember {
   }
 
   /** Stops a running node, if a member of another cluster has polled it. */
-  stop(node: KvorumNode): void {
+  stop(node: RunningNode): void {
     if (this.seeker === null || this.#isStopping) return;
     this.#isStopping = true;
-    const { replica } = node.system;
+    const { replica } = node.shards.system;
     const isEmpty =
       node.memberDirectory.memberList.lastId <= 1 &&
       node.shards.size === 1 &&
@@ -157,7 +164,7 @@ export class ExpectedMember {
  * Whether a node's cluster may be an accident. A cluster that has several hosts or was restored is
  * what its operator intended, so the other cluster's member list must be out of date.
  */
-export function mayBeAccidental({ memberDirectory }: KvorumNode): boolean {
+export function mayBeAccidental({ memberDirectory }: RunningNode): boolean {
   const { memberList, failureDomainOf } = memberDirectory;
   const ids = [...memberDirectory.ids(), ...memberList.members.map(({ id }) => id)];
   return (

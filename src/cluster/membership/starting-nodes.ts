@@ -3,11 +3,10 @@
 // mistaken for a failure, and tells a member that has lost its data about its cluster.
 import type { Clock } from "../../platform/clock.ts";
 import type { PeerTransport } from "../../transport/peer-transport.ts";
+import { POLL_MS } from "./discovery-times.ts";
 import { toWire } from "./join.ts";
 import type { Member } from "./member-list.ts";
 
-/** The interval at which disconnected members are polled. */
-export const POLL_MS = 2_000;
 const REPLY_MS_MAX = 1_000;
 /** A status reply that is older than this is ignored. */
 const FRESH_MS = 3 * POLL_MS;
