@@ -128,6 +128,46 @@ test("a node without a lease fails a pipeline after one wait, and serves stale r
   expect(plain(await site.run(client.call("DEL", "k")))).toBe("1");
 });
 
+test.each([0, 60])("a node without a lease serves its users for %i more seconds", async (grace) => {
+  const site = await MonitoredFixture.of(3);
+  await site.command("SET k v");
+  await site.command("ACL SETUSER ann on >pw ~* &* +@all");
+  await site.command(`CONFIG SET acl-offline-grace ${grace}`);
+  await site.advance(500);
+  const victim = followersOf(site)[0]!;
+  const [reader, subscriber, anonymous] = [0, 1, 2].map(() => site.clientAt(victim));
+  for (const client of [reader!, subscriber!]) await site.run(client.call("AUTH", "ann", "pw"));
+  await site.run(reader!.call("KV.CONSISTENCY", "stale"));
+  for (const client of [subscriber!, anonymous!]) await site.run(client.call("SUBSCRIBE", "news"));
+  const ask = async (line: string) => plain(await site.run(reader!.call(...line.split(" "))));
+  isolate(site, [victim]);
+  await site.command("ACL DELUSER ann");
+  const served = await ask("GET k");
+  await site.advance(2 * limits.leaderlessMsMax);
+  expect([served === "v", subscriber!.open]).toEqual([grace > 0, grace > 0]);
+  await site.advance(grace * 1_000);
+  for (const line of ["GET k", "PUBLISH news forged", "SLOWLOG GET", "KV.CHANGES 0"])
+    expect([line, await ask(line)]).toEqual([line, expect.stringMatching(/^CLUSTERDOWN/)]);
+  expect([subscriber!.open, anonymous!.open]).toEqual([false, true]);
+  // An operator can still log in, and diagnose the node.
+  expect(await ask("AUTH ann pw")).toBe("OK");
+  expect(await ask("CLUSTER INFO")).toMatch(/cluster_state/);
+});
+
+test.each([
+  [load("second"), /^second,1$/],
+  [["FUNCTION", "FLUSH"], /^EXECABORT .*Function not found/],
+])("EXEC on a lagging node uses the current functions (%#)", async (change, reply) => {
+  const site = await MonitoredFixture.of(3);
+  const [origin, victim] = followersOf(site) as [Machine, Machine];
+  await site.pipeline([load("first")], origin);
+  const client = site.clientAt(victim);
+  await site.run(client.callAll([["MULTI"], ["FCALL", "f", "0"], ["INCR", "n"]]));
+  site.world.fabric.clog(site.leader.name, victim.name, 400);
+  await site.pipeline([change], origin);
+  expect(String(plain(await site.run(client.call("EXEC"))))).toMatch(reply);
+});
+
 test("a shard serves without the system shard, so a change it misses is uncertain", async () => {
   const site = await MonitoredFixture.of(5);
   await site.reshard(5, 3);

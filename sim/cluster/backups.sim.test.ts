@@ -86,14 +86,15 @@ describe("a recovery point", () => {
     expect(await send(...add("expired"))).not.toBe(added);
   });
 
-  test("shifts the expiration of a key that shares its leaf with a dropped lock", async () => {
+  test("shifts the expiration of a key that shares its leaf with a revoked lock", async () => {
     const site = await Site.of(1, ON_DISK);
     await site.send("SET", "{a}key", "1", "EX", "60");
     await site.send("KV.LOCK", "{a}lock", "ann", "60000");
     await site.send("SAVE");
     await site.backUp();
     const machine = await site.restored(null, HOUR_MS, true);
-    expect(await site.sendTo(machine, "MGET", "{a}key", "{a}lock")).toEqual(["1", null]);
+    expect(await site.sendTo(machine, "GET", "{a}key")).toBe("1");
+    expect(await site.sendTo(machine, "KV.RENEW", "{a}lock", "ann", "1000")).toBe("0");
   });
 
   test("has the last acknowledged write and earlier times, even via a follower", async () => {

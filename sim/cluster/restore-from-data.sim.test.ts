@@ -363,12 +363,13 @@ describe("a missing shard comes back empty and writable", () => {
 });
 
 test.each(["none", "all"] as const)(
-  "held locks are omitted and reported, but similar strings stay (on disk: %s)",
+  "the tokens of held locks are revoked, and similar strings stay (on disk: %s)",
   async (onDisk) => {
     const site = await DisasterFixture.start(1, 1, { onDisk });
     const nowMs = Math.floor(site.world.clock.wallMs());
     const lock = (key: string, owner: string) => site.send("KV.LOCK", key, owner, `${HOUR_MS}`);
     const strings = {
+      "{a}code": `${nowMs} 483920`,
       "{a}sentence": `${nowMs} a line of a log`,
       "{a}json": `${nowMs} {"a":1}`,
       "{a}future": `${nowMs + HOUR_MS} ann`,
@@ -382,9 +383,10 @@ test.each(["none", "all"] as const)(
     // This is the format in which the library stored a lock before KV.LOCK existed.
     await site.send("SET", "lock:{c}", `${nowMs} ann`, "EX", "600");
     await site.send("SET", "lock:{c}:fence", `${nowMs}`);
+    await site.send("SET", "{d}imported", `${nowMs} ann`, "EX", "600");
     const tokens = {
       "lock:{c}": `${nowMs}`,
-      "{a}first": await lock("{a}first", "ann"),
+      "{a}first": await lock("{a}first", 'worker "6"'),
       "{a}last": await lock("{a}last", "worker 7"),
     };
     const result = `${String(tokens["{a}last"])} {"written":"by the holder"}`;
@@ -393,10 +395,14 @@ test.each(["none", "all"] as const)(
     await site.send("SAVE");
     const [node] = site.fleet.machines;
     node!.kill();
-    const { machine, droppedLocks } = await site.salvage([node!]);
-    expect(droppedLocks.map(({ key }) => String(key)).toSorted()).toEqual(Object.keys(tokens));
-    for (const [key, token] of Object.entries(tokens)) {
+    const { machine, revokedLocks } = await site.salvage([node!]);
+    const listed = revokedLocks.map(({ key }) => String(key));
+    expect(listed).toEqual(expect.arrayContaining(Object.keys(tokens)));
+    for (const [key, token] of Object.entries({ ...tokens, "{d}imported": nowMs })) {
       expect(await site.sendTo(machine, "KV.FENCE", key, String(token))).toMatch(/^LOCK_LOST/);
+      const next = await site.sendTo(machine, "KV.LOCK", key, "ben", "60000");
+      expect(Number(next)).toBeGreaterThan(Number(token));
+      expect(await site.sendTo(machine, "KV.FENCE", key, String(next))).toBe("OK");
     }
     expect(await site.sendTo(machine, "MGET", ...Object.keys(strings), "{a}permanent")).toEqual([
       ...Object.values(strings),

@@ -1,7 +1,7 @@
 // Writes restored shards as the data directories of a cluster with a new identity.
 import { newClusterId } from "../cluster/data-dir/identity.ts";
 import type { Engine } from "../cluster/node-environment.ts";
-import type { DroppedLock } from "../commands/locks/held-locks.ts";
+import type { PossibleLock } from "../commands/locks/held-locks.ts";
 import { DATABASE_COUNT } from "../storage/keyspace.ts";
 import { EMPTY_CONF } from "../raft/conf-change.ts";
 import { SPLIT_TERM } from "../replica/apply/split-state.ts";
@@ -23,7 +23,7 @@ export interface NewClusterOptions {
   readonly nodes: number;
   /** Whether keys get the TTL that they had left in the source, instead of their original time. */
   readonly shiftsExpiries: boolean;
-  /** Held locks are restored too, so their old fencing tokens are valid in the new cluster. */
+  /** The fencing tokens of held locks stay valid in the new cluster. */
   readonly keepsLocks?: boolean;
 }
 
@@ -46,11 +46,8 @@ export interface CreatedCluster {
   readonly keys: number;
   /** How many of these keys have already expired. */
   readonly expiredKeys: number;
-  /**
-   * The locks that were held in the source and were dropped. They are not counted as keys. Empty
-   * with `keepsLocks`.
-   */
-  readonly droppedLocks: readonly DroppedLock[];
+  /** The keys that may be locks, whose tokens are no longer valid. Empty with `keepsLocks`. */
+  readonly revokedLocks: readonly PossibleLock[];
   readonly directories: readonly string[];
 }
 
@@ -65,7 +62,7 @@ export class NewCluster {
   readonly #startedMs: number;
   readonly #snapshots: SnapshotMeta[] = [];
   /** By database and name, because both shards of a migration have the same keys. */
-  readonly #droppedLocks = new Map<string, DroppedLock>();
+  readonly #revokedLocks = new Map<string, PossibleLock>();
   #keys = 0;
   #expiredKeys = 0;
 
@@ -156,7 +153,7 @@ export class NewCluster {
       unsplit,
     };
     for (const lock of await renew(state, renewal)) {
-      this.#droppedLocks.set(`${lock.database} ${lock.key.toString("latin1")}`, lock);
+      this.#revokedLocks.set(`${lock.database} ${lock.key.toString("latin1")}`, lock);
     }
     this.host.onShard?.(applier, timeMs + expiryShiftMs);
     for (let database = 0; database < DATABASE_COUNT; database++) {
@@ -206,7 +203,7 @@ export class NewCluster {
       await writeNode(this.host, directory, { identity, engine, hasCompressed }, snapshots);
     }
     const [keys, expiredKeys] = [this.#keys, this.#expiredKeys];
-    const [shards, droppedLocks] = [snapshots.length, [...this.#droppedLocks.values()]];
-    return { clusterId, engine, shards, keys, expiredKeys, droppedLocks, directories };
+    const [shards, revokedLocks] = [snapshots.length, [...this.#revokedLocks.values()]];
+    return { clusterId, engine, shards, keys, expiredKeys, revokedLocks, directories };
   }
 }

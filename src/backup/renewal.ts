@@ -12,7 +12,7 @@ import {
 } from "../cluster/rebalance/shard-plan.ts";
 import { BACKUP_PREFIX } from "../cluster/backup/backup-status-record.ts";
 import { fenceOfClock, raiseFences, readFences, skipLostFences } from "../commands/locks/fences.ts";
-import { type DroppedLock, dropHeldLocks } from "../commands/locks/held-locks.ts";
+import { type PossibleLock, revokeHeldLocks } from "../commands/locks/held-locks.ts";
 import { readSystemData, systemSetCommand } from "../commands/internal/system.ts";
 import { DATABASE_COUNT, NO_EXPIRY, SYSTEM_DATABASE } from "../storage/keyspace.ts";
 import { SYSTEM_SHARD, versionAbove } from "../storage/ownership.ts";
@@ -54,8 +54,8 @@ export interface RenewalOptions {
   readonly unsplit: readonly number[];
 }
 
-/** Changes the state as one more entry would. Returns the held locks that it has removed. */
-export async function renew(state: OfflineShard, renewal: RenewalOptions): Promise<DroppedLock[]> {
+/** Changes the state as one more entry would. Returns the locks that it has revoked. */
+export async function renew(state: OfflineShard, renewal: RenewalOptions): Promise<PossibleLock[]> {
   const { nowMs, expiryShiftMs, reachedMs } = renewal;
   const { applier } = state;
   const { keyspace } = applier;
@@ -71,9 +71,7 @@ export async function renew(state: OfflineShard, renewal: RenewalOptions): Promi
   // No part will run under the remaining slot locks, so their slots are changed too.
   const slotLocks = [...ownership.locks];
   for (const lock of slotLocks) ownership.unlock(lock);
-  // A key is recognized as a lock by its slot's last fencing token, so drop the locks before those
-  // tokens are raised.
-  const dropped = renewal.keepsLocks ? [] : await dropLocks(state);
+  const revoked = renewal.keepsLocks ? [] : await revokeLocks(state, nowMs);
   skipFences(applier, renewal);
   if (ownership.shard === SYSTEM_SHARD) renewSystemData(applier, renewal);
   // Extend idempotency tokens, so that a write that is retried after the restore is applied once.
@@ -87,18 +85,19 @@ export async function renew(state: OfflineShard, renewal: RenewalOptions): Promi
   for (const lock of slotLocks) ownership.lock(lock);
   keyspace.store.freePending();
   applier.skip(index, applier.appliedTerm);
-  return dropped;
+  return revoked;
 }
 
-async function dropLocks(state: OfflineShard): Promise<DroppedLock[]> {
-  const dropped: DroppedLock[] = [];
+async function revokeLocks(state: OfflineShard, nowMs: number): Promise<PossibleLock[]> {
+  const { keyspace } = state.applier;
+  const revoked: PossibleLock[] = [];
   for (let database = 0; database < DATABASE_COUNT; database++) {
-    for (const locks of dropHeldLocks(state.applier.context, database, [0, SLOT_COUNT - 1])) {
-      dropped.push(...locks);
+    for (const locks of revokeHeldLocks(keyspace, database, [0, SLOT_COUNT - 1], nowMs)) {
+      revoked.push(...locks);
       await state.endStep();
     }
   }
-  return dropped;
+  return revoked;
 }
 
 /**

@@ -18,7 +18,7 @@ test("each feature keeps its level", () => {
     10 queuesAndLocks json 11 redis8 13 uniformChecks producerPauses lostKeys
     14 txnMarkers migrationMarkers orderedRetries scanWithType replacedDestinations
     15 watchedExpiries pipelineReplies ignoredCursors
-    16 previews pollAddresses stagedResyncs importLocks atomicReads mergedMasters defaultDialect`;
+    16 revokedLocks previews pollAddresses stagedResyncs importLocks atomicReads mergedMasters defaultDialect`;
   const words = LEVELS.slice(1).flatMap(({ level, features }) => [`${level}`].concat(features));
   expect(words).toEqual(pinned.trim().split(/\s+/));
   expect(Object.keys(LEVEL_OF)).toEqual(LEVELS.flatMap(({ features }) => features));
@@ -30,7 +30,7 @@ test("each feature keeps its level", () => {
 });
 
 test("each level keeps the semantics version of its entries", () => {
-  expect(LEVELS.map(({ level }) => semanticsAt(level)).join(" ")).toBe("1 2 3 4 5 6 7 8 9 10 10");
+  expect(LEVELS.map(({ level }) => semanticsAt(level)).join(" ")).toBe("1 2 3 4 5 6 7 8 9 10 11");
   expect([1, 2].map((version) => entrySupports(version, "limitedWork"))).toEqual([false, true]);
 });
 

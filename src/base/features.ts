@@ -43,7 +43,9 @@ export const LEVELS = [
   {
     level: 16,
     release: "0.7.0",
+    semantics: 11,
     features: [
+      "revokedLocks",
       "previews",
       "pollAddresses",
       "stagedResyncs",

@@ -116,6 +116,11 @@ export class AccessLease {
     return this.#leftMs(this.#endMs) > 0;
   }
 
+  /** How long ago the lease has ended. It is negative while the node has one. */
+  get expiredMs(): number {
+    return this.#endMs === Infinity ? -Infinity : -this.#leftMs(this.#endMs);
+  }
+
   /** Returns what is left of a grant to this node. A suspend of the host uses it up. */
   #leftMs(endMs: number): number {
     const { clock } = this.#inputs;

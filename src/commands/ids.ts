@@ -36,6 +36,9 @@ export const CommandId = {
   xreadgroup: 558,
   xinfoStream: 569,
   lock: 642,
+  renew: 643,
+  unlock: 644,
+  fence: 645,
 
   // Internal operations take their IDs from here.
   /** Makes delayed stream entries visible. See `release-entries.ts`. */

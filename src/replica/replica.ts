@@ -331,7 +331,7 @@ export class Replica extends ReplicaFacade {
       failed = operations.failOpen(nowMs - waitTimeoutMs(waitReason), waitReason) || failed;
     if (this.isLeader) return failed;
     const isLost = (batch: Batch): boolean => nowMs - batch.sinceMs > waitTimeoutMs("majority");
-    return operations.failProposed(isLost) || failed;
+    return operations.timeOutProposed(isLost) || failed;
   }
 
   /** Reports that replies were delivered to sessions, so that the node flushes them. */

@@ -92,6 +92,8 @@ export interface ReplyTarget {
    * may have retried it elsewhere. A session accepts a short wait, such as that of a shard split.
    */
   isAbandoned?(sequence: number, waitedMs: number): boolean;
+  /** Whether a write that may have run should wait for its outcome instead of timing out. */
+  awaitsOutcome?(sequence: number): boolean;
   /** The number of unanswered operations, including the one being submitted. */
   readonly openOperations?: number;
   /**

@@ -58,7 +58,7 @@ test("a restore leaves the directory of a killed node unchanged, and reports los
   expect(report).toMatchObject({ isComplete: false, emptySlots: [[10_923, 16_383]] });
 });
 
-test("a restore counts and lists the held locks that it leaves out", async () => {
+test("a restore counts and lists the held locks that it revokes", async () => {
   const server = await KvorumServer.start(lab);
   const names = Array.from({ length: 12 }, (_, at) => `lock:${at}`);
   await runCommands(
@@ -70,10 +70,10 @@ test("a restore counts and lists the held locks that it leaves out", async () =>
   await backUp(lab, server, directory);
   await server.stop();
   const output = await runOk(lab, "restore", directory, "--to", to);
-  expect(output).toMatch(/: 12 held locks\.\n( {2}lock "lock:\d+"\n){10} {2}and 2 more\n/);
+  expect(output).toMatch(/: 12 possible locks\.\n( {2}lock "lock:\d+"\n){10} {2}and 2 more\n/);
   const report: unknown = JSON.parse(readFileSync(join(to, "restore-report.json"), "utf8"));
   const locks = expect.arrayContaining(names.map((name) => `"${name}"`));
-  expect(report).toMatchObject({ keys: 1, lockCount: 12, locks, isComplete: true });
+  expect(report).toMatchObject({ keys: 13, lockCount: 12, locks, isComplete: true });
 });
 
 test("a restore reports an unfinished import", async () => {

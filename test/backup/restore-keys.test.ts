@@ -160,7 +160,7 @@ describe.each(ENGINES)("keys in three shards, with the %s engine", (engine) => {
 });
 
 it.each(["memory", ...repeats("disk")] as const)(
-  "never restores a lock, with the %s engine",
+  "reports possible locks, and restores them only on request, with the %s engine",
   async (engine) => {
     const server = await KvorumServer.start(lab, { fsync: "no", engine });
     const client = await server.connect();
@@ -174,12 +174,26 @@ it.each(["memory", ...repeats("disk")] as const)(
     await runCommands(client, "KV.UNLOCK r:taken ann", "KV.UNLOCK r:free ann", "DEL r:log");
     const current = await lock("r:taken", "bob");
     const flags = ["--prefix", "r:", "-p", server.port, "-y", "--delete"];
-    const result = (await resultOf(lab, "restore", directory, ...flags)) as { locks: string[] };
+    const program = launch(lab, "restore", directory, ...flags, "--json");
+    expect((await program.waitForExit()).code).toBe(2);
+    const result = JSON.parse(program.stdout) as { locks: string[] };
     expect(result).toMatchObject({ restored: 1, deleted: 0, expired: 0, failed: [] });
     expect(result.locks.toSorted()).toEqual(['"r:free"', '"r:taken"']);
     expect(await client.send("KV.FENCE", "r:taken", current)).toBe("+OK");
     expect(await client.send("KV.FENCE", "r:free", released)).toMatch(/^-LOCK_LOST/);
     expect((await client.call("GET", "r:log")).text).toBe(line);
+    await runOk(
+      lab,
+      "restore",
+      directory,
+      "--prefix",
+      "r:free",
+      "-p",
+      server.port,
+      "-y",
+      "--keep-locks",
+    );
+    expect(await client.send("KV.FENCE", "r:free", released)).toBe("+OK");
     await server.stop();
   },
 );

@@ -222,7 +222,21 @@ const PATHS: Record<DataPath, () => Promise<Outcome>> = {
     return { keys, output };
   },
   "restore by prefix": () =>
-    intoTarget(() => runOk(lab, "restore", backup, "--prefix", "k:", "-y", "-p", target.port)),
+    intoTarget(async () => {
+      const { code, output } = await run(
+        lab,
+        "restore",
+        backup,
+        "--prefix",
+        "k:",
+        "-y",
+        "-p",
+        target.port,
+      );
+      // The lock is not restored.
+      expect([code, output]).toEqual([2, expect.stringContaining("--keep-locks")]);
+      return output;
+    }),
   "export and import of the file": () =>
     intoTarget(async () => {
       const file = join(lab.freshDirectory("export"), "dump.rdb");

@@ -225,8 +225,6 @@ export const TABLE: Readonly<Record<ValueType, Readonly<Record<string, State>>>>
     HyperLogLog: state(() => [["PFADD", ...small()]], ["PFADD", "another"]),
     "rate limit": state(() => [["CL.THROTTLE", 5, 1, 3600, 3]], ["CL.THROTTLE", 5, 1, 3600]),
     lock: state(() => [["KV.LOCK", "ann", HOUR_MS]], ["KV.RENEW", "ann", 2 * HOUR_MS], {
-      "backup and restore": { loses: "all", says: 'lock "KEY"' },
-      "restore with moved expiries": { loses: "all", says: 'lock "KEY"' },
       "restore by prefix": { loses: "all", says: 'lock not restored: "KEY"' },
     }),
   },

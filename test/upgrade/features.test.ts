@@ -80,7 +80,7 @@ describe.each(ARCHIVES)("release %s with the %s engine", (_version, _engine, nam
     await server.kill();
   });
 
-  test("by default, a restore of its backup leaves out exactly the held locks", async () => {
+  test("by default, a restore of its backup revokes the held locks", async () => {
     const [backup, data] = [unpack(lab, `backup-${name}`), lab.freshDirectory("restored")];
     const { locks } = await resultOf(lab, "restore", backup, "--to", data);
     expect(locks.toSorted()).toEqual(PARTS.map((part) => `"${part}:held"`).toSorted());

@@ -4,7 +4,9 @@ import { escapeGlob } from "../../base/escape-glob.ts";
 import { slotOfKey } from "../../base/slot.ts";
 import type { ClientAddress } from "../../client/resp-client.ts";
 import type { SlotRange } from "../../cluster/rebalance/shard-plan.ts";
-import { isHeldLock } from "../../commands/locks/held-locks.ts";
+import { viewOf } from "../../base/bytes.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
+import { mayBeLock } from "../../commands/locks/held-locks.ts";
 import { DATABASE_COUNT, NO_EXPIRY } from "../../storage/keyspace.ts";
 import type { ReplyValue } from "../../resp/reply-reader.ts";
 import type { LocalClient } from "../../server/local-client.ts";
@@ -29,6 +31,8 @@ export interface KeyRestoreOptions {
   readonly slots: readonly SlotRange[] | null;
   /** If true, keys that exist in the cluster are not overwritten. */
   readonly keepsExisting: boolean;
+  /** If true, keys that may be locks are restored too. */
+  readonly keepsLocks: boolean;
   readonly target: ClientAddress;
   /** Called with the reason while the restore is blocked. */
   readonly onWait: (reason: string) => void;
@@ -83,7 +87,7 @@ export class KeyRestorer {
   }
 
   /**
-   * The keys of application locks that were held at the recovery point. They are not restored,
+   * The keys that may have been held locks at the recovery point. They are not restored,
    * because that would make their fencing tokens valid again.
    */
   get locks(): Buffer[] {
@@ -103,12 +107,10 @@ export class KeyRestorer {
     const { counts } = this;
     const missing = new Map(this.#expiring);
     await tempDb.walk(this.database, this.#filter, ({ state, keys }) => {
-      const { keyspace, reading } = state;
-      reading.beginRead(this.database, keyspace.nowMs, Infinity);
       for (const key of keys) {
         const name = key.toString("latin1");
         const expires = missing.delete(name);
-        if (expires && isHeldLock(reading, this.database, key)) this.#lockNames.add(name);
+        if (expires && this.#isOmittedLock(state.keyspace, key)) this.#lockNames.add(name);
         else counts.past++;
       }
     });
@@ -133,6 +135,12 @@ export class KeyRestorer {
       }
     });
     counts.newer = this.#newer.size;
+  }
+
+  #isOmittedLock(keyspace: ShardKeyspace, key: Buffer): boolean {
+    if (this.#options.keepsLocks) return false;
+    const ref = keyspace.peekKey(this.database, viewOf(key), 0, key.length);
+    return ref !== 0 && mayBeLock(keyspace, this.database, ref);
   }
 
   /** Copies the keys. @param onRejected Called for each key that the cluster rejects. */

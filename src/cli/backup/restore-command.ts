@@ -60,7 +60,6 @@ interface RestoreFlags extends RestoreKeysFlags {
   readonly to?: string;
   readonly prefix?: Buffer;
   readonly nodes: number;
-  readonly keepLocks?: boolean;
 }
 
 const KEY_RESTORE_FLAGS = [
@@ -104,8 +103,8 @@ export function addRestoreCommand(program: Command): void {
     .addOption(
       new Option(
         "--keep-locks",
-        "also restore held locks, which makes their old fencing tokens valid again",
-      ).conflicts("prefix"),
+        "restore held locks with their old fencing tokens, which become valid again",
+      ),
     )
     .addHelpText("after", EXAMPLES);
   addBackupStoreFlags(command);
@@ -194,7 +193,7 @@ async function restoreCluster(paths: string[], to: string, flags: RestoreFlags):
     ...(await noticesOf(restored, source)),
     ...lockLines(restored),
   ];
-  if (restored.losses !== undefined || restored.droppedLocks.length > 0) {
+  if (restored.losses !== undefined || restored.revokedLocks.length > 0) {
     const path = join(options.directory, REPORT_FILE);
     await writeFile(path, `${JSON.stringify(result, null, 2)}\n`, { mode: 0o600 });
     lines.push(`The full report is in ${path}.`);

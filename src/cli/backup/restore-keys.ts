@@ -25,12 +25,14 @@ export interface RestoreKeysFlags extends BackupStoreFlags, ConnectFlags, Confir
   readonly db?: number;
   readonly slots?: readonly SlotRange[];
   readonly keep: boolean;
+  readonly keepLocks?: boolean;
   readonly delete: boolean;
   readonly work?: string;
 }
 
 const EXPIRIES_HINT = "--expiries moved gives keys the TTL that they had at the recovery point";
-const FENCING_TOKEN_REASON = "its old fencing token would become valid again";
+const FENCING_TOKEN_REASON =
+  "its old fencing token would become valid again. If it is no lock, add --keep-locks";
 
 /**
  * Shows the effect, prompts for confirmation, and restores the keys that start with `prefix`.
@@ -57,6 +59,7 @@ export async function restoreKeys(
   const selection = { prefix, slots: flags.slots ?? null, keepsExisting: flags.keep };
   const job = {
     ...selection,
+    keepsLocks: flags.keepLocks === true,
     target: addressOf(flags),
     progress,
     signal: neverAbortedSignal(),
@@ -74,7 +77,8 @@ export async function restoreKeys(
   return withWorkDirectory(flags.work, (work) =>
     TemporaryDatabase.with(backupDir, { ...options, directory: work }, progress, async (tempDb) => {
       if (!(await confirmAndRestore(tempDb, [...restorers.values()], job, flags))) return 1;
-      return tempDb.isComplete ? 0 : EXIT_INCOMPLETE;
+      const omitsLocks = [...restorers.values()].some(({ locks }) => locks.length > 0);
+      return tempDb.isComplete && !omitsLocks ? 0 : EXIT_INCOMPLETE;
     }),
   ).finally(() => progress.end());
 }
@@ -130,7 +134,7 @@ async function confirmAndRestore(
   const over = `${countText(found.present)} of them ${outcome}`;
   const newer = flags.delete ? found.newer : 0;
   const rest = unrestoredLines({ ...found, deleted: newer }, flags);
-  if (locks.length > 0) rest.push(`${keysText(locks.length)} with a held lock: not restored`);
+  if (locks.length > 0) rest.push(`${keysText(locks.length)} with a possible lock: not restored`);
   const effect = [`${back}, ${over}`, ...rest].join("; ");
   if (!(await confirm(effect, flags))) return true;
   const failed = await applyRestore(tempDb, restorers, progress, flags);

@@ -8,7 +8,7 @@ import type { IncompleteTransaction, TransactionPart } from "../../backup/salvag
 import { newestCompleteRecoveryPoint, timeText } from "../../backup/restore-chain.ts";
 import { viewOf } from "../../base/bytes.ts";
 import type { SlotRange } from "../../cluster/rebalance/shard-plan.ts";
-import type { DroppedLock } from "../../commands/locks/held-locks.ts";
+import type { PossibleLock } from "../../commands/locks/held-locks.ts";
 import { DATABASE_COUNT, RecordType } from "../../storage/keyspace.ts";
 import type { ShardState } from "../../replica/apply/applier.ts";
 import { keyText as keyTextIn } from "../../import/context.ts";
@@ -82,12 +82,12 @@ export function bulkChangeJson({
 
 /** Returns the result for `--json` and the report file, with key names as text. */
 export function restoreResultJson(restored: RestoreResult | SalvageResult): object {
-  const { clusterId: _clusterId, losses, droppedLocks, bulkChanges, ...rest } = restored;
+  const { clusterId: _clusterId, losses, revokedLocks, bulkChanges, ...rest } = restored;
   const details = {
     ...rest,
     bulkChanges: bulkChanges?.map(bulkChangeJson),
-    lockCount: droppedLocks.length,
-    locks: droppedLocks.map(lockText),
+    lockCount: revokedLocks.length,
+    locks: revokedLocks.map(lockText),
   };
   if (losses === undefined) return { ...details, isComplete: isComplete(restored) };
   const incompleteTransactions = losses.incompleteTransactions.map(({ timeMs, parts }) => ({
@@ -97,19 +97,18 @@ export function restoreResultJson(restored: RestoreResult | SalvageResult): obje
   return { ...details, isComplete: isComplete(restored), ...losses, incompleteTransactions };
 }
 
-/** Returns lines that list the held locks that were not restored. */
-export function lockLines({ droppedLocks }: RestoreResult): string[] {
-  if (droppedLocks.length === 0) return [];
-  const count = counted(droppedLocks.length, "held lock");
+/** Returns lines that list the held locks whose tokens were revoked. */
+export function lockLines({ revokedLocks }: RestoreResult): string[] {
+  if (revokedLocks.length === 0) return [];
+  const count = counted(revokedLocks.length, "possible lock");
   return [
-    `Not restored, so that no old fencing token becomes valid again: ${count}.`,
-    ...shortened(droppedLocks, (lock) => `lock ${lockText(lock)}`).map((text) => `  ${text}`),
-    "If one of these keys is not a lock, restore again with --keep-locks: " +
-      "see docs/guides/locks-and-rate-limits.md.",
+    `Restored unchanged, but without a valid fencing token: ${count}.`,
+    ...shortened(revokedLocks, (lock) => `lock ${lockText(lock)}`).map((text) => `  ${text}`),
+    "KV.LOCK treats these keys as free. See docs/guides/locks-and-rate-limits.md.",
   ];
 }
 
-function lockText({ database, key }: DroppedLock): string {
+function lockText({ database, key }: PossibleLock): string {
   return keyTextIn(database, key);
 }
 

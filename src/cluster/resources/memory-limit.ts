@@ -135,6 +135,7 @@ export class MemoryLimit {
   configure(settings: Readonly<MemorySettings>): void {
     const before = this.#accessKind;
     Object.assign(this.settings, settings);
+    this.#evictor.reset();
     this.access.logFactor = settings.lfuLogFactor;
     this.access.decayMinutes = settings.lfuDecayMinutes;
     if (this.#accessKind !== null && this.#accessKind !== before) {
@@ -187,7 +188,7 @@ export class MemoryLimit {
     if (!this.isLimited) return;
     const [limitBytes, shardLimitBytes] = [this.#nodeLimitBytes(), this.#shardLimitBytes()];
     const stats = this.#stats();
-    if (!this.#evicts(stats)) return;
+    if (!this.#hasCandidates(stats)) return;
     // Advance the access clocks here too, because ticks are late under load.
     if (this.#accessKind !== null) this.#tickAccess(stats);
     // The keys that were just evicted still have rows, for which no others must be evicted.
@@ -195,7 +196,7 @@ export class MemoryLimit {
     const indexBytes = indexes.liveBytes === 0 ? 0 : indexes.liveBytes - indexes.dirtyBytes();
     const ownBytes = dataBytes(stats) + indexBytes;
     const bytes = ownBytes + this.#otherBytes;
-    this.#usedFraction = Math.max(bytes / limitBytes, ownBytes / shardLimitBytes);
+    this.#noteUsage(Math.max(bytes / limitBytes, ownBytes / shardLimitBytes));
     // Wait for memory that is already being freed. If that is not enough, a later check evicts
     // more.
     if (!this.#evictor.ready || stats.freesSoon) return;
@@ -207,7 +208,13 @@ export class MemoryLimit {
     // Evicted keys also free their rows, whose size is only known on average. A later check evicts
     // more if half of the estimate is not enough.
     const share = indexBytes === 0 ? 1 : (1 - indexBytes / ownBytes) / 2;
-    if (most > 0) this.#evictor.evict(most * share);
+    if (most > 0) this.#evictor.evict(most * share, this.#clock.monotonicMs());
+  }
+
+  /** Sessions are not slowed down without victims, because they may be draining a queue. */
+  #noteUsage(fraction: number): void {
+    if (fraction <= 1) this.#evictor.reset();
+    if (!this.#evictor.isExhausted) this.#usedFraction = fraction;
   }
 
   /**
@@ -215,13 +222,16 @@ export class MemoryLimit {
    */
   #maybeEvictFromDisk(): void {
     const stats = this.#stats();
-    if (!this.#hasVictims(stats)) return;
+    if (!this.#hasCandidates(stats)) return;
     if (this.#accessKind !== null) this.#tickAccess(stats);
     const { maxDiskBytes } = this.settings;
     const bytes = this.#allDiskBytes;
-    this.#usedFraction = bytes / maxDiskBytes;
+    this.#noteUsage(bytes / maxDiskBytes);
     if (bytes <= maxDiskBytes || !this.#evictor.ready || this.cache!.isFull) return;
-    this.#evictor.evict(((bytes - maxDiskBytes) * this.diskBytes) / bytes);
+    this.#evictor.evict(
+      ((bytes - maxDiskBytes) * this.diskBytes) / bytes,
+      this.#clock.monotonicMs(),
+    );
   }
 
   /** The size of this shard's keys and values in the value log. */
@@ -404,6 +414,11 @@ export class MemoryLimit {
   }
 
   #hasVictims(stats: KeyspaceStats): boolean {
+    return this.#hasCandidates(stats) && !this.#evictor.isExhausted;
+  }
+
+  /** Whether the policy applies to any key. That key may be protected from eviction. */
+  #hasCandidates(stats: KeyspaceStats): boolean {
     const rule = evictionRules[this.settings.maxMemoryPolicy];
     return hasVictims(rule, stats) && !this.#deps.isExpirySuspended();
   }

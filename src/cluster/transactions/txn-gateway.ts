@@ -154,10 +154,10 @@ export class TxnGateway {
   /** Tries a read without locks. Returns null if it must run as a transaction. */
   #read(operation: CrossShardOperation, routed: RoutedOperation): Promise<Outcome | null> {
     const { command, budgetCode } = operation;
-    const keys = groupByShard(routed, false).map(({ shard, names }) => ({
-      shard,
-      keys: names.keys,
-    }));
+    const groups = groupByShard(routed, false);
+    // Only a transaction can read the system database, as `KV.FENCE` does.
+    if (groups.some(({ names }) => names.system.length > 0)) return Promise.resolve(null);
+    const keys = groups.map(({ shard, names }) => ({ shard, keys: names.keys }));
     const brief = command.id === CommandId.touch ? ReadPurpose.use : ReadPurpose.presence;
     const read = { ...operation, purpose: routed.keysOnly ? brief : ReadPurpose.values };
     if (budgetCode !== undefined || !READ_PARTS_OF_VALUES.has(command.name))

@@ -19,6 +19,14 @@ import { visitWatched } from "./transaction.ts";
 import { FIRST_PART_WRITE } from "./txn-part.ts";
 import { addKey } from "./txn-format.ts";
 
+/** The commands that read the fencing tokens of their key's slot. */
+const LOCK_COMMANDS: ReadonlySet<number> = new Set([
+  CommandId.lock,
+  CommandId.renew,
+  CommandId.unlock,
+  CommandId.fence,
+]);
+
 /**
  * Receives a key as a byte range of the operation, possibly more than once. Returns false to stop.
  */
@@ -306,7 +314,7 @@ export function namedKeys(command: DataCommand, args: Args): NamedKeys {
       tokens = [{ name: Uint8Array.from(own.bytesAt(1)), slot: slotOfStamp(own.bytesAt(2)) }];
     } else if (id === CommandId.follow) {
       for (const slot of replicatedSlots(own)) tokens.push({ name: lastNumberName(slot), slot });
-    } else if (id === CommandId.lock) {
+    } else if (LOCK_COMMANDS.has(id)) {
       addKey(keys, fenceKeyOf(slotOf(own.view, own.offset(1), own.length(1))));
     }
     return true;

@@ -5,10 +5,10 @@ import { equalBytes, viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { injectedBugs } from "../../base/injected-bugs.ts";
 import { slotOfKey } from "../../base/slot.ts";
-import { NO_EXPIRY, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
+import { type Keyspace, NO_EXPIRY, SYSTEM_DATABASE } from "../../storage/keyspace.ts";
 import type { CommandContext } from "../command.ts";
 import { pointerOf, putPointer, TAG_BYTES } from "../internal/slot-tokens.ts";
-import { entrySupports } from "../../base/features.ts";
+import { commandSupports, entrySupports } from "../../base/features.ts";
 
 const PREFIX = Buffer.from("fence:");
 const FENCE_BYTES = 8;
@@ -41,6 +41,11 @@ function nameOf(slot: number): Uint8Array {
   return Buffer.from(`fence:${slot}`);
 }
 
+/** Names the highest tokens that a recovery has revoked, which also have the form `SlotFences`. */
+function revokedNameOf(slot: number): Uint8Array {
+  return Buffer.from(`revoked:${slot}`);
+}
+
 /**
  * Returns a placeholder key in the slot that stands for its last fencing token. A cross-shard
  * transaction that names this key receives the token with it. Clients never write the key.
@@ -57,19 +62,65 @@ export function systemNamesFor(key: Uint8Array): Uint8Array[] {
   if (key.length <= TAG_BYTES + PREFIX.length) return [];
   if (!equalBytes(key, TAG_BYTES, PREFIX, 0, PREFIX.length)) return [];
   const slot = slotOfKey(key);
-  return Buffer.compare(key, fenceKeyOf(slot)) === 0 ? [nameOf(slot), key] : [];
+  return Buffer.compare(key, fenceKeyOf(slot)) === 0
+    ? [nameOf(slot), key, revokedNameOf(slot)]
+    : [];
 }
 
 /** Reads the tokens of a slot. The result is valid until the keyspace changes. */
-export function readFences({ keyspace, database }: CommandContext, slot: number): SlotFences {
-  const name = nameOf(slot);
-  const key = pointerOf(slot, name);
-  // A cross-shard script runs on a scratch keyspace that has only the keys that were fetched. If
-  // this key is not among them, the lookup makes the script start over with it.
+export function readFences(context: CommandContext, slot: number): SlotFences {
+  requireFetched(context, slot);
+  return issuedFences(context.keyspace, slot);
+}
+
+/** Like {@link readFences}, outside of a command. */
+export function issuedFences(keyspace: Keyspace, slot: number): SlotFences {
+  if (injectedBugs.fencingTokenFromClockOnly) return { last: 0, ahead: [] };
+  return readRecord(keyspace, nameOf(slot));
+}
+
+/** Returns the token up to which a recovery has revoked those of the lock `key`, or 0. */
+export function revokedFenceOf(context: CommandContext, key: Uint8Array): number {
+  if (!commandSupports(context, "revokedLocks")) return 0;
+  const slot = slotOfKey(key);
+  requireFetched(context, slot);
+  return lastFenceOf(readRecord(context.keyspace, revokedNameOf(slot)), key);
+}
+
+/**
+ * Revokes a token of the lock `key`, and all lower ones. New tokens must exceed it, so one that is
+ * ahead of its slot and of the clock is recorded for this lock only.
+ */
+export function revokeFence(
+  keyspace: Keyspace,
+  key: Uint8Array,
+  fence: number,
+  nowMs: number,
+): void {
+  const slot = slotOfKey(key);
+  const isShared = fence <= Math.max(nowMs, issuedFences(keyspace, slot).last);
+  const name = revokedNameOf(slot);
+  const before = readRecord(keyspace, name);
+  if (fence <= lastFenceOf(before, key)) return;
+  const last = isShared ? fence : before.last;
+  const others = before.ahead.filter((lock) => Buffer.compare(lock.key, key) !== 0);
+  const ahead = [...others, { key, fence }].filter((lock) => lock.fence > last);
+  writeFences({ keyspace }, slot, { last, ahead }, name);
+}
+
+/**
+ * A cross-shard script runs on a scratch keyspace that has only the keys that were fetched. If the
+ * slot's placeholder is not among them, this lookup makes the script start over with it.
+ */
+function requireFetched({ keyspace, database }: CommandContext, slot: number): void {
+  const key = fenceKeyOf(slot);
   keyspace.peek(database, viewOf(key), 0, key.length);
-  const ref = keyspace.find(SYSTEM_DATABASE, viewOf(name), 0, name.length);
+}
+
+function readRecord(keyspace: Keyspace, name: Uint8Array): SlotFences {
+  const ref = keyspace.peek(SYSTEM_DATABASE, viewOf(name), 0, name.length);
   const ahead: LockAhead[] = [];
-  if (ref === 0 || injectedBugs.fencingTokenFromClockOnly) return { last: 0, ahead };
+  if (ref === 0) return { last: 0, ahead };
   const [bytes, view] = [keyspace.bytesOf(ref), keyspace.viewOf(ref)];
   const start = keyspace.valueOffsetOf(ref);
   const end = start + keyspace.valueLengthOf(ref);
@@ -86,7 +137,7 @@ export function lastFenceOf({ last, ahead }: SlotFences, key: Uint8Array): numbe
   return ahead.find((lock) => Buffer.compare(lock.key, key) === 0)?.fence ?? last;
 }
 
-/** Raises a slot's shared `last` token to at least `fence`, when a shard is restored. */
+/** Raises a slot's shared `last` token to at least `fence`. */
 export function raiseFences(context: CommandContext, slot: number, fence: number): void {
   const { last, ahead } = readFences(context, slot);
   if (fence <= last) return;
@@ -149,7 +200,12 @@ function bytesOf(locks: readonly LockAhead[]): number {
   return locks.reduce((sum, { key }) => sum + HEAD_BYTES + key.length, 0);
 }
 
-function writeFences({ keyspace }: CommandContext, slot: number, fences: SlotFences): void {
+function writeFences(
+  { keyspace }: Pick<CommandContext, "keyspace">,
+  slot: number,
+  fences: SlotFences,
+  name = nameOf(slot),
+): void {
   const value = Buffer.allocUnsafe(FENCE_BYTES + bytesOf(fences.ahead));
   let end = value.writeDoubleLE(fences.last);
   for (const { key, fence } of fences.ahead) {
@@ -157,7 +213,6 @@ function writeFences({ keyspace }: CommandContext, slot: number, fences: SlotFen
     value.set(key, end);
     end += key.length;
   }
-  const name = nameOf(slot);
   const [view, valueView, { length }] = [viewOf(name), viewOf(value), name];
   keyspace.putString(SYSTEM_DATABASE, name, view, 0, length, value, valueView, 0, end, NO_EXPIRY);
   putPointer(keyspace, pointerOf(slot, name), NO_EXPIRY);

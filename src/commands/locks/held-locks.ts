@@ -1,111 +1,124 @@
-// Finds the locks that were held in recovered data, so that their fencing tokens do not become
-// valid again. A lock has no type of its own, so it is recognized by the rule in
-// docs/internals/restore-from-data-directories.md.
+// A lock has no type of its own, so an ordinary string can look like one. This file finds the keys
+// that may be locks, for actions that do not harm such a string: eviction keeps them, and a
+// recovery revokes their tokens. See docs/internals/restore-from-data-directories.md.
 import { viewOf } from "../../base/bytes.ts";
-import { DbError } from "../../base/errors.ts";
 import { slotOf, slotOfKey } from "../../base/slot.ts";
-import { type Keyspace, NO_EXPIRY, RecordType, type Ref } from "../../storage/keyspace.ts";
-import type { CommandContext } from "../command.ts";
+import { bodyOf, keyOf, unlessCorrupt } from "../../storage/disk/value-log.ts";
+import { NO_EXPIRY, RecordType, type Ref } from "../../storage/keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { parseSafeInteger } from "../integers.ts";
-import { lastFenceOf, readFences } from "./fences.ts";
+import { issuedFences, lastFenceOf, revokeFence } from "./fences.ts";
 
 /** A token is at least the Unix time in milliseconds, and less than 2^53. */
 const TOKEN = /^[1-9]\d{12,15} /;
 /** The longest fencing token, with the space after it. */
 export const TOKEN_BYTES_MAX = 17;
-/** A longer text, or one with a double quote, is more likely a document than an owner. */
-const OWNER_BYTES_MAX = 128;
-const [SPACE, QUOTE] = [0x20, 0x22];
+const [ONE, NINE, RIGHT_BRACE] = [0x31, 0x39, 0x7d];
+/** The library's lock `lock:{name}` has the counter `lock:{name}:fence`. */
 const COUNTER_SUFFIX = Buffer.from(":fence");
-const RIGHT_BRACE = 0x7d;
-/** The number of keys that are scanned between yields. All their values may be read into memory. */
+/** The number of keys that are scanned between yields. All their values may be read from disk. */
 const STEP_KEYS = 256;
 
-/** A key that was removed because it was a held lock. */
-export interface DroppedLock {
+/** A key for which {@link mayBeLock} is true. */
+export interface PossibleLock {
   readonly database: number;
   readonly key: Buffer;
 }
 
 /** The fencing token at the start of a string, or 0 if it does not have the form of a lock. */
 export function tokenOf(value: Uint8Array): number {
+  if (!(value[0]! >= ONE && value[0]! <= NINE)) return 0;
   const start = String.fromCharCode(...value.subarray(0, TOKEN_BYTES_MAX));
   return Number(TOKEN.exec(start)?.[0] ?? 0);
 }
 
 /**
- * Whether a key is a held lock. The form alone is not enough, because an ordinary string may start
- * with a timestamp: the slot or the counter key must show that the token was issued.
+ * Whether a record has the form of a lock, with a token that its slot or its counter has reached.
+ * All references to client keys stay valid.
+ *
+ * @throws DbError `VALUE_CORRUPT`
  */
-export function isHeldLock(context: CommandContext, database: number, key: Buffer): boolean {
-  const { keyspace } = context;
-  const last = lastFenceOf(readFences(context, slotOfKey(key)), key);
-  // Only the Node.js library's keys, `lock:{name}`, can be locked without a token in the slot.
-  if (last === 0 && key.at(-1) !== RIGHT_BRACE) return false;
-  const lock = stringAt(keyspace, database, key);
-  const token = lock?.expires === true ? tokenOf(lock.value) : 0;
-  if (token === 0) return false;
-  const owner = lock!.value.subarray(lock!.value.indexOf(SPACE) + 1);
-  if (token <= last && owner.length <= OWNER_BYTES_MAX && !owner.includes(QUOTE)) {
-    // Any past timestamp is also below the last token. If the rest has spaces, it may be ordinary
-    // text, so the token must match exactly.
-    if (token === last || !owner.includes(SPACE)) return true;
-  }
-  const counter = stringAt(keyspace, database, Buffer.concat([key, COUNTER_SUFFIX]))?.value;
-  return counter !== undefined && parseSafeInteger(counter, 0, counter.length) >= token;
+export function mayBeLock(keyspace: ShardKeyspace, database: number, ref: Ref): boolean {
+  if (!isExpiringString(keyspace, ref)) return false;
+  const { arena } = keyspace.store;
+  // Do the cheaper check first, so that a cache without locks reads no values from disk.
+  if (!arena.isCold(ref) && tokenOf(valueOf(keyspace, ref)) === 0) return false;
+  const issued = lastIssuedFor(keyspace, database, keyOf(arena, ref));
+  const token = issued === 0 ? 0 : tokenOf(valueOf(keyspace, ref));
+  return token > 0 && token <= issued;
 }
 
 /**
- * Removes the held locks of a range of slots, which must be writable. It yields after each step, so
- * that the caller can free memory.
+ * Whether a record is the counter of a library's lock, and is still needed: the lock is held, or
+ * its tokens are ahead of the clock.
  */
-export function* dropHeldLocks(
-  context: CommandContext,
+export function isNeededCounter(keyspace: ShardKeyspace, database: number, ref: Ref): boolean {
+  const key = keyOf(keyspace.store.arena, ref);
+  const length = key.length - COUNTER_SUFFIX.length;
+  if (key[length - 1] !== RIGHT_BRACE || !COUNTER_SUFFIX.equals(key.subarray(length))) return false;
+  const isHeld = keyspace.peekKey(database, viewOf(key), 0, length) !== 0;
+  return isHeld || numberIn(keyspace, ref) > keyspace.nowMs;
+}
+
+/**
+ * Revokes the fencing tokens of all locks in a range of slots, which must be writable, and changes
+ * no key. It yields after each step, so that the caller can free memory.
+ */
+export function* revokeHeldLocks(
+  keyspace: ShardKeyspace,
   database: number,
   [firstSlot, lastSlot]: readonly [number, number],
-): Generator<DroppedLock[]> {
-  const { keyspace } = context;
+  nowMs: number,
+): Generator<PossibleLock[]> {
   if (keyspace.sizeWithExpiry(database) === 0) return;
   for (const from = { slot: firstSlot, hash: 0 }; from.slot <= lastSlot;) {
-    const candidates: Buffer[] = [];
+    const found: { key: Buffer; token: number }[] = [];
     let seen = 0;
     const visit = (ref: Ref): boolean => {
       const [at, length] = [keyspace.keyOffsetOf(ref), keyspace.keyLengthOf(ref)];
       if (slotOf(keyspace.viewOf(ref), at, length) > lastSlot) return false;
-      if (keyspace.typeOf(ref) === RecordType.string && keyspace.expireAtOf(ref) !== NO_EXPIRY) {
-        candidates.push(Buffer.from(keyspace.bytesOf(ref).subarray(at, at + length)));
-      }
+      // A corrupt value cannot pass `KV.FENCE`, and is reported with the other corrupt values.
+      const token =
+        isExpiringString(keyspace, ref) && unlessCorrupt(() => tokenOf(valueOf(keyspace, ref)));
+      if (token) found.push({ key: Buffer.from(keyOf(keyspace.store.arena, ref)), token });
       return ++seen < STEP_KEYS;
     };
     keyspace.walk(database, from, visit, true);
-    const locks = candidates.filter((key) => isReadableLock(context, database, key));
-    for (const key of locks) keyspace.remove(database, key, viewOf(key), 0, key.length);
-    yield locks.map((key) => ({ database, key }));
+    const locks: PossibleLock[] = [];
+    for (const { key, token } of found) {
+      const isIssued = token <= (unlessCorrupt(() => lastIssuedFor(keyspace, database, key)) ?? 0);
+      if (isIssued) locks.push({ database, key });
+      // Another cluster may have issued the token of an imported lock.
+      if (isIssued || token <= nowMs) revokeFence(keyspace, key, token, nowMs);
+    }
+    yield locks;
   }
 }
 
-/**
- * Like `isHeldLock`, but false for a corrupt value. Such a value cannot pass `KV.FENCE`, so it is
- * kept and reported with the other corrupt values.
- */
-function isReadableLock(context: CommandContext, database: number, key: Buffer): boolean {
-  try {
-    return isHeldLock(context, database, key);
-  } catch (error) {
-    if (error instanceof DbError && error.code === "VALUE_CORRUPT") return false;
-    throw error;
-  }
+function isExpiringString(keyspace: ShardKeyspace, ref: Ref): boolean {
+  return keyspace.expireAtOf(ref) !== NO_EXPIRY && keyspace.typeOf(ref) === RecordType.string;
 }
 
-/** Null if the key is not a string. The value is valid until the next lookup. */
-function stringAt(
-  keyspace: Keyspace,
-  database: number,
-  key: Buffer,
-): { readonly value: Uint8Array; readonly expires: boolean } | null {
-  const ref = keyspace.peek(database, viewOf(key), 0, key.length);
-  if (ref === 0 || keyspace.typeOf(ref) !== RecordType.string) return null;
+/** Earlier releases of the library record their tokens only in the counter. */
+function lastIssuedFor(keyspace: ShardKeyspace, database: number, key: Uint8Array): number {
+  const last = lastFenceOf(issuedFences(keyspace, slotOfKey(key)), key);
+  if (key.at(-1) !== RIGHT_BRACE) return last;
+  const counter = Buffer.concat([key, COUNTER_SUFFIX]);
+  const ref = keyspace.peekKey(database, viewOf(counter), 0, counter.length);
+  return ref === 0 ? last : Math.max(last, numberIn(keyspace, ref));
+}
+
+/** Returns 0 unless the record is a string with an integer. */
+function numberIn(keyspace: ShardKeyspace, ref: Ref): number {
+  if (keyspace.typeOf(ref) !== RecordType.string) return 0;
+  const value = valueOf(keyspace, ref);
+  return parseSafeInteger(value, 0, value.length) || 0;
+}
+
+/** Returns the value of a string without caching it, which would replace its record. */
+function valueOf(keyspace: ShardKeyspace, ref: Ref): Uint8Array {
+  const { arena, residency } = keyspace.store;
+  if (arena.isCold(ref)) return bodyOf(residency!.entryOf(ref)).subarray(keyspace.keyLengthOf(ref));
   const at = keyspace.valueOffsetOf(ref);
-  const value = keyspace.bytesOf(ref).subarray(at, at + keyspace.valueLengthOf(ref));
-  return { value, expires: keyspace.expireAtOf(ref) !== NO_EXPIRY };
+  return keyspace.bytesOf(ref).subarray(at, at + keyspace.valueLengthOf(ref));
 }

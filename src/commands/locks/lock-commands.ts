@@ -1,8 +1,9 @@
 // The commands for locks with a lease and a fencing token. A held lock is an expiring string with
 // the token, a space and the owner. Earlier releases of the Node.js library write the same format.
 import { equalBytes, viewOf } from "../../base/bytes.ts";
+import { commandSupports } from "../../base/features.ts";
 import { limits } from "../../base/limits/limits.ts";
-import { slotOf } from "../../base/slot.ts";
+import { slotOf, slotOfKey } from "../../base/slot.ts";
 import { type Keyspace, NO_EXPIRY, RecordType, type Ref } from "../../storage/keyspace.ts";
 import type { Args } from "../../resp/args.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
@@ -22,7 +23,8 @@ import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../errors.ts";
 import { parseSafeInteger } from "../integers.ts";
 import { errorFor } from "../../old-data/commands/error-texts.ts";
 import { BAD_COUNTER, BAD_WAIT, LOCK_LOST } from "../reworded-errors.ts";
-import { lastFenceOf, readFences, recordFence } from "./fences.ts";
+import { lastFenceOf, raiseFences, readFences, recordFence, revokedFenceOf } from "./fences.ts";
+import { tokenOf } from "./held-locks.ts";
 
 const BAD_LEASE = "ERR the lease must be a number of milliseconds above 0";
 
@@ -174,7 +176,8 @@ export function acquireLock(
   reply: ReplyWriter,
   readCounter: () => number,
 ): number {
-  const ref = findKey(context, args, KEY);
+  const revoked = revokedFenceOf(context, args.bytesAt(KEY));
+  const ref = unlessRevoked(context, findKey(context, args, KEY), revoked);
   if (rejectWrongType(context, ref, reply)) return 0;
   const held = ownFence(context.keyspace, ref, args);
   if (ref !== 0 && held === 0) {
@@ -184,7 +187,7 @@ export function acquireLock(
   const counted = readCounter();
   const slot = slotOf(args.view, args.offset(KEY), args.length(KEY));
   const fences = readFences(context, slot);
-  const lastIssued = lastFenceOf(fences, args.bytesAt(KEY));
+  const lastIssued = Math.max(lastFenceOf(fences, args.bytesAt(KEY)), revoked);
   if (!(counted >= 0 && counted <= Math.max(COUNTER_MAX, lastIssued))) {
     reply.error(errorFor(context, BAD_COUNTER));
     return 0;
@@ -204,16 +207,19 @@ function renew(context: CommandContext, args: Args, reply: ReplyWriter): void {
     reply.error(BAD_LEASE);
     return;
   }
-  const ref = findKey(context, args, KEY);
+  const ref = findLock(context, args, findKey);
   if (rejectWrongType(context, ref, reply)) return;
-  const isOwn = ownFence(context.keyspace, ref, args) > 0;
-  if (isOwn) setKeyExpiry(context, args, leaseEnd(context, args));
+  const fence = ownFence(context.keyspace, ref, args);
+  if (fence > 0) setKeyExpiry(context, args, leaseEnd(context, args));
   context.events?.modified(KEY);
-  reply.integer(isOwn ? 1 : 0);
+  // Eviction recognizes a lock by its slot's tokens, which an import or a standby does not copy.
+  if (fence > 0 && fence <= context.nowMs && commandSupports(context, "revokedLocks"))
+    raiseFences(context, slotOfKey(args.bytesAt(KEY)), fence);
+  reply.integer(fence > 0 ? 1 : 0);
 }
 
 function unlock(context: CommandContext, args: Args, reply: ReplyWriter): void {
-  const ref = findKey(context, args, KEY);
+  const ref = findLock(context, args, findKey);
   if (rejectWrongType(context, ref, reply)) return;
   const isOwn = ownFence(context.keyspace, ref, args) > 0;
   if (isOwn) deleteKey(context, args, KEY);
@@ -226,17 +232,33 @@ function requireFence(context: CommandContext, args: Args, reply: ReplyWriter): 
     reply.error(NOT_AN_INTEGER);
     return;
   }
-  const ref = readKey(context, args, KEY);
+  const ref = findLock(context, args, readKey);
   if (rejectWrongType(context, ref, reply)) return;
   if (fence > 0 && holderOf(context.keyspace, ref)?.fence === fence) reply.ok();
   else reply.error(errorFor(context, LOCK_LOST));
 }
 
+/** Looks up the command's key. A lock whose token a recovery has revoked counts as missing. */
+function findLock(context: CommandContext, args: Args, find: typeof findKey): Ref {
+  const revoked = revokedFenceOf(context, args.bytesAt(KEY));
+  return unlessRevoked(context, find(context, args, KEY), revoked);
+}
+
+function unlessRevoked({ keyspace }: CommandContext, ref: Ref, revoked: number): Ref {
+  if (revoked === 0 || ref === 0 || keyspace.typeOf(ref) !== RecordType.string) return ref;
+  const token = keyspace.expireAtOf(ref) === NO_EXPIRY ? 0 : tokenOf(valueOf(keyspace, ref));
+  return token > 0 && token <= revoked ? 0 : ref;
+}
+
+function valueOf(keyspace: Keyspace, ref: Ref): Uint8Array {
+  const at = keyspace.valueOffsetOf(ref);
+  return keyspace.bytesOf(ref).subarray(at, at + keyspace.valueLengthOf(ref));
+}
+
 /** Parses a string record as a lock. Returns null if there is no record or it has another form. */
 function holderOf(keyspace: Keyspace, ref: Ref): { fence: number; owner: Uint8Array } | null {
   if (ref === 0) return null;
-  const at = keyspace.valueOffsetOf(ref);
-  const value = keyspace.bytesOf(ref).subarray(at, at + keyspace.valueLengthOf(ref));
+  const value = valueOf(keyspace, ref);
   const digits = value.subarray(0, FENCE_DIGITS_MAX + 1).indexOf(SPACE);
   const fence = digits > 0 ? parseSafeInteger(value, 0, digits) : 0;
   return fence > 0 ? { fence, owner: value.subarray(digits + 1) } : null;
@@ -254,9 +276,11 @@ function ownFence(keyspace: Keyspace, ref: Ref, args: Args): number {
 }
 
 /** Returns the record of the lock if another owner holds it, and otherwise 0. */
-function lockHeldByOther({ keyspace, database }: CommandContext, args: Args): Ref {
-  const [offset, length] = [args.offset(KEY), args.length(KEY)];
-  const ref = keyspace.find(database, args.view, offset, length);
+function lockHeldByOther(context: CommandContext, args: Args): Ref {
+  const { keyspace, database } = context;
+  const ref = findLock(context, args, () =>
+    keyspace.find(database, args.view, args.offset(KEY), args.length(KEY)),
+  );
   const isHeld = ref !== 0 && keyspace.typeOf(ref) === RecordType.string;
   return isHeld && ownFence(keyspace, ref, args) === 0 ? ref : 0;
 }

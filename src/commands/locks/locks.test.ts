@@ -7,7 +7,7 @@ import { SimRandom } from "../../platform/simulated/sim-random.ts";
 import { SEMANTICS_OF } from "../../base/features.ts";
 import { argsOf, CommandTester, blockingSpecOf } from "../testing/command-tester.ts";
 import { ErrorText } from "../testing/reply-recorder.ts";
-import { readFences } from "./fences.ts";
+import { readFences, revokeFence } from "./fences.ts";
 import { lockCommands } from "./lock-commands.ts";
 import { counts } from "../../../test/support/scale.ts";
 
@@ -42,6 +42,28 @@ test("fencing tokens increase across a flush in one millisecond, and if time goe
   expect(tester.run("dbsize")).toBe(0);
   tester.advance(-60_000);
   expect(tester.run("kv.lock", "k", "ann", 100)).toBe(first + 2);
+});
+
+test("a revoked lock is free, and only its own tokens exceed one that was far ahead", () => {
+  const tester = new CommandTester();
+  const { keyspace, nowMs } = tester.context;
+  const ahead = nowMs + 1_000_000;
+  tester.run("set", "{a}k", `${ahead} ann`, "PX", 100);
+  revokeFence(keyspace, Buffer.from("{a}k"), ahead, nowMs);
+  expect(errorOf(tester.run("kv.fence", "{a}k", ahead))).toMatch(/^LOCK_LOST /);
+  expect(tester.run("kv.renew", "{a}k", "ann", 100)).toBe(0);
+  expect(tester.run("kv.unlock", "{a}k", "ann")).toBe(0);
+  expect(tester.run("kv.lock", "{a}k", "ben", 100)).toBe(ahead + 1);
+  expect(tester.run("kv.lock", "{a}k", "cy", 100)).toBe(null);
+  expect(tester.run("kv.lock", "{a}other", "ben", 100)).toBe(nowMs);
+});
+
+test("renewing an imported lock records its token, by which eviction recognizes it", () => {
+  const tester = new CommandTester();
+  const fence = tester.context.nowMs - 5;
+  tester.run("set", "k", `${fence} ann`, "PX", 100);
+  expect(tester.run("kv.renew", "k", "ann", 100)).toBe(1);
+  expect(readFences(tester.context, slotOfKey(Buffer.from("k"))).last).toBe(fence);
 });
 
 test("a string of another form counts as a lock with an unknown owner", () => {

@@ -8,6 +8,7 @@ import { ReplyReader } from "../../resp/reply-reader.ts";
 import { findKey, NO_KEYS, readKey } from "../arguments.ts";
 import type { CommandContext, DataCommand, ArgumentResolver } from "../command.ts";
 import { defineCommand } from "../define.ts";
+import { NO_SUCH_KEY } from "../errors.ts";
 import { idArgument, idText } from "./id-text.ts";
 import { xinfoStreamCommand } from "./info-commands.ts";
 import { beginStream, beginStreams, noReply, ReadOptions, replyEntries } from "./read-options.ts";
@@ -206,7 +207,7 @@ function applyLastIdReply(args: Args, reply: Uint8Array): Args | null {
   let last = "0-0";
   if (info.kind === "error") {
     // Only a missing key and a wrong type show that there is no stream.
-    if (!["ERR", "WRONGTYPE"].includes(errorCodeIn(reply))) return null;
+    if (info.text !== NO_SUCH_KEY && errorCodeIn(reply) !== "WRONGTYPE") return null;
   } else if ("items" in info) {
     const at = info.items.findIndex((each) => "bytes" in each && LAST_ID.equals(each.bytes));
     const found = info.items[at + 1]!;

@@ -1,5 +1,6 @@
 // The key and field names of a queue, which the client library, the HTTP API and applications in
-// other languages share. The server itself has no concept of queues. See docs/guides/queues.md.
+// other languages share. The server knows them only so that it does not evict them. See
+// docs/guides/queues.md.
 import { DbError } from "../../base/errors.ts";
 
 /** The key, after the key prefix, of a set with the names of all queues. It avoids a full scan. */

@@ -15,6 +15,10 @@ import type { Replica } from "../replica.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { type Victim, VictimSelector } from "./victim-selector.ts";
 
+/** The pause after a search that found no victim, while a scan is in progress and after it. */
+const SCAN_PAUSE_MS = 5;
+const EXHAUSTED_PAUSE_MS = 250;
+
 /** Proposes evictions for one replica. It is driven by applied entries and by the node's tick. */
 export class Evictor implements ReplyTarget {
   readonly protocol = 2;
@@ -27,6 +31,8 @@ export class Evictor implements ReplyTarget {
   /** The number of removals that have been submitted but not answered. */
   #inFlight = 0;
   #sequence = 0;
+  /** The monotonic time before which no victims are searched. */
+  #pausedUntilMs = 0;
 
   /** @param sessionId The session ID for its writes, distinct from that of any client. */
   constructor(
@@ -53,13 +59,26 @@ export class Evictor implements ReplyTarget {
     return this.#inFlight === 0 && this.#replica.serving;
   }
 
+  /** Whether this leader has found that all remaining keys are protected from eviction. */
+  get isExhausted(): boolean {
+    return this.#victims.isExhausted && this.#replica.serving;
+  }
+
+  /** Call it if the data is within its limit, or the policy has changed. */
+  reset(): void {
+    if (this.#victims.isExhausted) this.#pausedUntilMs = 0;
+    this.#victims.reset();
+  }
+
   /** Proposes the removal of keys that use about `bytes` bytes. Call it only if `ready` is true. */
-  evict(bytes: number): void {
+  evict(bytes: number, nowMs: number): void {
     const { keyspace, logSpace } = this.#replica;
-    if (!logSpace.hasSpace) return;
+    if (!logSpace.hasSpace || nowMs < this.#pausedUntilMs) return;
     const { maxMemoryPolicy, maxMemorySamples } = this.#settings;
     const rule = evictionRules[maxMemoryPolicy];
     const victims = this.#victims.choose(keyspace, rule, maxMemorySamples, bytes);
+    if (victims.length === 0)
+      this.#pausedUntilMs = nowMs + (this.isExhausted ? EXHAUSTED_PAUSE_MS : SCAN_PAUSE_MS);
     for (const database of new Set(victims.map((victim) => victim.database))) {
       this.#propose(
         database,

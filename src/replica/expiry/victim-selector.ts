@@ -1,12 +1,14 @@
 // Chooses the keys to evict according to an eviction policy. It only reads the keyspace.
+import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
-import type { Ref } from "../../storage/keyspace.ts";
+import { DATABASE_COUNT, NO_EXPIRY, type Ref } from "../../storage/keyspace.ts";
 import type { AccessClocks } from "../../storage/records/access-clocks.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { locationOf } from "../../storage/disk/value-log-usage.ts";
 import type { Random } from "../../platform/random.ts";
 import { EvictionPool } from "./eviction-pool.ts";
 import type { EvictionRule } from "./eviction-policy.ts";
+import { isProtected } from "./protected-keys.ts";
 
 /** The maximum number of keys that are chosen at a time. */
 const KEYS_MAX = 4_096;
@@ -17,6 +19,8 @@ const KEYS_MAX = 4_096;
 const COLD_KEYS_MAX = 256;
 const KEY_BYTES_MAX = 512 * 1024;
 const COUNTER_MAX = 255;
+/** The number of protected keys at which sampling stops, and of keys in a step of the scan. */
+const SKIPPED_KEYS_MAX = 256;
 
 /** A key that was chosen for eviction. It is valid until the keyspace changes. */
 export interface Victim {
@@ -28,6 +32,12 @@ export interface Victim {
 
 /** Chooses eviction victims by sampling, or from the expiration index. */
 export class VictimSelector {
+  /** Whether a scan of all keys has found only protected ones, and no victim was found since. */
+  isExhausted = false;
+  /** The position of that scan, and whether it has passed a key that it could not choose yet. */
+  #scan = { database: 0, slot: 0, hash: 0, hasMissed: false };
+  /** The protected keys that the current choice has encountered. */
+  #skipped = 0;
   readonly #random: Random;
   readonly #access: AccessClocks;
   readonly #pool = new EvictionPool();
@@ -48,10 +58,30 @@ export class VictimSelector {
    */
   choose(keyspace: ShardKeyspace, rule: EvictionRule, samples: number, bytes: number): Victim[] {
     if (rule.from === "none") return [];
+    this.#skipped = 0;
+    let victims = this.#chooseByRule(keyspace, rule, samples, bytes);
+    // Samples cannot show that no victim is left, or find a few among many protected keys.
+    if (victims.length === 0 && this.#skipped > 0) victims = this.#scanStep(keyspace, rule, bytes);
+    if (victims.length > 0) this.reset();
+    return victims;
+  }
+
+  /** Forgets that no victim was found, because keys may have been added since. */
+  reset(): void {
+    this.isExhausted = false;
+    this.#scan.hasMissed ||= this.#scan.database + this.#scan.slot + this.#scan.hash > 0;
+  }
+
+  #chooseByRule(
+    keyspace: ShardKeyspace,
+    rule: EvictionRule,
+    samples: number,
+    bytes: number,
+  ): Victim[] {
     // The expiration index does not cover keys that have been offloaded to disk.
     const isIndexed = rule.by === "expiry" && !keyspace.hasColdValues;
     const soonest = isIndexed ? this.#chooseSoonest(keyspace, samples, bytes) : [];
-    // The result is empty if system keys, which are never evicted, expire before all client keys.
+    // The result is empty if system keys or protected keys expire before all others.
     if (soonest.length > 0) return soonest;
     return this.#chooseBest(keyspace, rule, samples, bytes);
   }
@@ -66,8 +96,14 @@ export class VictimSelector {
     });
     found.sort((left, right) => left.expireAtMs - right.expireAtMs);
     const budget = new EvictionBudget(keyspace, bytes);
-    const end = found.findIndex(({ ref }) => !budget.tryAdd(ref));
-    return end === -1 ? found : found.slice(0, end);
+    const chosen: Victim[] = [];
+    for (const victim of found) {
+      if (budget.isSpent) break;
+      if (isProtected(keyspace, victim.database, victim.ref)) continue;
+      budget.add(victim.ref);
+      chosen.push(victim);
+    }
+    return chosen;
   }
 
   #chooseBest(
@@ -94,10 +130,58 @@ export class VictimSelector {
     pool.clear();
     // Fill the pool first, so that the first victim is as good a choice as the last.
     for (let count = 0; count < samples && !pool.full; count++) sample();
-    for (; pool.popBest() && budget.tryAdd(pool.ref); sample()) {
-      seen.add(pool.ref);
-      chosen.push({ database: pool.database, ref: pool.ref, expireAtMs: 0 });
+    while (this.#skipped < SKIPPED_KEYS_MAX + chosen.length && !budget.isSpent && pool.popBest()) {
+      const { database, ref } = pool;
+      seen.add(ref);
+      if (isProtected(keyspace, database, ref)) {
+        this.#skipped++;
+        // A new sample could displace the remaining candidates with more protected keys.
+        if (pool.count > 0) continue;
+      } else {
+        budget.add(ref);
+        chosen.push({ database, ref, expireAtMs: 0 });
+      }
+      sample();
     }
+    return chosen;
+  }
+
+  /** Examines the next keys in the order of the tables, and returns the victims among them. */
+  #scanStep(keyspace: ShardKeyspace, { from }: EvictionRule, bytes: number): Victim[] {
+    const scan = this.#scan;
+    const found: Victim[] = [];
+    let left = SKIPPED_KEYS_MAX;
+    const visit = (ref: Ref): boolean => {
+      if (from === "all" || keyspace.expireAtOf(ref) !== NO_EXPIRY)
+        found.push({ database: scan.database, ref, expireAtMs: 0 });
+      return --left > 0;
+    };
+    while (scan.database < DATABASE_COUNT) {
+      const size =
+        from === "all" ? keyspace.size(scan.database) : keyspace.sizeWithExpiry(scan.database);
+      if (size === 0) scan.slot = SLOT_COUNT;
+      // A corrupt leaf ends the scan of its slot.
+      else if (unlessCorrupt(() => keyspace.walk(scan.database, scan, visit, true)) === null)
+        Object.assign(scan, { slot: scan.slot + 1, hash: 0 });
+      if (scan.slot >= SLOT_COUNT) Object.assign(scan, { database: scan.database + 1, slot: 0 });
+      if (left <= 0) break;
+    }
+    const budget = new EvictionBudget(keyspace, bytes);
+    const chosen = found.filter(({ database, ref }) => {
+      if (isProtected(keyspace, database, ref)) return false;
+      scan.hasMissed = true;
+      const slot = slotOf(
+        keyspace.viewOf(ref),
+        keyspace.keyOffsetOf(ref),
+        keyspace.keyLengthOf(ref),
+      );
+      if (budget.isSpent || keyspace.ownership.isLocked(slot)) return false;
+      budget.add(ref);
+      return true;
+    });
+    if (scan.database < DATABASE_COUNT) return chosen;
+    this.isExhausted = !scan.hasMissed;
+    this.#scan = { database: 0, slot: 0, hash: 0, hasMissed: false };
     return chosen;
   }
 
@@ -122,14 +206,16 @@ class EvictionBudget {
     this.#keys = keyspace.hasColdValues ? COLD_KEYS_MAX : KEYS_MAX;
   }
 
-  /** Counts a key against the budget. Returns false if enough is freed or the batch is full. */
-  tryAdd(ref: Ref): boolean {
-    if (this.#bytes <= 0 || this.#keys === 0 || this.#keyBytes <= 0) return false;
+  /** Whether enough is freed or the batch is full. */
+  get isSpent(): boolean {
+    return this.#bytes <= 0 || this.#keys === 0 || this.#keyBytes <= 0;
+  }
+
+  add(ref: Ref): void {
     const { arena } = this.#keyspace.store;
     this.#bytes -= this.#keyspace.footprintOf(ref);
     if (arena.isCold(ref)) this.#bytes -= locationOf(arena, ref).length;
     this.#keyBytes -= this.#keyspace.keyLengthOf(ref);
     this.#keys--;
-    return true;
   }
 }

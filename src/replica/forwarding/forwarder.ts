@@ -457,7 +457,11 @@ export class Forwarder {
       if (waitedMs <= Math.min(unsentMsMax, timeoutMs) && !this.#hasUnsendable) break;
       const isBehindScript = nowMs - this.#leaderSeenMs <= timeoutMs && operation.isBehindScript;
       const hasKeepalive = nowMs - operation.queue.keepaliveMs <= timeoutMs;
-      const isExtended = hasKeepalive || isBehindScript;
+      const isAwaited =
+        operation.isWrite &&
+        operation.attempts > 0 &&
+        operation.target.awaitsOutcome?.(operation.sequence) === true;
+      const isExtended = hasKeepalive || isBehindScript || isAwaited;
       const waitMs = operation.attempts === 0 ? unsentMsMax : timeoutMs;
       const isLate = waitedMs > waitMs && !isExtended;
       if (!isLate && operation.notBeforeMs !== NEVER) continue;

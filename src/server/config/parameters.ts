@@ -229,6 +229,21 @@ const clientParameters: readonly Parameter[] = [
       options.idleMsMax = value * 1000;
     },
   }),
+  shared(
+    tunable({
+      name: "acl-offline-grace",
+      value: "seconds",
+      defaultValue: "0",
+      summary:
+        "Seconds for which a node that is cut off from the cluster keeps serving stale reads and " +
+        "Pub/Sub to users who may have been deleted.",
+      get: ({ options }) => String(options.accessGraceMs / 1000),
+      read: (text) => readInteger(text, 0, INTEGER_MAX),
+      set: ({ options }, value) => {
+        options.accessGraceMs = value * 1000;
+      },
+    }),
+  ),
   tunable({
     name: "client-query-buffer-limit",
     value: "bytes",

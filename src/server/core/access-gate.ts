@@ -17,7 +17,10 @@ import type { Args } from "../../resp/args.ts";
 import { argsFrom } from "../../resp/args-builder.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "./command-entry.ts";
 import type { SystemData } from "./system-data.ts";
+import type { RespServerOptions } from "./server-options.ts";
 import type { Session } from "./session.ts";
+import type { SessionList } from "./session-list.ts";
+import { callsFunction } from "./transaction-state.ts";
 
 /** Waits are counted in steps, so that a stall of this node does not use them up. */
 const STEP_MS = 100;
@@ -32,13 +35,11 @@ const CHANGES: ReadonlySet<string> = new Set([
   "script|load",
   "script|flush",
 ]);
-/** The commands that send data, but are neither data commands nor have channels. */
+/** The commands that reveal keys, values or code, other than data and Pub/Sub commands. */
 const DATA_SOURCES: ReadonlySet<string> = new Set([
-  "kv.changes",
-  "kv.record",
-  "monitor",
-  "psync",
-  "sync",
+  ...["kv.changes", "kv.record", "kv.follow|part", "monitor", "psync", "sync", "client|tracking"],
+  ...["slowlog|get", "hotkeys|get", "cluster|getkeysinslot", "kv.shard|prefixes"],
+  ...["pubsub|channels", "pubsub|shardchannels", "function|dump", "function|list", "script|show"],
 ]);
 const UNCONFIRMED =
   "UNCERTAIN the change is stored, but some nodes did not confirm it, and may not enforce it " +
@@ -53,8 +54,8 @@ interface GateDependencies {
   readonly scheduler: Scheduler;
   readonly systemData: SystemData;
   readonly isRemoved: () => boolean;
-  /** Closes the connections that receive data without requesting it. */
-  readonly closeReceivers: () => void;
+  readonly sessions: SessionList;
+  readonly options: Pick<RespServerOptions, "accessGraceMs">;
 }
 
 interface HeldCommand {
@@ -74,9 +75,9 @@ export class AccessGate {
   #timer: Timer | null = null;
   /** How long commands have waited since this node was last current. */
   #closedMs = 0;
-  /** How long this node has known of a change of users without applying any. */
-  #behindMs = 0;
-  #appliedUsersVersion: string | null = null;
+  /** Why this node cannot confirm its users, or null if it can, and how long that has lasted. */
+  #doubt: string | null = null;
+  #doubtMs = 0;
 
   constructor(dependencies: GateDependencies, node: GatedNode) {
     this.#dependencies = dependencies;
@@ -94,9 +95,8 @@ export class AccessGate {
     const { holds, state } = session;
     const usesScripts = needsScripts(session, entry, args);
     if (!usesScripts && state.user === session.server.users.owner) return true;
-    // A node that has heard of a change can also receive the data that was written after it.
     const needsQuorum =
-      needsQuorumFor(session, entry) || (this.lacksUserChange && exposesData(session, entry));
+      needsQuorumFor(session, entry) || (exposesData(session, entry) && this.#doubts(session));
     if (needsQuorum && holds.accessError !== null) return holds.accessError;
     if (!this.#isOutdated(usesScripts) || PROBES.has(entry.name)) return true;
     if (!needsQuorum && this.#hasGivenUp) return true;
@@ -112,6 +112,28 @@ export class AccessGate {
   /** Whether this node knows of a change of users that it has not applied. */
   get lacksUserChange(): boolean {
     return this.#node.accessLease.isBehind(false) && this.#isOutdated(false);
+  }
+
+  /** Whether the lease and the grace period after it have ended. */
+  get #hasLapsed(): boolean {
+    const { accessGraceMs } = this.#dependencies.options;
+    return this.#isOutdated(false) && this.#node.accessLease.expiredMs >= accessGraceMs;
+  }
+
+  /** Whether a session may have lost its permissions without this node having applied that. */
+  #doubts(session: Session): boolean {
+    if (session.state.user === session.server.users.owner) return false;
+    // A node that has heard of a change can also receive the data that was written after it.
+    return this.lacksUserChange || (this.#hasLapsed && isRevocable(session));
+  }
+
+  /** Closes the doubtful connections that receive data without requesting it. */
+  #closeReceivers(): void {
+    for (const session of [...this.#dependencies.sessions.values()]) {
+      // An observer belongs to client-side caching, whose invalidations name keys.
+      const { receivesPushes, observer } = session.state;
+      if ((receivesPushes || observer !== null) && this.#doubts(session)) session.destroy();
+    }
   }
 
   /** For credentials that no session checks. Returns null if they can be checked immediately. */
@@ -177,21 +199,22 @@ export class AccessGate {
   #step(): void {
     let isPeerBusy = false;
     this.#node.heartbeats.forEachBusy(() => (isPeerBusy = true));
-    this.#closedMs += STEP_MS;
+    if (this.#held.size + this.#logins.length > 0 || this.lacksUserChange)
+      this.#closedMs += STEP_MS;
     // A peer that has announced long work grants the lease when it has finished.
     for (const held of this.#held.values()) held.waitedMs += isPeerBusy ? 0 : STEP_MS;
-    if (this.#countsBehind && !isPeerBusy) {
-      this.#behindMs += STEP_MS;
-      if (this.#behindMs >= limits.leaderlessMsMax) this.#dependencies.closeReceivers();
+    if (this.#countsDoubt && !isPeerBusy) {
+      this.#doubtMs += STEP_MS;
+      if (this.#doubtMs >= limits.leaderlessMsMax) this.#closeReceivers();
     }
     this.#release();
     this.#timer = null;
-    if (this.#held.size + this.#logins.length > 0 || this.#countsBehind) this.#startWaiting();
+    if (this.#held.size + this.#logins.length > 0 || this.#countsDoubt) this.#startWaiting();
   }
 
-  /** Whether this node lacks a change of users, and has not yet closed connections for that. */
-  get #countsBehind(): boolean {
-    return this.lacksUserChange && this.#behindMs < limits.leaderlessMsMax;
+  /** Whether this node cannot confirm its users, and has not yet closed connections for that. */
+  get #countsDoubt(): boolean {
+    return (this.lacksUserChange || this.#hasLapsed) && this.#doubtMs < limits.leaderlessMsMax;
   }
 
   /** Resumes the sessions whose commands can run or have waited long enough. */
@@ -199,9 +222,12 @@ export class AccessGate {
     const { system } = this.#node;
     if (!this.#isOutdated(true)) this.#closedMs = 0;
     const version = this.#dependencies.systemData.get(versionNameOf("users"));
-    if (!this.lacksUserChange || version !== this.#appliedUsersVersion) this.#behindMs = 0;
-    this.#appliedUsersVersion = version;
-    if (this.#countsBehind) this.#startWaiting();
+    const lapse = this.#hasLapsed ? "no lease" : null;
+    // A node that keeps applying changes is making progress.
+    const doubt = this.lacksUserChange ? `behind at ${version}` : lapse;
+    if (doubt !== this.#doubt) this.#doubtMs = 0;
+    this.#doubt = doubt;
+    if (this.#countsDoubt) this.#startWaiting();
     if (!this.#isOutdated(false) || this.#hasGivenUp) {
       for (const resolve of this.#logins.splice(0)) resolve();
     }
@@ -235,7 +261,8 @@ function needsScripts({ server, state }: Session, outer: CommandEntry, args: Arg
   const entry = outer.isOnce ? server.findCommand(argsFrom(args, ONCE_ARGUMENTS)) : outer;
   if (entry === undefined) return false;
   const { description, name, isFlush } = entry;
-  if (name === "exec") return state.transaction?.entries.some((each) => each.isFlush) === true;
+  if (name === "exec" || name === "kv.preview")
+    return state.transaction?.entries.some((each) => each.isFlush || callsFunction(each)) === true;
   const { group } = description;
   return isFlush || group === "search" || (group === "scripting" && !UNSTORED.has(name));
 }
@@ -252,7 +279,18 @@ function needsQuorumFor({ state }: Session, entry: CommandEntry): boolean {
 }
 
 /** Whether a command that needs no quorum can return data, or exchange messages. */
-function exposesData({ state }: Session, { name, data, channels }: CommandEntry): boolean {
-  if (state.transaction !== null) return name === "exec";
-  return data !== null || channels !== null || DATA_SOURCES.has(name);
+function exposesData({ state }: Session, entry: CommandEntry): boolean {
+  if (state.transaction !== null) return entry.name === "exec" || entry.name === "kv.preview";
+  return entry.data !== null || entry.channels !== null || isDataSource(entry);
+}
+
+/** See {@link DATA_SOURCES}. */
+export function isDataSource({ name }: CommandEntry): boolean {
+  return DATA_SOURCES.has(name) || name.startsWith("kv.backup|");
+}
+
+/** Whether a session owes its access to a credential, which another node may have revoked. */
+export function isRevocable({ server: { users }, state }: Session): boolean {
+  if (!state.authenticated || state.user === users.owner) return false;
+  return !users.isOpen || state.user.name !== users.defaultUser.name;
 }

@@ -4,6 +4,7 @@
 import { unknownCommand, unknownSubcommand, wrongArity } from "../../commands/errors.ts";
 import { UPGRADE_REQUIRED } from "../../base/features.ts";
 import type { Args } from "../../resp/args.ts";
+import { isDataSource, isRevocable } from "./access-gate.ts";
 import { type CommandEntry, ONCE_ARGUMENTS } from "./command-entry.ts";
 import { redirectionOf } from "./redirection.ts";
 import type { Session } from "./session.ts";
@@ -41,7 +42,7 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
   if (args.count < entry.argumentsMin || args.count > entry.argumentsMax) {
     return reject(session, entry, args, wrongArity(entry.name));
   }
-  if (server.removalError !== null && state.authenticated && needsCluster(entry)) {
+  if (server.removalError !== null && state.authenticated && needsCluster(session, entry)) {
     noteNodeRejection(session, entry, args);
     return reject(session, entry, args, server.removalError);
   }
@@ -151,8 +152,11 @@ export function permissionErrorOf(
   return null;
 }
 
-function needsCluster({ data, operation, channels, name, description }: CommandEntry): boolean {
+function needsCluster(session: Session, entry: CommandEntry): boolean {
+  const { data, operation, channels, name, description } = entry;
   if (description.group === "search") return true;
+  // A removed node no longer learns of deleted users.
+  if (isDataSource(entry) && isRevocable(session)) return true;
   return data !== null || operation !== null || channels !== null || NEED_CLUSTER.has(name);
 }
 
@@ -184,6 +188,7 @@ function failWaiting(
   error: string,
 ): FinalDispatch {
   noteNodeRejection(session, entry, args);
+  session.lastEntry = entry;
   if (entry.name === "exec" || isOnceExec(entry, args)) endTransaction(session);
   return reject(session, entry, args, error, false);
 }

@@ -1,12 +1,16 @@
 // Deferred replies, for session commands that cannot reply immediately.
 import { DbError } from "../../base/errors.ts";
+import type { Failure } from "../../replica/outcome.ts";
 import type { ReplyWriter } from "../../resp/reply-writer.ts";
 import { writeAuditRecord } from "./audit.ts";
 import type { Session } from "./session.ts";
 import { invariant } from "../../base/invariant.ts";
 
-/** A callback that writes a reply, or the chunks of a large reply that is already encoded. */
-export type LateReply = ((reply: ReplyWriter) => void) | readonly Buffer[];
+/**
+ * A callback that writes a reply, the chunks of a large reply that is already encoded, or the
+ * failure of an operation.
+ */
+export type LateReply = ((reply: ReplyWriter) => void) | readonly Buffer[] | Failure;
 
 /**
  * Defers the reply to the current command and pauses the session's input.
@@ -26,7 +30,8 @@ export function deferReply(session: Session): (write: LateReply) => void {
     if (typeof write === "function") {
       write(session.openReply(sequence));
       session.closeReply(sequence);
-    } else session.longReply(sequence, write);
+    } else if ("outcome" in write) session.writeNodeError(sequence, write.error);
+    else session.longReply(sequence, write);
     // Do not resume the input here, because a batch may be in the middle of being applied. It
     // resumes at the next flush.
     server.replies.resumeSoon(session);

@@ -102,6 +102,8 @@ export class SessionInput {
   /** Tracks the remaining bytes of a command that was rejected as too long. They are discarded. */
   #skipped: SkippedArguments | null = null;
   readonly #workMax = limits.inputBatchWorkMax;
+  /** The end of the input while its commands run, and otherwise 0. */
+  #runEnd = 0;
 
   constructor(session: Session) {
     this.#session = session;
@@ -110,6 +112,14 @@ export class SessionInput {
   /** The number of buffered bytes. */
   get length(): number {
     return this.#pending?.length ?? 0;
+  }
+
+  /** Whether any input follows the command that is running or was last run. */
+  get hasLaterInput(): boolean {
+    if (this.#runEnd === 0) return this.length > 0;
+    const args = this.#pending?.args ?? this.#session.server.batch.args;
+    const last = args.count - 1;
+    return args.offsets[last]! + args.lengths[last]! + "\r\n".length < this.#runEnd;
   }
 
   /**
@@ -159,7 +169,9 @@ export class SessionInput {
     const { server } = session;
     const { parser } = server.batch;
     this.updateParserLimits();
+    this.#runEnd = end;
     const at = this.#run(parser, bytes, view, 0, end, server.batch.args);
+    this.#runEnd = 0;
     if (at < end && !session.closed) {
       parser.reset();
       this.#pending = new PendingInput(bytes, at, end);
@@ -177,7 +189,9 @@ export class SessionInput {
     if (pending.length < pending.neededBytes) return;
     parser.neededBytes = 0;
     const { bytes, view, start, end, args } = pending;
+    this.#runEnd = end;
     if (pending.consumeUpTo(this.#run(parser, bytes, view, start, end, args))) this.#pending = null;
+    this.#runEnd = 0;
     if (!session.holds.paused || this.#pending === null) session.holds.accessError = null;
     session.server.batch.finish(session);
     if (session.holds.blocked) this.#unblockIfRequested();

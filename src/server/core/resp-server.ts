@@ -30,7 +30,7 @@ import { Session } from "./session.ts";
 import { SystemData } from "./system-data.ts";
 import { ReplyBatcher } from "./output.ts";
 import type { OtherWorkers } from "./workers.ts";
-import { AccessGate } from "./access-gate.ts";
+import { AccessGate, isRevocable } from "./access-gate.ts";
 import { subcommandOf } from "./admission.ts";
 import type { Services, StandbyService } from "./services.ts";
 import { NO_USERS, type Users } from "./users.ts";
@@ -117,15 +117,10 @@ export class RespServer {
     const onFailure = (cause: unknown) => this.reportFailure("raising the feature level", cause);
     this.level = new ClusterLevel({ ...environment, systemData, onFailure });
     const isRemoved = (): boolean => this.removalError !== null;
-    const closeReceivers = (): void => {
-      for (const session of [...this.sessions.values()]) {
-        // An observer belongs to client-side caching, whose invalidations name keys.
-        const { receivesPushes, observer, user } = session.state;
-        if ((receivesPushes || observer !== null) && user !== this.users.owner) session.destroy();
-      }
-    };
+    const { sessions } = this;
     this.access =
-      gatedNode && new AccessGate({ scheduler, systemData, isRemoved, closeReceivers }, gatedNode);
+      gatedNode &&
+      new AccessGate({ scheduler, systemData, isRemoved, sessions, options }, gatedNode);
     this.batch = new InputBatch(backend, scheduler);
     this.keyObservers = new KeyObservers(backend);
     this.cron = new ServerCron(this.clock);
@@ -264,8 +259,10 @@ export class RespServer {
     // Defer this, because a log entry may be in the middle of being applied.
     this.scheduler.soon(() => {
       for (const session of [...this.sessions.values()]) {
+        const { isSubscribed, observer, receivesPushes } = session.state;
         // A client that waits for notifications would interpret silence as "no changes".
-        if (session.state.isSubscribed || session.state.observer !== null) session.destroy();
+        if (isSubscribed || observer !== null || (receivesPushes && isRevocable(session)))
+          session.destroy();
       }
     });
   }

@@ -90,6 +90,8 @@ export interface RespServerOptions {
   defaultDialect: number;
   /** A connection is closed after this long without a command. If it is 0, there is no timeout. */
   idleMsMax: number;
+  /** How long a node that cannot confirm its users keeps serving data to them. */
+  accessGraceMs: number;
   /** The sequence of client IDs, which are unique across all worker processes. */
   clientIds: ClientIds;
   /** The default user's password. If it is empty, no authentication is required. */
@@ -109,6 +111,7 @@ export const defaultServerOptions: RespServerOptions = {
   delayRelease: "timer",
   defaultDialect: 1,
   idleMsMax: 0,
+  accessGraceMs: 0,
   clientIds: { first: 1, step: 1 },
   password: "",
 };

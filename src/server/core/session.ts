@@ -41,6 +41,10 @@ import type { SessionUser } from "./users.ts";
 /** An operation larger than this always triggers a backpressure check. */
 const LARGE_OPERATION_BYTES = 16 * 1024;
 
+/** A pipeline of at least this size may arrive in several parts, with at most this delay. */
+const SPLIT_REQUEST_BYTES = 1024;
+const SPLIT_REQUEST_MS = 1_000;
+
 /** A client session. It is also the reply target of the operations that it submits. */
 export class Session implements ConnectionHandler, ReplyTarget {
   readonly server: RespServer;
@@ -63,6 +67,11 @@ export class Session implements ConnectionHandler, ReplyTarget {
   /** Null if the session does not count as client traffic, as for the dashboard's requests. */
   meter: SessionMeter | null = null;
   failures = 0;
+  /** The operation for which {@link awaitsOutcome} is true. */
+  awaitedSequence = -1;
+  /** The first sequence number of what the client last sent at once, and the input before it. */
+  #requestStart = 0;
+  #bytesBeforeRequest = 0;
   /** The writer's error count when `openReplies` was last called. */
   #errorsBefore = 0;
   #closed = false;
@@ -113,8 +122,18 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   onData(bytes: Uint8Array, view: DataView, length: number): void {
     if (this.#closed || this.isEnding) return;
-    this.state.lastInteractionMs = this.server.clock.monotonicMs();
-    this.state.inputBytes += length;
+    const { state, order } = this;
+    const nowMs = this.server.clock.monotonicMs();
+    const mayContinue =
+      state.inputBytes - this.#bytesBeforeRequest >= SPLIT_REQUEST_BYTES &&
+      nowMs - state.lastInteractionMs < SPLIT_REQUEST_MS &&
+      this.lastEntry?.name !== "exec";
+    if (order.issued === order.answered && !mayContinue) {
+      this.#requestStart = order.issued;
+      this.#bytesBeforeRequest = state.inputBytes;
+    }
+    state.lastInteractionMs = nowMs;
+    state.inputBytes += length;
     const { stats, parts } = this.server;
     stats.reads++;
     stats.inputBytes += length;
@@ -144,6 +163,10 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   isAbandoned(_sequence: number, waitedMs: number): boolean {
     return this.#closed || (this.#inputEnded && waitedMs > limits.halfClosedWaitMsMax);
+  }
+
+  awaitsOutcome(sequence: number): boolean {
+    return sequence === this.awaitedSequence && !this.#closed && !this.#inputEnded;
   }
 
   isGone(): boolean {
@@ -448,8 +471,15 @@ export class Session implements ConnectionHandler, ReplyTarget {
     if (failure.isCorrupt === true) this.meter?.onCorruptValue();
     const { causes } = this.state;
     if (causes?.has(sequence) === false) causes.set(sequence, { kind: "failure" });
-    this.openReply(sequence).error(failure.error);
-    this.closeReply(sequence);
+    this.writeNodeError(sequence, failure.error);
+  }
+
+  /** Answers an operation with an error that comes from the node, and not from its command. */
+  writeNodeError(sequence: number, error: string): void {
+    // redis-py sends a transaction as a request of its own.
+    const isFirst = sequence === this.#requestStart || this.lastEntry?.name === "exec";
+    const isAlone = isFirst && sequence === this.order.last && !this.#input.hasLaterInput;
+    this.output.writeNodeError(sequence, error, isAlone);
   }
 
   longReplyError(bytes: number, earlierBytes?: number): string | null {

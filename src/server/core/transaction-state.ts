@@ -41,10 +41,19 @@ export interface OpenTransaction {
   isLogged: boolean;
   /** Whether the transaction contains scripts, so that the leader must run it before logging it. */
   hasScripts: boolean;
+  /** The version of the function libraries at MULTI. */
+  readonly librariesVersion: number | undefined;
+  /** Whether a Celery worker records or acknowledges a task with it. See python-workers.ts. */
+  isOfWorker: boolean;
   /** Whether a failing command rolls back the commands before it. */
   readonly isAtomic: boolean;
   /** Queues the session's next command. Returns false if it runs immediately, as DISCARD does. */
   readonly enqueue: (session: Session, entry: CommandEntry, args: Args) => boolean;
+}
+
+/** Whether a command is FCALL or FCALL_RO, whose queued form contains the function's library. */
+export function callsFunction({ name }: CommandEntry): boolean {
+  return name === "fcall" || name === "fcall_ro";
 }
 
 /** Decodes the queued command at offset `at` into `args`, with `name` restored as argument 0. */

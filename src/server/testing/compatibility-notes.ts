@@ -43,8 +43,8 @@ export const partialNotes: ReadonlyMap<string, string> = new Map([
   [
     "config|set",
     "Changes to `maxmemory`, `maxmemory-policy`, `maxmemory-samples`, `lfu-*`, " +
-      "`notify-keyspace-events`, `connection-order`, `transfer-rate-max`, `shard-split-size` and " +
-      "`busy-reply-threshold` apply to all " +
+      "`notify-keyspace-events`, `connection-order`, `transfer-rate-max`, `shard-split-size`, " +
+      "`acl-offline-grace` and `busy-reply-threshold` apply to all " +
       "nodes and are persistent. Other changes last until the node stops. To keep them, add them " +
       "to the `--config` file. Parameters that only tune Redis internals are accepted and " +
       "ignored. Other parameters that do not apply to Kvorum can only be set to their current " +

@@ -4,7 +4,7 @@
 import { DbError } from "../../../base/errors.ts";
 import { failpoints } from "../../../base/failpoints.ts";
 import { limits } from "../../../base/limits/limits.ts";
-import type { DroppedLock } from "../../../commands/locks/held-locks.ts";
+import type { PossibleLock } from "../../../commands/locks/held-locks.ts";
 import {
   abandonArguments,
   abandonShardsCommand,
@@ -142,11 +142,11 @@ export class ShardRecoveries {
     const { shard, successor, targets = [] } = recovery;
     // Wait until the replica has been taken out of service.
     if ([shard, ...targets].some((id) => shards.has(id)) || shardSet.isChanging) return;
-    let dropped: DroppedLock[] = [];
+    let revoked: PossibleLock[] = [];
     try {
       const survivor = this.#survivorOf(recovery);
       if (survivor === null) return;
-      dropped = survivor.droppedLocks;
+      revoked = survivor.revokedLocks;
       if (this.#unadoptedSlots(recovery, orphans).length === 0) return;
       for (const keyspace of survivor.keyspaces) {
         const pageAt = (cursor: number): Uint8Array | null =>
@@ -168,13 +168,13 @@ export class ShardRecoveries {
       environment.report("error", "the surviving replica of a shard cannot be used", fields);
       return;
     } finally {
-      this.#reportLocks(shard, dropped.splice(0));
+      this.#reportLocks(shard, revoked.splice(0));
     }
     await this.#adoptEmpty(recovery, orphans);
   }
 
-  /** Logs the dropped locks in one line, because the server log suppresses repeated messages. */
-  #reportLocks(shard: number, locks: readonly DroppedLock[]): void {
+  /** Logs the revoked locks in one line, because the server log suppresses repeated messages. */
+  #reportLocks(shard: number, locks: readonly PossibleLock[]): void {
     if (locks.length === 0) return;
     const names = locks.slice(0, LOGGED_LOCKS_MAX).map(({ database, key }) => {
       const name = JSON.stringify(key.toString());

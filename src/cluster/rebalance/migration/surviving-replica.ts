@@ -4,7 +4,7 @@
 import { DbError } from "../../../base/errors.ts";
 import { limits } from "../../../base/limits/limits.ts";
 import { skipLostFences } from "../../../commands/locks/fences.ts";
-import { type DroppedLock, dropHeldLocks } from "../../../commands/locks/held-locks.ts";
+import { type PossibleLock, revokeHeldLocks } from "../../../commands/locks/held-locks.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
 import { completeTxn, pendingTxns, txnName } from "../../../commands/internal/txn-pending.ts";
 import { preparedTxns, committedTxns } from "../../../commands/internal/txn-records.ts";
@@ -25,17 +25,17 @@ export class SurvivingReplica {
   /** The number of cross-shard transactions and slot migrations that were in progress. */
   readonly unfinished: number = 0;
   /**
-   * The locks that clients held, which are not recovered. The caller removes those that it has
+   * The locks that clients held, whose tokens are revoked. The caller removes those that it has
    * reported.
    */
-  readonly droppedLocks: DroppedLock[] = [];
+  readonly revokedLocks: PossibleLock[] = [];
   /** The shard's state, followed by the states that splits have taken from it. */
   readonly #appliers: Applier[] = [];
   readonly #clock: Clock;
   readonly #hashSeed: readonly [number, number];
   /**
-   * The slots whose client locks have been dropped. A slot may be delivered repeatedly, but
-   * `#dropLocks` must run only once for it.
+   * The slots whose client locks have been revoked. A slot may be delivered repeatedly, but
+   * `#revokeLocks` must run only once for it.
    */
   readonly #prepared = new Set<number>();
 
@@ -131,7 +131,7 @@ export class SurvivingReplica {
     let bytes = 0;
     for (const slot of wanted.slice(0, limits.slotGroupSlotsMax)) {
       if (this.#ownerOf(slot) !== applier) break;
-      if (!this.#prepared.has(slot)) this.#dropLocks(applier, slot);
+      if (!this.#prepared.has(slot)) this.#revokeLocks(applier, slot);
       bytes += slotExportBytesOf(applier, slot);
       if (slots.length > 0 && bytes > limits.slotGroupBytesMax) break;
       slots.push(slot);
@@ -145,18 +145,19 @@ export class SurvivingReplica {
   }
 
   /**
-   * Drops the locks that clients hold in a slot, and advances the fencing tokens, because lost
+   * Revokes the locks that clients hold in a slot, and advances the fencing tokens, because lost
    * writes may have released those locks and issued further tokens.
    */
-  #dropLocks({ keyspace, context, timeMs }: Applier, slot: number): void {
+  #revokeLocks({ keyspace, context, timeMs }: Applier, slot: number): void {
+    const nowMs = this.#clock.wallMs();
     keyspace.nowMs = timeMs;
     for (let database = 0; database < DATABASE_COUNT; database++) {
       if (keyspace.sizeOfSlot(database, slot) === 0) continue;
-      for (const locks of dropHeldLocks(context, database, [slot, slot])) {
-        this.droppedLocks.push(...locks);
+      for (const locks of revokeHeldLocks(keyspace, database, [slot, slot], nowMs)) {
+        this.revokedLocks.push(...locks);
       }
     }
-    skipLostFences(context, slot, timeMs, this.#clock.wallMs());
+    skipLostFences(context, slot, timeMs, nowMs);
     keyspace.store.freePending();
     this.#prepared.add(slot);
   }

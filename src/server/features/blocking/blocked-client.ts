@@ -2,17 +2,23 @@
 // without blocking. If the attempt finds no data, the client keeps waiting.
 import { slotOf } from "../../../base/slot.ts";
 import type { DataCommand, BlockingSpec } from "../../../commands/command.ts";
+import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
+import { argsOf, argumentsOf } from "../../../resp/args-builder.ts";
 import type { Timer } from "../../../platform/clock.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import type { LateReply } from "../../core/deferred-replies.ts";
+import { isWorkerKey } from "../../core/python-workers.ts";
 import type { Session } from "../../core/session.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Failure } from "../../../replica/outcome.ts";
 
+const EXISTS = appliedCommands.byName("exists")!;
+
 /** Writes the reply to a blocked command, after which its session resumes. */
-export type DeferredReply = (write: (reply: ReplyWriter) => void) => void;
+export type DeferredReply = (write: LateReply) => void;
 
 /** A blocking command that has not found any data yet. */
 export class BlockedClient {
@@ -41,8 +47,12 @@ export class BlockedClient {
   isResolvingArgs = false;
   /** Whether the next or current request queries the type of the awaited key. */
   isQueryingType = false;
-  /** Whether the last attempt ended with a failure instead of a reply. */
-  hasFailed = false;
+  /** Whether a worker that exits at `UNCERTAIN` waits for a job. See python-workers.ts. */
+  readonly isWorker: boolean;
+  /** Whether the request in flight only asks whether any of the keys exists. */
+  isProbing = false;
+  /** The failure with which the last attempt ended instead of a reply. */
+  failure: Failure | null = null;
   /** Whether a first check has found no data. Only then is the client reported as blocked. */
   hasChecked = false;
   /** Whether the client has been woken, so that its keys' contents arrived while it was waiting. */
@@ -88,11 +98,20 @@ export class BlockedClient {
     this.alarm = alarm;
     this.isTimed = this.spec.readyAt !== undefined && (this.spec.isTimed?.(args) ?? true);
     const { first, last } = this.spec.keys(args);
+    this.isWorker = this.command.group === "list" && isWorkerKey(session, args, last);
     const slots = new Set<number>();
     for (let index = first; index <= last; index++) {
       slots.add(slotOf(args.view, args.offset(index), args.length(index)));
     }
     this.slots = slots;
+  }
+
+  /** Returns the read that must precede the next attempt: a probe, or one that resolves `$`. */
+  nextInquiry(): { readonly command: DataCommand; readonly args: Args } | null {
+    const { spec, args } = this;
+    if (!this.isProbing) return spec.remoteResolver?.next(args) ?? null;
+    const { first, last } = spec.keys(args);
+    return { command: EXISTS, args: argsOf(["EXISTS", ...argumentsOf(args, first, last + 1)]) };
   }
 
   /**
@@ -141,11 +160,15 @@ export class Attempts extends RawReplyTarget {
     return sequence;
   }
 
-  failReply(sequence: number, { error }: Failure): void {
+  failReply(sequence: number, failure: Failure): void {
     const waiter = this.#open.get(sequence);
-    if (waiter !== undefined) waiter.hasFailed = true;
-    this.openReply(sequence).error(error);
+    if (waiter !== undefined) waiter.failure = failure;
+    this.openReply(sequence).error(failure.error);
     this.closeReply(sequence);
+  }
+
+  awaitsOutcome(sequence: number): boolean {
+    return this.#open.get(sequence)?.isWorker === true && !this.isAbandoned(sequence);
   }
 
   isAbandoned(sequence: number): boolean {

@@ -19,7 +19,7 @@ import {
   type FinalDispatch,
   type FeaturePart,
 } from "../../core/feature.ts";
-import { deferReply } from "../../core/deferred-replies.ts";
+import { deferReply, type LateReply } from "../../core/deferred-replies.ts";
 import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
 import { DEFAULT_READ_CONSISTENCY } from "../../../replica/reads/read-consistency.ts";
 import type { RespServer } from "../../core/resp-server.ts";
@@ -31,6 +31,7 @@ import { errorCodeIn } from "../../../resp/error-replies.ts";
 import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 
 const TYPE = appliedCommands.byName("type")!;
+const NONE_EXISTS = Buffer.from(":0\r\n");
 /** The first byte of a RESP error: `-`. */
 const ERROR_TYPE = 0x2d;
 /** The error for CLIENT UNBLOCK with ERROR, and for server shutdown. */
@@ -139,7 +140,7 @@ export class BlockedClients implements FeaturePart {
     this.#watch(waiter);
     this.#startTimer(waiter, spec.timeoutMs(resolvedArgs));
     // If the current state is not known locally, only an attempt can find it out.
-    if (hasUnresolvedArgs(waiter) || this.#mustAttempt(waiter, currentContext()))
+    if (waiter.nextInquiry() !== null || this.#mustAttempt(waiter, currentContext()))
       this.#attempt(waiter, true);
     else waiter.hasChecked = true;
     return Dispatch.done;
@@ -318,10 +319,12 @@ export class BlockedClients implements FeaturePart {
     waiter.alarm.clear();
     waiter.needsRetry = false;
     waiter.dueSinceRound = Infinity;
-    waiter.hasFailed = false;
+    waiter.failure = null;
     waiter.attempt = attempts.begin(waiter);
     waiter.session.holds.isAttempting = true;
-    const inquiry = waiter.spec.remoteResolver?.next(args) ?? null;
+    // An idle worker only reads, so that no pop has an unknown outcome if the quorum is lost.
+    waiter.isProbing = isFirst && waiter.isWorker && !this.#isReady(waiter);
+    const inquiry = waiter.nextInquiry();
     waiter.isResolvingArgs = inquiry !== null;
     // Queries go to the leader, because this node may have no replica.
     const query = waiter.isQueryingType
@@ -372,6 +375,11 @@ export class BlockedClients implements FeaturePart {
   #settle(waiter: BlockedClient, reply: Uint8Array): void {
     waiter.attempt = -1;
     waiter.session.holds.isAttempting = false;
+    if (waiter.isProbing && NONE_EXISTS.equals(reply)) {
+      waiter.isProbing = waiter.isResolvingArgs = false;
+      this.#settle(waiter, this.#emptyReplyOf(waiter));
+      return;
+    }
     if (waiter.isResolvingArgs && !waiter.isFinished) {
       this.#onArgsResolved(waiter, reply);
       return;
@@ -384,7 +392,7 @@ export class BlockedClients implements FeaturePart {
       const foundNothing = isQueryingTime
         ? this.#setAlarm(waiter, reply)
         : this.#foundNothing(waiter, reply);
-      if (!foundNothing) this.#finish(waiter, (to) => forwardReply(waiter.entry, reply, to));
+      if (!foundNothing) this.#forward(waiter, reply);
       else if (waiter.fallbackReply !== null) this.#finish(waiter, waiter.fallbackReply);
       else if (waiter.inputEnded) waiter.session.destroy();
       else if (!isQueryingTime && !isOfType && this.#needsTime(waiter)) {
@@ -461,13 +469,13 @@ export class BlockedClients implements FeaturePart {
    * been interrupted. Even after its timeout, a command must look for data once.
    */
   #onArgsResolved(waiter: BlockedClient, reply: Uint8Array): void {
-    const { entry, fallbackReply } = waiter;
-    const args = waiter.hasFailed
-      ? null
-      : waiter.spec.remoteResolver!.applyReply(waiter.args, reply);
+    const { failure, fallbackReply, isProbing, spec } = waiter;
+    let args: Args | null = null;
+    if (failure === null)
+      args = isProbing ? waiter.args : spec.remoteResolver!.applyReply(waiter.args, reply);
     if (fallbackReply !== null && fallbackReply !== timeOut) this.#finish(waiter, fallbackReply);
     else if (waiter.inputEnded) waiter.session.destroy();
-    else if (args === null) this.#finish(waiter, (to) => forwardReply(entry, reply, to));
+    else if (args === null) this.#forward(waiter, reply);
     else {
       waiter.args = args;
       this.#attempt(waiter);
@@ -483,7 +491,7 @@ export class BlockedClients implements FeaturePart {
       // error.
       waiter.suspectsOtherKey = Buffer.from(`+${spec.sourceType}\r\n`).equals(reply);
       waiter.needsRetry ||= waiter.suspectsOtherKey;
-      return !waiter.hasFailed;
+      return waiter.failure === null;
     }
     // A key created with another type during the wait is ignored. One that existed before is an
     // error.
@@ -491,10 +499,21 @@ export class BlockedClients implements FeaturePart {
       waiter.isQueryingType = spec.sourceType !== undefined && !suspectsOtherKey;
       return !suspectsOtherKey;
     }
+    return this.#emptyReplyOf(waiter).equals(reply);
+  }
+
+  #emptyReplyOf({ session, spec }: BlockedClient): Buffer {
     const writer = this.#writer;
-    writer.protocol = waiter.session.protocol;
+    writer.protocol = session.protocol;
     spec.replyEmpty(writer);
-    return Buffer.from(writer.take()).equals(reply);
+    return writer.take();
+  }
+
+  /** Ends the wait with the reply or the failure of the last attempt. */
+  #forward(waiter: BlockedClient, reply: Uint8Array): void {
+    const { entry, failure } = waiter;
+    if (failure !== null) entry.failedCalls++;
+    this.#finish(waiter, failure ?? ((to) => forwardReply(entry, reply, to)));
   }
 
   /**
@@ -509,7 +528,7 @@ export class BlockedClients implements FeaturePart {
     if (waiter.attempt === -1) this.#finish(waiter, fallbackReply);
   }
 
-  #finish(waiter: BlockedClient, write: (reply: ReplyWriter) => void): void {
+  #finish(waiter: BlockedClient, write: LateReply): void {
     this.#end(waiter);
     waiter.respond(write);
   }
@@ -549,11 +568,6 @@ export class BlockedClients implements FeaturePart {
       else this.#stopWaiting(waiter, timeOut);
     });
   }
-}
-
-/** Whether the command still has unresolved arguments, such as `$`. */
-function hasUnresolvedArgs({ spec, args }: BlockedClient): boolean {
-  return (spec.remoteResolver?.next(args) ?? null) !== null;
 }
 
 /** Forwards a reply to the client, and counts an error as a failed call of the command. */

@@ -31,7 +31,14 @@ import {
   previewCommands,
   previewErrorOf,
 } from "./preview.ts";
-import { execArguments, withReplies, writeErrorOf } from "./queued-commands.ts";
+import {
+  execArguments,
+  isOfWorker,
+  tooBig,
+  withCurrentFunctions,
+  withReplies,
+  writeErrorOf,
+} from "./queued-commands.ts";
 import type { Session } from "../../core/session.ts";
 import { WaitingExec } from "./waiting-exec.ts";
 import { unwatch, watch } from "./watch.ts";
@@ -41,12 +48,6 @@ type Submitter = Pick<Session["server"]["backend"], "submit">;
 
 /** The queue starts small, because `maxmemory-clients` counts only its used part. */
 const QUEUE_BYTES_INITIAL = 1024;
-
-function tooBig(): string {
-  const { transactionBytesMax, transactionCommandsMax } = limits;
-  const most = `${transactionBytesMax} bytes and ${transactionCommandsMax} commands`;
-  return `ERR the transaction is too large. The limit is ${most}`;
-}
 
 /** Handles a command inside MULTI. Returns false if it must run immediately, as DISCARD does. */
 function queueInTransaction(session: Session, entry: CommandEntry, args: Args): boolean {
@@ -95,6 +96,7 @@ function queueInTransaction(session: Session, entry: CommandEntry, args: Args): 
     session.reject(tooBig());
     return true;
   }
+  if (starts.length === 0) transaction.isOfWorker = isOfWorker(session, entry, args);
   starts.push(operations.length);
   transaction.entries.push(entry);
   transaction.isLogged ||= entry.isLogged || transaction.isAtomic;
@@ -168,9 +170,15 @@ function runOnce(
 function runQueued(
   session: Session,
   entry: CommandEntry,
-  transaction: OpenTransaction,
+  open: OpenTransaction,
   token: Uint8Array | null,
 ): void {
+  const transaction = open.failed ? open : withCurrentFunctions(session, open);
+  if (typeof transaction === "string") {
+    entry.rejectedCalls++;
+    abortTransaction(session, transaction);
+    return;
+  }
   const { entries, failed, writes } = transaction;
   let submitter: Submitter = session.server.backend;
   if (!failed) {
@@ -183,7 +191,7 @@ function runQueued(
       (token === null ? null : tokenErrorOf(session, token, transaction.operations.length === 0));
     if (rejection !== null) {
       entry.rejectedCalls++;
-      transaction.failedByNode = true;
+      open.failedByNode = true;
       abortTransaction(session, rejection);
       return;
     }
@@ -237,6 +245,7 @@ function execute(
   const args = execArguments(watched, operations);
   const isLogged = needsLog(session, transaction);
   const command = execCommandOf(transaction);
+  if (transaction.isOfWorker) session.awaitedSequence = session.order.issued;
   if (token === null) submitExec(session, command, isLogged, mode, database, args, submitter);
   else {
     const once = wrapExec(session, token, transaction, args);
@@ -326,6 +335,8 @@ function multi(session: Session, args: Args, reply: ReplyWriter): void {
     writes: false,
     isLogged: false,
     hasScripts: false,
+    librariesVersion: session.server.services.libraries?.version,
+    isOfWorker: false,
     isAtomic: isAtomic || session.state.isAtomic,
     entries: [],
     enqueue: queueInTransaction,

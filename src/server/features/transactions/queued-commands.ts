@@ -1,10 +1,12 @@
 // Builds the arguments that EXEC submits: the watch list and the queued operations. Session
 // commands (those that act on the connection or the server) run locally and are replaced by their
 // replies. Those that may have an effect are postponed until the transaction has committed.
+import { limits } from "../../../base/limits/limits.ts";
 import {
   decodeOperation,
   encodeOperation,
   OperationBuffer,
+  operationCommandId,
 } from "../../../commands/internal/operation.ts";
 import { SOURCE_INDEX, scriptCommand } from "../../../commands/internal/script.ts";
 import { rawReplyCommand } from "../../../commands/internal/steps.ts";
@@ -14,8 +16,10 @@ import { RespWriter } from "../../../resp/writer.ts";
 import { permissionErrorOf } from "../../core/admission.ts";
 import { auditCommand } from "../../core/audit.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
+import { isWorkerKey } from "../../core/python-workers.ts";
 import type { Session } from "../../core/session.ts";
 import {
+  callsFunction,
   decodeQueued,
   type OpenTransaction,
   type WatchedKeys,
@@ -65,6 +69,44 @@ export function writeErrorOf(
       return bytes + (data?.memoryNeeded?.(args) ?? 0);
     }, 0),
   );
+}
+
+/** Returns `OpenTransaction.isOfWorker` for a transaction that starts with this command. */
+export function isOfWorker(session: Session, { description }: CommandEntry, args: Args): boolean {
+  return description.group === "sorted-set" && isWorkerKey(session, args, 1);
+}
+
+/** Returns the error for a transaction that exceeds its limits. */
+export function tooBig(): string {
+  const { transactionBytesMax, transactionCommandsMax } = limits;
+  const most = `${transactionBytesMax} bytes and ${transactionCommandsMax} commands`;
+  return `ERR the transaction is too large. The limit is ${most}`;
+}
+
+/**
+ * Returns the transaction with the current code of the functions that it calls, or the error if a
+ * call could no longer be queued.
+ */
+export function withCurrentFunctions(
+  session: Session,
+  transaction: OpenTransaction,
+): OpenTransaction | string {
+  const { entries, operations: queued, librariesVersion } = transaction;
+  const isCurrent = librariesVersion === session.server.services.libraries?.version;
+  if (isCurrent || !entries.some(callsFunction)) return transaction;
+  const [operations, args] = [new OperationBuffer(), new Args()];
+  const starts: number[] = [];
+  for (const [index, entry] of entries.entries()) {
+    const at = transaction.starts[index]!;
+    decodeQueued(queued, at, entry.name, args);
+    const call = callsFunction(entry) ? entry.operation!(session, callOf(entry, args)) : { args };
+    if (typeof call === "string") return call;
+    starts.push(operations.length);
+    const id = operationCommandId(queued.view, at);
+    encodeOperation(operations, id, session.state.database, 0, call.args);
+    if (index > 0 && operations.length > limits.transactionBytesMax) return tooBig();
+  }
+  return { ...transaction, operations, starts };
 }
 
 /** A session command that runs only after its transaction has committed. */
@@ -155,13 +197,17 @@ function mustPostpone(entry: CommandEntry, { postponed }: PreparedOperations): b
  * Returns the error if the user has lost the permission for a command since it was queued, or null.
  */
 function lostPermissionErrorOf(session: Session, entry: CommandEntry, queued: Args): string | null {
-  // See `scriptCommand` for the arguments of a queued script. Only a function has a name.
-  const args =
-    entry.operation === null
-      ? queued
-      : argsOf([entry.name, queued.text(2).split(":")[1]!, ...wordsFrom(queued, SOURCE_INDEX + 1)]);
+  const args = entry.operation === null ? queued : callOf(entry, queued);
   const rejection = permissionErrorOf(session, entry, args, "queued");
   return rejection === null ? null : `${PERMISSIONS_CHANGED} ${rejection.replace(/^[A-Z]+ /, "")}`;
+}
+
+/**
+ * Returns the call of a queued script as the client sent it, except that only a function is named.
+ * See `scriptCommand` for the queued arguments.
+ */
+function callOf({ name }: CommandEntry, queued: Args): Args {
+  return argsOf([name, queued.text(2).split(":")[1]!, ...wordsFrom(queued, SOURCE_INDEX + 1)]);
 }
 
 function wordsFrom(args: Args, from: number): Uint8Array[] {

@@ -1,13 +1,12 @@
 // Receives the reply to an operation on behalf of a session, whose input is paused until then.
 import type { Failure } from "../../../replica/outcome.ts";
-import type { ReplyWriter } from "../../../resp/reply-writer.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
-import { deferReply } from "../../core/deferred-replies.ts";
+import { deferReply, type LateReply } from "../../core/deferred-replies.ts";
 import type { Session } from "../../core/session.ts";
 
 export abstract class SessionRequest extends RawReplyTarget {
   protected readonly session: Session;
-  protected readonly finish: (write: (reply: ReplyWriter) => void) => void;
+  protected readonly finish: (write: LateReply) => void;
 
   constructor(session: Session, protocol: number) {
     super(protocol, session.sessionId);
@@ -33,6 +32,6 @@ export abstract class SessionRequest extends RawReplyTarget {
   failReply(_sequence: number, failure: Failure): void {
     this.onFailure();
     this.session.server.cron.evidence.onFailure(failure);
-    this.finish((reply) => reply.error(failure.error));
+    this.finish(failure);
   }
 }

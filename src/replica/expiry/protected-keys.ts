@@ -1,0 +1,23 @@
+// The keys that eviction never deletes: held locks, and the keys of the library's queues.
+import { isNeededCounter, mayBeLock } from "../../commands/locks/held-locks.ts";
+import { keyOf, unlessCorrupt } from "../../storage/disk/value-log.ts";
+import { RecordType, type Ref } from "../../storage/keyspace.ts";
+import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
+
+/** The names that `recipes/queue/queue-keys.ts` gives to streams and hashes, and to one set. */
+const QUEUE_KEY = /^[^{}]*queue:\{[^{}]+\}(?::failed|:state|:progress)?$/;
+const QUEUE_NAMES = /^[^{}]*kvorum:queues$/;
+
+/** Whether a key must not be evicted. This keeps all references to client keys valid. */
+export function isProtected(keyspace: ShardKeyspace, database: number, ref: Ref): boolean {
+  const type = keyspace.typeOf(ref);
+  if (type === RecordType.string) {
+    const isForLock = (): boolean =>
+      mayBeLock(keyspace, database, ref) || isNeededCounter(keyspace, database, ref);
+    // A corrupt value may be a lock, and may still be repaired.
+    return unlessCorrupt(isForLock) ?? true;
+  }
+  const name = Buffer.from(keyOf(keyspace.store.arena, ref)).toString("latin1");
+  if (type === RecordType.set) return QUEUE_NAMES.test(name);
+  return (type === RecordType.stream || type === RecordType.hash) && QUEUE_KEY.test(name);
+}

@@ -1,0 +1,56 @@
+// Tests which clients and requests get the errors of an outage as LOADING.
+import { expect, test } from "vitest";
+import { preciseError } from "../../resp/error-replies.ts";
+import { ServerTester } from "../testing/server-tester.ts";
+
+const DOWN = "CLUSTERDOWN no leader";
+
+async function start() {
+  const tester = await ServerTester.start();
+  const client = tester.connect();
+  const failAll = (error: string): string => {
+    for (const operation of tester.backend.open.splice(0)) operation.fail(error);
+    tester.settle();
+    return client.replies();
+  };
+  return { tester, client, failAll };
+}
+
+test.each([
+  ["CLIENT SETNAME unknown", `LOADING ${DOWN}`],
+  ["CLIENT SETINFO LIB-NAME redis-py", `LOADING ${DOWN}`],
+  ["CLIENT SETINFO LIB-NAME ioredis", DOWN],
+  ["CLIENT SETINFO LIB-NAME kvorum", DOWN],
+  ["CLUSTER SLOTS", DOWN],
+])("after %s, a single write fails with %s", async (setup, error) => {
+  const { tester, client, failAll } = await start();
+  client.ask(setup);
+  client.ask("put a");
+  expect(failAll(DOWN)).toBe(`-${error}`);
+  expect(preciseError(error)).toBe(DOWN);
+  expect([...tester.server.writer.errorsByCode.keys()]).toEqual(["CLUSTERDOWN"]);
+});
+
+test("a write that may have run keeps its error", async () => {
+  const { client, failAll } = await start();
+  client.ask("put a");
+  expect(failAll("UNCERTAIN no reply")).toBe("-UNCERTAIN no reply");
+});
+
+test("a transaction counts as a single write", async () => {
+  const { client, failAll } = await start();
+  client.ask("MULTI\r\nput a\r\nput b\r\nEXEC");
+  expect(failAll(DOWN)).toBe(`-LOADING ${DOWN}`);
+});
+
+test.each([
+  ["at once", ["put a\r\nput b"]],
+  ["in parts", [`put ${"a".repeat(7_000)}`, "put b"]],
+])("a pipeline that arrives %s keeps its errors, so that it is not resent", async (_, parts) => {
+  const { tester, client, failAll } = await start();
+  client.ask(parts[0]!);
+  tester.answer();
+  client.replies();
+  if (parts.length > 1) client.ask(parts[1]!);
+  expect(failAll(DOWN)).toBe(`-${DOWN}`);
+});
