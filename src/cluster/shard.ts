@@ -168,6 +168,7 @@ export class Shard implements ShardEndpoint {
       },
       (bytes, target, request) => this.longReads.trySubmitEncoded(bytes, target, request),
       (...timed) => forwards.onForwardTimed?.(...timed),
+      () => this.replica,
     );
     const replica = (this.replica = this.#newReplica(loaded));
     this.expirer = new Expirer(this.replica, {
@@ -398,6 +399,7 @@ export class Shard implements ShardEndpoint {
       onClockRewound: (byMs) =>
         this.#deps.environment.report("warn", "shard clock set back", { shard: this.id, byMs }),
       writeBytesMax: () => this.memory.writeBytesMax,
+      isInMemory: () => this.memory.isInMemory,
       space: this.#deps.logSpace,
     });
   }

@@ -367,8 +367,8 @@ export class NodeLink implements DatabaseLink, ReplyTarget {
     this.#reply.drop();
   }
 
-  closeReply(sequence: number): void {
-    this.#calls.settle(sequence, this.#reply.take());
+  closeReply(sequence: number, isRead = false): void {
+    this.#calls.settle(sequence, this.#reply.take(isRead));
   }
 
   failReply(sequence: number, { error }: Failure): void {

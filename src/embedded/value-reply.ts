@@ -9,6 +9,8 @@ import {
 } from "../resp/values.ts";
 import { ReplyReader } from "../resp/reply-reader.ts";
 import type { ReplyWriter } from "../resp/reply-writer.ts";
+import { longReplyErrorOf } from "../resp/writer.ts";
+import { limits } from "../base/limits/limits.ts";
 
 interface PartialArray {
   readonly items: ReplyOrError[];
@@ -24,16 +26,22 @@ export class ValueReply implements ReplyWriter {
   #value: ReplyOrError = null;
   readonly #partialArrays: PartialArray[] = [];
 
+  /** The size of the reply's strings. Those beyond the limit are only counted. */
+  #bytes = 0;
+
   /** Returns the last completed reply and clears it. */
-  take(): ReplyOrError {
+  take(isRead = true): ReplyOrError {
     const value = this.#value;
+    const isTooLong = this.#bytes > limits.replyBytesMax;
     this.#value = null;
-    return value;
+    this.#bytes = 0;
+    return isTooLong ? errorFrom(longReplyErrorOf(limits.replyBytesMax, isRead)) : value;
   }
 
   /** Discards a partly written reply. */
   drop(): void {
     this.#value = null;
+    this.#bytes = 0;
     this.#partialArrays.length = 0;
   }
 
@@ -58,11 +66,13 @@ export class ValueReply implements ReplyWriter {
   }
 
   bulk(bytes: Uint8Array, _view: DataView, offset: number, length: number): void {
+    if ((this.#bytes += length) > limits.replyBytesMax) return this.#put(null);
     const range = Buffer.from(bytes.buffer, bytes.byteOffset + offset, length);
     this.#put(this.asBytes ? Buffer.from(range) : textOrBytes(range));
   }
 
   bulkText(text: string): void {
+    if ((this.#bytes += text.length) > limits.replyBytesMax) return this.#put(null);
     this.#put(this.asBytes ? Buffer.from(text) : text);
   }
 

@@ -187,6 +187,8 @@ export class HttpServer {
         const result = await route.run(call);
         if (result === reply) return reply;
         if (result !== undefined) {
+          if (typeof result === "object" && !Buffer.isBuffer(result))
+            context.unsent.checkJson(call, result);
           const sent = serializeBody(reply, result);
           context.unsent.add(call, sent.length);
           return sent;

@@ -2,6 +2,7 @@
 import { viewOf } from "../base/bytes.ts";
 import type { Pointer } from "./lua-module.ts";
 import type { Lua } from "./lua.ts";
+import { noteDropped } from "../base/dropped-memory.ts";
 
 /**
  * The most bytes that are written before they are charged to the script's budget, which counts work
@@ -9,13 +10,20 @@ import type { Lua } from "./lua.ts";
  */
 const UNCOUNTED_BYTES = 64 * 1024;
 
-/** Grows up to Lua's memory limit, and charges the written bytes to the script's budget. */
+/** This much of a string does not count as unfinished, so that errors in a loop do not add up. */
+const SHORT_BYTES = 256 * 1024;
+
+/**
+ * Charges the written bytes to the script's budget. Callbacks can nest these buffers, so they share
+ * one limit. It is half of Lua's memory, because passing a string to Lua takes twice its size.
+ */
 export class ByteSink {
   bytes: Buffer = Buffer.allocUnsafe(256);
   length = 0;
   readonly #lua: Lua;
   readonly #state: Pointer;
   #counted = 0;
+  #unfinishedBytes = 0;
   /** The length beyond which the buffer must grow or the budget must be charged. */
   #checkAt = this.bytes.length;
 
@@ -66,15 +74,27 @@ export class ByteSink {
   /** Pushes the contents onto Lua's stack as one string. */
   push(state: Pointer): void {
     this.#lua.pushBytes(state, this.bytes, viewOf(this.bytes), 0, this.length);
+    this.#lua.budget.unfinishedBytes -= this.#unfinishedBytes;
+    this.#unfinishedBytes = 0;
   }
 
   #check(): void {
     const lua = this.#lua;
-    if (this.length > lua.bytesMax) lua.fail(this.#state, "not enough memory");
+    const added = Math.max(0, this.length - SHORT_BYTES - this.#unfinishedBytes);
+    if (lua.budget.unfinishedBytes + added > lua.bytesMax / 2) {
+      // The script may catch the error and go on, so the buffer must be collected soon.
+      lua.budget.unfinishedBytes -= this.#unfinishedBytes;
+      noteDropped(this.bytes.length);
+      lua.fail(this.#state, "not enough memory");
+    }
+    lua.budget.unfinishedBytes += added;
+    this.#unfinishedBytes += added;
     lua.budget.spend((this.length - this.#counted) >> 4);
     this.#counted = this.length;
     if (this.length > this.bytes.length) {
-      const size = Math.min(Math.max(this.length, this.bytes.length * 2), lua.bytesMax);
+      // The part of a large buffer that stays unwritten takes no physical memory.
+      const doubled = Math.max(this.length, this.bytes.length * 2);
+      const size = doubled > lua.bytesMax / 16 ? lua.bytesMax / 2 + SHORT_BYTES : doubled;
       const larger = Buffer.allocUnsafe(size);
       larger.set(this.bytes);
       this.bytes = larger;

@@ -8,6 +8,9 @@ import type { Pointer } from "./lua-module.ts";
 import type { Lua, LuaFunction } from "./lua.ts";
 import { ReplyToLua } from "./reply-to-lua.ts";
 import type { ScriptHost } from "./script-engine.ts";
+import { limitText } from "../base/limits/limit.ts";
+import { limits } from "../base/limits/limits.ts";
+import { REPLY_TOO_LONG } from "./script-errors.ts";
 
 const NO_ARGUMENTS = "ERR Please specify at least one argument for this redis lib call";
 const NO_COMMAND = "ERR Invalid command passed to redis.acl_check_cmd()";
@@ -30,10 +33,14 @@ export class CommandCalls {
   readonly #argumentBuffer = Buffer.alloc(REUSED_BYTES);
   readonly #argumentView = viewOf(this.#argumentBuffer);
 
-  /** @param bytesMax Lua's memory limit. A longer reply is replaced with an error. */
+  /** The limit for the arguments of a call, and for its reply. */
+  readonly #bytesMax: number;
+
+  /** @param bytesMax Lua's memory limit. */
   constructor(lua: Lua, bytesMax: number) {
     this.#lua = lua;
-    this.#reply = new RespWriter(REUSED_BYTES, bytesMax);
+    this.#bytesMax = Math.min(bytesMax, limits.scriptCallBytesMax);
+    this.#reply = new RespWriter(REUSED_BYTES, this.#bytesMax);
     this.#toLua = new ReplyToLua(lua, this.#reply);
   }
 
@@ -90,11 +97,9 @@ export class CommandCalls {
     const reply = this.#reply;
     reply.reset(reply.protocol);
     this.host!.call(this.#args, reply);
-    if (reply.overflowed) {
-      reply.take();
-      reply.error(
-        "ERR the command was executed, but its reply exceeds the memory limit for scripts",
-      );
+    if (reply.overflowed || reply.length > this.#bytesMax) {
+      reply.drop(reply.length);
+      reply.error(REPLY_TOO_LONG);
     }
     this.#toLua.push(state);
     // Releases the memory that a long reply needed.
@@ -128,6 +133,8 @@ export class CommandCalls {
       lua.findText(value);
       size += lua.textLength;
     }
+    if (size > this.#bytesMax)
+      return `ERR the arguments of the command exceed ${limitText(this.#bytesMax)}`;
     this.#copyArguments(state, count, size);
     return null;
   }

@@ -10,9 +10,10 @@ import type {
   ScriptHost,
   ScriptLibrary,
 } from "./script-engine.ts";
+import { noteDropped } from "../base/dropped-memory.ts";
 
 /** A Lua state whose WebAssembly memory is larger than this is replaced. A new state has 16 MiB. */
-const RECYCLE_BYTES = 48 * 1024 * 1024;
+export const RECYCLE_BYTES: number = 48 * 1024 * 1024;
 
 export class RecyclingEngine implements FunctionEngine {
   #engine: LuaEngine;
@@ -56,8 +57,10 @@ export class RecyclingEngine implements FunctionEngine {
     if (this.#engine.memoryBytes <= RECYCLE_BYTES || this.#isLoading) return;
     this.#isLoading = true;
     const replace = (engine: LuaEngine): void => {
+      const { memoryBytes } = this.#engine;
       this.#engine = engine;
       this.#isLoading = false;
+      noteDropped(memoryBytes);
     };
     // If loading fails, the old state stays in use, and the next script tries again.
     const onFailure = (): void => {

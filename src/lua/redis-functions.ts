@@ -6,6 +6,7 @@ import type { Pointer } from "./lua-module.ts";
 import type { Lua, LuaFunction } from "./lua.ts";
 import type { LuaToReply } from "./lua-to-reply.ts";
 import { sha1Hex } from "./sha1.ts";
+import { limits } from "../base/limits/limits.ts";
 
 const WRONG_ARGUMENTS = "ERR wrong number or type of arguments";
 const REPLICATION_FLAGS =
@@ -59,10 +60,13 @@ function textFunctions(lua: Lua, calls: CommandCalls): Record<string, LuaFunctio
       }
       if (logLevel < 0 || logLevel > 3) return calls.raise(state, "ERR Invalid debug level.");
       const texts: string[] = [];
-      for (let index = 2; index <= count; index++) {
+      // One byte more than the limit lets the host report the truncation.
+      let room = limits.scriptLogBytesMax + 1;
+      for (let index = 2; index <= count && room > 0; index++) {
         if (!lua.readText(state, index)) continue;
         lua.budget.spend(lua.textLength >> 4);
-        texts.push(lua.textBuffer().toString());
+        texts.push(lua.textBuffer().toString("utf8", 0, room));
+        room -= lua.textLength;
       }
       calls.host?.log(logLevel, texts.join(" "));
       return 0;

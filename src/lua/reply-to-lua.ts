@@ -16,20 +16,18 @@ export class ReplyToLua {
   readonly #lua: Lua;
   readonly #writer: RespWriter;
   #at = 0;
+  /** Whether the last reply was an error. */
+  isError = false;
 
   constructor(lua: Lua, writer: RespWriter) {
     this.#lua = lua;
     this.#writer = writer;
   }
 
-  /** Whether the reply in the writer is an error. */
-  get isError(): boolean {
-    return this.#writer.bytes[0] === MINUS;
-  }
-
   /** Pushes the writer's contents, which must be exactly one reply. */
   push(state: Pointer): void {
     this.#at = 0;
+    this.isError = this.#writer.bytes[0] === MINUS;
     this.#value(state, 0);
     invariant(this.#at === this.#writer.length, "a command writes exactly one reply");
   }

@@ -16,9 +16,12 @@ export class ScriptAbort extends Error {
 export class ScriptBudget {
   /** Called periodically. Returns the error with which to abort the script, or null to continue. */
   interruption: () => string | null = () => null;
+  /** The size of the long strings that library functions have begun, and not passed to Lua. */
+  unfinishedBytes = 0;
   #left = STEPS_PER_CHECK;
 
   reset(): void {
+    this.unfinishedBytes = 0;
     this.#left = STEPS_PER_CHECK;
   }
 

@@ -88,3 +88,7 @@ export class ScriptErrors {
     return this.#lua.module.HEAPU32[(this.#record + offset) >> 2]!;
   }
 }
+
+/** The error for a call whose reply exceeds `scriptCallBytesMax`. */
+export const REPLY_TOO_LONG =
+  "ERR the command was executed, but its reply exceeds the memory limit for scripts";

@@ -20,6 +20,7 @@ import { LuaToReply } from "./lua-to-reply.ts";
 import { PRELUDE } from "./prelude.ts";
 import { redisFunctions } from "./redis-functions.ts";
 import type { ScriptArgs } from "./script-engine.ts";
+import { limits } from "../base/limits/limits.ts";
 
 type Library = Record<string, LuaFunction>;
 
@@ -66,7 +67,8 @@ export class ScriptState {
     const lua = new Lua(module, bytesMax);
     this.lua = lua;
     this.calls = new CommandCalls(lua, bytesMax);
-    this.replies = new LuaToReply(lua, new RespWriter(64 * 1024, bytesMax));
+    const replyBytesMax = Math.min(bytesMax, limits.scriptCallBytesMax);
+    this.replies = new LuaToReply(lua, new RespWriter(64 * 1024, replyBytesMax));
     this.registry = new FunctionRegistry(lua, this.calls);
     this.#keysName = lua.allocateCString("KEYS");
     this.#argumentsName = lua.allocateCString("ARGV");

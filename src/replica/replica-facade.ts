@@ -29,6 +29,7 @@ import { hasDueKey } from "./reads/due-keys.ts";
 import { LeaderLease, LeaseGuard } from "./reads/lease.ts";
 import type { ReplicaHooks, ReplicaHost, ReplicaOptions } from "./replica-host.ts";
 import { ShardClock } from "./shard-clock.ts";
+import { limits } from "../base/limits/limits.ts";
 
 /** By this time, a heartbeat has carried the commit index, unless the leader has failed. */
 const WITHHELD_MS_MAX = 100;
@@ -290,6 +291,14 @@ export abstract class ReplicaFacade {
 
   get writeBytesMax(): number {
     return this.hooks.writeBytesMax();
+  }
+
+  get isInMemory(): boolean {
+    return this.hooks.isInMemory();
+  }
+
+  get replyBytesMax(): number {
+    return this.proposer.scripts.services.replyBytesMax ?? limits.replyBytesMax;
   }
 
   /** The disk space for a leader's entries. */

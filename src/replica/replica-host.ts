@@ -54,8 +54,10 @@ export interface ReplicaHooks {
   isWatched(): boolean;
   /** Called when this leader sets the shard clock back. */
   readonly onClockRewound: (byMs: number) => void;
-  /** Returns the memory that a write may need, or `Infinity` if no replica uses the disk engine. */
+  /** Returns the memory that a write may need, or `Infinity` if there is no limit. */
   readonly writeBytesMax: () => number;
+  /** Whether all replicas use the memory engine. */
+  readonly isInMemory: () => boolean;
   readonly space: EntrySpace;
 }
 

@@ -2,7 +2,7 @@
 // sessions that other nodes forward, and by the node's internal writers.
 import type { DataCommand } from "../commands/command.ts";
 import type { Args } from "../resp/args.ts";
-import type { ReplyWriter } from "../resp/reply-writer.ts";
+import type { ReplyRecipient, ReplyWriter } from "../resp/reply-writer.ts";
 import type { RespWriter } from "../resp/writer.ts";
 import type { Failure } from "./outcome.ts";
 
@@ -13,7 +13,7 @@ import type { Failure } from "./outcome.ts";
  * operation can also end with `closeReplies`, `rawReply`, `longReply`, `failReply` or `moved`. An
  * open reply is never interleaved with calls for another target.
  */
-export interface ReplyTarget {
+export interface ReplyTarget extends ReplyRecipient {
   /** Starts the reply to an operation, and returns the writer for it. */
   openReply(sequence: number): ReplyWriter;
   /** @param isRead The operation changed nothing, so its reply may be replaced with an error. */

@@ -1,8 +1,14 @@
 // The interface to which commands write their replies, without creating intermediate objects. Its
 // implementations produce RESP2, RESP3 or JavaScript values.
 
+/** The recipient of replies, which may limit their size. */
+export interface ReplyRecipient {
+  /** The size up to which a reply is worth building. The default is `limits.replyBytesMax`. */
+  readonly replyBytesMax?: number | undefined;
+}
+
 /** Writes one reply at a time. For an aggregate, write its count first, and then each element. */
-export interface ReplyWriter {
+export interface ReplyWriter extends ReplyRecipient {
   /** The RESP version that the client uses: 2 or 3. */
   readonly protocol: number;
   /** Writes `+OK`. */
@@ -49,6 +55,8 @@ export class NullReplyWriter implements ReplyWriter {
   protocol = 2;
   /** Always 0. It mirrors the `length` of a writer that buffers its output. */
   length = 0;
+  readonly replyBytesMax = 0;
+  truncate(_length: number): void {}
   ok(): void {}
   simple(_text: string): void {}
   error(_text: string): void {}

@@ -142,8 +142,6 @@ describe("RespWriter", () => {
 
   test("replaces a reply above the limit with an error, in bounded memory", () => {
     const writer = new RespWriter(64, 10_000);
-    let overflows = 0;
-    writer.onOverflow = () => overflows++;
     const value = Buffer.alloc(900, 0x61);
     const view = new DataView(value.buffer, value.byteOffset, value.length);
     writer.array(1_000);
@@ -151,11 +149,41 @@ describe("RespWriter", () => {
       writer.bulk(value, view, 0, value.length);
       writer.integer(item);
     }
-    expect(overflows).toBe(1);
+    expect(writer.overflowed).toBe(true);
     expect(writer.bytes.length).toBeLessThan(40_000);
     expect(writer.take().toString()).toMatch(/^-ERR the reply was longer than .*\r\n$/);
     writer.ok();
     expect(writer.take().toString()).toBe("+OK\r\n");
+  });
+
+  test("keeps earlier replies after an overflow, and counts the exact size", () => {
+    const [limited, whole] = [new RespWriter(64, 1_000), new RespWriter(64)];
+    const value = Buffer.alloc(90, 0x61);
+    for (const writer of [limited, whole]) {
+      writer.ok();
+      for (let item = 0; item < 100; item++) {
+        writer.bulk(value, viewOf(value), 0, item % 90);
+        writer.wholeDouble(item * 1_000_003);
+        writer.bulkText("text");
+        writer.simple("line");
+        writer.raw(value);
+        writer.nil();
+      }
+    }
+    expect([limited.overflowed, limited.size]).toEqual([true, whole.length]);
+    limited.rejectOverflow("+OK\r\n".length, true);
+    expect(limited.take().toString()).toMatch(/^\+OK\r\n-ERR the reply is longer .*\r\n$/);
+  });
+
+  test("accepts one value above its limit, and follows the limit of its recipient", () => {
+    const writer = new RespWriter(64, 1_000);
+    writer.raw(Buffer.alloc(50_000));
+    writer.nil();
+    writer.recipient = { replyBytesMax: 100_001 };
+    writer.raw(Buffer.alloc(40_000));
+    expect(writer.overflowed).toBe(false);
+    writer.raw(Buffer.alloc(40_000));
+    expect(writer.overflowed).toBe(true);
   });
 
   test("counts errors in total and by code, in bounded memory", () => {

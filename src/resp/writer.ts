@@ -3,7 +3,7 @@ import { limitText } from "../base/limits/limit.ts";
 import { limits } from "../base/limits/limits.ts";
 import { copyBytes } from "../base/bytes.ts";
 import { bufferPool } from "../base/buffer-pool.ts";
-import type { ReplyWriter } from "./reply-writer.ts";
+import type { ReplyRecipient, ReplyWriter } from "./reply-writer.ts";
 import { errorCodeOf } from "./error-replies.ts";
 
 const CR = 0x0d;
@@ -28,10 +28,24 @@ const HEADER_BYTES_MAX = 13;
 /** The size of such a header plus the CRLF after a bulk string. */
 const BULK_FRAME_BYTES_MAX = HEADER_BYTES_MAX + 2;
 
+/** The end of the buffer is reserved for the short writes that follow an overflow. */
+const SPARE_BYTES = 2 * BULK_FRAME_BYTES_MAX;
+/** The space for the last elements of a reply that has reached its limit. */
+const TAIL_BYTES = 4096;
+
 /** The number of error codes that are counted separately. Further codes are counted as `OTHER`. */
 const ERROR_CODES_MAX = 128;
 /** Matches characters that end a line or do not fit into one byte. */
 const UNFIT_FOR_LINE = /[\r\n\u0100-\uffff]/g;
+
+/** Returns the error that replaces a reply of more than `bytesMax` bytes. */
+export function longReplyErrorOf(bytesMax: number, isRead: boolean): string {
+  const size = `longer than ${limitText(bytesMax)}`;
+  const raise = bytesMax < limits.replyBytesMax ? ", or raise client-output-buffer-limit" : "";
+  return isRead
+    ? `ERR the reply is ${size}. Read the data in smaller parts${raise}`
+    : `UNCERTAIN the command has run, but its reply is ${size}. Request less data${raise}`;
+}
 
 /**
  * Encodes replies as RESP. The clients of a node share one instance, so remove one client's output,
@@ -47,32 +61,89 @@ export class RespWriter implements ReplyWriter {
   readonly errorsByCode: Map<string, number> = new Map();
   /** The code of the last error. */
   errorCode = "";
-  /** True if a reply has exceeded the size limit. All output is discarded until the next `take`. */
+  /**
+   * True if the output has outgrown {@link replyBytesMax}. Further output is only counted, until
+   * the reply is removed. While the buffer is less than half full, it accepts a value of any size.
+   */
   overflowed = false;
-  /** Called when `overflowed` becomes true. */
-  onOverflow: () => void = () => {};
+  /** If the recipient accepts longer replies than this writer's own limit, its limit applies. */
+  recipient: ReplyRecipient | null = null;
   readonly #initialBytes: number;
   readonly #limitBytes: number;
+  /** A write that would end beyond this offset must call `#grow`. */
+  #end: number;
+  /** After an overflow: the length of the intact output, and the bytes that were discarded. */
+  #intactBytes = 0;
+  #omittedBytes = 0;
 
   /** @param limitBytes The size above which the output is discarded. See `overflowed`. */
   constructor(initialBytes: number = 1024 * 1024, limitBytes: number = limits.replyBytesMax) {
-    this.#initialBytes = initialBytes;
+    this.#initialBytes = Math.max(initialBytes, SPARE_BYTES);
     this.#limitBytes = limitBytes;
-    this.bytes = Buffer.allocUnsafeSlow(initialBytes);
+    this.bytes = Buffer.allocUnsafeSlow(this.#initialBytes);
     this.view = new DataView(this.bytes.buffer);
+    this.#end = this.#initialBytes - SPARE_BYTES;
+  }
+
+  /** Returns a writer whose limit is that of a recipient, but at least the default one. */
+  static for(recipient: ReplyRecipient, initialBytes?: number): RespWriter {
+    const writer = new RespWriter(initialBytes, limits.defaultReplyBytesMax);
+    writer.recipient = recipient;
+    return writer;
+  }
+
+  get replyBytesMax(): number {
+    const wanted = this.recipient && (this.recipient.replyBytesMax ?? limits.replyBytesMax);
+    return Math.max(this.#limitBytes, wanted ?? 0);
+  }
+
+  /** The size of the output, including what was discarded. */
+  get size(): number {
+    return this.overflowed ? this.length + this.#omittedBytes : this.length;
   }
 
   /** Starts a reply in an empty buffer. It discards any output of an interrupted command. */
   reset(protocol: number): void {
     this.protocol = protocol;
-    this.overflowed = false;
+    if (this.overflowed) this.truncate(0);
     this.length = 0;
   }
 
-  /** Removes the output from offset `start` on, and returns a copy of it. Earlier output stays. */
+  /** Discards the output from offset `length` on, which ends an overflow that began there. */
+  truncate(length: number): void {
+    this.length = length;
+    if (!this.overflowed || length > this.#intactBytes) return;
+    this.overflowed = false;
+    this.#end = this.bytes.length - SPARE_BYTES;
+    if (length === 0) this.#shrink();
+  }
+
+  /** Replaces the reply that starts at offset `from` with an error, after it has overflowed. */
+  rejectOverflow(from: number, isRead: boolean): void {
+    this.truncate(from);
+    this.error(longReplyErrorOf(this.replyBytesMax, isRead));
+  }
+
+  /**
+   * Passes on the overflow of a write's reply that was captured for `outer`, and empties the
+   * buffer. Returns the reply that replicas store for a retry, or null if it is only too long to be
+   * stored. That depends on the size alone, so the replicas may have different limits.
+   */
+  passOverflowTo(outer: ReplyWriter): Buffer | null {
+    const { size } = this;
+    if (outer instanceof RespWriter) {
+      outer.#overflow();
+      outer.#omittedBytes += size;
+    } else outer.error(longReplyErrorOf(this.replyBytesMax, false));
+    const error = this.take();
+    return size > limits.replyBytesMax ? error : null;
+  }
+
+  /** Removes the output from offset `start` on, and returns it. Earlier output stays. */
   take(start = 0): Buffer {
     if (this.overflowed) return this.#takeError();
     const size = this.length - start;
+    if (size > REUSED_BYTES_MAX && start === 0) return this.#takeBuffer();
     const copy = Buffer.allocUnsafe(size);
     // Most replies are so short that a loop is faster than a call into C++.
     if (size > LOOP_BYTES_MAX) this.bytes.copy(copy, 0, start, this.length);
@@ -80,6 +151,14 @@ export class RespWriter implements ReplyWriter {
     this.length = start;
     if (start === 0) this.#shrink();
     return copy;
+  }
+
+  /** A large buffer is not reused, so its contents need no copy. */
+  #takeBuffer(): Buffer {
+    const taken = this.bytes.subarray(0, this.length);
+    this.length = 0;
+    this.#use(Buffer.allocUnsafeSlow(this.#initialBytes));
+    return taken;
   }
 
   /** Copies all output to `target` at offset `at`, and empties the buffer. */
@@ -90,15 +169,14 @@ export class RespWriter implements ReplyWriter {
   }
 
   #takeError(): Buffer {
-    this.overflowed = false;
-    this.length = 0;
-    this.#shrink();
+    this.truncate(0);
     const most = limitText(limits.replyBytesMax);
     return Buffer.from(`-ERR the reply was longer than ${most}; the command has run\r\n`);
   }
 
-  /** Removes the first `count` bytes, after they were sent directly from the buffer. */
+  /** Removes the first `count` bytes after they were used in place, or all after an overflow. */
   drop(count: number): void {
+    if (this.overflowed) return this.truncate(0);
     if (count < this.length) this.bytes.copyWithin(0, count, this.length);
     this.length -= count;
     if (this.length === 0) this.#shrink();
@@ -130,8 +208,11 @@ export class RespWriter implements ReplyWriter {
   }
 
   bulk(bytes: Uint8Array, view: DataView, offset: number, length: number): void {
-    if (this.overflowed) return;
     let at = this.#reserve(length + BULK_FRAME_BYTES_MAX);
+    if (this.overflowed) {
+      this.#header(DOLLAR, length);
+      return this.#omit(length + 2);
+    }
     const target = this.bytes;
     target[at++] = DOLLAR;
     at = this.#digits(at, length);
@@ -208,6 +289,7 @@ export class RespWriter implements ReplyWriter {
   /** Appends bytes that are already encoded as RESP. */
   raw(bytes: Uint8Array): void {
     const at = this.#reserve(bytes.length);
+    if (this.overflowed) return this.#omit(bytes.length);
     this.bytes.set(bytes, at);
     this.length = at + bytes.length;
   }
@@ -250,6 +332,7 @@ export class RespWriter implements ReplyWriter {
   /** Writes a line as latin1, so that bytes from a client's request are echoed unchanged. */
   #line(type: number, text: string): void {
     const at = this.#reserve(text.length + 3);
+    if (this.overflowed) return this.#omit(text.length + 3);
     this.bytes[at] = type;
     const end = at + 1 + this.bytes.write(text, at + 1, "latin1");
     this.bytes[end] = CR;
@@ -261,6 +344,7 @@ export class RespWriter implements ReplyWriter {
     const size = prefix.length + Buffer.byteLength(text);
     this.#header(type, size);
     const at = this.#reserve(size + 2);
+    if (this.overflowed) return this.#omit(size + 2);
     this.bytes.write(prefix + text, at);
     this.bytes[at + size] = CR;
     this.bytes[at + size + 1] = LF;
@@ -278,21 +362,36 @@ export class RespWriter implements ReplyWriter {
 
   /** Ensures space for `size` more bytes, and returns the offset at which they start. */
   #reserve(size: number): number {
-    if (this.length + size > this.bytes.length) this.#grow(size);
+    if (this.length + size > this.#end) this.#grow(size);
     return this.length;
   }
 
   #grow(size: number): void {
-    if (this.length + size > this.#limitBytes) {
-      // All further output is discarded, so keep overwriting the start of the buffer.
-      this.length = 0;
-      if (!this.overflowed) {
-        this.overflowed = true;
-        this.onOverflow();
-      }
-      if (size <= this.bytes.length) return;
+    const [needed, bytesMax] = [this.length + size, this.replyBytesMax];
+    if (this.overflowed || (needed > bytesMax && this.length > bytesMax / 2)) {
+      this.#overflow();
+      return;
     }
-    this.#replace(Math.max(this.length + size, this.bytes.length * 2));
+    // Near the limit, go to it in one step. The part that stays unwritten takes no physical memory.
+    const doubled = Math.max(needed + SPARE_BYTES, this.bytes.length * 2);
+    this.#replace(doubled * 2 > bytesMax ? Math.max(needed, bytesMax) + TAIL_BYTES : doubled);
+  }
+
+  /** Counts the last short write, and lets the next one overwrite it. */
+  #overflow(): void {
+    if (!this.overflowed) {
+      this.overflowed = true;
+      this.#intactBytes = this.length;
+      this.#omittedBytes = 0;
+      this.#end = -1;
+    }
+    // The additional byte tells later replies from the one that has overflowed.
+    this.#omittedBytes += this.length - (this.#intactBytes + 1);
+    this.length = this.#intactBytes + 1;
+  }
+
+  #omit(size: number): void {
+    this.#omittedBytes += size;
   }
 
   #shrink(): void {
@@ -301,8 +400,13 @@ export class RespWriter implements ReplyWriter {
 
   /** Switches to a buffer of `size` bytes, and copies the output into it. */
   #replace(size: number): void {
-    this.bytes = bufferPool.reallocate(this.bytes, this.length, size);
-    this.view = new DataView(this.bytes.buffer);
+    this.#use(bufferPool.reallocate(this.bytes, this.length, size));
+  }
+
+  #use(bytes: Buffer): void {
+    this.bytes = bytes;
+    this.view = new DataView(bytes.buffer);
+    this.#end = bytes.length - SPARE_BYTES;
   }
 }
 

@@ -199,8 +199,10 @@ export interface Keyspace {
   /**
    * Reports an element or value that the command keeps in memory until it ends. This interrupts a
    * dry run that has exceeded its memory budget.
+   *
+   * @param isReference It is used in place, so only the disk engine needs more memory for it.
    */
-  reportCopy(bytes: number): void;
+  reportCopy(bytes: number, isReference?: boolean): void;
   /**
    * Like {@link peek}, but the record's value may be only on disk.
    *

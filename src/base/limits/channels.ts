@@ -7,6 +7,7 @@ export type ChannelLimit =
   | "channelNameBytesMax"
   | "channelMessageBytesMax"
   | "channelsPerClientMax"
+  | "channelBytesPerClientMax"
   | "channelsPerIteration"
   | "prefixesPerClientMax"
   | "subscriptionUpdateBytesMax"
@@ -40,6 +41,14 @@ export const channelLimits: Record<ChannelLimit, Limit> = {
     value: 1024 * KIB,
     unit: "number",
     description: "Subscriptions of one connection. Bounds the node's memory.",
+    whenExceeded: "The command is rejected.",
+  },
+  channelBytesPerClientMax: {
+    value: 64 * MIB,
+    unit: "bytes",
+    description:
+      "Total length of the names to which one connection subscribes. A name of 16 KiB or more " +
+      "counts 16 times, because it is slow to look up.",
     whenExceeded: "The command is rejected.",
   },
   channelsPerIteration: {

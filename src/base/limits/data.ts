@@ -205,8 +205,8 @@ export const dataLimits: Record<DataLimit, Limit> = {
     value: 96 * MIB,
     unit: "bytes",
     description:
-      "Memory that a write may need with the disk engine, in addition to half of the smallest " +
-      "cache among the replicas.",
+      "Memory that a write may need, in addition to half of `maxmemory` or of the smallest cache " +
+      "among the replicas. It does not apply to the memory engine without `maxmemory`.",
     whenExceeded: "The write is rejected with `TOO_LARGE` before it is logged.",
     simulatedRange: [2 * MIB, 16 * MIB],
   },

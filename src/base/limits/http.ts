@@ -5,6 +5,7 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 export type HttpLimit =
   | "httpBodyBytesMax"
   | "httpSmallBodyBytesMax"
+  | "httpJsonBytesMax"
   | "httpUnsentBytesMax"
   | "httpUnsentHardBytesMax"
   | "httpBatchCommandsMax"
@@ -37,6 +38,13 @@ export const httpLimits: Record<HttpLimit, Limit> = {
     unit: "bytes",
     description: "Size of a request body that is read before the client has authenticated.",
     whenExceeded: "The request is rejected with status 413.",
+  },
+  httpJsonBytesMax: {
+    value: 96 * MIB,
+    unit: "bytes",
+    description: "Size of the strings in a JSON response, in which a control character takes 6.",
+    whenExceeded:
+      "A read is rejected with status 413. A write has run, and fails with `UNCERTAIN`.",
   },
   httpUnsentBytesMax: {
     value: 256 * MIB,

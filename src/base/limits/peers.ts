@@ -118,7 +118,9 @@ export const peerLimits: Record<PeerLimit, Limit> = {
   pendingReplyBytesMax: {
     value: 1024 * MIB,
     unit: "bytes",
-    description: "Memory on a leader for large replies that another node receives slowly.",
+    description:
+      "Memory on a leader for large replies that another node receives slowly. It is at most " +
+      "the memory that a write may need (see `writeMemoryBytesMax`).",
     whenExceeded:
       "Further large reads through that node fail and can be retried. The first one never fails.",
     simulatedRange: [64 * KIB, 1 * MIB],

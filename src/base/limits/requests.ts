@@ -9,6 +9,7 @@ export type RequestLimit =
   | "argumentsMax"
   | "inlineBytesMax"
   | "replyBytesMax"
+  | "defaultReplyBytesMax"
   | "operationBytesMax"
   | "batchBytesMax"
   | "eagerGatherBytesMax"
@@ -80,8 +81,18 @@ export const requestLimits: Record<RequestLimit, Limit> = {
   replyBytesMax: {
     value: 1024 * MIB,
     unit: "bytes",
-    description: "Size of one reply, which is built in memory as a whole.",
-    whenExceeded: "The command is executed, but an error replaces its reply.",
+    description: "Size of one reply, however high `client-output-buffer-limit` is.",
+    whenExceeded: "See `defaultReplyBytesMax`.",
+  },
+  defaultReplyBytesMax: {
+    value: 144 * MIB,
+    unit: "bytes",
+    description:
+      "Size up to which a node builds a reply, unless it consists mostly of one value. It rises " +
+      "with `client-output-buffer-limit`, which must allow the reply on the leader too.",
+    whenExceeded:
+      "A read is rejected. So is a write that exceeds `writeMemoryBytesMax`. Any other write " +
+      "takes effect, and fails with `UNCERTAIN`.",
   },
   operationBytesMax: {
     // In its Raft log entry, the operation may follow a batch of other operations.

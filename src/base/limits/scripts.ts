@@ -4,6 +4,8 @@ import { KIB, type Limit, MIB } from "./limit.ts";
 /** The names of the limits in {@link scriptLimits}. */
 export type ScriptLimit =
   | "scriptMemoryBytesMax"
+  | "scriptCallBytesMax"
+  | "scriptLogBytesMax"
   | "scriptEffectsBytesMax"
   | "scriptedEntryBytesMax"
   | "scriptMessagesMax"
@@ -25,6 +27,18 @@ export const scriptLimits: Record<ScriptLimit, Limit> = {
     unit: "bytes",
     description: "Memory that scripts can use on the node that runs them.",
     whenExceeded: "The script fails with a `not enough memory` error.",
+  },
+  scriptCallBytesMax: {
+    value: (of) => of("scriptMemoryBytesMax") / 2,
+    unit: "bytes",
+    description: "Size of the arguments of one `redis.call`, and of its reply.",
+    whenExceeded: "The call fails inside the script.",
+  },
+  scriptLogBytesMax: {
+    value: 1 * MIB,
+    unit: "bytes",
+    description: "Output of `redis.log` that is buffered while a script runs.",
+    whenExceeded: "The rest is omitted from the server log, which says so.",
   },
   scriptEffectsBytesMax: {
     value: (of) => Math.min(64 * MIB, of("messageBytesMax") / 2),

@@ -120,7 +120,9 @@ export const transactionLimits: Record<TransactionLimit, Limit> = {
     value: 1024 * MIB,
     unit: "bytes",
     description:
-      "Commands and replies that a node keeps in memory for one cross-shard transaction.",
+      "Commands and replies that a node keeps in memory for one cross-shard transaction. The " +
+      "replies except for the largest may take half of the memory that a write may need (see " +
+      "`writeMemoryBytesMax`), but at least 72 MiB.",
     whenExceeded: "The operation is aborted and has no effect.",
   },
 };

@@ -121,9 +121,16 @@ export class MemoryLimit {
     this.#evictor = new Evictor(replica, sessionId, this.settings, this.access, random);
   }
 
-  /** The memory that a write may need, which the replica with the smallest cache determines. */
+  /** Whether all replicas use the memory engine. */
+  get isInMemory(): boolean {
+    if (this.cache !== null) return false;
+    if (!this.#peers.hasPeersOnDisk) return true;
+    return [...this.#replica.members()].every((id) => this.#peers.cacheBytesOf(id) === Infinity);
+  }
+
+  /** The memory that a write may need, which the replica with the least memory determines. */
   get writeBytesMax(): number {
-    let cacheBytes = this.cache?.limitBytes ?? Infinity;
+    let cacheBytes = this.cache?.limitBytes ?? (this.settings.maxMemoryBytes || Infinity);
     if (this.#peers.hasPeersOnDisk) {
       for (const id of this.#replica.members())
         cacheBytes = Math.min(cacheBytes, this.#peers.cacheBytesOf(id));

@@ -96,8 +96,8 @@ export class CommandTxns {
   #localReplica(shard: number): EvaluatingReplica | null {
     const replica = this.#deps.shards.get(shard)?.replica;
     if (replica === undefined || replica.isStateLost || this.#isClosed) return null;
-    const { state, isLeader, writeBytesMax } = replica;
-    return { state, isLeader, budgetBytes: writeBytesMax };
+    const { state, isLeader, writeBytesMax, isInMemory, replyBytesMax } = replica;
+    return { state, isLeader, budgetBytes: writeBytesMax, isInMemory, replyBytesMax };
   }
 
   /** Returns the transactions of a coordinator shard whose scripts are running in a thread. */

@@ -29,6 +29,7 @@ import { CommandRead } from "./command-reads.ts";
 import type { SlotOwners } from "./cross-shard-operation.ts";
 import { confirmLeaders } from "./confirm-leaders.ts";
 import { bytesOf, type LogPort, SHARD_REMOVED } from "./log-port.ts";
+import { limits } from "../../base/limits/limits.ts";
 
 /** After this many failed validations, the read runs as a transaction. */
 const ATTEMPTS_MAX = 2;
@@ -67,7 +68,7 @@ export class CrossShardReader {
   readonly #port: LogPort;
   readonly #host: CrossShardReaderHost;
   #scratch: ScratchKeyspace | null = null;
-  readonly #writer = new RespWriter(4096);
+  readonly #writer = new RespWriter(4096, limits.defaultReplyBytesMax);
 
   constructor(port: LogPort, host: CrossShardReaderHost) {
     this.#port = port;
@@ -171,8 +172,9 @@ export class CrossShardReader {
         reading.observer && missObserver((key) => missed.push([key, context.database]));
       this.#writer.reset(protocol);
       command.apply(context, args, this.#writer);
+      const { overflowed } = this.#writer;
       reply = this.#writer.take();
-      if (scratch.usesUndeclared) return null;
+      if (scratch.usesUndeclared || overflowed) return null;
       reading.hits += context.hits;
       reading.misses += context.misses;
       for (const [key, ownDatabase] of missed) {

@@ -79,7 +79,7 @@ export const hyperLogLogCommands: readonly DataCommand[] = defineCommands("hyper
     replay: "unchanged",
     redisReplica: "send",
     blind: false,
-    memory: [],
+    memory: ["copiesLargest"],
     crossShard: { gathers: ["string"], merges: true },
     apply: pfmerge,
   },

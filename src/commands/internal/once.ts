@@ -47,7 +47,8 @@ export const STAMP_SLOT_BYTES = 2;
  */
 export const ROUTING_KEY_AT: number = STAMP_BYTES + STAMP_SLOT_BYTES;
 
-const capture = new RespWriter(4096);
+/** A reply that is too long to be stored is built only for a recipient. */
+const capture = new RespWriter(4096, 2 * (limits.tokenReplyBytesMax + 4096));
 
 /**
  * The arguments are the token's name in the system database and one encoded operation. The RESP2
@@ -128,10 +129,13 @@ function once(
   const protocol = stamp === null ? 2 : protocolOf(stamp);
   if (injectedBugs.tokenReplyOfOtherClient) capture.protocol = protocol;
   else capture.reset(protocol);
+  capture.recipient = reply;
   const hasRun = runInner(context, args, capture);
-  const bytes = capture.take();
+  const { overflowed } = capture;
+  const bytes = overflowed ? (capture.passOverflowTo(reply) ?? REPLY_NOT_STORED) : capture.take();
+  capture.recipient = null;
   if (hasRun) storeReply(context, args, stamp, bytes);
-  reply.raw(bytes);
+  if (!overflowed) reply.raw(bytes);
 }
 
 /** Replies from the token's stored value. Returns false if the operation must run. */

@@ -6,6 +6,9 @@ import { firstSortedIndexes } from "./merge-sort.ts";
 import type { SortPattern } from "./sort-pattern.ts";
 import { RangeList } from "./range-list.ts";
 
+/** Many elements can refer to the same weight, so a longer one is examined only once. */
+const SHORT_WEIGHT_BYTES = 1024;
+
 /** 1 for ascending and -1 for descending. In both directions, equal elements keep their order. */
 export type Direction = 1 | -1;
 
@@ -22,11 +25,42 @@ export function sortedByBytes(
   wanted: number = elements.count,
 ): Uint32Array {
   const weights = by === null ? elements : weightsOf(elements, by);
-  return firstSortedIndexes(
-    weights.count,
-    wanted,
-    (left, right) => direction * compareRanges(weights, left, right),
-  );
+  const firsts = by === null ? null : firstsOfLongWeights(weights);
+  const ranks = firsts && ranksOf(weights, firsts);
+  return firstSortedIndexes(weights.count, wanted, (left, right) => {
+    const areRanked = ranks !== null && ranks[left]! > 0 && ranks[right]! > 0;
+    const order = areRanked ? ranks[left]! - ranks[right]! : compareRanges(weights, left, right);
+    return direction * order;
+  });
+}
+
+/**
+ * Returns for each long weight the index of its first occurrence, and -1 for the others. Returns
+ * null if none is long.
+ */
+function firstsOfLongWeights(weights: RangeList): Int32Array | null {
+  let firsts: Int32Array | null = null;
+  const known = new Map<string, number>();
+  for (let index = 0; index < weights.count; index++) {
+    if (weights.lengthAt(index) <= SHORT_WEIGHT_BYTES) continue;
+    const place = weights.placeAt(index);
+    if (!known.has(place)) known.set(place, index);
+    (firsts ??= new Int32Array(weights.count).fill(-1))[index] = known.get(place)!;
+  }
+  return firsts;
+}
+
+/** Returns for each long weight its rank from 1, which equal weights share, and else 0. */
+function ranksOf(weights: RangeList, firsts: Int32Array): Int32Array {
+  const distinct = firsts.filter((first, index) => first === index);
+  distinct.sort((left, right) => compareRanges(weights, left, right));
+  const ranks = new Int32Array(firsts.length);
+  let rank = 0;
+  for (const [at, index] of distinct.entries()) {
+    if (at === 0 || compareRanges(weights, distinct[at - 1]!, index) !== 0) rank++;
+    ranks[index] = rank;
+  }
+  return firsts.map((first) => (first < 0 ? 0 : ranks[first]!));
 }
 
 /**
@@ -45,15 +79,19 @@ export function sortedByNumber(
   const weights = by === null ? elements : weightsOf(elements, by);
   const { count } = weights;
   const numbers = new Float64Array(count);
-  let isValid = true;
+  const firsts = by === null ? null : firstsOfLongWeights(weights);
   for (let index = 0; index < count; index++) {
     if (weights.isMissing(index)) continue;
+    const first = firsts?.[index] ?? -1;
+    if (first >= 0 && first < index) {
+      numbers[index] = numbers[first]!;
+      continue;
+    }
     const offset = weights.offsetAt(index);
     const number = parseDouble(weights.bytesAt(index), offset, weights.lengthAt(index), true);
     numbers[index] = number;
-    isValid &&= !Number.isNaN(number);
+    if (Number.isNaN(number)) return null;
   }
-  if (!isValid) return null;
   return firstSortedIndexes(count, wanted, (left, right) => {
     const difference = numbers[left]! - numbers[right]!;
     // The difference of two equal infinities is NaN.

@@ -71,6 +71,11 @@ export class RangeList {
     return this.#lengths[index]!;
   }
 
+  /** Returns a text that is the same for two ranges only if they are the same bytes in memory. */
+  placeAt(index: number): string {
+    return `${this.#bufferNumbers[index]} ${this.#offsets[index]} ${this.#lengths[index]}`;
+  }
+
   #next(): number {
     if (this.count === this.#lengths.length) this.#grow();
     return this.count++;

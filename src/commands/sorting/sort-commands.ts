@@ -96,7 +96,11 @@ function sort(context: CommandContext, args: Args, reply: ReplyWriter, mayStore:
   sortElements(context, args, elements, type, options, reply);
 }
 
-/** Sorts the elements of a value of the given record type, and returns or stores the results. */
+/**
+ * Sorts the elements of a value of the given record type, and returns or stores the results.
+ *
+ * @param storeError Returns the error if results of this size may not be stored, or null.
+ */
 export function sortElements(
   context: CommandContext,
   args: Args,
@@ -104,6 +108,7 @@ export function sortElements(
   type: number,
   options: SortOptions,
   reply: ReplyWriter,
+  storeError: (bytes: number) => string | null = () => null,
 ): void {
   expectWork(context, elements.count);
   const order = orderOf(elements, type, options);
@@ -113,8 +118,14 @@ export function sortElements(
   }
   const results = resultsOf(elements, applyLimit(order, options), options.gets);
   if (typeof results === "string") reply.error(results);
-  else if (options.storeAt > 0) store(context, args, options.storeAt, results, reply);
-  else replyResults(results, reply);
+  else if (options.storeAt === 0) replyResults(results, reply);
+  else {
+    // The elements themselves have already been counted.
+    context.keyspace.reportCopy(Math.max(0, results.byteCount - elements.byteCount));
+    const error = storeError(results.byteCount);
+    if (error === null) store(context, args, options.storeAt, results, reply);
+    else reply.error(error);
+  }
 }
 
 /**

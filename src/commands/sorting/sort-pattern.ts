@@ -100,7 +100,7 @@ export class SortPattern extends ByteRange {
       this.#fieldLength > 0 ? this.#findField(ref, nameLength) : this.#findString(ref);
     const size = keyspace.footprintOf(ref);
     const isPaged = keyspace.typeOf(ref) !== RecordType.string && size >= limits.pagedValueBytesMin;
-    keyspace.reportCopy(isPaged ? limits.pageBytesMax + (isFound ? this.length : 0) : size);
+    keyspace.reportCopy(isPaged ? limits.pageBytesMax + (isFound ? this.length : 0) : size, true);
     return isFound;
   }
 

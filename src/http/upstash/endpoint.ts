@@ -62,11 +62,14 @@ async function respond(call: HttpCall): Promise<string | FastifyReply> {
   }
   let json: string;
   if (wanted.kind === "command") {
-    json = outcomeJson(await executeCommand(call, DATABASE, wanted.command, consistency), encoding);
+    const result = await executeCommand(call, DATABASE, wanted.command, consistency);
+    context.unsent.checkJson(call, result, false);
+    json = outcomeJson(result, encoding);
   } else {
     const replies = await (wanted.kind === "pipeline"
       ? executePipeline(call, wanted.commands, consistency)
       : executeTransaction(call, wanted.commands));
+    context.unsent.checkJson(call, replies, false);
     json = `[${replies.map((each) => outcomeJson(each, encoding)).join()}]`;
   }
   context.unsent.add(call, json.length, false);

@@ -19,6 +19,7 @@ import {
   writeArgs,
 } from "./messages.ts";
 import { argsOf } from "../../resp/args-builder.ts";
+import { RECYCLE_BYTES } from "../recycling-engine.ts";
 
 /** The part of the thread's side of the exchange that a job uses. */
 export type Requester = Pick<ThreadSide, "request" | "received">;
@@ -34,7 +35,9 @@ export async function runScripts(
   const jobs = new JobRunner(engine, side, clock);
   const message = new MessageBytes();
   for (let result: Uint8Array = Buffer.alloc(0); ; result = jobs.run()) {
-    writeArgs(message, ThreadRequest.next, 2, argsOf([result]));
+    // A second argument asks for the thread to be ended, which is how its memory is released.
+    const words = engine.memoryBytes > RECYCLE_BYTES ? [result, ""] : [result];
+    writeArgs(message, ThreadRequest.next, 2, argsOf(words));
     side.request(message);
   }
 }

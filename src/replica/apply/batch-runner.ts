@@ -73,6 +73,7 @@ export class BatchRunner {
     replyTargets.forEach((_kind, target) => {
       this.#applyNoTouch(target);
       capture.reset(target.protocol);
+      capture.recipient = target;
       try {
         runner.read(bytes, view, at, capture);
       } catch (error) {
@@ -80,6 +81,7 @@ export class BatchRunner {
         capture.reset(target.protocol);
         capture.error(CORRUPT_VALUE_ERROR);
       }
+      if (capture.overflowed) capture.rejectOverflow(0, true);
       const earlierBytes = capturedBytes.get(target) ?? 0;
       const rejection = target.longReplyError?.(capture.length, earlierBytes) ?? null;
       if (rejection !== null) {

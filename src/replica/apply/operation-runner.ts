@@ -34,6 +34,7 @@ import { OVERTAKEN_ERROR, type SessionTable } from "./session-table.ts";
 import { entrySupports, SEMANTICS_OF } from "../../base/features.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { EntryHeader } from "./entry-header.ts";
+import { limits } from "../../base/limits/limits.ts";
 
 /** Runs single operations. Its callers iterate over entries and route the replies. */
 export class OperationRunner implements NonKeyspaceState {
@@ -54,8 +55,11 @@ export class OperationRunner implements NonKeyspaceState {
    * by which a retry of a forwarded write is detected.
    */
   readonly origin: OperationOrigin = { session: 0, sequence: 0, acknowledged: 0, protocol: 2 };
-  /** Captures replies for the session table. They are the same bytes on every replica. */
-  readonly capture: RespWriter = new RespWriter(4096);
+  /**
+   * Captures replies for the session table. Those that it can store are the same bytes on every
+   * replica. A longer one is built only for a recipient.
+   */
+  readonly capture: RespWriter = new RespWriter(4096, 2 * (limits.longRepliesBytesMax + 4096));
   /** The number of operations that the last call to `runSeries` ran. */
   seriesLength = 0;
   /**
@@ -193,7 +197,7 @@ export class OperationRunner implements NonKeyspaceState {
         at = next;
       }
     } catch (error) {
-      writer.length = writtenTo;
+      writer.truncate(writtenTo);
       throw error;
     }
     return at;
@@ -247,6 +251,7 @@ export class OperationRunner implements NonKeyspaceState {
       return;
     }
     capture.reset(origin.protocol);
+    capture.recipient = reply;
     if (isForOtherShard(context.keyspace.ownership, command, args)) {
       capture.error(WRONG_SHARD_ERROR);
     } else if (this.isOvertaken) {
@@ -259,8 +264,9 @@ export class OperationRunner implements NonKeyspaceState {
         context.remoteSession = 0;
       }
     }
-    const bytes = capture.take();
+    const { overflowed } = capture;
+    const bytes = overflowed ? capture.passOverflowTo(reply) : capture.take();
     this.sessions.store(session, sequence, bytes, firstSlotOf(command, args));
-    reply.raw(bytes);
+    if (!overflowed) reply.raw(bytes!);
   }
 }

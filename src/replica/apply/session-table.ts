@@ -52,7 +52,9 @@ const FORGOTTEN: SessionLookup = { kind: "forgotten" };
 
 /** A short reply is usually a part of Node's buffer pool, and would keep all of that alive. */
 function outsideOfPool(reply: Uint8Array): Uint8Array {
-  return reply.length < Buffer.poolSize ? new Uint8Array(reply) : reply;
+  return reply.length < reply.buffer.byteLength || reply.length < Buffer.poolSize
+    ? new Uint8Array(reply)
+    : reply;
 }
 
 /**
@@ -234,18 +236,24 @@ export class SessionTable {
     return record.replies.get(sequence)?.bytes ?? null;
   }
 
-  /** Stores the reply of an operation that has run. `slot` is the hash slot of its first key. */
-  store(session: number, sequence: number, reply: Uint8Array, slot: number = NO_SLOT): void {
+  /**
+   * Stores the reply of an operation that has run. `slot` is the hash slot of its first key.
+   *
+   * @param reply Null for an aggregate that is too long to be stored.
+   */
+  store(session: number, sequence: number, reply: Uint8Array | null, slot: number = NO_SLOT): void {
     const record = this.#sessions.get(session);
     if (record !== undefined) this.#store(record, sequence, reply, slot);
   }
 
-  #store(record: SessionRecord, sequence: number, reply: Uint8Array, slot: number): void {
+  #store(record: SessionRecord, sequence: number, reply: Uint8Array | null, slot: number): void {
     strict.invariant?.(!record.replies.has(sequence), "a retried write runs at most once");
     const isKept =
-      reply.length <= SHORT_REPLY_BYTES_MAX ||
-      this.#replyBytes + reply.length <= limits.longRepliesBytesMax;
-    const kept = { bytes: isKept ? outsideOfPool(reply) : this.#substituteFor(reply), slot };
+      reply !== null &&
+      (reply.length <= SHORT_REPLY_BYTES_MAX ||
+        this.#replyBytes + reply.length <= limits.longRepliesBytesMax);
+    const bytes = isKept ? outsideOfPool(reply) : this.#substituteFor(reply ?? EMPTY_REPLY);
+    const kept = { bytes, slot };
     record.replies.set(sequence, kept);
     record.sequenceMax = Math.max(record.sequenceMax, sequence);
     this.#count(kept, 1);

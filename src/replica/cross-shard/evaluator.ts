@@ -33,7 +33,7 @@ import { MissedKeys } from "./missed-keys.ts";
 /** The version of evaluated writes. No applied write has it, so `WATCH` sees them as changes. */
 export const TENTATIVE_VERSION: number = 2 ** 48 - 1;
 const NOTHING = new Uint8Array(0);
-const capture = new RespWriter(4096);
+const capture = RespWriter.for({}, 4096);
 
 /** Whether a command has run to its end, or why not. The numbers are sent between nodes. */
 export const EvaluationStatus = {
@@ -64,6 +64,9 @@ export interface EvaluatingReplica {
   readonly isLeader: boolean;
   /** The memory that one entry of the shard may need. */
   readonly budgetBytes: number;
+  /** Whether all replicas of the shard use the memory engine. */
+  readonly isInMemory?: boolean;
+  readonly replyBytesMax?: number;
 }
 
 /** Tentative writes that are rolled back together. */
@@ -108,6 +111,8 @@ export class Evaluator {
   readonly context: ApplyContext;
   readonly #pinned: PinnedValues;
   readonly #budgetBytes: number;
+  readonly #isInMemory: boolean;
+  readonly #recipient: RespWriter["recipient"];
   /** The writes up to the last {@link undo}, and those after it, which are nested in them. */
   #outer: Level;
   #inner: Level | null = null;
@@ -118,7 +123,14 @@ export class Evaluator {
   readonly #restore: () => void;
   readonly #missed = new MissedKeys();
 
-  constructor(keyspace: ShardKeyspace, pinned: PinnedValues, budgetBytes: number) {
+  constructor(
+    keyspace: ShardKeyspace,
+    pinned: PinnedValues,
+    budgetBytes: number,
+    { isInMemory = false, replyBytesMax = 0 }: Partial<EvaluatingReplica> = {},
+  ) {
+    this.#isInMemory = isInMemory;
+    this.#recipient = { replyBytesMax };
     const { store, signals, access } = keyspace;
     const { writeIndex, writePosition } = store;
     const [watchCount, wasMuted] = [signals.watchCount, access?.muted === true];
@@ -143,8 +155,9 @@ export class Evaluator {
   }
 
   /** Opens tentative writes on a replica. */
-  static on({ state, budgetBytes }: EvaluatingReplica, pinned: PinnedValues): Evaluator {
-    const evaluator = new Evaluator(state.keyspace, pinned, budgetBytes);
+  static on(replica: EvaluatingReplica, pinned: PinnedValues): Evaluator {
+    const { state, budgetBytes } = replica;
+    const evaluator = new Evaluator(state.keyspace, pinned, budgetBytes, replica);
     evaluator.context.onLongWork = state.context.onLongWork;
     return evaluator;
   }
@@ -199,6 +212,11 @@ export class Evaluator {
           status = this.#apply(command, isMetered ? this.#level.meter : null);
         });
       });
+    }
+    // Every replica would have to build the reply of a write.
+    if (capture.overflowed && status === EvaluationStatus.done) {
+      if (isWrite) status = EvaluationStatus.overBudget;
+      capture.rejectOverflow(0, true);
     }
     const reply = status === EvaluationStatus.done ? capture.take() : NOTHING;
     this.onCommand?.(context.work + (call.operation.length + reply.length) / ELEMENT_BYTES);
@@ -258,7 +276,8 @@ export class Evaluator {
   }
 
   #newLevel(outer: WriteMeter | null = null): Level {
-    const meter = this.#budgetBytes === Infinity ? null : new WriteMeter(this.#budgetBytes, outer);
+    const bytes = this.#budgetBytes;
+    const meter = bytes === Infinity ? null : new WriteMeter(bytes, this.#isInMemory, outer);
     return { writes: new Map(), meter };
   }
 
@@ -298,6 +317,7 @@ export class Evaluator {
     const { context } = this;
     strict.invariant?.(context.keyspace.store.isTentative, "evaluated writes are tentative");
     const { pages } = context.keyspace;
+    capture.recipient = this.#recipient;
     const run = (): void => {
       if (meter === null) command.apply(context, this.#args, capture);
       else meter.run(command, context, this.#args, capture);

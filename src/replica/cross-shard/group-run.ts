@@ -91,6 +91,9 @@ export class GroupRun {
   }
 }
 
+const REPLIES_TOO_LONG =
+  "ERR the replies from the shards are too long, and the command had no effect. Request less data";
+
 function abortReplyOf(
   failure: RunFailure | null,
   { abortError, hasToken }: OperationRun,
@@ -100,7 +103,9 @@ function abortReplyOf(
 }
 
 function errorOf(failure: RunFailure, hasToken: boolean): string {
-  if (failure.kind === "overBudget") return new OverBudget(failure.budgetBytes, hasToken).message;
+  if (failure.kind === "overBudget" && failure.budgetBytes !== Infinity)
+    return new OverBudget(failure.budgetBytes, hasToken).message;
+  if (failure.kind === "overBudget" || failure.kind === "longReplies") return REPLIES_TOO_LONG;
   if (failure.kind === "corrupt") return CORRUPT_VALUE_ERROR;
   return (
     "ERR the transaction is too large, and had no effect: across shards, it may write " +

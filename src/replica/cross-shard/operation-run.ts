@@ -66,7 +66,7 @@ export class OperationRun implements OperationEffects {
   readonly #run: TxnRun;
   readonly #scripts: TxnScripts;
   readonly #savepoint: number;
-  readonly #reply = new RespWriter(REPLY_BYTES);
+  readonly #reply: RespWriter;
   /** False if the operation may be sent again with the same idempotency token. */
   #usesUpToken = true;
   #isAtomic = false;
@@ -85,6 +85,7 @@ export class OperationRun implements OperationEffects {
   constructor(run: TxnRun, scripts: TxnScripts) {
     this.#run = run;
     this.#scripts = scripts;
+    this.#reply = RespWriter.for(run, REPLY_BYTES);
     this.#savepoint = run.savepoint();
     this.writtenBefore = run.writtenBytes;
   }
@@ -161,6 +162,7 @@ export class OperationRun implements OperationEffects {
     const bytes = reply.length + this.#run.writtenBytes - this.writtenBefore + this.messageBytes;
     if (this.scripts.length > 0 && (reply.overflowed || bytes > limits.scriptEffectsBytesMax))
       this.abortError ??= effectsTooLargeError();
+    else if (reply.overflowed) this.#run.failure ??= { kind: "longReplies" };
     return reply.take();
   }
 
@@ -174,7 +176,7 @@ export class OperationRun implements OperationEffects {
     this.#reply.array(args.count - FIRST_STEP);
     let replyFrom = 0;
     for (let index = FIRST_STEP; index < args.count; index++) {
-      if (this.isAborted || this.#failure !== null) return;
+      if (this.isAborted || this.#failure !== null || this.#reply.overflowed) return;
       const call = this.#decode(args.bytesAt(index));
       this.#run.writer = this.#writers[this.#steps] ?? this.#run.writer;
       this.#steps++;

@@ -53,6 +53,9 @@ export function decodeCall(bytes: Uint8Array, protocol: number): ClientCall {
  * calls.
  */
 export interface ShardedData {
+  /** The limits of the coordinator for the size of a reply, and for the memory of a write. */
+  readonly replyBytesMax?: number | undefined;
+  readonly writeBytesMax?: number | undefined;
   readonly pinned: PinnedValues;
   /** The cluster's hash seed, so that a scratch keyspace orders elements as the shards do. */
   readonly hashSeed: readonly [number, number];

@@ -61,7 +61,7 @@ export interface LocalData {
 
 /** Why an operation must end without any effect. */
 export type RunFailure =
-  | { readonly kind: "corrupt" | "tooLargeToGather" | "tooMuchData" }
+  | { readonly kind: "corrupt" | "tooLargeToGather" | "tooMuchData" | "longReplies" }
   | { readonly kind: "overBudget"; readonly budgetBytes: number };
 
 /** Combines two numbers into a well-distributed seed. */
@@ -114,6 +114,9 @@ export class TxnRun implements ShardedData {
   /** The shard of each write, in order. */
   readonly #written: ShardRun[] = [];
   #rememberedBytes = 0;
+  /** The part of it for replies, without the largest. */
+  #replyBytes = 0;
+  #largestReplyBytes = 0;
 
   constructor(
     local: LocalData,
@@ -168,6 +171,14 @@ export class TxnRun implements ShardedData {
   /** The error with which the leader of another shard rejects writes that need memory, or null. */
   get rejection(): string | null {
     return this.#replies.rejection;
+  }
+
+  get writeBytesMax(): number | undefined {
+    return this.#local.localReplica(coordinatorOf(this.#locks.txn))?.budgetBytes;
+  }
+
+  get replyBytesMax(): number | undefined {
+    return this.#local.localReplica(coordinatorOf(this.#locks.txn))?.replyBytesMax;
   }
 
   shardOf(slot: number): number {
@@ -353,8 +364,12 @@ export class TxnRun implements ShardedData {
       shard.costBytes += result.costBytes;
     } else this.reportedReads?.push(call);
     this.work += result.work;
-    if (call.isWrite || !shard.isLocal || this.reportedReads !== null)
-      this.#rememberedBytes += REMEMBERED_CALL_BYTES + call.operation.length + result.reply.length;
+    if (call.isWrite || !shard.isLocal || this.reportedReads !== null) {
+      const { length } = result.reply;
+      this.#rememberedBytes += REMEMBERED_CALL_BYTES + call.operation.length + length;
+      this.#replyBytes += Math.min(length, this.#largestReplyBytes);
+      this.#largestReplyBytes = Math.max(length, this.#largestReplyBytes);
+    }
     if (
       this.#rememberedBytes > limits.txnRememberedBytesMax ||
       this.writtenBytes > limits.operationBytesMax
@@ -363,6 +378,8 @@ export class TxnRun implements ShardedData {
     const budgetBytes = this.#budgetOf(shard);
     if (result.status === EvaluationStatus.overBudget || shard.costBytes > budgetBytes)
       this.failure = { kind: "overBudget", budgetBytes };
+    else if (this.#replyBytes > Math.max(budgetBytes / 2, limits.defaultReplyBytesMax / 2))
+      this.failure = { kind: "longReplies" };
     else if (result.status === EvaluationStatus.corrupt) this.failure = { kind: "corrupt" };
     else if (result.status !== EvaluationStatus.done) {
       invariant(this.unlocked.size > 0, "a shard owns the slots that it has locked");

@@ -57,6 +57,7 @@ class ReceiverFixture {
     },
     (_bytes, target, request) => this.#takeLong(target, request),
     () => {},
+    () => ({ replyBytesMax: Infinity, writeBytesMax: Infinity }),
   );
   readonly #takeLong: (target: ReplyTarget, request: number) => boolean;
 

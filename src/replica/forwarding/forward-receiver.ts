@@ -30,9 +30,15 @@ import { isLeaderRequest } from "../../commands/internal/leader-requests.ts";
  * disconnected for longer resends its operations when it reconnects.
  */
 const DISCONNECTED_TICKS_MAX = 20;
-const TOO_MANY_QUEUED = Buffer.from(
-  "-ERR too many large replies are queued on the leader for this node: retry later\r\n",
-);
+const TOO_MANY_QUEUED =
+  "ERR too many large replies are queued on the leader for this node: retry later";
+const TOO_MANY_QUEUED_RESPONSE: ForwardResponse = {
+  kind: "done",
+  reply: Buffer.from(`-${TOO_MANY_QUEUED}\r\n`),
+};
+
+/** The limit on queued replies applies to reads with longer ones. */
+const SMALL_REPLY_BYTES = 16 * 1024;
 
 /** The interval between keepalives. A session is reported after one to two intervals of waiting. */
 const KEEPALIVE_MS = 1_000;
@@ -70,13 +76,23 @@ class PeerSession implements ReplyTarget {
     return this.open;
   }
 
+  get replyBytesMax(): number {
+    return this.#owner.replyBytesMax;
+  }
+
+  longReplyError(bytes: number, earlierBytes = 0): string | null {
+    return this.#owner.isQueueFull(this.from, bytes, earlierBytes) ? TOO_MANY_QUEUED : null;
+  }
+
   openReply(_request: number): ReplyWriter {
     this.#owner.writer.reset(this.protocol);
     return this.#owner.writer;
   }
 
   closeReply(request: number, isRead = false): void {
-    this.rawReply(request, this.#owner.writer.take(), isRead);
+    const { writer } = this.#owner;
+    if (writer.overflowed) writer.rejectOverflow(0, isRead);
+    this.rawReply(request, writer.take(), isRead);
   }
 
   failReply(request: number, { outcome, lacksLeader, error }: Failure): void {
@@ -94,6 +110,8 @@ class PeerSession implements ReplyTarget {
   rawReply(request: number, bytes: Uint8Array, isRead = false): void {
     if (bytes.length > limits.replyChunkBytes)
       this.#owner.respondLong(this, request, [bytes], isRead);
+    else if (bytes.length > SMALL_REPLY_BYTES && isRead && this.longReplyError(bytes.length))
+      this.#owner.respond(this, request, TOO_MANY_QUEUED_RESPONSE);
     else this.#owner.respond(this, request, { kind: "done", reply: bytes });
   }
 
@@ -125,10 +143,12 @@ export type ForwardTimeListener = (
   sampledRuns: number,
 ) => void;
 
+type ReplyMemory = Pick<Replica, "replyBytesMax" | "writeBytesMax">;
+
 /** Receives the operations that other nodes forward to this one. */
 export class ForwardReceiver {
   /** The buffer for replies, which all sessions share. It holds one reply at a time. */
-  readonly writer: RespWriter = new RespWriter(64 * 1024);
+  readonly writer: RespWriter = RespWriter.for(this, 64 * 1024);
   readonly onTimed: ForwardTimeListener;
   readonly #nodes: ResponseTransport;
   readonly #startLongRead: StartLongRead;
@@ -141,6 +161,7 @@ export class ForwardReceiver {
    * clients while too many of its operations are unanswered.
    */
   readonly #waiting = new Map<number, ResponseQueue>();
+  readonly #memory: () => ReplyMemory;
   #keepaliveMs = -Infinity;
   /** Scratch space for the arguments of the write that is being checked. */
   readonly #args = new Args();
@@ -149,13 +170,27 @@ export class ForwardReceiver {
     nodes: ResponseTransport,
     startLongRead: StartLongRead,
     onTimed: ForwardTimeListener,
+    memory: () => ReplyMemory,
   ) {
+    this.#memory = memory;
     this.onTimed = onTimed;
     this.#nodes = nodes;
     this.#startLongRead = startLongRead;
   }
 
-  /** The bytes of long replies in the largest queue of any node. */
+  get replyBytesMax(): number {
+    return this.#memory().replyBytesMax;
+  }
+
+  /** Whether a large reply to a read must be rejected, because too many are waiting to be sent. */
+  isQueueFull(to: number, length: number, earlierBytes = 0): boolean {
+    if (length <= Math.min(SMALL_REPLY_BYTES, limits.replyChunkBytes)) return false;
+    const queuedBytes = (this.#waiting.get(to)?.bytes ?? 0) + earlierBytes;
+    const bytesMax = Math.min(limits.pendingReplyBytesMax, this.#memory().writeBytesMax);
+    return queuedBytes > 0 && queuedBytes + length > bytesMax;
+  }
+
+  /** The bytes of replies in the largest queue of any node. */
   get mostWaitingBytes(): number {
     return Math.max(0, ...[...this.#waiting.values()].map(({ bytes }) => bytes));
   }
@@ -265,15 +300,11 @@ export class ForwardReceiver {
   respondLong(session: PeerSession, request: number, chunks: ReplyChunks, isRead: boolean): void {
     if (session.canceled?.delete(request) === true) return;
     failpoints.reached?.("forward.repliedLong");
-    const waiting = this.#waitingOf(session.from);
-    const length = lengthOf(chunks);
-    // A read that ran in several steps arrives here even if its reply is short.
-    const isLarge = isRead && length > limits.replyChunkBytes;
-    if (isLarge && waiting.bytes > 0 && waiting.bytes + length > limits.pendingReplyBytesMax) {
-      this.respond(session, request, { kind: "done", reply: TOO_MANY_QUEUED });
+    if (isRead && this.isQueueFull(session.from, lengthOf(chunks))) {
+      this.respond(session, request, TOO_MANY_QUEUED_RESPONSE);
       return;
     }
-    waiting.addLong(request, chunks);
+    this.#waitingOf(session.from).addLong(request, chunks);
     this.#end(session, request);
   }
 

@@ -41,6 +41,10 @@ export class LoggedReadTarget implements ReplyTarget {
     return this.#client.failures;
   }
 
+  get replyBytesMax(): number | undefined {
+    return this.#client.replyBytesMax;
+  }
+
   get isUnordered(): boolean {
     return this.#client.isUnordered === true;
   }
@@ -58,13 +62,15 @@ export class LoggedReadTarget implements ReplyTarget {
   }
 
   openReply(): RespWriter {
-    this.#writer ??= new RespWriter(256);
+    this.#writer ??= RespWriter.for(this, 256);
     this.#writer.reset(this.protocol);
     return this.#writer;
   }
 
   closeReply(sequence: number): void {
-    this.rawReply(sequence, this.#writer!.take());
+    const writer = this.#writer!;
+    if (writer.overflowed) writer.rejectOverflow(0, true);
+    this.rawReply(sequence, writer.take());
   }
 
   rawReply(sequence: number, bytes: Uint8Array): void {

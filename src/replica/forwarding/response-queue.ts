@@ -68,6 +68,7 @@ export class ResponseQueue {
   readonly #to: number;
   readonly #nodes: ResponseTransport;
   readonly #short: { readonly request: number; readonly response: ForwardResponse }[] = [];
+  #shortBytes = 0;
   /** The reply whose part is sent next comes first. */
   readonly #long: LongResponse[] = [];
 
@@ -80,14 +81,15 @@ export class ResponseQueue {
     return this.#short.length + this.#long.length === 0;
   }
 
-  /** The total size of the long replies. */
+  /** The total size of the replies. */
   get bytes(): number {
-    return this.#long.reduce((sum, { length }) => sum + length, 0);
+    return this.#long.reduce((sum, { length }) => sum + length, this.#shortBytes);
   }
 
   add(request: number, response: ForwardResponse): void {
     if (this.#short.length > 0 || !this.#nodes.respond(this.#to, request, response)) {
       this.#short.push({ request, response });
+      if (response.kind === "done") this.#shortBytes += response.reply.length;
     }
   }
 
@@ -103,6 +105,7 @@ export class ResponseQueue {
     while (sent < this.#short.length) {
       const { request, response } = this.#short[sent]!;
       if (!this.#nodes.respond(this.#to, request, response)) break;
+      if (response.kind === "done") this.#shortBytes -= response.reply.length;
       sent++;
     }
     this.#short.splice(0, sent);

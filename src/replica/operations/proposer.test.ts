@@ -17,6 +17,7 @@ import { Proposer } from "./proposer.ts";
 
 const UNLIMITED = {
   writeBytesMax: () => Infinity,
+  isInMemory: () => true,
   space: {
     bytesFor: () => Infinity,
     ownBytes: Infinity,

@@ -20,9 +20,9 @@ import {
   unlessCorrupt,
 } from "../../storage/disk/value-log.ts";
 import { Args } from "../../resp/args.ts";
-import { RespWriter } from "../../resp/writer.ts";
+import { longReplyErrorOf, RespWriter } from "../../resp/writer.ts";
 import type { ReplyTarget } from "../reply-target.ts";
-import { notExecuted } from "../outcome.ts";
+import { type Failure, notExecuted } from "../outcome.ts";
 
 /**
  * A forwarded read of one large value starts at once, ignoring `limits.longReadsMax`. With this
@@ -94,6 +94,8 @@ interface WaitingRead extends LongReadRequest {
 interface RunningRead extends WaitingRead {
   readonly read: LongRead;
   readonly chunks: Buffer[];
+  /** The size of its reply so far. */
+  replyBytes: number;
   /** The total run time of its steps. */
   tookMs: number;
 }
@@ -114,7 +116,7 @@ export class LongReads {
   /** The number of started reads that are waiting for the disk. */
   #preparing = 0;
   readonly #args = new Args();
-  readonly #writer = new RespWriter(REPLY_BYTES_INITIAL);
+  readonly #writer = new RespWriter(REPLY_BYTES_INITIAL, 0);
   #isScheduled = false;
   /** The size of the reads' arguments, and of their replies so far. */
   pendingBytes = 0;
@@ -262,7 +264,7 @@ export class LongReads {
     );
     const read = unlessCorrupt(() => command.long!.begin(context, args));
     if (read !== null) {
-      this.#running.push({ ...waiting, read, chunks: [], tookMs: 0 });
+      this.#running.push({ ...waiting, read, chunks: [], replyBytes: 0, tookMs: 0 });
       return;
     }
     this.pendingBytes -= args.bytes.length;
@@ -272,29 +274,40 @@ export class LongReads {
 
   #advance(running: RunningRead): void {
     try {
-      if (this.#step(running)) this.#running.push(running);
+      const hasMore = this.#step(running);
+      const { overflowed, replyBytesMax } = this.#writer;
+      if (overflowed || (hasMore && running.replyBytes > replyBytesMax))
+        this.#fail(running, notExecuted(longReplyErrorOf(replyBytesMax, true)));
+      else if (hasMore) this.#running.push(running);
       else this.#finish(running);
     } catch (error) {
       if (!isValueCorruption(error)) throw error;
-      this.#end(running);
-      running.target.failReply(running.sequence, {
-        ...notExecuted(CORRUPT_VALUE_ERROR),
-        isCorrupt: true,
-      });
-      this.#host.onAnswered();
+      this.#fail(running, { ...notExecuted(CORRUPT_VALUE_ERROR), isCorrupt: true });
+    } finally {
+      this.#writer.drop(this.#writer.length);
+      this.#writer.recipient = null;
     }
+  }
+
+  #fail(running: RunningRead, failure: Failure): void {
+    this.#end(running);
+    running.target.failReply(running.sequence, failure);
+    this.#host.onAnswered();
   }
 
   #step(running: RunningRead): boolean {
     const { read, target, chunks } = running;
     const writer = this.#writer;
     writer.reset(target.protocol);
+    writer.recipient = target;
     const { clock } = this.#time;
     const startMs = clock.monotonicMs();
     const hasMore = read.step(writer);
     running.tookMs += clock.monotonicMs() - startMs;
+    if (writer.overflowed || writer.length === 0) return hasMore;
     this.pendingBytes += writer.length;
-    if (writer.length > 0) chunks.push(writer.take());
+    running.replyBytes += writer.length;
+    chunks.push(writer.take());
     return hasMore;
   }
 
@@ -311,10 +324,9 @@ export class LongReads {
     this.#host.onAnswered();
   }
 
-  #end({ read, args, chunks }: RunningRead): void {
+  #end({ read, args, replyBytes }: RunningRead): void {
     read.release();
-    this.pendingBytes -= args.bytes.length;
-    for (const piece of chunks) this.pendingBytes -= piece.length;
+    this.pendingBytes -= args.bytes.length + replyBytes;
   }
 }
 

@@ -70,7 +70,7 @@ export function runWithPages(
     else if (isValueCorruption(error)) abort = { end: CORRUPT_VALUE_ERROR, arrival: null };
     else throw error;
   }
-  if (reply instanceof RespWriter) reply.length = from;
+  if (reply instanceof RespWriter) reply.truncate(from);
   return abort;
 }
 

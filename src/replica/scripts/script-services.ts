@@ -26,6 +26,8 @@ export type CommandPermission = "allowed" | "denied" | "unknownCommand";
 export interface ScriptServices {
   /** How long a script may run, in milliseconds. */
   readonly limitMs: number;
+  /** The size up to which this node builds a reply, also outside of scripts. */
+  readonly replyBytesMax?: number;
   /** Returns the permission that a user lacks for a command that a script calls, or null. */
   missingPermission(user: string, args: Args): MissingPermission | null;
   /**

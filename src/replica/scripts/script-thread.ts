@@ -11,6 +11,8 @@ export class ScriptThread {
   readonly exchange: LoopSide;
   /** The thread has requested its next script, and is waiting for it. */
   isIdle = false;
+  /** Its scripts have used much memory, which it cannot return. */
+  isLarge = false;
   /** Receives the thread's notifications and errors. */
   listener: ThreadListener | null = null;
   readonly #thread: Thread;
@@ -52,7 +54,7 @@ export class SpareThread {
   /** Keeps a thread if it is ready for another script, and otherwise stops it. */
   release(thread: ScriptThread, nowMs: number): void {
     thread.listener = null;
-    if (!thread.isIdle) {
+    if (!thread.isIdle || thread.isLarge) {
       thread.end();
       return;
     }

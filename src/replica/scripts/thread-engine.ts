@@ -28,6 +28,8 @@ import { ScriptProgress } from "./effects.ts";
 import { replyAbort, ScriptCalls } from "./script-calls.ts";
 import type { ScriptThread } from "./script-thread.ts";
 import { argsOf } from "../../resp/args-builder.ts";
+import { limits } from "../../base/limits/limits.ts";
+import { REPLY_TOO_LONG } from "../../lua/script-errors.ts";
 
 /** The length of a slice. It is longer if replaying the earlier writes takes long. */
 const SLICE_MS = 20;
@@ -71,7 +73,7 @@ export class ThreadEngine implements FunctionEngine {
   #wasSlow = false;
   readonly #args = new Args();
   readonly #message = new MessageBytes();
-  readonly #reply = new RespWriter(REPLY_BYTES);
+  readonly #reply = new RespWriter(REPLY_BYTES, limits.scriptCallBytesMax);
 
   /** @param thread When it sends a notification, the caller must run another slice. */
   constructor(thread: ScriptThread, clock: Clock) {
@@ -207,6 +209,7 @@ export class ThreadEngine implements FunctionEngine {
       this.#thread.isIdle = true;
       if (run.isStarted) {
         readArgs(exchange.received, this.#args);
+        this.#thread.isLarge = this.#args.count > 1;
         run.reply = Buffer.from(this.#args.bytesAt(0));
         host.saveProgress(run);
         return;
@@ -231,7 +234,11 @@ export class ThreadEngine implements FunctionEngine {
       const result = may === null ? AclResult.unknown : may ? AclResult.yes : AclResult.no;
       reply.raw(Buffer.of(result));
     } else host.log(Number(args.text(0)), Buffer.from(args.bytesAt(1)).toString());
-    if (reply.overflowed || reply.length > REPLY_BYTES) {
+    if (reply.overflowed || reply.length > limits.scriptCallBytesMax) {
+      reply.drop(reply.length);
+      reply.error(REPLY_TOO_LONG);
+    }
+    if (reply.length > REPLY_BYTES) {
       const long = reply.take();
       this.#exchange.respond(long, viewOf(long), long.length);
       return;

@@ -10,20 +10,36 @@ import type { Args } from "../../resp/args.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 import type { ValueSize } from "../../storage/value-size.ts";
 import { DECODED_FACTOR, MemoryCost } from "./memory-cost.ts";
-import { hasTrait, paddedLengthOf, returnedElementsOf } from "./memory-traits.ts";
+import {
+  hasTrait,
+  mayMultiply,
+  paddedLengthOf,
+  repeatsOf,
+  returnedElementsOf,
+  selectsMany,
+} from "./memory-traits.ts";
 
 /** The estimate for consecutive operations. Its cost is infinite if the sizes are unknown. */
 export class MemoryEstimate {
-  readonly cost: MemoryCost = new MemoryCost();
+  readonly cost: MemoryCost;
   readonly #store: KeyspaceStore;
   readonly #areSizesStale: boolean;
+  /** The size of the unapplied operations, and the part of it that has not been counted. */
+  readonly #argumentBytes: number;
   #unappliedBytes: number;
 
   /**
    * @param areSizesStale Whether an unapplied entry may move or store a large value.
    * @param unappliedBytes The size of the unapplied operations, which may add to any collection.
    */
-  constructor(store: KeyspaceStore, areSizesStale: boolean, unappliedBytes: number) {
+  constructor(
+    store: KeyspaceStore,
+    areSizesStale: boolean,
+    unappliedBytes: number,
+    isInMemory = false,
+  ) {
+    this.cost = new MemoryCost(isInMemory);
+    this.#argumentBytes = unappliedBytes;
     this.#store = store;
     this.#areSizesStale = areSizesStale;
     this.#unappliedBytes = unappliedBytes;
@@ -48,6 +64,7 @@ export class MemoryEstimate {
 
   #addCommand(command: DataCommand, args: Args, database: number): void {
     const { cost } = this;
+    if (cost.isInMemory && isBoundedInMemory(command, args)) return;
     if (growsWithKeys(command, args)) {
       const isUnknown = this.#areSizesStale || cost.hasStored || usesUndeclaredKeys(command, args);
       cost.add(isUnknown ? Infinity : this.#unappliedBytes * DECODED_FACTOR);
@@ -55,15 +72,28 @@ export class MemoryEstimate {
     }
     const sizes = cost.beginCommand(this.#store, database, command, args, false);
     const returned = returnedElementsOf(command, args);
+    const repeats = returned > 0 ? repeatsOf(command, args, sizes.length) : 0;
+    // SORT returns each element once for each GET option.
+    const copies = command.crossShard === "sorts" ? Math.ceil((args.count - 1) / 2) : 1;
+    const mayGrow = selectsMany(command, args);
+    let grownBytes = 0;
     for (const size of sizes) {
       const { bytes, count, hasPages } = size;
-      if (hasTrait(command, "collects")) cost.addCollected(bytes, count);
-      else if (returned > 0)
-        cost.addReply(bytes * Math.min(1, returned / count), Math.min(returned, count));
+      if (hasTrait(command, "collects")) cost.addCollected(bytes * copies, count * copies);
+      else if (returned > 0) {
+        const elements = Math.max(Math.min(returned, count), repeats);
+        cost.addReply((bytes * elements) / count, elements);
+      }
+      // A JSON value takes at least two bytes.
+      if (mayGrow)
+        grownBytes += Math.min(
+          ((bytes + this.#argumentBytes) / 2) * args.span,
+          limits.jsonBytesMax,
+        );
       if (hasPages)
         this.#addChanges(size, hasTrait(command, "removesMany") ? Infinity : args.count + returned);
     }
-    cost.endCommand(command);
+    cost.endCommand(command, grownBytes);
   }
 
   /** An element is usually in two trees at most. */
@@ -72,6 +102,13 @@ export class MemoryEstimate {
     this.cost.addChanged(id, changed);
     this.cost.addChanged(-id, changed);
   }
+}
+
+/** Whether a write neither stores nor removes and returns much data with the memory engine. */
+function isBoundedInMemory(command: DataCommand, args: Args): boolean {
+  if (!command.flags.includes("write")) return false;
+  if (command.crossShard === "sorts") return command.keys.storeAt!(args, 2) === 0;
+  return !mayMultiply(command) || (hasTrait(command, "returnsCount") && args.count === 2);
 }
 
 function growsWithKeys(command: DataCommand, args: Args): boolean {

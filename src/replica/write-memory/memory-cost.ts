@@ -1,5 +1,6 @@
 // Adds up the memory that a series of commands needs on a replica with the disk engine and an empty
-// cache. It depends on the data and not on the local cache, so a leader with any engine can use it.
+// cache, or on one with the memory engine. It depends on the data and not on the local cache, so a
+// leader with any engine can use it.
 import { limits } from "../../base/limits/limits.ts";
 import { isBlind } from "../../commands/blind-writes.ts";
 import type { DataCommand } from "../../commands/command.ts";
@@ -13,7 +14,7 @@ import { hasTrait, paddedLengthOf } from "./memory-traits.ts";
  * The memory for each byte and element that a command collects. It was measured, and includes
  * growing buffers, the stored result, and the garbage of dry runs.
  */
-const COLLECTED_FACTOR = 4;
+export const COLLECTED_FACTOR = 4;
 /** The same for a command that turns the elements into objects. No command needs more. */
 export const DECODED_FACTOR = 10;
 const COLLECTED_ELEMENT_BYTES = 160;
@@ -32,6 +33,7 @@ const SPILLED_FRACTION = 1 / 16;
 export class MemoryCost {
   /** Whether a key may now have a much larger value than before the commands. */
   hasStored = false;
+  readonly isInMemory: boolean;
   #keptBytes = 0;
   /** What the current command has collected, and the most that any command has released again. */
   #collectedBytes = 0;
@@ -44,8 +46,12 @@ export class MemoryCost {
   readonly #changedBytes = new Map<number, number>();
   readonly #outerKeys: ReadonlyMap<number, number> | null = null;
 
-  /** @param outer The cost of earlier commands, which this one continues without changing it. */
-  constructor(outer: MemoryCost | null = null) {
+  /**
+   * @param isInMemory Whether all replicas use the memory engine, which loads no values or pages.
+   * @param outer The cost of earlier commands, which this one continues without changing it.
+   */
+  constructor(isInMemory = false, outer: MemoryCost | null = null) {
+    this.isInMemory = isInMemory;
     if (outer === null) return;
     this.#outerKeys = outer.#keys;
     this.#keptBytes = outer.#keptBytes;
@@ -91,9 +97,11 @@ export class MemoryCost {
     });
     if (hasTrait(command, "copiesFirst")) {
       const { bytes, hasPages } = sizes[0]!;
-      this.add(bytes * (hasPages ? INDEX_FRACTION : LOADED_FACTOR));
+      const diskFactor = hasPages ? INDEX_FRACTION : LOADED_FACTOR;
+      this.add(bytes * (this.isInMemory ? 1 : diskFactor));
     } else if (hasTrait(command, "copiesLargest")) {
-      this.add(LOADED_FACTOR * sizes.reduce((most, { bytes }) => Math.max(most, bytes), 0));
+      const largest = sizes.reduce((most, { bytes }) => Math.max(most, bytes), 0);
+      this.add(largest * (this.isInMemory ? 1 : LOADED_FACTOR));
     }
     return sizes;
   }
@@ -105,7 +113,7 @@ export class MemoryCost {
     const growth = Math.max(0, padded - Math.max(known ?? 0, bytes));
     this.add(growth);
     this.hasStored ||= growth > limits.pageBytesMax;
-    if (known !== undefined) return;
+    if (known !== undefined || this.isInMemory) return;
     this.add(LOADED_FACTOR * bytes);
     this.#largestValueBytes = Math.max(this.#largestValueBytes, LOADED_FACTOR * bytes);
   }
@@ -122,15 +130,18 @@ export class MemoryCost {
 
   /** Counts changed leaves of a tree. The disk engine spills those beyond a limit to disk. */
   addChanged(tree: number, bytes: number): void {
+    if (this.isInMemory) return;
     const before = this.#changedBytes.get(tree) ?? 0;
     const after = Math.min(before + Math.max(bytes, limits.pageBytesMax), limits.dirtyPageBytesMax);
     this.#changedBytes.set(tree, after);
     this.add(after - before + bytes * SPILLED_FRACTION);
   }
 
-  endCommand(command: DataCommand): void {
-    const stored = hasTrait(command, "stores") ? this.#collectedBytes * STORED_FRACTION : 0;
-    this.hasStored ||= hasTrait(command, "stores");
+  /** @param grownBytes The growth of the data, if it is known and its traits do not show it. */
+  endCommand(command: DataCommand, grownBytes = 0): void {
+    const stores = hasTrait(command, "stores");
+    const stored = Math.max(grownBytes, stores ? this.#collectedBytes * STORED_FRACTION : 0);
+    this.hasStored ||= stores || grownBytes > limits.pagedValueBytesMin;
     this.add(stored);
     this.#releasedBytes = Math.max(this.#releasedBytes, this.#collectedBytes - stored);
     this.#collectedBytes = 0;

@@ -4,6 +4,8 @@ import { integerArgument } from "../../commands/arguments.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { MemoryTrait } from "../../commands/rules.ts";
 import type { Args } from "../../resp/args.ts";
+import { CommandId } from "../../commands/ids.ts";
+import { dataCommands } from "../../commands/table.ts";
 
 /** A command with at most this count is assumed to find elements of the average size. */
 const FEW_ELEMENTS_MAX = 128;
@@ -12,6 +14,45 @@ const FEW_ELEMENTS_MAX = 128;
 export function hasTrait({ memory }: DataCommand, trait: MemoryTrait): boolean {
   // Most commands have no traits, and checking the length saves them a call.
   return memory !== undefined && memory.length > 0 && memory.includes(trait);
+}
+
+/**
+ * Whether a write can need much more memory than its arguments with the memory engine. One that
+ * returns a single value cannot, and neither can one that only renames a key.
+ */
+export function mayMultiply(command: DataCommand): boolean {
+  const { memory = [], flags, group } = command;
+  return memory.some((trait) => {
+    if (trait === "stores") return flags.includes("denyoom");
+    // The commands of these types take a list of elements.
+    if (trait === "returnsValue") return group === "hash" || group === "stream";
+    return trait !== "removesMany";
+  });
+}
+
+/** For each command ID, 1 if {@link mayMultiply} is true of it, or can be of a nested command. */
+export const multipliesById: Uint8Array = new Uint8Array(2 ** 16);
+for (const command of dataCommands) multipliesById[command.id] = Number(mayMultiply(command));
+for (const id of [CommandId.exec, CommandId.once, CommandId.stampedOnce, CommandId.runPart])
+  multipliesById[id] = 1;
+
+/**
+ * Returns how many elements of each key a command may request, if it can request the same one many
+ * times.
+ */
+export function repeatsOf(command: DataCommand, args: Args, keys: number): number {
+  const isRandom = command.name.endsWith("randmember") || command.name === "hrandfield";
+  const repeats = isRandom && args.count > 2 ? -integerArgument(args, 2) || 0 : 0;
+  return Math.max(repeats, (args.count - 2) / keys);
+}
+
+/** Whether a JSON write has a path that may select many values, each of which may grow. */
+export function selectsMany(command: DataCommand, args: Args): boolean {
+  if (!hasTrait(command, "decodes") || !command.flags.includes("denyoom")) return false;
+  const step = command.name === "json.mset" ? 3 : args.count;
+  for (let index = 2; index < args.count; index += step)
+    if (/[*?,:]|\.\./.test(args.text(index))) return true;
+  return false;
 }
 
 /** Returns how many elements of one key a reply can have, or `Infinity` if they may be many. */

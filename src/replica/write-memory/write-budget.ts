@@ -1,9 +1,9 @@
-// Keeps the memory that a leader's unapplied entries need within what every replica with the disk
-// engine can afford. It delays and splits batches, and rejects a write that is too large by itself.
+// Keeps the memory that a leader's unapplied entries need within what every replica can afford. It
+// delays and splits batches, and rejects a write that is too large by itself.
 // See docs/internals/paged-collections.md.
 import { CommandId } from "../../commands/ids.ts";
 import { operationArgumentCount, operationCommandId } from "../../commands/internal/operation.ts";
-import { hasToken } from "../../commands/internal/operation-keys.ts";
+import { hasToken, visitSteps } from "../../commands/internal/operation-keys.ts";
 import { isScripted } from "../../commands/internal/script.ts";
 import { corruptionOfStep } from "../../commands/internal/txn-corruption.ts";
 import type { Clock } from "../../platform/clock.ts";
@@ -16,6 +16,7 @@ import { type Batch, LOGGED } from "../operations/batch.ts";
 import { SpeculativeState } from "../scripts/speculative-state.ts";
 import { MemoryEstimate } from "./estimate.ts";
 import { MeteringObserver, OverBudget, WriteMeter } from "./write-meter.ts";
+import { mayMultiply, multipliesById } from "./memory-traits.ts";
 
 /** The memory that an entry needs. See `MemoryCost`. */
 export interface EntryCost {
@@ -39,9 +40,21 @@ const NEVER_REJECTED: ReadonlySet<number> = new Set([
 /** If this many operations fit by their estimate, a longer entry is not worth a dry run. */
 const UNMEASURED_COUNT_MIN = 64;
 
+/** After writes have needed this much memory, the next ones are checked against `maxmemory`. */
+const UNCHECKED_BYTES_MAX = 16 * 1024 * 1024;
+
+/** The limits of a shard's replicas. See `ReplicaHooks`. */
+export interface BudgetLimits {
+  readonly writeBytesMax: () => number;
+  readonly isInMemory: () => boolean;
+  /** Returns the error with which writes that add data are rejected now, or null. */
+  readonly rejection: () => string | null;
+}
+
 export class WriteBudget {
-  /** Returns the budget in bytes, or `Infinity` if no replica uses the disk engine. */
-  readonly bytesMax: () => number;
+  readonly #limits: BudgetLimits;
+  /** The costs of the entries that were proposed since memory was last found not to be full. */
+  #uncheckedBytes = 0;
   readonly #raft: Raft;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -52,11 +65,17 @@ export class WriteBudget {
   #shared: BatchVerdict | null = null;
   #speculative: SpeculativeState | null = null;
 
-  constructor(raft: Raft, clock: Clock, random: Random, bytesMax: () => number) {
-    this.bytesMax = bytesMax;
+  constructor(raft: Raft, clock: Clock, random: Random, given: BudgetLimits) {
+    this.#limits = given;
     this.#raft = raft;
     this.#clock = clock;
     this.#random = random;
+  }
+
+  /** Whether a batch must be judged. With the memory engine, few commands need that. */
+  appliesTo(batch: Batch): boolean {
+    const { writeBytesMax, isInMemory } = this.#limits;
+    return writeBytesMax() !== Infinity && (batch.mayMultiply !== 0 || !isInMemory());
   }
 
   /**
@@ -64,7 +83,7 @@ export class WriteBudget {
    * Returns null if earlier entries must be applied first.
    */
   judge(batch: Batch, applier: Applier, newHeader: () => EntryHeader): BatchVerdict | null {
-    const bytesMax = this.bytesMax();
+    const bytesMax = this.#limits.writeBytesMax();
     const freeBytes = this.#freeBytes(bytesMax);
     const known = batch.sharesFrame && this.#shared?.count === batch.count ? this.#shared : null;
     const estimated = known ?? this.#estimate(batch, applier, bytesMax);
@@ -81,40 +100,73 @@ export class WriteBudget {
 
   /** Whether {@link judge} will certainly admit all of a batch that has no scripts. */
   admitsAll(batch: Batch, applier: Applier): boolean {
-    const bytesMax = this.bytesMax();
-    if (bytesMax === Infinity) return true;
+    this.#shared = null;
+    if (!this.appliesTo(batch)) return true;
+    const bytesMax = this.#limits.writeBytesMax();
     const freeBytes = this.#freeBytes(bytesMax);
     this.#shared = this.#estimate(batch, applier, bytesMax);
     return this.#shared.count === batch.count && this.#shared.bytes <= freeBytes;
   }
 
-  /** Forgets the applied entries. Returns what the others leave, or Infinity if there are none. */
+  /** Returns what the unapplied entries leave, or Infinity if there are none. */
   #freeBytes(bytesMax: number): number {
-    const { appliedIndex, lastIndex, term } = this.#raft;
-    this.#unapplied = this.#unapplied.filter(
-      ({ index }) => term === this.#term && index > appliedIndex,
-    );
-    if (appliedIndex === lastIndex) return Infinity;
+    this.#forgetApplied();
+    if (this.#raft.appliedIndex === this.#raft.lastIndex) return Infinity;
     return this.#unapplied.reduce((left, { bytes }) => left - bytes, bytesMax);
   }
 
+  #forgetApplied(): void {
+    const { appliedIndex, term } = this.#raft;
+    this.#unapplied = this.#unapplied.filter(
+      ({ index }) => term === this.#term && index > appliedIndex,
+    );
+  }
+
   onProposed(index: number, { bytes, hasStored }: EntryCost): void {
+    if (bytes === 0 && !hasStored) return;
+    this.#forgetApplied();
     this.#term = this.#raft.term;
-    if (bytes > 0 || hasStored) this.#unapplied.push({ index, bytes, hasStored });
+    this.#uncheckedBytes += bytes;
+    this.#unapplied.push({ index, bytes, hasStored });
+  }
+
+  /**
+   * A pipeline is admitted before any of it has run, so its copies could add any amount of data.
+   * Extends a check by rejecting those writes once memory is full.
+   */
+  #unlessFull(check: WriteCheck): WriteCheck {
+    if (this.#uncheckedBytes <= UNCHECKED_BYTES_MAX || !this.#limits.isInMemory()) return check;
+    const rejection = this.#limits.rejection();
+    if (rejection === null) {
+      this.#uncheckedBytes = 0;
+      return check;
+    }
+    return (bytes, view, at, isFirst) => {
+      const id = operationCommandId(view, at);
+      let grows = false as boolean;
+      if (!NEVER_REJECTED.has(id) && !isScripted(id)) {
+        visitSteps(bytes, view, at, (command) => {
+          grows ||= mayMultiply(command) && command.flags.includes("denyoom");
+        });
+      }
+      return grows ? rejection : check(bytes, view, at, isFirst);
+    };
   }
 
   #estimate(batch: Batch, applier: Applier, bytesMax: number): BatchVerdict {
     const areSizesStale = this.#unapplied.some(({ hasStored }) => hasStored);
     const unappliedBytes = this.#raft.uncommittedBytes + batch.bytes;
-    const estimate = new MemoryEstimate(applier.keyspace.store, areSizesStale, unappliedBytes);
+    const [{ store }, isInMemory] = [applier.keyspace, this.#limits.isInMemory()];
+    const estimate = new MemoryEstimate(store, areSizesStale, unappliedBytes, isInMemory);
     const { cost } = estimate;
-    return admitWhile(batch, applier, cost, (bytes, view, at, isFirst) => {
+    const fits: WriteCheck = (bytes, view, at, isFirst) => {
       const id = operationCommandId(view, at);
       const isPlainSet = id === CommandId.set && operationArgumentCount(view, at) === 2;
-      if (isPlainSet || isScripted(id)) return true;
+      if (isPlainSet || isScripted(id) || (isInMemory && multipliesById[id] === 0)) return true;
       estimate.add(bytes, view, at);
       return cost.divisibleBytes <= bytesMax || (isFirst && NEVER_REJECTED.has(id));
-    });
+    };
+    return admitWhile(batch, applier, cost, this.#unlessFull(fits));
   }
 
   /** Makes a dry run, which ends at the first script or when the budget is exhausted. */
@@ -122,7 +174,7 @@ export class WriteBudget {
     if (this.#speculative?.applier !== applier)
       this.#speculative = SpeculativeState.forDryRuns(applier, this.#clock, this.#random);
     const speculative = this.#speculative;
-    const meter = new WriteMeter(bytesMax);
+    const meter = new WriteMeter(bytesMax, this.#limits.isInMemory());
     speculative.context.observer = new MeteringObserver(meter);
     let isTorn = false;
     const run: WriteCheck = (bytes, view, at, isFirst) => {
@@ -142,7 +194,7 @@ export class WriteBudget {
     const { access } = applier.keyspace;
     if (access !== null) access.muted = true;
     const verdict = speculative.runAt(header, this.#raft.lastIndex + 1, [], () =>
-      admitWhile(batch, applier, meter.cost, run),
+      admitWhile(batch, applier, meter.cost, this.#unlessFull(run)),
     );
     if (access !== null) access.muted = false;
     return verdict!;

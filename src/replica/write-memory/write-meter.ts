@@ -13,9 +13,12 @@ import type { Tree } from "../../storage/collections/tree.ts";
 import { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import type { KeyspaceStore } from "../../storage/store.ts";
 import { MemoryCost } from "./memory-cost.ts";
-import { hasTrait } from "./memory-traits.ts";
+import { hasTrait, multipliesById } from "./memory-traits.ts";
 
 const clientCommands: CommandTable<DataCommand> = new CommandTable(dataCommands);
+
+/** Long work is announced whenever the commands have needed this much more memory. */
+const ANNOUNCED_BYTES = 32 * 1024 * 1024;
 
 /** Interrupts a command that has exceeded the budget. The message is the error reply. */
 export class OverBudget extends Error {
@@ -27,7 +30,7 @@ export class OverBudget extends Error {
     super(
       `${hasToken ? "OOM" : "TOO_LARGE"} the write was not executed, because it needs more than ` +
         `${bytesText(budgetBytes)} of memory. Split it into commands, transactions or scripts ` +
-        "that process less data, or raise maxmemory on the nodes with the disk engine",
+        "that process less data, or raise maxmemory",
     );
   }
 }
@@ -44,10 +47,11 @@ export class WriteMeter implements LeafObserver {
   #writeCount = 0;
   #failedBytes = 0;
   #collectsLeaves = false;
+  #announcedBytes = 0;
 
-  /** @param outer A meter whose measurement this one continues. */
-  constructor(budgetBytes: number, outer: WriteMeter | null = null) {
-    this.cost = new MemoryCost(outer?.cost);
+  /** See `MemoryCost` for `isInMemory`. This meter continues the measurement of `outer`. */
+  constructor(budgetBytes: number, isInMemory: boolean, outer: WriteMeter | null = null) {
+    this.cost = new MemoryCost(isInMemory, outer?.cost);
     this.#budgetBytes = budgetBytes;
   }
 
@@ -60,7 +64,12 @@ export class WriteMeter implements LeafObserver {
     const { keyspace, database } = context;
     invariant(keyspace instanceof ShardKeyspace, "a measured command runs on a store");
     const store = (this.#store = keyspace.store);
+    const { isInMemory } = this.cost;
     this.#writeCount = store.writeCount;
+    if (isInMemory && multipliesById[command.id] === 0) return command.apply(context, args, reply);
+    const measuresGrowth =
+      hasTrait(command, "decodes") || (isInMemory && command.memoryNeeded !== undefined);
+    const liveBytes = measuresGrowth ? keyspace.stats().liveBytes : 0;
     this.#failedBytes = failedBytesOf(store);
     this.#collectsLeaves = hasTrait(command, "collects") && !hasTrait(command, "reportsCopies");
     for (const { bytes, count } of this.cost.beginCommand(store, database, command, args, true)) {
@@ -69,13 +78,17 @@ export class WriteMeter implements LeafObserver {
         this.cost.addCollected(Math.max(bytes / count, Math.min(bytes, PACKED_BYTES_MAX)), 1);
     }
     this.#check();
+    if (this.cost.bytes - this.#announcedBytes > ANNOUNCED_BYTES) {
+      this.#announcedBytes = this.cost.bytes;
+      context.onLongWork?.();
+    }
     store.nodes.observer = this;
     try {
       command.apply(context, args, reply);
     } finally {
       store.nodes.observer = null;
     }
-    this.cost.endCommand(command);
+    this.cost.endCommand(command, measuresGrowth ? keyspace.stats().liveBytes - liveBytes : 0);
     this.#writeCount = store.writeCount;
     this.#check();
   }
@@ -95,7 +108,8 @@ export class WriteMeter implements LeafObserver {
     this.#check();
   }
 
-  onCopy(bytes: number): void {
+  onCopy(bytes: number, isReference = false): void {
+    if (isReference && this.cost.isInMemory) return;
     this.cost.addCollected(bytes, 1);
     this.#check();
   }

@@ -245,7 +245,7 @@ export abstract class RawReplyTarget implements ReplyTarget {
   readonly protocol: number;
   readonly sessionId: number;
   abstract readonly acknowledged: number;
-  readonly #writer = new RespWriter(256);
+  readonly #writer = RespWriter.for(this, 256);
 
   /** @param sessionId The identity by which retried writes are deduplicated. */
   constructor(protocol: number, sessionId: number) {
@@ -258,7 +258,13 @@ export abstract class RawReplyTarget implements ReplyTarget {
     return this.#writer;
   }
 
-  closeReply(sequence: number): void {
+  /** The limit of the client for which the operation runs, if there is one. */
+  get replyBytesMax(): number | undefined {
+    return undefined;
+  }
+
+  closeReply(sequence: number, isRead = false): void {
+    if (this.#writer.overflowed) this.#writer.rejectOverflow(0, isRead);
     this.rawReply(sequence, this.#writer.take());
   }
 

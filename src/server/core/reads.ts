@@ -38,11 +38,12 @@ export function readNow(
     // A key that is not among the arguments could not be checked in advance, and its value was
     // corrupt.
     if (!isValueCorruption(error)) throw error;
-    writer.length = from;
+    writer.truncate(from);
     session.meter?.onCorruptValue();
     writer.error(CORRUPT_VALUE_ERROR);
   }
-  if (writer.length - from > server.replies.batchBytesMax) session.output.rejectIfTooLong(from);
+  if (writer.length - from > server.replies.batchBytesMax || writer.overflowed)
+    session.output.rejectIfTooLong(from);
   if (writer.errors !== errors) session.meter?.checkReply(from);
 }
 

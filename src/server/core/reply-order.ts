@@ -23,6 +23,8 @@ export class ReplyOrder {
   /** The sequence number whose reply is suppressed by `CLIENT REPLY SKIP`. */
   #skipped = NONE;
   #parked: Map<number, Uint8Array> | null = null;
+  /** The total size of the parked replies. */
+  parkedBytes = 0;
   /** The sequence number that was passed to `watch`. */
   #watched = NONE;
   #onWatched: ((errorCode: string) => void) | null = null;
@@ -117,7 +119,7 @@ export class ReplyOrder {
     }
     if (sequence === this.#skipped) {
       this.#skipped = NONE;
-      writer.length = this.replyStart;
+      writer.truncate(this.replyStart);
     }
     if (sequence === this.answered) {
       this.answered++;
@@ -125,7 +127,10 @@ export class ReplyOrder {
       return true;
     }
     this.#parked ??= new Map();
-    this.#parked.set(sequence, writer.take(this.replyStart));
+    // The overflow of an earlier reply stays in the writer, where it ends the session.
+    const bytes = writer.overflowed ? new Uint8Array(0) : writer.take(this.replyStart);
+    this.#parked.set(sequence, bytes);
+    this.parkedBytes += bytes.length;
     return false;
   }
 
@@ -134,6 +139,7 @@ export class ReplyOrder {
       const bytes = parked.get(this.answered);
       if (bytes === undefined) break;
       parked.delete(this.answered);
+      this.parkedBytes -= bytes.length;
       writer.raw(bytes);
       this.answered++;
     }

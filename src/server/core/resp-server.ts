@@ -28,7 +28,7 @@ import { ServerCron } from "./cron.ts";
 import type { RespServerOptions, ServerEnvironment, ServerReport } from "./server-options.ts";
 import { Session } from "./session.ts";
 import { SystemData } from "./system-data.ts";
-import { ReplyBatcher } from "./output.ts";
+import { ReplyBatcher, replyBytesMaxOf } from "./output.ts";
 import type { OtherWorkers } from "./workers.ts";
 import { AccessGate, isRevocable } from "./access-gate.ts";
 import { subcommandOf } from "./admission.ts";
@@ -99,7 +99,7 @@ export class RespServer {
     this.random = environment.random;
     this.report = environment.report;
     this.options = options;
-    this.replies = new ReplyBatcher(this.scheduler);
+    this.replies = new ReplyBatcher(this.scheduler, this);
     this.writer = this.replies.writer;
     this.commands = new CommandTable(
       [...dataCommands, ...commandsOf(features)].map(
@@ -126,6 +126,11 @@ export class RespServer {
     this.cron = new ServerCron(this.clock);
     this.startedMs = this.clock.monotonicMs();
     this.parameters = parametersOf(features);
+  }
+
+  /** The size up to which this node builds a reply. */
+  get replyBytesMax(): number {
+    return replyBytesMaxOf(this.options.outputBufferBytesMax);
   }
 
   /** Creates a server, and then the parts of its features, which may use all of it. */

@@ -447,12 +447,14 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   dropReply(): void {
-    this.server.writer.length = this.order.replyStart;
+    this.server.writer.truncate(this.order.replyStart);
   }
 
   closeReply(sequence: number, isRead = false): void {
     // Queued reads all run in one iteration, so pausing the input cannot bound their replies.
-    if (isRead) this.output.rejectIfTooLong(this.order.replyStart, this.order.replyStart);
+    const { replyStart, parkedBytes } = this.order;
+    if (isRead) this.output.rejectIfTooLong(replyStart, replyStart + parkedBytes);
+    else if (this.server.writer.overflowed) this.server.writer.rejectOverflow(replyStart, false);
     this.meter?.checkReply(this.order.replyStart);
     if (this.state.hasSentScripts)
       restoreScriptError(this.state, this.server.writer, this.order.replyStart);
@@ -482,6 +484,10 @@ export class Session implements ConnectionHandler, ReplyTarget {
     this.output.writeNodeError(sequence, error, isAlone);
   }
 
+  get replyBytesMax(): number {
+    return this.server.replyBytesMax;
+  }
+
   longReplyError(bytes: number, earlierBytes?: number): string | null {
     return this.output.lengthErrorOf(bytes, earlierBytes);
   }
@@ -489,6 +495,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   longReply(sequence: number, pieces: readonly Buffer[]): void {
     const rejection = this.output.lengthErrorOf(
       pieces.reduce((sum, { length }) => sum + length, 0),
+      this.order.parkedBytes,
     );
     if (rejection !== null) return this.failReply(sequence, notExecuted(rejection));
     this.openReply(sequence);
@@ -514,7 +521,11 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   rawReply(sequence: number, bytes: Uint8Array, isRead = false): void {
     this.openReply(sequence);
-    this.server.writer.raw(bytes);
+    const { writer, replies } = this.server;
+    const rejection =
+      isRead && bytes.length > replies.batchBytesMax ? this.longReplyError(bytes.length) : null;
+    if (rejection === null) writer.raw(bytes);
+    else writer.error(rejection);
     this.closeReply(sequence, isRead);
   }
 }

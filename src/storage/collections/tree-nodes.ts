@@ -67,7 +67,7 @@ export interface LeafObserver {
   /** Called before the first change of the current leaf, if it is a page or must be copied. */
   beforeChange(tree: Tree): void;
   /** See `Keyspace.reportCopy`. */
-  onCopy(bytes: number): void;
+  onCopy(bytes: number, isReference?: boolean): void;
 }
 
 /**

@@ -29,7 +29,7 @@ export class ValuePools {
     this.documents = new ValuePool(store.nodes, () => new JsonCollection(store));
   }
 
-  reportCopy(bytes: number): void {
-    this.#nodes.observer?.onCopy(bytes);
+  reportCopy(bytes: number, isReference = false): void {
+    this.#nodes.observer?.onCopy(bytes, isReference);
   }
 }

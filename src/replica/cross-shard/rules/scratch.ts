@@ -20,7 +20,7 @@ interface ScratchCall extends Pick<ClientCall, "command" | "args"> {
 
 export class Scratch {
   readonly context: ApplyContext;
-  readonly reply: RespWriter = new RespWriter(4096);
+  readonly reply: RespWriter = RespWriter.for({}, 4096);
   readonly hashSeed: ShardedData["hashSeed"];
 
   constructor([seed0, seed1]: ShardedData["hashSeed"]) {

@@ -15,6 +15,8 @@ import { addRanges, errorReply, isError } from "./replies.ts";
 import { withScratch } from "./scratch.ts";
 import { CrossShardPattern } from "./sort-lookups.ts";
 import { storeResult } from "./values.ts";
+import { COLLECTED_FACTOR } from "../../write-memory/memory-cost.ts";
+import { OverBudget } from "../../write-memory/write-meter.ts";
 
 const UNSORTED = ["BY", "nosort"];
 const ALREADY_SORTED = {
@@ -29,6 +31,7 @@ export function sorts(run: CommandRun): Uint8Array {
   const fetched = { bytes: 0 };
   return withScratch(run.data, run, (scratch) => {
     const { context } = scratch;
+    scratch.reply.recipient = { replyBytesMax: run.data.replyBytesMax };
     const patternAt = (at: number): SortPattern => new CrossShardPattern(context, run, at, fetched);
     const options = parseSortOptions(args, run.isWrite, patternAt);
     if (typeof options === "string") return errorReply(options);
@@ -39,7 +42,11 @@ export function sorts(run: CommandRun): Uint8Array {
     const elements = new RangeList(false);
     addRanges(elements, source);
     const remaining = hasWeights ? options : { ...options, ...ALREADY_SORTED };
-    sortElements(context, args, elements, RecordType.list, remaining, scratch.reply);
+    const { writeBytesMax = Infinity } = run.data;
+    const storeError = (bytes: number): string | null =>
+      bytes * COLLECTED_FACTOR > writeBytesMax ? new OverBudget(writeBytesMax).message : null;
+    sortElements(context, args, elements, RecordType.list, remaining, scratch.reply, storeError);
+    if (scratch.reply.overflowed) scratch.reply.rejectOverflow(0, true);
     const reply = scratch.reply.take();
     if (options.storeAt > 0 && !isError(reply)) {
       const target = args.bytesAt(options.storeAt);

@@ -335,6 +335,8 @@ const NAME_BYTES = 100;
 export class Subscriber {
   /** The approximate memory use of the subscriptions. */
   bytes = 0;
+  /** The total weight of the names. See {@link weightOfName}. */
+  weight = 0;
   /** The subscribed names by scope, as latin1 strings. */
   readonly names: readonly [Set<string>, Set<string>, Set<string>] = [
     new Set(),
@@ -352,6 +354,7 @@ export class Subscriber {
     if (this.names[scope].has(name)) return 0;
     this.names[scope].add(name);
     this.bytes += NAME_BYTES + name.length;
+    this.weight += weightOfName(name.length);
     return NAME_BYTES + name.length;
   }
 
@@ -359,6 +362,7 @@ export class Subscriber {
   delete(scope: ChannelScope, name: string): boolean {
     if (!this.names[scope].delete(name)) return false;
     this.bytes -= NAME_BYTES + name.length;
+    this.weight -= weightOfName(name.length);
     return true;
   }
 
@@ -374,4 +378,12 @@ export class Subscriber {
     const [channels, patterns, sharded] = this.names;
     return scope === ChannelScope.sharded ? sharded.size : channels.size + patterns.size;
   }
+}
+
+/**
+ * Returns what a name counts toward `channelBytesPerClientMax`. V8 hashes a string of 16 KiB or
+ * more by its length only, so all such names of one length collide.
+ */
+export function weightOfName(length: number): number {
+  return length < 16 * 1024 ? length : 16 * length;
 }

@@ -10,7 +10,7 @@ import { writeBytes } from "../../commands/family.ts";
 import { deferReply } from "../../core/deferred-replies.ts";
 import { nameTooLong } from "../../core/message-limits.ts";
 import type { Session } from "../../core/session.ts";
-import { PubSub, takeChunk } from "./pubsub.ts";
+import { PubSub, takeChunk, weightOfName } from "./pubsub.ts";
 
 const CONFIRMATION_BYTES = 256;
 /** The prefix of a confirmation's type, by scope. */
@@ -29,13 +29,19 @@ interface SubscriptionChange {
 export function subscribe(scope: ChannelScope): SessionCommand["run"] {
   return (session, args, reply) => {
     const count = args.count - 1;
-    const known = session.server.get(PubSub).of(session)?.names[scope].size ?? 0;
-    if (args.lengths.subarray(1, args.count).some((bytes) => bytes > limits.channelNameBytesMax)) {
+    const subscriber = session.server.get(PubSub).of(session);
+    const known = subscriber?.names[scope].size ?? 0;
+    const lengths = args.lengths.subarray(1, args.count);
+    let weight = subscriber?.weight ?? 0;
+    for (const bytes of lengths) weight += weightOfName(bytes);
+    if (lengths.some((bytes) => bytes > limits.channelNameBytesMax)) {
       reply.error(nameTooLong());
     } else if (known + count > limits.channelsPerClientMax) {
       reply.error(
         `ERR a connection can subscribe to at most ${limits.channelsPerClientMax} channels`,
       );
+    } else if (weight > limits.channelBytesPerClientMax) {
+      reply.error("ERR the channel names of this connection are too long in total");
     } else if (count > limits.channelsPerIteration) {
       runInChunks(session, namesIn(args.copy()), count, (names) =>
         beginSubscribe(session, scope, names),

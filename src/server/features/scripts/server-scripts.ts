@@ -71,6 +71,10 @@ export class ServerScripts implements ScriptServices {
       : "denied";
   }
 
+  get replyBytesMax(): number {
+    return this.#server.replyBytesMax;
+  }
+
   writeRejection(growsMemory: boolean, neededBytes?: () => number): string | null {
     const { backend, standby } = this.#server;
     return standby?.writeRejection ?? backend.writeRejection(growsMemory, neededBytes);

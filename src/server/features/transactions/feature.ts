@@ -302,7 +302,7 @@ function submitExec(
     order.answered++;
     const from = server.writer.length;
     if (unlessCorrupt(() => execCommand.apply(context, args, server.writer)) === null) {
-      server.writer.length = from;
+      server.writer.truncate(from);
       session.meter?.onCorruptValue();
       server.writer.error(CORRUPT_VALUE_ERROR);
     }

@@ -30,6 +30,8 @@ const PERMISSIONS_CHANGED =
   "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC " +
   "call. This command is no longer allowed for the following reason:";
 
+const TOO_MANY_REPLIES = Buffer.from("-ERR not executed: the replies before it are too long\r\n");
+
 /**
  * Returns the arguments of the EXEC operation, which refer to the watch list and each operation.
  */
@@ -144,14 +146,18 @@ export function withReplies(session: Session, transaction: OpenTransaction): Pre
   const { operations, starts, entries, user } = transaction;
   const needsCheck = user !== state.user && !state.isUnlimited;
   const args = new Args();
-  const writer = new RespWriter(4096);
+  const writer = RespWriter.for(session, 4096);
   writer.protocol = session.protocol;
+  let replyBytes = 0;
   const run = (index: number): Buffer => {
     const entry = entries[index]!;
+    if (replyBytes > limits.transactionBytesMax && !RUN_FIRST.has(entry.name))
+      return TOO_MANY_REPLIES;
     decodeQueued(operations, starts[index]!, entry.name, args);
     const errorsBefore = writer.errors;
     entry.session!.run(session, args, writer);
     if (entry.isAudited) auditCommand(session, entry, writer.errors !== errorsBefore);
+    replyBytes += writer.size;
     return writer.take();
   };
   const addReply = (reply: Buffer): void => {

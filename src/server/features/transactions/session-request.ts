@@ -22,6 +22,10 @@ export abstract class SessionRequest extends RawReplyTarget {
     return this.session.acknowledged;
   }
 
+  override get replyBytesMax(): number {
+    return this.session.replyBytesMax;
+  }
+
   get failures(): number {
     return this.session.failures;
   }

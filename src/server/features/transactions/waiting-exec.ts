@@ -33,9 +33,10 @@ export class WaitingExec extends SessionRequest {
   /** Runs a read-only transaction locally instead of submitting it. */
   readNow(command: DataCommand, context: CommandContext, args: Args): void {
     const { session } = this;
-    const writer = new RespWriter(4096);
+    const writer = RespWriter.for(session, 4096);
     writer.protocol = session.protocol;
     const isCorrupt = unlessCorrupt(() => command.apply(context, args, writer)) === null;
+    if (writer.overflowed) writer.rejectOverflow(0, true);
     const error = isCorrupt ? CORRUPT_VALUE_ERROR : session.longReplyError(writer.length);
     if (error === null) this.rawReply(session.order.last, writer.take());
     else this.failReply(session.order.last, { ...notExecuted(error), isCorrupt });
