@@ -350,16 +350,6 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
   searchSlotsNotChecked: bySearch(1),
   searchAnswersWhileBuilding: bySearch(2),
   searchScoresPerShard: { ...bySearch(1), workload: "search equivalence", rule: SINGLE_NODE },
-  standbyAppliesPartsSingly: {
-    seed: 1,
-    commands: 400,
-    workload: "standby",
-    fault: "snapshot",
-    splits: true,
-    tuning: { ...SLOW_LINKS, clients: 3, thinkMs: 50 },
-    limits: { standbyBatchBytes: 1024 },
-    rule: "a standby has the primary's data",
-  },
   standbyResyncsInPlace: {
     seed: 4,
     commands: 100,

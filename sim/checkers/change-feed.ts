@@ -7,6 +7,7 @@ import {
   formatChangeId,
   type FeedPosition,
 } from "../../src/cluster/changefeed/position.ts";
+import type { FeedEvent } from "../../src/cluster/changefeed/feed-types.ts";
 import type { RecordedChange } from "../../src/replica/changefeed/change-format.ts";
 import type { Finding, CheckResult } from "./history.ts";
 
@@ -20,6 +21,16 @@ export interface SeenChange {
   /** The first arguments of the change's command, truncated. Empty if it has no command. */
   readonly args: readonly string[];
   readonly checksum: number;
+  /** It was seen in a node's files, in a part that readers may get at an earlier position. */
+  readonly mayMove?: boolean;
+}
+
+/** A write of a unique value. The times are ranks among the sends and replies of all writes. */
+export interface TimedWrite {
+  readonly value: string;
+  /** Negative if the write may precede any other. */
+  sentAt: number;
+  acknowledgedAt: number;
 }
 
 /** A reader's advance from position `after` to position `until`, with no change between them. */
@@ -117,6 +128,50 @@ export function checkKeyVersions(reader: string, changes: readonly SeenChange[])
     if ((now![0]! - before![0]! || now![1]! - before![1]!) >= 0) continue;
     const both = [last, change].map((one) => `${textOf(one)} at ${formatPosition(one.at)}`);
     return [{ rule: "versions never decrease", text: `${reader} gets ${both.join(", then ")}` }];
+  }
+  return [];
+}
+
+/** Checks that no write precedes one that was acknowledged before it was sent. */
+export function checkWriteOrder(
+  steps: readonly FeedStep[],
+  writes: ReadonlyMap<string, TimedWrite>,
+): CheckResult {
+  const changes = steps
+    .flatMap(({ delivered }) => (delivered === null || delivered.mayMove ? [] : [delivered]))
+    .filter(({ args }) => writes.has(args[2]!))
+    .toSorted((left, right) => comparePositions(left.at, right.at));
+  const findings: Finding[] = [];
+  let latest: { change: SeenChange; sentAt: number } | null = null;
+  for (const change of changes) {
+    const { sentAt, acknowledgedAt } = writes.get(change.args[2]!)!;
+    if (latest === null || sentAt > latest.sentAt) latest = { change, sentAt };
+    if (acknowledgedAt > latest.sentAt) continue;
+    const both = [latest.change, change].map(
+      (one) => `${textOf(one)} at ${formatPosition(one.at)}`,
+    );
+    const text = `${both[0]} was sent after the reply to ${both[1]}`;
+    findings.push({ rule: "writes arrive in order", text });
+  }
+  return { checkedCount: changes.length, findings, undecided: [] };
+}
+
+/** Checks that no event without `more` lies between the changes of one write. */
+export function checkWholeWrites(
+  reader: string,
+  events: readonly FeedEvent[],
+  writes: ReadonlyMap<string, TimedWrite>,
+): Finding[] {
+  const groups = new Map<string, number>();
+  let group = 0;
+  for (const { id, event, command, more } of events) {
+    const value = event === "set" && command !== null ? latin1(command[2]!) : "";
+    if ((groups.get(value) ?? group) !== group)
+      return [
+        { rule: "a transaction arrives whole", text: `${reader} gets ${value} again at ${id}` },
+      ];
+    if (writes.has(value)) groups.set(value, group);
+    if (!more) group++;
   }
   return [];
 }

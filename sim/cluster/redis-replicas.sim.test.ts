@@ -202,12 +202,17 @@ test.each(["none", "all"] as const)(
     await file.hasFile();
     held.release();
     await replica.goOnline();
-    await replica.receives(/rpush/i);
+    const later = [["MULTI"], ["SET", "a", "1"], ["SET", "b", "2"], ["EXEC"]];
+    await site.run(site.client().callAll(later));
+    await replica.receives(/EXEC/);
+    expect(replica.received.match(/^(MULTI|EXEC|SET|RPUSH|RPOP)\b/gm)).toEqual(
+      "MULTI SET SET EXEC".split(" "),
+    );
     const words = [/old\d+x/g, /intact/g, /pending/g, / ann/g, /early/g, /popped/g];
     const countsOf = ({ received }: FakeRedisReplica) =>
       words.map((word) => received.match(word)?.length ?? 0);
     expect(countsOf(file)).toEqual([300, 1, 1, 1, 1, 0]);
-    expect(countsOf(replica)).toEqual([300, 1, 1, 1, 1, 1]);
+    expect(countsOf(replica)).toEqual(countsOf(file));
   },
 );
 

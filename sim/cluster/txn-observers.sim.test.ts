@@ -1,6 +1,8 @@
 // Tests what the change feed, client-side caches and blocked clients see of cross-shard
 // transactions. The keys `b`, `c` and `a` are in three different shards.
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { injectedBugs } from "../../src/base/injected-bugs.ts";
+import { changeLimits } from "../../src/base/limits/limits.ts";
 import type { FeedEvent } from "../../src/cluster/changefeed/feed-types.ts";
 import { isFinalizeStep } from "../../src/commands/internal/proposal-checks.ts";
 import { loadScripts } from "../../src/lua/loaded-engine.ts";
@@ -76,6 +78,44 @@ test.each([
     `MULTI; RPUSH a 2; RPUSH b 2; SELECT 1; RPUSH c 2; SELECT 0; ${middle}; RPUSH b 3; EXEC`,
   );
   expect((await catchUp()).join(" ")).toMatch(new RegExp(`^${events}( ?rpush)+$`));
+});
+
+test.each([
+  ["MULTI; SET a 1; SET b 1; SET c 1; SET {a}x 1; EXEC", {}],
+  ["MSET a 1 b 1 c 1 {a}x 1", {}],
+  ["MSET a 1 b 1 c 1 {a}x 1", { feedWaitingBytesMax: 1, feedFetchBytes: 1 }],
+])("the feed has %s whole and at its commit, from any ID, with %o", async (write, changed) => {
+  const read = async (from: string, prefix = ""): Promise<FeedEvent[]> => {
+    const filter = { database: 0, prefix: Buffer.from(prefix) };
+    const reader = nodeOf().changeFeed.open(filter, { from, copy: false });
+    const events: FeedEvent[] = [];
+    for (let count = -1; count < events.length;) {
+      count = events.length;
+      events.push(...(await site.run(reader.next(1, 0))));
+    }
+    reader.close();
+    return events.filter(({ key }) => key !== null);
+  };
+  const namesOf = (events: FeedEvent[]): string =>
+    events.map(({ key, more }) => `${Buffer.from(key!).toString()}${more ? "+" : ";"}`).join("");
+  await send("FLUSHALL");
+  const from = await site.run(nodeOf().changeFeed.now());
+  delayParts(50);
+  await send(write);
+  for (const key of "defg") await send(`SET ${key} 1`);
+  await send("SET b 2");
+  changeLimits(changed);
+  onTestFinished(() => changeLimits({}));
+  const events = await read(from);
+  expect(namesOf(events)).toMatch(/^(([abc]|\{a\}x)\+){3}([abc]|\{a\}x);d;e;f;g;b;$/);
+  for (const [at, { id }] of events.entries()) expect(await read(id)).toEqual(events.slice(at + 1));
+  for (const key of ["a", "c", "{a}x"]) {
+    const own = events.find((event) => Buffer.from(key).equals(event.key!));
+    expect(await read(from, key)).toEqual([{ ...own, more: false }]);
+  }
+  injectedBugs.feedDividesTxns = true;
+  onTestFinished(() => void (injectedBugs.feedDividesTxns = false));
+  expect(namesOf(await read(from))).not.toBe(namesOf(events));
 });
 
 test("an initial snapshot has the keys that expire between a lock and its part", async () => {

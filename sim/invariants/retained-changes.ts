@@ -9,7 +9,11 @@ import {
 } from "../../src/cluster/changefeed/position.ts";
 import type { RetainedChanges } from "../../src/cluster/changefeed/retained-changes.ts";
 import type { ShardHistory } from "../../src/cluster/changefeed/shard-history.ts";
-import { isMarker, readChange } from "../../src/replica/changefeed/change-format.ts";
+import {
+  isMarker,
+  joinedMarkerAt,
+  readChange,
+} from "../../src/replica/changefeed/change-format.ts";
 import type { Fleet } from "../cluster/fleet.ts";
 import type { Machine } from "../cluster/machine.ts";
 import { DATA_DIRECTORY } from "../cluster/server.ts";
@@ -87,6 +91,7 @@ export class RetentionMonitor {
     const reader = `${name} in its start ${starts}`;
     const mustReceive = ({ at }: SeenChange): boolean => at.shard === shard;
     let at = before ?? { timeMs: 0, count: 0 };
+    let mayMove = false;
     const goTo = (to: ShardPosition, delivered: SeenChange | null): void => {
       const [after, until] = [amongShards(at, shard), amongShards(to, shard)];
       this.#observer.steps.push({ reader, after, until, delivered, mustReceive });
@@ -102,8 +107,10 @@ export class RetentionMonitor {
           picked.data,
           shard,
         )) {
-          if (isMarker(view, offset)) continue;
-          goTo(position, summarizeChange(position, readChange(bytes, view, offset)));
+          mayMove ||= joinedMarkerAt(bytes, view, offset)?.partCount === null;
+          const change = summarizeChange(position, readChange(bytes, view, offset));
+          if (!isMarker(view, offset)) goTo(position, { ...change, mayMove });
+          mayMove &&= position.more;
         }
         goTo(picked.until, null);
       }

@@ -2,6 +2,7 @@
 // the readers consume the remaining changes, and the state that they rebuild is compared with the
 // cluster's data.
 import { latin1 } from "../../src/base/bytes.ts";
+import { LEVEL_OF } from "../../src/base/features.ts";
 import { changeLimits, limits } from "../../src/base/limits/limits.ts";
 import { comparePositions, parseChangeId } from "../../src/cluster/changefeed/position.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
@@ -10,7 +11,7 @@ import { CLIENT_PORT } from "../cluster/server.ts";
 import { SKEW_MS_MAX } from "../faults/clocks.ts";
 import type { FaultRecord } from "../faults/fault-scheduler.ts";
 import { RetentionMonitor } from "../invariants/retained-changes.ts";
-import { checkKeyVersions, summarizeChange } from "../checkers/change-feed.ts";
+import { checkKeyVersions, checkWholeWrites, summarizeChange } from "../checkers/change-feed.ts";
 import { FeedReader } from "../workloads/feed-reader.ts";
 import { type ChangeFeedWorkload, OWN_DATABASES, currentFeedId } from "../workloads/change-feed.ts";
 import { WorkloadClient } from "../workloads/client.ts";
@@ -55,6 +56,7 @@ export class ChangeFeedRun {
   readonly #readers: ActiveReader[] = [];
   #isPaused = false;
   #hasDropped = false;
+  #unorderedUntilMs = -Infinity;
   #connections = 0;
 
   /** @param faults The live list of injected faults, which grows during the run. */
@@ -66,6 +68,12 @@ export class ChangeFeedRun {
     this.#retention = new RetentionMonitor(phase.fleet, workload);
     workload.reportFinding = (rule, text) => phase.reportFinding(`${rule}: ${text}`);
     workload.mayHaveLostChanges = () => this.#mayBeGone();
+    workload.isOrdered = () =>
+      phase.fleet.serving.every(({ server }) => {
+        const { changeFeed, level } = server!.cluster.node;
+        return changeFeed.isOn && level.current >= LEVEL_OF.orderedFeed;
+      });
+    workload.dependsOnClocks = () => phase.fleet.world.clock.monotonicMs() < this.#unorderedUntilMs;
   }
 
   /** Starts the readers. */
@@ -91,8 +99,14 @@ export class ChangeFeedRun {
     this.#isPaused = true;
   }
 
-  /** Checks a server log line for retained changes that were dropped without cause. */
+  /** Checks a server log line for an exception to the order, or for changes that were dropped. */
   onLine(machine: string, message: string, { why }: Readonly<Record<string, unknown>>): void {
+    if (message === "change feed order depends on clocks") {
+      // The node repeats the message at this interval, by a clock that may be slow.
+      const nowMs = this.#phase.fleet.world.clock.monotonicMs();
+      this.#unorderedUntilMs = nowMs + 1.1 * limits.feedOrderWaitMsMax;
+      this.#workload.onOrderLost();
+    }
     if (message !== "retained changes dropped") return;
     this.#hasDropped = true;
     const hadDiskFault = this.#faults.some(
@@ -129,7 +143,8 @@ export class ChangeFeedRun {
       const changes = reader.events.map((event) =>
         summarizeChange(parseChangeId(event.id).position, event),
       );
-      for (const { rule, text } of checkKeyVersions(reader.name, changes))
+      const divided = checkWholeWrites(reader.name, reader.events, this.#workload.writes);
+      for (const { rule, text } of [...checkKeyVersions(reader.name, changes), ...divided])
         this.#workload.reportFinding(rule, text);
       const text = data && differenceOf(reader, data, stored, nowMs);
       if (text !== null)

@@ -4,7 +4,12 @@
 import { latin1 } from "../../src/base/bytes.ts";
 import type { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import type { InvariantName } from "../invariants/names.ts";
-import { checkFeedSteps, type FeedStep } from "../checkers/change-feed.ts";
+import {
+  checkFeedSteps,
+  checkWriteOrder,
+  type FeedStep,
+  type TimedWrite,
+} from "../checkers/change-feed.ts";
 import type { CheckResult } from "../checkers/history.ts";
 import { eventOf, FeedReader, type FeedReadOptions, type FeedObserver } from "./feed-reader.ts";
 import { allSucceeded, type WorkloadClient } from "./client.ts";
@@ -29,6 +34,12 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
   readonly rule: InvariantName = "the change feed delivers each change once and in order";
   readonly expectedErrors: readonly RegExp[] = [...VALUE_COMMAND_ERRORS, ...COMMAND_ERRORS];
   readonly steps: FeedStep[] = [];
+  /** By value, the writes whose order and wholeness are checked. */
+  readonly writes: Map<string, TimedWrite> = new Map();
+  /** Whether all nodes have the feed enabled, at a feature level that orders and joins writes. */
+  isOrdered: () => boolean = () => false;
+  /** Whether a node has recently reported that it cannot reach the voters of a shard. */
+  dependsOnClocks: () => boolean = () => false;
   readonly retention: string;
   /** A feed ID from before any key was written. */
   startId = "0";
@@ -39,6 +50,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
   readonly #isOnlyWorkload: boolean;
   #hasSwapped = false;
   #values = 0;
+  #rank = 0;
 
   /**
    * @param isOnlyWorkload Whether this is the only workload, in which case it may flush all keys.
@@ -58,6 +70,7 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
   async step(client: WorkloadClient): Promise<number> {
     const { random } = client;
     if (random.chance(0.1)) return this.#writeAndReadFeed(client);
+    if (random.chance(0.4)) return this.#writeUnique(client);
     const database = random.chance(0.3) ? random.pick(OWN_DATABASES) : 0;
     const commands = Array.from({ length: random.between(1, COMMANDS_MAX) }, () =>
       this.#command(random, database),
@@ -74,7 +87,31 @@ export class ChangeFeedWorkload implements Workload, FeedObserver {
   async readAll(): Promise<void> {}
 
   check(): CheckResult[] {
-    return [checkFeedSteps(this.steps)];
+    return [checkFeedSteps(this.steps), checkWriteOrder(this.steps, this.writes)];
+  }
+
+  /** Exempts the writes that are in progress from following the acknowledged ones. */
+  onOrderLost(): void {
+    for (const write of this.writes.values())
+      if (write.acknowledgedAt === Infinity) write.sentAt = -1;
+  }
+
+  /** Sends a few writes, each after the reply to the one before. */
+  async #writeUnique(client: WorkloadClient): Promise<number> {
+    const { random } = client;
+    for (let count = 0; count < COMMANDS_MAX; count++) {
+      const value = `unique ${++this.#values}`;
+      const pairs = [0, 1, 2].map(() => [`changes:order ${random.between(0, 4 * KEYS)}`, value]);
+      const sets = pairs.map((pair) => ["SET", ...pair]);
+      const [single, multi] = [sets.slice(0, 1), [["MULTI"], ...sets, ["EXEC"]]];
+      const commands = random.pick([single, single, multi, [["MSET", ...pairs.flat()]]]);
+      const sentAt = this.dependsOnClocks() ? -1 : ++this.#rank;
+      const write = { value, sentAt, acknowledgedAt: Infinity };
+      if (this.isOrdered()) this.writes.set(value, write);
+      if (!allSucceeded(await client.send(...commands))) return count + 1;
+      write.acknowledgedAt = ++this.#rank;
+    }
+    return COMMANDS_MAX;
   }
 
   onLost({ copy, database }: FeedReadOptions, text: string): void {

@@ -160,6 +160,7 @@ export class FeedReader {
     // deletions and changes without a key are required. The final comparison of the data checks the
     // rest.
     const mustReceive = (change: SeenChange): boolean =>
+      change.mayMove !== true &&
       this.#matchesFilter(change) &&
       (before.cursor === null || change.key === null || change.args[0] === "DEL");
     const [after, until] = [before.position, now.position];

@@ -47,6 +47,7 @@ export const LEVELS = [
     features: [
       "revokedLocks",
       "previews",
+      "orderedFeed",
       "pollAddresses",
       "stagedResyncs",
       "importLocks",

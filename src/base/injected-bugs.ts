@@ -200,10 +200,12 @@ export const injectedBugs = {
   feedSkipsRemovedShard: false,
   /** A change feed's initial snapshot omits the deletions of keys that it has not reached. */
   feedSnapshotOmitsDeletes: false,
-  /** A standby does not wait for the other parts of a cross-shard transaction. */
-  standbyAppliesPartsSingly: false,
   /** A standby deletes its keys at the start of a full resync. */
   standbyResyncsInPlace: false,
+  /** The change feed does not mark the changes of a cross-shard transaction as one. */
+  feedDividesTxns: false,
+  /** With the change feed, a write does not wait for a timestamp after those of other shards. */
+  feedIgnoresOrder: false,
   /** A participant with a full disk rejects the request that finalizes a committed transaction. */
   fullDiskRejectsFinalize: false,
   /** The target shard of a slot migration keeps no record for the source shard. */

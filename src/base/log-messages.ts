@@ -103,6 +103,7 @@ export const LOG_MESSAGES = [
   "cannot offload values to disk",
   "offloading to disk resumed",
   "value log garbage collection failed",
+  "change feed order depends on clocks",
   "retained changes dropped",
   "no space to hold changes for a consumer",
   "problem during a backup to a bucket",

@@ -368,7 +368,7 @@ export class KvorumNode {
     }));
     const changeSources = new ChangeSources({
       environment, identity, counterBase, startedAt, hlc, transport, shards, members,
-      retainedChanges, diskSpace, heartbeats, remoteShards,
+      retainedChanges, diskSpace, heartbeats, remoteShards, level, replicas,
     });
     this.changeFeed = new ChangeFeed({
       environment, identity, hlc, shards, applyWaiters, retainedChanges, slotMap, logs, cuts,

@@ -225,6 +225,8 @@ export class Peers {
         return changeSources.remote.onRequest(from, message);
       case "feedReply":
         return changeSources.remote.onReply(from, message);
+      case "timestampQuery":
+        return changeSources.order.onMessage(from, message);
       case "repairRequest":
         return corruption.onRequest(from, message);
       case "repairReply":

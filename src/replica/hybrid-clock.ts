@@ -2,11 +2,22 @@
 // an effect is never earlier than its cause. They are not used for expiration, so a wrong wall
 // clock that advances them does not expire any key.
 import type { Clock } from "../platform/clock.ts";
+import type { OperationQueue } from "./operations/operation-queue.ts";
+
+/** Delays writes until the clock gives them a timestamp after all acknowledged writes. */
+export interface TimestampGate {
+  /** Returns false if no batches that share a WAL frame will be proposed in this iteration. */
+  beforeIteration(): boolean;
+  /** Whether the open batch of a leader must wait. An iteration follows when the wait ends. */
+  holds(operations: OperationQueue): boolean;
+}
 
 /** The HLC of one node. Forwarded operations and their replies carry the sender's `latestMs`. */
 export class HybridClock {
   /** The latest timestamp that this node has issued or received, in Unix ms. 0 if there is none. */
   latestMs = 0;
+  /** Null while the change feed is disabled. */
+  gate: TimestampGate | null = null;
   readonly #clock: Clock & { readonly isSettling?: boolean };
 
   constructor(clock: Clock) {

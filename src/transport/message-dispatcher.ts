@@ -111,6 +111,7 @@ function isMemberMessage<T extends PeerMessage>(message: T): message is T & Memb
     case "forwardsCanceled":
     case "feedRequest":
     case "feedReply":
+    case "timestampQuery":
     case "repairRequest":
     case "repairReply":
     case "accessSync":

@@ -41,6 +41,7 @@ const RARE_CODECS: { readonly [Kind in RareMessage["kind"]]: MessageCodec<Messag
   forwardsCanceled: [wire.readForwardsCanceled, wire.writeForwardsCanceled],
   feedRequest: [wire.readFeedRequest, wire.writeFeedRequest],
   feedReply: [wire.readFeedReply, wire.writeFeedReply],
+  timestampQuery: [wire.readTimestampQuery, wire.writeTimestampQuery],
   repairRequest: [wire.readRepairRequest, wire.writeRepairRequest],
   quiescentShards: [wire.readQuiescentShards, wire.writeQuiescentShards],
   accessSync: [wire.readAccessSync, wire.writeAccessSync],

@@ -134,6 +134,7 @@ export type LeaderQueryReply = { readonly kind: "leaderQueryReply" } & wire.Lead
 export type NodeLoad = { readonly kind: "nodeLoad" } & wire.NodeLoad;
 export type ForwardsPending = { readonly kind: "forwardsPending" } & wire.ForwardsPending;
 export type ForwardsCanceled = { readonly kind: "forwardsCanceled" } & wire.ForwardsCanceled;
+export type TimestampQuery = { readonly kind: "timestampQuery" } & wire.TimestampQuery;
 export type FeedRequest = { readonly kind: "feedRequest" } & wire.FeedRequest;
 export type FeedReply = { readonly kind: "feedReply" } & wire.FeedReply;
 export type RepairRequest = { readonly kind: "repairRequest" } & wire.RepairRequest;
@@ -165,6 +166,7 @@ export type PeerMessage =
   | ShardWatch
   | NodeLoad
   | AccessSync
+  | TimestampQuery
   | QuiescentShards
   | LeaderQuery
   | LeaderQueryReply

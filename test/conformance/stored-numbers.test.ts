@@ -92,7 +92,7 @@ const TABLES: readonly (readonly [name: string, table: object, pins: string])[] 
     channelInterest=16 channelInterestAck=17 shardUpdate=18 shardWatch=19 keyUpdate=20 nodeLoad=21
     forwardPart=22 forwardsPending=23 forwardsCanceled=24 feedRequest=25 feedReply=26
     repairRequest=27 repairReply=28 accessSync=29 leaderQuery=30 leaderQueryReply=31
-    quiescentShards=32 ping=240 pong=241 fragmentFirst=242 fragmentNext=243`,
+    quiescentShards=32 timestampQuery=33 ping=240 pong=241 fragmentFirst=242 fragmentNext=243`,
   ],
   ["JoinOutcome", JoinOutcome, "joined=0 redirect=1 tryLater=2 joinRefused=3"],
   [

@@ -9,6 +9,8 @@ export type FeedLimit =
   | "feedRetentionPauseMs"
   | "feedFetchBytes"
   | "feedReplyBytes"
+  | "feedWaitingBytesMax"
+  | "feedOrderWaitMsMax"
   | "feedSnapshotKeysMax"
   | "feedIdleRefreshMs"
   | "feedReplicaStalenessMsMax"
@@ -69,6 +71,22 @@ export const feedLimits: Record<FeedLimit, Limit> = {
       "Size of the reply to a `KV.CHANGES` that requests more than `feedSnapshotKeysMax` changes.",
     whenExceeded: "The consumer sends another request.",
     isInternal: true,
+  },
+  feedWaitingBytesMax: {
+    value: 4 * MIB,
+    unit: "bytes",
+    description: "Later changes that a consumer keeps while it waits for a part of a transaction.",
+    whenExceeded: "The consumer fetches them again afterward.",
+    simulatedRange: [256, 64 * KIB],
+    isInternal: true,
+  },
+  feedOrderWaitMsMax: {
+    value: 2_000,
+    unit: "ms",
+    description:
+      "Time that writes wait, while the change feed is enabled, if most voters of another shard " +
+      "stop answering.",
+    whenExceeded: "Writes continue. Only the clocks order them relative to that shard's writes.",
   },
   feedSnapshotKeysMax: {
     value: 1_000,

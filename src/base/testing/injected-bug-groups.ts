@@ -55,6 +55,8 @@ export type ScriptedBug =
   | "splitUnderStalePlan"
   | "splitSourceKeepsServing"
   | "migrationInSameMs"
+  | "feedDividesTxns"
+  | "feedIgnoresOrder"
   | "feedSkipsRemovedShard"
   | "feedSnapshotOmitsDeletes"
   | "fullDiskRejectsFinalize"

@@ -12,6 +12,7 @@ import {
   type CommittedTxn,
   committedTxns,
 } from "../../commands/internal/txn-records.ts";
+import { isJoinedInFeed } from "../../commands/internal/txn-format.ts";
 import { isPart } from "../../commands/internal/txn-part.ts";
 import { pendingTxns } from "../../commands/internal/txn-pending.ts";
 import { changesFor } from "../../commands/internal/txn-steps.ts";
@@ -102,8 +103,8 @@ export class PinnedCut {
   /**
    * Pins a cut that contains every write acknowledged before the call, and no partial transaction.
    *
-   * @param hasStream Whether the reader also gets the changes after the cut. The parts that have
-   *   not run yet are then left out, because it would apply their commands twice.
+   * @param hasStream Whether the reader also gets the changes after the cut. The parts that the
+   *   feed delivers after the cut are then left out, because it would apply their commands twice.
    * @throws DbError as {@link cutShards} and {@link requireAllShards} do.
    */
   static async create(deps: PinnedCutDeps, hasStream = false): Promise<PinnedCut> {
@@ -274,8 +275,10 @@ export class PinnedCut {
   /** Returns the values that a participant has yet to apply, and records its pending parts. */
   #resolveTxnsOf({ shard, prepared }: PinnedShardState, hasStream: boolean): Uint8Array[] {
     const pending = pendingTxns(shard.id, prepared, (id) => this.#states.get(id)?.committed);
-    const parts = PendingParts.among(pending);
-    if (parts !== null && !hasStream) this.#pendingParts.set(shard.id, parts);
+    const parts = PendingParts.among(
+      pending.filter((txn) => !hasStream || isJoinedInFeed(txn.prepared)),
+    );
+    if (parts !== null) this.#pendingParts.set(shard.id, parts);
     const values = pending.filter(({ changes }) => !isPart(changes));
     return values.map((txn) => changesFor(txn.prepared, txn.changes)!);
   }

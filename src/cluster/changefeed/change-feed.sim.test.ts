@@ -16,6 +16,7 @@ const SMALL = { feedBlockBytes: 256, feedFileBytesMax: 1024, feedFetchBytes: 200
 afterEach(() => {
   changeLimits({});
   injectedBugs.migrationInSameMs =
+    injectedBugs.feedIgnoresOrder =
     injectedBugs.feedSkipsRemovedShard =
     injectedBugs.feedSnapshotOmitsDeletes =
       false;
@@ -215,6 +216,8 @@ test("a node that installed a snapshot reads the missing changes from other node
 
 describe("shards that are added and removed while the timestamp does not advance", () => {
   async function run(): Promise<void> {
+    // The order of a key's changes must not depend on the answers of other nodes.
+    injectedBugs.feedIgnoresOrder = true;
     const fixture = await FeedFixture.of(1);
     const { cluster } = fixture;
     // Simulate a clock that was an hour ahead.
@@ -249,6 +252,38 @@ describe("shards that are added and removed while the timestamp does not advance
     expect(expected).toEqual(expect.arrayContaining(actual));
     const isComplete = expected.every((change) => actual.includes(change));
     expect(isComplete ? "reordered" : "incomplete").toBe(fault);
+  });
+});
+
+describe("writes to several shards arrive in the order of their replies", () => {
+  /** Each node leads a shard, and the clocks differ. */
+  async function setUp(): Promise<{ fixture: FeedFixture; from: string }> {
+    const fixture = await FeedFixture.of(3);
+    const { cluster } = fixture;
+    for (const at of MACHINES) cluster.world.host(`n${at}`).wallSkewMs = 150 * at;
+    for (const at of MACHINES) cluster.replicaAt(at, at).elections.campaign();
+    await fixture.pass(3_000);
+    return { fixture, from: await fixture.now() };
+  }
+
+  test.each([false, true])("from different nodes, unless it is ignored: %s", async (isIgnored) => {
+    const { fixture, from } = await setUp();
+    injectedBugs.feedIgnoresOrder = isIgnored;
+    for (let count = 0; count < 60; count++) await fixture.write(1, 1 + (count % 3));
+    const lines = (await fixture.expectAll(2, from)).map(textOf);
+    expect(lines.join() === fixture.written.join()).toBe(!isIgnored);
+  });
+
+  test("while a node is down, which delays no write", async () => {
+    const { fixture, from } = await setUp();
+    const { clock } = fixture.cluster.world;
+    await fixture.write(10, 3);
+    fixture.cluster.powerCut(3);
+    await fixture.pass(5_000);
+    const startMs = clock.monotonicMs();
+    for (let count = 0; count < 40; count++) await fixture.write(1, 1 + (count % 2));
+    expect(clock.monotonicMs() - startMs).toBeLessThan(40 * 20);
+    expect((await fixture.expectAll(2, from)).map(textOf)).toEqual(fixture.written);
   });
 });
 

@@ -79,6 +79,7 @@ export class ChangeFeed {
     this.#deps = deps;
     this.sources = deps.changeSources;
     deps.retainedChanges.respect(this.sources.holds);
+    deps.retainedChanges.orderBy(this.sources.order);
     this.tag = tagOf(deps.identity.clusterId);
   }
 
@@ -97,6 +98,13 @@ export class ChangeFeed {
     const text = readSystemValue(keyspace, PLAN_NAME);
     if (text !== this.#planText) [this.#plan, this.#planText] = [decodePlan(text), text];
     return this.#plan;
+  }
+
+  /** Whether this node knows that only the system shard has had changes since a time. */
+  hasOneShardFrom(timeMs: number): boolean {
+    const { shards, ended = [] } = this.plan;
+    const isKnown = this.#deps.shards.system.replica.state.hlcMs >= timeMs;
+    return isKnown && shards.length === 1 && ended.every(([, endedMs]) => endedMs < timeMs);
   }
 
   /** @throws DbError `REFUSED` if `start.from` is not a valid ID. */
@@ -186,7 +194,10 @@ export class ChangeFeed {
     const { shards, ended = [] } = this.plan;
     const ofShard = async (shard: number, endedMs: number | null): Promise<FeedPosition> => {
       const kept = await this.sources.oldest(shard);
-      if (kept !== null) return amongShards(kept, shard);
+      if (kept !== null && shard === SYSTEM_SHARD && this.hasOneShardFrom(kept.timeMs))
+        return amongShards(kept, shard);
+      // To join transactions, a reader needs the whole millisecond in which it starts.
+      if (kept !== null) return startOf(kept.timeMs + Math.sign(kept.count));
       if (endedMs !== null) return startOf(endedMs + 1);
       throw tryAgainError(`no node currently retains the changes of shard ${shard}`);
     };
@@ -235,6 +246,7 @@ export class ChangeFeed {
   close(): void {
     this.#isClosed = true;
     this.sources.parts.close();
+    this.sources.order.close();
     for (const reader of this.readers) reader.close();
   }
 }

@@ -15,7 +15,7 @@ import {
 } from "../../replica/changefeed/change-format.ts";
 import { tryAgainError } from "../backup/cut.ts";
 import type { ChangeFilter, FeedEvent, FeedStart } from "./feed-types.ts";
-import { MergedChanges } from "./merged-changes.ts";
+import { JoinedChanges } from "./joined-changes.ts";
 import type { SelectedChange } from "./selected-changes.ts";
 import {
   amongShards,
@@ -67,14 +67,14 @@ export class ChangeReader {
    * Where the reader starts, or null once it has started. "foreign" is an ID of another cluster.
    */
   #start: FeedPosition | "now" | "oldest" | "foreign" | null;
-  #merged: MergedChanges | null = null;
+  #merged: JoinedChanges | null = null;
   /** The initial snapshot has delivered the keys below this cursor. Null if none is in progress. */
   #cursor: number | null = null;
   #keys: NextKeys | null = null;
   #events: FeedEvent[] = [];
   /**
-   * The ID of the last event. `#isInTransaction` is true if that event had `more` set, so that an
-   * event that ends its transaction must follow.
+   * The ID of the last event. `#isInTransaction` is true if that event has `more` set. It is then
+   * held back, because the rest of its transaction may not match the filter.
    */
   #lastId: string | null = null;
   #isInTransaction = false;
@@ -112,11 +112,21 @@ export class ChangeReader {
     invariant(!this.#isReading, "a reader has at most one read in progress");
     this.#isReading = true;
     try {
-      if (this.#events.length === 0) await this.#read(countMax, waitMs);
-      return this.#events.splice(0, countMax);
+      if (this.#readyCount === 0) await this.#read(countMax, waitMs);
+      return this.#events.splice(0, Math.min(countMax, this.#readyCount));
     } finally {
       this.#isReading = false;
     }
+  }
+
+  get #readyCount(): number {
+    return this.#events.length - Number(this.#isInTransaction);
+  }
+
+  /** Whether an initial snapshot can end without waiting for cross-shard transactions. */
+  get #endsAnywhere(): boolean {
+    const { timeMs } = this.#merged!.position;
+    return this.#filter.wantsMarkers !== true && this.#deps.changeFeed.hasOneShardFrom(timeMs);
   }
 
   /** Whether an initial snapshot is in progress. */
@@ -144,14 +154,14 @@ export class ChangeReader {
       if (this.#start !== null) await this.#begin(this.#start);
       else if (this.#merged!.isTooOld) await this.#onTooOld();
       else if (this.#cursor !== null) this.#keys ??= await this.#fetchKeys(this.#cursor);
-      if (this.#events.length > 0) return;
+      if (this.#readyCount > 0) return;
       const merged = this.#merged!;
       const hadKeys = this.#keys !== null;
       this.#collectEvents(merged, countMax);
       const nowMs = environment.clock.monotonicMs();
-      if (this.#events.length === 0 && nowMs >= this.#lastEventMs + limits.feedIdleRefreshMs)
+      if (this.#readyCount === 0 && nowMs >= this.#lastEventMs + limits.feedIdleRefreshMs)
         this.#onIdle();
-      if (this.#events.length > 0) return;
+      if (this.#readyCount > 0) return;
       const hasCopied = hadKeys && this.#keys === null;
       const isOver =
         waitMs > 0 ? nowMs >= endMs : present && comparePositions(merged.position, present) >= 0;
@@ -191,12 +201,7 @@ export class ChangeReader {
 
   /** Starts reading at `position`. Returns false if the changes after it are not retained. */
   async #tryAt(position: FeedPosition): Promise<boolean> {
-    const { environment, hlc, shards, applyWaiters, changeFeed } = this.#deps;
-    const merged = (this.#merged = new MergedChanges(
-      { environment, hlc, shards, applyWaiters, changeFeed },
-      this.#filter,
-      position,
-    ));
+    const merged = (this.#merged = new JoinedChanges(this.#deps, this.#filter, position));
     while (!merged.isConfirmed && !merged.isTooOld && !this.#isClosed)
       await merged.fill(position, Infinity);
     this.#start = null;
@@ -204,12 +209,7 @@ export class ChangeReader {
   }
 
   #beginAt(position: FeedPosition): void {
-    const { environment, hlc, shards, applyWaiters, changeFeed } = this.#deps;
-    this.#merged = new MergedChanges(
-      { environment, hlc, shards, applyWaiters, changeFeed },
-      this.#filter,
-      position,
-    );
+    this.#merged = new JoinedChanges(this.#deps, this.#filter, position);
     this.#start = null;
   }
 
@@ -230,18 +230,19 @@ export class ChangeReader {
 
   /** Fetches the next keys of the initial snapshot. Returns null if the reader was closed. */
   async #fetchKeys(cursor: number): Promise<NextKeys | null> {
-    const { environment, slotMap, changeFeed } = this.#deps;
+    const { environment, slotMap, shards, applyWaiters, changeFeed } = this.#deps;
     const { position } = this.#merged!;
     if (cursor === CURSOR_END) {
-      // The reader has no commit marker for a transaction that was open at the snapshot's start, so
-      // the snapshot must not end before that transaction's parts.
-      const at = this.#filter.wantsMarkers === true ? await changeFeed.currentPosition() : position;
+      // The current position is not inside a transaction, and follows the parts of those that the
+      // feed does not join.
+      const at = this.#endsAnywhere ? position : await changeFeed.currentPosition();
       return { at, data: new Uint8Array(0), cursor };
     }
     const startMs = environment.clock.monotonicMs();
     await yieldToLoop(environment.scheduler);
     for (let pauseMs = 1; !this.#isClosed; pauseMs = Math.min(2 * pauseMs, RETRY_MS)) {
-      const shard = slotMap.ownerOf(slotAndHash(cursor).slot);
+      const { slot } = slotAndHash(cursor);
+      const shard = slotMap.ownerOf(slot);
       const after = inShard(position, shard);
       const found = await changeFeed.sources.keys({ shard, after, filter: this.#filter, cursor });
       if (found !== null) return { ...found, at: amongShards(found.until, shard) };
@@ -252,48 +253,47 @@ export class ChangeReader {
       // A replica that has just started recording changes cannot serve keys until it applies an
       // entry with a later timestamp, so cause one.
       changeFeed.advanceShard(shard, pauseMs < RETRY_MS ? after.timeMs : Infinity);
-      await sleep(environment.scheduler, pauseMs);
+      // A slot that many transactions use is unlocked only briefly.
+      const isFree = (): boolean => !shards.get(shard)?.replica.keyspace.ownership.isLocked(slot);
+      if (isFree()) await sleep(environment.scheduler, pauseMs);
+      else await applyWaiters.wait(isFree, pauseMs).done;
     }
     return null;
   }
 
   /** Converts the changes and keys that have been fetched into events. */
-  #collectEvents(merged: MergedChanges, countMax: number): void {
+  #collectEvents(merged: JoinedChanges, countMax: number): void {
     // During an initial snapshot, stop at the position of the fetched keys, or stay in place if
     // there are none. Otherwise keys would be delivered in a state older than the reader's
     // position.
     const end = this.#cursor === null ? null : (this.#keys?.at ?? merged.position);
-    merged.deliver(end, (picked) => this.#onChange(picked) && this.#events.length < countMax);
+    merged.deliver(end, (each, more) => this.#onChange(each, more) && this.#readyCount < countMax);
     const keys = this.#keys;
-    if (keys === null || comparePositions(merged.position, keys.at) < 0 || this.#isInTransaction)
-      return;
+    if (keys === null || comparePositions(merged.position, keys.at) < 0) return;
     this.#keys = null;
     this.#emitKeys(keys);
-    const reached = this.#filter.wantsMarkers === true ? this.#cursor : keys.cursor;
+    const reached = this.#endsAnywhere ? keys.cursor : this.#cursor;
     this.#cursor = reached === CURSOR_END ? null : keys.cursor;
     if (this.#cursor === null) this.#emitControl("copied");
   }
 
   /** Returns false if the change restarts the initial snapshot. */
-  #onChange({ bytes, view, at, more }: SelectedChange): boolean {
-    const change = readChange(bytes, view, at);
-    const isWanted = isMarker(view, at) ? this.#filter.wantsMarkers === true : this.#wants(change);
-    if (
-      isWanted &&
-      change.event === "swapdb" &&
-      this.#wantsSnapshot &&
-      this.#filter.database !== null
-    ) {
+  #onChange(picked: SelectedChange | null, more: boolean): boolean {
+    const change = picked && this.#wantedOf(picked);
+    if (change?.event === "swapdb" && this.#wantsSnapshot && this.#filter.database !== null) {
       this.#reset();
       return false;
     }
-    if (isWanted) this.#emit(change, this.#cursor, more);
-    else if (this.#isInTransaction && !more) {
-      const last = this.#events.pop();
-      if (last === undefined) this.#emitControl("position");
-      else this.#events.push({ ...last, more: (this.#isInTransaction = false) });
-    }
+    if (change !== null) this.#emit(change, this.#cursor, more);
+    else if (this.#isInTransaction && !more)
+      this.#events.push({ ...this.#events.pop()!, more: (this.#isInTransaction = false) });
     return true;
+  }
+
+  #wantedOf({ bytes, view, at }: SelectedChange): RecordedChange | null {
+    const change = readChange(bytes, view, at);
+    const isWanted = isMarker(view, at) ? this.#filter.wantsMarkers === true : this.#wants(change);
+    return isWanted ? change : null;
   }
 
   #wants({ event, database, key, command }: RecordedChange): boolean {
@@ -323,8 +323,12 @@ export class ChangeReader {
     const cursors = copies.map(({ key }) => this.#cursorOf(key!));
     for (const [at, copy] of copies.entries()) {
       // An ID cannot point between keys with the same cursor, so they are delivered as one group.
-      const more = cursors[at + 1] === cursors[at];
-      this.#emit(copy, cursors[at]! + (more ? 0 : 1), more);
+      const isShared = cursors[at + 1] === cursors[at];
+      this.#emit(
+        copy,
+        cursors[at]! + (isShared ? 0 : 1),
+        isShared || this.#merged!.isInTransaction,
+      );
     }
   }
 
@@ -334,7 +338,8 @@ export class ChangeReader {
     this.#lastEventMs = environment.clock.monotonicMs();
     merged.advanceIdleShards();
     const hasAdvanced = changeFeed.idAt(merged.position, this.#cursor) !== this.#lastId;
-    if (hasAdvanced && merged.isConfirmed && !this.#isInTransaction) this.#emitControl("position");
+    const isBetween = !this.#isInTransaction && !merged.isInTransaction;
+    if (hasAdvanced && merged.isConfirmed && isBetween) this.#emitControl("position");
   }
 
   /**

@@ -13,15 +13,9 @@ import {
   LocalChangeSource,
 } from "./local-change-source.ts";
 import { type PartQuery, ValueParts } from "./value-parts.ts";
-import type { Identity } from "../data-dir/identity.ts";
-import type { HybridClock } from "../../replica/hybrid-clock.ts";
-import type { PeerTransport } from "../../transport/peer-transport.ts";
+import { WriteOrder, type WriteOrderDeps } from "./write-order.ts";
 import type { Heartbeats } from "../heartbeats.ts";
-import type { LocalShards } from "../local-shards.ts";
-import type { MemberDirectory } from "../membership/member-directory.ts";
-import type { NodeEnvironment } from "../node-environment.ts";
 import type { DiskSpace } from "../resources/disk-space.ts";
-import type { RemoteShards } from "../routing/remote-shards.ts";
 import type { RetainedChanges } from "./retained-changes.ts";
 
 /**
@@ -33,25 +27,18 @@ interface NodeStretch extends Stretch {
   readonly node: number;
 }
 
-interface ChangeSourcesDeps {
-  readonly environment: NodeEnvironment;
-  readonly identity: Identity;
-  readonly counterBase: number;
+interface ChangeSourcesDeps extends WriteOrderDeps {
   readonly startedAt: ClockReading;
-  readonly hlc: HybridClock;
-  readonly transport: PeerTransport;
-  readonly shards: LocalShards;
-  readonly members: MemberDirectory;
   readonly retainedChanges: RetainedChanges;
   readonly diskSpace: DiskSpace;
   readonly heartbeats: Heartbeats;
-  readonly remoteShards: RemoteShards;
 }
 
 export class ChangeSources {
   readonly remote: RemoteChangeSources;
   readonly parts: ValueParts;
   readonly holds: ChangeHolds;
+  readonly order: WriteOrder;
   readonly #deps: ChangeSourcesDeps;
   readonly #local: LocalChangeSource;
   /** The remote node that served the last request, by shard. */
@@ -77,6 +64,7 @@ export class ChangeSources {
       this.parts,
       this.holds,
     );
+    this.order = new WriteOrder(deps);
     this.#startedMs = deps.startedAt.monotonicMs;
   }
 

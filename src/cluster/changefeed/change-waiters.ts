@@ -5,9 +5,8 @@ import {
   nextChangeAt,
   changeDatabase,
   changeKeyAt,
-  isMarker,
 } from "../../replica/changefeed/change-format.ts";
-import { type ChangeFilter, selectsAll } from "./feed-types.ts";
+import type { ChangeFilter } from "./feed-types.ts";
 import { compareInShard, type ShardPosition } from "./position.ts";
 
 /** Only this many bytes of a prefix are compared. A reader that is woken needlessly waits again. */
@@ -64,11 +63,6 @@ export class ChangeWaiters {
   /** Wakes the waiters that match the changes of one entry, which follow the position `before`. */
   onChanges(view: DataView, from: number, end: number, before: ShardPosition): void {
     for (let at = from; at < end && this.#all.size > 0; at = nextChangeAt(view, at)) {
-      if (isMarker(view, at)) {
-        for (const waiter of this.#root.waiters)
-          if (selectsAll(waiter.filter)) this.wake(waiter, before);
-        continue;
-      }
       const keyAt = changeKeyAt(view, at);
       if (keyAt === 0) return this.wakeAll(before);
       const keyEnd = keyAt + view.getUint32(keyAt - 4, true);

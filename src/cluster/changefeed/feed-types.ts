@@ -9,15 +9,10 @@ export interface ChangeFilter {
   /** An additional filter on keys. The reader's node evaluates it for each change. */
   readonly accepts?: (key: Uint8Array) => boolean;
   /**
-   * Whether the reader gets the markers of cross-shard transactions. Shards send them only if the
-   * filter selects all keys.
+   * Whether the reader gets the markers of the cross-shard transactions that the feed does not
+   * join. COMPAT(beside 0.6.0)
    */
   readonly wantsMarkers?: boolean;
-}
-
-/** Whether a shard sends all its changes for a filter. */
-export function selectsAll({ database, prefix }: ChangeFilter): boolean {
-  return database === null && prefix.length === 0;
 }
 
 /** Where a reader starts. */

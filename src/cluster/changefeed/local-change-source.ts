@@ -3,11 +3,9 @@
 import { equalBytes, viewOf } from "../../base/bytes.ts";
 import { limits } from "../../base/limits/limits.ts";
 import { SLOT_COUNT, slotOf } from "../../base/slot.ts";
-import { openTxns } from "../../commands/internal/txn-records.ts";
 import { DATABASE_COUNT } from "../../storage/keyspace.ts";
 import type { ShardKeyspace } from "../../storage/shard-keyspace.ts";
 import { isValueCorruption } from "../../storage/disk/value-log.ts";
-import { isTxnLock, type SlotOwnership, ALL_SLOTS_TXN_LOCK } from "../../storage/ownership.ts";
 import { yieldToLoop } from "../../platform/clock.ts";
 import { ChangeWriter } from "../../replica/changefeed/change-format.ts";
 import { writeCopy } from "../../replica/changefeed/whole-value.ts";
@@ -128,9 +126,6 @@ export class LocalChangeSource {
     const replica = this.#shards.get(shard)?.replica;
     if (until === null || replica === undefined || compareInShard(until, after) < 0) return null;
     const context = replica.localContext(0);
-    // A part runs at a time as early as its lock, and may still find keys that have expired since.
-    for (const { sinceMs } of openTxns(context.keyspace))
-      context.keyspace.nowMs = Math.min(context.keyspace.nowMs, sinceMs);
     const endMs = this.#environment.clock.monotonicMs() + STEP_MS;
     const out = this.#out;
     out.buffer.recycle();
@@ -172,10 +167,11 @@ function findKeys(
   cursor: number,
 ): { readonly keys: CursorKey[]; readonly end: number } {
   const keys: CursorKey[] = [];
-  let end = Math.max(
-    cursor,
-    keyCursor(endOfOwnedSlots(keyspace.ownership, slotAndHash(cursor).slot), 0),
-  );
+  const { ownership } = keyspace;
+  // A locked slot may lack a part that the feed delivers before this replica's position.
+  let slot = ownership.isAllWritable ? SLOT_COUNT : slotAndHash(cursor).slot;
+  while (slot < SLOT_COUNT && ownership.has(slot) && !ownership.isLocked(slot)) slot++;
+  let end = Math.max(cursor, keyCursor(slot, 0));
   for (let database = 0; database < DATABASE_COUNT && end > cursor; database++) {
     if ((wanted ?? database) !== database || keyspace.size(database) === 0) continue;
     const from = slotAndHash(cursor);
@@ -193,18 +189,4 @@ function findKeys(
   }
   const before = keys.filter(({ cursor: keyPosition }) => keyPosition < end);
   return { keys: before.toSorted((left, right) => left.cursor - right.cursor), end };
-}
-
-/** Returns the first slot, starting at `from`, whose changes another shard might record. */
-export function endOfOwnedSlots(ownership: SlotOwnership, from: number): number {
-  if (ownership.isAllWritable) return SLOT_COUNT;
-  // A participant in a cross-shard transaction records the changes of its keys itself, when it
-  // finalizes. Only flushes and swaps of whole databases are recorded by the coordinator.
-  const locks = [...ownership.locks].filter(
-    ({ move }) => !isTxnLock(move) || move === ALL_SLOTS_TXN_LOCK,
-  );
-  const locked = new Set(locks.flatMap(({ slots }) => slots));
-  let slot = from;
-  while (slot < SLOT_COUNT && ownership.has(slot) && !locked.has(slot)) slot++;
-  return slot;
 }

@@ -62,7 +62,8 @@ interface ShardInput {
   state: "new" | "answers" | "silent";
 }
 
-interface MergedChangesDeps {
+/** The dependencies of {@link MergedChanges}. */
+export interface MergedChangesDeps {
   readonly environment: NodeEnvironment;
   readonly hlc: HybridClock;
   readonly shards: LocalShards;

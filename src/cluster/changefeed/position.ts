@@ -32,6 +32,10 @@ export interface ChangeId {
 }
 
 const COUNT_BITS = 48n;
+/** The shard of the positions at the end of a millisecond, to which late parts are moved. */
+export const AFTER_SHARDS: number = 2 ** 30;
+/** Its number in an ID, which is the highest that clients can parse as a signed 64-bit integer. */
+const AFTER_SHARDS_NUMBER = 2 ** 15 - 1;
 const HASHES = 2 ** 32;
 /** A cursor that is after all keys. */
 export const CURSOR_END: number = SLOT_COUNT * HASHES;
@@ -97,8 +101,10 @@ export function tagOf(clusterId: string): string {
  */
 export function formatChangeId({ position, cursor, tag }: ChangeId): string {
   const { timeMs, shard, count } = position;
-  const sequence =
-    shard === SYSTEM_SHARD ? count : (BigInt(shard - SYSTEM_SHARD) << COUNT_BITS) | BigInt(count);
+  const own = shard - SYSTEM_SHARD;
+  const number =
+    shard === AFTER_SHARDS ? AFTER_SHARDS_NUMBER : own + Number(own >= AFTER_SHARDS_NUMBER);
+  const sequence = number === 0 ? count : (BigInt(number) << COUNT_BITS) | BigInt(count);
   const id = `${timeMs}-${sequence}${tag === null ? "" : `@${tag}`}`;
   return cursor === null ? id : `${id}/${cursor.toString(16)}`;
 }
@@ -115,7 +121,9 @@ export function parseChangeId(id: string): ChangeId {
     throw new DbError("REFUSED", "ERR invalid change ID: use an ID returned by the change feed");
   }
   const sequence = BigInt(sequenceText);
-  const shard = Number(sequence >> COUNT_BITS) + SYSTEM_SHARD;
+  const number = Number(sequence >> COUNT_BITS);
+  const own = number - Number(number > AFTER_SHARDS_NUMBER);
+  const shard = number === AFTER_SHARDS_NUMBER ? AFTER_SHARDS : own + SYSTEM_SHARD;
   const count = Number(BigInt.asUintN(Number(COUNT_BITS), sequence));
   return { position: { timeMs: Number(time), shard, count }, cursor, tag };
 }

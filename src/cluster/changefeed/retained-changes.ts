@@ -7,7 +7,7 @@ import type { ChangeFile } from "./change-file.ts";
 import type { ChangeFiles } from "./change-files.ts";
 import type { ChangeHolds } from "./change-holds.ts";
 import { ShardHistory } from "./shard-history.ts";
-import type { HybridClock } from "../../replica/hybrid-clock.ts";
+import type { HybridClock, TimestampGate } from "../../replica/hybrid-clock.ts";
 import type { NodeEnvironment, NodeOptions } from "../node-environment.ts";
 import type { LocalShards } from "../local-shards.ts";
 
@@ -31,6 +31,8 @@ export class RetainedChanges {
   readonly histories: Map<number, ShardHistory> = new Map();
   /** Null if retention is disabled. */
   setting: ChangeRetention | null = null;
+  /** Orders the writes while retention is enabled. */
+  #gate: TimestampGate | null = null;
   readonly #environment: NodeEnvironment;
   readonly #options: NodeOptions;
   readonly #hlc: HybridClock;
@@ -124,10 +126,17 @@ export class RetainedChanges {
     this.#holds = holds;
   }
 
+  /** Makes the writes pass `gate` whenever retention is enabled. */
+  orderBy(gate: TimestampGate): void {
+    this.#gate = gate;
+    this.#hlc.gate = this.setting && gate;
+  }
+
   /** @param setting Null disables retention and deletes all retained changes. */
   configure(setting: ChangeRetention | null): void {
     const wasOn = this.setting !== null;
     this.setting = setting;
+    this.#hlc.gate = setting && this.#gate;
     if (setting !== null) {
       // Recording can start only at the beginning of a hybrid logical millisecond, so advance the
       // clock to the next one.

@@ -9,7 +9,7 @@ import {
   isMarker,
   isOfSameOperation,
 } from "../../replica/changefeed/change-format.ts";
-import { type ChangeFilter, selectsAll } from "./feed-types.ts";
+import type { ChangeFilter } from "./feed-types.ts";
 import { BLOCK_HEADER_BYTES } from "./change-file.ts";
 import { compareInShard, type FeedPosition, type ShardPosition } from "./position.ts";
 
@@ -90,7 +90,9 @@ export function selectChanges(
     let [before, beforeTo] = [-1, 0];
     for (let at = entry + BLOCK_ENTRY_HEADER_BYTES; at < next; at = nextChangeAt(view, at)) {
       if (++count <= known || !matches(at)) continue;
-      if (before >= 0 && isOfSameOperation(view, before, at)) scratch.bytes[beforeTo + MORE_AT] = 1;
+      // Parts with reserved versions can have the same position.
+      const continues = before >= 0 && isOfSameOperation(view, before, at) && !isMarker(view, at);
+      if (continues) scratch.bytes[beforeTo + MORE_AT] = 1;
       const length = nextChangeAt(view, at) - at;
       if (scratch.length > 0 && scratch.length + length > bytesMax) {
         return done({ timeMs, count: count - 1 });
@@ -114,7 +116,7 @@ function matcherOf(
   const { database, prefix } = filter;
   return (at) => {
     const keyAt = changeKeyAt(view, at);
-    if (keyAt === 0) return selectsAll(filter) || !isMarker(view, at);
+    if (keyAt === 0) return true;
     if (database !== null && changeDatabase(view, at) !== database) return false;
     if (view.getUint32(keyAt - 4, true) < prefix.length) return false;
     return equalBytes(bytes, keyAt, prefix, 0, prefix.length);

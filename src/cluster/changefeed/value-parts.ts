@@ -11,7 +11,7 @@ import { findLive } from "../../replica/changefeed/whole-value.ts";
 import { RespWriter } from "../../resp/writer.ts";
 import { unlessCorrupt } from "../../storage/disk/value-log.ts";
 import { versionText } from "../../storage/reserved-versions.ts";
-import { endOfOwnedSlots } from "./local-change-source.ts";
+import { ALL_SLOTS_TXN_LOCK, isTxnLock, type SlotOwnership } from "../../storage/ownership.ts";
 import type { LocalShards } from "../local-shards.ts";
 import type { NodeEnvironment } from "../node-environment.ts";
 
@@ -90,7 +90,7 @@ export class ValueParts {
     if (state === null || state.appliedIndex < query.index) return null;
     const { keyspace } = state;
     const slot = slotOfKey(query.key);
-    if (endOfOwnedSlots(keyspace.ownership, slot) === slot) return null;
+    if (!recordsChangesOf(keyspace.ownership, slot)) return null;
     if (this.#open.size >= limits.valueTransfersMax) return null;
     const { nowMs } = keyspace;
     // Expired elements are included, because the feed reports their deletion later.
@@ -158,4 +158,14 @@ function encodePart({ value, version, expireAtMs }: OpenTransfer) {
   out.integer(isLast ? 0 : 1);
   out.array(count);
   return { bytes: Buffer.concat([out.take(), commands]), isLast };
+}
+
+/** Whether no other shard might record changes of a slot. */
+function recordsChangesOf(ownership: SlotOwnership, slot: number): boolean {
+  // A participant in a cross-shard transaction records the changes of its keys itself, when it
+  // finalizes. Only flushes and swaps of whole databases are recorded by the coordinator.
+  const isElsewhere = [...ownership.locks].some(
+    ({ move, slots }) => (!isTxnLock(move) || move === ALL_SLOTS_TXN_LOCK) && slots.includes(slot),
+  );
+  return ownership.has(slot) && !isElsewhere;
 }

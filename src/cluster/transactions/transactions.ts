@@ -139,6 +139,7 @@ export class Transactions {
       this.logs,
       this.#finalizer,
       (bytes) => this.#deps.logSpace.reserveParts(replica.conf.voters, bytes),
+      () => this.#deps.shards.isSharded && this.#deps.level.supports("orderedFeed"),
     );
     this.#coordinators.set(replica, coordinator);
     return coordinator;

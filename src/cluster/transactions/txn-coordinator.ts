@@ -22,6 +22,7 @@ import {
   recordBytesMax,
   termOf,
   type PreparedKeys,
+  JOINED_TXN_BASE,
   type TxnFlags,
   splitNames,
   type NamesToPrepare,
@@ -79,6 +80,7 @@ export class TxnCoordinator {
   readonly #reserveParts: ReserveParts;
   /** The functions that release the reserved space, by the number of the transaction. */
   readonly #releases = new Map<number, () => void>();
+  readonly #isJoined: () => boolean;
   #lastNumber = 0;
   /** The numbers of the transactions that may still commit. */
   readonly #running = new Set<number>();
@@ -94,7 +96,9 @@ export class TxnCoordinator {
     port: LogPort,
     finalizer: TxnFinalizer,
     reserveParts: ReserveParts = () => () => {},
+    isJoined: () => boolean = () => false,
   ) {
+    this.#isJoined = isJoined;
     this.#reserveParts = reserveParts;
     this.shard = shard;
     this.term = term;
@@ -105,8 +109,9 @@ export class TxnCoordinator {
 
   /** Starts a transaction and returns its ID. The caller must call {@link end} for it. */
   begin(): TxnId {
-    this.#running.add(++this.#lastNumber);
-    return coordinatorTxnId(this.shard, this.term, this.#lastNumber);
+    const number = ++this.#lastNumber + (this.#isJoined() ? JOINED_TXN_BASE : 0);
+    this.#running.add(number);
+    return coordinatorTxnId(this.shard, this.term, number);
   }
 
   /**

@@ -18,7 +18,7 @@ export interface TxnId {
    * (`writer-identities.ts`), which drives the transaction below feature level 8.
    */
   readonly owner: number;
-  /** Increases with each transaction of the same owner. */
+  /** Unique among the transactions of the same owner. Those of a gateway increase. */
   readonly number: number;
 }
 
@@ -35,6 +35,16 @@ export interface TxnHeader extends TxnId {
 }
 
 const TERMS = 2 ** 32;
+/** With several shards and feature level 16, a coordinator adds this to its transaction numbers. */
+export const JOINED_TXN_BASE: number = 2 ** 40;
+
+/**
+ * Whether the change feed delivers a transaction at its commit. The ID tells this, because all
+ * shards must agree even while the level rises.
+ */
+export function isJoinedInFeed({ number }: Pick<TxnId, "number">): boolean {
+  return number > JOINED_TXN_BASE;
+}
 
 /**
  * Returns the ID of a transaction that the coordinator's leader starts. No other leader ever uses

@@ -1,8 +1,9 @@
 // The stored encoding of a change in the change feed. A change is a single-key command that has the
 // same effect on a target database. See docs/internals/change-feed.md.
-import { copyBytes, viewOf } from "../../base/bytes.ts";
+import { copyBytes, latin1, viewOf } from "../../base/bytes.ts";
 import { invariant } from "../../base/invariant.ts";
 import { OperationBuffer } from "../../commands/internal/operation.ts";
+import { isJoinedInFeed } from "../../commands/internal/txn-format.ts";
 import type { Args } from "../../resp/args.ts";
 import { versionText } from "../../storage/reserved-versions.ts";
 
@@ -288,6 +289,21 @@ export class ChangeWriter {
 export function isMarker(view: DataView, at: number): boolean {
   const event = view.getUint8(at + EVENT_AT);
   return event === EVENT.commit || event === EVENT.part;
+}
+
+/**
+ * Decodes the marker of a transaction that the feed joins. Only a commit has a `partCount`. Returns
+ * null for any other record.
+ */
+export function joinedMarkerAt(
+  bytes: Uint8Array,
+  view: DataView,
+  at: number,
+): { readonly txn: string; readonly partCount: number | null } | null {
+  if (!isMarker(view, at)) return null;
+  const [txn = "", count] = readChange(bytes, view, at).command!.map((word) => latin1(word));
+  if (!isJoinedInFeed({ number: Number(txn.slice(txn.indexOf(".") + 1)) })) return null;
+  return { txn, partCount: count === undefined ? null : Number(count) };
 }
 
 /** Returns the offset of the change that follows the one at `at`. */

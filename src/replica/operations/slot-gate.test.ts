@@ -47,7 +47,7 @@ class Leader {
         state: { keyspace: { ownership: this.#ownership }, appliedIndex: 0 } as unknown as Applier,
         reroute,
         handleLeaderRequest: unexpected,
-        hlc: { advance: unexpected },
+        hlc: { advance: unexpected, gate: null },
         term: 1,
         clock: { acceptedMsMax: 5 },
       },

@@ -41,6 +41,7 @@ import type { ShardState } from "../apply/applier.ts";
 import { hasOrderedRetry } from "../forwarding/ordered-retries.ts";
 import { type InternalWriter, isSessionOf } from "../forwarding/writer-identities.ts";
 import { type Batch, LOGGED } from "./batch.ts";
+import type { HybridClock } from "../hybrid-clock.ts";
 import type { OperationQueue } from "./operation-queue.ts";
 import type { ReplyTarget } from "../reply-target.ts";
 import { waitTimeoutMs } from "../outcome.ts";
@@ -75,7 +76,7 @@ export interface GatedReplica {
   handleLeaderRequest(bytes: Uint8Array, target: ReplyTarget, sequence: number): void;
   readonly term: number;
   readonly clock: { readonly acceptedMsMax: number };
-  readonly hlc: { advance(): void };
+  readonly hlc: Pick<HybridClock, "advance" | "gate">;
 }
 
 /**
@@ -184,6 +185,7 @@ export class SlotGate {
         this.#dispatchRequests();
         continue;
       }
+      if (this.#replica.hlc.gate?.holds(operations) === true) return false;
       // The sender has seen slots leave in an entry that this node has not applied yet, but soon
       // will.
       if (open.epoch > this.#ownership.epoch) return false;

@@ -41,6 +41,7 @@ export const FrameType = {
   leaderQuery: 30,
   leaderQueryReply: 31,
   quiescentShards: 32,
+  timestampQuery: 33,
   ping: 240,
   pong: 241,
   fragmentFirst: 242,
@@ -2442,6 +2443,36 @@ export function writeFeedReply(obj: FeedReply, pbf: PbfWriter): void {
   if (obj.cursor) pbf.writeVarintField(6, obj.cursor);
   if (obj.ranges) pbf.writePackedVarint(7, obj.ranges as number[]);
   if (obj.data != null) pbf.writeBytesField(15, obj.data);
+}
+
+/** `TimestampQuery` in proto/kvorum.proto. */
+export interface TimestampQuery {
+  readonly request: number;
+  readonly isReply: boolean;
+  readonly hlcMs: number;
+}
+
+/** Decodes `TimestampQuery`. Missing fields are zero, empty or undefined. */
+export function readTimestampQuery(pbf: PbfReader, end?: number): TimestampQuery {
+  const obj: Filling<TimestampQuery> = {
+    request: 0,
+    isReply: false,
+    hlcMs: 0,
+  };
+  let field: number;
+  while ((field = pbf.nextField(end))) {
+    if (field === 1) obj.request = pbf.readVarint();
+    else if (field === 2) obj.isReply = pbf.readBoolean();
+    else if (field === 3) obj.hlcMs = pbf.readVarint();
+  }
+  return obj;
+}
+
+/** Encodes `TimestampQuery`, omitting zero and empty fields. */
+export function writeTimestampQuery(obj: TimestampQuery, pbf: PbfWriter): void {
+  if (obj.request) pbf.writeVarintField(1, obj.request);
+  if (obj.isReply) pbf.writeBooleanField(2, obj.isReply);
+  if (obj.hlcMs) pbf.writeVarintField(3, obj.hlcMs);
 }
 
 /** `RepairRequest` in proto/kvorum.proto. */

@@ -342,6 +342,12 @@ export const messagesByKind: {
     shards: fc.array(uint53),
     terms: fc.array(uint53),
   }),
+  timestampQuery: fc.record({
+    kind: fc.constant("timestampQuery"),
+    request: uint53,
+    isReply: fc.boolean(),
+    hlcMs: uint53,
+  }),
   accessSync: fc.record({
     kind: fc.constant("accessSync"),
     request: uint53,

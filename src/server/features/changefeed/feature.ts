@@ -1,6 +1,6 @@
 // The change feed feature: the setting `changefeed-retention`, KV.CHANGES, and XREAD on
 // `__changes@` streams. See docs/guides/change-data-capture.md.
-import { type FeedEvent, selectsAll } from "../../../cluster/changefeed/feed-types.ts";
+import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { integerArgument } from "../../../commands/arguments.ts";
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from "../../../commands/errors.ts";
 import type { Args } from "../../../resp/args.ts";
@@ -49,7 +49,8 @@ function optionsOf(args: Args, database: number): KvChangesOptions | string {
       options.waitMs = ms === 0 ? Infinity : ms;
     } else return SYNTAX_ERROR;
   }
-  const isValid = !options.wantsMarkers || selectsAll(options);
+  const isValid =
+    !options.wantsMarkers || (options.database === null && options.prefix.length === 0);
   return isValid ? options : "ERR MARKERS requires ALLDBS, and cannot be combined with PREFIX";
 }
 

@@ -1,6 +1,6 @@
-// Joins the parts of the primary's cross-shard transactions, which its change feed delivers shard
-// by shard, so that the standby applies them together. See docs/internals/standby-replication.md.
-import { injectedBugs } from "../../../base/injected-bugs.ts";
+// Joins the cross-shard transactions of a primary below feature level 16, whose change feed
+// delivers them shard by shard. Later ones arrive whole, and pass through. See
+// docs/internals/standby-replication.md. COMPAT(beside 0.6.0)
 import { limits } from "../../../base/limits/limits.ts";
 import type { FeedEvent } from "../../../cluster/changefeed/feed-types.ts";
 import { type JoinState, type StandbyPosition, timeOf } from "./standby-state.ts";
@@ -127,7 +127,7 @@ export class TxnJoiner {
       this.#id = event.id;
       if (event.event === "copied") this.#isInSnapshot = false;
       if (!isEarly && isMarker(event)) this.#passMarker(event);
-      const more = event.more || (this.#open.size > 0 && !injectedBugs.standbyAppliesPartsSingly);
+      const more = event.more || this.#open.size > 0;
       if (isEarly || isMarker(event)) yield { ...NO_CHANGE, id: event.id, more };
       else yield more === event.more ? event : { ...event, more };
     }
