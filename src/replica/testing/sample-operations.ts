@@ -129,7 +129,6 @@ export class SampleClient {
       ["scripted-exec", ["", inner, script]],
       ["atomic-exec", ["", first, inner]],
       ["scripted-once", [token, stamp, script]],
-      ["scripted-commit-txn", commitArguments(commit, script)],
     ];
     const origin = { session: database + 1, sequence: 1, acknowledged: 0, protocol };
     return wrappers.flatMap(([name, args]) => {
