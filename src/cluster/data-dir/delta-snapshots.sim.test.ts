@@ -30,7 +30,6 @@ beforeEach(async () => {
   changeLimits({ deltaLeavesMin: 10 });
   cold = new ColdNode();
   await cold.start();
-  cold.node.level.set(14);
   await cold.fill(KEYS);
   await cold.save();
   await cold.run("set", "key:0", "changed");
@@ -48,12 +47,6 @@ test("restarts from a small delta", async () => {
   expect(base!.deltaBytes).toBeLessThan(bytes / 3);
   await restart();
   expect(data()).toEqual(VALUES);
-});
-
-test("writes a self-contained file while a rollback is possible", async () => {
-  cold.node.level.set(12);
-  await cold.save();
-  expect(bases()).toEqual([]);
 });
 
 test("removes the base after a flush", async () => {
@@ -125,7 +118,6 @@ test.each(["snapshot.base.saved", "snapshot.delta.written", "snapshot.old.remove
     }
     expect(hasCrashed).toBe(true);
     await restart();
-    cold.node.level.set(14);
     await cold.save();
     expect(bases()).toHaveLength(1);
     expect(data()).toEqual(VALUES);

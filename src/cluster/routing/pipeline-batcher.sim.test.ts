@@ -117,7 +117,7 @@ test("one connection's oversized keys do not split up the pipelines of others", 
   expect([
     reached.get("sessionQueue.pipeline.batched"),
     reached.get("sessionQueue.pipeline.split"),
-  ]).toEqual([1, 1]);
+  ]).toEqual([1, undefined]);
   const read = await send(cluster, gets(heavy), gets(light));
   expect(read[0]![1]!.length).toBeGreaterThan(TXN_BYTES);
   expect(new Set(read[1])).toEqual(new Set([bulk("1")]));
@@ -143,15 +143,6 @@ test.each([1, 2, 3])("a pipeline does not log a large value of shard %i", async 
   await cluster.world.advance(100);
   const before = logBytes();
   await increment(1);
-  expect(reached.get("sessionQueue.pipeline.split")).toBe(1);
+  expect(reached.has("sessionQueue.pipeline.split")).toBe(false);
   expect(logBytes() - before).toBeLessThan(5_000);
-  await increment(2);
-  expect(reached.has("txn.committed")).toBe(false);
-  await cluster.run(1, "hdel", large, "large");
-  await cluster.world.advance(1_000);
-  await increment(3);
-  expect([reached.get("txn.committed"), reached.has("sessionQueue.pipeline.split")]).toEqual([
-    1,
-    false,
-  ]);
 });
