@@ -5,11 +5,11 @@ import { mkdir, readdir, rename, rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { DbError } from "../base/errors.ts";
 import { shellQuote } from "../base/shell-quote.ts";
+import { LAST_START_FILE } from "../bootstrap/last-start.ts";
 import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
 import { IDENTITY_FILE } from "../cluster/data-dir/identity.ts";
 import { lockDirectory } from "../cluster/data-dir/lock-directory.ts";
 import { NodeDisk } from "../platform/system/node-disk.ts";
-import { LAST_START_FILE } from "./config/last-start.ts";
 import { findRedisData, findRedisFiles, rejectRedisData } from "./config/redis/data-files.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 import { badConfig } from "./config/setting.ts";
@@ -144,7 +144,10 @@ async function importInto(directory: string, file: string, config: ServerConfig)
 
 /** Moves the identity file last. Until it has arrived, the next start continues the move. */
 async function moveDatabase(disk: NodeDisk, from: string, to: string): Promise<void> {
-  const names = (await readdir(from)).filter((name) => name !== IDENTITY_FILE);
+  // The recorded configuration is that of the import, not of this node.
+  const names = (await readdir(from)).filter(
+    (name) => name !== IDENTITY_FILE && name !== LAST_START_FILE,
+  );
   for (const group of [names, [IDENTITY_FILE]]) {
     for (const name of group) await rename(join(from, name), join(to, name));
     await disk.syncDirectory(to);

@@ -8,6 +8,7 @@ import {
   openServer,
   type NodeLogReporter,
 } from "../bootstrap/node-assembly.ts";
+import { applyConfiguration, prepareStart } from "../bootstrap/startup-parameters.ts";
 import { HttpPort } from "../http/http-port.ts";
 import type { HttpOptions, HttpServer } from "../http/http-server.ts";
 import { hasSmallReserve, reserveDescriptors } from "../platform/system/descriptors.ts";
@@ -18,7 +19,6 @@ import { STAYS_ALONE } from "../server/loopback.ts";
 import { openLog, reportTo } from "./node-log.ts";
 import { saveCompileCache, setV8Options } from "./config/v8-options.ts";
 import type { ServerConfig } from "./config/server-config.ts";
-import { applyConfiguration, prepareStart } from "./config/startup-parameters.ts";
 import { openClientPorts } from "./client-ports.ts";
 import { startDiskWatchdog } from "./disk-watchdog.ts";
 import { shutDownNode } from "./shutdown.ts";

@@ -12,7 +12,7 @@ import type { ClusterNode } from "../cluster/cluster-node.ts";
 import type { NodeOptions } from "../cluster/node-environment.ts";
 import { unsplitTargetsOf } from "../cluster/rebalance/shard-plan.ts";
 import type { Shard } from "../cluster/shard.ts";
-import { pause } from "../platform/system/node-scheduler.ts";
+import { nodeScheduler, pause } from "../platform/system/node-scheduler.ts";
 import type { RespServer } from "../server/core/resp-server.ts";
 import { drain } from "../server/drain.ts";
 import { isLoopback } from "../server/loopback.ts";
@@ -74,6 +74,18 @@ export async function whenServing(
   while (!shards().every(({ replica }) => replica.serving)) {
     await pause(1);
   }
+}
+
+/** Waits until the changed options are in effect. A short `waitMs` limits only the election. */
+export function whenConfigured(isConfigured: Promise<unknown>, waitMs: number): Promise<unknown> {
+  const ms = Math.max(waitMs, WAIT_MS);
+  return new Promise((resolve, reject) => {
+    const timer = nodeScheduler.after(ms, () => {
+      const text = `the changed options were not stored within ${ms} ms`;
+      reject(new DbError("NO_LEADER", `${text}. Start the other nodes, or free disk space`));
+    });
+    isConfigured.finally(() => timer.cancel()).then(resolve, reject);
+  });
 }
 
 /** Hands over the leadership, drains the clients, and closes the server and the node. */

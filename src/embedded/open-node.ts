@@ -19,6 +19,7 @@ import {
   openServer,
 } from "../bootstrap/node-assembly.ts";
 import type { NodeConfig } from "../bootstrap/node-config.ts";
+import { applyConfiguration, prepareStart } from "../bootstrap/startup-parameters.ts";
 import { HeldPort } from "./held-port.ts";
 import {
   closeNode,
@@ -26,6 +27,7 @@ import {
   MEMORY_FILES,
   removeExpired,
   WAIT_MS,
+  whenConfigured,
   whenServing,
 } from "./node-lifecycle.ts";
 import { NodeLink } from "./node-link.ts";
@@ -37,6 +39,8 @@ import { aName, checked } from "../client/input/checks.ts";
 const IN_MEMORY = ":memory:";
 /** A key name that no application is expected to use. */
 const NO_KEY = "\0no key";
+/** The cluster-wide parameters whose options compete with stored values. */
+const SETTABLE = ["maxmemory"];
 
 /** An embedded database with its underlying node and server. */
 export interface OpenedNode {
@@ -87,10 +91,15 @@ export async function openNode(path: string, options: OpenOptions): Promise<Open
 async function openOn(
   platform: HostPlatform,
   config: NodeConfig,
-  { report = () => {}, waitMs = WAIT_MS, changefeedRetention: retention }: OpenOptions,
+  options: OpenOptions,
   time: VirtualTime | null,
   held: HeldPort | null,
 ): Promise<OpenedNode> {
+  const { report = () => {}, waitMs = WAIT_MS, changefeedRetention: retention } = options;
+  const names = new Set(options.maxMemory === undefined ? [] : SETTABLE);
+  const { disk } = platform;
+  const start =
+    disk instanceof MemoryDisk ? null : prepareStart(disk, config.data, names, SETTABLE);
   let link: NodeLink | null = null;
   const onFatal = (error: Error): void => {
     report("error", "fatal error: the node is stopping", { error: error.message });
@@ -115,10 +124,13 @@ async function openOn(
   link = nodeLink;
   // A jump of the virtual clock could look like a stall.
   if (time === null) nodeLink.watchStalls();
+  const isConfigured =
+    start && applyConfiguration(server, config, start, cluster.membership.whenReady());
   cluster.start();
   try {
     await whenServing(cluster, waitMs);
     await server.level.whenRaised();
+    if (isConfigured !== null) await whenConfigured(isConfigured, waitMs);
     if (retention !== undefined) await setChangefeedRetention(nodeLink, retention);
     // Listen last, so that an open port implies that the database is ready.
     if (held === null) for (const host of config.bind) await server.listen(host, config.port);
@@ -129,8 +141,8 @@ async function openOn(
   }
   const port = config.bind.length === 0 ? null : config.port;
   const advance = time && ((ms: number) => advanceNode(cluster, nodeLink, time, ms));
-  const database = new NodeDatabase(nodeLink, port, advance, (target, options) =>
-    backups.write(target, options),
+  const database = new NodeDatabase(nodeLink, port, advance, (target, given) =>
+    backups.write(target, given),
   );
   return { database, cluster, server };
 }

@@ -12,7 +12,10 @@ export interface ListenOptions {
    * `clusterSecret`. Default: `"127.0.0.1"`.
    */
   readonly host?: string;
-  /** The password that clients must authenticate with. Default: none. */
+  /**
+   * The password that clients must authenticate with. If it has changed since the last `open`, it
+   * replaces one that `ACL SETUSER default` has stored. Default: none.
+   */
   readonly password?: string;
   /** The shared secret that other nodes need to join the cluster. Default: none. */
   readonly clusterSecret?: string;
@@ -52,6 +55,8 @@ export interface OpenOptions {
    *
    * With the memory engine, writes that would exceed it fail with `OOM`, and 0 means no limit. With
    * the disk engine, it is the cache size, and 0 means a quarter of the host's memory.
+   *
+   * A limit that `CONFIG SET maxmemory` has stored applies until you add or change this option.
    */
   readonly maxMemory?: number | string;
   /**

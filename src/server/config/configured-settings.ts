@@ -64,7 +64,7 @@ export async function catchUp({ node: { report }, systemData }: RespServer): Pro
   else await systemData.set(UNUSED_NAME, null);
 }
 
-/** Repeats `store` until the cluster accepts it. */
+/** Repeats `store` until the cluster accepts it. It never settles if the server closes first. */
 export async function storeConfiguration(
   server: RespServer,
   what: "users" | "settings",
@@ -77,7 +77,9 @@ export async function storeConfiguration(
       if (!(error instanceof DbError) || error.code === "BAD_RULE") throw error;
       server.report("warn", `configured ${what} not stored yet`, { reason: error.message });
       await new Promise<void>((resolve) => {
-        server.scheduler.after(RETRY_MS, resolve);
+        server.scheduler.after(RETRY_MS, () => {
+          if (!server.isClosed) resolve();
+        });
       });
     }
   }

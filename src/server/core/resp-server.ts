@@ -83,6 +83,7 @@ export class RespServer {
   readonly parts: PartRegistry;
   /** The parts that have a name in the registry. */
   readonly services: Services;
+  isClosed = false;
   readonly #listeners: Listener[] = [];
 
   private constructor(
@@ -208,6 +209,7 @@ export class RespServer {
 
   /** Stops accepting connections, and closes all sessions after their output has been sent. */
   async close(): Promise<void> {
+    this.isClosed = true;
     this.cron.stop();
     for (const part of this.parts.all) part.onServerClosed?.();
     await this.stopListening();

@@ -3,21 +3,29 @@
 import { createHmac, randomBytes } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { DbError } from "../../base/errors.ts";
-import { IDENTITY_FILE } from "../../cluster/data-dir/identity.ts";
-import { replaceFile } from "../../cluster/data-dir/small-file.ts";
-import type { Disk } from "../../platform/disk.ts";
-import { pause } from "../../platform/system/node-scheduler.ts";
-import type { SettingChange } from "../../server/config/configured-settings.ts";
-import { findParameter, setParameters } from "../../server/config/parameters.ts";
-import { SharedSettings } from "../../server/config/shared-settings.ts";
-import type { RespServer } from "../../server/core/resp-server.ts";
+import { DbError } from "../base/errors.ts";
+import { IDENTITY_FILE } from "../cluster/data-dir/identity.ts";
+import { replaceFile } from "../cluster/data-dir/small-file.ts";
+import { sleep } from "../platform/clock.ts";
+import type { Disk } from "../platform/disk.ts";
+import type { SettingChange } from "../server/config/configured-settings.ts";
+import { findParameter, setParameters } from "../server/config/parameters.ts";
+import { SharedSettings } from "../server/config/shared-settings.ts";
+import type { RespServer } from "../server/core/resp-server.ts";
+import type { ConfiguredUser } from "../server/core/users.ts";
 import { decodeLastStart, encodeLastStart, LAST_START_FILE, type LastStart } from "./last-start.ts";
-import type { ServerConfig } from "./server-config.ts";
+import type { NodeConfig } from "./node-config.ts";
 
 const SALT_BYTES = 16;
 /** A node with a full disk cannot store its settings, but must serve deletions. */
 const STORE_WAIT_MS = 3_000;
+
+/** The configuration of a server, or the options of an embedded database. */
+interface Configuration extends Pick<NodeConfig, "data" | "join" | "password"> {
+  /** The values of the CONFIG parameters that the node was not created with, by name. */
+  readonly parameters?: ReadonlyMap<string, string>;
+  readonly redis?: { readonly users: readonly ConfiguredUser[] | null } | null;
+}
 
 /** What a node knows about its start before it has read its log. */
 export interface NodeStart {
@@ -27,26 +35,36 @@ export interface NodeStart {
   readonly isNew: boolean;
   /** The names of the parameters that the configuration sets. */
   readonly names: ReadonlySet<string>;
+  /**
+   * The parameters that this kind of configuration can set, or null for all. The others do not
+   * count as removed.
+   */
+  readonly settable: readonly string[] | null;
   readonly disk: Disk;
 }
 
 /** Call it before the node opens its directory. */
-export function prepareStart(disk: Disk, directory: string, names: NodeStart["names"]): NodeStart {
+export function prepareStart(
+  disk: Disk,
+  directory: string,
+  names: NodeStart["names"],
+  settable: NodeStart["settable"] = null,
+): NodeStart {
   const path = join(directory, LAST_START_FILE);
   const last = existsSync(path) ? decodeLastStart(readFileSync(path, "utf8")) : null;
-  return { last, isNew: !existsSync(join(directory, IDENTITY_FILE)), names, disk };
+  return { last, isNew: !existsSync(join(directory, IDENTITY_FILE)), names, settable, disk };
 }
 
 /**
  * Call it before the node starts. The changes are in effect on this node immediately.
  *
  * @param isMember Resolves when the node has loaded the system data and the member list.
- * @returns A promise that resolves when the node is ready to serve.
+ * @returns A promise that resolves when the configuration no longer keeps the node from serving.
  * @throws DbError `BAD_CONFIG` if the server rejects a value.
  */
 export function applyConfiguration(
   server: RespServer,
-  config: ServerConfig,
+  config: Configuration,
   start: NodeStart,
   isMember: Promise<void>,
 ): Promise<unknown> {
@@ -69,11 +87,12 @@ export function applyConfiguration(
     changes.length > 0 || isJoining ? isMember.then(() => shared.storeConfigured()) : null;
   // The record is written last, so that the next start repeats the changes after a crash.
   const recorded = Promise.all([users, settings]).then(() => record(server, config, start, now));
-  void Promise.all([isMember, settings]).then(() => warnIfOverridden(server, now));
-  return Promise.all([users, isMember]).then(() => Promise.race([recorded, pause(STORE_WAIT_MS)]));
+  void Promise.all([isMember, settings]).then(() => warnIfOverridden(server, now, start));
+  const waited = Promise.all([users, isMember]).then(() => sleep(server.scheduler, STORE_WAIT_MS));
+  return Promise.race([recorded, waited]);
 }
 
-function setAtStart(server: RespServer, given: ServerConfig["parameters"]): void {
+function setAtStart(server: RespServer, given: Configuration["parameters"] = new Map()): void {
   const assignments = [...given].map(([name, text]) => ({
     parameter: findParameter(server, name)!,
     text,
@@ -85,17 +104,23 @@ function setAtStart(server: RespServer, given: ServerConfig["parameters"]): void
 /** A start without a password or users keeps their digests, so that their return is no change. */
 function describeStart(
   server: RespServer,
-  { password, redis }: ServerConfig,
-  { last, names }: NodeStart,
+  { password, redis }: Configuration,
+  { last, names, settable }: NodeStart,
 ): LastStart {
   const salt = last?.salt ?? randomBytes(SALT_BYTES).toString("hex");
   const digestOf = (text: string): string => createHmac("sha256", salt).update(text).digest("hex");
   const set = server.parameters.filter(
     ({ name, isShared }) => isShared === true && names.has(name),
   );
+  const kept = Object.entries(last?.settings ?? {}).filter(
+    ([name]) => settable?.includes(name) === false,
+  );
   const users = redis?.users?.map(({ name, rules }) => JSON.stringify([name, rules])).toSorted();
   return {
-    settings: Object.fromEntries(set.map(({ name, get }) => [name, get(server)])),
+    settings: Object.fromEntries([
+      ...kept,
+      ...set.map(({ name, get }) => [name, get(server)] as const),
+    ]),
     salt,
     password: password === "" ? (last?.password ?? "") : digestOf(password),
     users: users === undefined ? (last?.users ?? "") : digestOf(users.join()),
@@ -115,8 +140,9 @@ function settingChanges(
   });
 }
 
-function warnIfOverridden(server: RespServer, { settings }: LastStart): void {
+function warnIfOverridden(server: RespServer, { settings }: LastStart, { names }: NodeStart): void {
   for (const [name, configured] of Object.entries(settings)) {
+    if (!names.has(name)) continue;
     const value = findParameter(server, name)!.get(server);
     if (value === configured) continue;
     server.report("warn", "cluster setting overrides the configuration", {
@@ -129,7 +155,7 @@ function warnIfOverridden(server: RespServer, { settings }: LastStart): void {
 
 async function record(
   server: RespServer,
-  { data }: ServerConfig,
+  { data }: Configuration,
   { last, disk }: NodeStart,
   now: LastStart,
 ): Promise<void> {

@@ -1,6 +1,6 @@
 // The record of what a node's configuration said at its last start, which shows what the operator
 // has changed since. See docs/internals/configuration.md.
-import { crc32OfText } from "../../base/checksum.ts";
+import { crc32OfText } from "../base/checksum.ts";
 
 /** The name of the file in the data directory. */
 export const LAST_START_FILE = "configured.json";
