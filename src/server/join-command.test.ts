@@ -1,7 +1,8 @@
 // Tests the command line that adds a node, for clusters with and without TLS.
 import { expect, test } from "vitest";
-import { joinCommand, peerTlsOf } from "./join-command.ts";
+import { CLUSTER_SETTINGS, joinCommand, peerTlsOf } from "./join-command.ts";
 import type { CertificateView } from "./node-view.ts";
+import { parameters } from "./server.ts";
 
 function certificate(use: CertificateView["use"], file: string): CertificateView {
   return { use, part: "certificate", file, endsAtMs: 0 };
@@ -36,4 +37,11 @@ test("keeps mutual TLS with the clients' CA, other shared settings, and IPv6 add
 
 test("a node that joins IPv6 peers listens on IPv6", () => {
   expect(joinCommand(["fd00::1:16379"], "none", false)).toContain("--bind :: ");
+});
+
+test("passes on every cluster-wide setting that does not depend on the host", () => {
+  const shared = parameters.filter(
+    ({ isShared, dependsOnHost, newName }) => isShared && !dependsOnHost && newName === undefined,
+  );
+  expect(CLUSTER_SETTINGS).toEqual(shared.map(({ name }) => name).toSorted());
 });

@@ -5,8 +5,31 @@ import type { CertificateView } from "./node-view.ts";
 import type { JoinSettings, PeerTls } from "./report/types.ts";
 
 /**
- * The settings that belong to each node, but should be the same on all. The others are replicated,
- * secret or specific to a host, or they weaken the node, as `fsync` does.
+ * The cluster-wide settings that do not depend on the host. The flags of a node's first start are
+ * not stored, so a node that joined without them would behave differently from the members.
+ */
+export const CLUSTER_SETTINGS: readonly string[] = [
+  "acl-offline-grace",
+  "balance",
+  "busy-reply-threshold",
+  "changefeed-retention",
+  "command-work-max",
+  "connection-order",
+  "lfu-decay-time",
+  "lfu-log-factor",
+  "maxmemory-policy",
+  "maxmemory-samples",
+  "notify-keyspace-events",
+  "replication-factor",
+  "search-default-dialect",
+  "shard-split-size",
+  "stream-delay-release",
+  "transfer-rate-max",
+];
+
+/**
+ * The settings that should be the same on all nodes. The others are secret or specific to a host,
+ * or they weaken the node, as `fsync` does.
  */
 export const JOIN_SETTINGS: readonly string[] = [
   "tls-auth-clients",
@@ -18,6 +41,7 @@ export const JOIN_SETTINGS: readonly string[] = [
   "down-after",
   "replace-after",
   "rejoin",
+  ...CLUSTER_SETTINGS,
 ];
 
 const TLS_FLAGS: Readonly<Record<PeerTls, readonly string[]>> = {

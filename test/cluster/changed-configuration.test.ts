@@ -117,6 +117,16 @@ test("changed passwords and users hold on all nodes, and old flags do not undo t
   expect(await first.ask("AUTH new", "FLUSHALL")).toMatch(/^-NOPERM/);
 });
 
+test("kvorum node add gives a new node the member's cluster-wide flags", async () => {
+  const [first, second] = await pair();
+  await first.restart("--notify-keyspace-events KEA --replication-factor 5 --lfu-decay-time 2");
+  const add = `node add -p ${first.port} --start -- --port ${second.port} --cluster-secret s`;
+  const args = [kvorumPath, ...add.split(" "), "--data", second.data];
+  await lab.start(process.execPath, args).waitFor(READY);
+  const query = "CONFIG GET notify-keyspace-events replication-factor lfu-decay-time";
+  expect(await second.ask(query)).toBe(await first.ask(query));
+});
+
 test("the default dialect applies to queries that name none", async () => {
   const [node] = await pair();
   await node.restart("--search-default-dialect 2");

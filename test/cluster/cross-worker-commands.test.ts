@@ -267,3 +267,18 @@ test("a password applies to all workers", async () => {
   await first.call("AUTH", "for all");
   expect(await first.send("CONFIG", "SET", "requirepass", "")).toBe("+OK");
 });
+
+test("a password from a worker's own port applies to all, even after a restart", async () => {
+  const [own, pid, password] = [await connect(port + 1), await pidOf(await at(2)), "für alle"];
+  await own.call("MULTI");
+  await own.call("CONFIG", "SET", "requirepass", password);
+  expect(await own.send("EXEC")).toContain("cannot be changed inside a transaction");
+  await own.call("CONFIG", "SET", "requirepass", password);
+  for (const restarts of [false, true]) {
+    if (restarts) await killAndAwait(pid);
+    const far = await connect(port + 2);
+    expect(await far.send("PING")).toMatch(/^-NOAUTH/);
+    expect(await far.send("AUTH", password)).toBe("+OK");
+  }
+  await own.call("CONFIG", "SET", "requirepass", "");
+});

@@ -6,7 +6,7 @@ import { Command } from "commander";
 import { shellQuote } from "../../base/shell-quote.ts";
 import { IDENTITY_FILE } from "../../cluster/data-dir/identity.ts";
 import { DEFAULT_DATA_DIRECTORY } from "../../daemon/config/settings.ts";
-import { joinFlags } from "../../server/join-command.ts";
+import { CLUSTER_SETTINGS, joinFlags } from "../../server/join-command.ts";
 import type { JoinSettings } from "../../server/report/types.ts";
 import { isLoopback } from "../../server/loopback.ts";
 import { type ConnectFlags, withClient } from "../connect-flags.ts";
@@ -68,11 +68,17 @@ async function fillInSettings(
   ]);
 }
 
-/** Returns the member's settings for client certificates, and warns about those that are left. */
+/**
+ * Returns the member's cluster-wide settings and those for client certificates, and warns about the
+ * others.
+ */
 function inheritSettings(given: GivenSettingValues, settings: JoinSettings): [string, string][] {
   const mayVerify = given.has("tls-ca-cert-file") && given.get("tls-auth-clients")?.value !== "no";
   const missing = Object.entries(settings).filter(([name]) => !given.has(name));
-  const inherited = missing.filter(([name]) => mayVerify && name.startsWith("tls-auth-clients"));
+  const inherited = missing.filter(
+    ([name]) =>
+      CLUSTER_SETTINGS.includes(name) || (mayVerify && name.startsWith("tls-auth-clients")),
+  );
   const left = joinFlags(Object.fromEntries(missing.filter((each) => !inherited.includes(each))));
   if (left.length > 0) {
     process.stderr.write(`warning: unlike the member, this node runs without ${left.join(" ")}\n`);

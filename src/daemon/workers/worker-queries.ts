@@ -29,11 +29,12 @@ export type FromWorker =
 
 /**
  * A message from the supervisor to a worker. `asked` is a relayed query, and `answered` has the
- * replies to the worker's own query.
+ * replies to the worker's own query. `missed` is a CONFIG SET from before the worker started.
  */
 export type ToWorker =
   | { readonly kind: "asked"; readonly id: number; readonly question: WorkerRequest }
   | { readonly kind: "answered"; readonly id: number; readonly answered: WorkerResponses }
+  | { readonly kind: "missed"; readonly question: WorkerRequest }
   | WorkerUpdate;
 
 /** The supervisor's IPC channel to one worker process. */
@@ -52,7 +53,7 @@ interface PendingWorkerQuery {
 
 /**
  * In a worker: lets its server query the other workers, and replies to their queries. Resolves once
- * any CLIENT PAUSE or MONITOR that began before this worker started is in effect here too.
+ * any CONFIG SET, CLIENT PAUSE or MONITOR from before this worker started is in effect here too.
  */
 export function joinWorkers(server: RespServer): Promise<void> {
   const open = new Map<number, (answered: WorkerResponses) => void>();
@@ -83,6 +84,8 @@ export function joinWorkers(server: RespServer): Promise<void> {
           const answer = handleWorkerRequest(server, message.question);
           return send({ kind: "answers", id: message.id, answer });
         }
+        case "missed":
+          return void handleWorkerRequest(server, message.question);
         case "answered":
           open.get(message.id)!(message.answered);
           return void open.delete(message.id);
@@ -106,6 +109,8 @@ export class WorkerQueryRelay {
   readonly #monitors = new MonitorRelay(this.#serving);
   /** The last CLIENT PAUSE, for a worker that starts before the pause ends. */
   #pause = { writesOnly: true, endsAtMs: 0 };
+  /** The last CONFIG SET of each parameter, so that a restarted worker keeps the password. */
+  readonly #settings = new Map<string, WorkerRequest>();
   #lastId = 0;
 
   receive(from: WorkerLink, message: FromWorker): void {
@@ -113,6 +118,7 @@ export class WorkerQueryRelay {
       case "serves":
         this.#serving.add(from);
         this.#monitors.notify(from);
+        for (const question of this.#settings.values()) from.send({ kind: "missed", question });
         return from.send({ kind: "joined", pause: this.#remainingPause() });
       case "asks":
         return this.#broadcast(from, message.id, message.question);
@@ -155,12 +161,20 @@ export class WorkerQueryRelay {
     this.#pause.endsAtMs = Math.max(this.#pause.endsAtMs, performance.now() + timeoutMs);
   }
 
+  #recordSettings({ kind, words }: WorkerRequest): void {
+    for (let at = 0; at < words.length; at += 2) {
+      const name = Buffer.from(words[at]!).toString();
+      this.#settings.set(name, { kind, words: words.slice(at, at + 2) });
+    }
+  }
+
   #broadcast(sender: WorkerLink, senderQueryId: number, question: WorkerRequest): void {
     const id = ++this.#lastId;
     // The sender gets its own PAUSE or UNPAUSE through the relay too, so that all workers apply
     // them in the same order. Otherwise concurrent ones could leave some workers paused.
     const isPauseChange = question.kind === "pause" || question.kind === "unpause";
     if (isPauseChange) this.#recordPause(question);
+    if (question.kind === "configure") this.#recordSettings(question);
     const awaited = new Set([...this.#serving].filter((link) => isPauseChange || link !== sender));
     const answers: unknown[] = [];
     const end = (): void => {

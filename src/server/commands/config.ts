@@ -129,15 +129,17 @@ function change(
   const isShared = ({ parameter }: Assignment): boolean => parameter.isShared === true;
   const shared = given.filter(isShared);
   const isAllWorkers = appliesToAllWorkers(session, reply);
-  const forwarded = given.filter(({ parameter }) => isAllWorkers && parameter.isHostWide);
+  // A password on one worker would not protect the port that all workers share.
+  const forwarded = given.filter(({ parameter: { name, isHostWide } }) =>
+    name === "requirepass" ? server.workers !== null : isAllWorkers && isHostWide,
+  );
   if (shared.length + forwarded.length === 0) return errorOf(setParameters(server, given));
   const rejection = errorOf(checkParameters(server, given));
   if (rejection !== "") return rejection;
   if (session.lastEntry?.name !== "config|set") {
-    return failed(
-      shared[0]!.parameter.name,
-      "a cluster-wide setting cannot be changed inside a transaction",
-    );
+    const what = shared.length > 0 ? "a cluster-wide setting" : "a setting of all workers";
+    const { name } = (shared[0] ?? forwarded[0]!).parameter;
+    return failed(name, `${what} cannot be changed inside a transaction`);
   }
   runAdminOperation(session, subject, async () => {
     if (shared.length > 0) await server.get(SharedSettings).change(shared);
@@ -172,7 +174,7 @@ async function forwardToWorkers(
 function setForWorker(server: RespServer, args: Args): void {
   const given = Array.from({ length: args.count / 2 }, (_, at) => ({
     parameter: findParameter(server, args.text(2 * at))!,
-    text: args.text(2 * at + 1),
+    text: valueText(args, 2 * at + 1)!,
   }));
   const failure = setParameters(server, given);
   // This can fail if the default user was given its own password after the other worker's check.
