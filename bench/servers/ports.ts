@@ -4,7 +4,8 @@ import { createServer } from "node:net";
 
 // Peer ports are 10,000 higher, and must stay below Linux's ephemeral port range. Concurrent test
 // files each use a separate range, because the ports of a stopped node are free but will be needed
-// again. HTTP ports are 2,000 higher, so the three ranges together must be narrower than that.
+// again. HTTP, cluster and Sentinel ports are 2,000, 5,000 and 7,000 higher, so the three ranges
+// together must be narrower than 2,000.
 const RANGE_SIZE = 660;
 const worker = Number(process.env["VITEST_POOL_ID"] ?? 0);
 const PORT_MIN = worker === 0 ? 20_000 : 20_700 + ((worker - 1) % 3) * RANGE_SIZE;

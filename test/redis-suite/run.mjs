@@ -3,7 +3,7 @@
 //   node test/redis-suite/run.mjs --source DIR [--fsync always|no] [--port PORT] [--shards N]
 //     [--slow] [UNIT ...]
 // DIR is the Redis source tree. Requires tclsh, and redis-cli and redis-benchmark in DIR/src. Uses
-// 900 ports starting at PORT, and the ports 2,000 and 10,000 above them.
+// 900 ports starting at PORT, and the ports 2,000, 5,000 and 10,000 above them.
 import { execFileSync, spawn } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";

@@ -116,7 +116,7 @@ async function runRedisSuite(steps: Steps): Promise<void> {
   await Promise.all([
     steps.check("Redis suite", [...command, "--port", "12000"]),
     steps.check("Redis suite, four shards", [...command, "--port", "13000", "--shards", "4"]),
-    onDisk.check("Redis suite, disk engine", [...command, "--port", "16000"]),
+    onDisk.check("Redis suite, disk engine", [...command, "--port", "19000"]),
   ]);
 }
 
