@@ -124,3 +124,27 @@ describe.each([1, 3])("with the disk engine on node %i", (onDisk) => {
     for (const number of [1, 3]) checkStore(shardOf(number).replica.keyspace.store);
   });
 });
+
+test("with the memory engine, a pipeline exceeds maxmemory by at most one budget", async () => {
+  changeLimits({ writeMemoryBytesMax: BUDGET_BYTES });
+  const MIB = 1024 * 1024;
+  const cluster = new SimCluster(7);
+  for (const number of [1, 2, 3]) {
+    const machine = cluster.boot(number, { join: number === 1 ? [] : [1] });
+    await cluster.until("the node has started", () => machine.node !== null);
+  }
+  await cluster.untilVoters(3);
+  const leader = cluster.machine(1);
+  const { system, replicas, router } = leader.node!.node;
+  const writeRejection = (growsMemory: boolean) => router.writeRejection(growsMemory);
+  replicas.scriptServices = { ...replicas.scriptServices, writeRejection };
+  await cluster.run(1, "SETRANGE", "source", `${4 * MIB}`, "x");
+  for (let at = 0; at < 7; at++) await cluster.run(1, "COPY", "source", `ballast${at}`);
+  system.memory.configure({ ...system.memory.settings, maxMemoryBytes: 48 * MIB });
+  const client = new SimClient(leader, replicas.identities.ofClient(1));
+  const replies = await cluster.world.settle(
+    Promise.all(Array.from({ length: 20 }, (_, at) => client.run("COPY", "source", `copy${at}`))),
+  );
+  expect([replies[0], replies.at(-1)]).toEqual([":1\r\n", expect.stringMatching(/^-OOM /)]);
+  expect(system.memory.dataBytes).toBeLessThan(48 * MIB + system.memory.writeBytesMax);
+});

@@ -53,7 +53,7 @@ export interface BudgetLimits {
 
 export class WriteBudget {
   readonly #limits: BudgetLimits;
-  /** The costs of the entries that were proposed since memory was last found not to be full. */
+  /** The costs of all entries that were not applied when memory was last found not to be full. */
   #uncheckedBytes = 0;
   readonly #raft: Raft;
   readonly #clock: Clock;
@@ -133,18 +133,21 @@ export class WriteBudget {
   /**
    * A pipeline is admitted before any of it has run, so its copies could add any amount of data.
    * Extends a check by rejecting those writes once memory is full.
+   *
+   * @param cost The cost of the entry so far, which the check raises.
    */
-  #unlessFull(check: WriteCheck): WriteCheck {
-    if (this.#uncheckedBytes <= UNCHECKED_BYTES_MAX || !this.#limits.isInMemory()) return check;
+  #unlessFull(cost: EntryCost, check: WriteCheck): WriteCheck {
+    if (!this.#limits.isInMemory()) return check;
     const rejection = this.#limits.rejection();
     if (rejection === null) {
-      this.#uncheckedBytes = 0;
+      this.#uncheckedBytes = this.#unapplied.reduce((sum, { bytes }) => sum + bytes, 0);
       return check;
     }
     return (bytes, view, at, isFirst) => {
       const id = operationCommandId(view, at);
       let grows = false as boolean;
-      if (!NEVER_REJECTED.has(id) && !isScripted(id)) {
+      const isDue = this.#uncheckedBytes + cost.bytes > UNCHECKED_BYTES_MAX;
+      if (isDue && !NEVER_REJECTED.has(id) && !isScripted(id)) {
         visitSteps(bytes, view, at, (command) => {
           grows ||= mayMultiply(command) && command.flags.includes("denyoom");
         });
@@ -166,7 +169,7 @@ export class WriteBudget {
       estimate.add(bytes, view, at);
       return cost.divisibleBytes <= bytesMax || (isFirst && NEVER_REJECTED.has(id));
     };
-    return admitWhile(batch, applier, cost, this.#unlessFull(fits));
+    return admitWhile(batch, applier, cost, this.#unlessFull(cost, fits));
   }
 
   /** Makes a dry run, which ends at the first script or when the budget is exhausted. */
@@ -194,7 +197,7 @@ export class WriteBudget {
     const { access } = applier.keyspace;
     if (access !== null) access.muted = true;
     const verdict = speculative.runAt(header, this.#raft.lastIndex + 1, [], () =>
-      admitWhile(batch, applier, meter.cost, this.#unlessFull(run)),
+      admitWhile(batch, applier, meter.cost, this.#unlessFull(meter.cost, run)),
     );
     if (access !== null) access.muted = false;
     return verdict!;
