@@ -297,6 +297,8 @@ export class SessionInput {
 export class InputHolds {
   /** Whether the input is paused. The other fields give the reasons. */
   paused = false;
+  /** Whether input may be waiting in the socket, because nothing was read since a pause. */
+  mayHaveUnread = false;
   /** The next command, such as a barrier command, must wait for all earlier replies. */
   awaitsReplies = false;
   /** The client is not reading its replies. */
@@ -334,7 +336,7 @@ export class InputHolds {
   pause(): void {
     if (this.paused) return;
     this.paused = true;
-    this.#session.connection.pause();
+    this.#stopReading();
   }
 
   /** Pauses the input until all open operations have been answered. */
@@ -361,12 +363,19 @@ export class InputHolds {
    * its whole pipeline before it reads.
    */
   keepReading(): void {
-    if (!this.#isFull) this.#session.connection.resume();
+    if (this.#isFull) return;
+    this.mayHaveUnread = false;
+    this.#session.connection.resume();
   }
 
   /** Stops reading the socket if the buffered input exceeds the limit. */
   stopReadingIfFull(): void {
-    if (this.#isFull) this.#session.connection.pause();
+    if (this.#isFull) this.#stopReading();
+  }
+
+  #stopReading(): void {
+    this.mayHaveUnread = true;
+    this.#session.connection.pause();
   }
 
   /** The maximum size of the buffered input, in bytes. */

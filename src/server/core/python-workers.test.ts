@@ -54,3 +54,34 @@ test.each([
   if (parts.length > 1) client.ask(parts[1]!);
   expect(failAll(DOWN)).toBe(`-${DOWN}`);
 });
+
+test("a large command keeps its error, because it may be the end of a pipeline", async () => {
+  const { tester, client, failAll } = await start();
+  client.ask("put a");
+  tester.answer();
+  client.ask(`put ${"b".repeat(7_000)}`);
+  expect(failAll(DOWN)).toBe(`-${DOWN}`);
+});
+
+test("a command keeps its error if the rest of its pipeline may be unread", async () => {
+  const { tester, client, failAll } = await start();
+  tester.backend.openMax = 1;
+  client.ask("put a");
+  client.ask(`put ${"b".repeat(7_000)}`);
+  expect(failAll(DOWN)).toBe(`-${DOWN}`);
+});
+
+test("the end of a pipeline keeps its error if the node has delayed reading it", async () => {
+  const { tester, client, failAll } = await start();
+  tester.backend.openMax = 1;
+  client.ask(`put ${"a".repeat(7_000)}`);
+  client.ask("put b");
+  tester.advance(3_000);
+  tester.backend.openMax = 16;
+  tester.answer();
+  client.replies();
+  expect(failAll(DOWN)).toBe(`-${DOWN}`);
+  tester.advance(3_000);
+  client.ask("put c");
+  expect(failAll(DOWN)).toBe(`-LOADING ${DOWN}`);
+});

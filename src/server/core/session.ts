@@ -44,6 +44,8 @@ const LARGE_OPERATION_BYTES = 16 * 1024;
 /** A pipeline of at least this size may arrive in several parts, with at most this delay. */
 const SPLIT_REQUEST_BYTES = 1024;
 const SPLIT_REQUEST_MS = 1_000;
+/** redis-py sends a command of this size separately from the rest of its pipeline. */
+const SEPARATE_COMMAND_BYTES = 6_000;
 
 /** A client session. It is also the reply target of the operations that it submits. */
 export class Session implements ConnectionHandler, ReplyTarget {
@@ -122,12 +124,13 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   onData(bytes: Uint8Array, view: DataView, length: number): void {
     if (this.#closed || this.isEnding) return;
-    const { state, order } = this;
+    const { state, order, holds } = this;
     const nowMs = this.server.clock.monotonicMs();
     const mayContinue =
       state.inputBytes - this.#bytesBeforeRequest >= SPLIT_REQUEST_BYTES &&
-      nowMs - state.lastInteractionMs < SPLIT_REQUEST_MS &&
+      (nowMs - state.lastInteractionMs < SPLIT_REQUEST_MS || holds.mayHaveUnread) &&
       this.lastEntry?.name !== "exec";
+    holds.mayHaveUnread &&= holds.paused;
     if (order.issued === order.answered && !mayContinue) {
       this.#requestStart = order.issued;
       this.#bytesBeforeRequest = state.inputBytes;
@@ -478,8 +481,12 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   /** Answers an operation with an error that comes from the node, and not from its command. */
   writeNodeError(sequence: number, error: string): void {
+    const isWholeRequest =
+      sequence === this.#requestStart &&
+      this.state.inputBytes - this.#bytesBeforeRequest < SEPARATE_COMMAND_BYTES &&
+      !this.holds.mayHaveUnread;
     // redis-py sends a transaction as a request of its own.
-    const isFirst = sequence === this.#requestStart || this.lastEntry?.name === "exec";
+    const isFirst = isWholeRequest || this.lastEntry?.name === "exec";
     const isAlone = isFirst && sequence === this.order.last && !this.#input.hasLaterInput;
     this.output.writeNodeError(sequence, error, isAlone);
   }
