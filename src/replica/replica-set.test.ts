@@ -2,6 +2,7 @@
 import { beforeEach, expect, test } from "vitest";
 import { SimWorld } from "../platform/simulated/sim-world.ts";
 import type { Wal } from "../wal/wal.ts";
+import { HybridClock } from "./hybrid-clock.ts";
 import type { Replica } from "./replica.ts";
 import { ReplicaSet, type ReplicaSetEnvironment } from "./replica-set.ts";
 
@@ -70,6 +71,7 @@ beforeEach(async () => {
   const { clock, scheduler, random } = world.host("node").start();
   const environment = {
     clock,
+    hlc: new HybridClock(clock),
     scheduler,
     random,
     tickMs: TICK_MS,

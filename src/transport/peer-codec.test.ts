@@ -77,7 +77,7 @@ describe("peer message codec", () => {
   });
 
   test("returns null for a frame type that is not a message", () => {
-    for (const type of [0, 1, 33, 99, 240, 243, 255])
+    for (const type of [0, 1, 34, 99, 240, 243, 255])
       expect(decode(type, encodeEmpty())).toBeNull();
   });
 

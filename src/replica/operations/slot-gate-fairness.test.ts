@@ -6,6 +6,7 @@ import { lockArguments, lockSlotsCommand } from "../../commands/internal/migrati
 import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter } from "../../resp/reply-writer.ts";
 import { Ownership, SYSTEM_SHARD } from "../../storage/ownership.ts";
+import { HybridClock } from "../hybrid-clock.ts";
 import { OperationQueue } from "./operation-queue.ts";
 import { SlotGate } from "./slot-gate.ts";
 
@@ -17,10 +18,12 @@ function outcomeOfRead(writerCount, lockMs, readAtMs) {
   let nowMs = 0;
   let sent = 0;
   let outcome = "waiting";
-  const operations = new OperationQueue({ monotonicMs: () => nowMs, wallMs: () => nowMs });
+  const clock = { monotonicMs: () => nowMs, wallMs: () => nowMs };
+  const operations = new OperationQueue(clock);
   const ownership = new Ownership(SYSTEM_SHARD);
   const state = { keyspace: { ownership }, appliedIndex: 0 };
-  const gate = new SlotGate({ state, term: 1, clock: {} } as never, operations);
+  const hlc = new HybridClock(clock);
+  const gate = new SlotGate({ state, term: 1, clock: {}, hlc } as never, operations);
   const session = (sessionId) => ({
     sessionId,
     protocol: 2,
