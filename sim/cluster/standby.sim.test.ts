@@ -257,14 +257,16 @@ test("a resync that lacks memory stalls, keeps the data, and resumes", async () 
 test("an import's lock keeps other clients out of its database on every node", async () => {
   const site = await ChangeFeedFixture.withRetention(3, 2, "10mb");
   const blocked = site.client();
-  const popped = blocked.callAll([
+  const pop = [
     ["SELECT", "2"],
     ["BLPOP", "list", "0"],
-  ]);
+  ];
+  const popped = [blocked.callAll(pop), site.client().callAll([["KV.IMPORT", "READ"], ...pop])];
   await site.advance(100);
   expect(await site.send("KV.IMPORT", "LOCK", "2")).toBe("OK");
   await site.send("KV.IMPORT", "LOCK", "2", "READABLE");
-  expect(textOf((await site.world.settle(popped, 5_000))[1])).toMatch(/^READONLY/);
+  for (const replies of await site.world.settle(Promise.all(popped), 5_000))
+    expect(textOf(replies.at(-1))).toMatch(/^READONLY/);
   const script = "redis.call('SELECT', 2) return redis.call('SET', 'k', 1)";
   const writes = [
     ...["SELECT 2;SET k 1", "SELECT 2;KV.ONCE t SET k 1", "FLUSHALL", "SWAPDB 1 2", "MOVE k 2"],

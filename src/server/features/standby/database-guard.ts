@@ -118,7 +118,7 @@ export class DatabaseGuard implements FeaturePart, DatabaseGuardService {
     const name = at === 0 ? entry.name : args.text(at).toLowerCase();
     const isWrite = entry.isWrite && (entry.operation === null || !name.endsWith("_ro"));
     const access = IGNORE_LOCKS.has(name) ? "read" : this.#access.get(session);
-    const isExempt = (): boolean => access === "write" || (access === "read" && !isWrite);
+    const isExempt = (): boolean => permits(access, isWrite);
     return this.#rejectionOf(databasesOf(name, args, at, database), isWrite, isExempt);
   }
 
@@ -144,11 +144,15 @@ export class DatabaseGuard implements FeaturePart, DatabaseGuardService {
     // A blocked client would otherwise receive or consume what replication writes.
     for (const session of sessions.values()) {
       const isWrite = session.lastEntry?.isWrite === true;
-      const isExempt = (): boolean => this.#access.has(session);
+      const isExempt = (): boolean => permits(this.#access.get(session), isWrite);
       const rejection = this.#rejectionOf([session.state.database], isWrite, isExempt);
       if (rejection !== null) services.blockedClients?.unblock(session, true, rejection);
     }
   }
+}
+
+function permits(access: ImportAccess | undefined, isWrite: boolean): boolean {
+  return access === "write" || (access === "read" && !isWrite);
 }
 
 function importLockOf(scope: string, value: string | null): ImportLock | undefined {
