@@ -135,10 +135,7 @@ export class SearchGateway {
   async #coverSlots(query: OpenQuery): Promise<Answered[]> {
     const { slotMap, atomicReads } = this.#deps;
     const isGone = (): boolean => query.isOver() || this.#nowMs > query.deadlineMs;
-    const isChecked =
-      !query.request.wantsProgress &&
-      !injectedBugs.searchSlotsNotChecked &&
-      !injectedBugs.searchIgnoresLocks;
+    const isChecked = !query.request.wantsProgress;
     for (let attempt = 0; ; attempt++) {
       const shards = slotMap.owners;
       const ask = (hold?: number): Promise<Answers> => this.#askAll(shards, query, hold);
@@ -157,9 +154,11 @@ export class SearchGateway {
     const replies = await Promise.all(shards.map((id) => this.#ask(id, query, hold)));
     const answered = replies.filter((reply) => reply !== null);
     const isUnchecked = query.request.wantsProgress || injectedBugs.searchSlotsNotChecked;
-    if (isUnchecked ? answered.length > 0 : coversEachSlotOnce(answered.map((it) => it.slots))) {
+    if (isUnchecked && answered.length > 0) return { value: answered, counts: null };
+    if (coversEachSlotOnce(answered.map(({ slots }) => slots))) {
       const counts = replies.map((it) => (it?.count === undefined ? null : readKeyCount(it.count)));
-      return { value: answered, counts };
+      // Leaders count only for a query that is validated.
+      return { value: answered, counts: counts.some((count) => count !== null) ? counts : null };
     }
     failpoints.reached?.("search.slotsMoved");
     return { value: null, counts: null };

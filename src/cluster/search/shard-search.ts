@@ -157,7 +157,8 @@ export class ShardSearch {
       const answer = packProgress({ fraction: shard.indexes.progress(definition), error });
       return { status: "answered", slots: [], answer };
     }
-    const locks = injectedBugs.searchIgnoresLocks ? [] : locksOf(keyspace);
+    const ignoresLocks = injectedBugs.searchIgnoresLocks;
+    const locks = ignoresLocks ? [] : locksOf(keyspace);
     const needsQuorum = this.#request.needsQuorum || !this.#replica.readable();
     if (needsQuorum && !injectedBugs.searchOnDeposedLeader && !(yield* this.#confirmLeader()))
       return RETRY;
@@ -171,7 +172,7 @@ export class ShardSearch {
     this.#evaluatedSinceMs = this.#nowMs;
     const { body, hold } = this.#request;
     const context = { keyspace, database: 0, heldTxns: this.#state.reading.heldTxns };
-    const count = hold === undefined ? undefined : takeKeyCount(context, hold);
+    const count = hold === undefined || ignoresLocks ? undefined : takeKeyCount(context, hold);
     const answer = yield* answerShardRequest(definition, body, index.snapshot(), this.#documents);
     if (answer.length > limits.searchReplyBytesMax) return failed(TOO_LARGE);
     return { status: "answered", slots, answer, count };
