@@ -31,6 +31,15 @@ test.each([
   expect([...tester.server.writer.errorsByCode.keys()]).toEqual(["CLUSTERDOWN"]);
 });
 
+test("the rest of a pipeline does not run after redis-py has got LOADING", async () => {
+  const { tester, client, failAll } = await start();
+  client.ask("CLIENT SETINFO LIB-NAME redis-py");
+  client.ask("put a");
+  expect(failAll(DOWN)).toBe(`-LOADING ${DOWN}`);
+  expect(client.closed).toBe(true);
+  expect(tester.backend.open).toEqual([]);
+});
+
 test("a write that may have run keeps its error", async () => {
   const { client, failAll } = await start();
   client.ask("put a");
