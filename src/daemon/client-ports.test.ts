@@ -5,6 +5,8 @@ import { resolveServerConfig } from "./config/server-config.ts";
 import type { SettingValue } from "./config/setting.ts";
 import { openClusterPort } from "./client-ports.ts";
 
+const REACHABLE = { bind: ["0.0.0.0"], announce: "node1" };
+
 function open(
   values: Record<string, SettingValue>,
   listen: StartupPort["listen"] = async (_host, port) => port,
@@ -16,6 +18,9 @@ function open(
 
 test.each<[Record<string, SettingValue>, number]>([
   [{}, 12_000],
+  [{ ...REACHABLE, requirepass: "a", "cluster-secret": "b" }, 12_000],
+  [{ ...REACHABLE, "protected-mode": "no" }, 0],
+  [{ ...REACHABLE, requirepass: "a" }, 0],
   [{ "announce-port": 7000 }, 12_000],
   [{ "announce-port": 7001, "announce-cluster-port": 12_001 }, 12_000],
   [{ "announce-port": 7001 }, 0],

@@ -27,6 +27,8 @@ export async function openClientPorts(
 function defaultClusterPortOf(config: ServerConfig): number {
   const { port, peerPort, mappedPorts, isStandalone, redirect } = config;
   if (!config.wantsDefaultClusterPort || isStandalone || redirect === "never") return 0;
+  // Such a node never announces the port, and a firewall for the main port may be its only guard.
+  if (config.isAlone) return 0;
   const isMapped = (mappedPorts.client || port) !== port;
   const chosen = isMapped && mappedPorts.cluster === 0 ? 0 : derivedPort(port, CLUSTER_PORT_OFFSET);
   // These ports are opened later.
