@@ -1,6 +1,6 @@
 // Prepares the data directory before a node opens it, and imports Redis's files if that is asked
 // for. The import fills a separate directory, so that an interrupted one is never served.
-import { existsSync, statSync } from "node:fs";
+import { existsSync, readdirSync, statSync } from "node:fs";
 import { mkdir, readdir, rename, rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { DbError } from "../base/errors.ts";
@@ -27,7 +27,7 @@ export async function prepareDataDirectory(
 ): Promise<void> {
   const { data, importsRedisData, bootstrapExpect } = config;
   if (existsSync(join(data, IDENTITY_FILE))) {
-    await rejectNewerFiles(config);
+    rejectNewerFiles(config);
     return moveRedisFilesAside(config, report);
   }
   const joinsCluster = config.join.length > 0 && bootstrapExpect === 0;
@@ -80,15 +80,18 @@ export async function prepareDataDirectory(
  * Files that are older than the node were left by an import of release 0.6.0, or by one that was
  * interrupted at its very end. A node that has recorded a start had no such files.
  */
-async function rejectNewerFiles(config: ServerConfig): Promise<void> {
+function rejectNewerFiles(config: ServerConfig): void {
   const { data } = config;
   // A conversion rewrites the identity file, and a copy gets a new directory for its log.
   const logMs = statSync(join(data, "log"), { throwIfNoEntry: false })?.birthtimeMs || Infinity;
   const createdMs = Math.min(statSync(join(data, IDENTITY_FILE)).mtimeMs, logMs);
-  for (const { path: file, whole } of findRedisFiles(config)) {
-    const parts = whole === file ? [file] : (await readdir(whole)).map((name) => join(whole, name));
-    const isOlder = parts.every((part) => statSync(part).mtimeMs <= createdMs);
-    if (isOlder && !existsSync(join(data, LAST_START_FILE))) continue;
+  const isOlder = (path: string): boolean => {
+    const stats = statSync(path);
+    if (!stats.isDirectory()) return stats.mtimeMs <= createdMs;
+    return readdirSync(path).every((name) => isOlder(join(path, name)));
+  };
+  for (const { path: file, parts } of findRedisFiles(config)) {
+    if (parts.every(isOlder) && !existsSync(join(data, LAST_START_FILE))) continue;
     throw new DbError(
       "REDIS_DATA",
       `${file} has appeared or changed since the node in ${data} was created, so it may have ` +
@@ -100,7 +103,7 @@ async function rejectNewerFiles(config: ServerConfig): Promise<void> {
 }
 
 async function moveRedisFilesAside(config: ServerConfig, report: NodeLogReporter): Promise<void> {
-  for (const { whole: file } of findRedisFiles(config)) {
+  for (const file of findRedisFiles(config).flatMap(({ parts }) => parts)) {
     const [parent, name] = [dirname(file), basename(file)];
     let aside = join(parent, FORMER_DIRECTORY);
     for (let copy = 2; existsSync(join(aside, name)); copy++)

@@ -1,7 +1,7 @@
 // Finds the data files of Redis. A new node must not start empty next to them, because that would
 // look like a loss of all data. Nor may a node run next to them, because they would look current.
-import { existsSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { existsSync, readdirSync } from "node:fs";
+import { basename, dirname, join } from "node:path";
 import { DbError } from "../../../base/errors.ts";
 import { shellQuote } from "../../../base/shell-quote.ts";
 import { IDENTITY_FILE } from "../../../cluster/data-dir/identity.ts";
@@ -33,8 +33,8 @@ export const DEFAULT_REDIS_FILES: RedisFiles = {
 /** A file that Redis would load. */
 export interface RedisFile {
   readonly path: string;
-  /** The file itself or, for a manifest, the directory with all parts of its AOF. */
-  readonly whole: string;
+  /** The files or the directory with its data, in the order in which to move them. */
+  readonly parts: readonly string[];
 }
 
 /**
@@ -57,14 +57,22 @@ export function findRedisFiles(config: ServerConfig): RedisFile[] {
   // A separate data directory is how an operator starts empty, to run `kvorum import` afterward.
   const other = files.isOverridden && !importsRedisData ? null : files.directory;
   return [...new Set([data, other ?? data])]
-    .flatMap((directory) =>
-      names.map((name) => {
-        const path = join(directory, name);
-        const hasOwnDirectory = name === manifest && !/^[./]*$/.test(files.aofDirectory);
-        return { path, whole: hasOwnDirectory ? dirname(path) : path };
-      }),
-    )
-    .filter(({ path }) => existsSync(path));
+    .flatMap((directory) => names.map((name) => ({ name, path: join(directory, name) })))
+    .filter(({ path }) => existsSync(path))
+    .map(({ name, path }) => ({ path, parts: name === manifest ? aofParts(path, files) : [path] }));
+}
+
+/** Several servers can share the directory of an AOF, and the files of the others must stay. */
+function aofParts(manifest: string, { aof, aofDirectory }: RedisFiles): string[] {
+  const directory = dirname(manifest);
+  const others = readdirSync(directory).filter((name) => name !== basename(manifest));
+  const isShared =
+    /^[./]*$/.test(aofDirectory) || others.some((name) => name.endsWith(".manifest"));
+  if (!isShared) return [directory];
+  const own = others.filter(
+    (name) => name.replace(/\.\d+\.(base|incr)\.(aof|rdb)$/, "/") === `${aof}/`,
+  );
+  return [...own.map((name) => join(directory, name)), manifest];
 }
 
 /** @throws DbError `REDIS_DATA`, with the ways to import, if a new node has such files. */
