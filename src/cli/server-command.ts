@@ -125,7 +125,7 @@ export async function serve(
   reportRedisConfig(redis, report);
   const usable = await withUsableBind(config);
   const configs = workerConfigs(usable);
-  await prepareDataDirectory(config, report);
+  await prepareDataDirectory(usable, report);
   if (!redis?.background) return run(configs, sources);
   process.exit(await startInBackground({ config: usable, sources }, redis.background));
 }

@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
+import { NodeNetwork } from "../platform/system/node-network.ts";
 import { resolveServerConfig } from "./config/server-config.ts";
 import type { SettingValue } from "./config/setting.ts";
 import { prepareDataDirectory } from "./data-directory.ts";
@@ -30,4 +31,14 @@ test("the AOF of another server in the same directory is not moved aside", async
   await prepare();
   expect(readdirSync(shared).toSorted()).toEqual([...other, "former-redis-files"]);
   expect(readdirSync(join(shared, "former-redis-files")).toSorted()).toEqual(own);
+});
+
+test("nothing is imported while a server has the node's port", async () => {
+  writeFileSync(join(data, "dump.rdb"), "REDIS0003\u00FF", "latin1");
+  const redis = await new NodeNetwork({}).listen("127.0.0.1", 0, () => null);
+  const values = { port: redis.port, "import-redis-data": "yes" };
+  await expect(prepare(values).finally(() => redis.close())).rejects.toThrow("Stop Redis");
+  expect(readdirSync(data)).toContain("dump.rdb");
+  await prepare(values);
+  expect(readdirSync(data)).toContain("kvorum.json");
 });

@@ -3,13 +3,14 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { mkdir, readdir, rename, rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { DbError } from "../base/errors.ts";
+import { codeOf, DbError } from "../base/errors.ts";
 import { shellQuote } from "../base/shell-quote.ts";
 import { LAST_START_FILE } from "../bootstrap/last-start.ts";
 import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
 import { IDENTITY_FILE } from "../cluster/data-dir/identity.ts";
 import { lockDirectory } from "../cluster/data-dir/lock-directory.ts";
 import { NodeDisk } from "../platform/system/node-disk.ts";
+import { NodeNetwork } from "../platform/system/node-network.ts";
 import { findRedisData, findRedisFiles, rejectRedisData } from "./config/redis/data-files.ts";
 import type { ServerConfig } from "./config/server-config.ts";
 import { badConfig } from "./config/setting.ts";
@@ -56,6 +57,7 @@ export async function prepareDataDirectory(
     // Another process may have finished the import before this one got the lock.
     const [file, ...others] = findRedisData(config);
     if (file !== undefined && !isComplete()) {
+      await requireFreePort(config);
       for (const path of [partial, complete]) await rm(path, { recursive: true, force: true });
       if (others.length > 0) {
         const detail = `${file} is imported, and ${others.join(", ")} is not (see --appendonly)`;
@@ -121,6 +123,20 @@ async function moveRedisFilesAside(config: ServerConfig, report: NodeLogReporter
       );
     }
     report("warn", "Redis's files moved aside", { file, to: aside });
+  }
+}
+
+/** A Redis server that still runs would lose its files, and the import would lack its last writes. */
+async function requireFreePort({ bind, port, ipv6Only }: ServerConfig): Promise<void> {
+  const network = new NodeNetwork({ ipv6Only });
+  try {
+    for (const host of bind) await (await network.listen(host, port, () => null)).close();
+  } catch (error) {
+    if (codeOf(error) !== "EADDRINUSE") throw error;
+    throw new DbError(
+      "REDIS_DATA",
+      `port ${port} is in use. Stop Redis before its files are imported`,
+    );
   }
 }
 
