@@ -2,7 +2,7 @@
 import cluster from "node:cluster";
 import { writeFileSync } from "node:fs";
 import type { Command } from "commander";
-import { keepPidFile, startInBackground } from "../daemon/background.ts";
+import { removePidFileAtExit, startInBackground } from "../daemon/background.ts";
 import { runServer } from "../daemon/run-server.ts";
 import { resolveServerConfig, type ServerConfig } from "../daemon/config/server-config.ts";
 import { sourcesByParameter } from "./settings-report.ts";
@@ -108,7 +108,7 @@ export async function serve(
   }
   if (process.env[BACKGROUND_VARIABLE] !== undefined) {
     const { config, sources } = await requestWorkerConfig();
-    keepPidFile(config.redis!.background!, reportTo(openLog(config)));
+    removePidFileAtExit(config.redis!.background!);
     return run(workerConfigs(config), sources);
   }
   // Setting the title overwrites the arguments in the process list.
@@ -127,7 +127,7 @@ export async function serve(
   const configs = workerConfigs(usable);
   await prepareDataDirectory(usable, report);
   if (!redis?.background) return run(configs, sources);
-  process.exit(await startInBackground({ config: usable, sources }, redis.background));
+  process.exit(await startInBackground({ config: usable, sources }, redis.background, report));
 }
 
 async function run(configs: ServerConfig[], sources: ReadonlyMap<string, string>): Promise<void> {

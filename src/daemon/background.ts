@@ -1,6 +1,15 @@
 // Implements `daemonize yes`: runs the server in a detached process, and returns when it is ready.
 import { spawn } from "node:child_process";
-import { createReadStream, fstatSync, mkdirSync, openSync, rmSync, writeFileSync } from "node:fs";
+import {
+  createReadStream,
+  existsSync,
+  fstatSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { NodeLogReporter } from "../bootstrap/node-assembly.ts";
@@ -16,7 +25,8 @@ const DEFAULT_LOG_FILE = "kvorum.log";
 /** Starts the server. Resolves with the exit code for this process. */
 export function startInBackground(
   start: WorkerStartConfig,
-  { logFile }: Background,
+  { logFile, pidFile }: Background,
+  report: NodeLogReporter,
 ): Promise<number> {
   const { data } = start.config;
   mkdirSync(data, { recursive: true, mode: 0o700 });
@@ -32,6 +42,8 @@ export function startInBackground(
   });
   return new Promise((resolve, reject) => {
     const leave = (state: string): void => {
+      // This comes last, so that a second server that fails leaves the file of the first one.
+      if (pidFile !== null) writePidFile(pidFile, child.pid!, report);
       process.stdout.write(`kvorum is ${state} as process ${child.pid}, and logs to ${path}\n`);
       resolve(0);
     };
@@ -52,13 +64,20 @@ export function startInBackground(
   });
 }
 
-/** Writes this process's ID until it exits. As in Redis, a failure does not stop the server. */
-export function keepPidFile({ pidFile }: Background, report: NodeLogReporter): void {
-  if (pidFile === null) return;
+/** As in Redis, a failure does not stop the server. */
+function writePidFile(path: string, pid: number, report: NodeLogReporter): void {
   try {
-    writeFileSync(pidFile, `${process.pid}\n`);
-    process.on("exit", () => rmSync(pidFile, { force: true }));
+    writeFileSync(path, `${pid}\n`);
   } catch (error) {
     report("warn", "check the configuration", { detail: `no pidfile: ${String(error)}` });
   }
+}
+
+/** Deletes the file when this process exits, if it has this process's ID then. */
+export function removePidFileAtExit({ pidFile }: Background): void {
+  if (pidFile === null) return;
+  process.on("exit", () => {
+    if (existsSync(pidFile) && Number(readFileSync(pidFile, "utf8")) === process.pid)
+      rmSync(pidFile);
+  });
 }

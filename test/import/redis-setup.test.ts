@@ -195,6 +195,8 @@ test.skipIf(process.platform === "win32")(
       await expect.poll(() => ask(port, "PING")).toBe("+PONG");
       const failed = launch(lab.freshDirectory("second"));
       expect(failed).toEqual({ status: 1, text: expect.stringContaining("EADDRINUSE") });
+      expect(launch(directory).status).toBe(1);
+      expect(Number(readFileSync(join(directory, "pid"), "utf8"))).toBe(pid);
     } finally {
       process.kill(pid);
     }
