@@ -9,6 +9,7 @@ import type { PeerAddress } from "../../transport/dialer.ts";
 import type { CallOrigin } from "../../transport/peer-handler.ts";
 import type { StatusRequest } from "../../transport/peer-message.ts";
 import type { Identity } from "../data-dir/identity.ts";
+import { lockDirectory } from "../data-dir/lock-directory.ts";
 import { readWholeFile, replaceFile } from "../data-dir/small-file.ts";
 import type { LocalShards } from "../local-shards.ts";
 import { clusterName } from "../names.ts";
@@ -117,7 +118,14 @@ export class ExpectedMember {
 
   /** Returns the error with which an earlier run stopped for another cluster, or null. */
   async earlierConflict(): Promise<DbError | null> {
-    const bytes = await readWholeFile(this.#environment.disk, this.#directory, OTHER_CLUSTER_FILE);
+    const [{ disk }, directory] = [this.#environment, this.#directory];
+    const bytes = await readWholeFile(disk, directory, OTHER_CLUSTER_FILE).catch(
+      async (error: unknown) => {
+        // Locking explains why a directory cannot be used.
+        await (await lockDirectory(disk, directory)).release();
+        throw error;
+      },
+    );
     return bytes === null ? null : new DbError("OTHER_CLUSTER", Buffer.from(bytes).toString());
   }
 
