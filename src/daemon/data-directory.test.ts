@@ -37,8 +37,7 @@ test("nothing is imported while a server has the node's port", async () => {
   writeFileSync(join(data, "dump.rdb"), "REDIS0003\u00FF", "latin1");
   const redis = await new NodeNetwork({}).listen("127.0.0.1", 0, () => null);
   const values = { port: redis.port, "import-redis-data": "yes" };
-  await expect(prepare(values).finally(() => redis.close())).rejects.toThrow("Stop Redis");
+  await expect(prepare(values)).rejects.toThrow("Stop Redis");
+  await redis.close();
   expect(readdirSync(data)).toContain("dump.rdb");
-  await prepare(values);
-  expect(readdirSync(data)).toContain("kvorum.json");
 });

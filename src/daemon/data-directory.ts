@@ -126,7 +126,7 @@ async function moveRedisFilesAside(config: ServerConfig, report: NodeLogReporter
   }
 }
 
-/** A Redis server that still runs would lose its files, and the import would lack its last writes. */
+/** A running Redis would lose its files, and the import would lack its last writes. */
 async function requireFreePort({ bind, port, ipv6Only }: ServerConfig): Promise<void> {
   const network = new NodeNetwork({ ipv6Only });
   try {

@@ -44,7 +44,8 @@ non-loopback address, a single node serves other hosts as follows:
 | \`requirepass\` and a cluster secret | Served | Served | Can join |
 
 The probes are \`/livez\`, \`/readyz\` and, with \`metrics-open yes\`, \`/metrics\`. A node that has
-\`--join\` or other members does not start without \`requirepass\` and a cluster secret.
+\`--join\` or other members does not start without \`requirepass\` and a cluster secret. With both,
+or on loopback, a node also opens a [cluster port](redis-differences.md#redis-cluster-clients).
 
 ## Data files
 
