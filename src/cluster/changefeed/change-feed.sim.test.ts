@@ -285,6 +285,25 @@ describe("writes to several shards arrive in the order of their replies", () => 
     expect(clock.monotonicMs() - startMs).toBeLessThan(40 * 20);
     expect((await fixture.expectAll(2, from)).map(textOf)).toEqual(fixture.written);
   });
+
+  test("from the first write after most nodes were down", async () => {
+    const { fixture } = await setUp();
+    const { cluster } = fixture;
+    const warnings = (): number =>
+      cluster
+        .machine(1)
+        .lines.filter(({ message }) => message === "change feed order depends on clocks").length;
+    const key = cluster.keyIn(1);
+    for (const at of [2, 3]) cluster.powerCut(at);
+    await cluster.run(1, "SET", key, "1");
+    await fixture.pass(3_000);
+    expect(warnings()).toBe(1);
+    for (const at of [2, 3]) await fixture.restart(at);
+    await fixture.pass(5_000);
+    await cluster.transferLeadership(1, 1);
+    expect(await cluster.run(1, "SET", key, "2")).toBe("+OK\r\n");
+    expect(warnings()).toBe(1);
+  });
 });
 
 test("removed shards that are no longer listed stop only the readers that need them", async () => {

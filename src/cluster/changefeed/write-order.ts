@@ -25,6 +25,8 @@ import type { RemoteShards } from "../routing/remote-shards.ts";
 
 /** A query is repeated at this interval. A peer that has missed one such interval is late. */
 const RESEND_MS = 25;
+/** A peer for which rounds no longer wait is asked at this interval, until it answers. */
+const PROBE_MS = 100;
 /** These operations have no changes, or the feed delivers them at their transaction's commit. */
 const UNORDERED: ReadonlySet<number> = new Set([
   CommandId.lockTxn,
@@ -66,6 +68,7 @@ export class WriteOrder implements TimestampGate {
   #ended: number;
   #isStartScheduled = false;
   #timer: Timer | null = null;
+  #probeTimer: Timer | null = null;
   #reportedMs = -Infinity;
   /** For how long rounds have waited for each late peer. A pause of this node does not count. */
   readonly #waitedMs = new Map<number, number>();
@@ -123,6 +126,7 @@ export class WriteOrder implements TimestampGate {
 
   close(): void {
     this.#timer?.cancel();
+    this.#probeTimer?.cancel();
     this.#round = null;
     this.#waiting.clear();
   }
@@ -177,18 +181,31 @@ export class WriteOrder implements TimestampGate {
   }
 
   #ask(round: Round): void {
-    const { environment, transport } = this.#deps;
-    const query = { request: this.#started, isReply: false, hlcMs: 0 };
-    for (const id of round.unanswered) {
-      const isSent = transport.send(id, { kind: "timestampQuery", ...query });
-      if (!isSent && !this.#waitedMs.has(id)) this.#waitedMs.set(id, 0);
-    }
-    this.#timer = environment.scheduler.after(RESEND_MS, () => {
+    for (const id of round.unanswered)
+      if (!this.#query(id) && !this.#waitedMs.has(id)) this.#waitedMs.set(id, 0);
+    this.#timer = this.#deps.environment.scheduler.after(RESEND_MS, () => {
       for (const id of round.unanswered)
         this.#waitedMs.set(id, (this.#waitedMs.get(id) ?? 0) + RESEND_MS);
       this.#ask(round);
     });
     this.#check(round);
+  }
+
+  /** Returns whether the query was sent. */
+  #query(peer: number): boolean {
+    const query = { request: this.#started, isReply: false, hlcMs: 0 };
+    return this.#deps.transport.send(peer, { kind: "timestampQuery", ...query });
+  }
+
+  /** Without this, the next write would skip these peers, however long ago they have returned. */
+  #probeSkipped(): void {
+    const { scheduler } = this.#deps.environment;
+    const skipped = this.#peers().filter(
+      (id) => (this.#waitedMs.get(id) ?? 0) >= limits.feedOrderWaitMsMax,
+    );
+    for (const id of skipped) this.#query(id);
+    this.#probeTimer =
+      skipped.length === 0 ? null : scheduler.after(PROBE_MS, () => this.#probeSkipped());
   }
 
   #check(round: Round): void {
@@ -201,6 +218,7 @@ export class WriteOrder implements TimestampGate {
       if (awaited.length > 0) unheard = id;
     }
     if (unheard !== 0) this.#reportUnheard(unheard);
+    if (unheard !== 0 && this.#probeTimer === null) this.#probeSkipped();
     this.#timer!.cancel();
     this.#round = null;
     this.#pass(latestMs);
