@@ -323,7 +323,7 @@ export abstract class ReplicaFacade {
     return this.slotGate.hasWaitingClients;
   }
 
-  /** Whether a slot is locked, or a lock has been proposed. */
+  /** Whether a slot is locked, or a lock or a commit of values has been proposed. */
   get isLocking(): boolean {
     return this.slotGate.isLocking;
   }

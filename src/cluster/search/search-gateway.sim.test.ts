@@ -270,6 +270,26 @@ describe("under constant cross-shard transactions", () => {
     expect(await cluster.run(2, "mset", ...pairs)).toBe("+OK\r\n");
     expect(cluster.world.nowMs - sinceMs).toBeGreaterThan(900);
   });
+
+  test("a hold does not start while a commit is in flight", async () => {
+    const cluster = await ShardedCluster.of(1, 2);
+    const leader = cluster.leaderOf(2);
+    const reached = watchFailpoints();
+    const pairs = [cluster.keyIn(1), "1", cluster.keyIn(2), "1"];
+    const written = cluster.client(leader).run("mset", ...pairs);
+    await cluster.until("it is prepared", () => reached.has("txn.prepared"));
+    const others = MACHINES.filter((number) => number !== leader);
+    cluster.world.fabric.partition(
+      [`n${leader}`],
+      others.map((number) => `n${number}`),
+    );
+    await cluster.world.advance(20);
+    const args = holdArguments({ id: 1, leaseMs: 100, isNew: true });
+    const { logs } = cluster.nodeOf(leader).transactions;
+    expect(numberOf(await cluster.world.settle(logs.run(2, holdTxnsCommand, args)))).toBe(0);
+    cluster.world.fabric.healAll();
+    expect(await cluster.world.settle(written)).toBe("+OK\r\n");
+  });
 });
 
 describe("a deposed leader", () => {

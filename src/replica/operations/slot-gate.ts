@@ -88,6 +88,8 @@ export class SlotGate {
   #waiting: Batch[] = [];
   readonly #waitingSessions = new Set<number>();
   #proposed: ProposedLock[] = [];
+  /** The index of the last proposed commit of values, which changes keys without a lock. */
+  #commitIndex = 0;
   /** The slots that the current batch will lock, or has reserved after its first admitted lock. */
   readonly #lockedByBatch = new Set<number>();
   /**
@@ -295,10 +297,11 @@ export class SlotGate {
     return this.#waiting.length === 0 && this.#proposed.length === 0;
   }
 
-  /** Whether a slot is locked, or a lock has been proposed. */
+  /** Whether a slot is locked, or a lock or a commit of values has been proposed. */
   get isLocking(): boolean {
     const { appliedIndex } = this.#replica.state;
-    return this.#ownership.hasLocks || this.#proposed.some(({ index }) => index > appliedIndex);
+    if (this.#ownership.hasLocks || this.#commitIndex > appliedIndex) return true;
+    return this.#proposed.some(({ index }) => index > appliedIndex);
   }
 
   get #admitsLocks(): boolean {
@@ -417,9 +420,11 @@ export class SlotGate {
 
   /** Called when a batch has been proposed. The slots that it locks count as locked from now on. */
   proposed(batch: Batch): void {
-    if (batch.slotSteps === 0) return;
+    if (batch.slotSteps + batch.crossShardSteps === 0) return;
     batch.forEach((kind, { bytes, view }, at) => {
-      if (kind !== LOGGED || !isSlotStep(operationCommandId(view, at))) return;
+      const id = operationCommandId(view, at);
+      if (id === CommandId.commitTxn) this.#commitIndex = batch.index;
+      if (kind !== LOGGED || !isSlotStep(id)) return;
       const slots = this.#lockedBy(bytes, view, at);
       if (slots.length > 0) this.#proposed.push({ index: batch.index, slots: new Set(slots) });
     });
@@ -475,6 +480,7 @@ export class SlotGate {
   /** Called when the role or term changes. Requeues all operations for the next leader to check. */
   onRoleChanged(): void {
     this.#proposed = [];
+    this.#commitIndex = 0;
     this.#operations.putFirst(this.#takeWaiting());
   }
 
