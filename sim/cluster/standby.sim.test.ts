@@ -222,6 +222,15 @@ test("a standby that loses its primary during a resync is promoted with its data
   expect([await contentsOf(standby), await databaseSizesOf(standby)]).toEqual(before);
 });
 
+test("the first snapshot needs no empty database", async () => {
+  const primary = await ChangeFeedFixture.withRetention(1, 1, "10mb");
+  const standby = await primary.addCluster(1);
+  await callAll(primary, ...marks(...Array.from({ length: 16 }, (_, at) => at)));
+  await standby.send("KV.FOLLOW", "START", `${primary.fleet.names[0]}:${CLIENT_PORT}`);
+  await standby.poll("it is complete", async () => (await standby.send("GET", "k")) === "0");
+  expect(await databaseSizesOf(standby)).toEqual(await databaseSizesOf(primary));
+});
+
 test("a resync that lacks databases stalls, and keeps the data", async () => {
   const regions = await Regions.of([1, 1], [1, 1]);
   const { primary, standby } = regions;
