@@ -17,6 +17,7 @@ import type { KvorumNode } from "../node.ts";
 import { reshardedPlan } from "../rebalance/shard-plan.ts";
 import { MACHINES, ShardedCluster } from "../testing/sharded-cluster.ts";
 import { SplitCluster } from "../testing/split-cluster.ts";
+import { AtomicReads } from "../transactions/atomic-reads.ts";
 import { numberOf } from "../transactions/log-port.ts";
 import { ShardLogs } from "../transactions/shard-logs.ts";
 import type { QueryOptions } from "./search-gateway.ts";
@@ -251,10 +252,14 @@ describe("under constant cross-shard transactions", () => {
     await search(cluster, 2);
     slowDown(cluster);
     cluster.iterationMs = 5;
+    // Right after the first query, the shards are still quiet, and no hold would be needed.
+    await cluster.world.advance(100);
+    const attempt = vi.spyOn(AtomicReads.prototype, "attempt");
     const sinceMs = cluster.world.nowMs;
     expect(await search(cluster, 2)).toHaveLength(KEYS.length - 1);
     const tookMs = cluster.world.nowMs - sinceMs;
     await stop();
+    expect(attempt.mock.calls.map(([number]) => number)).toEqual([0, 1]);
     expect(writer.slowestMs).toBeLessThan(tookMs / 3);
   });
 
