@@ -9,6 +9,7 @@ import { type EntryFrame, EntryFrameReader } from "../cluster/backup/entry-frame
 import { EntryType } from "../raft/types.ts";
 import { emptyHeader, readEntryHeader } from "../replica/apply/entry-header.ts";
 import { splitIn } from "../replica/apply/split-state.ts";
+import { SYSTEM_SHARD } from "../storage/ownership.ts";
 import { type BaseRequest, fetchBase, type FetchedBase } from "./fetch-base.ts";
 import type { BackupDirectory } from "./backup-directory.ts";
 import type { BaseSnapshot, ShardBackup } from "./recovery-point.ts";
@@ -219,8 +220,11 @@ export class ShardFetcher {
   /** Syncs what has been fetched so far, and returns its description. */
   async sync(): Promise<ShardBackup> {
     const base = this.#base;
+    // Another shard is empty before its first entry, but without the system shard, there is no
+    // cluster to restore.
+    const isEmptyBefore = base?.index === 0 && this.#options.shard !== SYSTEM_SHARD;
     const canRestoreFromBaseTime =
-      base !== null && this.#hasAllTimestamps && (base.orderMs > 0 || !base.index);
+      base !== null && this.#hasAllTimestamps && (base.orderMs > 0 || isEmptyBefore);
     const fromMs = canRestoreFromBaseTime ? base.orderMs : this.#firstTimestampMs!;
     return {
       shard: this.#options.shard,
