@@ -17,7 +17,7 @@ beforeAll(async () => {
   const join = ["--join", `127.0.0.1:${leader.peerPort}`];
   const options = { shards: 1, nodes: 1, http: true };
   replica = await KvorumServer.start(lab, { ...options, flags: [...join, "--replica", "yes"] });
-  // Add a third node. If the read replica could vote, there would be three voters instead of one.
+  // Add a third node. If the read replica could vote, there would be three voters instead of two.
   await KvorumServer.start(lab, { shards: 1, nodes: 1, flags: join });
 });
 
@@ -39,9 +39,11 @@ test("a read replica has the data but does not vote", async () => {
   await leader.with((connection) => connection.send("SET", "a", "1"));
   await replica.with(async (connection) => {
     expect(await connection.send("GET", "a")).toBe('"1"');
-    const info = await connection.send("INFO", "kvorum");
+    let info = "";
+    while (!(info = await connection.send("INFO", "kvorum")).includes("member_3:voter=1"))
+      await pause(20);
     expect(info).toContain("role:learner");
-    expect(info).toContain("voters:1");
+    expect(info).toContain("voters:2");
     expect(info).toMatch(/member_2:voter=0,online=1,replica=1/);
   });
 });
