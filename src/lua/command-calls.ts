@@ -143,9 +143,13 @@ export class CommandCalls {
     const lua = this.#lua;
     lua.budget.spend(size >> 6);
     const args = this.#args;
-    const bytes = size <= REUSED_BYTES ? this.#argumentBuffer : Buffer.allocUnsafe(size);
-    const view = size <= REUSED_BYTES ? this.#argumentView : viewOf(bytes);
-    args.setMemory(bytes, view);
+    if (size <= REUSED_BYTES) args.setMemory(this.#argumentBuffer, this.#argumentView);
+    else if (size > args.bytes.length) {
+      // Consecutive long calls share a buffer.
+      const long = Buffer.allocUnsafe(size);
+      args.setMemory(long, viewOf(long));
+    }
+    const { bytes, view } = args;
     args.reserve(count);
     args.count = count;
     const { bytes: luaBytes, view: luaView } = lua;

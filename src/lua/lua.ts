@@ -176,6 +176,19 @@ export class Lua extends LuaMemory {
     module._lua_remove(state, -2);
   }
 
+  /** Pushes a string that repeats a range of Lua's memory, without a copy outside that memory. */
+  pushRepeated(state: Pointer, from: Pointer, textLength: number, count: number): void {
+    const { module } = this;
+    const length = textLength * count;
+    const isLong = length > SCRATCH_BYTES;
+    const block = isLong ? module._lua_newuserdata(state, length) : this.#scratch;
+    if (length > 0) module.HEAPU8.copyWithin(block, from, from + textLength);
+    for (let done = textLength; done < length; done *= 2)
+      module.HEAPU8.copyWithin(block + done, block, block + Math.min(done, length - done));
+    module._lua_pushlstring(state, block, length);
+    if (isLong) module._lua_remove(state, -2);
+  }
+
   /** Pushes an array table of the arguments in `[from, end)`. */
   pushArgs(
     state: Pointer,

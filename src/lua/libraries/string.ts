@@ -1,6 +1,5 @@
 // Interruptible replacements for the `string` functions that could otherwise run practically
 // forever or exhaust memory.
-import { viewOf } from "../../base/bytes.ts";
 import { ByteSink } from "../byte-sink.ts";
 import { findTextArgument, integerArgument } from "../function-arguments.ts";
 import { LuaType } from "../lua-memory.ts";
@@ -39,9 +38,7 @@ export function stringFunctions(lua: Lua): Record<string, LuaFunction> {
       const count = Math.max(integerArgument(lua, state, 2) | 0, 0);
       if (textLength * count > lua.bytesMax) lua.fail(state, "not enough memory");
       lua.budget.spend((textLength * count) >> 5);
-      const text = lua.bytes.subarray(textAt, textAt + textLength);
-      const bytes = Buffer.alloc(textLength * count, text);
-      lua.pushBytes(state, bytes, viewOf(bytes), 0, bytes.length);
+      lua.pushRepeated(state, textAt, textLength, count);
       return 1;
     },
   };

@@ -37,3 +37,21 @@ test.each([0, 1, 100, 262_143, 262_144, 262_145, 1_000_000])(
     expect(seen).toEqual(Array.from({ length: 3 }, () => "1 3 GET"));
   },
 );
+
+test("receives consecutive long requests into one buffer of their size", () => {
+  const memory = new SharedArrayBuffer(EXCHANGE_BYTES);
+  const loop = new LoopSide(memory);
+  const buffers = new Set<Buffer>();
+  const thread = new ThreadSide(memory, () => {
+    const isPartial = loop.hasPartialRequest;
+    expect(loop.receive()).toBe(!isPartial);
+    buffers.add(loop.received.bytes);
+    if (!isPartial) loop.respond(loop.received.bytes, loop.received.view, 0);
+    loop.sleep();
+  });
+  const question = new MessageBytes();
+  writeArgs(question, ThreadRequest.call, 2, argsOf([Buffer.alloc(3_000_000)]));
+  loop.sleep();
+  for (let round = 0; round < 3; round++) thread.request(question);
+  expect([...buffers].map(({ length }) => length)).toEqual([question.length]);
+});

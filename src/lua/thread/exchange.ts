@@ -7,7 +7,8 @@ import { copyBytes, viewOf } from "../../base/bytes.ts";
 const TURN = 0;
 const SLEEPS = 1;
 const LENGTH = 2;
-const HAS_MORE = 3;
+/** The bytes of the message that follow this chunk. */
+const REMAINING = 3;
 const HEADER_BYTES = 16;
 const CHUNK_BYTES: number = 256 * 1024;
 /** The size of the shared memory. */
@@ -33,9 +34,11 @@ export class MessageBytes {
   view: DataView = viewOf(this.bytes);
   length = 0;
 
+  /** A long buffer is kept while the messages are long, so that a series leaves no garbage. */
   clear(): void {
+    if (this.length <= REUSED_BYTES && this.bytes.length > REUSED_BYTES)
+      this.#use(Buffer.allocUnsafeSlow(REUSED_BYTES));
     this.length = 0;
-    if (this.bytes.length > REUSED_BYTES) this.#use(Buffer.allocUnsafeSlow(REUSED_BYTES));
   }
 
   /** Reserves `size` more bytes and returns their offset. */
@@ -81,14 +84,17 @@ class ExchangeSide {
     copyBytes(bytes, view, from, this.#buffer, this.#bufferView, 0, length);
     const next = from + length < end ? from + length : 0;
     this.words[LENGTH] = length;
-    this.words[HAS_MORE] = next === 0 ? 0 : 1;
+    this.words[REMAINING] = end - from - length;
     return next;
   }
 
   /** Appends the received chunk to `received`. Returns whether more chunks follow. */
   protected receiveChunk(): boolean {
     const length = this.words[LENGTH]!;
-    const at = this.received.add(length);
+    const remaining = this.words[REMAINING]!;
+    // The first chunk makes room for the whole message, so that the buffer grows only once.
+    const at = this.received.add(length + remaining);
+    this.received.length -= remaining;
     copyBytes(
       this.#buffer,
       this.#bufferView,
@@ -98,7 +104,7 @@ class ExchangeSide {
       at,
       length,
     );
-    return this.words[HAS_MORE] === 1;
+    return remaining > 0;
   }
 
   protected pass(to: number): void {
@@ -174,6 +180,11 @@ export class LoopSide extends ExchangeSide {
   /** Whether a request, or a chunk of one, is waiting. */
   get hasRequest(): boolean {
     return Atomics.load(this.words, TURN) === LOOP;
+  }
+
+  /** Whether a chunk is waiting that does not complete a request. */
+  get hasPartialRequest(): boolean {
+    return this.hasRequest && (this.#response !== null || this.words[REMAINING]! > 0);
   }
 
   /**

@@ -84,6 +84,8 @@ export class Effects {
   /** The encoded writes, each preceded by its length, like the arguments of an operation. */
   readonly #operations = new OperationBuffer(4096);
   #count = 0;
+  /** Whether the writes were saved for another slice, which will need their memory again. */
+  #isSaved = false;
 
   /** Clears the effects, and sets the random seeds for the next operation. */
   begin(seed1: number, seed2: number): void {
@@ -91,7 +93,9 @@ export class Effects {
     this.seed2 = seed2;
     this.#replySlot = NO_SLOT;
     this.#count = 0;
-    this.#operations.recycle();
+    if (this.#isSaved) this.#operations.clear();
+    else this.#operations.recycle();
+    this.#isSaved = false;
     this.dropMessages();
   }
 
@@ -139,6 +143,7 @@ export class Effects {
    * `from`.
    */
   saveTo(progress: ScriptProgress, from: EffectsPosition): void {
+    this.#isSaved = true;
     const at = from.length + progress.operations.length;
     const size = this.#operations.length - at;
     const to = progress.operations.reserve(size);

@@ -129,6 +129,7 @@ export class LongScript {
   run(applier: Applier, index: number, replayMsMax: number): SealedEntry | null {
     if (this.#sealed !== null) return this.#sealed;
     if (!this.#isFirst && !this.hasWork) return null;
+    if (this.#killed === null && !this.#engine.passChunks()) return null;
     this.#isFirst = false;
     if (this.#lastSliceMs >= LONG_SLICE_MS) applier.context.onLongWork?.();
     const { clock } = this.#runner;

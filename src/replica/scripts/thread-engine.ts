@@ -93,6 +93,21 @@ export class ThreadEngine implements FunctionEngine {
   }
 
   /**
+   * Exchanges the chunks of a long call or reply, and returns whether a slice should follow. Chunks
+   * need no data, whereas each slice allocates memory to replay the script's writes.
+   */
+  passChunks(): boolean {
+    const exchange = this.#exchange;
+    const untilMs = this.#clock.monotonicMs() + SLICE_MS;
+    exchange.wake();
+    while (exchange.hasPartialRequest) {
+      exchange.receive();
+      if (this.#clock.monotonicMs() >= untilMs || !exchange.wait(WAIT_MS)) return false;
+    }
+    return true;
+  }
+
+  /**
    * Call it before each slice.
    *
    * @param replayMsMax The script is aborted if replaying its writes takes longer than this in
