@@ -210,7 +210,7 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: EQUAL_STATES,
   },
   readBeforeNoop: {
-    ...byFault("leadership transfer", 3, {
+    ...byFault("leadership transfer", 2, {
       delayMs: { min: 0.05, max: 20 },
       diskMs: { min: 0.05, max: 30 },
       clients: 8,
@@ -282,9 +282,11 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     rule: "client-side caches are invalidated",
   },
   delayedEntriesVisibleEarly: {
-    seed: 116,
-    commands: 200,
+    seed: 2,
+    // All jobs are added before the first is due. After an early release, XADD would fail instead.
+    commands: 10,
     workload: "job",
+    tuning: { nodes: 1, replicationFactor: 0, clients: 4, thinkMs: 0, faultNames: [] },
     rule: "jobs complete once and are never early",
   },
   diskReadOvertaken: byScenario("beyond memory", 3, NO_DISK_DATA_LOSS),
@@ -331,10 +333,11 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     equivalents: [{ rule: SINGLE_NODE, reason: "A client can receive the wrong reply first." }],
   },
   resentReadSeesLaterWrite: {
-    seed: 11,
+    seed: 2,
     short: true,
     workload: "equivalence",
     fault: "lost responses",
+    tuning: { ...SLOW_LINKS, clients: 8, thinkMs: 0, faultEveryMs: [30, 200] },
     rule: SINGLE_NODE,
   },
   scriptStopsBetweenWrites: { seed: 56, short: true, workload: "full memory", rule: SINGLE_NODE },
@@ -374,8 +377,8 @@ export const BUG_REPRODUCTIONS: Readonly<Record<SimulatedBug, BugReproduction>> 
     ...byScenario("lost commit replies", 3, EXACTLY_ONCE),
     limits: { repliesPerSessionMax: 4 },
   },
-  pipelineReadsNotValidated: byScenario("ordered reads", 64, SESSION_ORDER),
-  readIgnoresSlotLocks: byScenario("ordered reads", 13, SESSION_ORDER),
+  pipelineReadsNotValidated: byScenario("ordered reads", 45, SESSION_ORDER),
+  readIgnoresSlotLocks: byScenario("ordered reads", 12, SESSION_ORDER),
   migrationRecordDropped: byScenario("migration target crash", 8, "each slot has one owner"),
   discardedReplyWriteRerun: byScenario("full reply tables", 1, EXACTLY_ONCE),
   sickNodeKeepsLeading: byScenario("sick node", 1, "one sick node causes no outage"),
