@@ -8,8 +8,9 @@ const CHAINS = 4;
 const READERS = 9;
 const READS_MAX = 12;
 const THINK_MS_MAX = 20;
-/** Widely varying delays make the shards execute their reads at very different times. */
-const DELAY_MS = { min: 0.1, max: 15 };
+const DELAY_MS = { min: 0.1, max: 2 };
+/** One link at a time is so slow that a whole write fits between the reads of two shards. */
+const SLOW_DELAY_MS = { min: 20, max: 60 };
 /** The number of phases. Leadership is transferred between phases. */
 const PHASES = 3;
 const PHASE_MS = 700;
@@ -64,7 +65,12 @@ export async function orderedReads(context: ScenarioContext): Promise<void> {
   });
   for (let phase = 0; phase < PHASES; phase++) {
     if (phase > 0) transferLeadership(context);
+    const from = context.pick(fleet.machines);
+    const to = context.pick(fleet.machines.filter((machine) => machine !== from));
+    const link = fleet.world.fabric.link(from.name, to.name);
+    link.delay = SLOW_DELAY_MS;
     await context.advance(PHASE_MS);
+    link.delay = null;
   }
   workload.isWanted = false;
   await context.within(Promise.all([...writers, ...readers]), LAST_REPLY_MS);
