@@ -35,22 +35,29 @@ async function start(onDisk: "all" | "none" = "none"): Promise<BackupFixture> {
 }
 
 test.each(["none", "all"] as const)(
-  "a restore runs parts before it drops locks and shifts TTLs (on disk: %s)",
+  "a restore runs parts before it revokes locks and shifts TTLs (on disk: %s)",
   async (onDisk) => {
     const site = await start(onDisk);
-    await run(site, "KV.LOCK b ann 60000; SET d 5 PX 1");
+    const annToken = await run(site, "KV.LOCK b ann 60000");
+    await run(site, "SET d 5 PX 1");
     await site.world.advance(5);
     const held = holdFinalSteps();
-    await run(
+    const replies = await run(
       site,
       "MULTI; SETNX b taken; INCR c; PEXPIRE c 60000; KV.LOCK a ben 9000000; INCR d; EXEC",
     );
+    const [ann, ben] = [Number(annToken), Number((replies as unknown[])[3])];
     await site.backUp();
     held.release();
     const restored = await site.restored(null, HOUR_MS, true);
     // By now, the coordinator has resent the parts of its transaction record.
     await site.advance(6_000);
-    expect(await run(site, "MGET a b c d", restored)).toEqual([null, null, "1", "1"]);
+    const values = [`${ben} ben`, `${ann} ann`, "1", "1"];
+    expect(await run(site, "MGET a b c d", restored)).toEqual(values);
+    for (const [key, token] of Object.entries({ a: ben, b: ann })) {
+      expect(await run(site, `KV.FENCE ${key} ${token}`, restored)).toMatch(/^LOCK_LOST/);
+      expect(Number(await run(site, `KV.LOCK ${key} cy 60000`, restored))).toBeGreaterThan(token);
+    }
   },
 );
 
