@@ -6,8 +6,9 @@ import { BackupDirectory } from "../../src/backup/backup-directory.ts";
 import { restore } from "../../src/backup/restore.ts";
 import type { RestoreLosses } from "../../src/backup/salvage/reconcile.ts";
 import { changeLimits } from "../../src/base/limits/limits.ts";
-import { SLOT_COUNT } from "../../src/base/slot.ts";
+import { SLOT_COUNT, slotOfKey } from "../../src/base/slot.ts";
 import { isComplete } from "../../src/cli/backup/restore-notices.ts";
+import { CommandId } from "../../src/commands/ids.ts";
 import { sleep } from "../../src/platform/clock.ts";
 import { SimRandom } from "../../src/platform/simulated/sim-random.ts";
 import { seedsFrom } from "../../test/support/scale.ts";
@@ -19,7 +20,7 @@ import {
   isKeyInRanges,
   type RestoredNode,
 } from "./testing/disaster-fixture.ts";
-import { holdFinalSteps } from "./testing/held-steps.ts";
+import { holdFinalSteps, holdSteps } from "./testing/held-steps.ts";
 import { TransactionWorkload } from "./testing/transaction-workload.ts";
 
 const HOUR_MS = 3_600_000;
@@ -248,6 +249,43 @@ describe("with replicas from different times", () => {
           { shard: 1, state: "applied", keys: ["b"] },
           { shard: 2, state: "applied", keys: ["c"] },
           { shard: 3, state: "lost", keys: [] },
+        ],
+      },
+    ]);
+  });
+
+  test("a failed commit is reported if one of its slots has migrated since", async () => {
+    const site = await DisasterFixture.start(1, 3);
+    await site.reshard(3);
+    const { machines } = site.fleet;
+    const deposed = machines.find(
+      ({ server }) => server!.cluster.node.shards.get(3)!.replica.serving,
+    )!;
+    const others = machines.filter((machine) => machine !== deposed);
+    const held = holdSteps((_shard, commandId) => commandId === CommandId.commitTxn);
+    void site.clientAt(deposed).call("MSET", "b", "1", "a", "1");
+    await site.advance(100);
+    site.world.fabric.partition(
+      [deposed.name],
+      others.map(({ name }) => name),
+    );
+    held.release();
+    await site.advance(30);
+    deposed.kill();
+    await site.advance(5_000);
+    const slot = slotOfKey(Buffer.from("a"));
+    await site.moveSlots(2, [slot, slot]);
+    await site.sendTo(others[0]!, "SAVE");
+    for (const machine of others) machine.kill();
+    // Only shard 2 comes from after the migration.
+    for (const shard of [1, 3]) removeSnapshots(site, machines.indexOf(others[0]!) + 1, shard);
+    const { machine, losses } = await site.salvage([deposed, others[0]!]);
+    expect(await site.sendTo(machine, "MGET", "b", "a")).toEqual(["1", null]);
+    expect(losses.incompleteTransactions).toMatchObject([
+      {
+        parts: [
+          { shard: 1, state: "applied", keys: ["b"] },
+          { shard: 3, state: "unknown", keys: ["a"] },
         ],
       },
     ]);

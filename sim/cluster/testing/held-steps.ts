@@ -1,4 +1,4 @@
-// Holds back the last steps of cross-shard transactions, so that a test can act after a commit.
+// Holds back steps of cross-shard transactions, so that a test can act before or after a commit.
 import { onTestFinished, vi } from "vitest";
 import { ShardLogs } from "../../../src/cluster/transactions/shard-logs.ts";
 import { CommandId } from "../../../src/commands/ids.ts";
@@ -15,12 +15,16 @@ export interface HeldSteps {
 
 /** Holds the finalize steps and parts that any node sends to the selected shards. */
 export function holdFinalSteps(isHeld: (shard: number) => boolean = () => true): HeldSteps {
+  return holdSteps((shard, commandId) => isFinalizeStep(commandId) && isHeld(shard));
+}
+
+/** Holds the selected steps that any node sends. */
+export function holdSteps(isHeld: (shard: number, commandId: number) => boolean): HeldSteps {
   const send = Reflect.get(ShardLogs.prototype, "run");
   const held: (() => void)[] = [];
   const spy = vi.spyOn(ShardLogs.prototype, "run");
   spy.mockImplementation(async function (this: ShardLogs, ...step) {
-    if (isFinalizeStep(step[1].id) && isHeld(step[0]))
-      await new Promise<void>((resolve) => void held.push(resolve));
+    if (isHeld(step[0], step[1].id)) await new Promise<void>((resolve) => void held.push(resolve));
     return send.apply(this, step);
   });
   const drop = (): void => spy.mockRestore();

@@ -75,7 +75,7 @@ export async function reconcile(
     missingShards,
     emptySlots: rangesOf(sources.shards, 0),
     outdatedSlots: rangesOf(sources.outdated, 1),
-    incompleteTransactions: findIncomplete(shards),
+    incompleteTransactions: findIncomplete(shards, sources),
     risks: findRisks(shards, sources),
   };
 }

@@ -26,7 +26,7 @@ import type { Args } from "../../resp/args.ts";
 import { argsOf } from "../../resp/args-builder.ts";
 import { NullReplyWriter, type ReplyWriter } from "../../resp/reply-writer.ts";
 import type { RestoreRepair } from "../renewal.ts";
-import type { SlotSources, Surveys } from "./slot-owners.ts";
+import { replacedSlots, type SlotSources, type Surveys } from "./slot-owners.ts";
 import { awaitedResults } from "./transactions.ts";
 
 /**
@@ -121,9 +121,7 @@ export class ShardRepair implements CommandObserver, RestoreRepair {
     const { slotMigrator } = keyspace;
     const { ownership } = keyspace.store;
     const slotVersion = slotVersionOf(plan);
-    const outdated = Array.from(ownership.slots).filter(
-      (slot) => sources.shards[slot] !== this.#shard || sources.reclaimed.has(slot),
-    );
+    const outdated = replacedSlots(this.#shard, ownership, sources);
     if (outdated.length > 0) {
       // Drop the keys with a migration to no shard. The real owners are recorded below.
       const lock = { move: ownership.lastMigration + 1, to: 0, slots: outdated };

@@ -1,6 +1,7 @@
 // Chooses exactly one owner for each hash slot, although the restored shards may have logged
 // different parts of its migrations.
 import { SLOT_COUNT } from "../../base/slot.ts";
+import type { SlotOwnership } from "../../storage/ownership.ts";
 import type { ShardSurvey } from "./shard-survey.ts";
 import type { ArrivalStep, DepartureStep } from "./step-recorder.ts";
 
@@ -64,6 +65,17 @@ export function chooseSlotSources(surveys: Surveys): SlotSources {
     }
   }
   return { shards, reclaimed, outdated };
+}
+
+/** The slots that a shard has at the end of its log, and for which other data was chosen. */
+export function replacedSlots(
+  shard: number,
+  ownership: SlotOwnership,
+  sources: SlotSources,
+): number[] {
+  return Array.from(ownership.slots).filter(
+    (slot) => sources.shards[slot] !== shard || sources.reclaimed.has(slot),
+  );
 }
 
 /** The slots that a shard has only by entries that the old cluster never committed. */

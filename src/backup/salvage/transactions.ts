@@ -1,11 +1,12 @@
 // Matches the steps of cross-shard transactions across the restored shards, to find those that are
 // applied in only some shards, and the periods for which that cannot be determined.
+import { slotOfKey } from "../../base/slot.ts";
 import { rangesOf, type SlotRange } from "../../cluster/rebalance/shard-plan.ts";
 import { txnName } from "../../commands/internal/txn-pending.ts";
 import type { PreparedTxn } from "../../commands/internal/txn-records.ts";
 import type { KeyNames } from "./changed-keys.ts";
 import type { ShardSurvey } from "./shard-survey.ts";
-import { isSeenAtSource, type SlotSources, type Surveys } from "./slot-owners.ts";
+import { isSeenAtSource, replacedSlots, type SlotSources, type Surveys } from "./slot-owners.ts";
 import type { CommitStep, ResultPart } from "./step-recorder.ts";
 
 /** A lock number is the index of its entry times this, plus the position of the operation. */
@@ -81,26 +82,61 @@ function hasLastLock(
 }
 
 /** Lists the incomplete transactions that the logs and snapshots show, newest first. */
-export function findIncomplete(shards: RestoredShards): IncompleteTransaction[] {
+export function findIncomplete(
+  shards: RestoredShards,
+  sources: SlotSources,
+): IncompleteTransaction[] {
+  const isReplaced = replacedPartsOf(shards.surveys, sources);
   const found: IncompleteTransaction[] = [];
   for (const coordinator of shards.surveys.values()) {
     for (const [name, decided] of coordinator.steps.decided) {
-      const parts = decided.parts.flatMap((part) => {
+      const parts = decided.parts.flatMap((part): TransactionPart[] => {
         const state = stateOf(name, part, decided, coordinator, shards);
         return state === null ? [] : [{ shard: part.shard, state, ...part.names }];
       });
-      if (parts.every(({ state }) => state === "applied")) continue;
-      const own = {
-        shard: coordinator.shard,
-        state: "applied",
-        ...(decided.names ?? UNKNOWN_KEYS),
-      } as const;
       // Only a commit with values changes the coordinator's keys itself.
-      const hasValues = decided.parts[0]!.lockIndex === null;
-      found.push({ timeMs: decided.hlcMs, parts: hasValues ? [...parts, own] : parts });
+      if (decided.parts[0]!.lockIndex === null) {
+        const names = decided.names ?? UNKNOWN_KEYS;
+        parts.push({ shard: coordinator.shard, state: "applied", ...names });
+      }
+      // Slots that migrated later have the writes only if the old cluster committed them.
+      if (!isKnownCommitted(name, decided, coordinator, shards)) {
+        for (const [at, part] of parts.entries()) {
+          if (part.state === "applied" && isReplaced(part))
+            parts[at] = { ...part, state: "unknown" };
+        }
+      }
+      if (parts.some(({ state }) => state !== "applied"))
+        found.push({ timeMs: decided.hlcMs, parts });
     }
   }
   return [...found, ...findUndecided(shards)].toSorted((left, right) => right.timeMs - left.timeMs);
+}
+
+/** Whether the old cluster cannot have replaced the entry with a coordinator's decision. */
+function isKnownCommitted(
+  name: string,
+  { index, parts }: CommitStep,
+  coordinator: ShardSurvey,
+  { surveys, isConsistent }: RestoredShards,
+): boolean {
+  if (isConsistent || index <= coordinator.committed.index) return true;
+  return parts.some(({ shard }) => surveys.get(shard)?.steps.finalized.has(name) === true);
+}
+
+/** Returns a test of whether a part has keys in slots for which its shard's data is not used. */
+function replacedPartsOf(
+  surveys: Surveys,
+  sources: SlotSources,
+): (part: TransactionPart) => boolean {
+  const replaced = new Map<number, Set<number>>();
+  for (const { shard, ownership } of surveys.values())
+    replaced.set(shard, new Set(replacedSlots(shard, ownership, sources)));
+  return ({ shard, keys, hasAllKeys }) => {
+    const slots = replaced.get(shard)!;
+    if (hasAllKeys) return slots.size > 0;
+    return keys.some((key) => slots.has(slotOfKey(Buffer.from(key, "latin1"))));
+  };
 }
 
 /** Whether a participant has the results. Null if the participant has left the cluster. */
