@@ -1,5 +1,6 @@
 // Tests the traffic between the nodes of an idle cluster with many shards.
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
+import { changeLimits } from "../../src/base/limits/limits.ts";
 import { LargeCluster } from "./large-cluster.ts";
 import { measureTraffic } from "./traffic.ts";
 
@@ -7,6 +8,9 @@ const NODES = 12;
 const SHARDS = 40;
 
 test("an idle node sends one heartbeat per peer, plus Raft messages for its replicas", async () => {
+  // This is the traffic before the shards become quiescent, which quiescence.sim.test.ts covers.
+  changeLimits({ quiescenceIdleMs: Infinity });
+  onTestFinished(() => changeLimits({}));
   const cluster = new LargeCluster(1);
   await cluster.growTo(NODES);
   await cluster.writeKeys();

@@ -190,8 +190,7 @@ export class LargeCluster extends SimCluster {
     for (const number of numbers) {
       const machine = this.machine(number);
       await this.until(`${machine.name} is up`, () => machine.node !== null);
-      // Enable slot migration and replica placement, as a server does once all members have
-      // reported that their release supports them.
+      // Enable slot migration, as a server does once it has loaded the settings.
       const { policy } = machine.node!.node;
       policy.mayMigrate = true;
       policy.mode = "off";
