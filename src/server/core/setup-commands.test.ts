@@ -151,7 +151,7 @@ describe("after a WATCH without a quorum", () => {
     client.send("WATCH a b\r\n");
     tester.backend.open.shift()!.fail("CLUSTERDOWN no leader");
     tester.settle();
-    expect(client.replies()).toBe("-LOADING CLUSTERDOWN no leader");
+    expect(client.replies()).toBe("-CLUSTERDOWN no leader");
     return [tester, client];
   }
   const TRANSACTION = "MULTI\r\nput a\r\nEXEC";
