@@ -197,6 +197,8 @@ describe("client input in errors, logs and client lists", () => {
     await server.with(async (connection) => {
       expect(await connection.send("AUTH", EVIL[0]!, "x")).toMatch(/^-WRONGPASS /);
       expect(await connection.send("HELLO", "3", "AUTH", EVIL[1]!, "x")).toMatch(/^-WRONGPASS /);
+      expect(await connection.send("ECHO", "in step")).toMatch(/^-NOAUTH /);
+      expect(await connection.send("AUTH", "default", "x")).toBe("+OK");
       expect(await connection.send("ECHO", "in step")).toBe('"in step"');
     });
   });
