@@ -92,6 +92,7 @@ export class KvorumStore {
     return this.#namespace;
   }
 
+  /** Sets the namespace. Each Keyv instance with another namespace needs its own store. */
   set namespace(namespace: string | undefined) {
     if (this.#isShared && namespace !== this.#namespace) {
       const text = "Keyv instances with different namespaces need separate KvorumStore objects";
