@@ -156,7 +156,13 @@ async function startUnderLoad(
   const cluster = await ProcessCluster.start(lab, { command });
   cluster.nodeOptions = ["--import", `data:text/javascript,${encodeURIComponent(CLOCK_JUMP)}`];
   // Shard the cluster first, so that the upgrade also covers the messages between shards.
-  if (releaseOf(release).level >= SHARDING_LEVEL) await reshard(cluster.nodes[0]!.port, 3);
+  // The CLI of this build refuses the oldest releases.
+  if (releaseOf(release).level >= SHARDING_LEVEL) {
+    while ((await cluster.call(0, "KV.SHARD", "SPREAD", "3"))?.kind === "error") await pause(50);
+    const isSharded = async (): Promise<boolean> =>
+      (await cluster.shards(0)).filter(({ isThere }) => isThere).length === 3;
+    await cluster.until("three shards have their slots", isSharded, 120_000, 100);
+  }
   const load = new Workload(cluster);
   await load.more(100);
   return [cluster, load];
