@@ -100,7 +100,7 @@ export class ClusterView {
     return this.#cluster.node.sickness.diskStalledMs > 0;
   }
 
-  get level(): Pick<FeatureLevel, "current" | "supports" | "observe"> {
+  get level(): Pick<FeatureLevel, "current" | "isKnown" | "supports" | "observe"> {
     return this.#cluster.node.level;
   }
 

@@ -357,9 +357,8 @@ export class PeerConnection implements ConnectionHandler, FrameSink {
 /** The description of each handshake failure, for transport events. */
 /** What an operator must do about a handshake that failed with "version". */
 export const RELEASE_RULE: string =
-  "Only a cluster that has finalized the previous release upgrades node by node, and that " +
-  "release cannot return after the upgrade. Stop every node of an older release, and start it " +
-  "with the newest one";
+  "Only a cluster that has finalized the previous release upgrades node by node. Stop every " +
+  "node of an older release, and start it with the newest one. See docs/operations/upgrades.md";
 
 const HANDSHAKE_FAULTS: Readonly<Record<RejectionReason, string>> = {
   version: `the releases are incompatible. ${RELEASE_RULE}`,

@@ -54,6 +54,11 @@ test("an idle cluster rises to the level that its members support", async () => 
   );
 });
 
+test("INFO shows the level of an older cluster until it is raised", async () => {
+  await store("level", "14");
+  expect(tester.connect().ask("INFO kvorum")).toContain("level:14");
+});
+
 test("a used cluster of 0.1.0 keeps its replicas, and its tokens expire first", async () => {
   await tester.replyOf(tester.connect(), "KV.ONCE one INCR paid");
   await raiseTo(LATEST_LEVEL);

@@ -33,6 +33,11 @@ export class ClusterLevel {
     return this.#dependencies.node.level.current;
   }
 
+  /** The level for operators. It is below `current` in a cluster of an older release. */
+  get reported(): number {
+    return this.#dependencies.node.level.isKnown ? this.current : this.#stored;
+  }
+
   supports(feature: ClusterFeature): boolean {
     return this.#dependencies.node.level.supports(feature);
   }

@@ -269,7 +269,7 @@ function kvorumFields(server: RespServer): InfoField[] {
     ["hosts", status.hosts],
     ["term", progress.term],
     ["last_index", progress.lastIndex],
-    ["level", level.current],
+    ["level", level.reported],
     ["commit_index", progress.commitIndex],
     ["applied_index", progress.appliedIndex],
     ["snapshot_index", progress.snapshotIndex],
