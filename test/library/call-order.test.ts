@@ -59,6 +59,21 @@ describe.each(Object.entries(kinds))("%s", (_kind, make) => {
     expect(results).toEqual([1, 1, null]);
   });
 
+  test("a transaction keeps its place if the call before it ends during its start", async () => {
+    for (const microtasks of range(20)) {
+      // Both writes end in the same round, so one of the delays meets the end of the second.
+      const [other, earlier] = [db.set("{k}other", 1), db.batch([["SET", "k", "a"]])];
+      await other;
+      for (let left = microtasks; left > 0; left--) await Promise.resolve();
+      await Promise.all([
+        earlier,
+        db.transaction(async (tx) => tx.write("APPEND", "k", "b")),
+        db.batch([["APPEND", "k", "c"]], { atomic: true }),
+      ]);
+      expect([microtasks, await db.get("k")]).toEqual([microtasks, "abc"]);
+    }
+  });
+
   test("a flush and a transaction's reads keep their place", async () => {
     const calls = [db.incr("n"), db.incr("n"), db.command("FLUSHALL"), db.incr("n"), db.incr("n")];
     const results = await Promise.all([...calls, db.transaction((tx) => tx.get("n"))]);

@@ -33,6 +33,7 @@ export class AtomicLane implements Lane {
   }
 
   async run(calls: readonly AtomicCall[]): Promise<Outcome[]> {
+    await callbacksEnded();
     const wanted = calls.filter((call) => !isWithdrawn(call));
     const outcomes = await this.#runTogether(wanted);
     const byCall = new Map(wanted.map((call, at) => [call, outcomes[at]!]));
@@ -40,8 +41,7 @@ export class AtomicLane implements Lane {
   }
 
   async runAlone({ commands, options }: AtomicCall): Promise<readonly ReplyOrError[] | null> {
-    // An `async` callback that awaits nothing has ended after one microtask.
-    await Promise.resolve();
+    await callbacksEnded();
     if (options.isWithdrawn?.() === true) return null;
     for (const step of options.steps?.values() ?? []) await step();
     return this.#batches.run(commands, options, options.isWithdrawn);
@@ -72,4 +72,9 @@ export class AtomicLane implements Lane {
 
 function isWithdrawn({ options }: AtomicCall): boolean {
   return options.isWithdrawn?.() === true;
+}
+
+/** An `async` callback that awaits nothing counts as withdrawn until one microtask has passed. */
+function callbacksEnded(): Promise<void> {
+  return Promise.resolve();
 }
