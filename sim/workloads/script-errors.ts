@@ -15,14 +15,11 @@ const COUNT_AND_FAIL = `
 /** A marker that appears in no error from the server. */
 const MARKER = "says script";
 const ERROR_PREFIXES = [
-  ...["UNCERTAIN", "CLUSTERDOWN", "TRYAGAIN", "MISCONF", "OOM", "ASTRAY", "MOVED 1 n1:7000"],
+  ...["UNCERTAIN", "CLUSTERDOWN", "TRYAGAIN", "MISCONF", "OOM", "CUSTOM", "MOVED 1 n1:7000"],
   ...["NOSCRIPT", "EXECABORT", "LOADING", "BUSY", "ERR", "ERR it has run;"],
 ];
-/**
- * Errors without the marker. They look like the `ASTRAY` error, in which leaders of earlier
- * releases encode the undeclared keys that a script needs.
- */
-const UNMARKED_ERRORS = ["ASTRAY BgA=", "ASTRAY BgAB"];
+/** Errors without the marker. Their text is encoded data, which the server must not interpret. */
+const UNMARKED_ERRORS = ["CUSTOM BgA=", "CUSTOM BgAB"];
 const PIPELINE_MAX = 3;
 /**
  * After the faults end, a call may still be indeterminate by chance, but not this many times in a
@@ -43,7 +40,7 @@ interface ScriptCall {
 export class ScriptErrorWorkload implements Workload {
   readonly name = "script error";
   readonly rule: InvariantName = "script errors are not server errors";
-  readonly expectedErrors: readonly RegExp[] = [new RegExp(MARKER), /^ASTRAY /];
+  readonly expectedErrors: readonly RegExp[] = [new RegExp(MARKER), /^CUSTOM /];
   readonly #calls: ScriptCall[] = [];
   readonly #findings: Finding[] = [];
 
