@@ -2,6 +2,7 @@
 // complete. Writes are synchronous, because a large value is serialized without yielding.
 import {
   closeSync,
+  existsSync,
   fsyncSync,
   openSync,
   realpathSync,
@@ -10,9 +11,10 @@ import {
   statSync,
   writeSync,
 } from "node:fs";
-import { dirname, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 import { isatty } from "node:tty";
 import { codeOf, DbError } from "../../base/errors.ts";
+import { IDENTITY_FILE } from "../../cluster/data-dir/identity.ts";
 
 /** The file name that selects standard output. */
 export const STANDARD_OUTPUT = "-";
@@ -47,6 +49,13 @@ export class ExportFile {
         );
       }
       const final = found === undefined ? resolve(name) : realpathSync(name);
+      if (existsSync(join(dirname(final), IDENTITY_FILE))) {
+        throw new DbError(
+          "NOT_WRITABLE",
+          `${dirname(final)} is the data directory of a node, which does not start beside files ` +
+            "of Redis: export to another directory",
+        );
+      }
       const temporary = `${final}.${process.pid}.part`;
       this.#descriptor = openSync(temporary, "wx", 0o600);
       this.#paths = { temporary, final };
