@@ -1,8 +1,10 @@
 // Tests that a node leaves alone the files that a Redis server still uses.
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { afterEach, beforeEach, expect, onTestFinished, test } from "vitest";
 import { NodeNetwork } from "../platform/system/node-network.ts";
 import { resolveServerConfig } from "./config/server-config.ts";
 import type { SettingValue } from "./config/setting.ts";
@@ -39,5 +41,18 @@ test("nothing is imported while a server has the node's port", async () => {
   const values = { port: redis.port, "import-redis-data": "yes" };
   await expect(prepare(values)).rejects.toThrow("Stop Redis");
   await redis.close();
+  expect(readdirSync(data)).toContain("dump.rdb");
+});
+
+test.skipIf(process.platform !== "linux")("nor while a server uses another port", async () => {
+  writeFileSync(join(data, "dump.rdb"), "REDIS0003\u00FF", "latin1");
+  // A shell that waits for input stands in for Redis.
+  const program = join(data, "redis-server");
+  copyFileSync("/bin/sh", program);
+  const redis = spawn(program, { cwd: data, argv0: "sh" });
+  onTestFinished(() => void redis.kill());
+  await once(redis, "spawn");
+  const values = { port: 0, "import-redis-data": "yes" };
+  await expect(prepare(values)).rejects.toThrow(`process ${redis.pid} is a Redis server`);
   expect(readdirSync(data)).toContain("dump.rdb");
 });

@@ -1,7 +1,7 @@
 // Prepares the data directory before a node opens it, and imports Redis's files if that is asked
 // for. The import fills a separate directory, so that an interrupted one is never served.
 import { existsSync, readdirSync, statSync } from "node:fs";
-import { mkdir, readdir, rename, rm } from "node:fs/promises";
+import { mkdir, readdir, readlink, realpath, rename, rm } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { codeOf, DbError } from "../base/errors.ts";
 import { shellQuote } from "../base/shell-quote.ts";
@@ -20,6 +20,8 @@ const IMPORT_DIRECTORY = "redis-import";
 /** Receives Redis's files once they are outdated, so that no backup job keeps copying them. */
 const FORMER_DIRECTORY = "former-redis-files";
 const SEGMENT_NAME = /^(wal|old)-\d+\.log$/;
+/** Debian's server is a link to `redis-check-rdb`. */
+const SERVER_PROGRAM = /^(redis|valkey|keydb)-(server|check-rdb)/;
 
 /** @throws DbError `REDIS_DATA`, `BAD_CONFIG`, or the error of a failed import. */
 export async function prepareDataDirectory(
@@ -58,6 +60,7 @@ export async function prepareDataDirectory(
     const [file, ...others] = findRedisData(config);
     if (file !== undefined && !isComplete()) {
       await requireFreePort(config);
+      await requireNoServerIn(findRedisFiles(config)[0]!.directory);
       for (const path of [partial, complete]) await rm(path, { recursive: true, force: true });
       if (others.length > 0) {
         const detail = `${file} is imported, and ${others.join(", ")} is not (see --appendonly)`;
@@ -136,6 +139,23 @@ async function requireFreePort({ bind, port, ipv6Only }: ServerConfig): Promise<
     throw new DbError(
       "REDIS_DATA",
       `port ${port} is in use. Stop Redis before its files are imported`,
+    );
+  }
+}
+
+/** Finds a server on any port by its working directory, which is its `dir`. Needs Linux. */
+async function requireNoServerIn(directory: string): Promise<void> {
+  const real = await realpath(directory);
+  const pids = (await readdir("/proc").catch(() => [])).filter((name) => /^\d+$/.test(name));
+  for (const pid of pids) {
+    // A process may have exited, or belong to another user.
+    const read = (link: string): Promise<string> =>
+      readlink(`/proc/${pid}/${link}`).catch(() => "");
+    if ((await read("cwd")) !== real || !SERVER_PROGRAM.test(basename(await read("exe")))) continue;
+    throw new DbError(
+      "REDIS_DATA",
+      `process ${pid} is a Redis server in ${directory}. Stop Redis before its files are ` +
+        "imported. If that server uses other files, move these into a directory of their own",
     );
   }
 }

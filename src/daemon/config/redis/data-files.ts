@@ -33,6 +33,8 @@ export const DEFAULT_REDIS_FILES: RedisFiles = {
 /** A file that Redis would load. */
 export interface RedisFile {
   readonly path: string;
+  /** The `dir` of the Redis that would load it. */
+  readonly directory: string;
   /** The files or the directory with its data, in the order in which to move them. */
   readonly parts: readonly string[];
 }
@@ -57,9 +59,13 @@ export function findRedisFiles(config: ServerConfig): RedisFile[] {
   // A separate data directory is how an operator starts empty, to run `kvorum import` afterward.
   const other = files.isOverridden && !importsRedisData ? null : files.directory;
   return [...new Set([data, other ?? data])]
-    .flatMap((directory) => names.map((name) => ({ name, path: join(directory, name) })))
+    .flatMap((directory) => names.map((name) => ({ name, directory, path: join(directory, name) })))
     .filter(({ path }) => existsSync(path))
-    .map(({ name, path }) => ({ path, parts: name === manifest ? aofParts(path, files) : [path] }));
+    .map(({ name, directory, path }) => ({
+      path,
+      directory,
+      parts: name === manifest ? aofParts(path, files) : [path],
+    }));
 }
 
 /** Several servers can share the directory of an AOF, and the files of the others must stay. */

@@ -53,7 +53,9 @@ Kvorum never updates or deletes Redis's RDB and AOF files. If a new node finds t
 exits and explains how to [import them](../guides/migration.md#import-from-files).
 
 With \`import-redis-data yes\`, a single node imports them at its first start, before it opens its
-ports. Stop Redis first. The node prefers the AOF with \`appendonly yes\`, and otherwise the RDB
+ports. Stop Redis first: the node does not start if its port is in use or, on Linux, if it sees a
+Redis process in the directory.
+The node prefers the AOF with \`appendonly yes\`, and otherwise the RDB
 file. If any data cannot be imported, it does not start. An interrupted import starts again.
 
 After the import, the node moves the files into the subdirectory \`former-redis-files\`, so that a
