@@ -694,3 +694,12 @@ test("a queued transfer does not blame other transfers if there are none", () =>
       "node 1 has not started it, for example because a split comes first",
   ]);
 });
+
+test("names the releases of running nodes that are not connected", () => {
+  const nodes = lags({ 2: [0, 0, false] });
+  const leader = node(1, "leader", { nodes: nodes.with(2, { ...nodes[2]!, isOnline: false }) });
+  const adviceWith = (version: string): string =>
+    adviceOn(cluster(leader, node(2, "follower"), node(3, "follower", { version }))).join();
+  expect(adviceWith("0.7.0")).toContain("node 1 (0.1.0) and node 3 (0.7.0) are running");
+  expect(adviceWith("0.1.0")).not.toContain("are running");
+});

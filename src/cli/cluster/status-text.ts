@@ -88,6 +88,7 @@ function adviceOnMembers(nodes: QueriedNodes, prefixes: Prefixes): string[] {
     ...(leader === null ? [] : placementLines(placementOf(problems, leader), leader.hosts)),
     ...downLines(unresponsive.filter(({ isUpIndirectly }) => !isUpIndirectly)),
     ...unresponsive.filter(({ isUpIndirectly }) => isUpIndirectly).map(unreachableText),
+    ...releaseLines(nodes),
     ...busyValueLines(nodes),
     ...startingLines(nodes),
     ...transferLines(transfers, (leader?.shards.length ?? 0) > 0),
@@ -114,6 +115,23 @@ function startingLines(nodes: QueriedNodes): string[] {
   return nodes.flatMap(({ start, nodeId, address }) => {
     return start === null ? [] : [startupText(start, nodeId === null ? address : `node ${nodeId}`)];
   });
+}
+
+/** Explains why a node that responds may count as down. */
+function releaseLines(nodes: QueriedNodes): string[] {
+  const reports = nodes.flatMap(({ report }) => report ?? []);
+  for (const own of reports) {
+    const other = reports.find(
+      (each) => each.version !== own.version && seenBy(own, each.nodeId)?.isOnline === false,
+    );
+    if (other === undefined) continue;
+    return [
+      `node ${own.nodeId} (${own.version}) and node ${other.nodeId} (${other.version}) are ` +
+        "running, but not connected. If their logs say that the releases are incompatible, " +
+        "upgrade all nodes with a full stop, as docs/operations/upgrades.md describes",
+    ];
+  }
+  return [];
 }
 
 function downLines(down: QueriedNodes): string[] {
