@@ -18,7 +18,7 @@ test("each feature keeps its level", () => {
     10 queuesAndLocks json 11 redis8 13 uniformChecks producerPauses lostKeys
     14 txnMarkers migrationMarkers orderedRetries scanWithType replacedDestinations
     15 watchedExpiries pipelineReplies ignoredCursors
-    16 revokedLocks previews orderedFeed pollAddresses stagedResyncs importLocks
+    16 revokedLocks previews orderedFeed pollAddresses joinPasswords stagedResyncs importLocks
       atomicReads mergedMasters defaultDialect`;
   const words = LEVELS.slice(1).flatMap(({ level, features }) => [`${level}`].concat(features));
   expect(words).toEqual(pinned.trim().split(/\s+/));

@@ -49,6 +49,7 @@ export const LEVELS = [
       "previews",
       "orderedFeed",
       "pollAddresses",
+      "joinPasswords",
       "stagedResyncs",
       "importLocks",
       "atomicReads",

@@ -7,7 +7,6 @@ export const LOG_MESSAGES = [
   "log recovered",
   "out of file descriptors: raise `ulimit -n`",
   "maxclients lowered to fit `ulimit -n` (LimitNOFILE)",
-  "Bun on macOS may not flush the drive: a power failure can lose writes",
   "stopping",
   "leadership not transferred before shutdown",
   "shutdown timed out: no acknowledged write is lost",
@@ -15,7 +14,6 @@ export const LOG_MESSAGES = [
   "fatal error: the node is stopping",
   "worker process exited: restarting it",
   "worker process restarted",
-  "worker processes have no cluster secret",
   "repeated messages suppressed",
 
   // Membership and leadership
@@ -140,6 +138,7 @@ export const LOG_MESSAGES = [
   "configured settings not stored yet",
   "requirepass has no effect: the default user has an ACL password",
   "new requirepass stored for all nodes",
+  "disabled default user enabled, because requirepass has changed",
   "Redis directives ignored",
   "behavior differs from Redis",
   "check the configuration",

@@ -94,6 +94,7 @@ export async function openCluster(
   const { bind, announce, peerPort, port, clusterPort, httpPort, secret, join } = config;
   const { bootstrapExpect, data: directory, fsync: sync, zone, hostLabel } = config;
   const { acceptLoss, engine, compression, cacheBytes } = config;
+  if (sync === "always" && platform.disk instanceof NodeDisk) platform.disk.requireFullSync();
   const own = {
     directory,
     sync,
@@ -140,6 +141,7 @@ export async function openCluster(
       downAfterMs: config.downAfterMs,
       replaceAfterMs: config.replaceAfterMs,
       rejoins: config.rejoins,
+      lacksPassword: config.password === "",
       release,
     },
   );

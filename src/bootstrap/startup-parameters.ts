@@ -73,7 +73,7 @@ export function applyConfiguration(
   const now = describeStart(server, config, start);
   const changes = settingChanges(server, now, start);
   const shared = server.get(SharedSettings);
-  shared.configure(changes);
+  shared.configure(start.names, changes);
   const definitions = config.redis?.users ?? null;
   const hasNewPassword = last !== null && now.password !== last.password;
   const areChanged = last === null ? null : now.users !== last.users;
@@ -81,7 +81,7 @@ export function applyConfiguration(
     definitions === null && !hasNewPassword
       ? null
       : server.users.configure({ definitions, areChanged, hasNewPassword });
-  // A new node has no changes, but must catch up to find the values that override its own.
+  // A new node must catch up to find the values that override its own, even without changes.
   const isJoining = start.isNew && config.join.length > 0 && Object.keys(now.settings).length > 0;
   const settings =
     changes.length > 0 || isJoining ? isMember.then(() => shared.storeConfigured()) : null;
@@ -136,7 +136,8 @@ function settingChanges(
     const [before, value] = [last?.settings[parameter.name], now.settings[parameter.name]];
     // Without a record, either value may be the later one. Only `noeviction` is safe in both cases.
     const wins = last === null ? !isNew && value === "noeviction" : value !== before;
-    return wins ? [{ parameter, before, value }] : [];
+    const isShareable = last === null && value !== undefined && parameter.dependsOnHost !== true;
+    return wins || isShareable ? [{ parameter, before, value, isInitial: !wins }] : [];
   });
 }
 

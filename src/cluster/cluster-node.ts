@@ -99,6 +99,8 @@ export interface ClusterOptions {
    * new member.
    */
   readonly rejoins?: boolean | undefined;
+  /** Whether the node has no `requirepass`. A cluster that relies on one then rejects it. */
+  readonly lacksPassword?: boolean;
   readonly release: string;
   readonly transportLimits?: Partial<TransportLimits>;
 }
@@ -361,11 +363,11 @@ class NodeStartup implements PeerHandler {
   }
 
   async #tryJoinOrBootstrap(state: JoinState): Promise<Identity | null> {
-    const { join, bootstrapExpect, release } = this.#options;
+    const { join, bootstrapExpect, release, lacksPassword } = this.#options;
     // A node that may only join goes where `--join` says, whoever else expects a member here.
     const expected = join.length === 0 || bootstrapExpect > 0 ? this.#expected : null;
     const seeds = [...(await this.#seeds()), ...(expected?.seeds(this.#address.peerPort) ?? [])];
-    const request = joinRequest(0, state.token, this.#address, release);
+    const request = joinRequest(0, state.token, this.#address, release, lacksPassword);
     const { joined, responses } = await requestJoin(this.transport, request, seeds);
     if (joined !== null) return this.#accept(joined, state);
     if (expected !== null && (join.length === 0 || (await expected.wait()) !== null)) {

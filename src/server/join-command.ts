@@ -5,8 +5,8 @@ import type { CertificateView } from "./node-view.ts";
 import type { JoinSettings, PeerTls } from "./report/types.ts";
 
 /**
- * The cluster-wide settings that do not depend on the host. The flags of a node's first start are
- * not stored, so a node that joined without them would behave differently from the members.
+ * The cluster-wide settings that do not depend on the host. A node that joins without them inherits
+ * them, but the printed command shows them, so that all nodes are configured alike.
  */
 export const CLUSTER_SETTINGS: readonly string[] = [
   "acl-offline-grace",

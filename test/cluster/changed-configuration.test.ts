@@ -9,6 +9,7 @@ import type { Program } from "../support/program.ts";
 import { withConnection } from "../support/resp-connection.ts";
 import { untilVoters } from "../support/sharded-mode.ts";
 
+const PATIENT = { timeout: 60_000 };
 const lab = new Lab();
 afterAll(() => lab.close());
 
@@ -105,6 +106,7 @@ test("changed passwords and users hold on all nodes, and old flags do not undo t
   await first.restart(outdated);
   await first.ask("AUTH old", "ACL SETUSER default >leaked -flushall off");
   await first.restart("--requirepass new --user app on >new");
+  await first.program!.waitFor(/disabled default user enabled/);
   for (const _ of ["joins", "restarts"]) {
     await second.restart(outdated);
     for (const login of ["default new", "app new"]) {
@@ -115,6 +117,26 @@ test("changed passwords and users hold on all nodes, and old flags do not undo t
     expect(await second.ask(`AUTH ${login}`)).toMatch(/^-WRONGPASS/);
   }
   expect(await first.ask("AUTH new", "FLUSHALL")).toMatch(/^-NOPERM/);
+});
+
+test("a node inherits the flags that it lacks, until they are removed", async () => {
+  const [first, second] = await pair();
+  await first.restart("--maxmemory 1g --maxmemory-policy allkeys-lru --lfu-decay-time 2");
+  await second.restart("--lfu-decay-time 3");
+  await expect.poll(() => second.limits(), PATIENT).toBe("0 allkeys-lru");
+  expect(await second.ask("CONFIG GET lfu-decay-time")).toContain('"3"');
+  expect(await first.ask("CONFIG GET lfu-decay-time")).toContain('"2"');
+  await first.restart();
+  expect(await first.limits()).toBe("0 noeviction");
+  await expect.poll(() => second.limits(), PATIENT).toBe("0 noeviction");
+});
+
+test("a node without a password cannot join a cluster that relies on requirepass", async () => {
+  const [first, second] = await pair();
+  await first.restart("--requirepass word");
+  await expect(second.restart()).rejects.toThrow(/Start it with --requirepass/);
+  await second.restart("--requirepass word");
+  expect(await second.ask("DBSIZE")).toMatch(/^-NOAUTH/);
 });
 
 test("kvorum node add gives a new node the member's cluster-wide flags", async () => {

@@ -6,7 +6,6 @@ import { join } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
 import { afterAll, describe, expect, onTestFinished, test, vi } from "vitest";
 import { limits } from "../../src/base/limits/limits.ts";
-import { hostPlatformOf } from "../../src/bootstrap/node-assembly.ts";
 import { open } from "../../src/index.ts";
 import { Lab } from "../support/lab.ts";
 
@@ -92,22 +91,19 @@ describe.skipIf(process.platform === "win32")("with a busy thread pool", () => {
   });
 });
 
-test.each([
-  ["darwin", false, 1, 0],
-  ["darwin", true, 1, 1],
-  ["linux", false, 0, 0],
-])(
-  "Bun on %s, embedded: %s, logs %i and emits %i warnings",
-  async (system, isEmbedded, logs, emits) => {
-    const report = vi.fn<() => void>();
-    const { disk } = hostPlatformOf(report, isEmbedded);
-    const directory = lab.freshDirectory("data");
-    const emit = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
-    onTestFinished(() => emit.mockRestore());
-    vi.stubGlobal("process", { platform: system, versions: { bun: "1.5.0" } });
-    const locked = disk.lock(directory);
-    vi.unstubAllGlobals();
-    await (await locked).release();
-    expect([report.mock.calls.length, emit.mock.calls.length]).toEqual([logs, emits]);
-  },
-);
+test("Bun on macOS opens no directory with the default sync mode", async () => {
+  const { platform } = process;
+  const setPlatform = (value: string): unknown =>
+    Object.defineProperty(process, "platform", { value });
+  const directory = lab.freshDirectory("data");
+  // This loads the code while the runtime still looks like Node.js.
+  await (await open(directory)).close();
+  setPlatform("darwin");
+  process.versions["bun"] = "1.5.0";
+  onTestFinished(() => {
+    setPlatform(platform);
+    delete process.versions["bun"];
+  });
+  await expect(open(directory)).rejects.toThrow("Bun on macOS does not flush the drive");
+  await (await open(":memory:")).close();
+});

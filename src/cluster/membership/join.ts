@@ -80,6 +80,7 @@ export function joinRequest(
   token: string,
   address: MemberAddress,
   release: string,
+  lacksPassword = false,
 ): JoinRequest {
   return {
     kind: "joinRequest",
@@ -89,6 +90,7 @@ export function joinRequest(
     zone: address.zone ?? "",
     hostLabel: address.hostLabel ?? "",
     isReplica: address.isReplica ?? false,
+    lacksPassword,
     release,
     token,
   };

@@ -91,7 +91,7 @@ export class MembershipLeader {
   handleJoin(
     request: JoinRequest,
     reply: (response: CallReply) => void,
-    joinRejection: () => string | null,
+    joinRejection: (request: JoinRequest) => string | null,
   ): void {
     const { members, identity, environment } = this.#deps;
     const { nodeId } = request;
@@ -108,7 +108,7 @@ export class MembershipLeader {
       return;
     }
     const isNew = findRequester(members.appliedList, request) === undefined;
-    const rejection = isNew ? joinRejection() : null;
+    const rejection = isNew ? joinRejection(request) : null;
     if (rejection !== null) {
       reply(joinReply(identity, members.self, JoinOutcome.joinRefused, rejection));
       return;

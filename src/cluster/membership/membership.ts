@@ -54,8 +54,9 @@ export class Membership implements MembershipHooks {
   /**
    * Returns the reason why new nodes may not join, or null if they may. Access control sets it if
    * clients need passwords but peers need no secret, because a new node would receive all data.
+   * With a `request`, it also returns the reasons that apply only to that node.
    */
-  joinRejection: () => string | null = () => null;
+  joinRejection: (request?: JoinRequest) => string | null = () => null;
   readonly #deps: MembershipDeps;
   readonly #backoff: JoinBackoff;
   #leaderSeenMs: number;

@@ -180,6 +180,9 @@ node's flags, environment or file. The same holds for
 - If you **remove** a value that a configuration has stored, all nodes return to their own
   configuration or the default. A value of \`CONFIG SET\` stays.
 
+If no value is stored, a node uses its own configuration. Without one, it inherits the value of the
+first node that was started with that setting, except for the three limits that depend on the host.
+
 A node that is new, restored or upgraded from 0.6.0 has no record of a last start, so stored values
 stay. Only \`noeviction\` wins on a restored or upgraded node. A node logs a warning for each
 configured value that is not in effect. To apply it, use \`CONFIG SET\`.

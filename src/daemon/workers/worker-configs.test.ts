@@ -46,9 +46,9 @@ test("gives an explicit secret to all workers", () => {
   expect(secrets({ "cluster-secret": "given", ...JOIN })).toEqual(["given", "given"]);
 });
 
-test("requires a secret with --join, except for workers that have already joined", () => {
+test("requires a secret with --join, also for workers that have already joined", () => {
   expect(() => secrets(JOIN)).toThrow("--workers with --join requires a cluster secret");
   mkdirSync(join(data, "worker-2"));
   writeFileSync(join(data, "worker-2", IDENTITY_FILE), "{}");
-  expect(secrets(JOIN)).toEqual(["", ""]);
+  expect(() => secrets(JOIN)).toThrow("requires a cluster secret");
 });

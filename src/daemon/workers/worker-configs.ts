@@ -96,12 +96,9 @@ function requireFreeSentinelPort(config: ServerConfig): void {
  * Returns the cluster secret, without which no worker could join once users have passwords. If none
  * is set, one is generated, except with `--join`, where other hosts must have the same secret.
  */
-function secretOf({ secret, join: seeds, data }: ServerConfig): Uint8Array {
+function secretOf({ secret, join: seeds }: ServerConfig): Uint8Array {
   if (secret.length > 0) return secret;
   if (seeds.length === 0) return randomBytes(SECRET_BYTES);
-  // Workers that already belong to a cluster without a secret must still start. A warning is
-  // logged.
-  if (workerDirectories(data).size > 0) return secret;
   throw new DbError(
     "BAD_CONFIG",
     "--workers with --join requires a cluster secret. Give all nodes the same " +

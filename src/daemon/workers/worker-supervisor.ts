@@ -81,8 +81,6 @@ export class WorkerSupervisor {
 
   /** Starts the workers. Resolves with the exit code when all have exited. */
   run(): Promise<number> {
-    if (this.#config.secret.length === 0)
-      this.#logger.warn({}, "worker processes have no cluster secret");
     // Advanced serialization preserves maps and byte arrays.
     // The workers do not inherit the arguments, which may contain a password.
     cluster.setupPrimary({ serialization: "advanced", silent: true, args: ["server"] });

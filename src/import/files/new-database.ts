@@ -2,6 +2,7 @@
 import { randomUUID } from "node:crypto";
 import { setMaxListeners } from "node:events";
 import { open, type OpenOptions } from "../../embedded/open.ts";
+import { hasWeakSync } from "../../platform/system/runtime.ts";
 import { noOmissions } from "../summary.ts";
 import { importFiles } from "./import-files.ts";
 
@@ -18,7 +19,8 @@ export async function importNewDatabase(
 ): Promise<boolean> {
   const password = randomUUID();
   const listen = { port: 0, peerPort: 0, password, clusterSecret: randomUUID() };
-  const database = await open(directory, { ...options, listen });
+  const fsync = hasWeakSync() ? "everysec" : "always";
+  const database = await open(directory, { ...options, fsync, listen });
   const { signal } = new AbortController();
   setMaxListeners(0, signal);
   try {

@@ -3,7 +3,7 @@
 import { performance } from "node:perf_hooks";
 import * as fs from "node:fs";
 import * as path from "node:path";
-import { codeOf } from "../../base/errors.ts";
+import { codeOf, DbError } from "../../base/errors.ts";
 import type { LogMessage } from "../../base/log-messages.ts";
 import type { Disk, DiskDone, DiskFile, DiskLock, OpenOptions, ThreadPool } from "../disk.ts";
 import { DiskPace, READ_LIMITS } from "../disk-pace.ts";
@@ -11,7 +11,6 @@ import { markBlockingCall } from "./blocking-calls.ts";
 import { lacksDescriptors, withDescriptor } from "./descriptors.ts";
 import { FreeSpaceMeter } from "./file-systems.ts";
 import { lockDirectory } from "./node-lock.ts";
-import { warnOnce } from "./process-warning.ts";
 import { hasWeakSync, isNodeJs } from "./runtime.ts";
 import { SharedPool } from "./shared-pool.ts";
 import { syncWindowsDirectory, whenUnused } from "./windows-files.ts";
@@ -25,7 +24,6 @@ const FILE_MODE = 0o600;
  */
 const DSYNC_FLAG =
   isWindows || process.platform === "darwin" || !isNodeJs ? 0 : (fs.constants.O_DSYNC ?? 0);
-const WEAK_SYNC = "Bun on macOS may not flush the drive: a power failure can lose writes";
 const retried: <T>(call: () => Promise<T>) => Promise<T> = isWindows
   ? whenUnused
   : (call) => call();
@@ -49,7 +47,6 @@ interface DiskOwner {
 export class NodeDisk implements Disk {
   readonly sharedPool: ThreadPool | undefined;
   readonly #onWait: () => void;
-  readonly #owner: DiskOwner | undefined;
   readonly #freeSpace = new FreeSpaceMeter();
 
   /** @param onWait Called when a call has to wait for a free file descriptor. */
@@ -57,7 +54,6 @@ export class NodeDisk implements Disk {
     const onFailed = (error: unknown): void =>
       owner?.report("warn", "disk probe failed", { error: String(error) });
     this.sharedPool = owner?.isEmbedded === true ? new SharedPool(onFailed) : undefined;
-    this.#owner = owner;
     this.#onWait = onWait;
   }
 
@@ -125,12 +121,17 @@ export class NodeDisk implements Disk {
     return this.#freeSpace.bytes(directory);
   }
 
+  /** @throws DbError `BAD_CONFIG` if synced writes may not survive a power failure. */
+  requireFullSync(): void {
+    if (!hasWeakSync()) return;
+    throw new DbError(
+      "BAD_CONFIG",
+      "Bun on macOS does not flush the drive, so a power failure could lose acknowledged writes. " +
+        'Use Node.js, or accept that with --fsync everysec or the option fsync: "everysec"',
+    );
+  }
+
   lock(directory: string): Promise<DiskLock> {
-    if (hasWeakSync()) {
-      this.#owner?.report("warn", WEAK_SYNC, {});
-      // Most applications do not read the log of their database.
-      if (this.#owner?.isEmbedded === true) warnOnce("KVORUM_WEAK_SYNC", "sync", () => WEAK_SYNC);
-    }
     return withDescriptor(() => lockDirectory(path.resolve(directory)), this.#onWait);
   }
 }

@@ -8,6 +8,8 @@ const RETRY_MS = 1_000;
 const UNUSED_NAME = "unused";
 /** Qualifies a copy of a stored value, which shows that it came from a node's configuration. */
 export const CONFIGURED = "configured";
+/** Qualifies the value of a node's first start, which applies to the nodes that configure none. */
+export const INITIAL = "initial";
 
 /** A cluster-wide parameter whose configured value has changed since the node's last start. */
 export interface SettingChange {
@@ -16,10 +18,15 @@ export interface SettingChange {
   readonly before: string | undefined;
   /** Undefined if the value was removed from the configuration. */
   readonly value: string | undefined;
+  /** True if the node has no earlier start, so that the value replaces none of another node. */
+  readonly isInitial: boolean;
 }
 
 /** Returns the name of a stored entry that qualifies a parameter. Earlier releases skip it. */
-export function qualified(parameter: Parameter, by: number | typeof CONFIGURED | ""): string {
+export function qualified(
+  parameter: Parameter,
+  by: number | typeof CONFIGURED | typeof INITIAL | "",
+): string {
   return `${storedNameOf(parameter)}@${by}`;
 }
 
@@ -35,9 +42,16 @@ export function withChanges(
   members: readonly number[],
 ): Map<string, string> {
   const result = new Map(stored);
-  for (const { parameter, before, value } of changes) {
+  for (const { parameter, before, value, isInitial } of changes) {
     const [name, origin] = [storedNameOf(parameter), qualified(parameter, CONFIGURED)];
     const present = result.get(name);
+    const initial = qualified(parameter, INITIAL);
+    if (isInitial) {
+      const isFirst = members.length === 1 || !result.has(initial);
+      if (present === undefined && isFirst) result.set(initial, value!);
+      continue;
+    }
+    if (value !== undefined || result.get(initial) === before) result.delete(initial);
     if (parameter.dependsOnHost === true) {
       if (value === undefined) continue;
       // The other nodes keep the stored value until their own configuration changes.

@@ -1,6 +1,6 @@
 // Cluster-wide parameters, such as the eviction policy. They are stored in the system shard (shard
 // 1), so a change on one node applies to all nodes and survives restarts. Until a parameter is
-// stored, each node uses its startup value.
+// stored, each node uses its configured value, or else the one that another node started with.
 import { DbError } from "../../base/errors.ts";
 import { UPGRADE_REQUIRED } from "../../base/features.ts";
 import type { FeaturePart } from "../core/feature.ts";
@@ -9,6 +9,7 @@ import { decodeSettings, encodeSettings, SETTINGS_NAME } from "../core/settings-
 import {
   catchUp,
   CONFIGURED,
+  INITIAL,
   qualified,
   type SettingChange,
   storeConfiguration,
@@ -24,6 +25,8 @@ export class SharedSettings implements FeaturePart {
   #values: ReadonlyMap<string, string> = new Map();
   /** The changes of this node's configuration that the cluster has not stored yet. */
   #unstored: readonly SettingChange[] = [];
+  /** The names of the parameters that this node's configuration sets. */
+  #configured: ReadonlySet<string> = new Set();
   /** The values that stored ones have replaced. They return if those are removed. */
   readonly #startupValues = new Map<Parameter, string>();
 
@@ -36,12 +39,14 @@ export class SharedSettings implements FeaturePart {
     const parameter = findParameter(this.#server, name);
     const value = parameter && this.#valueIn(this.#values, parameter);
     if (value === undefined) return null;
-    const isConfigured = value === this.#values.get(qualified(parameter!, CONFIGURED));
-    return isConfigured ? "configuration" : "command";
+    const isFrom = (origin: typeof CONFIGURED | typeof INITIAL): boolean =>
+      value === this.#values.get(qualified(parameter!, origin));
+    return isFrom(CONFIGURED) || isFrom(INITIAL) ? "configuration" : "command";
   }
 
   /** Call it before the system data is loaded, so that the replaced values never apply here. */
-  configure(changes: readonly SettingChange[]): void {
+  configure(names: ReadonlySet<string>, changes: readonly SettingChange[]): void {
+    this.#configured = names;
     this.#unstored = changes;
   }
 
@@ -129,6 +134,8 @@ export class SharedSettings implements FeaturePart {
 
   #valueIn(values: ReadonlyMap<string, string>, parameter: Parameter): string | undefined {
     const { nodeId } = this.#server.node.identity;
-    return values.get(storedNameOf(parameter)) ?? values.get(qualified(parameter, nodeId));
+    const stored = values.get(storedNameOf(parameter)) ?? values.get(qualified(parameter, nodeId));
+    if (this.#configured.has(parameter.newName ?? parameter.name)) return stored;
+    return stored ?? values.get(qualified(parameter, INITIAL));
   }
 }

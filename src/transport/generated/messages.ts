@@ -1905,6 +1905,7 @@ export interface JoinRequest {
   readonly release: string;
   readonly token: string;
   readonly isReplica: boolean;
+  readonly lacksPassword: boolean;
 }
 
 /** Decodes `JoinRequest`. Missing fields are zero, empty or undefined. */
@@ -1918,6 +1919,7 @@ export function readJoinRequest(pbf: PbfReader, end?: number): JoinRequest {
     release: "",
     token: "",
     isReplica: false,
+    lacksPassword: false,
   };
   let field: number;
   while ((field = pbf.nextField(end))) {
@@ -1929,6 +1931,7 @@ export function readJoinRequest(pbf: PbfReader, end?: number): JoinRequest {
     else if (field === 6) obj.release = pbf.readString();
     else if (field === 7) obj.token = pbf.readString();
     else if (field === 8) obj.isReplica = pbf.readBoolean();
+    else if (field === 9) obj.lacksPassword = pbf.readBoolean();
   }
   return obj;
 }
@@ -1943,6 +1946,7 @@ export function writeJoinRequest(obj: JoinRequest, pbf: PbfWriter): void {
   if (obj.release) pbf.writeStringField(6, obj.release);
   if (obj.token) pbf.writeStringField(7, obj.token);
   if (obj.isReplica) pbf.writeBooleanField(8, obj.isReplica);
+  if (obj.lacksPassword) pbf.writeBooleanField(9, obj.lacksPassword);
 }
 
 /** `JoinReply` in proto/kvorum.proto. */

@@ -260,6 +260,7 @@ export const messagesByKind: {
     zone: text,
     hostLabel: text,
     isReplica: fc.boolean(),
+    lacksPassword: fc.boolean(),
     release: text,
     token: text,
   }),

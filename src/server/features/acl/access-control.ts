@@ -312,8 +312,10 @@ export class AccessControl implements FeaturePart, Users {
     const password = Buffer.from(options.password).toString("latin1");
     await this.#storeUser(DEFAULT_USER, ["on", "resetpass", `>${password}`], true);
     await access?.announce("users");
-    this.#server.report("warn", "new requirepass stored for all nodes", {
-      userWas: user.isOn ? "on" : "off",
+    this.#server.report("warn", "new requirepass stored for all nodes", {});
+    if (user.isOn) return;
+    this.#server.report("warn", "disabled default user enabled, because requirepass has changed", {
+      remedy: "to disable it again, run ACL SETUSER default off",
     });
   }
 

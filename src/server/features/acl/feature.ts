@@ -55,6 +55,9 @@ const NEEDS_SECRET =
   "this cluster requires client passwords, so its nodes also need a cluster secret. Restart " +
   "all nodes, including the new one, with the same --cluster-secret-file (or " +
   "KVORUM_CLUSTER_SECRET)";
+const NEEDS_PASSWORD =
+  "this cluster requires a client password, but the new node would serve all data without one. " +
+  "Start it with --requirepass (or KVORUM_REQUIREPASS)";
 
 function setUser(session: Session, args: Args, reply: ReplyWriter): void {
   const name = args.text(2);
@@ -434,7 +437,11 @@ export const aclFeature: Feature = {
     ],
   },
   attach: (server, { hasSecret, membership }) => {
-    if (hasSecret) return;
-    membership.joinRejection = () => (server.get(AccessControl).isOpen ? null : NEEDS_SECRET);
+    membership.joinRejection = (request) => {
+      const { isOpen, defaultUser } = server.get(AccessControl);
+      if (!hasSecret) return isOpen ? null : NEEDS_SECRET;
+      const usesRequirepass = defaultUser.hasNodePassword && !defaultUser.needsNoPassword;
+      return request?.lacksPassword === true && usesRequirepass ? NEEDS_PASSWORD : null;
+    };
   },
 };
