@@ -1,4 +1,4 @@
-// Tests that the commands of Celery's workers get no error at which the worker would exit.
+// Tests that the commands of Celery's and RQ's workers outlast a lost quorum, and run once.
 import { expect, test } from "vitest";
 import { plain } from "./testing/cluster-fixture.ts";
 import { MonitoredFixture } from "./testing/monitored-fixture.ts";
@@ -7,29 +7,36 @@ const POP = ["BRPOP", "celery", "celery\u0006\u00169", "1"];
 const RECORD = ["MULTI", "ZADD unacked_index 1 tag", "INCR count", "EXEC"];
 
 test.each([
-  ["follower", "idle"],
-  ["follower", "busy"],
-  ["leader", "busy"],
-])("a worker on a %s that is %s survives a lost quorum", async (role, load) => {
+  ["follower", "idle", 1],
+  ["follower", "busy", 1],
+  ["follower", "busy", 3],
+  ["leader", "busy", 1],
+])("a worker on a %s that is %s survives a lost quorum (%i shards)", async (role, load, shards) => {
   const site = await MonitoredFixture.of(3);
+  if (shards > 1) await site.reshard(shards);
   if (load === "busy") await site.command("LPUSH celery first second");
-  await site.advance(1_000);
+  await site.advance(5_000);
   const node = site.fleet.serving.find((each) => (each === site.leader) === (role === "leader"))!;
-  const [popper, recorder] = [site.clientAt(node), site.clientAt(node)];
+  const connect = () => site.clientAt(node);
+  const [popper, recorder, watcher, other] = [connect(), connect(), connect(), connect()];
   for (const { state } of node.server!.resp.sessions.values()) state.onMainPort = true;
+  await site.run(watcher.call("HSET", "rq:worker:a", "state", "busy"));
   const others = site.fleet.names.filter((name) => name !== node.name);
   site.world.fabric.partition([node.name], others);
+  // With shards, the outcome of a write that was already sent may remain unknown.
+  if (shards > 1) await site.world.advance(5_000);
   const popped = popper.call(...POP);
   const recorded = recorder.callAll(RECORD.map((line) => line.split(" ")));
+  const watched = watcher.call("WATCH", "count");
+  // Another application gets its error during the outage, and its write is not retried.
+  expect(plain(await site.run(other.call("INCR", "other")))).toMatch(/^(UNCERTAIN|CLUSTERDOWN) /);
   await site.world.advance(20_000);
   site.world.fabric.healAll();
-  const pop = String(plain(await site.run(popped)));
-  const exec = String(plain((await site.run(recorded)).at(-1)!));
+  expect(plain(await site.run(popped))).toEqual(load === "busy" ? ["celery", "first"] : null);
+  expect(String(plain((await site.run(recorded)).at(-1)!))).toBe("1,1");
+  expect(plain(await site.run(watched))).toBe("OK");
   await site.advance(3_000);
-  expect(pop).toMatch(load === "busy" ? /^(celery,first|LOADING CLUSTERDOWN)/ : /^LOADING /);
-  expect(exec).toMatch(/^(1,1$|LOADING CLUSTERDOWN)/);
-  // Each write has run once if it was answered, and otherwise not at all.
-  expect(await site.sendTo(node, "GET", "count")).toBe(exec === "1,1" ? "1" : null);
-  const left = load === "busy" ? 2 - Number(pop.startsWith("celery")) : 0;
-  expect(await site.sendTo(node, "LLEN", "celery")).toBe(`${left}`);
+  expect(await site.sendTo(node, "GET", "count")).toBe("1");
+  expect(await site.sendTo(node, "GET", "other")).toBeNull();
+  expect(await site.sendTo(node, "LLEN", "celery")).toBe(load === "busy" ? "1" : "0");
 });

@@ -11,7 +11,7 @@ import { nodeScheduler } from "../platform/system/node-scheduler.ts";
 import { speaksTls } from "../platform/system/tls-probe.ts";
 import { encodeCommand } from "../resp/command-encoder.ts";
 import { ReplyReader, type ReplyValue } from "../resp/reply-reader.ts";
-import { errorCodeOf, preciseError } from "../resp/error-replies.ts";
+import { errorCodeOf } from "../resp/error-replies.ts";
 
 /** A server's address, with the credentials and TLS options for it. */
 export interface ClientAddress {
@@ -193,8 +193,7 @@ export class RespClient {
     try {
       for (let reply = this.#reader.next(); reply !== null; reply = this.#reader.next()) {
         if (this.isPush(reply)) this.onPush(reply);
-        else if (reply.kind !== "error") this.#waiters.shift()?.resolve(reply);
-        else this.#waiters.shift()?.resolve({ ...reply, text: preciseError(reply.text) });
+        else this.#waiters.shift()?.resolve(reply);
       }
     } catch (error) {
       this.#socket.destroy();

@@ -14,14 +14,6 @@ export const TOO_MANY_CLIENTS = "ERR max number of clients reached";
  */
 export const NODE_STOPPING = "CLUSTERDOWN this node stops: ask another one";
 
-/** The prefix with which an error is reported to clients that may be redis-py. */
-export const AS_LOADING = "LOADING ";
-
-/** Returns an error without {@link AS_LOADING}, for a client that has not identified itself. */
-export function preciseError(text: string): string {
-  return text.replace(/^LOADING (?=(CLUSTERDOWN|TRYAGAIN) )/, "");
-}
-
 /**
  * The codes which guarantee that a command had no effect, so that clients and proxies may send it
  * again.

@@ -2,7 +2,6 @@
 // reads replies one at a time.
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
-import { preciseError } from "../../src/resp/error-replies.ts";
 import { plain, type PlainReply, type Reply, ReplyReader, show } from "./reply.ts";
 import { TimeoutError } from "./time-limit.ts";
 
@@ -136,8 +135,6 @@ export class RespConnection {
     for (let reply = reader.next(); reply !== null; reply = reader.next()) {
       const waiter = this.#waiters.shift();
       if (waiter === undefined) this.unread.push(reply);
-      // Like the CLI, this client does not identify itself, and wants the cause of an outage.
-      else if (reply.kind === "error") waiter.resolve({ ...reply, text: preciseError(reply.text) });
       else waiter.resolve(reply);
     }
   }

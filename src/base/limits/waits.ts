@@ -11,6 +11,7 @@ export type WaitLimit =
   | "accessRefreshMsMax"
   | "leaderQueryMsMax"
   | "commitMsMax"
+  | "workerWaitMsMax"
   | "resumeGraceMs"
   | "lockedMsMax"
   | "earlierCommandWaitMsMax"
@@ -89,6 +90,13 @@ export const waitLimits: Record<WaitLimit, Limit> = {
     description: "Time that a write in the Raft log waits to be committed by a quorum.",
     whenExceeded: "The write fails with `UNCERTAIN`.",
     simulatedRange: [3_000, 6_000],
+  },
+  workerWaitMsMax: {
+    // Celery resends a result after 120 seconds without a reply, and RQ gives up after 415.
+    value: 100_000,
+    unit: "ms",
+    description: "Time that a command of a Celery or RQ worker waits for a quorum.",
+    whenExceeded: "The connection is closed, or the command fails if it could run twice.",
   },
   resumeGraceMs: {
     value: 4_000,

@@ -239,7 +239,7 @@ export class AccessGate {
       } else if (session.isAbandoned(0, waitedMs) && waitedMs > STEP_MS)
         this.#fail(session, "client");
       else if (!isOpen) {
-        if (waitedMs < waitTimeoutMs(reason)) continue;
+        if (waitedMs < waitTimeoutMs(reason) || session.awaitsOutcome()) continue;
         this.#fail(session, reason);
       }
       this.#held.delete(session);

@@ -42,6 +42,7 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
   if (args.count < entry.argumentsMin || args.count > entry.argumentsMax) {
     return reject(session, entry, args, wrongArity(entry.name));
   }
+  if (session.worker?.admit(entry, args) === false) return Dispatch.retry;
   if (server.removalError !== null && state.authenticated && needsCluster(session, entry)) {
     noteNodeRejection(session, entry, args);
     return reject(session, entry, args, server.removalError);
@@ -92,8 +93,9 @@ export function admit(session: Session, args: Args): CommandEntry | FinalDispatc
  * Whether the result of {@link admit} also holds for directly following commands with the same name
  * and argument count. It does unless a check reads other arguments or must see every command.
  */
-export function admitsRepeats({ server, state }: Session): boolean {
+export function admitsRepeats({ server, state, worker }: Session): boolean {
   return (
+    worker === null &&
     server.access?.isClosed !== true &&
     state.isUnlimited &&
     !server.parts.hasCommandHooks &&
@@ -188,7 +190,6 @@ function failWaiting(
   error: string,
 ): FinalDispatch {
   noteNodeRejection(session, entry, args);
-  session.lastEntry = entry;
   if (entry.name === "exec" || isOnceExec(entry, args)) endTransaction(session);
   return reject(session, entry, args, error, false);
 }

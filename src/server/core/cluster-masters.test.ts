@@ -2,7 +2,7 @@
 import { beforeEach, expect, test, vi } from "vitest";
 import { fakeMember } from "../testing/fake-node.ts";
 import { ServerTester } from "../testing/server-tester.ts";
-import { mastersFor } from "./cluster-masters.ts";
+import { masterScopeOf, mastersFor } from "./cluster-masters.ts";
 
 let tester: ServerTester;
 
@@ -46,4 +46,11 @@ test("if a master has no cluster port, a client sees one master and the whole da
   expect(masterPorts(true)).toEqual([6379, 6379]);
   expect(tester.connect().call("CLUSTER", "NODES")).toMatch(/myself,master .* 0-8191 8192-16383/);
   expect([...tester.server.sessions.values()].at(-1)!.shardScope).toBeNull();
+});
+
+test("PUBSUB counts the subscribers of all nodes at the one master that a client sees", () => {
+  lead(11_379, 6379);
+  tester.connect().call("CLUSTER", "INFO");
+  const master = masterScopeOf([...tester.server.sessions.values()].at(-1)!, true)!;
+  expect([master.member, ...master.replicas].map(({ id }) => id)).toEqual([1, 2]);
 });

@@ -114,18 +114,14 @@ function masterOf(
  * @param countsClusterInfo Whether having sent `CLUSTER INFO` also makes the client a cluster
  * client.
  */
-export function masterScopeOf(
-  { state, server }: Session,
-  countsClusterInfo = false,
-): Master | null {
-  const isClusterClient =
-    state.onClusterPort ||
-    state.hasRequestedTopology ||
-    (countsClusterInfo && state.hasRequestedClusterInfo);
+export function masterScopeOf(session: Session, countsClusterInfo = false): Master | null {
+  const { state, server } = session;
+  const seesAllMasters = state.onClusterPort || state.hasRequestedTopology;
+  const isClusterClient = seesAllMasters || (countsClusterInfo && state.hasRequestedClusterInfo);
   // Kvorum's library reads the topology too, but expects one node to answer for the whole cluster.
   if (!isClusterClient || isKvorumLibrary(state)) return null;
   const isThisNode = ({ isSelf }: NodeDetail): boolean => isSelf;
-  const masters = mastersOf(server.node);
+  const masters = seesAllMasters ? mastersOf(server.node) : mastersFor(session).masters;
   return (
     masters.find(({ member, replicas }) => isThisNode(member) || replicas.some(isThisNode)) ?? null
   );

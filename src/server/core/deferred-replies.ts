@@ -23,14 +23,14 @@ export function deferReply(session: Session): (write: LateReply) => void {
   invariant(!holds.deferred, "a session has at most one deferred reply");
   holds.deferred = true;
   holds.pause();
-  const sequence = session.order.last;
   return (write) => {
     holds.deferred = false;
     if (session.closed) return;
+    const sequence = session.order.last;
     if (typeof write === "function") {
       write(session.openReply(sequence));
       session.closeReply(sequence);
-    } else if ("outcome" in write) session.writeNodeError(sequence, write.error);
+    } else if ("outcome" in write) session.writeNodeError(sequence, write);
     else session.longReply(sequence, write);
     // Do not resume the input here, because a batch may be in the middle of being applied. It
     // resumes at the next flush.

@@ -102,8 +102,6 @@ export class SessionInput {
   /** Tracks the remaining bytes of a command that was rejected as too long. They are discarded. */
   #skipped: SkippedArguments | null = null;
   readonly #workMax = limits.inputBatchWorkMax;
-  /** The end of the input while its commands run, and otherwise 0. */
-  #runEnd = 0;
 
   constructor(session: Session) {
     this.#session = session;
@@ -112,14 +110,6 @@ export class SessionInput {
   /** The number of buffered bytes. */
   get length(): number {
     return this.#pending?.length ?? 0;
-  }
-
-  /** Whether any input follows the command that is running or was last run. */
-  get hasLaterInput(): boolean {
-    if (this.#runEnd === 0) return this.length > 0;
-    const args = this.#pending?.args ?? this.#session.server.batch.args;
-    const last = args.count - 1;
-    return args.offsets[last]! + args.lengths[last]! + "\r\n".length < this.#runEnd;
   }
 
   /**
@@ -169,9 +159,7 @@ export class SessionInput {
     const { server } = session;
     const { parser } = server.batch;
     this.updateParserLimits();
-    this.#runEnd = end;
     const at = this.#run(parser, bytes, view, 0, end, server.batch.args);
-    this.#runEnd = 0;
     if (at < end && !session.closed) {
       parser.reset();
       this.#pending = new PendingInput(bytes, at, end);
@@ -189,9 +177,7 @@ export class SessionInput {
     if (pending.length < pending.neededBytes) return;
     parser.neededBytes = 0;
     const { bytes, view, start, end, args } = pending;
-    this.#runEnd = end;
     if (pending.consumeUpTo(this.#run(parser, bytes, view, start, end, args))) this.#pending = null;
-    this.#runEnd = 0;
     if (!session.holds.paused || this.#pending === null) session.holds.accessError = null;
     session.server.batch.finish(session);
     if (session.holds.blocked) this.#unblockIfRequested();
@@ -297,8 +283,6 @@ export class SessionInput {
 export class InputHolds {
   /** Whether the input is paused. The other fields give the reasons. */
   paused = false;
-  /** Whether input may be waiting in the socket, because nothing was read since a pause. */
-  mayHaveUnread = false;
   /** The next command, such as a barrier command, must wait for all earlier replies. */
   awaitsReplies = false;
   /** The client is not reading its replies. */
@@ -336,7 +320,7 @@ export class InputHolds {
   pause(): void {
     if (this.paused) return;
     this.paused = true;
-    this.#stopReading();
+    this.#session.connection.pause();
   }
 
   /** Pauses the input until all open operations have been answered. */
@@ -363,19 +347,12 @@ export class InputHolds {
    * its whole pipeline before it reads.
    */
   keepReading(): void {
-    if (this.#isFull) return;
-    this.mayHaveUnread = false;
-    this.#session.connection.resume();
+    if (!this.#isFull) this.#session.connection.resume();
   }
 
   /** Stops reading the socket if the buffered input exceeds the limit. */
   stopReadingIfFull(): void {
-    if (this.#isFull) this.#stopReading();
-  }
-
-  #stopReading(): void {
-    this.mayHaveUnread = true;
-    this.#session.connection.pause();
+    if (this.#isFull) this.#session.connection.pause();
   }
 
   /** The maximum size of the buffered input, in bytes. */

@@ -58,6 +58,14 @@ export class ReplyOrder {
     this.answered++;
   }
 
+  /** Gives the only open operation a new sequence number, with which it is submitted again. */
+  renumber(): number {
+    if (this.#skipped === this.answered) this.#skipped++;
+    if (this.#watched === this.answered) this.#watched++;
+    this.answered++;
+    return this.issued++;
+  }
+
   /** Whether this operation's reply is next in order and is not skipped. */
   isDirectNext(sequence: number): boolean {
     return sequence === this.answered && sequence !== this.#skipped;

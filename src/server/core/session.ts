@@ -36,16 +36,10 @@ import { SessionState } from "./session-state.ts";
 import { type Failure, notExecuted } from "../../replica/outcome.ts";
 import { auditSubmitted, auditCommand } from "./audit.ts";
 import { clientArgsOf, timedEntryOf } from "./slow-commands.ts";
-import type { SessionUser } from "./users.ts";
+import { WorkerConnection } from "./python-workers.ts";
 
 /** An operation larger than this always triggers a backpressure check. */
 const LARGE_OPERATION_BYTES = 16 * 1024;
-
-/** A pipeline of at least this size may arrive in several parts, with at most this delay. */
-const SPLIT_REQUEST_BYTES = 1024;
-const SPLIT_REQUEST_MS = 1_000;
-/** redis-py sends a command of this size separately from the rest of its pipeline. */
-const SEPARATE_COMMAND_BYTES = 6_000;
 
 /** A client session. It is also the reply target of the operations that it submits. */
 export class Session implements ConnectionHandler, ReplyTarget {
@@ -69,11 +63,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
   /** Null if the session does not count as client traffic, as for the dashboard's requests. */
   meter: SessionMeter | null = null;
   failures = 0;
-  /** The operation for which {@link awaitsOutcome} is true. */
-  awaitedSequence = -1;
-  /** The first sequence number of what the client last sent at once, and the input before it. */
-  #requestStart = 0;
-  #bytesBeforeRequest = 0;
+  /** Null once the connection is known not to belong to Celery or RQ. */
+  worker: WorkerConnection | null = new WorkerConnection(this);
   /** The writer's error count when `openReplies` was last called. */
   #errorsBefore = 0;
   #closed = false;
@@ -124,19 +115,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
 
   onData(bytes: Uint8Array, view: DataView, length: number): void {
     if (this.#closed || this.isEnding) return;
-    const { state, order, holds } = this;
-    const nowMs = this.server.clock.monotonicMs();
-    const mayContinue =
-      state.inputBytes - this.#bytesBeforeRequest >= SPLIT_REQUEST_BYTES &&
-      (nowMs - state.lastInteractionMs < SPLIT_REQUEST_MS || holds.mayHaveUnread) &&
-      this.lastEntry?.name !== "exec";
-    holds.mayHaveUnread &&= holds.paused;
-    if (order.issued === order.answered && !mayContinue) {
-      this.#requestStart = order.issued;
-      this.#bytesBeforeRequest = state.inputBytes;
-    }
-    state.lastInteractionMs = nowMs;
-    state.inputBytes += length;
+    this.state.lastInteractionMs = this.server.clock.monotonicMs();
+    this.state.inputBytes += length;
     const { stats, parts } = this.server;
     stats.reads++;
     stats.inputBytes += length;
@@ -168,8 +148,8 @@ export class Session implements ConnectionHandler, ReplyTarget {
     return this.#closed || (this.#inputEnded && waitedMs > limits.halfClosedWaitMsMax);
   }
 
-  awaitsOutcome(sequence: number): boolean {
-    return sequence === this.awaitedSequence && !this.#closed && !this.#inputEnded;
+  awaitsOutcome(): boolean {
+    return this.worker?.isWaiting === true;
   }
 
   isGone(): boolean {
@@ -204,7 +184,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   /** Marks the session as authenticated as `user`. */
-  logIn(user: SessionUser): void {
+  logIn(user: SessionState["user"]): void {
     this.state.setUser(user, true);
     this.#input.updateParserLimits();
   }
@@ -305,7 +285,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
     const sequence = order.issued++;
     const { server } = this;
     const special = entry.isFlush ? server.services.search?.submitterOf(this, entry) : null;
-    const backend = special ?? server.backend;
+    const backend = special ?? this.worker ?? server.backend;
     const isLogged = entry.isLogged || logsReads(this);
     if (isLogged) this.state.writtenSlots.note(command, args);
     backend.submit(command, isLogged, this.state.database, args, this, sequence);
@@ -467,6 +447,7 @@ export class Session implements ConnectionHandler, ReplyTarget {
   }
 
   failReply(sequence: number, failure: Failure): void {
+    if (this.worker?.retries(failure) === true) return;
     this.failures++;
     this.#writeFailure(sequence, failure);
   }
@@ -476,19 +457,14 @@ export class Session implements ConnectionHandler, ReplyTarget {
     if (failure.isCorrupt === true) this.meter?.onCorruptValue();
     const { causes } = this.state;
     if (causes?.has(sequence) === false) causes.set(sequence, { kind: "failure" });
-    this.writeNodeError(sequence, failure.error);
+    this.writeNodeError(sequence, failure);
   }
 
   /** Answers an operation with an error that comes from the node, and not from its command. */
-  writeNodeError(sequence: number, error: string): void {
-    const isWholeRequest =
-      sequence === this.#requestStart &&
-      this.state.inputBytes - this.#bytesBeforeRequest < SEPARATE_COMMAND_BYTES &&
-      !this.holds.mayHaveUnread;
-    // redis-py sends a transaction as a request of its own.
-    const isFirst = isWholeRequest || this.lastEntry?.name === "exec";
-    const isAlone = isFirst && sequence === this.order.last && !this.#input.hasLaterInput;
-    this.output.writeNodeError(sequence, error, isAlone);
+  writeNodeError(sequence: number, failure: Failure): void {
+    if (this.worker?.closesAfter(failure) === true) this.destroy();
+    this.openReply(sequence).error(failure.error);
+    this.closeReply(sequence);
   }
 
   get replyBytesMax(): number {

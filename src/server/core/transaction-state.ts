@@ -43,8 +43,6 @@ export interface OpenTransaction {
   hasScripts: boolean;
   /** The version of the function libraries at MULTI. */
   readonly librariesVersion: number | undefined;
-  /** Whether a Celery worker records or acknowledges a task with it. See python-workers.ts. */
-  isOfWorker: boolean;
   /** Whether a failing command rolls back the commands before it. */
   readonly isAtomic: boolean;
   /** Queues the session's next command. Returns false if it runs immediately, as DISCARD does. */

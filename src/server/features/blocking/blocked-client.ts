@@ -1,16 +1,16 @@
 // The state of one blocked client. An *attempt* is one submission of its command to the backend,
 // without blocking. If the attempt finds no data, the client keeps waiting.
 import { slotOf } from "../../../base/slot.ts";
-import type { DataCommand, BlockingSpec } from "../../../commands/command.ts";
+import type { DataCommand, BlockingSpec, CommandContext } from "../../../commands/command.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
 import { argsOf, argumentsOf } from "../../../resp/args-builder.ts";
 import type { Timer } from "../../../platform/clock.ts";
 import type { Args } from "../../../resp/args.ts";
 import type { ReplyWriter } from "../../../resp/reply-writer.ts";
+import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 import { RawReplyTarget } from "../../core/backend.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
 import type { LateReply } from "../../core/deferred-replies.ts";
-import { isWorkerKey } from "../../core/python-workers.ts";
 import type { Session } from "../../core/session.ts";
 import type { Alarm } from "./alarm.ts";
 import type { Failure } from "../../../replica/outcome.ts";
@@ -98,12 +98,19 @@ export class BlockedClient {
     this.alarm = alarm;
     this.isTimed = this.spec.readyAt !== undefined && (this.spec.isTimed?.(args) ?? true);
     const { first, last } = this.spec.keys(args);
-    this.isWorker = this.command.group === "list" && isWorkerKey(session, args, last);
+    this.isWorker = this.command.group === "list" && session.worker?.isWorker === true;
     const slots = new Set<number>();
     for (let index = first; index <= last; index++) {
       slots.add(slotOf(args.view, args.offset(index), args.length(index)));
     }
     this.slots = slots;
+  }
+
+  /** Whether the last attempt has failed in an outage, for whose end the client waits. */
+  get mayRetry(): boolean {
+    const { isWorker, failure, fallbackReply, inputEnded, session } = this;
+    if (!isWorker || failure === null || (fallbackReply ?? timeOut) !== timeOut) return false;
+    return !inputEnded && session.worker?.withholds(failure) === true;
   }
 
   /** Returns the read that must precede the next attempt: a probe, or one that resolves `$`. */
@@ -168,7 +175,10 @@ export class Attempts extends RawReplyTarget {
   }
 
   awaitsOutcome(sequence: number): boolean {
-    return this.#open.get(sequence)?.isWorker === true && !this.isAbandoned(sequence);
+    const waiter = this.#open.get(sequence);
+    if (waiter?.isWorker !== true || this.isAbandoned(sequence)) return false;
+    // The client does not expect a reply before the command's own timeout.
+    return waiter.fallbackReply === null || waiter.session.awaitsOutcome();
   }
 
   isAbandoned(sequence: number): boolean {
@@ -182,4 +192,19 @@ export class Attempts extends RawReplyTarget {
     this.#open.delete(sequence);
     this.#settle(waiter, reply);
   }
+}
+
+/** Writes Redis's reply for a blocking command that has timed out. */
+export function timeOut(reply: ReplyWriter): void {
+  reply.nilArray();
+}
+
+/** If the data is corrupt, the client counts as ready, so that its next attempt gets the error. */
+export function isReady(spec: BlockingSpec, context: CommandContext, args: Args): boolean {
+  return unlessCorrupt(() => spec.isReady(context, args)) ?? true;
+}
+
+/** Like `BlockingSpec.readyAt`. If the data is corrupt, the client is due now. */
+export function readyAt(spec: BlockingSpec, context: CommandContext, args: Args): number {
+  return unlessCorrupt(() => spec.readyAt!(context, args)) ?? context.nowMs;
 }

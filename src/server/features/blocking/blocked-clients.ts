@@ -1,6 +1,6 @@
 // Manages the clients in blocking commands. They are woken, in order of arrival, by the log entries
 // that this node applies.
-import type { BlockingSpec, CommandContext } from "../../../commands/command.ts";
+import type { CommandContext } from "../../../commands/command.ts";
 import { appliedCommands } from "../../../commands/internal/applied-commands.ts";
 import {
   readReadyIn,
@@ -20,13 +20,14 @@ import {
   type FeaturePart,
 } from "../../core/feature.ts";
 import { deferReply, type LateReply } from "../../core/deferred-replies.ts";
+import { WORKER_RETRY_MS } from "../../core/python-workers.ts";
 import { logsReads, readContextOf, readModeOf } from "../../core/reads.ts";
 import { DEFAULT_READ_CONSISTENCY } from "../../../replica/reads/read-consistency.ts";
 import type { RespServer } from "../../core/resp-server.ts";
 import { isKvorumLibrary } from "../../core/session-state.ts";
 import type { Session } from "../../core/session.ts";
 import { Alarm, TIMER_MS_MAX } from "./alarm.ts";
-import { Attempts, BlockedClient } from "./blocked-client.ts";
+import { Attempts, BlockedClient, isReady, readyAt, timeOut } from "./blocked-client.ts";
 import { errorCodeIn } from "../../../resp/error-replies.ts";
 import { unlessCorrupt } from "../../../storage/disk/value-log.ts";
 
@@ -65,7 +66,10 @@ export class BlockedClients implements FeaturePart {
   constructor(server: RespServer) {
     const { identities } = server.environment;
     this.#server = server;
-    const settle = (waiter: BlockedClient, reply: Uint8Array): void => this.#settle(waiter, reply);
+    const settle = (waiter: BlockedClient, reply: Uint8Array): void => {
+      if (!waiter.mayRetry) this.#settle(waiter, reply);
+      else server.scheduler.after(WORKER_RETRY_MS, () => this.#retry(waiter, reply));
+    };
     this.#attempts = [
       new Attempts(2, identities.allocate("waitingClientsResp2"), settle),
       new Attempts(3, identities.allocate("waitingClientsResp3"), settle),
@@ -371,6 +375,15 @@ export class BlockedClients implements FeaturePart {
     return this.#attempts[session.protocol === 3 ? 1 : 0];
   }
 
+  /** Repeats a worker's failed attempt, unless its wait has ended in the meantime. */
+  #retry(waiter: BlockedClient, reply: Uint8Array): void {
+    if (waiter.mayRetry) this.#attempt(waiter, waiter.isProbing);
+    else {
+      this.#settle(waiter, reply);
+      this.onApplied();
+    }
+  }
+
   /** Handles the reply to an attempt or query. */
   #settle(waiter: BlockedClient, reply: Uint8Array): void {
     waiter.attempt = -1;
@@ -583,18 +596,4 @@ function fail(entry: CommandEntry, error: string, to: ReplyWriter): void {
 
 function isWrongType(reply: Uint8Array): boolean {
   return errorCodeIn(reply) === "WRONGTYPE";
-}
-
-/** Writes Redis's reply for a blocking command that has timed out. */
-function timeOut(reply: ReplyWriter): void {
-  reply.nilArray();
-}
-
-/** If the data is corrupt, the client counts as ready, so that its next attempt gets the error. */
-function isReady(spec: BlockingSpec, context: CommandContext, args: Args): boolean {
-  return unlessCorrupt(() => spec.isReady(context, args)) ?? true;
-}
-
-function readyAt(spec: BlockingSpec, context: CommandContext, args: Args): number {
-  return unlessCorrupt(() => spec.readyAt!(context, args)) ?? context.nowMs;
 }

@@ -33,7 +33,6 @@ import {
 } from "./preview.ts";
 import {
   execArguments,
-  isOfWorker,
   tooBig,
   withCurrentFunctions,
   withReplies,
@@ -96,7 +95,6 @@ function queueInTransaction(session: Session, entry: CommandEntry, args: Args): 
     session.reject(tooBig());
     return true;
   }
-  if (starts.length === 0) transaction.isOfWorker = isOfWorker(session, entry, args);
   starts.push(operations.length);
   transaction.entries.push(entry);
   transaction.isLogged ||= entry.isLogged || transaction.isAtomic;
@@ -180,7 +178,7 @@ function runQueued(
     return;
   }
   const { entries, failed, writes } = transaction;
-  let submitter: Submitter = session.server.backend;
+  let submitter: Submitter = session.worker ?? session.server.backend;
   if (!failed) {
     session.server.services.crossSlotUse?.checkTransaction(transaction, session.state.watched);
     session.server.services.keyCounts?.observeTransaction(transaction, session.state.watched);
@@ -245,7 +243,6 @@ function execute(
   const args = execArguments(watched, operations);
   const isLogged = needsLog(session, transaction);
   const command = execCommandOf(transaction);
-  if (transaction.isOfWorker) session.awaitedSequence = session.order.issued;
   if (token === null) submitExec(session, command, isLogged, mode, database, args, submitter);
   else {
     const once = wrapExec(session, token, transaction, args);
@@ -336,7 +333,6 @@ function multi(session: Session, args: Args, reply: ReplyWriter): void {
     isLogged: false,
     hasScripts: false,
     librariesVersion: session.server.services.libraries?.version,
-    isOfWorker: false,
     isAtomic: isAtomic || session.state.isAtomic,
     entries: [],
     enqueue: queueInTransaction,

@@ -16,7 +16,6 @@ import { RespWriter } from "../../../resp/writer.ts";
 import { permissionErrorOf } from "../../core/admission.ts";
 import { auditCommand } from "../../core/audit.ts";
 import type { CommandEntry } from "../../core/command-entry.ts";
-import { isWorkerKey } from "../../core/python-workers.ts";
 import type { Session } from "../../core/session.ts";
 import {
   callsFunction,
@@ -71,11 +70,6 @@ export function writeErrorOf(
       return bytes + (data?.memoryNeeded?.(args) ?? 0);
     }, 0),
   );
-}
-
-/** Returns `OpenTransaction.isOfWorker` for a transaction that starts with this command. */
-export function isOfWorker(session: Session, { description }: CommandEntry, args: Args): boolean {
-  return description.group === "sorted-set" && isWorkerKey(session, args, 1);
 }
 
 /** Returns the error for a transaction that exceeds its limits. */

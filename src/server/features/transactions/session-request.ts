@@ -30,10 +30,15 @@ export abstract class SessionRequest extends RawReplyTarget {
     return this.session.failures;
   }
 
+  awaitsOutcome(): boolean {
+    return this.session.awaitsOutcome();
+  }
+
   /** Called before the error reply if the node has failed the operation. */
   protected abstract onFailure(): void;
 
   failReply(_sequence: number, failure: Failure): void {
+    if (this.session.worker?.retries(failure) === true) return;
     this.onFailure();
     this.session.server.cron.evidence.onFailure(failure);
     this.finish(failure);

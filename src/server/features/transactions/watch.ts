@@ -40,7 +40,7 @@ class WatchRequest extends SessionRequest {
     super(session, 2);
     this.#database = session.state.database;
     this.#args = args.copy();
-    const { backend } = session.server;
+    const backend = session.worker ?? session.server.backend;
     const sequence = session.order.last;
     backend.submit(watchVersionsCommand, false, this.#database, args, this, sequence);
   }
